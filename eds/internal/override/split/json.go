@@ -10,7 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// Of returns what j says: a Split has that form in the API, in messages and on disk. It is to be checked.
+// FromJSON converts the JSON form of a split, which is used in the API, on the wire and on disk. The caller must still
+// call Check.
 func Of(j client.Split) (*Split, error) {
 	s := &Split{Tag: j.Tag, Overflow: j.Overflow}
 	for _, value := range slices.Sorted(maps.Keys(j.Shares)) {
@@ -58,7 +59,7 @@ func Of(j client.Split) (*Split, error) {
 // MarshalJSON implements json.Marshaler.
 func (s *Split) MarshalJSON() ([]byte, error) { return json.Marshal(s.JSON()) }
 
-// JSON returns s in that form; nil for nil.
+// JSON converts s to its JSON form. It returns nil if s is nil.
 func (s *Split) JSON() *client.Split {
 	if s == nil {
 		return nil

@@ -2,44 +2,45 @@ package split
 
 import "time"
 
-// Position is how far one EDS server has taken a ramp. It is kept over restarts.
+// Position is one EDS server's progress in a ramp. Its exported fields survive a restart.
 type Position struct {
-	Step   int    `json:"Step"` // Back once it was taken back
+	Step   int    `json:"Step"` // RolledBack after a rollback.
 	Course Course `json:"Course"`
 
-	waits time.Duration // since the ramp was made, when this server began to wait for what a step needs; 0: it does not
+	waits time.Duration // The ramp's age when this server began to wait at a due step, or 0 if it is not waiting.
 }
 
-// How long a server waits at a step that is due, before it pauses the ramp for all.
+// How long a server waits for clients or for other servers at a due step, before it pauses the ramp everywhere.
 const (
 	PatienceWithClients = 10 * time.Second
 	PatienceWithServers = time.Minute
 )
 
-// Now is what a server sees of a ramp at one moment.
+// Observation is what a server knows about a ramp at one moment.
 type Now struct {
-	Elapsed time.Duration // since the ramp was made
-	Course  Course        // as all servers share it
-	Back    bool          // some server has taken the ramp back, or an operator has
-	Trouble string        // for which the ramp is to be taken back; "" for none
+	Elapsed time.Duration // Time since the ramp was created.
+	Course  Course        // The replicated course.
+	Back    bool          // A server or an operator has rolled the ramp back.
+	Trouble string        // Why the ramp must be rolled back, or "" if nothing is wrong.
 
-	// Of the server that asks. They are called only where a step is due.
-	Acked func() bool // its clients have acknowledged the step before
-	Met   func() bool // all other EDS servers answer
+	// These functions are called only when a step is due.
+	Acked func() bool // Reports whether this server's clients have acknowledged the previous step.
+	Met   func() bool // Reports whether all other EDS servers respond.
 }
 
-// Order is what a server has all others do.
+// Command is a change to a ramp that one server replicates to all others.
 type Order int
 
-// The orders.
+// The commands that Position.Next can return.
 const (
 	None Order = iota
 	Pause
 	TakeBack
 )
 
-// Next returns where a server is to be now, and what it has all others do, with the reason. No step is
-// taken before its time, and each server takes them one by one. An operator outranks time.
+// Next is the ramp's state machine. It returns the server's new position, and a command for all servers with its
+// reason. Steps are taken one at a time and never early. An operator's change of course takes precedence over the
+// schedule.
 func (p Position) Next(r *Ramp, now Now) (Position, Order, string) {
 	due, _ := r.Due(now.Course, now.Elapsed)
 	switch {

@@ -9,62 +9,64 @@ import (
 	"time"
 )
 
-// The bounds of a ramp.
+// The limits of a ramp.
 const (
 	MaxSteps = 50
-	maxFor   = 30 * 24 * time.Hour // of all steps
+	maxFor   = 30 * 24 * time.Hour // For all steps together.
 )
 
-// What a ramp may be taken back for.
+// The conditions on which a ramp can be rolled back automatically.
 const (
-	AbortGuard    = "guard"    // the guard keeps endpoints of the service
-	AbortEndpoint = "endpoint" // one of the group is dead or failing
-	AbortNACK     = "nack"     // a client refuses an update of the service
-	AbortErrors   = "errors"   // requests to the group fail
+	AbortGuard    = "guard"    // The guard is keeping unreachable endpoints of the service in service.
+	AbortEndpoint = "endpoint" // An endpoint of the ramped group is dead or failing.
+	AbortNACK     = "nack"     // A client rejects (NACKs) an update of the service.
+	AbortErrors   = "errors"   // Too many requests to the ramped group fail.
 )
 
-// Aborts returns everything that a ramp may be taken back for.
+// AbortConditions returns all valid values for Ramp.AbortOn.
 func Aborts() []string { return []string{AbortGuard, AbortEndpoint, AbortNACK, AbortErrors} }
 
-// Ramp gives the first group of a Split its share step by step.
+// Ramp shifts traffic to the first group of a Split in timed steps.
 type Ramp struct {
 	Steps     []Step
 	AbortOn   []string
-	MaxErrors Share // of the group's requests, for AbortErrors
+	MaxErrors Share // The share of the group's requests that may fail, for AbortErrors.
 }
 
-// DefaultMaxErrors is the share of requests that may fail unless an operator says otherwise.
+// DefaultMaxErrors is the default of Ramp.MaxErrors, 5%.
 const DefaultMaxErrors Share = 5_000
 
-// Requests are how many requests a group had, and how many of them failed.
+// Requests counts a group's completed requests, and how many of them failed.
 type Requests struct{ Done, Failed uint64 }
 
-// Plus returns r and some more.
+// Plus returns r with the given counts added.
 func (r Requests) Plus(done, failed uint64) Requests {
 	return Requests{r.Done + done, r.Failed + failed}
 }
 
-// What chance explains: four failures, and three standard deviations more than is allowed.
+// To rule out chance, a group needs at least minFailures failures, and this many standard deviations more than allowed.
 const (
 	fewErrors  = 5
 	deviations = 3
 )
 
-// Fails reports whether a group fails more often than r allows, by more than chance explains, and twice as
-// often as the others, which may suffer from something else. The more requests fail, the fewer it takes to say so.
+// IsFailing reports whether a group's error rate is significantly above MaxErrors. The rate must also be at least twice
+// that of the other endpoints, because a fault that affects all of them is not the group's. The higher the error rate,
+// the fewer requests are needed.
 func (r *Ramp) Fails(group, others Requests) bool {
 	allowed := float64(group.Done) * float64(r.MaxErrors) / float64(Whole)
 	return group.Failed >= fewErrors && float64(group.Failed) > allowed+deviations*math.Sqrt(allowed) &&
-		float64(group.Failed)*float64(others.Done) >= 2*float64(others.Failed)*float64(group.Done) // of months
+		// Floating point, because counts over months could overflow.
+		float64(group.Failed)*float64(others.Done) >= 2*float64(others.Failed)*float64(group.Done)
 }
 
-// Step is a share, and for how long the group has it. The last one has it for good.
+// Step is the share that the ramped group gets, and for how long. The last step is permanent.
 type Step struct {
 	Share Share
-	For   time.Duration // 0 for the last one
+	For   time.Duration // Zero for the last step.
 }
 
-// Back is the step of a ramp that was taken back: the group has no share.
+// RolledBack is the step number of a ramp that was rolled back. The ramped group then gets no traffic.
 const Back = -1
 
 func (s *Split) checkRamp() error {
@@ -105,7 +107,7 @@ func (s *Split) checkRamp() error {
 	return nil
 }
 
-// At returns s as it is at a step of its ramp; s itself without one.
+// AtStep returns s with the shares of the given step. It returns s itself if there is no ramp.
 func (s *Split) At(step int) *Split {
 	if s.Ramp == nil {
 		return s
@@ -119,15 +121,16 @@ func (s *Split) At(step int) *Split {
 	return &at
 }
 
-// Course is how far a ramp was when an operator, or an EDS server, changed its course last. The
-// zero value is that of a ramp that was just made.
+// Course records where a ramp was when it was last paused or continued, by an operator or an EDS server. The schedule
+// runs from that point. A new ramp has the zero Course.
 type Course struct {
 	Step   int           `json:"Step"`
-	At     time.Duration `json:"At"` // since the ramp was made
+	At     time.Duration `json:"At"` // Time since the ramp was created.
 	Paused bool          `json:"Paused"`
 }
 
-// Due returns which step is due so long after the ramp was made, and since when.
+// Due returns the step that the schedule calls for when the ramp's age is elapsed, and the age at which that step
+// began.
 func (r *Ramp) Due(c Course, elapsed time.Duration) (step int, since time.Duration) {
 	step, since = c.Step, c.At
 	for !c.Paused && step < len(r.Steps)-1 && elapsed-since >= r.Steps[step].For {

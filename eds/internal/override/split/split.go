@@ -1,6 +1,7 @@
-// Package split gives groups of endpoints their shares of a service's requests, by weights alone,
-// which Envoys and gRPC clients follow alike. It is pure, and knows neither what was before nor
-// which server asks, so that all EDS servers make the same weights.
+// Package split divides a service's traffic between groups of endpoints, and implements ramps, which change the shares
+// in timed steps. It uses only endpoint weights, which both Envoy and gRPC clients obey. The registry calls Weigh, and
+// package reconcile drives the ramps. Weights depend on nothing but the input, so all EDS servers compute the same
+// ones.
 package split
 
 import (
@@ -13,32 +14,31 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Share is a part of all requests, in thousandths of a percent.
+// Share is a fraction of all requests, in thousandths of a percent.
 type Share uint32
 
-// Whole is all requests.
+// Whole is a share of 100%.
 const Whole Share = 100_000
 
-// MaxGroups is how many groups a Split may have.
+// MaxGroups limits the groups of a Split.
 const MaxGroups = 16
 
-// Split is what an operator wants: the endpoints of a service in groups by the value of one tag,
-// and what each group gets.
+// Split groups a service's endpoints by the value of one tag, and gives each group a share of the requests.
 type Split struct {
-	Tag      string  // by the API's name: az, region, canary or a further one
-	Groups   []Group // sorted by value, the rest last; their shares add up to Whole
-	Overflow bool    // the share of a group without endpoints goes to the others
-	Ramp     *Ramp   // how the first group comes to its share; nil: at once
+	Tag      string  // The API's name of the tag: az, region, canary or a custom tag.
+	Groups   []Group // Sorted by value, with the rest last. The shares add up to Whole.
+	Overflow bool    // Give the share of a group without endpoints to the other groups.
+	Ramp     *Ramp   // How the first group reaches its share. Nil means at once.
 }
 
-// Group is the endpoints whose tag has one value.
+// Group is the set of endpoints that have one value of the tag.
 type Group struct {
 	Value string
-	Rest  bool // in place of Value: all endpoints that are in no other group
+	Rest  bool // The group has no Value, and contains all endpoints that are in no other group.
 	Share Share
 }
 
-// Check returns the first problem of s.
+// Check validates s.
 func (s *Split) Check() error {
 	if s.Tag == "" || s.Tag == "load_balancing_weight" {
 		return fmt.Errorf("tag is %q: want the name of a tag", s.Tag)
@@ -72,7 +72,7 @@ func (s *Split) Check() error {
 	return s.checkRamp()
 }
 
-// Of returns the group of an endpoint whose tag has this value; -1 for none.
+// GroupOf returns the index of the group for a tag value, or -1 if there is none.
 func (s *Split) Of(value string) int {
 	for i, g := range s.Groups {
 		if g.Rest || g.Value == value {
@@ -82,13 +82,13 @@ func (s *Split) Of(value string) int {
 	return -1
 }
 
-// SameGroups reports whether s and o put endpoints into the same groups, whatever their shares. Each may be nil.
+// SameGroups reports whether s and o group endpoints in the same way, ignoring the shares. Either may be nil.
 func (s *Split) SameGroups(o *Split) bool {
 	same := func(a, b Group) bool { return a.Value == b.Value && a.Rest == b.Rest }
 	return s == o || s != nil && o != nil && s.Tag == o.Tag && slices.EqualFunc(s.Groups, o.Groups, same)
 }
 
-// Value returns the value of the endpoint's tag.
+// TagValue returns e's value for the tag that s groups by.
 func (s *Split) Value(e *fleet.Endpoint) string {
 	switch s.Tag {
 	case "az":
@@ -102,7 +102,7 @@ func (s *Split) Value(e *fleet.Endpoint) string {
 	}
 }
 
-// Name describes a group, or the endpoints that are in none, for people.
+// GroupName describes a group for display. A negative index stands for the endpoints that are in no group.
 func (s *Split) Name(group int) string {
 	if group < 0 || s.Groups[group].Rest {
 		return "the rest"
@@ -110,7 +110,7 @@ func (s *Split) Name(group int) string {
 	return s.Tag + "=" + s.Groups[group].Value
 }
 
-// String describes s for people.
+// String lists the groups and their shares.
 func (s *Split) String() string {
 	parts := make([]string, len(s.Groups))
 	for i, g := range s.Groups {
@@ -122,7 +122,7 @@ func (s *Split) String() string {
 // Percent returns s in percent.
 func (s Share) Percent() float64 { return float64(s) / 1000 }
 
-// FromPercent returns the share of p percent, and whether it is one.
+// FromPercent converts a percentage to a Share. It reports false if p is out of range or has more than three decimals.
 func FromPercent(p float64) (Share, bool) {
 	if !(p >= 0 && p <= 100) {
 		return 0, false
@@ -131,5 +131,5 @@ func FromPercent(p float64) (Share, bool) {
 	return s, s.Percent() == p
 }
 
-// String writes s as people do.
+// String formats s as a percentage.
 func (s Share) String() string { return strconv.FormatFloat(s.Percent(), 'f', -1, 64) + " %" }

@@ -7,32 +7,33 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Endpoint is an endpoint in service that is in a group whose share is not 0.
+// Endpoint is an endpoint in service whose group has a non-zero share.
 type Endpoint struct {
 	Group  int
-	Weight uint32 // its own, relative to those of its group
+	Weight uint32 // The endpoint's own weight, relative to the others in its group.
 }
 
-// Result is what weights make of a Split.
+// Result holds the weights that implement a Split, and the shares that they achieve.
 type Result struct {
-	Weights []uint32 // of the endpoints
-	Shares  []Share  // that the groups get
-	Dropped Share    // of groups without endpoints, unless it goes to the others
-	Off     bool     // some group is off by more than coarse, since weights have a range
+	Weights []uint32 // One for each endpoint.
+	Shares  []Share  // The share that each group actually gets.
+	Dropped Share    // The share of the groups without endpoints, unless it goes to the others.
+	// A group misses its share by more than absoluteTolerance, because weights have a limited range.
+	Off bool
 }
 
 const (
-	tolerance = 1000 // by how much of its share a group may be off, in millionths
-	coarse    = 10   // by how much a small share may be off where that cannot be had: 0.01 % of all requests
+	tolerance = 1000 // Acceptable error in a group's share, in millionths of that share.
+	coarse    = 10   // Acceptable error where relativeTolerance cannot be met: 0.01% of all requests.
 )
 
-// scales are the weights, as powers of two, that are tried for an endpoint whose own weight is 1 and
-// whose group has the largest share. That group keeps its weights whoever joins or leaves, so
-// that only the others' change. The first is precise enough for most services, and leaves room.
+// scales are the scale factors that Weigh tries, as powers of two. A factor is the weight of an endpoint in the largest
+// group whose own weight is 1. That group's weights therefore stay the same when endpoints come and go, and only the
+// other groups' weights change. The first scale is precise enough for most services, and leaves room to grow.
 var scales = [...]int{10, 13, 15, 7, 4, 1, -2, -5, -8, -11, -14}
 
-// Weigh returns the weight of each endpoint. They are given in order: where a group has too many
-// for its share, some weigh more than others, so that their sum is right.
+// Weigh computes the weight of each endpoint. Rounding errors are carried from one endpoint to the next, so that each
+// group's sum is right. Equal endpoints may therefore get slightly different weights, depending on their order.
 func (s *Split) Weigh(endpoints []Endpoint) Result {
 	own := make([]uint64, len(s.Groups))
 	for _, e := range endpoints {
@@ -70,7 +71,7 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	return best
 }
 
-// weights scales the endpoints' own weights, and adds them up by group.
+// weights scales the endpoints' own weights, and also returns their sum for each group.
 func (s *Split) weights(endpoints []Endpoint, own []uint64, first, scale int) (weights []uint32, sums []uint64) {
 	factors := make([]factor, len(s.Groups))
 	for g, group := range s.Groups {
@@ -79,7 +80,7 @@ func (s *Split) weights(endpoints []Endpoint, own []uint64, first, scale int) (w
 		}
 	}
 	weights, sums = make([]uint32, len(endpoints)), make([]uint64, len(s.Groups))
-	before := make([]uint64, len(s.Groups)) // own weights of the group's endpoints so far
+	before := make([]uint64, len(s.Groups)) // Running sum of each group's unscaled weights.
 	for i, e := range endpoints {
 		f, from := factors[e.Group], before[e.Group]
 		before[e.Group] += uint64(e.Weight)
@@ -90,10 +91,10 @@ func (s *Split) weights(endpoints []Endpoint, own []uint64, first, scale int) (w
 	return weights, sums
 }
 
-// off returns by how much of its share a group is off at most, in millionths.
+// maxError returns the largest relative error in any group's share, in millionths.
 func (s *Split) off(sums []uint64, present Share) (most uint64) {
 	total := sum(sums)
-	if total > math.MaxUint32 { // Envoy sums weights in 32 bits
+	if total > math.MaxUint32 { // Envoy sums weights in 32 bits.
 		return math.MaxUint64 - 1
 	}
 	for g, group := range s.Groups {
@@ -111,8 +112,8 @@ func (s *Split) off(sums []uint64, present Share) (most uint64) {
 	return most
 }
 
-// reached fills in what the groups get. The others had the requests of a ramp's group before, and get them
-// again without it.
+// fillShares computes the share that each group gets. If a ramp's group has no endpoints, its share is not dropped. It
+// goes back to the other endpoints, which had it before the ramp.
 func (s *Split) reached(r *Result, sums []uint64, present Share) {
 	all := Whole
 	if !s.Overflow && (s.Ramp == nil || sums[0] > 0) {
@@ -131,17 +132,17 @@ func sum(of []uint64) (total uint64) {
 	return total
 }
 
-// factor is digits × 2^exponent. It has so few digits that a change of less than a thousandth
-// mostly leaves it, and it is whole where weights are large. Floating point would round
-// differently from one processor to another.
+// factor is the number mantissa × 2^exponent. The mantissa is short, so a change of less than 0.1% usually leaves the
+// factor as it is, and large factors are integers. Hardware floating point is avoided because its rounding can differ
+// between processors.
 type factor struct {
 	digits   uint64
 	exponent int
 }
 
-const digits = 11 // in binary
+const digits = 11
 
-// ratio returns a / b, neither of which is 0 or above 2^51.
+// ratio returns a / b. Both must be between 1 and 2^51.
 func ratio(a, b uint64) factor {
 	exponent := 0
 	for ; a < b<<(digits-1); a <<= 1 {
@@ -155,7 +156,7 @@ func ratio(a, b uint64) factor {
 
 func (f factor) shift(by int) factor { return factor{f.digits, f.exponent + by} }
 
-// times returns n × f, rounded; n is below 2^40. Products beyond the weights' range are cut.
+// times returns n × f, rounded. n must be below 2^40. Products far beyond the range of weights are capped.
 func (f factor) times(n uint64) uint64 {
 	if f.exponent >= 0 {
 		return n * f.digits << min(f.exponent, 12)
