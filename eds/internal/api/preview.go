@@ -83,7 +83,7 @@ func (a *apiHandler) checkWrite(t writeOptions, key override.Key, before, after 
 	if left, _ := next.Count(); left < t.minServed {
 		return tooFewEndpointsError(left, key.Service, t.minServed)
 	}
-	if key.Kind() == override.KindSplit && next.Split != nil && next.Split.Off {
+	if key.Kind() == override.KindSplit && next.Split != nil && next.Split.Imprecise {
 		return unachievableSplitError(next.Split)
 	}
 	if t.dryRun {
@@ -147,7 +147,7 @@ func (a *apiHandler) previewChanges(t writeOptions, before, after *registry.Snap
 		if left, _ := next.Count(); left < min(t.minServed, served) && firstErr == nil {
 			firstErr = tooFewEndpointsError(left, next.Name, t.minServed)
 		}
-		if splitStamp(was) != splitStamp(next) && next.Split != nil && next.Split.Off && firstErr == nil {
+		if splitStamp(was) != splitStamp(next) && next.Split != nil && next.Split.Imprecise && firstErr == nil {
 			firstErr = unachievableSplitError(next.Split)
 		}
 		if t.dryRun {

@@ -89,7 +89,7 @@ func nextCourse(r override.Ramp, to string) (c split.Course, back bool, err erro
 	switch {
 	case to != "pause" && to != "go" && to != "back":
 		err = problemf(http.StatusBadRequest, "ramp is %.60q: want pause, go or back", to)
-	case at == split.Back:
+	case at == split.RolledBack:
 		err = problemf(http.StatusConflict, "the ramp was rolled back and cannot be resumed: create a new split")
 	case to == "back":
 		return split.Course{}, true, nil

@@ -17,7 +17,7 @@ func decodeSplit(body []byte) (*split.Split, error) {
 	if err := json.Unmarshal(body, &j, json.RejectUnknownMembers(true)); err != nil {
 		return nil, describeJSONError(err)
 	}
-	s, err := split.Of(j)
+	s, err := split.FromJSON(j)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ func viewSplit(s *registry.Split) *client.Shared {
 	}
 	v := &client.Shared{Dropped: s.Dropped.Percent()}
 	for i, g := range s.Override.Split.Groups {
-		v.Groups = append(v.Groups, client.Group{Name: s.Override.Split.Name(i), Share: g.Share.Percent(), Reached: s.Shares[i].Percent(), Served: s.Served[i]})
+		v.Groups = append(v.Groups, client.Group{Name: s.Override.Split.GroupName(i), Share: g.Share.Percent(), Reached: s.Shares[i].Percent(), Served: s.Served[i]})
 	}
 	return v
 }
@@ -99,5 +99,5 @@ func unachievableSplitError(s *registry.Split) error {
 		}
 	}
 	return problemf(http.StatusConflict, "%s would get %s of the requests, not %s: weights go from 1 to 65535; use fewer endpoints in it, or another share",
-		s.Override.Split.Name(worst), s.Shares[worst], s.Override.Split.Groups[worst].Share)
+		s.Override.Split.GroupName(worst), s.Shares[worst], s.Override.Split.Groups[worst].Share)
 }

@@ -27,7 +27,7 @@ func (o Override) CurrentSplit() *split.Split {
 	if o.Split == nil {
 		return nil
 	}
-	return o.Split.At(o.Step)
+	return o.Split.AtStep(o.Step)
 }
 
 // Ramp is an active split with a ramp, together with its control records.
@@ -78,7 +78,7 @@ func (s *Store) buildRamp(r record, get func(Key) record, now time.Time) Ramp {
 // version.
 func (s *Store) SavePosition(ramp Ramp, p split.Position) error {
 	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
-		if current, ok := b.rampOf(ramp.Stamp, ramp.Service); ok && current.Course == p.Course && (current.Rollback == nil || p.Step == split.Back) {
+		if current, ok := b.rampOf(ramp.Stamp, ramp.Service); ok && current.Course == p.Course && (current.Rollback == nil || p.Step == split.RolledBack) {
 			b.setPosition(current, p)
 		}
 		return nil
@@ -137,7 +137,7 @@ func (b *batch) setPosition(ramp Ramp, to split.Position) {
 // positionAt returns the position at the start of a step, or the rolled-back position if r was rolled back.
 func (r Ramp) positionAt(step int) split.Position {
 	if r.Rollback != nil {
-		step = split.Back
+		step = split.RolledBack
 	}
 	return split.Position{Step: step, Course: r.Course}
 }
@@ -187,7 +187,7 @@ func (s *Store) RefreshRamp(r Ramp) error {
 			return prev, ErrUnchanged
 		}
 		o := prev.WithExpiryOf(prev, s.now())
-		o.Split = prev.Split.At(r.Position.Step)
+		o.Split = prev.Split.AtStep(r.Position.Step)
 		o.Split.Ramp, o.Since = nil, time.Time{}
 		return o, nil
 	}})

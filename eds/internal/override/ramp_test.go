@@ -95,7 +95,7 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 		}
 		_ = db.Close()
 		s, _ = open(t, path)
-		if r := rampOf(t, s); r.Rollback == nil || r.Rollback.Reason != "errors" || r.Position.Step != split.Back {
+		if r := rampOf(t, s); r.Rollback == nil || r.Rollback.Reason != "errors" || r.Position.Step != split.RolledBack {
 			t.Errorf("after a restart the rollback is %+v", r.Rollback)
 		}
 		if entries, err := s.Audit(time.Time{}, 10, ""); err != nil || entries[0].Action != RampRolledBack || entries[0].Override.Actor != "ann" {

@@ -31,12 +31,12 @@ func (s *Split) Problem() string {
 		served += s.Served[i]
 		switch {
 		case g.Share > 0 && s.Served[i] == 0:
-			empty = append(empty, spec.Name(i))
-		case g.Share > 0 && s.Off && off == "":
-			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few", spec.Name(i), s.Shares[i], g.Share)
+			empty = append(empty, spec.GroupName(i))
+		case g.Share > 0 && s.Imprecise && off == "":
+			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few", spec.GroupName(i), s.Shares[i], g.Share)
 		case s.Uneven && off == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
 			off = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
-				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones", spec.Name(i), s.Shares[i], g.Share)
+				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones", spec.GroupName(i), s.Shares[i], g.Share)
 		}
 	}
 	switch {
@@ -71,9 +71,9 @@ func (c *serviceCandidates) groupOf(cand *rankedCandidate) int {
 		value, set = cand.appliedOverride.tags[s.Tag]
 	}
 	if !set {
-		value = s.Value(&cand.base.Endpoint)
+		value = s.TagValue(&cand.base.Endpoint)
 	}
-	if g := s.Of(value); g >= 0 && s.Groups[g].Share > 0 {
+	if g := s.GroupOf(value); g >= 0 && s.Groups[g].Share > 0 {
 		return g
 	}
 	return noGroup
@@ -139,16 +139,16 @@ func (s Service) isExcludedBySplit(h *Endpoint) bool {
 		return false
 	}
 	spec := s.Split.Override.Split
-	g := spec.Of(spec.Value(&h.Endpoint))
+	g := spec.GroupOf(spec.TagValue(&h.Endpoint))
 	return g < 0 || spec.Groups[g].Share == 0
 }
 
 // describeShare describes h's group in the split, the group's share, and who set it. s must have a split.
 func (s Service) describeShare(h *Endpoint) string {
 	spec := s.Split.Override.Split
-	text := spec.Name(noGroup) + " gets no requests"
-	if g := spec.Of(spec.Value(&h.Endpoint)); g >= 0 {
-		text = spec.Name(g) + " gets " + spec.Groups[g].Share.String() + " of the requests"
+	text := spec.GroupName(noGroup) + " gets no requests"
+	if g := spec.GroupOf(spec.TagValue(&h.Endpoint)); g >= 0 {
+		text = spec.GroupName(g) + " gets " + spec.Groups[g].Share.String() + " of the requests"
 	}
 	if set := attribution(s.Split.Override); set != "" {
 		text += ", as set" + set

@@ -58,7 +58,7 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 		s.Shares[g] = split.Share(share*float64(split.Whole-s.Dropped) + 0.5)
 		want := s.Override.Split.Groups[g].Share
 		off := max(s.Shares[g], want) - min(s.Shares[g], want)
-		s.Uneven = s.Uneven || allGroupsServed && !s.Off && off > want/10
+		s.Uneven = s.Uneven || allGroupsServed && !s.Imprecise && off > want/10
 	}
 }
 

@@ -29,7 +29,7 @@ func (r *Ramps) errors(s registry.Service, ramp override.Ramp) string {
 	var lately, all [2]split.Requests // of the new group, and of the others
 	for h := range s.EachServed() {
 		of, n, was := 1, ended[h.Addr], since.before[h.Addr]
-		if ramp.Split.Of(ramp.Split.Value(&h.Endpoint)) == 0 {
+		if ramp.Split.GroupOf(ramp.Split.TagValue(&h.Endpoint)) == 0 {
 			of = 0
 		}
 		if n.AllDone < was.AllDone { // all clients had left
@@ -40,7 +40,7 @@ func (r *Ramps) errors(s registry.Service, ramp override.Ramp) string {
 		lately[of] = lately[of].Plus(min(n.Done, done), min(n.Failed, failed))
 	}
 	for _, of := range [][2]split.Requests{lately, all} {
-		if ramp.Split.Ramp.Fails(of[0], of[1]) {
+		if ramp.Split.Ramp.IsFailing(of[0], of[1]) {
 			return fmt.Sprintf("%d of its last %d requests failed", of[0].Failed, of[0].Done)
 		}
 	}

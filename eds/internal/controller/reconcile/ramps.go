@@ -103,13 +103,13 @@ func (r *Ramps) look(snap *registry.Snapshot) {
 
 // next takes a step of a ramp, if it is due and nothing is in its way.
 func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Position) split.Position {
-	now := split.Now{
-		Elapsed: ramp.Elapsed, Course: ramp.Course, Back: ramp.Rollback != nil,
-		Acked: func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
-		Met:   func() bool { return !snap.Isolated && r.Met() },
+	now := split.Observation{
+		Elapsed: ramp.Elapsed, Course: ramp.Course, RolledBack: ramp.Rollback != nil,
+		Acked:          func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
+		PeersReachable: func() bool { return !snap.Isolated && r.Met() },
 	}
-	if at.Step != split.Back && !now.Back {
-		now.Trouble = r.trouble(snap, ramp)
+	if at.Step != split.RolledBack && !now.RolledBack {
+		now.AbortReason = r.trouble(snap, ramp)
 	}
 	next, order, why := at.Next(ramp.Split.Ramp, now)
 	if next.Step != at.Step || next.Course != at.Course {
@@ -123,7 +123,7 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 	switch order {
 	case split.Pause:
 		err = r.Overrides.ControlRamp(ramp, false, split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.SystemActor, why)
-	case split.TakeBack:
+	case split.RollBack:
 		err = r.Overrides.ControlRamp(ramp, true, split.Course{}, override.SystemActor, why)
 	case split.None:
 		return next
@@ -132,7 +132,7 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 		r.again.Warn("a ramp could not be stopped at the other EDS servers; trying again", "service", ramp.Service, "err", err)
 		return at
 	}
-	if order == split.TakeBack {
+	if order == split.RollBack {
 		r.Logger.Warn("ramp taken back", "service", ramp.Service, "reason", why)
 	} else {
 		r.Logger.Warn("ramp paused", "service", ramp.Service, "reason", why, "continue", "rollcall ramp go "+ramp.Service)
@@ -151,12 +151,12 @@ func (r *Ramps) unwritten(ramp override.Ramp, err error) error {
 }
 
 func (r *Ramps) told(ramp override.Ramp, next split.Position) {
-	if next.Step == split.Back {
+	if next.Step == split.RolledBack {
 		r.again.Info("the new group of a ramp has no requests any more", "service", ramp.Service)
 		return
 	}
-	s := ramp.Split.At(next.Step)
-	r.Logger.Info("ramp has another step", "service", ramp.Service, "group", s.Name(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
+	s := ramp.Split.AtStep(next.Step)
+	r.Logger.Info("ramp has another step", "service", ramp.Service, "group", s.GroupName(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
 }
 
 // trouble says for what a ramp is to be taken back; "" for nothing.
@@ -187,7 +187,7 @@ func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
 // failing names an endpoint of the new group that went down since the ramp was made.
 func failing(s registry.Service, by *split.Split, made time.Time) string {
 	for h := range s.Each() {
-		if h.IsDown() && h.State != registry.StateDamped && h.Since.After(made) && by.Of(by.Value(&h.Endpoint)) == 0 {
+		if h.IsDown() && h.State != registry.StateDamped && h.Since.After(made) && by.GroupOf(by.TagValue(&h.Endpoint)) == 0 {
 			return fmt.Sprintf("endpoint %s is %s", h.Addr, h.State)
 		}
 	}

@@ -48,7 +48,7 @@ func startRamp(t *testing.T) *ramping {
 	r := &ramping{T: t, client: "edge-1", db: db, store: store, snap: registrytest.Settled(web)}
 	_, _, err = store.Edit(override.Edit{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Change: func(o override.Override, _ bool) (override.Override, error) {
 		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{
-			Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}, AbortOn: split.Aborts(), MaxErrors: split.DefaultMaxErrors,
+			Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}, AbortOn: split.AbortConditions(), MaxErrors: split.DefaultMaxErrors,
 		}}
 		return o, nil
 	}})
@@ -114,8 +114,8 @@ func TestRampPausesForAllWhereClientsOrServersAreMissing(t *testing.T) {
 		missing  func(*ramping)
 		patience time.Duration
 	}{
-		"clients": {func(r *ramping) { r.behind = true }, split.PatienceWithClients},
-		"servers": {func(r *ramping) { r.alone = true }, split.PatienceWithServers},
+		"clients": {func(r *ramping) { r.behind = true }, split.ClientAckTimeout},
+		"servers": {func(r *ramping) { r.alone = true }, split.PeerTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -173,7 +173,7 @@ func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
 		done += 4
 		r.after(time.Second, 0)
 		done++
-		r.after(time.Second, split.Back)
+		r.after(time.Second, split.RolledBack)
 	})
 }
 
@@ -195,11 +195,11 @@ func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 				r := startRamp(t)
 				r.after(61*time.Second, 1)
 				trouble(r)
-				if ramp := r.after(time.Second, split.Back); ramp.Rollback == nil || ramp.Rollback.Reason != name {
+				if ramp := r.after(time.Second, split.RolledBack); ramp.Rollback == nil || ramp.Rollback.Reason != name {
 					t.Errorf("it was taken back for %+v", ramp.Rollback)
 				}
 				r.snap, r.nack, r.failed = registrytest.Settled(registrytest.Service("web", "10.0.0.1:80")), nil, 0
-				r.after(time.Hour, split.Back)
+				r.after(time.Hour, split.RolledBack)
 			})
 		})
 	}
@@ -217,7 +217,7 @@ func TestRampIsTakenBackAsSoonAsAnEndpointDies(t *testing.T) {
 		time.Sleep(time.Second + rampsEvery/2)
 		r.ramps.Update(registrytest.Settled(r.withDead()))
 		synctest.Wait()
-		if ramp, _ := r.store.Ramp("web"); ramp.Position.Step != split.Back {
+		if ramp, _ := r.store.Ramp("web"); ramp.Position.Step != split.RolledBack {
 			t.Errorf("it waits at step %d", ramp.Position.Step)
 		}
 	})
@@ -229,10 +229,10 @@ func TestRampIsTakenBackEvenIfTheDiskFails(t *testing.T) {
 		r.after(61*time.Second, 1)
 		_ = r.db.Close()
 		r.nack = &ledger.NACK{At: time.Now()}
-		if ramp := r.after(time.Second, split.Back); ramp.Rollback == nil || len(r.store.TakeMade()) == 0 {
+		if ramp := r.after(time.Second, split.RolledBack); ramp.Rollback == nil || len(r.store.TakeMade()) == 0 {
 			t.Errorf("the other EDS servers receive nothing of it: %+v", ramp.Rollback)
 		}
-		if list, _ := r.store.Active(); list[0].Step != split.Back {
+		if list, _ := r.store.Active(); list[0].Step != split.RolledBack {
 			t.Errorf("%+v is in force", list)
 		}
 	})
@@ -243,7 +243,7 @@ func TestRampThatCannotBeStoppedIsLoggedOnceAMinute(t *testing.T) {
 		r := startRamp(t)
 		r.client = strings.Repeat("\x01", 256) // the reason is longer than an override may have
 		r.nack = &ledger.NACK{At: time.Now().Add(time.Second)}
-		r.after(30*time.Second, split.Back)
+		r.after(30*time.Second, split.RolledBack)
 		if lines := strings.Count(r.log.String(), "\n"); lines != 2 { // that the group has no requests, and that others do not know
 			t.Errorf("%d lines are logged:\n%.2000s", lines, r.log.String())
 		}

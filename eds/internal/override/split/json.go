@@ -12,7 +12,7 @@ import (
 
 // FromJSON converts the JSON form of a split, which is used in the API, on the wire and on disk. The caller must still
 // call Check.
-func Of(j client.Split) (*Split, error) {
+func FromJSON(j client.Split) (*Split, error) {
 	s := &Split{Tag: j.Tag, Overflow: j.Overflow}
 	for _, value := range slices.Sorted(maps.Keys(j.Shares)) {
 		s.Groups = append(s.Groups, Group{Value: value})
@@ -78,11 +78,11 @@ func (s *Split) JSON() *client.Split {
 			j.MaxErrors = new(s.Ramp.MaxErrors.Percent())
 		}
 		for _, step := range s.Ramp.Steps {
-			last := ""
+			duration := ""
 			if step.For > 0 {
-				last = step.For.String()
+				duration = step.For.String()
 			}
-			j.Ramp = append(j.Ramp, client.Step{Share: step.Share.Percent(), For: last})
+			j.Ramp = append(j.Ramp, client.Step{Share: step.Share.Percent(), For: duration})
 		}
 	}
 	return j
@@ -94,7 +94,7 @@ func (s *Split) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &j); err != nil {
 		return err
 	}
-	read, err := Of(j)
+	read, err := FromJSON(j)
 	if err == nil {
 		*s = *read
 	}

@@ -7,65 +7,65 @@ type Position struct {
 	Step   int    `json:"Step"` // RolledBack after a rollback.
 	Course Course `json:"Course"`
 
-	waits time.Duration // The ramp's age when this server began to wait at a due step, or 0 if it is not waiting.
+	waitingSince time.Duration // The ramp's age when this server began to wait at a due step, or 0 if it is not waiting.
 }
 
 // How long a server waits for clients or for other servers at a due step, before it pauses the ramp everywhere.
 const (
-	PatienceWithClients = 10 * time.Second
-	PatienceWithServers = time.Minute
+	ClientAckTimeout = 10 * time.Second
+	PeerTimeout      = time.Minute
 )
 
 // Observation is what a server knows about a ramp at one moment.
-type Now struct {
-	Elapsed time.Duration // Time since the ramp was created.
-	Course  Course        // The replicated course.
-	Back    bool          // A server or an operator has rolled the ramp back.
-	Trouble string        // Why the ramp must be rolled back, or "" if nothing is wrong.
+type Observation struct {
+	Elapsed     time.Duration // Time since the ramp was created.
+	Course      Course        // The replicated course.
+	RolledBack  bool          // A server or an operator has rolled the ramp back.
+	AbortReason string        // Why the ramp must be rolled back, or "" if nothing is wrong.
 
 	// These functions are called only when a step is due.
-	Acked func() bool // Reports whether this server's clients have acknowledged the previous step.
-	Met   func() bool // Reports whether all other EDS servers respond.
+	Acked          func() bool // Reports whether this server's clients have acknowledged the previous step.
+	PeersReachable func() bool // Reports whether all other EDS servers respond.
 }
 
 // Command is a change to a ramp that one server replicates to all others.
-type Order int
+type Command int
 
 // The commands that Position.Next can return.
 const (
-	None Order = iota
+	None Command = iota
 	Pause
-	TakeBack
+	RollBack
 )
 
 // Next is the ramp's state machine. It returns the server's new position, and a command for all servers with its
 // reason. Steps are taken one at a time and never early. An operator's change of course takes precedence over the
 // schedule.
-func (p Position) Next(r *Ramp, now Now) (Position, Order, string) {
-	due, _ := r.Due(now.Course, now.Elapsed)
+func (p Position) Next(r *Ramp, obs Observation) (Position, Command, string) {
+	due, _ := r.Due(obs.Course, obs.Elapsed)
 	switch {
-	case p.Step == Back:
+	case p.Step == RolledBack:
 		return p, None, ""
-	case now.Back:
-		return Position{Step: Back, Course: now.Course}, None, ""
-	case now.Trouble != "":
-		return Position{Step: Back, Course: now.Course}, TakeBack, now.Trouble
-	case p.Course != now.Course:
-		return Position{Step: now.Course.Step, Course: now.Course}, None, ""
+	case obs.RolledBack:
+		return Position{Step: RolledBack, Course: obs.Course}, None, ""
+	case obs.AbortReason != "":
+		return Position{Step: RolledBack, Course: obs.Course}, RollBack, obs.AbortReason
+	case p.Course != obs.Course:
+		return Position{Step: obs.Course.Step, Course: obs.Course}, None, ""
 	case due <= p.Step:
-		p.waits = 0
+		p.waitingSince = 0
 		return p, None, ""
 	}
-	if p.waits == 0 {
-		p.waits = now.Elapsed
+	if p.waitingSince == 0 {
+		p.waitingSince = obs.Elapsed
 	}
-	switch waited := now.Elapsed - p.waits; {
-	case !now.Acked():
-		if waited >= PatienceWithClients {
+	switch waited := obs.Elapsed - p.waitingSince; {
+	case !obs.Acked():
+		if waited >= ClientAckTimeout {
 			return p, Pause, "clients have not acknowledged the last step"
 		}
-	case !now.Met():
-		if waited >= PatienceWithServers {
+	case !obs.PeersReachable():
+		if waited >= PeerTimeout {
 			return p, Pause, "another EDS server does not answer"
 		}
 	default:

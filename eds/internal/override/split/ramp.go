@@ -11,8 +11,8 @@ import (
 
 // The limits of a ramp.
 const (
-	MaxSteps = 50
-	maxFor   = 30 * 24 * time.Hour // For all steps together.
+	MaxSteps        = 50
+	maxRampDuration = 30 * 24 * time.Hour // For all steps together.
 )
 
 // The conditions on which a ramp can be rolled back automatically.
@@ -24,7 +24,7 @@ const (
 )
 
 // AbortConditions returns all valid values for Ramp.AbortOn.
-func Aborts() []string { return []string{AbortGuard, AbortEndpoint, AbortNACK, AbortErrors} }
+func AbortConditions() []string { return []string{AbortGuard, AbortEndpoint, AbortNACK, AbortErrors} }
 
 // Ramp shifts traffic to the first group of a Split in timed steps.
 type Ramp struct {
@@ -46,16 +46,16 @@ func (r Requests) Plus(done, failed uint64) Requests {
 
 // To rule out chance, a group needs at least minFailures failures, and this many standard deviations more than allowed.
 const (
-	fewErrors  = 5
-	deviations = 3
+	minFailures = 5
+	deviations  = 3
 )
 
 // IsFailing reports whether a group's error rate is significantly above MaxErrors. The rate must also be at least twice
 // that of the other endpoints, because a fault that affects all of them is not the group's. The higher the error rate,
 // the fewer requests are needed.
-func (r *Ramp) Fails(group, others Requests) bool {
+func (r *Ramp) IsFailing(group, others Requests) bool {
 	allowed := float64(group.Done) * float64(r.MaxErrors) / float64(Whole)
-	return group.Failed >= fewErrors && float64(group.Failed) > allowed+deviations*math.Sqrt(allowed) &&
+	return group.Failed >= minFailures && float64(group.Failed) > allowed+deviations*math.Sqrt(allowed) &&
 		// Floating point, because counts over months could overflow.
 		float64(group.Failed)*float64(others.Done) >= 2*float64(others.Failed)*float64(group.Done)
 }
@@ -67,7 +67,7 @@ type Step struct {
 }
 
 // RolledBack is the step number of a ramp that was rolled back. The ramped group then gets no traffic.
-const Back = -1
+const RolledBack = -1
 
 func (s *Split) checkRamp() error {
 	r := s.Ramp
@@ -85,35 +85,35 @@ func (s *Split) checkRamp() error {
 		switch {
 		case step.Share > Whole:
 			return fmt.Errorf("step %d of the ramp has %s: want at most 100 %%", i+1, step.Share)
-		case (step.For > 0) != (i < last) || step.For > maxFor:
+		case (step.For > 0) != (i < last) || step.For > maxRampDuration:
 			return errors.New("each step of a ramp but the last wants a duration, such as 5%/10m")
 		}
 		total += step.For
 	}
-	if total > maxFor {
-		return fmt.Errorf("the ramp takes %s: want at most %s", total, maxFor)
+	if total > maxRampDuration {
+		return fmt.Errorf("the ramp takes %s: want at most %s", total, maxRampDuration)
 	}
 	if s.Groups[0].Share != r.Steps[last].Share {
-		return fmt.Errorf("the share of %s is %s: want that of the last step, %s", s.Name(0), s.Groups[0].Share, r.Steps[last].Share)
+		return fmt.Errorf("the share of %s is %s: want that of the last step, %s", s.GroupName(0), s.Groups[0].Share, r.Steps[last].Share)
 	}
 	if r.MaxErrors > Whole {
 		return fmt.Errorf("max_errors is %s: want at most 100 %%", r.MaxErrors)
 	}
 	for _, on := range r.AbortOn {
-		if !slices.Contains(Aborts(), on) {
-			return fmt.Errorf("abort_on has %q: want %s", on, strings.Join(Aborts(), ", "))
+		if !slices.Contains(AbortConditions(), on) {
+			return fmt.Errorf("abort_on has %q: want %s", on, strings.Join(AbortConditions(), ", "))
 		}
 	}
 	return nil
 }
 
 // AtStep returns s with the shares of the given step. It returns s itself if there is no ramp.
-func (s *Split) At(step int) *Split {
+func (s *Split) AtStep(step int) *Split {
 	if s.Ramp == nil {
 		return s
 	}
 	share := Share(0)
-	if step != Back {
+	if step != RolledBack {
 		share = s.Ramp.Steps[min(step, len(s.Ramp.Steps)-1)].Share
 	}
 	at := *s

@@ -55,7 +55,7 @@ func TestAGroupFailsOnlyWhereTheOthersDoNot(t *testing.T) {
 		{Requests{100, 100}, Requests{}, true},
 		{Requests{5e9, 5e8}, Requests{20e9, 20e8}, false}, // as often as the others, for months
 	} {
-		if r.Fails(tt.group, tt.others) != tt.fails {
+		if r.IsFailing(tt.group, tt.others) != tt.fails {
 			t.Errorf("%+v beside %+v: want %t", tt.group, tt.others, tt.fails)
 		}
 	}
@@ -66,8 +66,8 @@ func TestSharesFollowTheStep(t *testing.T) {
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
 	}
-	for step, want := range map[int]Share{0: 5_000, 1: 25_000, 3: Whole, Back: 0} {
-		if at := s.At(step); at.Groups[0].Share != want || at.Groups[1].Share != Whole-want {
+	for step, want := range map[int]Share{0: 5_000, 1: 25_000, 3: Whole, RolledBack: 0} {
+		if at := s.AtStep(step); at.Groups[0].Share != want || at.Groups[1].Share != Whole-want {
 			t.Errorf("step %d: %s", step, at)
 		}
 	}
@@ -124,26 +124,26 @@ func TestNoServerIsAheadOfTimeOrGoesBackWithoutACause(t *testing.T) {
 			case "partition":
 				s.alone = !s.alone
 			case "pause":
-				if s.Step != Back {
+				if s.Step != RolledBack {
 					order(s, Course{Step: s.Step, At: s.elapsed, Paused: true})
 				}
 			case "go":
-				if s.Step != Back && s.Step < len(r.Steps)-1 {
+				if s.Step != RolledBack && s.Step < len(r.Steps)-1 {
 					order(s, Course{Step: s.Step + 1, At: s.elapsed})
 				}
 			case "back":
 				s.back = true
 			}
 			was := s.Position
-			next, does, why := was.Next(r, Now{
-				Elapsed: s.elapsed, Course: s.course, Back: s.back, Acked: func() bool { return !s.behind }, Met: func() bool { return !s.alone },
+			next, does, why := was.Next(r, Observation{
+				Elapsed: s.elapsed, Course: s.course, RolledBack: s.back, Acked: func() bool { return !s.behind }, PeersReachable: func() bool { return !s.alone },
 			})
 			s.Position = next
 			due, _ := r.Due(s.course, s.elapsed)
 			switch {
 			case next.Step > due:
 				t.Fatalf("step %d where %d is due: %+v", next.Step, due, s)
-			case was.Step == Back && next.Step != Back:
+			case was.Step == RolledBack && next.Step != RolledBack:
 				t.Fatalf("a rollback is not final: %+v", s)
 			case next.Step < was.Step && !s.back && was.Course == s.course:
 				t.Fatalf("back from step %d without a cause: %+v", was.Step, s)
@@ -161,8 +161,8 @@ func TestNoServerIsAheadOfTimeOrGoesBackWithoutACause(t *testing.T) {
 
 func TestARampWaitsForItsClientsAndThenPauses(t *testing.T) {
 	r, behind := climb().Ramp, true
-	at := func(p Position, elapsed time.Duration) (Position, Order) {
-		next, order, _ := p.Next(r, Now{Elapsed: elapsed, Acked: func() bool { return !behind }, Met: func() bool { return true }})
+	at := func(p Position, elapsed time.Duration) (Position, Command) {
+		next, order, _ := p.Next(r, Observation{Elapsed: elapsed, Acked: func() bool { return !behind }, PeersReachable: func() bool { return true }})
 		return next, order
 	}
 	p, order := at(Position{}, time.Minute)
@@ -183,11 +183,11 @@ func TestARampWaitsForItsClientsAndThenPauses(t *testing.T) {
 
 func TestTroubleTakesARampBackForGood(t *testing.T) {
 	r := climb().Ramp
-	p, order, why := Position{Step: 2}.Next(r, Now{Elapsed: 2 * time.Minute, Trouble: "an endpoint is dead"})
-	if p.Step != Back || order != TakeBack || why != "an endpoint is dead" {
+	p, order, why := Position{Step: 2}.Next(r, Observation{Elapsed: 2 * time.Minute, AbortReason: "an endpoint is dead"})
+	if p.Step != RolledBack || order != RollBack || why != "an endpoint is dead" {
 		t.Fatalf("%+v, %d, %s", p, order, why)
 	}
-	if p, order, _ = p.Next(r, Now{Elapsed: time.Hour, Course: Course{Step: 3}}); p.Step != Back || order != None {
+	if p, order, _ = p.Next(r, Observation{Elapsed: time.Hour, Course: Course{Step: 3}}); p.Step != RolledBack || order != None {
 		t.Errorf("%+v, %d", p, order)
 	}
 }

@@ -62,7 +62,7 @@ func (s *Split) Check() error {
 		case !g.Rest && i > 0 && s.Groups[i-1].Value >= g.Value:
 			return fmt.Errorf("groups are not sorted, or %q is given twice", g.Value)
 		case g.Share > Whole:
-			return fmt.Errorf("the share of %s is %s: want at most 100 %%", s.Name(i), g.Share)
+			return fmt.Errorf("the share of %s is %s: want at most 100 %%", s.GroupName(i), g.Share)
 		}
 		sum += g.Share
 	}
@@ -73,7 +73,7 @@ func (s *Split) Check() error {
 }
 
 // GroupOf returns the index of the group for a tag value, or -1 if there is none.
-func (s *Split) Of(value string) int {
+func (s *Split) GroupOf(value string) int {
 	for i, g := range s.Groups {
 		if g.Rest || g.Value == value {
 			return i
@@ -89,7 +89,7 @@ func (s *Split) SameGroups(o *Split) bool {
 }
 
 // TagValue returns e's value for the tag that s groups by.
-func (s *Split) Value(e *fleet.Endpoint) string {
+func (s *Split) TagValue(e *fleet.Endpoint) string {
 	switch s.Tag {
 	case "az":
 		return e.Locality.Zone
@@ -103,7 +103,7 @@ func (s *Split) Value(e *fleet.Endpoint) string {
 }
 
 // GroupName describes a group for display. A negative index stands for the endpoints that are in no group.
-func (s *Split) Name(group int) string {
+func (s *Split) GroupName(group int) string {
 	if group < 0 || s.Groups[group].Rest {
 		return "the rest"
 	}
@@ -114,7 +114,7 @@ func (s *Split) Name(group int) string {
 func (s *Split) String() string {
 	parts := make([]string, len(s.Groups))
 	for i, g := range s.Groups {
-		parts[i] = s.Name(i) + " " + g.Share.String()
+		parts[i] = s.GroupName(i) + " " + g.Share.String()
 	}
 	return strings.Join(parts, ", ")
 }

@@ -63,13 +63,13 @@ func groupsGetTheirShares(t *rapid.T) {
 	for g, group := range s.Groups {
 		want := float64(group.Share) / float64(present)
 		off := max(want*0.0011, ofAll(0.00012, r))
-		if got[g] > 0 && !r.Off && (got[g] < want-off || got[g] > want+off) {
-			t.Fatalf("%s gets %.5f, want %.5f", s.Name(g), got[g], want)
+		if got[g] > 0 && !r.Imprecise && (got[g] < want-off || got[g] > want+off) {
+			t.Fatalf("%s gets %.5f, want %.5f", s.GroupName(g), got[g], want)
 		}
 	}
 	for i, e := range list { // who weighs more than another of its group still does
 		for j := range list[:i] {
-			if o := list[j]; !r.Off && o.Group == e.Group && o.Weight > e.Weight && r.Weights[j]+1 < r.Weights[i] {
+			if o := list[j]; !r.Imprecise && o.Group == e.Group && o.Weight > e.Weight && r.Weights[j]+1 < r.Weights[i] {
 				t.Fatalf("own weights %d and %d became %d and %d", o.Weight, e.Weight, r.Weights[j], r.Weights[i])
 			}
 		}
@@ -101,13 +101,13 @@ func TestSharesAreMonotoneInTheMembers(t *testing.T) {
 		s, list := draw(t)
 		more := append(slices.Clone(list), Endpoint{list[0].Group, 1})
 		was, now := s.Weigh(list), s.Weigh(more)
-		if was.Off || now.Off {
+		if was.Imprecise || now.Imprecise {
 			return
 		}
 		before, after := parts(len(s.Groups), list, was.Weights), parts(len(s.Groups), more, now.Weights)
 		for g := range before {
 			if off := max(before[g]*0.003, ofAll(0.0003, was)); after[g] < before[g]-off || after[g] > before[g]+off {
-				t.Fatalf("%s: %.5f, then %.5f", s.Name(g), before[g], after[g])
+				t.Fatalf("%s: %.5f, then %.5f", s.GroupName(g), before[g], after[g])
 			}
 		}
 		least := ofAll(0.0003, was)
@@ -127,7 +127,7 @@ func TestSharesAreMonotoneInTheMembers(t *testing.T) {
 				return sum
 			}
 			if was, now := of(was.Weights)/total(was.Weights), of(now.Weights)/total(now.Weights); now > was+max(was*0.003, least) {
-				t.Fatalf("the same endpoints of %s get %.5f, then %.5f", s.Name(g), was, now)
+				t.Fatalf("the same endpoints of %s get %.5f, then %.5f", s.GroupName(g), was, now)
 			}
 		}
 	})
@@ -168,10 +168,10 @@ func TestOneOfManyLeavesAllWeights(t *testing.T) {
 func TestWhatWeightsCannotReachIsReported(t *testing.T) {
 	s := &Split{Tag: "version", Groups: []Group{{Value: "1", Share: 99_900}, {Value: "2", Share: 100}}}
 	r := s.Weigh(members(1, 1000))
-	if !r.Off || r.Shares[1] < 1500 || r.Shares[1] > 3500 {
+	if !r.Imprecise || r.Shares[1] < 1500 || r.Shares[1] > 3500 {
 		t.Errorf("%+v", r.Shares)
 	}
-	if r := s.Weigh(members(1, 30)); r.Off {
+	if r := s.Weigh(members(1, 30)); r.Imprecise {
 		t.Errorf("off although it can be reached: %+v", r.Shares)
 	}
 }
@@ -188,7 +188,7 @@ func TestTheShareOfAnEmptyGroupIsDroppedUnlessItOverflows(t *testing.T) {
 }
 
 func TestTheRestTakesTheRequestsOfARampWithoutEndpoints(t *testing.T) {
-	s := climb().At(1)
+	s := climb().AtStep(1)
 	if r := s.Weigh([]Endpoint{{Group: 1, Weight: 1}}); r.Dropped != 0 || r.Shares[1] != Whole {
 		t.Errorf("%+v", r)
 	}

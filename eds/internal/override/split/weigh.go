@@ -19,12 +19,12 @@ type Result struct {
 	Shares  []Share  // The share that each group actually gets.
 	Dropped Share    // The share of the groups without endpoints, unless it goes to the others.
 	// A group misses its share by more than absoluteTolerance, because weights have a limited range.
-	Off bool
+	Imprecise bool
 }
 
 const (
-	tolerance = 1000 // Acceptable error in a group's share, in millionths of that share.
-	coarse    = 10   // Acceptable error where relativeTolerance cannot be met: 0.01% of all requests.
+	relativeTolerance = 1000 // Acceptable error in a group's share, in millionths of that share.
+	absoluteTolerance = 10   // Acceptable error where relativeTolerance cannot be met: 0.01% of all requests.
 )
 
 // scales are the scale factors that Weigh tries, as powers of two. A factor is the weight of an endpoint in the largest
@@ -35,48 +35,48 @@ var scales = [...]int{10, 13, 15, 7, 4, 1, -2, -5, -8, -11, -14}
 // Weigh computes the weight of each endpoint. Rounding errors are carried from one endpoint to the next, so that each
 // group's sum is right. Equal endpoints may therefore get slightly different weights, depending on their order.
 func (s *Split) Weigh(endpoints []Endpoint) Result {
-	own := make([]uint64, len(s.Groups))
+	groupWeights := make([]uint64, len(s.Groups))
 	for _, e := range endpoints {
-		own[e.Group] += uint64(e.Weight)
+		groupWeights[e.Group] += uint64(e.Weight)
 	}
-	first, present := 0, Share(0)
+	largest, present := 0, Share(0)
 	for g, group := range s.Groups {
-		if own[g] == 0 {
+		if groupWeights[g] == 0 {
 			continue
 		}
 		present += group.Share
-		if own[first] == 0 || group.Share >= s.Groups[first].Share {
-			first = g
+		if groupWeights[largest] == 0 || group.Share >= s.Groups[largest].Share {
+			largest = g
 		}
 	}
-	best, least := Result{Shares: make([]Share, len(s.Groups))}, uint64(math.MaxUint64)
+	best, leastError := Result{Shares: make([]Share, len(s.Groups))}, uint64(math.MaxUint64)
 	if present == 0 {
 		return best
 	}
 	for _, scale := range scales {
-		weights, sums := s.weights(endpoints, own, first, scale)
-		if off := s.off(sums, present); off < least {
-			best.Weights, least = weights, off
-			s.reached(&best, sums, present)
+		weights, sums := s.weights(endpoints, groupWeights, largest, scale)
+		if deviation := s.maxError(sums, present); deviation < leastError {
+			best.Weights, leastError = weights, deviation
+			s.fillShares(&best, sums, present)
 		}
-		if least <= tolerance {
+		if leastError <= relativeTolerance {
 			return best
 		}
 	}
 	all := Whole - best.Dropped
 	for g, group := range s.Groups {
 		want := Share(uint64(group.Share) * uint64(all) / uint64(present))
-		best.Off = best.Off || own[g] > 0 && max(best.Shares[g], want)-min(best.Shares[g], want) > coarse
+		best.Imprecise = best.Imprecise || groupWeights[g] > 0 && max(best.Shares[g], want)-min(best.Shares[g], want) > absoluteTolerance
 	}
 	return best
 }
 
 // weights scales the endpoints' own weights, and also returns their sum for each group.
-func (s *Split) weights(endpoints []Endpoint, own []uint64, first, scale int) (weights []uint32, sums []uint64) {
+func (s *Split) weights(endpoints []Endpoint, groupWeights []uint64, largest, scale int) (weights []uint32, sums []uint64) {
 	factors := make([]factor, len(s.Groups))
 	for g, group := range s.Groups {
-		if own[g] > 0 {
-			factors[g] = ratio(uint64(group.Share)*own[first], uint64(s.Groups[first].Share)*own[g]).shift(scale)
+		if groupWeights[g] > 0 {
+			factors[g] = ratio(uint64(group.Share)*groupWeights[largest], uint64(s.Groups[largest].Share)*groupWeights[g]).shift(scale)
 		}
 	}
 	weights, sums = make([]uint32, len(endpoints)), make([]uint64, len(s.Groups))
@@ -92,7 +92,7 @@ func (s *Split) weights(endpoints []Endpoint, own []uint64, first, scale int) (w
 }
 
 // maxError returns the largest relative error in any group's share, in millionths.
-func (s *Split) off(sums []uint64, present Share) (most uint64) {
+func (s *Split) maxError(sums []uint64, present Share) (worst uint64) {
 	total := sum(sums)
 	if total > math.MaxUint32 { // Envoy sums weights in 32 bits.
 		return math.MaxUint64 - 1
@@ -101,20 +101,20 @@ func (s *Split) off(sums []uint64, present Share) (most uint64) {
 		if sums[g] == 0 {
 			continue
 		}
-		is, want := sums[g]*uint64(present), total*uint64(group.Share)
-		high, low := bits.Mul64(max(is, want)-min(is, want), 1_000_000)
+		actual, want := sums[g]*uint64(present), total*uint64(group.Share)
+		high, low := bits.Mul64(max(actual, want)-min(actual, want), 1_000_000)
 		if high >= want {
 			return math.MaxUint64 - 1
 		}
-		by, _ := bits.Div64(high, low, want)
-		most = max(most, by)
+		deviation, _ := bits.Div64(high, low, want)
+		worst = max(worst, deviation)
 	}
-	return most
+	return worst
 }
 
 // fillShares computes the share that each group gets. If a ramp's group has no endpoints, its share is not dropped. It
 // goes back to the other endpoints, which had it before the ramp.
-func (s *Split) reached(r *Result, sums []uint64, present Share) {
+func (s *Split) fillShares(r *Result, sums []uint64, present Share) {
 	all := Whole
 	if !s.Overflow && (s.Ramp == nil || sums[0] > 0) {
 		all, r.Dropped = present, Whole-present
@@ -125,8 +125,8 @@ func (s *Split) reached(r *Result, sums []uint64, present Share) {
 	}
 }
 
-func sum(of []uint64) (total uint64) {
-	for _, n := range of {
+func sum(values []uint64) (total uint64) {
+	for _, n := range values {
 		total += n
 	}
 	return total
@@ -136,33 +136,33 @@ func sum(of []uint64) (total uint64) {
 // factor as it is, and large factors are integers. Hardware floating point is avoided because its rounding can differ
 // between processors.
 type factor struct {
-	digits   uint64
+	mantissa uint64
 	exponent int
 }
 
-const digits = 11
+const mantissaBits = 11
 
 // ratio returns a / b. Both must be between 1 and 2^51.
 func ratio(a, b uint64) factor {
 	exponent := 0
-	for ; a < b<<(digits-1); a <<= 1 {
+	for ; a < b<<(mantissaBits-1); a <<= 1 {
 		exponent--
 	}
-	for ; a >= b<<digits; b <<= 1 {
+	for ; a >= b<<mantissaBits; b <<= 1 {
 		exponent++
 	}
 	return factor{(a + b/2) / b, exponent}
 }
 
-func (f factor) shift(by int) factor { return factor{f.digits, f.exponent + by} }
+func (f factor) shift(by int) factor { return factor{f.mantissa, f.exponent + by} }
 
 // times returns n × f, rounded. n must be below 2^40. Products far beyond the range of weights are capped.
 func (f factor) times(n uint64) uint64 {
 	if f.exponent >= 0 {
-		return n * f.digits << min(f.exponent, 12)
+		return n * f.mantissa << min(f.exponent, 12)
 	}
 	if f.exponent < -63 {
 		return 0
 	}
-	return (n*f.digits + 1<<(-f.exponent-1)) >> -f.exponent
+	return (n*f.mantissa + 1<<(-f.exponent-1)) >> -f.exponent
 }

@@ -112,18 +112,18 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 func (s *statusBuilder) checkRamps(in Input) {
 	notes := 0
 	for _, r := range in.Ramps {
-		group := r.Service + ": " + sanitize.Clean(r.Split.Name(0))
+		group := r.Service + ": " + sanitize.Clean(r.Split.GroupName(0))
 		switch {
 		case r.Rollback != nil && r.Rollback.Actor == override.SystemActor:
 			f := client.Finding{
 				Service: r.Service,
-				Name:    r.Split.Name(0),
+				Name:    r.Split.GroupName(0),
 				Since:   r.Rollback.Since,
 				Command: "rollcall hosts " + shellQuote(r.Service),
 			}
 			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s", group, roundDuration(in.Now.Sub(r.Rollback.Since)), sanitize.Clean(r.Rollback.Reason))
 			svc, _ := in.Snapshot.Find(r.Service)
-			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.Of(r.Split.Value(&e.Endpoint)) == 0 }
+			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.GroupOf(r.Split.TagValue(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
 				f.Text += "; stop its endpoints, or try again with rollcall split"
 				s.addProblem(KindRampStopped, f)
@@ -139,7 +139,7 @@ func (s *statusBuilder) checkRamps(in Input) {
 		case r.Rollback == nil && r.Course.Paused && r.CourseChange != nil && r.CourseChange.Actor == override.SystemActor:
 			s.addProblem(KindRampStopped, client.Finding{
 				Service: r.Service,
-				Name:    r.Split.Name(0),
+				Name:    r.Split.GroupName(0),
 				Since:   r.CourseChange.Since,
 				Text:    fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s", group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason)),
 				Command: "rollcall clients",

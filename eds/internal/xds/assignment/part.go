@@ -171,7 +171,7 @@ func (a *Aperture) groupEndpoints(endpoints []Endpoint) []aperture.Endpoint {
 	for i, h := range endpoints {
 		k := groupKey{Locality: h.Locality, canary: h.Canary}
 		if a.Split != nil {
-			k.share = a.Split.Of(a.Split.Value(&h.Endpoint.Endpoint))
+			k.share = a.Split.GroupOf(a.Split.TagValue(&h.Endpoint.Endpoint))
 		}
 		for _, tag := range a.Tags {
 			k.tags += h.Tags[tag] + "\x00"
