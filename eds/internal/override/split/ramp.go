@@ -86,7 +86,7 @@ func (s *Split) checkRamp() error {
 		case step.Share > Whole:
 			return fmt.Errorf("step %d of the ramp has %s: want at most 100 %%", i+1, step.Share)
 		case (step.For > 0) != (i < last) || step.For > maxRampDuration:
-			return errors.New("each step of a ramp but the last wants a duration, such as 5%/10m")
+			return errors.New("each step of a ramp except the last needs a duration, such as 5%/10m")
 		}
 		total += step.For
 	}
