@@ -2,19 +2,19 @@ package zoneaware
 
 import "github.com/rollcall-fleet/rollcall/fleet"
 
-// Place is where a locality is in what a client receives.
+// Placement is the priority and weight of a locality in the assignment that a client receives.
 type Place struct {
-	Priority uint32 // clients use the lowest one that has healthy endpoints
-	Weight   uint32 // among the localities of this priority, at least 1
+	Priority uint32 // Clients use the lowest priority that has healthy endpoints.
+	Weight   uint32 // Relative to the other localities of the same priority. At least 1.
 }
 
-// whole is the weight of all localities of a priority together, but for rounding. It is small
-// enough for grpc-java, which takes sums from 2^31 on for negative.
+// totalWeight is the sum of the locality weights in one priority, apart from rounding. It is small enough for
+// grpc-java, which treats sums of 2^31 or more as negative.
 const whole = 1_000_000
 
-// Places returns the place of each group; nil where all are alike to c. Each priority up to the
-// last has endpoints: gRPC clients reject gaps. A group whose endpoints are all leaving makes no
-// priority of its own, so that nothing moves when they have left.
+// Placements returns the placement of each group, or nil if c should treat all groups alike. Every priority up to the
+// highest has endpoints, because gRPC clients reject gaps. A group whose endpoints are all draining gets no priority of
+// its own, so that nothing moves when they are gone.
 func (c Client) Places(groups []Group) []Place {
 	if c = c.Among(groups); !c.Prefers() {
 		return nil
@@ -24,7 +24,7 @@ func (c Client) Places(groups []Group) []Place {
 		weights[c.distance(g)] += g.Weight
 	}
 	kept := c.keeps(groups)
-	shared := weights[own] > 0 && kept < whole // own endpoints are too few for all traffic
+	shared := weights[own] > 0 && kept < whole // The local endpoints are too few to take all the traffic.
 	var priorities [distances]uint32
 	for d, before := around, weights[own]; d < distances; d++ {
 		priorities[d] = priorities[d-1]
@@ -51,14 +51,13 @@ func (c Client) Places(groups []Group) []Place {
 	return places
 }
 
-// keeps returns how much of the client's traffic its own endpoints keep, of whole. They keep all
-// of it where they are at least two, and have half of the capacity that clients have on average
-// in each zone (in each region, with that scope). Below, they keep as much as gives each of them
-// twice the load that it would have if all shared all traffic; a single one keeps half at most.
-// None keep less than where all share alike.
+// localShare returns the part of the client's traffic that stays on its local endpoints, out of totalWeight. They keep
+// all of it if there are at least two and they have at least half the capacity of an average zone (or region, with that
+// scope). Otherwise they keep enough to give each of them twice the load that it would have without zone awareness, and
+// a single endpoint keeps at most half. They never keep less than they would get without zone awareness.
 func (c Client) keeps(groups []Group) uint64 {
 	var weight, total, endpoints uint64
-	parts := make(map[fleet.Locality]struct{}) // zones or regions
+	parts := make(map[fleet.Locality]struct{}) // The distinct zones or regions.
 	for _, g := range groups {
 		d := c.distance(g)
 		if d >= far || g.Endpoints == 0 {
@@ -77,6 +76,6 @@ func (c Client) keeps(groups []Group) uint64 {
 	if total == 0 {
 		return 0
 	}
-	alike := (whole*weight + total - 1) / total // rounded up, so that half of a fair share is not just below
+	alike := (whole*weight + total - 1) / total // Rounded up, so that exactly half the average capacity is enough.
 	return max(alike, min(whole, 2*uint64(len(parts))*alike, endpoints*whole/2))
 }

@@ -7,18 +7,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// mostNamed is how many localities Spread names.
+// maxListed limits the localities that DescribeSpread lists by name.
 const mostNamed = 3
 
-// Spread says in words how much of its traffic c keeps in its own zone, or region with that scope,
-// and where the rest goes; "" where nothing leaves.
+// DescribeSpread describes how much of c's traffic stays in its own zone or region, and where the rest goes. It returns
+// "" if all of it stays.
 func (c Client) Spread(groups []Group) string {
 	if !c.Among(groups).Prefers() {
 		return ""
 	}
 	places := c.Places(groups)
 	if places == nil {
-		places = make([]Place, len(groups)) // all are alike
+		places = make([]Place, len(groups)) // All endpoints are treated alike.
 		for i, g := range groups {
 			places[i].Weight = uint32(g.Endpoints)
 		}
@@ -46,7 +46,7 @@ func (c Client) Spread(groups []Group) string {
 	return fmt.Sprintf("%s keeps %d %% of its requests, the rest goes to %s", c, kept*100/all, strings.Join(to, ", "))
 }
 
-// String names the part of the fleet that is nearest to c.
+// String returns the zone or region that c prefers.
 func (c Client) String() string {
 	if c.Scope == Region {
 		return "region " + c.Region
@@ -54,7 +54,7 @@ func (c Client) String() string {
 	return "zone " + NameOf(c.Locality)
 }
 
-// name names a locality beside c: without the region where that is the same.
+// relativeName formats a locality, leaving out the region if c prefers a zone in the same region.
 func (c Client) name(l fleet.Locality) string {
 	switch {
 	case c.Scope == Region:
@@ -66,7 +66,7 @@ func (c Client) name(l fleet.Locality) string {
 	}
 }
 
-// NameOf writes a locality as REGION/ZONE, without what it does not have.
+// NameOf formats a locality as REGION/ZONE, leaving out empty parts.
 func NameOf(l fleet.Locality) string {
 	return strings.Trim(l.Region+"/"+l.Zone, "/")
 }

@@ -1,46 +1,47 @@
-// Package zoneaware decides in which order a client uses the localities of a service, its own zone
-// first, then its region, then the rest, and how much of its traffic each gets. It is pure, and
-// knows no client but the one that it is asked for, so that every EDS server ranks alike.
+// Package zoneaware implements zone-aware routing, which operators turn on with the setting "near". It ranks a
+// service's localities for one client (its own zone, then its region, then the rest) and decides how much traffic each
+// gets. The xDS server uses the result as priorities and locality weights. The package is pure and looks at one client
+// at a time, so every EDS server computes the same result.
 package zoneaware
 
 import "github.com/rollcall-fleet/rollcall/fleet"
 
-// Scope is what counts as near to a client.
+// Scope says which localities a client prefers.
 type Scope string
 
-// The scopes.
+// The valid scopes.
 const (
-	Off    Scope = "off"    // all localities are alike
-	Region Scope = "region" // those of its region
-	Zone   Scope = "zone"   // its zone, then its region
+	Off    Scope = "off"    // No preference.
+	Region Scope = "region" // The client's region.
+	Zone   Scope = "zone"   // The client's zone, and then its region.
 )
 
-// Ranks reports whether s makes a difference between localities.
+// IsEnabled reports whether s prefers some localities to others.
 func (s Scope) Ranks() bool { return s == Zone || s == Region }
 
-// Scopes returns every scope, as operators name them.
+// Scopes returns the names of all valid scopes.
 func Scopes() []string { return []string{string(Zone), string(Region), string(Off)} }
 
-// Client is where a client runs, and what is near to it. The zero Client prefers nothing.
+// Client is a client's locality and scope. The zero Client has no preference.
 type Client struct {
 	Scope Scope
 	fleet.Locality
 }
 
-// Prefers reports whether c may prefer some localities to others.
+// HasPreference reports whether c has both a locality and an enabled scope.
 func (c Client) Prefers() bool { return c.Locality != (fleet.Locality{}) && c.Scope.Ranks() }
 
-// Group is the endpoints of one locality, without those that are leaving.
+// Group summarizes the endpoints of one locality, not counting those that are draining.
 type Group struct {
 	fleet.Locality
-	Unreached bool // requests of the client to them fail; those to others of the locality may not
+	Unreached bool // The client's requests to these endpoints fail. The rest of the locality is a separate Group.
 	Endpoints int
-	Weight    uint64 // of all of them
+	Weight    uint64 // The sum of the endpoints' weights.
 }
 
-// Among returns c without what makes no difference among these groups: clients that it makes
-// equal have equal places. So there are no more of them than localities and regions, whatever
-// clients say of themselves.
+// Normalize returns c without the details that make no difference for these groups. Clients that normalize to the same
+// value get the same placements. That bounds the number of distinct clients by the number of localities and regions,
+// whatever localities the clients claim.
 func (c Client) Among(groups []Group) Client {
 	if !c.Prefers() {
 		return Client{}
@@ -60,12 +61,12 @@ func (c Client) Among(groups []Group) Client {
 	return region
 }
 
-// How far an endpoint is from a client.
+// The distances between a client and a group, from nearest to farthest.
 const (
-	own    = iota // as near as the scope asks for
-	around        // what takes part where these are too few
+	own    = iota // In the client's zone or region, depending on the scope.
+	around        // Takes the overflow when the local endpoints are too few.
 	far
-	last // what it does not reach
+	last // The client's requests to the group fail.
 	distances
 )
 
