@@ -38,7 +38,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case v.Host.IsValid():
 		v.Cause, v.Rules = s.Cause(&n.endpoint), s.Rules(&n.endpoint)
-		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.endpoint.Locality}).Spread(s.Localities()); spread != "" {
+		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.endpoint.Locality}).DescribeSpread(s.Localities()); spread != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
 	case m == nil:

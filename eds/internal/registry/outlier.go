@@ -159,7 +159,7 @@ func (r *Registry) detectOutliers(in *Input, c *serviceCandidates, due *earliest
 	for _, a := range list {
 		mayEject := r.opts.EjectOutliers && !tooMany && !a.forced && !a.isUnprobedManual()
 		if a.zone != (fleet.Locality{}) {
-			mayEject = c.zoneScope(r.opts.Near).Ranks()
+			mayEject = c.zoneScope(r.opts.Near).IsEnabled()
 		}
 		d := a.next(in.Now, a.report, mayEject)
 		if a.zone == (fleet.Locality{}) && a.phase != phaseCleared && d.phase == phaseCleared {

@@ -13,7 +13,7 @@ const maxZones = 100
 // assumes that all zones send the same number of requests. Weights are set for the whole service, so a zone that only
 // has endpoints of a small group has too little weight to keep its requests local.
 func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate) {
-	if !scope.Ranks() {
+	if !scope.IsEnabled() {
 		return
 	}
 	zoneIndex := make(map[fleet.Locality]int)
@@ -38,7 +38,7 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 	}
 	shares := make([]float64, len(s.Served))
 	for _, zone := range zones {
-		places := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Places(zones)
+		places := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Placements(zones)
 		preferred := uint64(0) // Total weight of the zones that this zone's clients prefer.
 		for i := range zones {
 			preferred += preferredWeight(places, zones, i)
@@ -64,7 +64,7 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 
 // preferredWeight returns the weight that clients with the given placement give to zone i, or 0 if they prefer other
 // zones. A nil placement means that they have no preference.
-func preferredWeight(places []zoneaware.Place, zones []zoneaware.Group, i int) uint64 {
+func preferredWeight(places []zoneaware.Placement, zones []zoneaware.Group, i int) uint64 {
 	switch {
 	case places == nil:
 		return zones[i].Weight

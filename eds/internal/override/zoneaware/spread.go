@@ -8,37 +8,37 @@ import (
 )
 
 // maxListed limits the localities that DescribeSpread lists by name.
-const mostNamed = 3
+const maxListed = 3
 
 // DescribeSpread describes how much of c's traffic stays in its own zone or region, and where the rest goes. It returns
 // "" if all of it stays.
-func (c Client) Spread(groups []Group) string {
-	if !c.Among(groups).Prefers() {
+func (c Client) DescribeSpread(groups []Group) string {
+	if !c.Normalize(groups).HasPreference() {
 		return ""
 	}
-	places := c.Places(groups)
-	if places == nil {
-		places = make([]Place, len(groups)) // All endpoints are treated alike.
+	placements := c.Placements(groups)
+	if placements == nil {
+		placements = make([]Placement, len(groups)) // All endpoints are treated alike.
 		for i, g := range groups {
-			places[i].Weight = uint32(g.Endpoints)
+			placements[i].Weight = uint32(g.Endpoints)
 		}
 	}
 	var kept, all uint64
 	var to []string
-	for i, p := range places {
+	for i, p := range placements {
 		switch g := groups[i]; {
 		case p.Priority > 0 || g.Endpoints == 0:
-		case c.distance(g) == own:
+		case c.distance(g) == local:
 			kept, all = kept+uint64(p.Weight), all+uint64(p.Weight)
 		default:
-			to, all = append(to, c.name(g.Locality)), all+uint64(p.Weight)
+			to, all = append(to, c.relativeName(g.Locality)), all+uint64(p.Weight)
 		}
 	}
 	if len(to) == 0 {
 		return ""
 	}
-	if more := len(to) - mostNamed; more > 0 {
-		to = append(to[:mostNamed], fmt.Sprintf("%d more", more))
+	if more := len(to) - maxListed; more > 0 {
+		to = append(to[:maxListed], fmt.Sprintf("%d more", more))
 	}
 	if kept == 0 {
 		return fmt.Sprintf("%s has no endpoint in service, its requests go to %s", c, strings.Join(to, ", "))
@@ -55,7 +55,7 @@ func (c Client) String() string {
 }
 
 // relativeName formats a locality, leaving out the region if c prefers a zone in the same region.
-func (c Client) name(l fleet.Locality) string {
+func (c Client) relativeName(l fleet.Locality) string {
 	switch {
 	case c.Scope == Region:
 		return NameOf(l)

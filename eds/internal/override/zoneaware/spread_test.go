@@ -22,7 +22,7 @@ func TestSpreadIsSaidInWords(t *testing.T) {
 	} {
 		c := Client{Scope: tt.scope}
 		c.Region, c.Zone, _ = strings.Cut(tt.client, "/")
-		if got := c.Spread(groups(t, tt.groups...)); got != tt.want {
+		if got := c.DescribeSpread(groups(t, tt.groups...)); got != tt.want {
 			t.Errorf("%s among %v: %q, want %q", tt.client, tt.groups, got, tt.want)
 		}
 	}

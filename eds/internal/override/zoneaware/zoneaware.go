@@ -17,7 +17,7 @@ const (
 )
 
 // IsEnabled reports whether s prefers some localities to others.
-func (s Scope) Ranks() bool { return s == Zone || s == Region }
+func (s Scope) IsEnabled() bool { return s == Zone || s == Region }
 
 // Scopes returns the names of all valid scopes.
 func Scopes() []string { return []string{string(Zone), string(Region), string(Off)} }
@@ -29,30 +29,30 @@ type Client struct {
 }
 
 // HasPreference reports whether c has both a locality and an enabled scope.
-func (c Client) Prefers() bool { return c.Locality != (fleet.Locality{}) && c.Scope.Ranks() }
+func (c Client) HasPreference() bool { return c.Locality != (fleet.Locality{}) && c.Scope.IsEnabled() }
 
 // Group summarizes the endpoints of one locality, not counting those that are draining.
 type Group struct {
 	fleet.Locality
-	Unreached bool // The client's requests to these endpoints fail. The rest of the locality is a separate Group.
-	Endpoints int
-	Weight    uint64 // The sum of the endpoints' weights.
+	Unreachable bool // The client's requests to these endpoints fail. The rest of the locality is a separate Group.
+	Endpoints   int
+	Weight      uint64 // The sum of the endpoints' weights.
 }
 
 // Normalize returns c without the details that make no difference for these groups. Clients that normalize to the same
 // value get the same placements. That bounds the number of distinct clients by the number of localities and regions,
 // whatever localities the clients claim.
-func (c Client) Among(groups []Group) Client {
-	if !c.Prefers() {
+func (c Client) Normalize(groups []Group) Client {
+	if !c.HasPreference() {
 		return Client{}
 	}
 	var region Client
 	for _, g := range groups {
 		switch {
 		case g.Endpoints == 0:
-		case g.Unreached:
+		case g.Unreachable:
 			return c
-		case c.Scope == Zone && c.distance(g) == own:
+		case c.Scope == Zone && c.distance(g) == local:
 			return c
 		case g.Region == c.Region:
 			region = Client{c.Scope, fleet.Locality{Region: c.Region}}
@@ -63,26 +63,26 @@ func (c Client) Among(groups []Group) Client {
 
 // The distances between a client and a group, from nearest to farthest.
 const (
-	own    = iota // In the client's zone or region, depending on the scope.
-	around        // Takes the overflow when the local endpoints are too few.
+	local  = iota // In the client's zone or region, depending on the scope.
+	nearby        // Takes the overflow when the local endpoints are too few.
 	far
-	last // The client's requests to the group fail.
-	distances
+	unreachable // The client's requests to the group fail.
+	numDistances
 )
 
 func (c Client) distance(g Group) int {
 	l := g.Locality
 	switch {
-	case g.Unreached:
-		return last
+	case g.Unreachable:
+		return unreachable
 	case c.Scope == Region && l.Region == c.Region:
-		return own
+		return local
 	case c.Scope == Region:
-		return around
+		return nearby
 	case c.Zone != "" && l == c.Locality:
-		return own
+		return local
 	case l.Region == c.Region:
-		return around
+		return nearby
 	default:
 		return far
 	}

@@ -19,7 +19,7 @@ func groups(t *testing.T, list ...string) []Group {
 	out := make([]Group, len(list))
 	for i, s := range list {
 		place, n, _ := strings.Cut(s, " ")
-		place, out[i].Unreached = strings.CutPrefix(place, "!")
+		place, out[i].Unreachable = strings.CutPrefix(place, "!")
 		out[i].Region, out[i].Zone, _ = strings.Cut(place, "/")
 		if _, err := fmt.Sscan(n, &out[i].Endpoints); err != nil {
 			t.Fatal(err)
@@ -64,8 +64,8 @@ func TestPlacesOfLocalities(t *testing.T) {
 			c := Client{Scope: tt.scope}
 			c.Region, c.Zone, _ = strings.Cut(tt.client, "/")
 			var got []string
-			for _, p := range c.Places(groups(t, tt.groups...)) {
-				got = append(got, fmt.Sprintf("%d:%d", p.Priority, p.Weight*100/whole))
+			for _, p := range c.Placements(groups(t, tt.groups...)) {
+				got = append(got, fmt.Sprintf("%d:%d", p.Priority, p.Weight*100/totalWeight))
 			}
 			if strings.Join(got, " ") != tt.want {
 				t.Errorf("places %v, want %s", got, tt.want)
@@ -95,7 +95,7 @@ func TestPrioritiesHaveNoGaps(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups := anyGroups(t)
 		sums, last := make(map[uint32]uint64), uint32(0)
-		for i, p := range anyClient(t).Places(groups) {
+		for i, p := range anyClient(t).Placements(groups) {
 			if p.Weight == 0 {
 				t.Fatalf("%v has no weight", groups[i])
 			}
@@ -115,13 +115,13 @@ func TestEndpointsThatLeaveMoveNothingWhenTheyHaveLeft(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
 		left := slices.DeleteFunc(slices.Clone(groups), func(g Group) bool { return g.Endpoints == 0 })
-		var before []Place
-		for i, p := range c.Places(groups) {
+		var before []Placement
+		for i, p := range c.Placements(groups) {
 			if groups[i].Endpoints > 0 {
 				before = append(before, p)
 			}
 		}
-		if after := c.Places(left); !slices.Equal(before, after) {
+		if after := c.Placements(left); !slices.Equal(before, after) {
 			t.Fatalf("places %v become %v: %v", before, after, groups)
 		}
 	})
@@ -129,8 +129,8 @@ func TestEndpointsThatLeaveMoveNothingWhenTheyHaveLeft(t *testing.T) {
 
 // ownShare is how much of its traffic a client sends to its own zone or region, of whole.
 func ownShare(c Client, groups []Group) (share uint64) {
-	for i, p := range c.Places(groups) {
-		if p.Priority == 0 && groups[i].Endpoints > 0 && c.distance(groups[i]) == own {
+	for i, p := range c.Placements(groups) {
+		if p.Priority == 0 && groups[i].Endpoints > 0 && c.distance(groups[i]) == local {
 			share += uint64(p.Weight)
 		}
 	}
@@ -166,7 +166,7 @@ func TestNoEndpointGetsMoreThanTwiceItsShare(t *testing.T) {
 			total += n
 		}
 		c := Client{Scope: Zone, Locality: groups[0].Locality}
-		load := float64(ownShare(c, groups)) / whole / float64(len(groups)) / float64(groups[0].Endpoints)
+		load := float64(ownShare(c, groups)) / totalWeight / float64(len(groups)) / float64(groups[0].Endpoints)
 		if fair := 1 / float64(total); load > 2.001*fair {
 			t.Fatalf("a load of %.3f, %.1f times the fair one: %v", load, load/fair, groups)
 		}
@@ -177,14 +177,14 @@ func TestNoEndpointGetsMoreThanTwiceItsShare(t *testing.T) {
 func TestClientsThatNeedNoPlacesOfTheirOwnShareThem(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, c := anyGroups(t), anyClient(t)
-		among := c.Among(groups)
-		if !slices.Equal(c.Places(groups), among.Places(groups)) {
+		among := c.Normalize(groups)
+		if !slices.Equal(c.Placements(groups), among.Placements(groups)) {
 			t.Fatalf("%v and %v have other places", c, among)
 		}
 		known := slices.ContainsFunc(groups, func(g Group) bool {
-			return g.Unreached || g.Locality == among.Locality || among.Zone == "" && g.Region == among.Region
+			return g.Unreachable || g.Locality == among.Locality || among.Zone == "" && g.Region == among.Region
 		})
-		if among.Prefers() && !known {
+		if among.HasPreference() && !known {
 			t.Fatalf("%v is a view of its own among %v", among, groups)
 		}
 	})

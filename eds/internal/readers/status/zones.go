@@ -39,9 +39,9 @@ func (s *statusBuilder) checkZones(in Input) {
 			served[g.Locality] = true
 		}
 		scope := cmp.Or(svc.Near, in.Near)
-		ranked = ranked || scope.Ranks()
+		ranked = ranked || scope.IsEnabled()
 		for _, at := range slices.SortedFunc(maps.Keys(asked[svc.Name]), fleet.Locality.Compare) {
-			if text := (zoneaware.Client{Scope: scope, Locality: at}).Spread(groups); text != "" {
+			if text := (zoneaware.Client{Scope: scope, Locality: at}).DescribeSpread(groups); text != "" {
 				leaving++
 				s.addNote(leaving, KindLeavesZone, client.Finding{
 					Service: svc.Name,

@@ -33,7 +33,7 @@ type localityKey struct {
 
 func (h Endpoint) localityKey() localityKey { return localityKey{h.Locality, h.Unreached} }
 
-func localityKeyOf(g zoneaware.Group) localityKey { return localityKey{g.Locality, g.Unreached} }
+func localityKeyOf(g zoneaware.Group) localityKey { return localityKey{g.Locality, g.Unreachable} }
 
 func (p localityKey) compare(o localityKey) int {
 	if c := p.Locality.Compare(o.Locality); c != 0 || p.unreached == o.unreached {
@@ -101,7 +101,7 @@ func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 func (c *chunk) pieceFor(key localityKey) *piece {
 	i := slices.IndexFunc(c.pieces, func(p piece) bool { return localityKeyOf(p.Group) == key })
 	if i < 0 {
-		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: zoneaware.Group{Locality: key.Locality, Unreached: key.unreached}})
+		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: zoneaware.Group{Locality: key.Locality, Unreachable: key.unreached}})
 	}
 	return &c.pieces[i]
 }

@@ -101,7 +101,7 @@ func groupByLocality(chunks []*chunk) ([]*locality, error) {
 			p := &c.pieces[i]
 			if key := localityKeyOf(p.Group); l == nil || localityKeyOf(l.Group) != key {
 				if l = found[key]; l == nil {
-					l = &locality{Group: zoneaware.Group{Locality: p.Locality, Unreached: p.Unreached}}
+					l = &locality{Group: zoneaware.Group{Locality: p.Locality, Unreachable: p.Unreachable}}
 					found[key] = l
 					groups = append(groups, l)
 				}
@@ -116,7 +116,7 @@ func groupByLocality(chunks []*chunk) ([]*locality, error) {
 	}
 	slices.SortFunc(groups, func(a, b *locality) int { return localityKeyOf(a.Group).compare(localityKeyOf(b.Group)) })
 	for _, g := range groups {
-		if err := g.encodeHeadAndTail(zoneaware.Place{Weight: g.weight}); err != nil {
+		if err := g.encodeHeadAndTail(zoneaware.Placement{Weight: g.weight}); err != nil {
 			return nil, err
 		}
 	}
@@ -185,7 +185,7 @@ func trimBuffers(buffers mem.BufferSlice, prefix, suffix int) mem.BufferSlice {
 // encodeHeadAndTail encodes the fields that precede and follow the endpoints of a locality. Outside zone views, the
 // locality's weight is the sum of its endpoints' weights. A weight is always set because Envoy's locality-weighted load
 // balancing and gRPC's xDS client send no traffic to a locality without one. Other clients ignore it.
-func (l *locality) encodeHeadAndTail(place zoneaware.Place) (err error) {
+func (l *locality) encodeHeadAndTail(place zoneaware.Placement) (err error) {
 	var head endpointv3.LocalityLbEndpoints
 	if l.Locality != (fleet.Locality{}) {
 		head.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}

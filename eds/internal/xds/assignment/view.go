@@ -20,7 +20,7 @@ type views struct {
 	withUnreached map[fleet.Locality]*Assignment // Variants for the zones that cannot reach some endpoints.
 	lean          map[MetadataFilter]*Assignment // Variants for clients that use less metadata.
 	// The priority and weight of each locality. Nil unless this assignment is a zone view.
-	places map[localityKey]zoneaware.Place
+	places map[localityKey]zoneaware.Placement
 	// The assignment whose endpoints this zone view shares. Nil unless this is a zone view.
 	base *Assignment
 }
@@ -30,17 +30,17 @@ type views struct {
 // hold a lock that the registry's goroutine needs.
 func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 	c.Scope = cmp.Or(a.Near, c.Scope)
-	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.Prefers() {
+	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.HasPreference() {
 		return a.withUnreached(c.Locality).ZoneView(c)
 	}
-	if !c.Prefers() || a.Encode() != nil {
+	if !c.HasPreference() || a.Encode() != nil {
 		return a
 	}
 	groups := make([]zoneaware.Group, len(a.encoding.localities))
 	for i, l := range a.encoding.localities {
 		groups[i] = l.Group
 	}
-	if c = c.Among(groups); !c.Prefers() {
+	if c = c.Normalize(groups); !c.HasPreference() {
 		return a
 	}
 	a.views.mu.Lock()
@@ -49,7 +49,7 @@ func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 		return v
 	}
 	v := a
-	if places := c.Places(groups); places != nil {
+	if places := c.Placements(groups); places != nil {
 		v = a.newZoneView(places)
 	}
 	if a.views.byClient == nil {
@@ -80,10 +80,10 @@ func (a *Assignment) withUnreached(zone fleet.Locality) *Assignment {
 }
 
 // newZoneView returns a view of a whose localities have the given priorities and weights.
-func (a *Assignment) newZoneView(places []zoneaware.Place) *Assignment {
+func (a *Assignment) newZoneView(places []zoneaware.Placement) *Assignment {
 	v := New(a.Name, a.Endpoints, nil)
 	v.Dropped, v.views.base = a.Dropped, a
-	v.views.places = make(map[localityKey]zoneaware.Place, len(places))
+	v.views.places = make(map[localityKey]zoneaware.Placement, len(places))
 	v.encodeOnce.Do(func() {
 		v.encoding = &encoding{localities: make([]*locality, len(places)), policy: a.encoding.policy}
 		endpoints, digest, _ := ParseVersion(a.encoding.version)

@@ -58,7 +58,7 @@ type compareQueue struct {
 func populationKey(w *Watcher, a *assignment.Assignment) zoneaware.Client {
 	key := zoneaware.Client{Scope: cmp.Or(a.Near, w.Zone.Scope), Locality: w.Zone.Locality}
 	switch {
-	case !key.Prefers():
+	case !key.HasPreference():
 		return zoneaware.Client{}
 	case key.Scope == zoneaware.Region:
 		key.Zone = ""

@@ -96,7 +96,7 @@ func (m *builder) buildService(s settings) *service {
 	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
 		m.Err = errors.Join(m.Err, fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
 	}
-	if cmp.Or(s.near, m.options.Near).Ranks() {
+	if cmp.Or(s.near, m.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, m.options.Subsets)

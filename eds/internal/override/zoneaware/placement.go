@@ -3,59 +3,59 @@ package zoneaware
 import "github.com/rollcall-fleet/rollcall/fleet"
 
 // Placement is the priority and weight of a locality in the assignment that a client receives.
-type Place struct {
+type Placement struct {
 	Priority uint32 // Clients use the lowest priority that has healthy endpoints.
 	Weight   uint32 // Relative to the other localities of the same priority. At least 1.
 }
 
 // totalWeight is the sum of the locality weights in one priority, apart from rounding. It is small enough for
 // grpc-java, which treats sums of 2^31 or more as negative.
-const whole = 1_000_000
+const totalWeight = 1_000_000
 
 // Placements returns the placement of each group, or nil if c should treat all groups alike. Every priority up to the
 // highest has endpoints, because gRPC clients reject gaps. A group whose endpoints are all draining gets no priority of
 // its own, so that nothing moves when they are gone.
-func (c Client) Places(groups []Group) []Place {
-	if c = c.Among(groups); !c.Prefers() {
+func (c Client) Placements(groups []Group) []Placement {
+	if c = c.Normalize(groups); !c.HasPreference() {
 		return nil
 	}
-	var weights [distances]uint64
+	var weights [numDistances]uint64
 	for _, g := range groups {
 		weights[c.distance(g)] += g.Weight
 	}
-	kept := c.keeps(groups)
-	shared := weights[own] > 0 && kept < whole // The local endpoints are too few to take all the traffic.
-	var priorities [distances]uint32
-	for d, before := around, weights[own]; d < distances; d++ {
+	kept := c.localShare(groups)
+	spills := weights[local] > 0 && kept < totalWeight // The local endpoints are too few to take all the traffic.
+	var priorities [numDistances]uint32
+	for d, before := nearby, weights[local]; d < numDistances; d++ {
 		priorities[d] = priorities[d-1]
-		if before > 0 && weights[d] > 0 && !(d == around && shared) {
+		if before > 0 && weights[d] > 0 && !(d == nearby && spills) {
 			priorities[d]++
 		}
 		before += weights[d]
 	}
-	if priorities[last] == 0 && !shared {
+	if priorities[unreachable] == 0 && !spills {
 		return nil
 	}
-	places := make([]Place, len(groups))
+	placements := make([]Placement, len(groups))
 	for i, g := range groups {
 		d := c.distance(g)
-		part := uint64(whole)
+		part := uint64(totalWeight)
 		switch {
-		case shared && d == own:
+		case spills && d == local:
 			part = kept
-		case shared && d == around:
-			part = whole - kept
+		case spills && d == nearby:
+			part = totalWeight - kept
 		}
-		places[i] = Place{Priority: priorities[d], Weight: uint32(max(1, part*g.Weight/max(1, weights[d])))}
+		placements[i] = Placement{Priority: priorities[d], Weight: uint32(max(1, part*g.Weight/max(1, weights[d])))}
 	}
-	return places
+	return placements
 }
 
 // localShare returns the part of the client's traffic that stays on its local endpoints, out of totalWeight. They keep
 // all of it if there are at least two and they have at least half the capacity of an average zone (or region, with that
 // scope). Otherwise they keep enough to give each of them twice the load that it would have without zone awareness, and
 // a single endpoint keeps at most half. They never keep less than they would get without zone awareness.
-func (c Client) keeps(groups []Group) uint64 {
+func (c Client) localShare(groups []Group) uint64 {
 	var weight, total, endpoints uint64
 	parts := make(map[fleet.Locality]struct{}) // The distinct zones or regions.
 	for _, g := range groups {
@@ -63,7 +63,7 @@ func (c Client) keeps(groups []Group) uint64 {
 		if d >= far || g.Endpoints == 0 {
 			continue
 		}
-		if d == own {
+		if d == local {
 			weight, endpoints = weight+g.Weight, endpoints+uint64(g.Endpoints)
 		}
 		part := g.Locality
@@ -76,6 +76,6 @@ func (c Client) keeps(groups []Group) uint64 {
 	if total == 0 {
 		return 0
 	}
-	alike := (whole*weight + total - 1) / total // Rounded up, so that exactly half the average capacity is enough.
-	return max(alike, min(whole, 2*uint64(len(parts))*alike, endpoints*whole/2))
+	evenShare := (totalWeight*weight + total - 1) / total // Rounded up, so that exactly half the average capacity is enough.
+	return max(evenShare, min(totalWeight, 2*uint64(len(parts))*evenShare, endpoints*totalWeight/2))
 }
