@@ -16,7 +16,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// follow is a client that asks for all services over delta, as an Envoy does, and counts the responses, until ctx ends.
+// runClient simulates an Envoy: it subscribes to all services over delta xDS, then counts and acknowledges responses
+// until ctx is done.
 func follow(ctx context.Context, addr string, i, services int, received *atomic.Int64) error {
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(nonces{encoding.GetCodecV2("proto")}), grpc.MaxCallRecvMsgSize(256<<20)))
@@ -46,12 +47,13 @@ func follow(ctx context.Context, addr string, i, services int, received *atomic.
 	}
 }
 
-// nonces reads no more of a response than its nonce: a hundred clients would need the processors that they share with the server.
+// nonceCodec decodes only the nonce of a response. Full decoding in a hundred clients would use up the CPUs that they
+// share with the server.
 type nonces struct{ encoding.CodecV2 }
 
 // Unmarshal implements encoding.CodecV2.
 func (nonces) Unmarshal(data mem.BufferSlice, into any) error {
-	const nonce protowire.Number = 5 // of DeltaDiscoveryResponse
+	const nonce protowire.Number = 5 // Field number in DeltaDiscoveryResponse.
 	for b := data.Materialize(); len(b) > 0; {
 		field, kind, tag := protowire.ConsumeTag(b)
 		value := protowire.ConsumeFieldValue(field, kind, b[max(0, tag):])

@@ -7,14 +7,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sharePort lets other sockets listen at the same port.
+// sharePort sets SO_REUSEPORT, so that other sockets can listen on the same port.
 func sharePort(_, _ string, socket syscall.RawConn) error {
 	var set error
 	err := socket.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
 	return errors.Join(err, set)
 }
 
-// dropAll gives a socket that shares its port a filter that lets no packet through.
+// dropAll sets SO_REUSEPORT and attaches a socket filter that drops every packet.
 func dropAll(network, address string, socket syscall.RawConn) error {
 	var attached error
 	err := socket.Control(func(fd uintptr) {

@@ -21,22 +21,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// profile is patient: all processes share the processors of one machine.
+// gossipProfile has long timeouts, because all processes share the CPUs of one machine.
 const profile = gossip.WAN
 
-// machine is what EDS servers see of one: a member of the pool, and a table in a tunnel.
+// machine simulates a machine with an agent, as an EDS server sees it: a member of the gossip pool that streams its
+// table of endpoints through a tunnel on the server's gossip port.
 type machine struct {
-	net.Conn     // the tunnel
+	net.Conn     // The tunnel to the EDS server.
 	self, server fleet.Member
 	gossip       netip.AddrPort
 	list         *memberlist.Memberlist
 	endpoints    []fleet.Member
 	table        agentproto.Writer
-	lines        io.Reader // of table
+	lines        io.Reader // Reads what is written to table.
 	crashed      atomic.Bool
 }
 
-// join has the i-th machine join the pool.
+// joinMachine creates machine number i and joins it to the gossip pool.
 func join(ctx context.Context, i int, o options) (*machine, error) {
 	at := func(host byte, port int) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1 + byte(i/250), byte(i % 250), host}), uint16(port))
@@ -58,15 +59,16 @@ func join(ctx context.Context, i int, o options) (*machine, error) {
 	return m, m.enter()
 }
 
-// dial opens the tunnel, which is m from then on.
+// dial opens the tunnel to the EDS server. It returns m itself as the connection, so that a crash can suppress writes.
 func (m *machine) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	here := netip.AddrPortFrom(m.gossip.Addr(), 0)
-	pool, err := gossip.Start(gossip.Options{Member: m.self, Bind: here, Logger: slog.New(slog.DiscardHandler)}) // for its handshake alone
+	// This pool is used only for the tunnel's handshake.
+	pool, err := gossip.Start(gossip.Options{Member: m.self, Bind: here, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}
 	defer pool.Close()
-	for range 100 { // it takes so many handshakes at a time
+	for range 100 { // Retry, because the server limits concurrent handshakes.
 		if m.Conn, err = pool.Tunnel(ctx, &m.server); err == nil || sleep(ctx, 200*time.Millisecond) != nil {
 			break
 		}
@@ -74,8 +76,9 @@ func (m *machine) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return m, err
 }
 
-// enter starts the member, and finds the first EDS server. It answers probes, and starts nothing: a thousand members that
-// gossip take all processors of one machine, and cost an EDS server no more than any other member (make bench-gossip).
+// joinPool starts the gossip member and finds the first EDS server. The member answers probes but initiates no gossip.
+// A thousand active members would use all CPUs of the machine, and they cost an EDS server no more than any other
+// member does, which `make bench-gossip` measures.
 func (m *machine) enter() error {
 	meta, err := fleet.Encode(m.self)
 	if err != nil {
@@ -102,7 +105,7 @@ func (m *machine) enter() error {
 	return errors.New("the seed is no member")
 }
 
-// servers has a member know itself and the EDS servers alone.
+// serversOnly makes a member ignore all members except itself and the EDS servers, whose addresses are 127.0.0.x.
 type servers struct{ self string }
 
 // NotifyAlive implements memberlist.AliveDelegate.
@@ -113,7 +116,7 @@ func (s servers) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// announces is a memberlist.Delegate that has nothing but metadata.
+// metaDelegate is a memberlist.Delegate that only provides metadata.
 type announces struct{ meta []byte }
 
 func (a announces) NodeMeta(int) []byte           { return a.meta }
@@ -122,7 +125,8 @@ func (announces) GetBroadcasts(int, int) [][]byte { return nil }
 func (announces) LocalState(bool) []byte          { return nil }
 func (announces) MergeRemoteState([]byte, bool)   {}
 
-// speak sends the table, and counts the endpoints that are served, until the tunnel or ctx ends.
+// streamToServer sends the machine's endpoints to the EDS server and counts those that the server reports as served. It
+// returns when the tunnel closes or ctx is done.
 func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: m.dial}
 	tr.Protocols.SetUnencryptedHTTP2(true)
@@ -150,7 +154,7 @@ func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 	}), io.EOF)
 }
 
-// say says how the j-th endpoint is. Its instance is as long as that of a container.
+// reportState sends the state of endpoint j to the EDS server. The instance ID is as long as a real container's.
 func (m *machine) say(j int, state agentproto.State) error {
 	meta, err := fleet.Encode(m.endpoints[j])
 	if err != nil {
@@ -167,7 +171,8 @@ func (m *machine) Write(b []byte) (int, error) {
 	return m.Conn.Write(b)
 }
 
-// crash has the machine say nothing any more, not even that its gossip port is closed. The ports of its programs drop all packets, too.
+// crash simulates a machine that has lost power. It stops writing to the tunnel, and its gossip port and application
+// ports drop all packets instead of refusing connections.
 func (m *machine) crash(ctx context.Context) error {
 	m.crashed.Store(true)
 	if err := m.list.Shutdown(); err != nil {
@@ -177,7 +182,8 @@ func (m *machine) crash(ctx context.Context) error {
 	for i := range m.endpoints {
 		ports = append(ports, m.endpoints[i].Endpoint.Addr)
 	}
-	for _, port := range ports { // a listener at the address itself comes before that of all programs
+	// A listener on a specific address takes precedence over the wildcard listener that serves all endpoints.
+	for _, port := range ports {
 		lis, err := (&net.ListenConfig{Control: dropAll}).Listen(ctx, "tcp4", port.String())
 		if err != nil {
 			return err

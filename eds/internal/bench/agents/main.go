@@ -1,6 +1,6 @@
-// Command agents measures what the agents of many machines cost EDS servers, which it starts: memory, processor time at
-// rest, and how long a change takes. The first server hears all agents and has all clients. All endpoints are one program, at as
-// many loopback addresses.
+// Command agents measures the load that the agents of many machines put on EDS servers: memory, idle CPU time, and the
+// time that a change takes. It starts the servers itself. All agents and clients connect to the first server. One
+// process serves all the endpoints, each on its own loopback address.
 package main
 
 import (
@@ -22,12 +22,12 @@ import (
 const (
 	seed    = "127.0.0.1:7946"
 	apiPort = 8080
-	port    = 9000 // of the first 250 endpoints of each machine, and the next one of the next
+	port    = 9000 // Port of a machine's first 250 endpoints. Each further 250 use the next port.
 
-	ahead = 5000 // endpoints that agents have sent and that are not served yet
+	ahead = 5000 // Limit on endpoints that agents have sent but that are not served yet.
 )
 
-// at returns a port of the i-th EDS server.
+// serverAddr returns the address of a port of EDS server i.
 func at(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, port) }
 
 type options struct {
@@ -91,7 +91,8 @@ func (o options) run(ctx context.Context) error {
 	return o.measureChanges(ctx, machines)
 }
 
-// start starts the programs, in a process that the agents do not delay, and the EDS servers, whose processes it returns.
+// start starts the process that serves the endpoints, and the EDS servers. It returns the servers' process IDs. The
+// endpoints have a separate process so that the simulated agents cannot delay them.
 func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string) (servers []int, err error) {
 	commands := []*exec.Cmd{exec.CommandContext(ctx, os.Args[0], "-accept", strconv.Itoa(1+o.endpoints/250))} // #nosec G702 -- this program itself
 	for i := range o.servers {
@@ -104,14 +105,14 @@ func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string)
 		if err := c.Start(); err != nil {
 			return nil, err
 		}
-		running.Go(func() { _ = c.Wait() }) // it is killed
+		running.Go(func() { _ = c.Wait() }) // The process is killed when ctx is done.
 		servers = append(servers, c.Process.Pid)
 		time.Sleep(time.Second)
 	}
 	return servers[1:], nil
 }
 
-// connect starts the machines, and returns once all their endpoints are served.
+// connect starts the machines and waits until all their endpoints are served.
 func (o options) connect(ctx context.Context, running *sync.WaitGroup) (machines []*machine, err error) {
 	began := time.Now()
 	var served atomic.Int64
@@ -158,7 +159,8 @@ func sleep(ctx context.Context, d time.Duration) error {
 
 func nameOf(service int) string { return fmt.Sprint("service-", service) }
 
-// accept takes the connections of health checks. It returns an error.
+// acceptHealthChecks accepts and closes the connections of TCP health checks on the given number of ports. It returns
+// only on an error.
 func accept(ports int) error {
 	failed := make(chan error)
 	for next := range ports {

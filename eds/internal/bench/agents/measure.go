@@ -18,9 +18,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// measureRest prints what the processes of the servers take while nothing changes.
+// measureIdle prints the CPU and memory use of the servers while nothing changes.
 func (o options) measureRest(ctx context.Context, servers []int, received *atomic.Int64) error {
-	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); { // until clients have all
+	// Wait until the clients have received everything.
+	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
 		last = received.Load()
 		if err := sleep(ctx, 10*time.Second); err != nil {
 			return err
@@ -46,7 +47,7 @@ func (o options) measureRest(ctx context.Context, servers []int, received *atomi
 	return nil
 }
 
-// measureChanges prints how long it takes until all EDS servers know of one.
+// measureChanges prints how long each kind of change takes to reach all EDS servers.
 func (o options) measureChanges(ctx context.Context, machines []*machine) error {
 	left := o.machines * o.endpoints
 	for _, c := range []struct {
@@ -71,7 +72,8 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 				return err
 			}
 			took = append(took, time.Since(began).Round(time.Millisecond))
-			if m.crashed.Load() { // two that are silent at once are another case
+			// Pause between crashes, because two machines that time out together are handled differently.
+			if m.crashed.Load() {
 				time.Sleep(5 * time.Second)
 			}
 		}
@@ -81,7 +83,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 	return nil
 }
 
-// change says how the first endpoint is, and waits for the outcome.
+// change reports a new state for the machine's first endpoint, and waits until all servers have applied it.
 func (o options) change(ctx context.Context, m *machine, state agentproto.State, served bool) error {
 	if err := m.say(0, state); err != nil {
 		return err
@@ -89,7 +91,7 @@ func (o options) change(ctx context.Context, m *machine, state agentproto.State,
 	return o.await(ctx, &m.endpoints[0], served)
 }
 
-// await returns once all EDS servers serve the endpoint, or none does.
+// await waits until all EDS servers serve the endpoint or, if want is false, until none does.
 func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
 	return o.atAll(func(api string) (bool, error) {
 		served, err := serves(ctx, api, m)
@@ -97,7 +99,8 @@ func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
 	})
 }
 
-// awaitServed returns once all EDS servers serve so many endpoints. To ask for each of a machine would take longer than what is measured.
+// awaitServed waits until all EDS servers serve exactly want endpoints. It compares the total, because querying each
+// endpoint of a machine would take longer than the change being measured.
 func (o options) awaitServed(ctx context.Context, want int) error {
 	return o.atAll(func(api string) (bool, error) {
 		served, err := countServed(ctx, api)
@@ -164,7 +167,7 @@ func serves(ctx context.Context, api string, m *fleet.Member) (bool, error) {
 	return host.Endpoint.Served, err
 }
 
-// spent is the processor time of a process.
+// cpuTime returns the CPU time that a process has used.
 func spent(pid int) (time.Duration, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
