@@ -18,9 +18,9 @@ import (
 
 // runClient simulates an Envoy: it subscribes to all services over delta xDS, then counts and acknowledges responses
 // until ctx is done.
-func follow(ctx context.Context, addr string, i, services int, received *atomic.Int64) error {
+func runClient(ctx context.Context, addr string, i, services int, received *atomic.Int64) error {
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(nonces{encoding.GetCodecV2("proto")}), grpc.MaxCallRecvMsgSize(256<<20)))
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(nonceCodec{encoding.GetCodecV2("proto")}), grpc.MaxCallRecvMsgSize(256<<20)))
 	if err != nil {
 		return err
 	}
@@ -31,11 +31,11 @@ func follow(ctx context.Context, addr string, i, services int, received *atomic.
 	}
 	names := make([]string, services)
 	for j := range names {
-		names[j] = nameOf(j)
+		names[j] = serviceName(j)
 	}
-	ask := &discoveryv3.DeltaDiscoveryRequest{Node: &corev3.Node{Id: fmt.Sprint("client-", i), Cluster: "agents"}, TypeUrl: resource.EndpointType, ResourceNamesSubscribe: names}
+	request := &discoveryv3.DeltaDiscoveryRequest{Node: &corev3.Node{Id: fmt.Sprint("client-", i), Cluster: "agents"}, TypeUrl: resource.EndpointType, ResourceNamesSubscribe: names}
 	for {
-		if err := stream.SendMsg(ask); err != nil {
+		if err := stream.SendMsg(request); err != nil {
 			return err
 		}
 		var nonce string
@@ -43,16 +43,16 @@ func follow(ctx context.Context, addr string, i, services int, received *atomic.
 			return err
 		}
 		received.Add(1)
-		ask = &discoveryv3.DeltaDiscoveryRequest{TypeUrl: resource.EndpointType, ResponseNonce: nonce}
+		request = &discoveryv3.DeltaDiscoveryRequest{TypeUrl: resource.EndpointType, ResponseNonce: nonce}
 	}
 }
 
 // nonceCodec decodes only the nonce of a response. Full decoding in a hundred clients would use up the CPUs that they
 // share with the server.
-type nonces struct{ encoding.CodecV2 }
+type nonceCodec struct{ encoding.CodecV2 }
 
 // Unmarshal implements encoding.CodecV2.
-func (nonces) Unmarshal(data mem.BufferSlice, into any) error {
+func (nonceCodec) Unmarshal(data mem.BufferSlice, into any) error {
 	const nonce protowire.Number = 5 // Field number in DeltaDiscoveryResponse.
 	for b := data.Materialize(); len(b) > 0; {
 		field, kind, tag := protowire.ConsumeTag(b)

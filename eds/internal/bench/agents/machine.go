@@ -22,7 +22,7 @@ import (
 )
 
 // gossipProfile has long timeouts, because all processes share the CPUs of one machine.
-const profile = gossip.WAN
+const gossipProfile = gossip.WAN
 
 // machine simulates a machine with an agent, as an EDS server sees it: a member of the gossip pool that streams its
 // table of endpoints through a tunnel on the server's gossip port.
@@ -33,30 +33,30 @@ type machine struct {
 	list         *memberlist.Memberlist
 	endpoints    []fleet.Member
 	table        agentproto.Writer
-	lines        io.Reader // Reads what is written to table.
+	tableReader  io.Reader // Reads what is written to table.
 	crashed      atomic.Bool
 }
 
 // joinMachine creates machine number i and joins it to the gossip pool.
-func join(ctx context.Context, i int, o options) (*machine, error) {
+func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 	at := func(host byte, port int) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1 + byte(i/250), byte(i % 250), host}), uint16(port))
 	}
 	lines, to := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = to.Close() })
-	m := &machine{gossip: at(1, gossip.DefaultPort), lines: lines, table: agentproto.Writer{To: to}}
+	m := &machine{gossip: at(1, gossip.DefaultPort), tableReader: lines, table: agentproto.Writer{To: to}}
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
-			Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion, Service: nameOf((i*o.endpoints + j) % o.services),
+			Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion, Service: serviceName((i*o.endpoints + j) % o.services),
 			Endpoint: fleet.Endpoint{
-				Addr: at(byte(2+j%250), port+j/250), Weight: 1, Health: fleet.Healthy,
+				Addr: at(byte(2+j%250), firstAppPort+j/250), Weight: 1, Health: fleet.Healthy,
 				Tags: map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
 			},
 			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.ProbeInterval(o.endpoints)},
 		})
 	}
 	m.self = fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion, Revision: 1}
-	return m, m.enter()
+	return m, m.joinPool()
 }
 
 // dial opens the tunnel to the EDS server. It returns m itself as the connection, so that a crash can suppress writes.
@@ -79,16 +79,16 @@ func (m *machine) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 // joinPool starts the gossip member and finds the first EDS server. The member answers probes but initiates no gossip.
 // A thousand active members would use all CPUs of the machine, and they cost an EDS server no more than any other
 // member does, which `make bench-gossip` measures.
-func (m *machine) enter() error {
+func (m *machine) joinPool() error {
 	meta, err := fleet.Encode(m.self)
 	if err != nil {
 		return err
 	}
-	c := profile.Config()
-	c.Name, c.Label, c.Delegate, c.LogOutput = m.self.ID.String(), gossip.DefaultFleet, announces{meta: meta}, io.Discard
+	c := gossipProfile.Config()
+	c.Name, c.Label, c.Delegate, c.LogOutput = m.self.ID.String(), gossip.DefaultFleet, metaDelegate{meta: meta}, io.Discard
 	c.BindAddr, c.BindPort, c.AdvertisePort = m.gossip.Addr().String(), gossip.DefaultPort, gossip.DefaultPort
 	c.GossipInterval, c.ProbeInterval, c.PushPullInterval, c.RetransmitMult = 0, 0, 0, 0
-	c.Alive = servers{c.Name}
+	c.Alive = serversOnly{c.Name}
 	if m.list, err = memberlist.Create(c); err != nil {
 		return err
 	}
@@ -106,10 +106,10 @@ func (m *machine) enter() error {
 }
 
 // serversOnly makes a member ignore all members except itself and the EDS servers, whose addresses are 127.0.0.x.
-type servers struct{ self string }
+type serversOnly struct{ self string }
 
 // NotifyAlive implements memberlist.AliveDelegate.
-func (s servers) NotifyAlive(n *memberlist.Node) error {
+func (s serversOnly) NotifyAlive(n *memberlist.Node) error {
 	if n.Name != s.self && n.Addr.To4()[1] != 0 {
 		return errors.ErrUnsupported
 	}
@@ -117,36 +117,36 @@ func (s servers) NotifyAlive(n *memberlist.Node) error {
 }
 
 // metaDelegate is a memberlist.Delegate that only provides metadata.
-type announces struct{ meta []byte }
+type metaDelegate struct{ meta []byte }
 
-func (a announces) NodeMeta(int) []byte           { return a.meta }
-func (announces) NotifyMsg([]byte)                {}
-func (announces) GetBroadcasts(int, int) [][]byte { return nil }
-func (announces) LocalState(bool) []byte          { return nil }
-func (announces) MergeRemoteState([]byte, bool)   {}
+func (a metaDelegate) NodeMeta(int) []byte           { return a.meta }
+func (metaDelegate) NotifyMsg([]byte)                {}
+func (metaDelegate) GetBroadcasts(int, int) [][]byte { return nil }
+func (metaDelegate) LocalState(bool) []byte          { return nil }
+func (metaDelegate) MergeRemoteState([]byte, bool)   {}
 
 // streamToServer sends the machine's endpoints to the EDS server and counts those that the server reports as served. It
 // returns when the tunnel closes or ctx is done.
-func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
+func (m *machine) streamToServer(ctx context.Context, served *atomic.Int64) error {
 	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: m.dial}
 	tr.Protocols.SetUnencryptedHTTP2(true)
 	url := fmt.Sprintf("http://eds%s?%s=/run/docker.sock&%s=%d", agentproto.Path, agentproto.ParamEngine, agentproto.ParamSession, time.Now().UnixNano())
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, m.lines)
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, m.tableReader)
 	if err != nil {
 		return err
 	}
-	answer, err := tr.RoundTrip(r)
+	resp, err := tr.RoundTrip(r)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 	for j := range m.endpoints {
-		err = cmp.Or(err, m.say(j, agentproto.Running))
+		err = cmp.Or(err, m.reportState(j, agentproto.Running))
 	}
 	if err := cmp.Or(err, m.table.Write(agentproto.Entry{State: agentproto.SnapshotEnd})); err != nil {
 		return err
 	}
-	return cmp.Or(agentproto.Read(answer.Body, func(s agentproto.Reply) error {
+	return cmp.Or(agentproto.Read(resp.Body, func(s agentproto.Reply) error {
 		if s.Served {
 			served.Add(1)
 		}
@@ -155,7 +155,7 @@ func (m *machine) speak(ctx context.Context, served *atomic.Int64) error {
 }
 
 // reportState sends the state of endpoint j to the EDS server. The instance ID is as long as a real container's.
-func (m *machine) say(j int, state agentproto.State) error {
+func (m *machine) reportState(j int, state agentproto.State) error {
 	meta, err := fleet.Encode(m.endpoints[j])
 	if err != nil {
 		return err

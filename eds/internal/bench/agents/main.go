@@ -20,20 +20,20 @@ import (
 )
 
 const (
-	seed    = "127.0.0.1:7946"
-	apiPort = 8080
-	port    = 9000 // Port of a machine's first 250 endpoints. Each further 250 use the next port.
+	seed         = "127.0.0.1:7946"
+	apiPort      = 8080
+	firstAppPort = 9000 // Port of a machine's first 250 endpoints. Each further 250 use the next port.
 
-	ahead = 5000 // Limit on endpoints that agents have sent but that are not served yet.
+	maxPendingEndpoints = 5000 // Limit on endpoints that agents have sent but that are not served yet.
 )
 
 // serverAddr returns the address of a port of EDS server i.
-func at(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, port) }
+func serverAddr(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, port) }
 
 type options struct {
 	server                                          string
 	servers, machines, endpoints, services, clients int
-	rest                                            time.Duration
+	idleDuration                                    time.Duration
 }
 
 func main() {
@@ -44,11 +44,11 @@ func main() {
 	flag.IntVar(&o.endpoints, "endpoints", 100, "endpoints of each")
 	flag.IntVar(&o.services, "services", 1000, "services that they belong to")
 	flag.IntVar(&o.clients, "clients", 100, "clients that ask for all services, as an Envoy does")
-	flag.DurationVar(&o.rest, "rest", 30*time.Second, "for which processor time is measured")
+	flag.DurationVar(&o.idleDuration, "rest", 30*time.Second, "for which processor time is measured")
 	ports := flag.Int("accept", 0, "be no more than the programs at so many ports")
 	flag.Parse()
 	if *ports > 0 {
-		fmt.Fprintln(os.Stderr, "programs:", accept(*ports))
+		fmt.Fprintln(os.Stderr, "programs:", acceptHealthChecks(*ports))
 		os.Exit(1)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -80,12 +80,12 @@ func (o options) run(ctx context.Context) error {
 	var received atomic.Int64
 	for i := range o.clients {
 		running.Go(func() {
-			if err := follow(ctx, at(0, 18000), i, o.services, &received); err != nil && ctx.Err() == nil {
+			if err := runClient(ctx, serverAddr(0, 18000), i, o.services, &received); err != nil && ctx.Err() == nil {
 				fmt.Fprintf(os.Stderr, "client %d: %v\n", i, err)
 			}
 		})
 	}
-	if err := o.measureRest(ctx, servers, &received); err != nil {
+	if err := o.measureIdle(ctx, servers, &received); err != nil {
 		return err
 	}
 	return o.measureChanges(ctx, machines)
@@ -96,9 +96,9 @@ func (o options) run(ctx context.Context) error {
 func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string) (servers []int, err error) {
 	commands := []*exec.Cmd{exec.CommandContext(ctx, os.Args[0], "-accept", strconv.Itoa(1+o.endpoints/250))} // #nosec G702 -- this program itself
 	for i := range o.servers {
-		commands = append(commands, exec.CommandContext(ctx, o.server, "eds", "--data-dir", filepath.Join(dir, strconv.Itoa(i)), "--profile", string(profile),
+		commands = append(commands, exec.CommandContext(ctx, o.server, "eds", "--data-dir", filepath.Join(dir, strconv.Itoa(i)), "--profile", string(gossipProfile),
 			"--allow-address", "127.0.0.0/8", "--max-agent-endpoints", strconv.Itoa(o.endpoints), "--max-members-per-address", "100000", "--max-members", "100000",
-			"--http-rate", "0", "--log-level", "error", "--http", at(i, apiPort), "--xds", at(i, 18000), "--gossip", at(i, 7946), "--join", seed, "--debug", at(i, 6060)))
+			"--http-rate", "0", "--log-level", "error", "--http", serverAddr(i, apiPort), "--xds", serverAddr(i, 18000), "--gossip", serverAddr(i, 7946), "--join", seed, "--debug", serverAddr(i, 6060)))
 	}
 	for _, c := range commands {
 		c.Stderr = os.Stderr
@@ -117,7 +117,7 @@ func (o options) connect(ctx context.Context, running *sync.WaitGroup) (machines
 	began := time.Now()
 	var served atomic.Int64
 	for i := range o.machines {
-		m, err := join(ctx, i, o)
+		m, err := joinMachine(ctx, i, o)
 		if err != nil {
 			return nil, fmt.Errorf("machine %d: %w", i, err)
 		}
@@ -125,7 +125,7 @@ func (o options) connect(ctx context.Context, running *sync.WaitGroup) (machines
 	}
 	fmt.Printf("%d machines have joined after %s\n", o.machines, time.Since(began).Round(100*time.Millisecond))
 	began = time.Now()
-	reach := func(endpoints int) error {
+	awaitServed := func(endpoints int) error {
 		for served.Load() < int64(endpoints) {
 			if err := sleep(ctx, 20*time.Millisecond); err != nil {
 				return err
@@ -137,16 +137,16 @@ func (o options) connect(ctx context.Context, running *sync.WaitGroup) (machines
 		return nil
 	}
 	for i, m := range machines {
-		if err := reach(i*o.endpoints - ahead); err != nil {
+		if err := awaitServed(i*o.endpoints - maxPendingEndpoints); err != nil {
 			return nil, err
 		}
 		running.Go(func() {
-			if err := m.speak(ctx, &served); ctx.Err() == nil && !m.crashed.Load() {
+			if err := m.streamToServer(ctx, &served); ctx.Err() == nil && !m.crashed.Load() {
 				fmt.Fprintf(os.Stderr, "agent %d: %v\n", i, err)
 			}
 		})
 	}
-	return machines, reach(o.machines * o.endpoints)
+	return machines, awaitServed(o.machines * o.endpoints)
 }
 
 func sleep(ctx context.Context, d time.Duration) error {
@@ -157,14 +157,14 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-func nameOf(service int) string { return fmt.Sprint("service-", service) }
+func serviceName(service int) string { return fmt.Sprint("service-", service) }
 
 // acceptHealthChecks accepts and closes the connections of TCP health checks on the given number of ports. It returns
 // only on an error.
-func accept(ports int) error {
+func acceptHealthChecks(ports int) error {
 	failed := make(chan error)
 	for next := range ports {
-		lis, err := (&net.ListenConfig{Control: sharePort}).Listen(context.Background(), "tcp4", fmt.Sprintf("0.0.0.0:%d", port+next))
+		lis, err := (&net.ListenConfig{Control: sharePort}).Listen(context.Background(), "tcp4", fmt.Sprintf("0.0.0.0:%d", firstAppPort+next))
 		if err != nil {
 			return err
 		}

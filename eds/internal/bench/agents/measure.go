@@ -19,7 +19,7 @@ import (
 )
 
 // measureIdle prints the CPU and memory use of the servers while nothing changes.
-func (o options) measureRest(ctx context.Context, servers []int, received *atomic.Int64) error {
+func (o options) measureIdle(ctx context.Context, servers []int, received *atomic.Int64) error {
 	// Wait until the clients have received everything.
 	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
 		last = received.Load()
@@ -29,12 +29,12 @@ func (o options) measureRest(ctx context.Context, servers []int, received *atomi
 	}
 	fmt.Println("at rest:")
 	used := make([]time.Duration, len(servers))
-	for _, wait := range []time.Duration{0, o.rest} {
+	for _, wait := range []time.Duration{0, o.idleDuration} {
 		if err := sleep(ctx, wait); err != nil {
 			return err
 		}
 		for i, pid := range servers {
-			now, err := spent(pid)
+			now, err := cpuTime(pid)
 			if err != nil {
 				return err
 			}
@@ -42,7 +42,7 @@ func (o options) measureRest(ctx context.Context, servers []int, received *atomi
 		}
 	}
 	for i, pid := range servers {
-		fmt.Printf("  server %d: %.2f of a core, %s\n", i+1, used[i].Seconds()/o.rest.Seconds(), memory(pid))
+		fmt.Printf("  server %d: %.2f of a core, %s\n", i+1, used[i].Seconds()/o.idleDuration.Seconds(), memorySummary(pid))
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 
 // change reports a new state for the machine's first endpoint, and waits until all servers have applied it.
 func (o options) change(ctx context.Context, m *machine, state agentproto.State, served bool) error {
-	if err := m.say(0, state); err != nil {
+	if err := m.reportState(0, state); err != nil {
 		return err
 	}
 	return o.await(ctx, &m.endpoints[0], served)
@@ -93,8 +93,8 @@ func (o options) change(ctx context.Context, m *machine, state agentproto.State,
 
 // await waits until all EDS servers serve the endpoint or, if want is false, until none does.
 func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
-	return o.atAll(func(api string) (bool, error) {
-		served, err := serves(ctx, api, m)
+	return o.awaitAllServers(func(api string) (bool, error) {
+		served, err := isServed(ctx, api, m)
 		return served == want, err
 	})
 }
@@ -102,15 +102,15 @@ func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
 // awaitServed waits until all EDS servers serve exactly want endpoints. It compares the total, because querying each
 // endpoint of a machine would take longer than the change being measured.
 func (o options) awaitServed(ctx context.Context, want int) error {
-	return o.atAll(func(api string) (bool, error) {
+	return o.awaitAllServers(func(api string) (bool, error) {
 		served, err := countServed(ctx, api)
 		return served == want, err
 	})
 }
 
-func (o options) atAll(holds func(api string) (bool, error)) error {
+func (o options) awaitAllServers(isDone func(api string) (bool, error)) error {
 	for i := 0; i < o.servers; {
-		switch ok, err := holds(at(i, apiPort)); {
+		switch ok, err := isDone(serverAddr(i, apiPort)); {
 		case err != nil:
 			return err
 		case ok:
@@ -127,12 +127,12 @@ func countServed(ctx context.Context, api string) (served int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return 0, err
 	}
-	defer answer.Body.Close()
-	lines := bufio.NewScanner(answer.Body)
+	defer resp.Body.Close()
+	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() {
 		if series, value, _ := strings.Cut(lines.Text(), " "); strings.HasPrefix(series, `rollcall_endpoints{served="true"`) {
 			n, err := strconv.Atoi(value)
@@ -145,30 +145,30 @@ func countServed(ctx context.Context, api string) (served int, err error) {
 	return served, lines.Err()
 }
 
-func serves(ctx context.Context, api string, m *fleet.Member) (bool, error) {
+func isServed(ctx context.Context, api string, m *fleet.Member) (bool, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/edsservice/%s/hosts/%s", api, m.Service, m.Endpoint.Addr), nil)
 	if err != nil {
 		return false, err
 	}
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		return false, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK && answer.StatusCode != http.StatusNotFound {
-		return false, fmt.Errorf("GET %s: %s", r.URL, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNotFound {
+		return false, fmt.Errorf("GET %s: %s", r.URL, resp.Status)
 	}
 	var host struct {
 		Endpoint struct {
 			Served bool `json:"served"`
 		} `json:"endpoint"`
 	}
-	err = json.NewDecoder(answer.Body).Decode(&host)
+	err = json.NewDecoder(resp.Body).Decode(&host)
 	return host.Endpoint.Served, err
 }
 
 // cpuTime returns the CPU time that a process has used.
-func spent(pid int) (time.Duration, error) {
+func cpuTime(pid int) (time.Duration, error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
@@ -179,7 +179,7 @@ func spent(pid int) (time.Duration, error) {
 	return time.Duration(user+system) * 10 * time.Millisecond, nil
 }
 
-func memory(pid int) string {
+func memorySummary(pid int) string {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	var lines []string
 	for line := range strings.Lines(string(b)) {
