@@ -18,12 +18,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 )
 
-// address is that of an endpoint of a service.
+// endpointAddr returns the IP address of one endpoint of a service.
 func address(service, endpoint int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(service / 250), byte(service % 250), byte(endpoint + 1)})
 }
 
-// writeFiles writes the records for CoreDNS, its configuration, and the queries.
+// writeFiles writes CoreDNS's zone file and configuration, and the queries for dnsperf.
 func writeFiles(dir string) error {
 	var zone, queries strings.Builder
 	zone.WriteString("$ORIGIN rollcall.\n$TTL 1\n@ SOA rollcall. hostmaster.rollcall. 1 60 60 60 1\n@ NS rollcall.\n")
@@ -44,7 +44,7 @@ func writeFiles(dir string) error {
 	return nil
 }
 
-// answer is the server to measure, with the same records.
+// serveRollcall runs rollcall's DNS server with the same records that CoreDNS gets.
 func answer(ctx context.Context, addr string) error {
 	gctune.ForServer()
 	s, err := dns.New(dns.Options{Domain: dns.DefaultDomain, Rate: 1 << 30, Refused: func(string) {}, Logger: slog.Default()})

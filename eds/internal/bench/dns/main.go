@@ -1,7 +1,6 @@
-// Command dns measures how fast DNS is answered, by an EDS server's DNS server and by CoreDNS'
-// file plugin with the same records. Both share one processor, and dnsperf has another. It is not a
-// test: it fails only when one does not answer. Run it on an otherwise idle machine, from inside the
-// module: make bench-dns.
+// Command dns compares the performance of rollcall's DNS server with CoreDNS's file plugin, using the same records.
+// Both servers are pinned to one CPU and dnsperf to another. It is not a test, and fails only if a server does not
+// answer. Run it with `make bench-dns` on an otherwise idle machine.
 package main
 
 import (
@@ -20,9 +19,9 @@ import (
 
 const (
 	services  = 1000
-	endpoints = 10 // of each
+	endpoints = 10
 	rounds    = 5
-	rate      = 10_000 // queries a second, for the time of an answer
+	rate      = 10_000 // Queries per second while latency is measured.
 )
 
 func main() {

@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// ports are those of the servers on loopback.
+// serverPorts holds the loopback ports of rollcall's server and of CoreDNS.
 var ports = [2]int{15301, 15302}
 
-// server is a process that answers, and what was measured of it.
+// server is a DNS server process and its measurements, one per round.
 type server struct {
 	name string
 	port int
@@ -27,14 +27,15 @@ type server struct {
 	pid  int
 
 	perSecond []float64
-	cost      []time.Duration // of the processor, for an answer
-	slow      []time.Duration // the 99th percentile of the time of an answer
+	cost      []time.Duration
+	slow      []time.Duration
 }
 
-// start starts the process on the first processor, and waits until it answers.
+// start starts the server on CPU 0 and waits until it answers.
 func (s *server) start(ctx context.Context, dir string) (stop func(), err error) {
 	s.dir = dir
-	cmd := exec.CommandContext(ctx, "taskset", append([]string{"-c", "0"}, s.args...)...) // which becomes the program
+	// taskset execs the server, so the process ID is the server's.
+	cmd := exec.CommandContext(ctx, "taskset", append([]string{"-c", "0"}, s.args...)...)
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -56,7 +57,8 @@ func (s *server) start(ctx context.Context, dir string) (stop func(), err error)
 	}
 }
 
-// measure has dnsperf ask as much as it can, and then as often as every server can answer.
+// measure runs dnsperf twice: at full speed to measure throughput, and then at a rate that every server can sustain to
+// measure latency.
 func (s *server) measure(ctx context.Context) error {
 	before, began := s.used(), time.Now()
 	out, err := s.dnsperf(ctx, "-l", "3", "-q", "200", "-c", "8")
@@ -92,7 +94,9 @@ func (s *server) dnsperf(ctx context.Context, args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// times returns how long each answer took, sorted. Its line is such as: > NOERROR svc-0.rollcall A 0.000097
+// parseLatencies returns the sorted latencies from dnsperf's verbose output, whose lines look like this:
+//
+//	> NOERROR svc-0.rollcall A 0.000097
 func times(out []byte) []time.Duration {
 	list := []time.Duration{0}
 	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
@@ -105,9 +109,9 @@ func times(out []byte) []time.Duration {
 	return list
 }
 
-// used returns the time that the process has had of processors: proc_pid_stat(5).
+// cpuTime returns the CPU time that the server has used. See proc_pid_stat(5).
 func (s *server) used() time.Duration {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.pid)) // without it the costs are 0
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.pid)) // On an error, the result is 0.
 	_, text, _ := strings.Cut(string(b), ") ")
 	var ticks int
 	if fields := strings.Fields(text); len(fields) > 12 {
