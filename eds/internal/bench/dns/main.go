@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	services  = 1000
-	endpoints = 10
-	rounds    = 5
-	rate      = 10_000 // Queries per second while latency is measured.
+	services            = 1000
+	endpointsPerService = 10
+	rounds              = 5
+	latencyQueryRate    = 10_000 // Queries per second while latency is measured.
 )
 
 func main() {
@@ -31,7 +31,7 @@ func main() {
 	defer stop()
 	run := compare
 	if *serve != "" {
-		run = func(ctx context.Context) error { return answer(ctx, *serve) }
+		run = func(ctx context.Context) error { return serveRollcall(ctx, *serve) }
 	}
 	if err := run(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, "compare:", err)
@@ -57,8 +57,8 @@ func compare(ctx context.Context) error {
 		return err
 	}
 	servers := []*server{
-		{name: "rollcall", port: ports[0], args: []string{self, "-serve", fmt.Sprintf("127.0.0.1:%d", ports[0])}},
-		{name: "CoreDNS, file", port: ports[1], args: []string{coredns, "-conf", filepath.Join(dir, "Corefile")}},
+		{name: "rollcall", port: serverPorts[0], args: []string{self, "-serve", fmt.Sprintf("127.0.0.1:%d", serverPorts[0])}},
+		{name: "CoreDNS, file", port: serverPorts[1], args: []string{coredns, "-conf", filepath.Join(dir, "Corefile")}},
 	}
 	for _, s := range servers {
 		stop, err := s.start(ctx, dir)
@@ -74,17 +74,17 @@ func compare(ctx context.Context) error {
 			}
 		}
 	}
-	return show(servers)
+	return printResults(servers)
 }
 
-func show(servers []*server) error {
+func printResults(servers []*server) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "answers/s\tprocessor for each\t99 %% at %d/s\t  medians of %d rounds, %d records\n", rate, rounds, services*endpoints)
+	fmt.Fprintf(w, "answers/s\tprocessor for each\t99 %% at %d/s\t  medians of %d rounds, %d records\n", latencyQueryRate, rounds, services*endpointsPerService)
 	for _, s := range servers {
-		fmt.Fprintf(w, "%.0f\t%v\t%v\t  %s\n", median(s.perSecond), median(s.cost).Round(100*time.Nanosecond), median(s.slow), s.name)
+		fmt.Fprintf(w, "%.0f\t%v\t%v\t  %s\n", median(s.answersPerSecond), median(s.cpuPerAnswer).Round(100*time.Nanosecond), median(s.p99Latency), s.name)
 	}
 	ours, theirs := servers[0], servers[1]
-	fmt.Fprintf(w, "%.1f ×\t%.1f ×\t\t  \n", median(ours.perSecond)/median(theirs.perSecond), float64(median(theirs.cost))/float64(median(ours.cost)))
+	fmt.Fprintf(w, "%.1f ×\t%.1f ×\t\t  \n", median(ours.answersPerSecond)/median(theirs.answersPerSecond), float64(median(theirs.cpuPerAnswer))/float64(median(ours.cpuPerAnswer)))
 	return w.Flush()
 }
 

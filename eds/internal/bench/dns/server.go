@@ -16,7 +16,7 @@ import (
 )
 
 // serverPorts holds the loopback ports of rollcall's server and of CoreDNS.
-var ports = [2]int{15301, 15302}
+var serverPorts = [2]int{15301, 15302}
 
 // server is a DNS server process and its measurements, one per round.
 type server struct {
@@ -26,9 +26,9 @@ type server struct {
 	dir  string
 	pid  int
 
-	perSecond []float64
-	cost      []time.Duration
-	slow      []time.Duration
+	answersPerSecond []float64
+	cpuPerAnswer     []time.Duration
+	p99Latency       []time.Duration
 }
 
 // start starts the server on CPU 0 and waits until it answers.
@@ -47,7 +47,7 @@ func (s *server) start(ctx context.Context, dir string) (stop func(), err error)
 	}}
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		found, err := resolver.LookupHost(ctx, "svc-0.rollcall.")
-		if err == nil && len(found) == endpoints {
+		if err == nil && len(found) == endpointsPerService {
 			return stop, nil
 		}
 		if time.Since(began) > time.Minute {
@@ -60,7 +60,7 @@ func (s *server) start(ctx context.Context, dir string) (stop func(), err error)
 // measure runs dnsperf twice: at full speed to measure throughput, and then at a rate that every server can sustain to
 // measure latency.
 func (s *server) measure(ctx context.Context) error {
-	before, began := s.used(), time.Now()
+	before, began := s.cpuTime(), time.Now()
 	out, err := s.dnsperf(ctx, "-l", "3", "-q", "200", "-c", "8")
 	if err != nil {
 		return err
@@ -75,13 +75,13 @@ func (s *server) measure(ctx context.Context) error {
 	if err != nil || answers == 0 {
 		return fmt.Errorf("dnsperf says %s", out)
 	}
-	s.perSecond = append(s.perSecond, answers/took.Seconds())
-	s.cost = append(s.cost, time.Duration(float64(s.used()-before)/answers))
-	if out, err = s.dnsperf(ctx, "-l", "2", "-Q", strconv.Itoa(rate), "-v"); err != nil {
+	s.answersPerSecond = append(s.answersPerSecond, answers/took.Seconds())
+	s.cpuPerAnswer = append(s.cpuPerAnswer, time.Duration(float64(s.cpuTime()-before)/answers))
+	if out, err = s.dnsperf(ctx, "-l", "2", "-Q", strconv.Itoa(latencyQueryRate), "-v"); err != nil {
 		return err
 	}
-	times := times(out)
-	s.slow = append(s.slow, times[len(times)*99/100])
+	times := parseLatencies(out)
+	s.p99Latency = append(s.p99Latency, times[len(times)*99/100])
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (s *server) dnsperf(ctx context.Context, args ...string) ([]byte, error) {
 // parseLatencies returns the sorted latencies from dnsperf's verbose output, whose lines look like this:
 //
 //	> NOERROR svc-0.rollcall A 0.000097
-func times(out []byte) []time.Duration {
+func parseLatencies(out []byte) []time.Duration {
 	list := []time.Duration{0}
 	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
 		if fields := strings.Fields(lines.Text()); len(fields) == 5 && fields[0] == ">" {
@@ -110,7 +110,7 @@ func times(out []byte) []time.Duration {
 }
 
 // cpuTime returns the CPU time that the server has used. See proc_pid_stat(5).
-func (s *server) used() time.Duration {
+func (s *server) cpuTime() time.Duration {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.pid)) // On an error, the result is 0.
 	_, text, _ := strings.Cut(string(b), ") ")
 	var ticks int

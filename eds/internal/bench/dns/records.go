@@ -19,7 +19,7 @@ import (
 )
 
 // endpointAddr returns the IP address of one endpoint of a service.
-func address(service, endpoint int) netip.Addr {
+func endpointAddr(service, endpoint int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(service / 250), byte(service % 250), byte(endpoint + 1)})
 }
 
@@ -28,14 +28,14 @@ func writeFiles(dir string) error {
 	var zone, queries strings.Builder
 	zone.WriteString("$ORIGIN rollcall.\n$TTL 1\n@ SOA rollcall. hostmaster.rollcall. 1 60 60 60 1\n@ NS rollcall.\n")
 	for s := range services {
-		for e := range endpoints {
-			fmt.Fprintf(&zone, "svc-%d A %s\n", s, address(s, e))
+		for e := range endpointsPerService {
+			fmt.Fprintf(&zone, "svc-%d A %s\n", s, endpointAddr(s, e))
 		}
 		fmt.Fprintf(&queries, "svc-%d.rollcall A\n", s)
 	}
 	for name, text := range map[string]string{
 		"zone": zone.String(), "queries": queries.String(),
-		"Corefile": fmt.Sprintf("rollcall:%d {\n\tbind 127.0.0.1\n\tfile %s\n}\n", ports[1], filepath.Join(dir, "zone")),
+		"Corefile": fmt.Sprintf("rollcall:%d {\n\tbind 127.0.0.1\n\tfile %s\n}\n", serverPorts[1], filepath.Join(dir, "zone")),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			return err
@@ -45,7 +45,7 @@ func writeFiles(dir string) error {
 }
 
 // serveRollcall runs rollcall's DNS server with the same records that CoreDNS gets.
-func answer(ctx context.Context, addr string) error {
+func serveRollcall(ctx context.Context, addr string) error {
 	gctune.ForServer()
 	s, err := dns.New(dns.Options{Domain: dns.DefaultDomain, Rate: 1 << 30, Refused: func(string) {}, Logger: slog.Default()})
 	if err != nil {
@@ -58,8 +58,8 @@ func answer(ctx context.Context, addr string) error {
 	var list []registry.Service
 	for i := range services {
 		svc := registry.Service{Name: fmt.Sprintf("svc-%d", i)}
-		for e := range endpoints {
-			endpoint := registrytest.Endpoint(netip.AddrPortFrom(address(i, e), 80).String())
+		for e := range endpointsPerService {
+			endpoint := registrytest.Endpoint(netip.AddrPortFrom(endpointAddr(i, e), 80).String())
 			endpoint.ID = uuid.New()
 			svc.Endpoints = append(svc.Endpoints, endpoint)
 		}
