@@ -25,7 +25,7 @@ const (
 )
 
 func main() {
-	serve := flag.String("serve", "", "address at which to answer, as the server to measure")
+	serve := flag.String("serve", "", "run rollcall's DNS server on this address (used internally)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
