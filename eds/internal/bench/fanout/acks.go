@@ -10,7 +10,7 @@ import (
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 )
 
-// acks counts requests that answer a response. They are the callbacks of go-control-plane's server.
+// ackCounter counts the requests that ACK or NACK a response. It implements the callbacks of go-control-plane's server.
 type acks struct{ n atomic.Int64 }
 
 func (*acks) OnStreamOpen(context.Context, int64, string) error { return nil }
@@ -33,7 +33,8 @@ func (l *library) join() (time.Time, error) {
 	return l.change(0, 0)
 }
 
-// acked takes each change for one response to each client: they are seconds apart.
+// acked waits until all clients have acknowledged the latest change. It assumes one response per client for each
+// change, which holds because the changes are seconds apart.
 func (l *library) acked(clients int) (time.Time, error) {
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if at := time.Now(); int(l.acks.n.Load()) >= l.changes*clients {

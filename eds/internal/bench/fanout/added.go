@@ -9,20 +9,21 @@ import (
 	"github.com/envoyproxy/go-control-plane/pkg/resource/v3"
 )
 
-// What a service that was added may take on two cores.
+// Performance targets for adding a service, on two cores.
 const (
-	addedShare   = 3.0 // of the time of a changed endpoint; with its route, of only writing as many bytes
+	// Relative to changing an endpoint or, if a route is sent too, to raw writes of the same size.
+	addedShare   = 3.0
 	addedBlocked = 2 * time.Millisecond
-	addedLeaner  = 10.0 // times less CPU than LinearCache and MuxCache
-	addedMemory  = 2.0  // of that with endpoints alone
+	addedLeaner  = 10.0 // How many times less CPU time than LinearCache with MuxCache.
+	addedMemory  = 2.0  // Relative to clients that subscribe only to endpoints.
 )
 
-// growth is what was measured of one server whose clients follow some types.
+// addResult holds the measurements for one server and one set of subscribed resource types.
 type growth struct {
 	changed, added result
 }
 
-// added measures how long it takes until all clients have a service that they knew nothing of.
+// measureAddedService measures how long a new service takes to reach all clients.
 func added(ctx context.Context, b *bench, w io.Writer) error {
 	f := fanOut{load: load{count(b, 1_000), 10}, clients: count(b, 1_000)}
 	endpoints := []string{resource.EndpointType}
@@ -68,7 +69,7 @@ func judge(w io.Writer, measured map[string]*growth, only []time.Duration) {
 	verdict(w, "times the memory with endpoints alone at most", addedMemory, float64(routes.added.peak)/float64(alone.changed.peak) <= addedMemory)
 }
 
-// grow measures in turns a changed endpoint, and a service that is added and removed again.
+// measureAdd alternates between changing an endpoint and adding a service, which it then removes again.
 func (f fanOut) grow(ctx context.Context, b *bench, kind string, trials int) (*growth, error) {
 	g := new(growth)
 	return g, b.with(ctx, kind, f, func(c *child, clients *crowd) error {
@@ -78,7 +79,7 @@ func (f fanOut) grow(ctx context.Context, b *bench, kind string, trials int) (*g
 				return err
 			}
 			if len(f.types) == 1 {
-				continue // endpoints alone: such an Envoy learns of no new service
+				continue // A client that subscribes only to endpoints never learns of new services.
 			}
 			last := []string{resource.EndpointType, f.types[0]}
 			if err := g.added.measure(c, clients, order{Do: doAdd, Mark: mark + 1}, last...); err != nil {
@@ -87,13 +88,14 @@ func (f fanOut) grow(ctx context.Context, b *bench, kind string, trials int) (*g
 			if _, err := c.tell(order{Do: doRemove, Mark: mark + 1}); err != nil {
 				return err
 			}
-			time.Sleep(4 * settle) // until all have acknowledged
+			time.Sleep(4 * settle) // Wait for the ACKs.
 		}
 		return nil
 	})
 }
 
-// measure adds to r one change, which clients have once all these types have its mark.
+// measure makes one change and adds its measurements to r. A client has received the change once it has seen the mark
+// in all the given resource types.
 func (r *result) measure(c *child, clients *crowd, o order, in ...string) error {
 	before, err := c.tell(order{Do: doStats})
 	if err != nil {
@@ -103,7 +105,7 @@ func (r *result) measure(c *child, clients *crowd, o order, in ...string) error 
 	if err != nil {
 		return err
 	}
-	time.Sleep(settle) // for the acknowledgements
+	time.Sleep(settle) // Wait for the ACKs.
 	after, err := c.tell(order{Do: doStats})
 	if err != nil {
 		return err

@@ -6,16 +6,16 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// dirty is a pool of buffers that are not cleared when they are reused. gRPC's own pool
-// clears each, which takes a client longer than reading into it; an Envoy does not clear.
+// unclearedPool is a buffer pool that does not zero buffers when it reuses them. gRPC's own pool does, which takes a
+// client longer than the read itself. Envoy does not zero its buffers either.
 type dirty struct{ pool sync.Pool }
 
 var _ mem.BufferPool = (*dirty)(nil)
 
-// frameSize is the payload of an HTTP/2 frame, in bytes, unless the peer allows more.
+// frameSize is HTTP/2's default maximum frame payload, in bytes.
 const frameSize = 16 << 10
 
-// Get returns n bytes with any content.
+// Get returns a buffer of n bytes with arbitrary content.
 func (d *dirty) Get(n int) *[]byte {
 	if n > frameSize {
 		return new(make([]byte, n))
@@ -28,7 +28,7 @@ func (d *dirty) Get(n int) *[]byte {
 	return b
 }
 
-// Put takes a buffer back.
+// Put returns a buffer to the pool.
 func (d *dirty) Put(b *[]byte) {
 	if cap(*b) == frameSize {
 		d.pool.Put(b)

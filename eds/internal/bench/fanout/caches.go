@@ -41,26 +41,26 @@ const memberID = "00000000-0000-4000-8000-000000000001"
 func name(service int) string { return fmt.Sprintf("s%d", service) }
 func markOf(n int) string     { return fmt.Sprintf("%s%07d", markPrefix, n) }
 
-// address is that of an endpoint; the first one sorts first.
+// endpointAddr returns the address of endpoint i. Endpoint 0 sorts first.
 func address(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 100 + byte(i>>16), byte(i >> 8), byte(i)}), 8080)
 }
 
-// rollcall serves with this project's own cache.
+// rollcallServer runs rollcall's own xDS server.
 type rollcall struct {
 	*xds.Server
 	clients  *ledger.Ledger
-	zoned    bool // endpoints are in zones
-	tenth    bool // each client has a tenth of them
+	zoned    bool // Endpoints are spread over zones.
+	tenth    bool // Each client receives only 10% of the endpoints (its aperture).
 	snapshot *registry.Snapshot
-	changes  uint64 // pushes so far; the server counts from 1, before the first one
+	changes  uint64 // Sequence number of the latest push. The server starts at 1.
 }
 
-// newRollcall lets all pollers wait, as if each had an address of its own: Envoys do, and a server
-// lets 500 of one address wait.
+// newRollcall returns a server that lets all REST pollers long-poll at once. The default limit is 500 per address, but
+// unlike real Envoys, the simulated pollers share one address.
 func newRollcall() *rollcall { return newRoll(xds.Options{MaxLongPolls: 1_000}) }
 
-// newZoned has endpoints in the zones of zoneOf.
+// newZoned returns a server whose endpoints are spread over zones by zoneOf.
 func newZoned(scope zoneaware.Scope) *rollcall {
 	r := newRoll(xds.Options{Near: scope})
 	r.zoned = true
@@ -72,14 +72,14 @@ func newRoll(opts xds.Options) *rollcall {
 	return &rollcall{Server: xds.New(opts), clients: opts.Ledger}
 }
 
-// inZones is how many zones endpoints and clients are in, with newZoned.
+// zoneCount is the number of zones that endpoints and clients are spread over with newZoned.
 const inZones = 3
 
 func zoneOf(i int) string { return fmt.Sprint("zone-", i%inZones) }
 
 func (r *rollcall) serve(ctx context.Context, lis net.Listener) error { return r.Serve(ctx, lis) }
 
-// ServeHTTP answers polls.
+// ServeHTTP serves REST discovery requests.
 func (r *rollcall) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.ServeRESTv3(w, req) }
 
 func (r *rollcall) load(l load) error {
@@ -108,8 +108,7 @@ func (r *rollcall) load(l load) error {
 	return nil
 }
 
-// change makes a snapshot that shares what has not changed with the one before, and
-// passes it to Update.
+// change publishes a new snapshot, which shares all unchanged data with the previous one.
 func (r *rollcall) change(service, mark int) (time.Time, error) {
 	r.snapshot = r.marked(service, mark)
 	r.changes++
@@ -146,7 +145,7 @@ func (r *rollcall) join() (time.Time, error) {
 	return at, nil
 }
 
-// concernsEnvoy reports whether an endpoint that joins is in the part of the real Envoy.
+// isInEnvoysAperture reports whether a new endpoint would be in the subset of s that the real Envoy receives.
 func concernsEnvoy(s registry.Service, joins netip.AddrPort) bool {
 	var list []aperture.Endpoint
 	for _, e := range s.Endpoints {
@@ -156,8 +155,8 @@ func concernsEnvoy(s registry.Service, joins netip.AddrPort) bool {
 	return slices.Contains(aperture.NewLayout(append(list, aperture.Endpoint{Addr: joins}), s.Aperture).Part(who), int32(len(list)))
 }
 
-// burst makes a number of changes, 100 µs apart, and passes them on as the registry's
-// goroutine does: the first one at once, those that follow it closely together.
+// burst makes the given number of changes, 100 µs apart, and debounces them as the registry's goroutine does: the first
+// is published immediately, and those that follow closely are coalesced.
 func (r *rollcall) burst(service, mark, times int) time.Time {
 	var changes debounce.Debouncer
 	var at time.Time
@@ -180,7 +179,7 @@ func (r *rollcall) burst(service, mark, times int) time.Time {
 	return at
 }
 
-// acked waits until this number of clients has acknowledged the latest change.
+// acked waits until the given number of clients have acknowledged the latest change.
 func (r *rollcall) acked(clients int) (time.Time, error) {
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if at := time.Now(); r.upToDate(clients) {
@@ -191,7 +190,8 @@ func (r *rollcall) acked(clients int) (time.Time, error) {
 }
 
 func (r *rollcall) upToDate(clients int) bool {
-	if r.clients.AckedByAll([]string{name(0)})[name(0)] < r.changes { // to list a thousand clients takes a millisecond
+	// Do this cheap check first, because listing a thousand clients takes a millisecond.
+	if r.clients.AckedByAll([]string{name(0)})[name(0)] < r.changes {
 		return false
 	}
 	list := r.clients.Clients()
@@ -208,7 +208,7 @@ func (r *rollcall) upToDate(clients int) bool {
 	return len(list) == clients
 }
 
-// assignment is what the other caches serve: the same fields as rollcall sends.
+// assignment returns the resource that go-control-plane's caches serve. It has the same fields that rollcall sends.
 func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment {
 	group := &endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(uint32(endpoints))}
 	for i := range endpoints {
@@ -232,14 +232,14 @@ func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment 
 	return &endpointv3.ClusterLoadAssignment{ClusterName: name(service), Endpoints: []*endpointv3.LocalityLbEndpoints{group}}
 }
 
-// library is go-control-plane's server with one of its own caches.
+// libraryServer runs go-control-plane's server with one of that library's caches.
 type library struct {
 	cache     cachev3.Cache
 	endpoints int
 	set       func(changed map[string]types.Resource, mark int) error
 
-	changes int  // with a first one for load
-	acks    acks // of streams in state of the world
+	changes int  // Number of changes, counting the initial load.
+	acks    acks // Counts only state-of-the-world streams.
 }
 
 func newLinear() *library {
@@ -247,7 +247,7 @@ func newLinear() *library {
 	return &library{cache: linear, set: func(changed map[string]types.Resource, _ int) error { return linear.UpdateResources(changed, nil) }}
 }
 
-// newSnapshot serves one snapshot to all clients.
+// newSnapshot returns a server with a SnapshotCache in which all clients share one snapshot.
 func newSnapshot() *library {
 	all := make(map[string]types.Resource)
 	snapshots := cachev3.NewSnapshotCache(false, oneNode{}, nil)
@@ -265,7 +265,7 @@ func newSnapshot() *library {
 	}}
 }
 
-// oneNode takes all clients for one node, so that they share a snapshot.
+// oneNode maps all clients to the same node ID, so that they share a snapshot.
 type oneNode struct{}
 
 // ID implements cachev3.NodeHash.

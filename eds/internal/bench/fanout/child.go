@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// patience bounds every wait.
+// waitTimeout limits every wait in the benchmark.
 const patience = 3 * time.Minute
 
-// child is a server in a process of its own.
+// serverProcess is a handle to an xDS server that runs in a child process.
 type child struct {
 	cmd     *exec.Cmd
 	in      io.WriteCloser
@@ -47,7 +47,7 @@ func (b *bench) start(kind string) (*child, error) {
 	return c, nil
 }
 
-// tell gives an order and returns the answer.
+// send sends a command to the server process and returns its reply.
 func (c *child) tell(o order) (answer, error) {
 	if err := c.orders.Encode(o); err != nil {
 		return answer{}, err
@@ -62,10 +62,10 @@ func (c *child) tell(o order) (answer, error) {
 	return a, nil
 }
 
-// stop ends the server, by force if it does not end by itself.
+// stop asks the server to exit by closing its stdin, and kills it after ten seconds.
 func (c *child) stop() {
 	_ = c.in.Close()
 	force := time.AfterFunc(10*time.Second, func() { _ = c.cmd.Process.Kill() })
 	defer force.Stop()
-	_ = c.cmd.Wait() // the results have been read already
+	_ = c.cmd.Wait() // The exit status does not matter, because the results have been read.
 }

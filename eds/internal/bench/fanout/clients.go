@@ -19,51 +19,54 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// atOnce is how many clients connect at one time.
+// maxConcurrentConnects limits how many clients connect at the same time.
 const atOnce = 50
 
-// The windows that an Envoy opens by default (Http2ProtocolOptions), and how much it
-// reads at a time (as strace shows for 1.40). With HTTP/2's own windows of 64 KB
-// a server waits for its client many times in a large response.
+// Envoy's default HTTP/2 flow-control windows (Http2ProtocolOptions), and the size of its reads (from strace of Envoy
+// 1.40). With the protocol's default window of 64 KB, a server has to wait for the client many times during a large
+// response.
 const (
 	streamWindow = 16 << 20
 	connWindow   = 24 << 20
 	readSize     = 128 << 10
 )
 
-// crowd is many clients, each with a connection and a stream of its own, as an
-// Envoy has. Each subscribes to every service.
+// clientGroup is a set of simulated xDS clients. Like an Envoy, each has its own connection and stream. Each subscribes
+// to every service.
+//
+// Every change carries a mark, an increasing number embedded in a resource, from which the clients can tell that the
+// change has arrived.
 type crowd struct {
 	conns []*grpc.ClientConn
 	all   []*client
-	types []string // of resources, the endpoints among them
+	types []string // Resource types that the clients subscribe to, including endpoints.
 	wg    sync.WaitGroup
 	stop  context.CancelFunc
 
 	buffers dirty
 
 	mu     sync.Mutex
-	target int      // the mark that is waited for
-	in     []string // types of resources that have to have it
-	left   int      // clients that have not seen it
+	target int      // The mark being waited for.
+	in     []string // Resource types in which the mark must appear.
+	left   int      // Number of clients that have not seen the mark yet.
 	seen   []time.Time
 	done   chan struct{}
 	failed error
 }
 
-// client is one of them.
+// client is one simulated xDS client.
 type client struct {
 	stream   grpc.ClientStream
 	delta    bool
 	names    []string
-	synced   chan struct{} // closed once everything was received
-	stalled  chan struct{} // closed to make it read again; nil while it reads
-	messages int           // guarded by crowd.mu, as is what follows
-	size     int           // of the messages, in bytes
+	synced   chan struct{} // Closed once the initial resources have all arrived.
+	stalled  chan struct{} // Non-nil while the client must not read. Closing it resumes reading.
+	messages int           // This field and the following ones are guarded by clientGroup.mu.
+	size     int           // Total size of the messages, in bytes.
 	marks    map[string]int
 }
 
-// mark is the latest that it has in all of these types.
+// mark returns the latest mark that the client has seen in all of the given resource types.
 func (cl *client) mark(in []string) int {
 	lowest := cl.marks[in[0]]
 	for _, typeURL := range in[1:] {
@@ -146,7 +149,7 @@ func (cl *client) subscribe(typeURL string, node *corev3.Node) error {
 	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{Node: node, TypeUrl: resource.EndpointType, ResourceNames: cl.names})
 }
 
-// wants returns the names that it asks for of a type; nil for all.
+// resourceNames returns the names that the client subscribes to for a resource type. Nil means a wildcard subscription.
 func (cl *client) wants(typeURL string) []string {
 	switch typeURL {
 	case resource.EndpointType:
@@ -164,7 +167,7 @@ func (cl *client) ack(m *message) error {
 		if err := cl.stream.SendMsg(ack); err != nil || m.typeURL != resource.ClusterType || m.mark < 0 {
 			return err
 		}
-		added := []string{markOf(m.mark)} // a new cluster needs its endpoints
+		added := []string{markOf(m.mark)} // Subscribe to the new cluster's endpoints, as Envoy does.
 		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: resource.EndpointType, ResourceNamesSubscribe: added})
 	}
 	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{
@@ -172,7 +175,7 @@ func (cl *client) ack(m *message) error {
 	})
 }
 
-// follow reads and acknowledges until the stream ends.
+// receiveLoop reads and acknowledges responses until the stream ends.
 func (c *crowd) follow(cl *client) {
 	received, expected := 0, len(cl.names)
 	if slices.Contains(c.types, resource.ClusterType) {
@@ -226,7 +229,8 @@ func (c *crowd) fail(err error) {
 	c.failed = errors.Join(c.failed, err)
 }
 
-// expect makes wait wait for mark in resources of these types, on all clients that read.
+// expect prepares for a call to wait. Every client that is not stalled must receive mark in all the given resource
+// types.
 func (c *crowd) expect(mark int, in ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -239,7 +243,7 @@ func (c *crowd) expect(mark int, in ...string) {
 	}
 }
 
-// wait returns when each client had what was expected.
+// wait blocks until every client has received the expected mark, and returns the times at which they did.
 func (c *crowd) wait() ([]time.Time, error) {
 	select {
 	case <-c.done:
@@ -253,7 +257,8 @@ func (c *crowd) wait() ([]time.Time, error) {
 	return c.seen, nil
 }
 
-// most returns the most messages, and the most bytes, that a client got since expect.
+// maxReceived returns the largest number of messages, and of bytes, that any client has received since expect was
+// called.
 func (c *crowd) most() (messages, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,8 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// envoys measures how long it takes until real Envoys have acknowledged a change, and so
-// route by it.
+// measureEnvoys measures how long real Envoys take to acknowledge a change, which means that they have applied it.
 func envoys(ctx context.Context, b *bench, w io.Writer) error {
 	path, err := envoy.Find("")
 	if err != nil {
@@ -66,7 +65,7 @@ func envoys(ctx context.Context, b *bench, w io.Writer) error {
 	return nil
 }
 
-// connected waits until n clients have acknowledged what is served.
+// awaitAcks waits until n clients have acknowledged the current resources.
 func connected(c *child, n int) error {
 	_, err := c.tell(order{Do: doAcked, Clients: n})
 	return err

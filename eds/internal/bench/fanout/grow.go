@@ -19,7 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// add adds a service to the snapshot, and its route, as the registry does.
+// add adds a service and its route to the snapshot, as the registry does.
 func (r *rollcall) add(mark int) (time.Time, error) {
 	added := registry.Service{Name: markOf(mark), Endpoints: r.snapshot.Services[0].Endpoints}
 	return r.serves(append(slices.Clone(r.snapshot.Services), added)), nil
@@ -38,7 +38,7 @@ func (r *rollcall) serves(services []registry.Service) time.Time {
 	return at
 }
 
-// withRoutes returns a snapshot of services in which each answers to its name.
+// withRoutes returns a snapshot of services in which each service has a route for its own name.
 func withRoutes(services []registry.Service, before *route.Table) *registry.Snapshot {
 	slices.SortFunc(services, func(a, b registry.Service) int { return strings.Compare(a.Name, b.Name) })
 	named := make([]route.Service, len(services))
@@ -48,7 +48,8 @@ func withRoutes(services []registry.Service, before *route.Table) *registry.Snap
 	return &registry.Snapshot{Settled: true, Services: services, Routes: route.Resolve(route.Input{Now: time.Now(), Services: named, Previous: before})}
 }
 
-// mux is go-control-plane's server with a LinearCache for clusters and one for endpoints.
+// muxServer runs go-control-plane's server with a MuxCache that combines one LinearCache for clusters and one for
+// endpoints.
 type mux struct {
 	*library
 	clusters *cachev3.LinearCache
@@ -91,7 +92,7 @@ func (m *mux) add(mark int) (time.Time, error) {
 
 func (m *mux) remove(mark int) error { return m.clusters.DeleteResource(markOf(mark)) }
 
-// cluster is the one that rollcall sends.
+// cluster returns the cluster that rollcall would send for a service.
 func cluster(service string) (*clusterv3.Cluster, error) {
 	sent := routing.New(routing.Options{}).NamedClusters([]string{service}, nil, routing.Set{}).Resources
 	var response discoveryv3.DeltaDiscoveryResponse

@@ -1,9 +1,9 @@
-// Command fanout measures what a change costs when many clients receive it:
-// rollcall's server, and go-control-plane's SnapshotCache and LinearCache beside
-// it, each in a process of its own with the clients in this one, in turns. It
-// prints a table and the ratios, and drives real Envoys too. It is not a test: it
-// fails only when a client does not receive a change at all. Run it on an otherwise idle
-// machine, from inside the module: make bench-fanout.
+// Command fanout measures the cost of pushing a change to many xDS clients. It compares rollcall's server with
+// go-control-plane's SnapshotCache and LinearCache, and prints the results and their ratios. The servers take turns,
+// each in a child process, while the simulated clients run in this process. Some rows use real Envoys.
+//
+// It is not a test, and fails only if a client never receives a change. Run it with `make bench-fanout` on an otherwise
+// idle machine.
 package main
 
 import (
@@ -69,7 +69,7 @@ func run(ctx context.Context, w io.Writer, b bench, only string) error {
 	return errors.Join(failed...)
 }
 
-// profiled writes a CPU profile of this process to a folder, until stop is called.
+// startProfile writes a CPU profile of this process to dir until stop is called. It does nothing if dir is empty.
 func profiled(folder, kind string) (stop func(), err error) {
 	if folder == "" {
 		return func() {}, nil

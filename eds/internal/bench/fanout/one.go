@@ -19,28 +19,30 @@ import (
 )
 
 const (
-	leanShare = 0.3  // of Envoy's CPU with all metadata, where a service is large
-	partShare = 0.05 // the same with an aperture of a tenth
-	joins     = 50   // to a service of 2,000 endpoints, in turn
+	// Target for Envoy's CPU time with lean endpoints in a large service, relative to full metadata.
+	leanShare = 0.3
+	partShare = 0.05 // The same target when Envoy receives only 10% of the endpoints.
+	joins     = 50   // Number of endpoints added, one by one, to a service of 2,000.
 	joinEvery = 60 * time.Millisecond
 )
 
-// cost is what a change takes of one Envoy.
+// changeCost is the cost of delivering one change to one Envoy.
 type cost struct {
 	bytes     int
-	used, cpu time.Duration // until it has acknowledged the change; of its process
-	server    time.Duration // CPU
-	peak      int           // bytes of the server
+	used, cpu time.Duration // Time until the change is acknowledged, and Envoy's CPU time.
+	server    time.Duration
+	peak      int // Peak memory of the server, in bytes.
 }
 
-// setting is how an Envoy receives a service.
+// envoySetup describes the server and the options with which an Envoy receives a service.
 type setting struct {
 	name, kind string
 	lean       bool
-	beside     int // further clients: parts are small only where clients are many
+	beside     int // Number of simulated clients. Apertures are small only when there are many clients.
 }
 
-// oneEnvoy measures what a real Envoy takes for a change of one endpoint: it reads all of them again.
+// measureOneEnvoy measures what changing one endpoint costs a real Envoy, which has to parse all endpoints of the
+// service again.
 func oneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 	kinds := []setting{
 		{name: "LinearCache", kind: "linear"},
@@ -70,7 +72,8 @@ func oneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 	return b.busy(ctx, w)
 }
 
-// joined measures changes one by one: medians, and of the CPU the mean without what Envoy takes at rest.
+// measureJoins adds endpoints one at a time. It returns the median latency, and Envoy's mean CPU time per change after
+// subtracting its idle CPU use.
 func (b *bench) joined(ctx context.Context, s setting, endpoints int) (r cost, err error) {
 	trials := max(count(b, 10), 2)
 	return r, b.follow(ctx, s, endpoints, func(c *child, e *follower) error {
@@ -122,7 +125,7 @@ func (b *bench) joined(ctx context.Context, s setting, endpoints int) (r cost, e
 	})
 }
 
-// busy measures endpoints that join a large service faster than Envoy reads it.
+// measureRapidJoins adds endpoints to a large service faster than Envoy can process the updates.
 func (b *bench) busy(ctx context.Context, w io.Writer) error {
 	return b.follow(ctx, setting{kind: "rollcall"}, count(b, 2_000), func(c *child, e *follower) error {
 		before, err := e.stat("cluster.service_backend.update_success")
@@ -147,7 +150,7 @@ func (b *bench) busy(ctx context.Context, w io.Writer) error {
 	})
 }
 
-// join has an endpoint join, and returns how long it takes until so many clients have acknowledged it.
+// join adds an endpoint and returns the time until the given number of clients have acknowledged it.
 func (c *child) join(clients int) (time.Duration, error) {
 	a, err := c.tell(order{Do: doJoin})
 	if err != nil {
@@ -157,13 +160,13 @@ func (c *child) join(clients int) (time.Duration, error) {
 	return acked.Acked.Sub(a.At), err
 }
 
-// follower is a real Envoy.
+// envoyProcess is a running Envoy.
 type follower struct {
 	pid   int
 	admin string
 }
 
-// follow runs do while an Envoy follows a service of so many endpoints.
+// withEnvoy calls do while an Envoy is subscribed to a service with the given number of endpoints.
 func (b *bench) follow(ctx context.Context, s setting, endpoints int, do func(*child, *follower) error) error {
 	path, err := envoy.Find("")
 	if err != nil {
@@ -199,7 +202,7 @@ func (b *bench) follow(ctx context.Context, s setting, endpoints int, do func(*c
 	}
 	defer func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // by that signal
+		_ = cmd.Wait() // The error only reports the kill.
 	}()
 	if err := connected(c, 1+s.beside); err != nil {
 		return err
@@ -212,7 +215,7 @@ func (b *bench) follow(ctx context.Context, s setting, endpoints int, do func(*c
 	return do(c, &follower{cmd.Process.Pid, string(at)})
 }
 
-// spends returns the CPU time of Envoy while do runs.
+// cpuDuring returns the CPU time that Envoy uses while do runs.
 func (e *follower) spends(do func() error) (time.Duration, error) {
 	before, err := cpuOf(e.pid)
 	if err != nil {
@@ -225,7 +228,8 @@ func (e *follower) spends(do func() error) (time.Duration, error) {
 	return after - before, err
 }
 
-// cpuOf reads what the threads of a process have used, which proc_pid_stat(5) has in steps of 10 ms alone.
+// processCPUTime adds up the CPU time of a process's threads. It reads schedstat, because proc_pid_stat(5) has a
+// resolution of only 10 ms.
 func cpuOf(pid int) (used time.Duration, err error) {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	for _, thread := range threads {
@@ -237,7 +241,7 @@ func cpuOf(pid int) (used time.Duration, err error) {
 	return used, err
 }
 
-// received is how many bytes came from the server.
+// bytesReceived returns how many bytes Envoy has received from the xDS server.
 func (e *follower) received() (int, error) {
 	return e.stat("cluster.xds_cluster.upstream_cx_rx_bytes_total")
 }

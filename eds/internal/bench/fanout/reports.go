@@ -21,13 +21,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// What load reports may cost.
+// Performance targets for load reports.
 const (
-	reportShare = 0.25 // of a core
-	reportPeak  = 60   // MB more than the same connections take without reports
+	reportShare = 0.25 // Fraction of a core.
+	reportPeak  = 60   // Peak memory beyond that of the same connections without reports.
 )
 
-// reports measures what it costs that each client reports its requests to 100 endpoints each second.
+// measureLoadReports measures the server's cost when every client sends a load report for 100 endpoints each second.
 func reports(ctx context.Context, b *bench, w io.Writer) error {
 	c, err := b.start("rollcall")
 	if err != nil {
@@ -65,7 +65,7 @@ func reports(ctx context.Context, b *bench, w io.Writer) error {
 	for _, conn := range conns {
 		running.Go(func() { failed <- reporter(ctx, conn, report) })
 	}
-	time.Sleep(3 * time.Second) // all have connected by then
+	time.Sleep(3 * time.Second) // Let all clients open their streams.
 	before, err := c.tell(order{Do: doStats})
 	if err != nil {
 		return err
@@ -89,7 +89,7 @@ func reports(ctx context.Context, b *bench, w io.Writer) error {
 	return nil
 }
 
-// reportOf is the report of an Envoy with requests to each endpoint, encoded.
+// encodeReport returns the encoded load report of an Envoy that has sent requests to every endpoint.
 func reportOf(endpoints int) (encoded, error) {
 	all := &endpointv3.UpstreamLocalityStats{Locality: &corev3.Locality{Region: "eu", Zone: "a"}}
 	for i := range endpoints {
@@ -103,7 +103,8 @@ func reportOf(endpoints int) (encoded, error) {
 	}})
 }
 
-// ready returns a connection, which an Envoy has anyway.
+// dialReady returns an established connection. Connections are opened before the measurement, because an Envoy has one
+// even without load reports.
 func ready(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(sender{})))
 	if err != nil {
@@ -118,7 +119,7 @@ func ready(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
-// reporter sends a report each second until ctx ends.
+// sendReports sends a load report every second until ctx is done.
 func reporter(ctx context.Context, conn *grpc.ClientConn, report encoded) error {
 	stream, err := loadstatsv3.NewLoadReportingServiceClient(conn).StreamLoadStats(ctx)
 	if err != nil {
@@ -145,10 +146,11 @@ func reporter(ctx context.Context, conn *grpc.ClientConn, report encoded) error 
 	}
 }
 
-// encoded is a message that costs the clients, which share the machine with the server, nothing to send.
+// encodedMessage is a message that was encoded in advance, so that the clients take as little CPU time as possible from
+// the server on the same machine.
 type encoded []byte
 
-// sender is gRPC's codec, which also sends what is encoded already.
+// passthroughCodec is gRPC's protobuf codec, except that it sends an encodedMessage as is.
 type sender struct{}
 
 func (sender) Name() string { return "proto" }

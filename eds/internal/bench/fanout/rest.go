@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	pollShare    = 0.03 // of a core: the limit for polls as Envoy sends them
+	pollShare    = 0.03 // Target for polls as Envoy sends them, as a fraction of a core.
 	refreshDelay = time.Second
 )
 
-// pollers measures what polls that find nothing new cost: as Envoy sends them, which are
-// held until something changes or its timeout is almost over, and without the header
-// that announces the timeout, which are answered at once.
+// measurePollers measures the cost of REST polls that find no change, in two variants. Polls that announce their
+// timeout in a header, as Envoy's do, are long polls: the server waits for a change or until the timeout has nearly
+// expired. Polls without the header are answered immediately.
 func pollers(ctx context.Context, b *bench, w io.Writer) error {
 	c, err := b.start("rollcall")
 	if err != nil {
@@ -34,7 +34,7 @@ func pollers(ctx context.Context, b *bench, w io.Writer) error {
 	for _, how := range []string{"at once", "held"} {
 		p := polling{url: "http://" + c.hello.HTTP + "/v3/discovery:endpoints"}
 		if how == "held" {
-			p.expected = "5000" // as our bootstrap has it
+			p.expected = "5000" // The timeout in rollcall's bootstrap.
 		}
 		polls, share, err := p.measure(ctx, b, c, n)
 		if err != nil {
@@ -42,7 +42,7 @@ func pollers(ctx context.Context, b *bench, w io.Writer) error {
 		}
 		fmt.Fprintf(w, "  %-7s %4.0f polls a second not modified, %d in full, %d failed; %.1f %% of a core\n",
 			how, polls, p.full.Load(), p.failed.Load(), 100*share)
-		held = share // the last one
+		held = share // Only the last variant, long polling, has a target.
 	}
 	verdict(w, "% of a core at most", 100*pollShare, held <= pollShare)
 	return nil
@@ -51,12 +51,12 @@ func pollers(ctx context.Context, b *bench, w io.Writer) error {
 type polling struct {
 	client                  *http.Client
 	url                     string
-	expected                string // timeout that Envoy announces, in ms; "" for none
+	expected                string // The timeout to announce, in milliseconds. Empty for none.
 	unchanged, full, failed atomic.Int64
 }
 
-// measure lets n clients poll, and returns how many polls a second are answered with 304
-// and which share of a core all of them take.
+// measure runs n pollers. It returns how many polls per second get a 304 response, and the fraction of a core that the
+// server uses.
 func (p *polling) measure(ctx context.Context, b *bench, c *child, n int) (polls, share float64, err error) {
 	length := 10 * time.Second
 	if b.short {
@@ -71,7 +71,7 @@ func (p *polling) measure(ctx context.Context, b *bench, c *child, n int) (polls
 	for i := range n {
 		wg.Go(func() { p.run(ctx, i) })
 	}
-	time.Sleep(4 * refreshDelay) // all have the assignment by then
+	time.Sleep(4 * refreshDelay) // Let every poller fetch the initial assignment.
 	before, err := c.tell(order{Do: doStats})
 	if err != nil {
 		return 0, 0, err
@@ -84,8 +84,8 @@ func (p *polling) measure(ctx context.Context, b *bench, c *child, n int) (polls
 	return polls, float64(after.CPUBefore-before.CPU) / float64(length), err
 }
 
-// run polls until ctx ends, as Envoy does: a delay after the answer, and up to as much
-// again at random.
+// run polls until ctx is done. Like Envoy, it waits for refreshDelay after each response, plus a random jitter of up to
+// the same length.
 func (p *polling) run(ctx context.Context, i int) {
 	version := ""
 	next := time.NewTimer(rand.N(refreshDelay))

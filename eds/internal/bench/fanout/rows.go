@@ -9,44 +9,46 @@ import (
 	"github.com/envoyproxy/go-control-plane/pkg/resource/v3"
 )
 
-// bench is one run.
+// bench holds the settings for one run of the benchmark.
 type bench struct {
-	self    string // this program
+	self    string // Path of this executable.
 	short   bool
-	profile string // folder for profiles of servers; "" for none
+	profile string // Directory for the servers' CPU profiles. Empty for none.
 }
 
-// row is one load, and what is measured with it.
+// row is one scenario of the benchmark.
 type row struct {
 	name string
 	run  func(ctx context.Context, b *bench, w io.Writer) error
 }
 
 const (
-	rounds = 2 // in turns, each with servers of its own
+	rounds = 2 // In each round, every kind of server is measured in a new process.
 	settle = 50 * time.Millisecond
-	rested = 1100 * time.Millisecond // after which no change waits for a client that was busy with the one before
+	// After this delay, the server no longer holds back a change for a client that was busy with the previous one.
+	rested = 1100 * time.Millisecond
 )
 
-// fanOut is one service that changes, and how long it takes until all have it.
+// fanOut describes a scenario in which one service changes, and the time until all clients have the change is measured.
 type fanOut struct {
 	load
 	clients int
 	delta   bool
-	types   []string // that clients follow over delta ADS; nil: endpoints alone, without ADS
-	zoned   bool     // clients say in which zone they run
-	narrow  int      // so many clients have HTTP/2's own windows, as gRPC's have at first
+	types   []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
+	zoned   bool     // Clients report their zone.
+	narrow  int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
 	kinds   []string
-	trials  map[string]int // of one round
+	trials  map[string]int // Trials per round, by kind of server.
 	want    limits
 }
 
-// limits are what a row must reach on two cores; zero for no limit.
+// limits holds a row's performance targets on two cores. Zero means no target.
 type limits struct {
 	all, cpu, blocked time.Duration
-	peak              int     // MB
-	faster, leaner    float64 // than LinearCache
-	share             float64 // of LinearCache's time; what only writing the bytes takes stands beside it
+	peak              int     // Peak memory in MB.
+	faster, leaner    float64 // Factors relative to LinearCache.
+	// Relative to LinearCache's time. If set, the time for raw writes of the same size is printed too.
+	share float64
 }
 
 var libraries = []string{"snapshot", "linear", "rollcall"}
@@ -81,11 +83,11 @@ func (f fanOut) row() row {
 	return row{fmt.Sprintf("%d %s, %d services of %d endpoints", f.clients, protocol, f.Services, f.Endpoints), f.run}
 }
 
-// result is what was measured of one cache.
+// result holds the measurements for one kind of server.
 type result struct {
 	all, cpu, blocked []time.Duration
 	peak, live        int
-	size              int // bytes that a client receives for a change
+	size              int // Bytes that a client receives per change.
 }
 
 func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
@@ -120,7 +122,7 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 	return nil
 }
 
-// measure adds what one server of a kind does to r.
+// measure runs the trials against a new server of the given kind, and adds the measurements to r.
 func (f fanOut) measure(ctx context.Context, b *bench, kind string, trials int, r *result) error {
 	return b.with(ctx, kind, f, func(c *child, clients *crowd) error {
 		for mark := 1; mark <= trials; mark++ {
@@ -132,7 +134,7 @@ func (f fanOut) measure(ctx context.Context, b *bench, kind string, trials int, 
 	})
 }
 
-// with runs do while a server of a kind serves the load to the clients.
+// withServer starts a server of the given kind, connects the clients, and calls do.
 func (b *bench) with(ctx context.Context, kind string, f fanOut, do func(*child, *crowd) error) error {
 	c, err := b.start(kind)
 	if err != nil {
@@ -151,7 +153,7 @@ func (b *bench) with(ctx context.Context, kind string, f fanOut, do func(*child,
 	return do(c, clients)
 }
 
-// calm waits until no change waits for a client.
+// waitUntilIdle pauses until the server would no longer hold back a change for a busy client.
 func (b *bench) calm() {
 	if b.short {
 		time.Sleep(settle)
@@ -160,7 +162,8 @@ func (b *bench) calm() {
 	}
 }
 
-// once makes changes and waits until every client has the last one in all of these types.
+// timeChange sends a command that makes one or more changes, and waits until every client has the last change in all
+// the given resource types.
 func once(c *child, clients *crowd, o order, in ...string) (took, blocked time.Duration, err error) {
 	clients.expect(o.Mark+max(o.Times, 1)-1, in...)
 	a, err := c.tell(o)

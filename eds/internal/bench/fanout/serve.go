@@ -18,66 +18,69 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 )
 
-// order is what the server's process shall do, as one line of JSON.
+// command is an instruction from the benchmark to a server process, sent as one line of JSON. Changes are identified by
+// a mark, a number that is embedded in the changed resource.
 type order struct {
-	Do      string // one of the constants
-	Load    load   // with doLoad
-	Service int    // with doChange: which one
-	Mark    int    // with doChange: the new value; clients look for it in what they receive
-	Clients int    // with doAcked: how many there must be
-	Times   int    // with doBurst: how many changes, to Mark, Mark+1 ...; At is of the last
+	Do      string // One of the do constants.
+	Load    load   // For doLoad: what to serve.
+	Service int    // For doChange: index of the service to change.
+	Mark    int    // For doChange: the new mark, which clients look for in responses.
+	Clients int    // For doAcked: the number of clients to wait for.
+	// For doBurst: the number of changes, marked Mark, Mark+1 and so on. The reply's At is the time of the last.
+	Times int
 }
 
 const (
-	doLoad   = "load"   // serve this from here on
-	doChange = "change" // change one endpoint
-	doBurst  = "burst"  // change one endpoint many times
-	doAdd    = "add"    // add a service, whose name is a mark
-	doRemove = "remove" // remove it
+	doLoad   = "load"   // Start serving the given services.
+	doChange = "change" // Change one endpoint.
+	doBurst  = "burst"  // Change one endpoint many times.
+	doAdd    = "add"    // Add a service that is named after the mark.
+	doRemove = "remove" // Remove that service.
 	doStats  = "stats"
-	doJoin   = "join"  // add an endpoint to the only service
-	doAcked  = "acked" // wait until every client has acknowledged what it was sent
+	doJoin   = "join"  // Add an endpoint to the only service.
+	doAcked  = "acked" // Wait until every client has acknowledged the latest change.
 )
 
-// load is what is served: services s0, s1 ..., each with so many endpoints.
+// load is the size of the data to serve: the number of services, named s0, s1 and so on, and of endpoints per service.
 type load struct{ Services, Endpoints int }
 
-// answer is the process's answer to an order, as one line of JSON. Times are of the wall
-// clock, which the two processes share.
+// reply is a server process's response to a command, sent as one line of JSON. Times come from the wall clock, which
+// both processes share.
 type answer struct {
 	Error     string
-	GRPC      string        // address, once it listens
-	HTTP      string        // of REST
-	At        time.Time     // when the change was made
-	Blocked   time.Duration // for how long that took the caller
-	CPUBefore time.Duration // of the process, before the collection that Live is measured after
-	CPU       time.Duration // and after it
-	Peak      int           // bytes: the most memory that the process had, by the kernel's count
-	Live      int           // bytes: of the Go heap after a collection
-	Acked     time.Time     // when the last client had acknowledged
+	GRPC      string        // Address of the gRPC listener. Set in the first reply.
+	HTTP      string        // Address of the REST listener.
+	At        time.Time     // When the change was made.
+	Blocked   time.Duration // How long the call that made the change blocked.
+	CPUBefore time.Duration // CPU time of the process before the garbage collection that measures Live.
+	CPU       time.Duration // CPU time of the process after that collection.
+	Peak      int           // Peak resident memory in bytes.
+	Live      int           // Size of the Go heap after a garbage collection, in bytes.
+	Acked     time.Time     // When the last client acknowledged.
 }
 
-// server is one of the caches behind gRPC.
+// server is one of the xDS server implementations being compared.
 type server interface {
-	// serve serves until ctx ends.
+	// serve serves clients until ctx is done.
 	serve(ctx context.Context, lis net.Listener) error
-	// load serves so many services, each with its first endpoint marked 0.
+	// load sets the services to serve. The first endpoint of each has mark 0.
 	load(load) error
-	// change marks the first endpoint of a service, and says when it was ready to.
+	// change sets the mark on a service's first endpoint. It returns the time at which it had prepared the change and
+	// was about to publish it.
 	change(service, mark int) (time.Time, error)
 }
 
-// follows is a server that knows what its clients have acknowledged.
+// ackTracker is a server that knows what its clients have acknowledged.
 type follows interface {
-	// join adds an endpoint to the only service, and says when it was ready to.
+	// join adds an endpoint to the only service, and returns the time just before it published the change.
 	join() (time.Time, error)
-	// acked waits until so many clients have acknowledged the latest change.
+	// acked waits until the given number of clients have acknowledged the latest change.
 	acked(clients int) (time.Time, error)
 }
 
-// grower is a server that serves clusters and routes, too.
+// serviceAdder is a server that can add and remove whole services, including their clusters.
 type grower interface {
-	// add adds a service with the name markOf(mark), and says when it was ready to.
+	// add adds a service named markName(mark), and returns the time just before it published the change.
 	add(mark int) (time.Time, error)
 	remove(mark int) error
 }
@@ -106,7 +109,7 @@ func newServer(kind string) (server, error) {
 	return nil, fmt.Errorf("-serve is %q: want rollcall, tenth, alike, near, linear, mux, snapshot or writer", kind)
 }
 
-// serveCache is the server's process: it ends with its standard input.
+// serveCache is the main function of a server process. It executes commands from in until in is closed.
 func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -139,7 +142,7 @@ func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) e
 	for {
 		var o order
 		if err := orders.Decode(&o); err != nil {
-			break // the driver has ended
+			break // The parent has closed stdin or exited.
 		}
 		if err := replies.Encode(obey(s, o)); err != nil {
 			return err
@@ -203,7 +206,7 @@ func stats() (answer, error) {
 		}
 	}
 	runtime.GC()
-	runtime.GC() // and what the first one had to finalize
+	runtime.GC() // The second collection frees objects that had finalizers.
 	var mem runtime.MemStats
 	runtime.ReadMemStats(&mem)
 	a.Live, a.CPU = int(mem.HeapAlloc), cpu()
@@ -213,7 +216,7 @@ func stats() (answer, error) {
 func cpu() time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
-		return 0 // cannot happen, by getrusage(2)
+		return 0 // According to getrusage(2), this cannot happen.
 	}
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/envoyproxy/go-control-plane/pkg/resource/v3"
 )
 
+// scaled returns n, or a much smaller number if -short is set.
 func count(b *bench, n int) int {
 	if b.short {
 		return max(n/20, 2)
@@ -16,16 +17,16 @@ func count(b *bench, n int) int {
 	return n
 }
 
-// What the rows below must reach on two cores.
+// Performance targets for the rows in this file, on two cores.
 const (
-	burstAll      = 100 * time.Millisecond // from the last change to the last stream
-	burstMessages = 3                      // for each stream
-	stalledShare  = 1.5                    // of the median before
-	stalledGrowth = 1.0                    // MB of live heap
+	burstAll      = 100 * time.Millisecond // From the last change until the last stream has it.
+	burstMessages = 3                      // Per stream.
+	stalledShare  = 1.5                    // Relative to the median latency before the client stalled.
+	stalledGrowth = 1.0                    // MB of live heap.
 )
 
-// burst measures many changes in quick succession: how long after the last one all
-// clients have it, and how many messages that took.
+// measureBurst makes many changes in quick succession. It measures how long the last change takes to reach all clients,
+// and how many messages each client receives.
 func burst(ctx context.Context, b *bench, w io.Writer) error {
 	f := fanOut{load: load{1, 100}, clients: count(b, 200)}
 	return b.with(ctx, "rollcall", f, func(c *child, clients *crowd) error {
@@ -47,10 +48,11 @@ func burst(ctx context.Context, b *bench, w io.Writer) error {
 	})
 }
 
-// stopsReading measures how a client that stops reading affects the others, and the
-// memory that it costs.
+// measureStalledClient measures how a client that stops reading affects the latency of the others and the server's
+// memory.
 func stopsReading(ctx context.Context, b *bench, w io.Writer) error {
-	f := fanOut{load: load{1, 1_000}, clients: count(b, 1_000), narrow: 1} // with Envoy's windows it would continue to receive
+	// With Envoy's large windows, writes to the stalled client would not block.
+	f := fanOut{load: load{1, 1_000}, clients: count(b, 1_000), narrow: 1}
 	return b.with(ctx, "rollcall", f, func(c *child, clients *crowd) error {
 		mark := 0
 		series := func() (all []time.Duration, live int, err error) {

@@ -12,7 +12,7 @@ const header = "Times are the median / the 99th percentile / the longest. Memory
 	"whatever cache, collect garbage as rollcall eds does; the clients open the windows that an Envoy opens,\n" +
 	"and read as much at a time, where they are not narrow: as gRPC's own clients begin with."
 
-// libraryNames are those of the caches that rollcall's is compared with.
+// libraryNames holds the display names of the go-control-plane caches that rollcall is compared with.
 var libraryNames = map[string]string{"snapshot": "SnapshotCache", "linear": "LinearCache"}
 
 func (f fanOut) print(w io.Writer, results map[string]*result) {
@@ -32,7 +32,7 @@ func (f fanOut) print(w io.Writer, results map[string]*result) {
 	f.want.judge(w, own, results["linear"])
 }
 
-// verdict prints whether a limit was kept.
+// printVerdict prints whether a target was met.
 func verdict(w io.Writer, what string, limit any, ok bool) {
 	kept := "reached"
 	if !ok {
@@ -41,7 +41,7 @@ func verdict(w io.Writer, what string, limit any, ok bool) {
 	fmt.Fprintf(w, "    %s %v: %s\n", what, limit, kept)
 }
 
-// judge prints for each limit whether it was kept.
+// printVerdicts prints whether each of the targets was met.
 func (l limits) judge(w io.Writer, own, linear *result) {
 	say := func(what string, limit any, ok bool) { verdict(w, what, limit, ok) }
 	if l.all > 0 {
@@ -67,7 +67,7 @@ func (l limits) judge(w io.Writer, own, linear *result) {
 	}
 }
 
-// spread is the median, the 99th percentile and the maximum.
+// formatPercentiles formats the median, the 99th percentile and the maximum of d.
 func spread(d []time.Duration) string {
 	return fmt.Sprintf("%.1f / %.1f / %.1f ms", millis(percentile(d, 50)), millis(percentile(d, 99)), millis(percentile(d, 100)))
 }

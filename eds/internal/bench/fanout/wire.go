@@ -13,27 +13,27 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// markPrefix begins a mark in an endpoint's tags, or the name of a service that was added; seven
-// digits follow.
+// markPrefix starts a mark, the number by which clients recognize a change. It appears in an endpoint's tags or as the
+// name of an added service, and is followed by seven digits.
 const markPrefix = "mark-"
 
-// message is what a client reads of a discovery response of either kind. That must cost
-// little, since the clients share the machine with the server.
+// message holds the few fields that a client reads from a state-of-the-world or delta discovery response. Decoding must
+// be cheap, because the clients share the machine with the server.
 type message struct {
 	typeURL, version, nonce string
 	resources               int
-	size                    int // in bytes
-	mark                    int // the latest of its resources; -1 when there is none
+	size                    int // Encoded size in bytes.
+	mark                    int // Highest mark in the resources, or -1 if there is none.
 }
 
-// wire is a codec that reads messages.
+// skimCodec is a gRPC codec that decodes a discovery response into a message without parsing its resources.
 type wire struct{}
 
 func (wire) Name() string { return "proto" }
 
 func (wire) Marshal(v any) (mem.BufferSlice, error) { return encoding.GetCodecV2("proto").Marshal(v) }
 
-// The fields that both kinds of response have under the same number.
+// Field numbers that DiscoveryResponse and DeltaDiscoveryResponse have in common.
 const (
 	fieldVersion   protowire.Number = 1
 	fieldResources protowire.Number = 2
@@ -70,7 +70,7 @@ func (wire) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// head is how far into a resource the mark is looked for, in bytes.
+// markSearchBytes is how many bytes at the start of each resource are searched for a mark.
 const head = 512
 
 func (m *message) field(num protowire.Number, n int, r *mem.Reader) error {

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// writer only writes bytes to its clients: what the kernel and the clients take of the time in
-// which a server sends as much.
+// rawWriter is a baseline server that only writes bytes to plain TCP connections. It shows how much of a push's time is
+// spent in the kernel and the clients.
 type writer struct {
-	size int // of a change
+	size int // Bytes to write per change.
 
 	mu    sync.Mutex
 	conns []net.Conn
@@ -38,13 +38,13 @@ func (w *writer) serve(ctx context.Context, lis net.Listener) error {
 	}
 }
 
-// load takes the number of bytes for that of endpoints.
+// load uses l.Endpoints as the number of bytes to write.
 func (w *writer) load(l load) error {
 	w.size = l.Endpoints
 	return nil
 }
 
-// change writes to all clients, as a server does: each has a goroutine.
+// change writes to all clients, with one goroutine per client as in a real server.
 func (w *writer) change(int, int) (time.Time, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -55,7 +55,7 @@ func (w *writer) change(int, int) (time.Time, error) {
 	return at, nil
 }
 
-// written measures how long it takes until this number of clients has read so many bytes.
+// measureRawWrites measures how long the given number of clients take to receive size bytes each from a rawWriter.
 func (b *bench) written(clients, size, trials int) (all []time.Duration, err error) {
 	c, err := b.start("writer")
 	if err != nil {
@@ -90,7 +90,7 @@ func (b *bench) written(clients, size, trials int) (all []time.Duration, err err
 	return all, nil
 }
 
-// swallow reads as much at a time as the other clients do.
+// discardBytes reads and discards size bytes, with the same read size as the xDS clients.
 func swallow(r io.Reader, size int) error {
 	b := make([]byte, readSize)
 	for size > 0 {

@@ -6,10 +6,10 @@ import (
 	"io"
 )
 
-// nearShare is what near endpoints first may cost, of the same without.
+// maxZoneCostRatio is the target for the cost of zone-aware routing, relative to the same load without it.
 const nearShare = 1.3
 
-// zones measures what it costs that clients in each zone have an assignment of their own.
+// measureZones measures the cost of sending a different assignment to the clients of each zone.
 func zones(ctx context.Context, b *bench, w io.Writer) error {
 	f := fanOut{load: load{1, count(b, 1_000)}, clients: count(b, 1_000), zoned: true}
 	alike, near := new(result), new(result)
