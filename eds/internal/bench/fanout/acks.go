@@ -11,23 +11,23 @@ import (
 )
 
 // ackCounter counts the requests that ACK or NACK a response. It implements the callbacks of go-control-plane's server.
-type acks struct{ n atomic.Int64 }
+type ackCounter struct{ n atomic.Int64 }
 
-func (*acks) OnStreamOpen(context.Context, int64, string) error { return nil }
+func (*ackCounter) OnStreamOpen(context.Context, int64, string) error { return nil }
 
-func (*acks) OnStreamClosed(int64, *corev3.Node) {}
+func (*ackCounter) OnStreamClosed(int64, *corev3.Node) {}
 
-func (a *acks) OnStreamRequest(_ int64, r *discoveryv3.DiscoveryRequest) error {
+func (a *ackCounter) OnStreamRequest(_ int64, r *discoveryv3.DiscoveryRequest) error {
 	if r.GetResponseNonce() != "" {
 		a.n.Add(1)
 	}
 	return nil
 }
 
-func (*acks) OnStreamResponse(context.Context, int64, *discoveryv3.DiscoveryRequest, *discoveryv3.DiscoveryResponse) {
+func (*ackCounter) OnStreamResponse(context.Context, int64, *discoveryv3.DiscoveryRequest, *discoveryv3.DiscoveryResponse) {
 }
 
-func (l *library) join() (time.Time, error) {
+func (l *libraryServer) join() (time.Time, error) {
 	l.endpoints++
 	l.changes++
 	return l.change(0, 0)
@@ -35,8 +35,8 @@ func (l *library) join() (time.Time, error) {
 
 // acked waits until all clients have acknowledged the latest change. It assumes one response per client for each
 // change, which holds because the changes are seconds apart.
-func (l *library) acked(clients int) (time.Time, error) {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
+func (l *libraryServer) acked(clients int) (time.Time, error) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if at := time.Now(); int(l.acks.n.Load()) >= l.changes*clients {
 			return at, nil
 		}

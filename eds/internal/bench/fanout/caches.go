@@ -38,60 +38,60 @@ import (
 
 const memberID = "00000000-0000-4000-8000-000000000001"
 
-func name(service int) string { return fmt.Sprintf("s%d", service) }
-func markOf(n int) string     { return fmt.Sprintf("%s%07d", markPrefix, n) }
+func serviceName(service int) string { return fmt.Sprintf("s%d", service) }
+func markName(n int) string          { return fmt.Sprintf("%s%07d", markPrefix, n) }
 
 // endpointAddr returns the address of endpoint i. Endpoint 0 sorts first.
-func address(i int) netip.AddrPort {
+func endpointAddr(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 100 + byte(i>>16), byte(i >> 8), byte(i)}), 8080)
 }
 
 // rollcallServer runs rollcall's own xDS server.
-type rollcall struct {
+type rollcallServer struct {
 	*xds.Server
-	clients  *ledger.Ledger
-	zoned    bool // Endpoints are spread over zones.
-	tenth    bool // Each client receives only 10% of the endpoints (its aperture).
-	snapshot *registry.Snapshot
-	changes  uint64 // Sequence number of the latest push. The server starts at 1.
+	clients     *ledger.Ledger
+	zoned       bool // Endpoints are spread over zones.
+	useAperture bool // Each client receives only 10% of the endpoints (its aperture).
+	snapshot    *registry.Snapshot
+	changes     uint64 // Sequence number of the latest push. The server starts at 1.
 }
 
 // newRollcall returns a server that lets all REST pollers long-poll at once. The default limit is 500 per address, but
 // unlike real Envoys, the simulated pollers share one address.
-func newRollcall() *rollcall { return newRoll(xds.Options{MaxLongPolls: 1_000}) }
+func newRollcall() *rollcallServer { return newRollcallWithOptions(xds.Options{MaxLongPolls: 1_000}) }
 
 // newZoned returns a server whose endpoints are spread over zones by zoneOf.
-func newZoned(scope zoneaware.Scope) *rollcall {
-	r := newRoll(xds.Options{Near: scope})
+func newZoned(scope zoneaware.Scope) *rollcallServer {
+	r := newRollcallWithOptions(xds.Options{Near: scope})
 	r.zoned = true
 	return r
 }
 
-func newRoll(opts xds.Options) *rollcall {
+func newRollcallWithOptions(opts xds.Options) *rollcallServer {
 	opts.Ledger = ledger.New(xds.DefaultMaxClients, xds.DefaultMaxNames)
-	return &rollcall{Server: xds.New(opts), clients: opts.Ledger}
+	return &rollcallServer{Server: xds.New(opts), clients: opts.Ledger}
 }
 
 // zoneCount is the number of zones that endpoints and clients are spread over with newZoned.
-const inZones = 3
+const zoneCount = 3
 
-func zoneOf(i int) string { return fmt.Sprint("zone-", i%inZones) }
+func zoneOf(i int) string { return fmt.Sprint("zone-", i%zoneCount) }
 
-func (r *rollcall) serve(ctx context.Context, lis net.Listener) error { return r.Serve(ctx, lis) }
+func (r *rollcallServer) serve(ctx context.Context, lis net.Listener) error { return r.Serve(ctx, lis) }
 
 // ServeHTTP serves REST discovery requests.
-func (r *rollcall) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.ServeRESTv3(w, req) }
+func (r *rollcallServer) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.ServeRESTv3(w, req) }
 
-func (r *rollcall) load(l load) error {
+func (r *rollcallServer) load(l load) error {
 	services := make([]registry.Service, 0, l.Services)
 	for i := range l.Services {
-		s := registry.Service{Name: name(i)}
-		if r.tenth {
+		s := registry.Service{Name: serviceName(i)}
+		if r.useAperture {
 			s.Aperture = max(l.Endpoints/10, override.MinAperture)
 		}
 		for j := range l.Endpoints {
 			h := &registry.Endpoint{
-				Endpoint: fleet.Endpoint{Addr: address(j), Weight: 1, Health: fleet.Healthy},
+				Endpoint: fleet.Endpoint{Addr: endpointAddr(j), Weight: 1, Health: fleet.Healthy},
 				ID:       uuid.MustParse(memberID), Source: registry.Gossip, State: registry.StateHealthy, Served: true,
 			}
 			if r.zoned {
@@ -99,7 +99,7 @@ func (r *rollcall) load(l load) error {
 			}
 			s.Endpoints = append(s.Endpoints, h)
 		}
-		s.Endpoints[0].Tags = map[string]string{"mark": markOf(0)}
+		s.Endpoints[0].Tags = map[string]string{"mark": markName(0)}
 		services = append(services, s)
 	}
 	r.snapshot = withRoutes(services, nil)
@@ -109,32 +109,32 @@ func (r *rollcall) load(l load) error {
 }
 
 // change publishes a new snapshot, which shares all unchanged data with the previous one.
-func (r *rollcall) change(service, mark int) (time.Time, error) {
-	r.snapshot = r.marked(service, mark)
+func (r *rollcallServer) change(service, mark int) (time.Time, error) {
+	r.snapshot = r.snapshotWithMark(service, mark)
 	r.changes++
 	at := time.Now()
 	r.Update(r.snapshot)
 	return at, nil
 }
 
-func (r *rollcall) marked(service, mark int) *registry.Snapshot {
+func (r *rollcallServer) snapshotWithMark(service, mark int) *registry.Snapshot {
 	snap := *r.snapshot
 	snap.Services = slices.Clone(snap.Services)
-	i := slices.IndexFunc(snap.Services, func(s registry.Service) bool { return s.Name == name(service) })
+	i := slices.IndexFunc(snap.Services, func(s registry.Service) bool { return s.Name == serviceName(service) })
 	hosts := slices.Clone(snap.Services[i].Endpoints)
 	hosts[0] = new(*hosts[0])
-	hosts[0].Tags = map[string]string{"mark": markOf(mark)}
+	hosts[0].Tags = map[string]string{"mark": markName(mark)}
 	snap.Services[i].Endpoints = hosts
 	return &snap
 }
 
-func (r *rollcall) join() (time.Time, error) {
+func (r *rollcallServer) join() (time.Time, error) {
 	snap := *r.snapshot
 	snap.Services = slices.Clone(snap.Services)
 	endpoints := snap.Services[0].Endpoints
 	next := *endpoints[1]
 	next.Addr = endpoints[len(endpoints)-1].Addr
-	for first := true; first || r.tenth && !concernsEnvoy(snap.Services[0], next.Addr); first = false {
+	for first := true; first || r.useAperture && !isInEnvoysAperture(snap.Services[0], next.Addr); first = false {
 		next.Addr = netip.AddrPortFrom(next.Addr.Addr().Next(), next.Addr.Port())
 	}
 	snap.Services[0].Endpoints = append(slices.Clone(endpoints), &next)
@@ -146,7 +146,7 @@ func (r *rollcall) join() (time.Time, error) {
 }
 
 // isInEnvoysAperture reports whether a new endpoint would be in the subset of s that the real Envoy receives.
-func concernsEnvoy(s registry.Service, joins netip.AddrPort) bool {
+func isInEnvoysAperture(s registry.Service, joins netip.AddrPort) bool {
 	var list []aperture.Endpoint
 	for _, e := range s.Endpoints {
 		list = append(list, aperture.Endpoint{Addr: e.Addr})
@@ -157,14 +157,14 @@ func concernsEnvoy(s registry.Service, joins netip.AddrPort) bool {
 
 // burst makes the given number of changes, 100 µs apart, and debounces them as the registry's goroutine does: the first
 // is published immediately, and those that follow closely are coalesced.
-func (r *rollcall) burst(service, mark, times int) time.Time {
+func (r *rollcallServer) burst(service, mark, times int) time.Time {
 	var changes debounce.Debouncer
 	var at time.Time
 	start := time.Now()
 	for i := range times {
 		time.Sleep(time.Until(start.Add(time.Duration(i) * 100 * time.Microsecond)))
 		at = time.Now()
-		r.snapshot = r.marked(service, mark+i)
+		r.snapshot = r.snapshotWithMark(service, mark+i)
 		wait := changes.Wait(time.Now(), false)
 		if i == times-1 {
 			time.Sleep(wait)
@@ -180,18 +180,18 @@ func (r *rollcall) burst(service, mark, times int) time.Time {
 }
 
 // acked waits until the given number of clients have acknowledged the latest change.
-func (r *rollcall) acked(clients int) (time.Time, error) {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
-		if at := time.Now(); r.upToDate(clients) {
+func (r *rollcallServer) acked(clients int) (time.Time, error) {
+	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
+		if at := time.Now(); r.allAcked(clients) {
 			return at, nil
 		}
 	}
 	return time.Time{}, errors.New("not every client has acknowledged")
 }
 
-func (r *rollcall) upToDate(clients int) bool {
+func (r *rollcallServer) allAcked(clients int) bool {
 	// Do this cheap check first, because listing a thousand clients takes a millisecond.
-	if r.clients.AckedByAll([]string{name(0)})[name(0)] < r.changes {
+	if r.clients.AckedByAll([]string{serviceName(0)})[serviceName(0)] < r.changes {
 		return false
 	}
 	list := r.clients.Clients()
@@ -214,12 +214,12 @@ func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment 
 	for i := range endpoints {
 		lb := map[string]*structpb.Value{"canary": structpb.NewBoolValue(false)}
 		if i == 0 {
-			lb["mark"] = structpb.NewStringValue(markOf(mark))
+			lb["mark"] = structpb.NewStringValue(markName(mark))
 		}
 		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{
 			HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
 				Address: &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
-					Address: address(i).Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(address(i).Port())},
+					Address: endpointAddr(i).Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(endpointAddr(i).Port())},
 				}}},
 			}},
 			HealthStatus: corev3.HealthStatus_HEALTHY, LoadBalancingWeight: wrapperspb.UInt32(1),
@@ -229,29 +229,29 @@ func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment 
 			}},
 		})
 	}
-	return &endpointv3.ClusterLoadAssignment{ClusterName: name(service), Endpoints: []*endpointv3.LocalityLbEndpoints{group}}
+	return &endpointv3.ClusterLoadAssignment{ClusterName: serviceName(service), Endpoints: []*endpointv3.LocalityLbEndpoints{group}}
 }
 
 // libraryServer runs go-control-plane's server with one of that library's caches.
-type library struct {
+type libraryServer struct {
 	cache     cachev3.Cache
 	endpoints int
 	set       func(changed map[string]types.Resource, mark int) error
 
-	changes int  // Number of changes, counting the initial load.
-	acks    acks // Counts only state-of-the-world streams.
+	changes int        // Number of changes, counting the initial load.
+	acks    ackCounter // Counts only state-of-the-world streams.
 }
 
-func newLinear() *library {
+func newLinear() *libraryServer {
 	linear := cachev3.NewLinearCache(resource.EndpointType)
-	return &library{cache: linear, set: func(changed map[string]types.Resource, _ int) error { return linear.UpdateResources(changed, nil) }}
+	return &libraryServer{cache: linear, set: func(changed map[string]types.Resource, _ int) error { return linear.UpdateResources(changed, nil) }}
 }
 
 // newSnapshot returns a server with a SnapshotCache in which all clients share one snapshot.
-func newSnapshot() *library {
+func newSnapshot() *libraryServer {
 	all := make(map[string]types.Resource)
 	snapshots := cachev3.NewSnapshotCache(false, oneNode{}, nil)
-	return &library{cache: snapshots, set: func(changed map[string]types.Resource, mark int) error {
+	return &libraryServer{cache: snapshots, set: func(changed map[string]types.Resource, mark int) error {
 		list := make([]types.Resource, 0, len(all))
 		maps.Copy(all, changed)
 		for _, r := range all {
@@ -271,45 +271,45 @@ type oneNode struct{}
 // ID implements cachev3.NodeHash.
 func (oneNode) ID(*corev3.Node) string { return "all" }
 
-func (l *library) serve(ctx context.Context, lis net.Listener) error {
+func (l *libraryServer) serve(ctx context.Context, lis net.Listener) error {
 	s := grpc.NewServer(grpc.MaxConcurrentStreams(10_000))
-	service := services{sotw: sotw.NewServer(ctx, l.cache, &l.acks), delta: delta.NewServer(ctx, l.cache, nil)}
+	service := xdsServices{sotw: sotw.NewServer(ctx, l.cache, &l.acks), delta: delta.NewServer(ctx, l.cache, nil)}
 	endpointservicev3.RegisterEndpointDiscoveryServiceServer(s, service)
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(s, service)
 	context.AfterFunc(ctx, s.Stop)
 	return s.Serve(lis)
 }
 
-type services struct {
+type xdsServices struct {
 	endpointservicev3.UnimplementedEndpointDiscoveryServiceServer
 	discoveryv3.UnimplementedAggregatedDiscoveryServiceServer
 	sotw  sotw.Server
 	delta delta.Server
 }
 
-func (e services) StreamEndpoints(stream endpointservicev3.EndpointDiscoveryService_StreamEndpointsServer) error {
+func (e xdsServices) StreamEndpoints(stream endpointservicev3.EndpointDiscoveryService_StreamEndpointsServer) error {
 	return e.sotw.StreamHandler(stream, resource.EndpointType)
 }
 
-func (e services) DeltaEndpoints(stream endpointservicev3.EndpointDiscoveryService_DeltaEndpointsServer) error {
+func (e xdsServices) DeltaEndpoints(stream endpointservicev3.EndpointDiscoveryService_DeltaEndpointsServer) error {
 	return e.delta.DeltaStreamHandler(stream, resource.EndpointType)
 }
 
-func (e services) DeltaAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer) error {
+func (e xdsServices) DeltaAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer) error {
 	return e.delta.DeltaStreamHandler(stream, resource.AnyType)
 }
 
-func (l *library) load(size load) error {
+func (l *libraryServer) load(size load) error {
 	l.endpoints, l.changes = size.Endpoints, 1
 	all := make(map[string]types.Resource)
 	for i := range size.Services {
-		all[name(i)] = assignment(i, size.Endpoints, 0)
+		all[serviceName(i)] = assignment(i, size.Endpoints, 0)
 	}
 	return l.set(all, 0)
 }
 
-func (l *library) change(service, mark int) (time.Time, error) {
-	changed := map[string]types.Resource{name(service): assignment(service, l.endpoints, mark)}
+func (l *libraryServer) change(service, mark int) (time.Time, error) {
+	changed := map[string]types.Resource{serviceName(service): assignment(service, l.endpoints, mark)}
 	at := time.Now()
 	return at, l.set(changed, mark)
 }

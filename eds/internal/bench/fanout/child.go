@@ -11,18 +11,18 @@ import (
 )
 
 // waitTimeout limits every wait in the benchmark.
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // serverProcess is a handle to an xDS server that runs in a child process.
-type child struct {
-	cmd     *exec.Cmd
-	in      io.WriteCloser
-	orders  *json.Encoder
-	replies *json.Decoder
-	hello   answer
+type serverProcess struct {
+	cmd      *exec.Cmd
+	in       io.WriteCloser
+	commands *json.Encoder
+	replies  *json.Decoder
+	hello    reply
 }
 
-func (b *bench) start(kind string) (*child, error) {
+func (b *bench) start(kind string) (*serverProcess, error) {
 	cmd := exec.Command(b.self, "-serve", kind)
 	if b.profile != "" {
 		cmd.Args = append(cmd.Args, "-profile", b.profile)
@@ -39,7 +39,7 @@ func (b *bench) start(kind string) (*child, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start the %s server: %w", kind, err)
 	}
-	c := &child{cmd: cmd, in: in, orders: json.NewEncoder(in), replies: json.NewDecoder(out)}
+	c := &serverProcess{cmd: cmd, in: in, commands: json.NewEncoder(in), replies: json.NewDecoder(out)}
 	if err := c.replies.Decode(&c.hello); err != nil {
 		c.stop()
 		return nil, fmt.Errorf("the %s server does not start: %w", kind, err)
@@ -48,22 +48,22 @@ func (b *bench) start(kind string) (*child, error) {
 }
 
 // send sends a command to the server process and returns its reply.
-func (c *child) tell(o order) (answer, error) {
-	if err := c.orders.Encode(o); err != nil {
-		return answer{}, err
+func (c *serverProcess) send(o command) (reply, error) {
+	if err := c.commands.Encode(o); err != nil {
+		return reply{}, err
 	}
-	var a answer
+	var a reply
 	if err := c.replies.Decode(&a); err != nil {
-		return answer{}, fmt.Errorf("the server does not answer: %w", err)
+		return reply{}, fmt.Errorf("the server does not answer: %w", err)
 	}
 	if a.Error != "" {
-		return answer{}, errors.New(a.Error)
+		return reply{}, errors.New(a.Error)
 	}
 	return a, nil
 }
 
 // stop asks the server to exit by closing its stdin, and kills it after ten seconds.
-func (c *child) stop() {
+func (c *serverProcess) stop() {
 	_ = c.in.Close()
 	force := time.AfterFunc(10*time.Second, func() { _ = c.cmd.Process.Kill() })
 	defer force.Stop()

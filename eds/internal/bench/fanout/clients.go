@@ -20,7 +20,7 @@ import (
 )
 
 // maxConcurrentConnects limits how many clients connect at the same time.
-const atOnce = 50
+const maxConcurrentConnects = 50
 
 // Envoy's default HTTP/2 flow-control windows (Http2ProtocolOptions), and the size of its reads (from strace of Envoy
 // 1.40). With the protocol's default window of 64 KB, a server has to wait for the client many times during a large
@@ -36,22 +36,22 @@ const (
 //
 // Every change carries a mark, an increasing number embedded in a resource, from which the clients can tell that the
 // change has arrived.
-type crowd struct {
+type clientGroup struct {
 	conns []*grpc.ClientConn
 	all   []*client
 	types []string // Resource types that the clients subscribe to, including endpoints.
 	wg    sync.WaitGroup
 	stop  context.CancelFunc
 
-	buffers dirty
+	buffers unclearedPool
 
-	mu     sync.Mutex
-	target int      // The mark being waited for.
-	in     []string // Resource types in which the mark must appear.
-	left   int      // Number of clients that have not seen the mark yet.
-	seen   []time.Time
-	done   chan struct{}
-	failed error
+	mu          sync.Mutex
+	target      int      // The mark being waited for.
+	targetTypes []string // Resource types in which the mark must appear.
+	pending     int      // Number of clients that have not seen the mark yet.
+	receivedAt  []time.Time
+	done        chan struct{}
+	failed      error
 }
 
 // client is one simulated xDS client.
@@ -75,18 +75,18 @@ func (cl *client) mark(in []string) int {
 	return lowest
 }
 
-func connect(ctx context.Context, addr string, f fanOut) (*crowd, error) {
+func connect(ctx context.Context, addr string, f fanOut) (*clientGroup, error) {
 	ctx, stop := context.WithCancel(ctx)
-	c := &crowd{in: []string{resource.EndpointType}, stop: stop, conns: make([]*grpc.ClientConn, f.clients), all: make([]*client, f.clients), types: f.types}
+	c := &clientGroup{targetTypes: []string{resource.EndpointType}, stop: stop, conns: make([]*grpc.ClientConn, f.clients), all: make([]*client, f.clients), types: f.types}
 	if c.types == nil {
 		c.types = []string{resource.EndpointType}
 	}
 	names := make([]string, f.Services)
 	for i := range names {
-		names[i] = name(i)
+		names[i] = serviceName(i)
 	}
 	var group errgroup.Group
-	group.SetLimit(atOnce)
+	group.SetLimit(maxConcurrentConnects)
 	for i := range f.clients {
 		group.Go(func() error { return c.open(ctx, addr, i, names, f) })
 	}
@@ -97,12 +97,12 @@ func connect(ctx context.Context, addr string, f fanOut) (*crowd, error) {
 	return c, nil
 }
 
-func (c *crowd) open(ctx context.Context, addr string, i int, names []string, f fanOut) error {
+func (c *clientGroup) open(ctx context.Context, addr string, i int, names []string, f fanOut) error {
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire{}), grpc.MaxCallRecvMsgSize(256<<20)),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(skimCodec{}), grpc.MaxCallRecvMsgSize(256<<20)),
 	}
-	if i >= f.narrow {
+	if i >= f.narrowClients {
 		opts = append(opts, grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connWindow),
 			grpc.WithReadBufferSize(readSize), experimental.WithBufferPool(&c.buffers))
 	}
@@ -133,24 +133,24 @@ func (c *crowd) open(ctx context.Context, addr string, i int, names []string, f 
 			return err
 		}
 	}
-	c.wg.Go(func() { c.follow(cl) })
+	c.wg.Go(func() { c.receiveLoop(cl) })
 	select {
 	case <-cl.synced:
 		return nil
-	case <-time.After(patience):
-		return fmt.Errorf("client %d did not receive %d services within %s", i, len(names), patience)
+	case <-time.After(waitTimeout):
+		return fmt.Errorf("client %d did not receive %d services within %s", i, len(names), waitTimeout)
 	}
 }
 
 func (cl *client) subscribe(typeURL string, node *corev3.Node) error {
 	if cl.delta {
-		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: typeURL, ResourceNamesSubscribe: cl.wants(typeURL)})
+		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: typeURL, ResourceNamesSubscribe: cl.resourceNames(typeURL)})
 	}
 	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{Node: node, TypeUrl: resource.EndpointType, ResourceNames: cl.names})
 }
 
 // resourceNames returns the names that the client subscribes to for a resource type. Nil means a wildcard subscription.
-func (cl *client) wants(typeURL string) []string {
+func (cl *client) resourceNames(typeURL string) []string {
 	switch typeURL {
 	case resource.EndpointType:
 		return cl.names
@@ -167,7 +167,7 @@ func (cl *client) ack(m *message) error {
 		if err := cl.stream.SendMsg(ack); err != nil || m.typeURL != resource.ClusterType || m.mark < 0 {
 			return err
 		}
-		added := []string{markOf(m.mark)} // Subscribe to the new cluster's endpoints, as Envoy does.
+		added := []string{markName(m.mark)} // Subscribe to the new cluster's endpoints, as Envoy does.
 		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: resource.EndpointType, ResourceNamesSubscribe: added})
 	}
 	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{
@@ -176,7 +176,7 @@ func (cl *client) ack(m *message) error {
 }
 
 // receiveLoop reads and acknowledges responses until the stream ends.
-func (c *crowd) follow(cl *client) {
+func (c *clientGroup) receiveLoop(cl *client) {
 	received, expected := 0, len(cl.names)
 	if slices.Contains(c.types, resource.ClusterType) {
 		expected += len(cl.names)
@@ -196,7 +196,7 @@ func (c *crowd) follow(cl *client) {
 				close(cl.synced)
 			}
 		}
-		stalled := c.note(cl, &m, now)
+		stalled := c.recordMessage(cl, &m, now)
 		if err := cl.ack(&m); err != nil {
 			c.fail(err)
 			return
@@ -207,23 +207,23 @@ func (c *crowd) follow(cl *client) {
 	}
 }
 
-func (c *crowd) note(cl *client, m *message, now time.Time) (stalled chan struct{}) {
+func (c *clientGroup) recordMessage(cl *client, m *message, now time.Time) (stalled chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	cl.messages++
 	cl.size += m.size
-	before := cl.mark(c.in)
+	before := cl.mark(c.targetTypes)
 	cl.marks[m.typeURL] = max(cl.marks[m.typeURL], m.mark)
-	if before < c.target && cl.mark(c.in) >= c.target {
-		c.seen = append(c.seen, now)
-		if c.left--; c.left == 0 {
+	if before < c.target && cl.mark(c.targetTypes) >= c.target {
+		c.receivedAt = append(c.receivedAt, now)
+		if c.pending--; c.pending == 0 {
 			close(c.done)
 		}
 	}
 	return cl.stalled
 }
 
-func (c *crowd) fail(err error) {
+func (c *clientGroup) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.failed = errors.Join(c.failed, err)
@@ -231,35 +231,35 @@ func (c *crowd) fail(err error) {
 
 // expect prepares for a call to wait. Every client that is not stalled must receive mark in all the given resource
 // types.
-func (c *crowd) expect(mark int, in ...string) {
+func (c *clientGroup) expect(mark int, in ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.target, c.in, c.left, c.seen, c.done = mark, in, 0, nil, make(chan struct{})
+	c.target, c.targetTypes, c.pending, c.receivedAt, c.done = mark, in, 0, nil, make(chan struct{})
 	for _, cl := range c.all {
 		cl.messages, cl.size = 0, 0
 		if cl.stalled == nil {
-			c.left++
+			c.pending++
 		}
 	}
 }
 
 // wait blocks until every client has received the expected mark, and returns the times at which they did.
-func (c *crowd) wait() ([]time.Time, error) {
+func (c *clientGroup) wait() ([]time.Time, error) {
 	select {
 	case <-c.done:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.left > 0 {
-		return nil, fmt.Errorf("%d of %d clients did not receive mark %d within %s: %w", c.left, len(c.all), c.target, patience, c.failed)
+	if c.pending > 0 {
+		return nil, fmt.Errorf("%d of %d clients did not receive mark %d within %s: %w", c.pending, len(c.all), c.target, waitTimeout, c.failed)
 	}
-	return c.seen, nil
+	return c.receivedAt, nil
 }
 
 // maxReceived returns the largest number of messages, and of bytes, that any client has received since expect was
 // called.
-func (c *crowd) most() (messages, size int) {
+func (c *clientGroup) maxReceived() (messages, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, cl := range c.all {
@@ -269,7 +269,7 @@ func (c *crowd) most() (messages, size int) {
 }
 
 // stall makes the first client acknowledge its next message and then stop reading.
-func (c *crowd) stall() (resume func()) {
+func (c *clientGroup) stall() (resume func()) {
 	ch := make(chan struct{})
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -282,7 +282,7 @@ func (c *crowd) stall() (resume func()) {
 	}
 }
 
-func (c *crowd) close() {
+func (c *clientGroup) close() {
 	c.stop()
 	c.wg.Wait()
 	for _, conn := range c.conns {

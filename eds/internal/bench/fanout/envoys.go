@@ -12,7 +12,7 @@ import (
 )
 
 // measureEnvoys measures how long real Envoys take to acknowledge a change, which means that they have applied it.
-func envoys(ctx context.Context, b *bench, w io.Writer) error {
+func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 	path, err := envoy.Find("")
 	if err != nil {
 		return err
@@ -22,7 +22,7 @@ func envoys(ctx context.Context, b *bench, w io.Writer) error {
 		return err
 	}
 	defer c.stop()
-	if _, err := c.tell(order{Do: doLoad, Load: load{1, 100}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: load{1, 100}}); err != nil {
 		return err
 	}
 	n := 20
@@ -37,7 +37,7 @@ func envoys(ctx context.Context, b *bench, w io.Writer) error {
 	anyPort := netip.MustParseAddrPort("127.0.0.1:0")
 	for i := range n {
 		bootstrap, err := envoy.Bootstrap(envoy.Options{
-			API: apis[i%len(apis)], EDS: []string{c.hello.GRPC}, Services: []string{name(0)},
+			API: apis[i%len(apis)], EDS: []string{c.hello.GRPC}, Services: []string{serviceName(0)},
 			NodeID: fmt.Sprint("envoy-", i), Listener: anyPort, Admin: anyPort,
 		})
 		if err != nil {
@@ -45,28 +45,28 @@ func envoys(ctx context.Context, b *bench, w io.Writer) error {
 		}
 		wg.Go(func() { _ = envoy.Run(ctx, envoy.RunOptions{Path: path, Bootstrap: bootstrap, LogLevel: "error"}) })
 	}
-	if err := connected(c, n); err != nil {
+	if err := awaitAcks(c, n); err != nil {
 		return err
 	}
 	var all []time.Duration
-	for mark := 1; mark <= count(b, 100); mark++ {
-		a, err := c.tell(order{Do: doChange, Mark: mark})
+	for mark := 1; mark <= scaled(b, 100); mark++ {
+		a, err := c.send(command{Do: doChange, Mark: mark})
 		if err != nil {
 			return err
 		}
-		acked, err := c.tell(order{Do: doAcked, Clients: n})
+		acked, err := c.send(command{Do: doAcked, Clients: n})
 		if err != nil {
 			return err
 		}
 		all = append(all, acked.Acked.Sub(a.At))
-		time.Sleep(settle)
+		time.Sleep(settleDelay)
 	}
-	fmt.Fprintf(w, "\n%d Envoys over gRPC, delta, ADS and delta ADS, 1 service of 100 endpoints\n  change to last acknowledgement %s\n", n, spread(all))
+	fmt.Fprintf(w, "\n%d Envoys over gRPC, delta, ADS and delta ADS, 1 service of 100 endpoints\n  change to last acknowledgement %s\n", n, formatPercentiles(all))
 	return nil
 }
 
 // awaitAcks waits until n clients have acknowledged the current resources.
-func connected(c *child, n int) error {
-	_, err := c.tell(order{Do: doAcked, Clients: n})
+func awaitAcks(c *serverProcess, n int) error {
+	_, err := c.send(command{Do: doAcked, Clients: n})
 	return err
 }

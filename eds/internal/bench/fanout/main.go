@@ -33,7 +33,7 @@ func main() {
 	err := func() error {
 		if *serve != "" {
 			gctune.ForServer()
-			stop, err := profiled(*profile, *serve)
+			stop, err := startProfile(*profile, *serve)
 			if err != nil {
 				return err
 			}
@@ -70,11 +70,11 @@ func run(ctx context.Context, w io.Writer, b bench, only string) error {
 }
 
 // startProfile writes a CPU profile of this process to dir until stop is called. It does nothing if dir is empty.
-func profiled(folder, kind string) (stop func(), err error) {
-	if folder == "" {
+func startProfile(dir, kind string) (stop func(), err error) {
+	if dir == "" {
 		return func() {}, nil
 	}
-	f, err := os.Create(filepath.Join(folder, fmt.Sprintf("%s-%d.prof", kind, os.Getpid())))
+	f, err := os.Create(filepath.Join(dir, fmt.Sprintf("%s-%d.prof", kind, os.Getpid())))
 	if err != nil {
 		return nil, err
 	}

@@ -23,26 +23,26 @@ import (
 
 // Performance targets for load reports.
 const (
-	reportShare = 0.25 // Fraction of a core.
-	reportPeak  = 60   // Peak memory beyond that of the same connections without reports.
+	maxReportCPUShare = 0.25 // Fraction of a core.
+	maxReportExtraMB  = 60   // Peak memory beyond that of the same connections without reports.
 )
 
 // measureLoadReports measures the server's cost when every client sends a load report for 100 endpoints each second.
-func reports(ctx context.Context, b *bench, w io.Writer) error {
+func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
 	c, err := b.start("rollcall")
 	if err != nil {
 		return err
 	}
 	defer c.stop()
 	const endpoints = 100
-	if _, err := c.tell(order{Do: doLoad, Load: load{1, endpoints}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: load{1, endpoints}}); err != nil {
 		return err
 	}
-	report, err := reportOf(endpoints)
+	report, err := encodeReport(endpoints)
 	if err != nil {
 		return err
 	}
-	n, length := count(b, 1_000), 10*time.Second
+	n, length := scaled(b, 1_000), 10*time.Second
 	if b.short {
 		length = 2 * time.Second
 	}
@@ -52,26 +52,26 @@ func reports(ctx context.Context, b *bench, w io.Writer) error {
 	defer stop()
 	conns := make([]*grpc.ClientConn, n)
 	for i := range conns {
-		if conns[i], err = ready(ctx, c.hello.GRPC); err != nil {
+		if conns[i], err = dialReady(ctx, c.hello.GRPC); err != nil {
 			return err
 		}
 		defer conns[i].Close()
 	}
-	alone, err := c.tell(order{Do: doStats})
+	alone, err := c.send(command{Do: doStats})
 	if err != nil {
 		return err
 	}
 	failed := make(chan error, n)
 	for _, conn := range conns {
-		running.Go(func() { failed <- reporter(ctx, conn, report) })
+		running.Go(func() { failed <- sendReports(ctx, conn, report) })
 	}
 	time.Sleep(3 * time.Second) // Let all clients open their streams.
-	before, err := c.tell(order{Do: doStats})
+	before, err := c.send(command{Do: doStats})
 	if err != nil {
 		return err
 	}
 	time.Sleep(length)
-	after, err := c.tell(order{Do: doStats})
+	after, err := c.send(command{Do: doStats})
 	if err != nil {
 		return err
 	}
@@ -83,30 +83,30 @@ func reports(ctx context.Context, b *bench, w io.Writer) error {
 	share := float64(after.CPUBefore-before.CPU) / float64(length)
 	fmt.Fprintf(w, "\nload reports of %d clients with %d endpoints each, every second\n  %.1f %% of a core; connections alone: peak %d MB, live %d MB; with reports: peak %d MB, live %d MB\n",
 		n, endpoints, 100*share, alone.Peak>>20, alone.Live>>20, after.Peak>>20, after.Live>>20)
-	verdict(w, "% of a core at most", 100*reportShare, share <= reportShare)
+	printVerdict(w, "% of a core at most", 100*maxReportCPUShare, share <= maxReportCPUShare)
 	more := (after.Peak - alone.Peak) >> 20
-	verdict(w, "peak MB more at most", reportPeak, more <= reportPeak)
+	printVerdict(w, "peak MB more at most", maxReportExtraMB, more <= maxReportExtraMB)
 	return nil
 }
 
 // encodeReport returns the encoded load report of an Envoy that has sent requests to every endpoint.
-func reportOf(endpoints int) (encoded, error) {
+func encodeReport(endpoints int) (encodedMessage, error) {
 	all := &endpointv3.UpstreamLocalityStats{Locality: &corev3.Locality{Region: "eu", Zone: "a"}}
 	for i := range endpoints {
-		addr := address(i)
+		addr := endpointAddr(i)
 		all.UpstreamEndpointStats = append(all.UpstreamEndpointStats, &endpointv3.UpstreamEndpointStats{
 			Address: envoyconfig.Socket(addr.Addr().String(), addr.Port()), TotalSuccessfulRequests: 100, TotalIssuedRequests: 101, TotalRequestsInProgress: 3, TotalErrorRequests: 1,
 		})
 	}
 	return proto.Marshal(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{
-		{ClusterName: "backend", ClusterServiceName: name(0), UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{all}},
+		{ClusterName: "backend", ClusterServiceName: serviceName(0), UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{all}},
 	}})
 }
 
 // dialReady returns an established connection. Connections are opened before the measurement, because an Envoy has one
 // even without load reports.
-func ready(ctx context.Context, addr string) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(sender{})))
+func dialReady(ctx context.Context, addr string) (*grpc.ClientConn, error) {
+	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(passthroughCodec{})))
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func ready(ctx context.Context, addr string) (*grpc.ClientConn, error) {
 }
 
 // sendReports sends a load report every second until ctx is done.
-func reporter(ctx context.Context, conn *grpc.ClientConn, report encoded) error {
+func sendReports(ctx context.Context, conn *grpc.ClientConn, report encodedMessage) error {
 	stream, err := loadstatsv3.NewLoadReportingServiceClient(conn).StreamLoadStats(ctx)
 	if err != nil {
 		return err
@@ -148,20 +148,20 @@ func reporter(ctx context.Context, conn *grpc.ClientConn, report encoded) error 
 
 // encodedMessage is a message that was encoded in advance, so that the clients take as little CPU time as possible from
 // the server on the same machine.
-type encoded []byte
+type encodedMessage []byte
 
 // passthroughCodec is gRPC's protobuf codec, except that it sends an encodedMessage as is.
-type sender struct{}
+type passthroughCodec struct{}
 
-func (sender) Name() string { return "proto" }
+func (passthroughCodec) Name() string { return "proto" }
 
-func (sender) Marshal(v any) (mem.BufferSlice, error) {
-	if b, ok := v.(encoded); ok {
+func (passthroughCodec) Marshal(v any) (mem.BufferSlice, error) {
+	if b, ok := v.(encodedMessage); ok {
 		return mem.BufferSlice{mem.SliceBuffer(b)}, nil
 	}
 	return encoding.GetCodecV2("proto").Marshal(v)
 }
 
-func (sender) Unmarshal(data mem.BufferSlice, v any) error {
+func (passthroughCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return encoding.GetCodecV2("proto").Unmarshal(data, v)
 }

@@ -13,28 +13,28 @@ import (
 )
 
 const (
-	pollShare    = 0.03 // Target for polls as Envoy sends them, as a fraction of a core.
-	refreshDelay = time.Second
+	maxPollCPUShare = 0.03 // Target for polls as Envoy sends them, as a fraction of a core.
+	refreshDelay    = time.Second
 )
 
 // measurePollers measures the cost of REST polls that find no change, in two variants. Polls that announce their
 // timeout in a header, as Envoy's do, are long polls: the server waits for a change or until the timeout has nearly
 // expired. Polls without the header are answered immediately.
-func pollers(ctx context.Context, b *bench, w io.Writer) error {
+func measurePollers(ctx context.Context, b *bench, w io.Writer) error {
 	c, err := b.start("rollcall")
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	if _, err := c.tell(order{Do: doLoad, Load: load{1, 1_000}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: load{1, 1_000}}); err != nil {
 		return err
 	}
-	n, held := count(b, 1_000), 0.0
+	n, held := scaled(b, 1_000), 0.0
 	fmt.Fprintf(w, "\n%d pollers over REST, %s to %s after each answer\n", n, refreshDelay, 2*refreshDelay)
 	for _, how := range []string{"at once", "held"} {
-		p := polling{url: "http://" + c.hello.HTTP + "/v3/discovery:endpoints"}
+		p := pollerGroup{url: "http://" + c.hello.HTTP + "/v3/discovery:endpoints"}
 		if how == "held" {
-			p.expected = "5000" // The timeout in rollcall's bootstrap.
+			p.timeoutHeader = "5000" // The timeout in rollcall's bootstrap.
 		}
 		polls, share, err := p.measure(ctx, b, c, n)
 		if err != nil {
@@ -44,26 +44,26 @@ func pollers(ctx context.Context, b *bench, w io.Writer) error {
 			how, polls, p.full.Load(), p.failed.Load(), 100*share)
 		held = share // Only the last variant, long polling, has a target.
 	}
-	verdict(w, "% of a core at most", 100*pollShare, held <= pollShare)
+	printVerdict(w, "% of a core at most", 100*maxPollCPUShare, held <= maxPollCPUShare)
 	return nil
 }
 
-type polling struct {
+type pollerGroup struct {
 	client                  *http.Client
 	url                     string
-	expected                string // The timeout to announce, in milliseconds. Empty for none.
+	timeoutHeader           string // The timeout to announce, in milliseconds. Empty for none.
 	unchanged, full, failed atomic.Int64
 }
 
 // measure runs n pollers. It returns how many polls per second get a 304 response, and the fraction of a core that the
 // server uses.
-func (p *polling) measure(ctx context.Context, b *bench, c *child, n int) (polls, share float64, err error) {
+func (p *pollerGroup) measure(ctx context.Context, b *bench, c *serverProcess, n int) (polls, share float64, err error) {
 	length := 10 * time.Second
 	if b.short {
 		length = 2 * time.Second
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	p.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}, Timeout: patience}
+	p.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}, Timeout: waitTimeout}
 	defer p.client.CloseIdleConnections()
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -72,7 +72,7 @@ func (p *polling) measure(ctx context.Context, b *bench, c *child, n int) (polls
 		wg.Go(func() { p.run(ctx, i) })
 	}
 	time.Sleep(4 * refreshDelay) // Let every poller fetch the initial assignment.
-	before, err := c.tell(order{Do: doStats})
+	before, err := c.send(command{Do: doStats})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -80,13 +80,13 @@ func (p *polling) measure(ctx context.Context, b *bench, c *child, n int) (polls
 	p.full.Store(0)
 	time.Sleep(length)
 	polls = float64(p.unchanged.Load()) / length.Seconds()
-	after, err := c.tell(order{Do: doStats})
+	after, err := c.send(command{Do: doStats})
 	return polls, float64(after.CPUBefore-before.CPU) / float64(length), err
 }
 
 // run polls until ctx is done. Like Envoy, it waits for refreshDelay after each response, plus a random jitter of up to
 // the same length.
-func (p *polling) run(ctx context.Context, i int) {
+func (p *pollerGroup) run(ctx context.Context, i int) {
 	version := ""
 	next := time.NewTimer(rand.N(refreshDelay))
 	defer next.Stop()
@@ -104,14 +104,14 @@ func (p *polling) run(ctx context.Context, i int) {
 	}
 }
 
-func (p *polling) poll(ctx context.Context, body string, version *string) error {
+func (p *pollerGroup) poll(ctx context.Context, body string, version *string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.url, strings.NewReader(body))
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	if p.expected != "" {
-		req.Header.Set("X-Envoy-Expected-Rq-Timeout-Ms", p.expected)
+	if p.timeoutHeader != "" {
+		req.Header.Set("X-Envoy-Expected-Rq-Timeout-Ms", p.timeoutHeader)
 	}
 	resp, err := p.client.Do(req)
 	if err != nil {

@@ -23,53 +23,53 @@ type row struct {
 }
 
 const (
-	rounds = 2 // In each round, every kind of server is measured in a new process.
-	settle = 50 * time.Millisecond
+	rounds      = 2 // In each round, every kind of server is measured in a new process.
+	settleDelay = 50 * time.Millisecond
 	// After this delay, the server no longer holds back a change for a client that was busy with the previous one.
-	rested = 1100 * time.Millisecond
+	restDelay = 1100 * time.Millisecond
 )
 
 // fanOut describes a scenario in which one service changes, and the time until all clients have the change is measured.
 type fanOut struct {
 	load
-	clients int
-	delta   bool
-	types   []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
-	zoned   bool     // Clients report their zone.
-	narrow  int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
-	kinds   []string
-	trials  map[string]int // Trials per round, by kind of server.
-	want    limits
+	clients       int
+	delta         bool
+	types         []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
+	zoned         bool     // Clients report their zone.
+	narrowClients int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
+	kinds         []string
+	trials        map[string]int // Trials per round, by kind of server.
+	want          limits
 }
 
 // limits holds a row's performance targets on two cores. Zero means no target.
 type limits struct {
-	all, cpu, blocked time.Duration
-	peak              int     // Peak memory in MB.
-	faster, leaner    float64 // Factors relative to LinearCache.
+	latency, cpu, blocked          time.Duration
+	peak                           int     // Peak memory in MB.
+	minSpeedup, minMemoryAdvantage float64 // Factors relative to LinearCache.
 	// Relative to LinearCache's time. If set, the time for raw writes of the same size is printed too.
-	share float64
+	maxTimeRatio float64
 }
 
 var libraries = []string{"snapshot", "linear", "rollcall"}
 
 var rows = []row{
 	fanOut{load: load{1, 1_000}, clients: 1_000, kinds: libraries, trials: map[string]int{"snapshot": 5, "linear": 30, "rollcall": 30},
-		want: limits{all: 150 * time.Millisecond, peak: 100}}.row(),
+		want: limits{latency: 150 * time.Millisecond, peak: 100}}.row(),
 	fanOut{load: load{1, 10_000}, clients: 1_000, kinds: libraries, trials: map[string]int{"snapshot": 1, "linear": 10, "rollcall": 10},
-		want: limits{all: 500 * time.Millisecond, peak: 100, leaner: 5, share: 0.55}}.row(),
-	fanOut{load: load{1, 10_000}, clients: 1_000, narrow: 1_000, kinds: libraries[1:], trials: map[string]int{"linear": 5, "rollcall": 5},
-		want: limits{peak: 100, leaner: 5}}.row(),
+		want: limits{latency: 500 * time.Millisecond, peak: 100, minMemoryAdvantage: 5, maxTimeRatio: 0.55}}.row(),
+	fanOut{load: load{1, 10_000}, clients: 1_000, narrowClients: 1_000, kinds: libraries[1:], trials: map[string]int{"linear": 5, "rollcall": 5},
+		want: limits{peak: 100, minMemoryAdvantage: 5}}.row(),
 	fanOut{load: load{1_000, 10}, clients: 1_000, delta: true, kinds: libraries[1:], trials: map[string]int{"linear": 10, "rollcall": 30},
-		want: limits{all: 150 * time.Millisecond, cpu: 100 * time.Millisecond, blocked: 5 * time.Millisecond, peak: 160, faster: 5}}.row(),
-	{"1,000 delta ADS streams, one of 1,000 services added", added},
-	{"1,000 streams in 3 zones, 1 service of 1,000 endpoints", zones},
-	{"burst of 200 changes, 200 streams", burst},
-	{"1 of 1,000 clients stops reading", stopsReading},
-	{"1,000 pollers over REST, 1 s", pollers},
-	{"load reports of 1,000 clients", reports},
-	{"20 Envoys", envoys},
-	{"1 Envoy, services of 100 to 10,000 endpoints", oneEnvoy},
+		want: limits{latency: 150 * time.Millisecond, cpu: 100 * time.Millisecond, blocked: 5 * time.Millisecond, peak: 160, minSpeedup: 5}}.row(),
+	{"1,000 delta ADS streams, one of 1,000 services added", measureAddedService},
+	{"1,000 streams in 3 zones, 1 service of 1,000 endpoints", measureZones},
+	{"burst of 200 changes, 200 streams", measureBurst},
+	{"1 of 1,000 clients stops reading", measureStalledClient},
+	{"1,000 pollers over REST, 1 s", measurePollers},
+	{"load reports of 1,000 clients", measureLoadReports},
+	{"20 Envoys", measureEnvoys},
+	{"1 Envoy, services of 100 to 10,000 endpoints", measureOneEnvoy},
 }
 
 func (f fanOut) row() row {
@@ -77,7 +77,7 @@ func (f fanOut) row() row {
 	if f.delta {
 		protocol = "delta streams"
 	}
-	if f.narrow > 0 {
+	if f.narrowClients > 0 {
 		protocol += " with narrow windows"
 	}
 	return row{fmt.Sprintf("%d %s, %d services of %d endpoints", f.clients, protocol, f.Services, f.Endpoints), f.run}
@@ -85,9 +85,9 @@ func (f fanOut) row() row {
 
 // result holds the measurements for one kind of server.
 type result struct {
-	all, cpu, blocked []time.Duration
-	peak, live        int
-	size              int // Bytes that a client receives per change.
+	latencies, cpu, blocked []time.Duration
+	peak, live              int
+	size                    int // Bytes that a client receives per change.
 }
 
 func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
@@ -111,22 +111,22 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 		}
 	}
 	f.print(w, results)
-	if f.want.share == 0 {
+	if f.want.maxTimeRatio == 0 {
 		return nil
 	}
-	only, err := b.written(f.clients, results["rollcall"].size, f.trials["rollcall"])
+	only, err := b.measureRawWrites(f.clients, results["rollcall"].size, f.trials["rollcall"])
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n", results["rollcall"].size>>10, spread(only))
+	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n", results["rollcall"].size>>10, formatPercentiles(only))
 	return nil
 }
 
 // measure runs the trials against a new server of the given kind, and adds the measurements to r.
 func (f fanOut) measure(ctx context.Context, b *bench, kind string, trials int, r *result) error {
-	return b.with(ctx, kind, f, func(c *child, clients *crowd) error {
+	return b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
 		for mark := 1; mark <= trials; mark++ {
-			if err := r.measure(c, clients, order{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
+			if err := r.measure(c, clients, command{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
 				return err
 			}
 		}
@@ -135,13 +135,13 @@ func (f fanOut) measure(ctx context.Context, b *bench, kind string, trials int, 
 }
 
 // withServer starts a server of the given kind, connects the clients, and calls do.
-func (b *bench) with(ctx context.Context, kind string, f fanOut, do func(*child, *crowd) error) error {
+func (b *bench) withServer(ctx context.Context, kind string, f fanOut, do func(*serverProcess, *clientGroup) error) error {
 	c, err := b.start(kind)
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	if _, err := c.tell(order{Do: doLoad, Load: f.load}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: f.load}); err != nil {
 		return err
 	}
 	clients, err := connect(ctx, c.hello.GRPC, f)
@@ -149,24 +149,24 @@ func (b *bench) with(ctx context.Context, kind string, f fanOut, do func(*child,
 		return err
 	}
 	defer clients.close()
-	b.calm()
+	b.waitUntilIdle()
 	return do(c, clients)
 }
 
 // waitUntilIdle pauses until the server would no longer hold back a change for a busy client.
-func (b *bench) calm() {
+func (b *bench) waitUntilIdle() {
 	if b.short {
-		time.Sleep(settle)
+		time.Sleep(settleDelay)
 	} else {
-		time.Sleep(rested)
+		time.Sleep(restDelay)
 	}
 }
 
 // timeChange sends a command that makes one or more changes, and waits until every client has the last change in all
 // the given resource types.
-func once(c *child, clients *crowd, o order, in ...string) (took, blocked time.Duration, err error) {
+func timeChange(c *serverProcess, clients *clientGroup, o command, in ...string) (took, blocked time.Duration, err error) {
 	clients.expect(o.Mark+max(o.Times, 1)-1, in...)
-	a, err := c.tell(o)
+	a, err := c.send(o)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -175,6 +175,6 @@ func once(c *child, clients *crowd, o order, in ...string) (took, blocked time.D
 		return 0, 0, err
 	}
 	took = seen[len(seen)-1].Sub(a.At)
-	time.Sleep(min(3*took, rested))
+	time.Sleep(min(3*took, restDelay))
 	return took, a.Blocked, nil
 }

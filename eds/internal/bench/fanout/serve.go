@@ -20,7 +20,7 @@ import (
 
 // command is an instruction from the benchmark to a server process, sent as one line of JSON. Changes are identified by
 // a mark, a number that is embedded in the changed resource.
-type order struct {
+type command struct {
 	Do      string // One of the do constants.
 	Load    load   // For doLoad: what to serve.
 	Service int    // For doChange: index of the service to change.
@@ -46,7 +46,7 @@ type load struct{ Services, Endpoints int }
 
 // reply is a server process's response to a command, sent as one line of JSON. Times come from the wall clock, which
 // both processes share.
-type answer struct {
+type reply struct {
 	Error     string
 	GRPC      string        // Address of the gRPC listener. Set in the first reply.
 	HTTP      string        // Address of the REST listener.
@@ -71,7 +71,7 @@ type server interface {
 }
 
 // ackTracker is a server that knows what its clients have acknowledged.
-type follows interface {
+type ackTracker interface {
 	// join adds an endpoint to the only service, and returns the time just before it published the change.
 	join() (time.Time, error)
 	// acked waits until the given number of clients have acknowledged the latest change.
@@ -79,7 +79,7 @@ type follows interface {
 }
 
 // serviceAdder is a server that can add and remove whole services, including their clusters.
-type grower interface {
+type serviceAdder interface {
 	// add adds a service named markName(mark), and returns the time just before it published the change.
 	add(mark int) (time.Time, error)
 	remove(mark int) error
@@ -91,7 +91,7 @@ func newServer(kind string) (server, error) {
 		return newRollcall(), nil
 	case "tenth":
 		r := newRollcall()
-		r.tenth = true
+		r.useAperture = true
 		return r, nil
 	case "alike":
 		return newZoned(zoneaware.Off), nil
@@ -104,7 +104,7 @@ func newServer(kind string) (server, error) {
 	case "snapshot":
 		return newSnapshot(), nil
 	case "writer":
-		return new(writer), nil
+		return new(rawWriter), nil
 	}
 	return nil, fmt.Errorf("-serve is %q: want rollcall, tenth, alike, near, linear, mux, snapshot or writer", kind)
 }
@@ -123,7 +123,7 @@ func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) e
 	}
 	served := make(chan error, 1)
 	go func() { served <- s.serve(ctx, lis) }()
-	hello := answer{GRPC: lis.Addr().String()}
+	hello := reply{GRPC: lis.Addr().String()}
 	if h, ok := s.(http.Handler); ok {
 		rest, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -140,11 +140,11 @@ func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) e
 	}
 	orders := json.NewDecoder(bufio.NewReader(in))
 	for {
-		var o order
+		var o command
 		if err := orders.Decode(&o); err != nil {
 			break // The parent has closed stdin or exited.
 		}
-		if err := replies.Encode(obey(s, o)); err != nil {
+		if err := replies.Encode(execute(s, o)); err != nil {
 			return err
 		}
 	}
@@ -152,7 +152,7 @@ func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) e
 	return <-served
 }
 
-func obey(s server, o order) (a answer) {
+func execute(s server, o command) (a reply) {
 	var err error
 	switch o.Do {
 	case doLoad:
@@ -161,26 +161,26 @@ func obey(s server, o order) (a answer) {
 		a.At, err = s.change(o.Service, o.Mark)
 		a.Blocked = time.Since(a.At)
 	case doBurst:
-		if r, ok := s.(*rollcall); ok {
+		if r, ok := s.(*rollcallServer); ok {
 			a.At = r.burst(o.Service, o.Mark, o.Times)
 		}
 	case doAdd:
-		if g, ok := s.(grower); ok {
+		if g, ok := s.(serviceAdder); ok {
 			a.At, err = g.add(o.Mark)
 			a.Blocked = time.Since(a.At)
 		}
 	case doRemove:
-		if g, ok := s.(grower); ok {
+		if g, ok := s.(serviceAdder); ok {
 			err = g.remove(o.Mark)
 		}
 	case doStats:
 		a, err = stats()
 	case doJoin:
-		if f, ok := s.(follows); ok {
+		if f, ok := s.(ackTracker); ok {
 			a.At, err = f.join()
 		}
 	case doAcked:
-		if f, ok := s.(follows); ok {
+		if f, ok := s.(ackTracker); ok {
 			a.Acked, err = f.acked(o.Clients)
 		}
 	}
@@ -190,17 +190,17 @@ func obey(s server, o order) (a answer) {
 	return a
 }
 
-func stats() (answer, error) {
-	a := answer{CPUBefore: cpu()}
+func stats() (reply, error) {
+	a := reply{CPUBefore: cpu()}
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		return answer{}, err
+		return reply{}, err
 	}
 	for line := range strings.Lines(string(b)) {
 		if rest, ok := strings.CutPrefix(line, "VmHWM:"); ok {
 			kb, err := strconv.Atoi(strings.Fields(rest)[0])
 			if err != nil {
-				return answer{}, err
+				return reply{}, err
 			}
 			a.Peak = kb << 10
 		}

@@ -20,20 +20,20 @@ func (f fanOut) print(w io.Writer, results map[string]*result) {
 	for _, kind := range f.kinds {
 		r := results[kind]
 		fmt.Fprintf(w, "  %-9s change to last stream %s, server CPU %s, caller blocked %s, peak %d MB, live %d MB\n",
-			kind, spread(r.all), spread(r.cpu), spread(r.blocked), r.peak>>20, r.live>>20)
+			kind, formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20, r.live>>20)
 	}
-	own := results["rollcall"]
+	ours := results["rollcall"]
 	for _, kind := range f.kinds {
-		if other := results[kind]; other != own {
-			fmt.Fprintf(w, "  %s / rollcall: time %.1f, CPU %.1f, blocked %.1f, peak %.1f\n", libraryNames[kind], ratio(other.all, own.all),
-				ratio(other.cpu, own.cpu), ratio(other.blocked, own.blocked), float64(other.peak)/float64(own.peak))
+		if other := results[kind]; other != ours {
+			fmt.Fprintf(w, "  %s / rollcall: time %.1f, CPU %.1f, blocked %.1f, peak %.1f\n", libraryNames[kind], medianRatio(other.latencies, ours.latencies),
+				medianRatio(other.cpu, ours.cpu), medianRatio(other.blocked, ours.blocked), float64(other.peak)/float64(ours.peak))
 		}
 	}
-	f.want.judge(w, own, results["linear"])
+	f.want.printVerdicts(w, ours, results["linear"])
 }
 
 // printVerdict prints whether a target was met.
-func verdict(w io.Writer, what string, limit any, ok bool) {
+func printVerdict(w io.Writer, what string, limit any, ok bool) {
 	kept := "reached"
 	if !ok {
 		kept = "NOT REACHED"
@@ -42,37 +42,37 @@ func verdict(w io.Writer, what string, limit any, ok bool) {
 }
 
 // printVerdicts prints whether each of the targets was met.
-func (l limits) judge(w io.Writer, own, linear *result) {
-	say := func(what string, limit any, ok bool) { verdict(w, what, limit, ok) }
-	if l.all > 0 {
-		say("99th percentile at most", l.all, percentile(own.all, 99) <= l.all)
+func (l limits) printVerdicts(w io.Writer, ours, linear *result) {
+	report := func(what string, limit any, ok bool) { printVerdict(w, what, limit, ok) }
+	if l.latency > 0 {
+		report("99th percentile at most", l.latency, percentile(ours.latencies, 99) <= l.latency)
 	}
 	if l.cpu > 0 {
-		say("server CPU at most", l.cpu, percentile(own.cpu, 50) <= l.cpu)
+		report("server CPU at most", l.cpu, percentile(ours.cpu, 50) <= l.cpu)
 	}
 	if l.blocked > 0 {
-		say("caller blocked at most", l.blocked, percentile(own.blocked, 100) <= l.blocked)
+		report("caller blocked at most", l.blocked, percentile(ours.blocked, 100) <= l.blocked)
 	}
 	if l.peak > 0 {
-		say("peak MB at most", l.peak, own.peak>>20 <= l.peak)
+		report("peak MB at most", l.peak, ours.peak>>20 <= l.peak)
 	}
-	if l.faster > 0 {
-		say("times faster than LinearCache", l.faster, ratio(linear.all, own.all) >= l.faster)
+	if l.minSpeedup > 0 {
+		report("times faster than LinearCache", l.minSpeedup, medianRatio(linear.latencies, ours.latencies) >= l.minSpeedup)
 	}
-	if l.share > 0 {
-		say("times LinearCache's time at most", l.share, ratio(own.all, linear.all) <= l.share)
+	if l.maxTimeRatio > 0 {
+		report("times LinearCache's time at most", l.maxTimeRatio, medianRatio(ours.latencies, linear.latencies) <= l.maxTimeRatio)
 	}
-	if l.leaner > 0 {
-		say("times leaner than LinearCache", l.leaner, float64(linear.peak)/float64(own.peak) >= l.leaner)
+	if l.minMemoryAdvantage > 0 {
+		report("times leaner than LinearCache", l.minMemoryAdvantage, float64(linear.peak)/float64(ours.peak) >= l.minMemoryAdvantage)
 	}
 }
 
 // formatPercentiles formats the median, the 99th percentile and the maximum of d.
-func spread(d []time.Duration) string {
+func formatPercentiles(d []time.Duration) string {
 	return fmt.Sprintf("%.1f / %.1f / %.1f ms", millis(percentile(d, 50)), millis(percentile(d, 99)), millis(percentile(d, 100)))
 }
 
-func ratio(a, b []time.Duration) float64 {
+func medianRatio(a, b []time.Duration) float64 {
 	return float64(percentile(a, 50)) / float64(percentile(b, 50))
 }
 

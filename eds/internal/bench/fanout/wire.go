@@ -27,11 +27,13 @@ type message struct {
 }
 
 // skimCodec is a gRPC codec that decodes a discovery response into a message without parsing its resources.
-type wire struct{}
+type skimCodec struct{}
 
-func (wire) Name() string { return "proto" }
+func (skimCodec) Name() string { return "proto" }
 
-func (wire) Marshal(v any) (mem.BufferSlice, error) { return encoding.GetCodecV2("proto").Marshal(v) }
+func (skimCodec) Marshal(v any) (mem.BufferSlice, error) {
+	return encoding.GetCodecV2("proto").Marshal(v)
+}
 
 // Field numbers that DiscoveryResponse and DeltaDiscoveryResponse have in common.
 const (
@@ -42,7 +44,7 @@ const (
 )
 
 // Unmarshal reads the fields of a response and skips the resources.
-func (wire) Unmarshal(data mem.BufferSlice, v any) error {
+func (skimCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(*message)
 	if !ok {
 		return fmt.Errorf("cannot read into %T", v)
@@ -63,7 +65,7 @@ func (wire) Unmarshal(data mem.BufferSlice, v any) error {
 		if err != nil {
 			return err
 		}
-		if err := m.field(num, int(n), r); err != nil {
+		if err := m.readField(num, int(n), r); err != nil {
 			return err
 		}
 	}
@@ -71,16 +73,16 @@ func (wire) Unmarshal(data mem.BufferSlice, v any) error {
 }
 
 // markSearchBytes is how many bytes at the start of each resource are searched for a mark.
-const head = 512
+const markSearchBytes = 512
 
-func (m *message) field(num protowire.Number, n int, r *mem.Reader) error {
+func (m *message) readField(num protowire.Number, n int, r *mem.Reader) error {
 	keep := 0
 	switch num {
 	case fieldVersion, fieldType, fieldNonce:
 		keep = n
 	case fieldResources:
 		m.resources++
-		keep = min(n, head)
+		keep = min(n, markSearchBytes)
 	}
 	b := make([]byte, keep)
 	if _, err := io.ReadFull(r, b); err != nil {

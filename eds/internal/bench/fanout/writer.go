@@ -13,14 +13,14 @@ import (
 
 // rawWriter is a baseline server that only writes bytes to plain TCP connections. It shows how much of a push's time is
 // spent in the kernel and the clients.
-type writer struct {
+type rawWriter struct {
 	size int // Bytes to write per change.
 
 	mu    sync.Mutex
 	conns []net.Conn
 }
 
-func (w *writer) serve(ctx context.Context, lis net.Listener) error {
+func (w *rawWriter) serve(ctx context.Context, lis net.Listener) error {
 	defer context.AfterFunc(ctx, func() { _ = lis.Close() })()
 	for {
 		conn, err := lis.Accept()
@@ -39,13 +39,13 @@ func (w *writer) serve(ctx context.Context, lis net.Listener) error {
 }
 
 // load uses l.Endpoints as the number of bytes to write.
-func (w *writer) load(l load) error {
+func (w *rawWriter) load(l load) error {
 	w.size = l.Endpoints
 	return nil
 }
 
 // change writes to all clients, with one goroutine per client as in a real server.
-func (w *writer) change(int, int) (time.Time, error) {
+func (w *rawWriter) change(int, int) (time.Time, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	b, at := make([]byte, w.size), time.Now()
@@ -56,13 +56,13 @@ func (w *writer) change(int, int) (time.Time, error) {
 }
 
 // measureRawWrites measures how long the given number of clients take to receive size bytes each from a rawWriter.
-func (b *bench) written(clients, size, trials int) (all []time.Duration, err error) {
+func (b *bench) measureRawWrites(clients, size, trials int) (all []time.Duration, err error) {
 	c, err := b.start("writer")
 	if err != nil {
 		return nil, err
 	}
 	defer c.stop()
-	if _, err := c.tell(order{Do: doLoad, Load: load{1, size}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: load{1, size}}); err != nil {
 		return nil, err
 	}
 	conns := make([]net.Conn, clients)
@@ -72,13 +72,13 @@ func (b *bench) written(clients, size, trials int) (all []time.Duration, err err
 		}
 		defer conns[i].Close()
 	}
-	time.Sleep(settle)
+	time.Sleep(settleDelay)
 	for range trials {
 		var group errgroup.Group
 		for _, conn := range conns {
-			group.Go(func() error { return swallow(conn, size) })
+			group.Go(func() error { return discardBytes(conn, size) })
 		}
-		a, err := c.tell(order{Do: doChange})
+		a, err := c.send(command{Do: doChange})
 		if err != nil {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func (b *bench) written(clients, size, trials int) (all []time.Duration, err err
 }
 
 // discardBytes reads and discards size bytes, with the same read size as the xDS clients.
-func swallow(r io.Reader, size int) error {
+func discardBytes(r io.Reader, size int) error {
 	b := make([]byte, readSize)
 	for size > 0 {
 		n, err := r.Read(b[:min(size, len(b))])

@@ -7,27 +7,27 @@ import (
 )
 
 // maxZoneCostRatio is the target for the cost of zone-aware routing, relative to the same load without it.
-const nearShare = 1.3
+const maxZoneCostRatio = 1.3
 
 // measureZones measures the cost of sending a different assignment to the clients of each zone.
-func zones(ctx context.Context, b *bench, w io.Writer) error {
-	f := fanOut{load: load{1, count(b, 1_000)}, clients: count(b, 1_000), zoned: true}
+func measureZones(ctx context.Context, b *bench, w io.Writer) error {
+	f := fanOut{load: load{1, scaled(b, 1_000)}, clients: scaled(b, 1_000), zoned: true}
 	alike, near := new(result), new(result)
 	for range rounds {
 		for kind, r := range map[string]*result{"alike": alike, "near": near} {
-			if err := f.measure(ctx, b, kind, count(b, 30), r); err != nil {
+			if err := f.measure(ctx, b, kind, scaled(b, 30), r); err != nil {
 				return fmt.Errorf("%s: %w", kind, err)
 			}
 		}
 	}
-	fmt.Fprintf(w, "\n%d streams in %d zones, 1 service of %d endpoints\n", f.clients, inZones, f.Endpoints)
-	say := func(what string, r *result) {
-		fmt.Fprintf(w, "  %-15s change to last stream %s, server CPU %s, peak %d MB, live %d MB\n", what, spread(r.all), spread(r.cpu), r.peak>>20, r.live>>20)
+	fmt.Fprintf(w, "\n%d streams in %d zones, 1 service of %d endpoints\n", f.clients, zoneCount, f.Endpoints)
+	report := func(what string, r *result) {
+		fmt.Fprintf(w, "  %-15s change to last stream %s, server CPU %s, peak %d MB, live %d MB\n", what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), r.peak>>20, r.live>>20)
 	}
-	say("zones are alike", alike)
-	say("near ones first", near)
-	verdict(w, "times the time at most", nearShare, ratio(near.all, alike.all) <= nearShare)
-	verdict(w, "times the CPU at most", nearShare, ratio(near.cpu, alike.cpu) <= nearShare)
-	verdict(w, "times the memory at most", nearShare, float64(near.peak) <= nearShare*float64(alike.peak))
+	report("zones are alike", alike)
+	report("near ones first", near)
+	printVerdict(w, "times the time at most", maxZoneCostRatio, medianRatio(near.latencies, alike.latencies) <= maxZoneCostRatio)
+	printVerdict(w, "times the CPU at most", maxZoneCostRatio, medianRatio(near.cpu, alike.cpu) <= maxZoneCostRatio)
+	printVerdict(w, "times the memory at most", maxZoneCostRatio, float64(near.peak) <= maxZoneCostRatio*float64(alike.peak))
 	return nil
 }

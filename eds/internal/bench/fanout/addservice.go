@@ -20,17 +20,17 @@ import (
 )
 
 // add adds a service and its route to the snapshot, as the registry does.
-func (r *rollcall) add(mark int) (time.Time, error) {
-	added := registry.Service{Name: markOf(mark), Endpoints: r.snapshot.Services[0].Endpoints}
-	return r.serves(append(slices.Clone(r.snapshot.Services), added)), nil
+func (r *rollcallServer) add(mark int) (time.Time, error) {
+	added := registry.Service{Name: markName(mark), Endpoints: r.snapshot.Services[0].Endpoints}
+	return r.publish(append(slices.Clone(r.snapshot.Services), added)), nil
 }
 
-func (r *rollcall) remove(mark int) error {
-	r.serves(slices.DeleteFunc(slices.Clone(r.snapshot.Services), func(s registry.Service) bool { return s.Name == markOf(mark) }))
+func (r *rollcallServer) remove(mark int) error {
+	r.publish(slices.DeleteFunc(slices.Clone(r.snapshot.Services), func(s registry.Service) bool { return s.Name == markName(mark) }))
 	return nil
 }
 
-func (r *rollcall) serves(services []registry.Service) time.Time {
+func (r *rollcallServer) publish(services []registry.Service) time.Time {
 	r.snapshot = withRoutes(services, r.snapshot.Routes)
 	r.changes++
 	at := time.Now()
@@ -50,14 +50,14 @@ func withRoutes(services []registry.Service, before *route.Table) *registry.Snap
 
 // muxServer runs go-control-plane's server with a MuxCache that combines one LinearCache for clusters and one for
 // endpoints.
-type mux struct {
-	*library
+type muxServer struct {
+	*libraryServer
 	clusters *cachev3.LinearCache
 }
 
-func newMux() *mux {
+func newMux() *muxServer {
 	endpoints := newLinear()
-	m := &mux{endpoints, cachev3.NewLinearCache(resource.ClusterType)}
+	m := &muxServer{endpoints, cachev3.NewLinearCache(resource.ClusterType)}
 	m.cache = &cachev3.MuxCache{
 		Classify:      (*discoveryv3.DiscoveryRequest).GetTypeUrl,
 		ClassifyDelta: (*discoveryv3.DeltaDiscoveryRequest).GetTypeUrl,
@@ -66,20 +66,20 @@ func newMux() *mux {
 	return m
 }
 
-func (m *mux) load(l load) error {
+func (m *muxServer) load(l load) error {
 	all := make(map[string]types.Resource)
 	for i := range l.Services {
-		c, err := cluster(name(i))
+		c, err := cluster(serviceName(i))
 		if err != nil {
 			return err
 		}
-		all[name(i)] = c
+		all[serviceName(i)] = c
 	}
-	return errors.Join(m.clusters.UpdateResources(all, nil), m.library.load(l))
+	return errors.Join(m.clusters.UpdateResources(all, nil), m.libraryServer.load(l))
 }
 
-func (m *mux) add(mark int) (time.Time, error) {
-	name := markOf(mark)
+func (m *muxServer) add(mark int) (time.Time, error) {
+	name := markName(mark)
 	c, err := cluster(name)
 	if err != nil {
 		return time.Time{}, err
@@ -90,7 +90,7 @@ func (m *mux) add(mark int) (time.Time, error) {
 	return at, errors.Join(m.clusters.UpdateResource(name, c), m.set(map[string]types.Resource{name: members}, 0))
 }
 
-func (m *mux) remove(mark int) error { return m.clusters.DeleteResource(markOf(mark)) }
+func (m *muxServer) remove(mark int) error { return m.clusters.DeleteResource(markName(mark)) }
 
 // cluster returns the cluster that rollcall would send for a service.
 func cluster(service string) (*clusterv3.Cluster, error) {

@@ -20,66 +20,66 @@ import (
 
 const (
 	// Target for Envoy's CPU time with lean endpoints in a large service, relative to full metadata.
-	leanShare = 0.3
-	partShare = 0.05 // The same target when Envoy receives only 10% of the endpoints.
-	joins     = 50   // Number of endpoints added, one by one, to a service of 2,000.
-	joinEvery = 60 * time.Millisecond
+	maxLeanCPURatio     = 0.3
+	maxApertureCPURatio = 0.05 // The same target when Envoy receives only 10% of the endpoints.
+	joinCount           = 50   // Number of endpoints added, one by one, to a service of 2,000.
+	joinInterval        = 60 * time.Millisecond
 )
 
 // changeCost is the cost of delivering one change to one Envoy.
-type cost struct {
-	bytes     int
-	used, cpu time.Duration // Time until the change is acknowledged, and Envoy's CPU time.
-	server    time.Duration
-	peak      int // Peak memory of the server, in bytes.
+type changeCost struct {
+	bytes           int
+	ackLatency, cpu time.Duration // Time until the change is acknowledged, and Envoy's CPU time.
+	serverCPU       time.Duration
+	peak            int // Peak memory of the server, in bytes.
 }
 
 // envoySetup describes the server and the options with which an Envoy receives a service.
-type setting struct {
-	name, kind string
-	lean       bool
-	beside     int // Number of simulated clients. Apertures are small only when there are many clients.
+type envoySetup struct {
+	name, kind   string
+	lean         bool
+	extraClients int // Number of simulated clients. Apertures are small only when there are many clients.
 }
 
 // measureOneEnvoy measures what changing one endpoint costs a real Envoy, which has to parse all endpoints of the
 // service again.
-func oneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
-	kinds := []setting{
+func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
+	kinds := []envoySetup{
 		{name: "LinearCache", kind: "linear"},
 		{name: "rollcall", kind: "rollcall"},
 		{name: "rollcall, lean", kind: "rollcall", lean: true},
-		{name: "lean, a tenth", kind: "tenth", lean: true, beside: count(b, 1_000) - 1},
+		{name: "lean, a tenth", kind: "tenth", lean: true, extraClients: scaled(b, 1_000) - 1},
 	}
 	fmt.Fprintf(w, "\n1 Envoy, an endpoint joins its service\n")
 	for _, endpoints := range []int{100, 1_000, 10_000} {
-		var of []cost
+		var of []changeCost
 		for _, k := range kinds {
-			r, err := b.joined(ctx, k, count(b, endpoints))
+			r, err := b.measureJoins(ctx, k, scaled(b, endpoints))
 			if err != nil {
 				return fmt.Errorf("%s: %w", k.name, err)
 			}
 			of = append(of, r)
-			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n", endpoints, k.name, r.bytes>>10, millis(r.used), millis(r.cpu))
-			if k.beside > 0 {
-				fmt.Fprintf(w, "    beside %d further clients, and until these have it, too; the server's CPU %.1f ms, its memory %d MB\n", k.beside, millis(r.server), r.peak>>20)
+			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n", endpoints, k.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
+			if k.extraClients > 0 {
+				fmt.Fprintf(w, "    beside %d further clients, and until these have it, too; the server's CPU %.1f ms, its memory %d MB\n", k.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
 		if endpoints == 10_000 {
-			verdict(w, "times Envoy's CPU with all metadata at most", leanShare, float64(of[2].cpu) <= leanShare*float64(of[1].cpu))
-			verdict(w, "times that with a tenth at most", partShare, float64(of[3].cpu) <= partShare*float64(of[1].cpu))
+			printVerdict(w, "times Envoy's CPU with all metadata at most", maxLeanCPURatio, float64(of[2].cpu) <= maxLeanCPURatio*float64(of[1].cpu))
+			printVerdict(w, "times that with a tenth at most", maxApertureCPURatio, float64(of[3].cpu) <= maxApertureCPURatio*float64(of[1].cpu))
 		}
 	}
-	return b.busy(ctx, w)
+	return b.measureRapidJoins(ctx, w)
 }
 
 // measureJoins adds endpoints one at a time. It returns the median latency, and Envoy's mean CPU time per change after
 // subtracting its idle CPU use.
-func (b *bench) joined(ctx context.Context, s setting, endpoints int) (r cost, err error) {
-	trials := max(count(b, 10), 2)
-	return r, b.follow(ctx, s, endpoints, func(c *child, e *follower) error {
-		idle, err := e.spends(func() error {
+func (b *bench) measureJoins(ctx context.Context, s envoySetup, endpoints int) (r changeCost, err error) {
+	trials := max(scaled(b, 10), 2)
+	return r, b.withEnvoy(ctx, s, endpoints, func(c *serverProcess, e *envoyProcess) error {
+		idle, err := e.cpuDuring(func() error {
 			for range trials {
-				b.calm()
+				b.waitUntilIdle()
 			}
 			return nil
 		})
@@ -87,87 +87,87 @@ func (b *bench) joined(ctx context.Context, s setting, endpoints int) (r cost, e
 			return err
 		}
 		var used []time.Duration
-		before, err := e.received()
+		before, err := e.bytesReceived()
 		if err != nil {
 			return err
 		}
-		began, err := c.tell(order{Do: doStats})
+		began, err := c.send(command{Do: doStats})
 		if err != nil {
 			return err
 		}
-		cpu, err := e.spends(func() error {
+		cpu, err := e.cpuDuring(func() error {
 			for range trials {
-				took, err := c.join(1 + s.beside)
+				took, err := c.join(1 + s.extraClients)
 				if err != nil {
 					return err
 				}
 				used = append(used, took)
-				b.calm()
+				b.waitUntilIdle()
 			}
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		ended, err := c.tell(order{Do: doStats})
+		ended, err := c.send(command{Do: doStats})
 		if err != nil {
 			return err
 		}
-		after, err := e.received()
-		r = cost{
-			bytes:  (after - before) / trials,
-			used:   percentile(used, 50),
-			cpu:    (cpu - idle) / time.Duration(trials),
-			server: (ended.CPUBefore - began.CPU) / time.Duration(trials),
-			peak:   ended.Peak,
+		after, err := e.bytesReceived()
+		r = changeCost{
+			bytes:      (after - before) / trials,
+			ackLatency: percentile(used, 50),
+			cpu:        (cpu - idle) / time.Duration(trials),
+			serverCPU:  (ended.CPUBefore - began.CPU) / time.Duration(trials),
+			peak:       ended.Peak,
 		}
 		return err
 	})
 }
 
 // measureRapidJoins adds endpoints to a large service faster than Envoy can process the updates.
-func (b *bench) busy(ctx context.Context, w io.Writer) error {
-	return b.follow(ctx, setting{kind: "rollcall"}, count(b, 2_000), func(c *child, e *follower) error {
+func (b *bench) measureRapidJoins(ctx context.Context, w io.Writer) error {
+	return b.withEnvoy(ctx, envoySetup{kind: "rollcall"}, scaled(b, 2_000), func(c *serverProcess, e *envoyProcess) error {
 		before, err := e.stat("cluster.service_backend.update_success")
 		if err != nil {
 			return err
 		}
-		cpu, err := e.spends(func() error {
-			for range count(b, joins) {
-				if _, err := c.tell(order{Do: doJoin}); err != nil {
+		cpu, err := e.cpuDuring(func() error {
+			for range scaled(b, joinCount) {
+				if _, err := c.send(command{Do: doJoin}); err != nil {
 					return err
 				}
-				time.Sleep(joinEvery)
+				time.Sleep(joinInterval)
 			}
-			return connected(c, 1)
+			return awaitAcks(c, 1)
 		})
 		if err != nil {
 			return err
 		}
 		after, err := e.stat("cluster.service_backend.update_success")
-		fmt.Fprintf(w, "  %d join 2,000 endpoints, one each %s: Envoy receives %d messages, its CPU %.0f ms\n", joins, joinEvery, after-before, millis(cpu))
+		fmt.Fprintf(w, "  %d join 2,000 endpoints, one each %s: Envoy receives %d messages, its CPU %.0f ms\n", joinCount, joinInterval, after-before, millis(cpu))
 		return err
 	})
 }
 
 // join adds an endpoint and returns the time until the given number of clients have acknowledged it.
-func (c *child) join(clients int) (time.Duration, error) {
-	a, err := c.tell(order{Do: doJoin})
+func (c *serverProcess) join(clients int) (time.Duration, error) {
+	a, err := c.send(command{Do: doJoin})
 	if err != nil {
 		return 0, err
 	}
-	acked, err := c.tell(order{Do: doAcked, Clients: clients})
+	acked, err := c.send(command{Do: doAcked, Clients: clients})
 	return acked.Acked.Sub(a.At), err
 }
 
 // envoyProcess is a running Envoy.
-type follower struct {
+type envoyProcess struct {
 	pid   int
 	admin string
 }
 
 // withEnvoy calls do while an Envoy is subscribed to a service with the given number of endpoints.
-func (b *bench) follow(ctx context.Context, s setting, endpoints int, do func(*child, *follower) error) error {
+func (b *bench) withEnvoy(ctx context.Context, s envoySetup, endpoints int, do func(*serverProcess, *envoyProcess) error) error {
 	path, err := envoy.Find("")
 	if err != nil {
 		return err
@@ -177,16 +177,16 @@ func (b *bench) follow(ctx context.Context, s setting, endpoints int, do func(*c
 		return err
 	}
 	defer c.stop()
-	if _, err := c.tell(order{Do: doLoad, Load: load{1, endpoints}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: load{1, endpoints}}); err != nil {
 		return err
 	}
-	others, err := connect(ctx, c.hello.GRPC, fanOut{load: load{1, endpoints}, clients: s.beside})
+	others, err := connect(ctx, c.hello.GRPC, fanOut{load: load{1, endpoints}, clients: s.extraClients})
 	if err != nil {
 		return err
 	}
 	defer others.close()
 	anyPort := netip.MustParseAddrPort("127.0.0.1:0")
-	bootstrap, err := envoy.Bootstrap(envoy.Options{API: envoy.GRPC, EDS: []string{c.hello.GRPC}, Services: []string{name(0)}, Listener: anyPort, Admin: anyPort, LeanEndpoints: s.lean})
+	bootstrap, err := envoy.Bootstrap(envoy.Options{API: envoy.GRPC, EDS: []string{c.hello.GRPC}, Services: []string{serviceName(0)}, Listener: anyPort, Admin: anyPort, LeanEndpoints: s.lean})
 	if err != nil {
 		return err
 	}
@@ -204,33 +204,33 @@ func (b *bench) follow(ctx context.Context, s setting, endpoints int, do func(*c
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait() // The error only reports the kill.
 	}()
-	if err := connected(c, 1+s.beside); err != nil {
+	if err := awaitAcks(c, 1+s.extraClients); err != nil {
 		return err
 	}
 	at, err := os.ReadFile(admin)
 	if err != nil {
 		return err
 	}
-	b.calm()
-	return do(c, &follower{cmd.Process.Pid, string(at)})
+	b.waitUntilIdle()
+	return do(c, &envoyProcess{cmd.Process.Pid, string(at)})
 }
 
 // cpuDuring returns the CPU time that Envoy uses while do runs.
-func (e *follower) spends(do func() error) (time.Duration, error) {
-	before, err := cpuOf(e.pid)
+func (e *envoyProcess) cpuDuring(do func() error) (time.Duration, error) {
+	before, err := processCPUTime(e.pid)
 	if err != nil {
 		return 0, err
 	}
 	if err := do(); err != nil {
 		return 0, err
 	}
-	after, err := cpuOf(e.pid)
+	after, err := processCPUTime(e.pid)
 	return after - before, err
 }
 
 // processCPUTime adds up the CPU time of a process's threads. It reads schedstat, because proc_pid_stat(5) has a
 // resolution of only 10 ms.
-func cpuOf(pid int) (used time.Duration, err error) {
+func processCPUTime(pid int) (used time.Duration, err error) {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	for _, thread := range threads {
 		b, failed := os.ReadFile(thread)
@@ -242,11 +242,11 @@ func cpuOf(pid int) (used time.Duration, err error) {
 }
 
 // bytesReceived returns how many bytes Envoy has received from the xDS server.
-func (e *follower) received() (int, error) {
+func (e *envoyProcess) bytesReceived() (int, error) {
 	return e.stat("cluster.xds_cluster.upstream_cx_rx_bytes_total")
 }
 
-func (e *follower) stat(name string) (int, error) {
+func (e *envoyProcess) stat(name string) (int, error) {
 	resp, err := http.Get("http://" + e.admin + "/stats?filter=^" + regexp.QuoteMeta(name) + "$")
 	if err != nil {
 		return 0, err

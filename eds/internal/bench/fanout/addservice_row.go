@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/envoyproxy/go-control-plane/pkg/resource/v3"
+)
+
+// Performance targets for adding a service, on two cores.
+const (
+	// Relative to changing an endpoint or, if a route is sent too, to raw writes of the same size.
+	maxAddTimeRatio    = 3.0
+	maxAddBlocked      = 2 * time.Millisecond
+	minAddCPUAdvantage = 10.0 // How many times less CPU time than LinearCache with MuxCache.
+	maxAddMemoryRatio  = 2.0  // Relative to clients that subscribe only to endpoints.
+)
+
+// addResult holds the measurements for one server and one set of subscribed resource types.
+type addResult struct {
+	changed, added result
+}
+
+// measureAddedService measures how long a new service takes to reach all clients.
+func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
+	f := fanOut{load: load{scaled(b, 1_000), 10}, clients: scaled(b, 1_000)}
+	endpoints := []string{resource.EndpointType}
+	clusters := append([]string{resource.ClusterType}, endpoints...)
+	routes := append([]string{resource.RouteType}, clusters...)
+	fmt.Fprintf(w, "\n%d delta ADS streams, %d services of %d endpoints, one added\n", f.clients, f.Services, f.Endpoints)
+	measured := make(map[string]*addResult)
+	for _, of := range []struct {
+		name, kind string
+		types      []string
+		trials     int
+	}{{"endpoints", "rollcall", endpoints, 20}, {"clusters", "rollcall", clusters, 20}, {"routes", "rollcall", routes, 20}, {"mux", "mux", clusters, 5}} {
+		f.types = of.types
+		g, err := f.measureAdd(ctx, b, of.kind, scaled(b, of.trials))
+		if err != nil {
+			return fmt.Errorf("%s of %s: %w", of.name, of.kind, err)
+		}
+		measured[of.name] = g
+	}
+	only, err := b.measureRawWrites(f.clients, measured["routes"].added.size, scaled(b, 20))
+	if err != nil {
+		return err
+	}
+	printAddResults(w, measured, only)
+	return nil
+}
+
+func printAddResults(w io.Writer, measured map[string]*addResult, only []time.Duration) {
+	ours, routes, mux, alone := measured["clusters"], measured["routes"], measured["mux"], measured["endpoints"]
+	report := func(what string, r *result) {
+		fmt.Fprintf(w, "  %-43s %s, server CPU %s, caller blocked %s, peak %d MB\n", what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20)
+	}
+	report("one endpoint changed, endpoints alone", &alone.changed)
+	report("one endpoint changed", &ours.changed)
+	report("cluster and endpoints of a new service", &ours.added)
+	report("the same, LinearCache and MuxCache", &mux.added)
+	report("cluster, endpoints and route", &routes.added)
+	fmt.Fprintf(w, "  %-43s %s\n", fmt.Sprintf("only to write those %d KB to each", routes.added.size>>10), formatPercentiles(only))
+	printVerdict(w, "times a changed endpoint at most", maxAddTimeRatio, medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
+	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(ours.added.blocked, 99) <= maxAddBlocked)
+	printVerdict(w, "times less CPU than LinearCache and MuxCache", minAddCPUAdvantage, medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
+	printVerdict(w, "with its route, times only writing the same at most", maxAddTimeRatio, medianRatio(routes.added.latencies, only) <= maxAddTimeRatio)
+	printVerdict(w, "times the memory with endpoints alone at most", maxAddMemoryRatio, float64(routes.added.peak)/float64(alone.changed.peak) <= maxAddMemoryRatio)
+}
+
+// measureAdd alternates between changing an endpoint and adding a service, which it then removes again.
+func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials int) (*addResult, error) {
+	g := new(addResult)
+	return g, b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
+		for i := range trials {
+			mark := 2*i + 1
+			if err := g.changed.measure(c, clients, command{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
+				return err
+			}
+			if len(f.types) == 1 {
+				continue // A client that subscribes only to endpoints never learns of new services.
+			}
+			last := []string{resource.EndpointType, f.types[0]}
+			if err := g.added.measure(c, clients, command{Do: doAdd, Mark: mark + 1}, last...); err != nil {
+				return err
+			}
+			if _, err := c.send(command{Do: doRemove, Mark: mark + 1}); err != nil {
+				return err
+			}
+			time.Sleep(4 * settleDelay) // Wait for the ACKs.
+		}
+		return nil
+	})
+}
+
+// measure makes one change and adds its measurements to r. A client has received the change once it has seen the mark
+// in all the given resource types.
+func (r *result) measure(c *serverProcess, clients *clientGroup, o command, in ...string) error {
+	before, err := c.send(command{Do: doStats})
+	if err != nil {
+		return err
+	}
+	took, blocked, err := timeChange(c, clients, o, in...)
+	if err != nil {
+		return err
+	}
+	time.Sleep(settleDelay) // Wait for the ACKs.
+	after, err := c.send(command{Do: doStats})
+	if err != nil {
+		return err
+	}
+	r.latencies, r.blocked, r.cpu = append(r.latencies, took), append(r.blocked, blocked), append(r.cpu, after.CPUBefore-before.CPU)
+	r.peak, r.live = max(r.peak, after.Peak), max(r.live, after.Live)
+	_, r.size = clients.maxReceived()
+	return nil
+}
