@@ -23,10 +23,11 @@ import (
 )
 
 func main() {
-	serve := flag.String("serve", "", "cache to serve with, as a server that reads orders from standard input: rollcall, tenth, alike, near, linear, mux, snapshot or writer")
-	profile := flag.String("profile", "", "folder for CPU profiles of the servers' processes, one for each; default: none")
-	short := flag.Bool("short", false, "fewer clients and trials, to try the program in a minute; the figures mean nothing")
-	only := flag.String("rows", "", "regular expression of the names of the rows to measure; default: all")
+	serve := flag.String("serve", "", "run this kind of server, controlled over stdin (used internally): "+
+		"rollcall, tenth, alike, near, linear, mux, snapshot or writer")
+	profile := flag.String("profile", "", "directory in which to write a CPU profile of each server process")
+	short := flag.Bool("short", false, "use fewer clients and trials, to finish in a minute; results are not meaningful")
+	only := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
