@@ -14,18 +14,18 @@ import (
 	"time"
 )
 
-// rounds is how often each build has its turn.
+// rounds is the number of trials per build in a comparison.
 const rounds = 10
 
-// comparison is a row measured with two builds.
+// comparison holds the measurements of one row for two builds.
 type comparison struct {
 	row
 	base, now []time.Duration
 }
 
-// against measures rows with the build of a commit and that of this tree in turns, so that both
-// have the same machine at nearly the same time. Only the binary of the EDS server and of the
-// upstreams differs. It prints what it has when a row fails.
+// compareWithCommit measures rows with a build of commit and a build of the working tree. It alternates between the two
+// so that both run under nearly the same conditions. Only the binaries of the EDS server and the upstreams differ. If a
+// row fails, the results of the other rows are still printed.
 func (b bench) against(ctx context.Context, commit string, rows []row) error {
 	base, now := b, b
 	var err error
@@ -54,7 +54,7 @@ func (c *comparison) measure(ctx context.Context, base, now bench) error {
 	if err != nil {
 		return fmt.Errorf("base: %w", err)
 	}
-	defer func() { _ = stopOld() }() // the figures already exist
+	defer func() { _ = stopOld() }() // A cleanup error does not affect the results.
 	young, stopYoung, err := now.setUp(ctx, c.row)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (c *comparison) measure(ctx context.Context, base, now bench) error {
 	return nil
 }
 
-// spread is the median of figures and the middle half of them.
+// quartiles holds the 25th, 50th and 75th percentiles of a set of measurements.
 type spread struct{ low, median, high time.Duration }
 
 func spreadOf(figures []time.Duration) spread {
@@ -88,7 +88,8 @@ func spreadOf(figures []time.Duration) spread {
 	return spread{percentile(sorted, 25), percentile(sorted, 50), percentile(sorted, 75)}
 }
 
-// verdict compares two spreads. Those that overlap say nothing.
+// verdict compares the results of two builds. It reports a difference only if their interquartile ranges do not
+// overlap.
 func verdict(base, now spread) string {
 	ratio := func(more, less spread) float64 { return float64(more.median) / float64(max(less.median, 1)) }
 	switch {
@@ -114,7 +115,7 @@ func printComparisons(w io.Writer, all []comparison) error {
 	return t.Flush()
 }
 
-// buildCommit builds a commit in a folder of its own.
+// buildCommit extracts a commit into a subdirectory of dir, builds it, and returns the path of rollcall.
 func buildCommit(ctx context.Context, commit, dir string) (string, error) {
 	tree, archive := filepath.Join(dir, "base"), filepath.Join(dir, "base.tar")
 	if err := os.Mkdir(tree, 0o700); err != nil {
@@ -129,7 +130,7 @@ func buildCommit(ctx context.Context, commit, dir string) (string, error) {
 	return buildTree(ctx, tree)
 }
 
-// buildTree builds a tree as its own Makefile does, and returns the path of rollcall.
+// buildTree builds a source tree with its own Makefile and returns the path of rollcall.
 func buildTree(ctx context.Context, tree string) (string, error) {
 	if err := command(ctx, tree, "make", "build"); err != nil {
 		return "", err

@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// callerRows measure gRPC clients without a proxy, each of which calls three servers under rollcall
-// run without a pause, one call at a time.
+// callerRows returns the rows for proxyless gRPC clients. Each client makes back-to-back calls, one at a time, to three
+// servers under `rollcall run`.
 func callerRows() []row {
 	var rows []row
 	for _, language := range []string{callers.Go, callers.Python, callers.Node, callers.Java} {
@@ -22,7 +22,7 @@ func callerRows() []row {
 	return rows
 }
 
-// killed returns when the last call was made that failed.
+// killBackend kills b and returns the time from the kill to the last failed call.
 func killed(_ context.Context, b callers.Backend, l *callers.Load) (last time.Duration, err error) {
 	since := time.Now()
 	b.Kill()
@@ -36,7 +36,7 @@ func killed(_ context.Context, b callers.Backend, l *callers.Load) (last time.Du
 	return last, err
 }
 
-// drained returns how many calls failed.
+// drainBackend stops b gracefully and returns the number of failed calls.
 func drained(ctx context.Context, b callers.Backend, l *callers.Load) (time.Duration, error) {
 	if err := b.Stop(ctx); err != nil {
 		return 0, err
@@ -52,7 +52,8 @@ func drained(ctx context.Context, b callers.Backend, l *callers.Load) (time.Dura
 	return counted(failed), err
 }
 
-// call starts servers, and in each trial a caller and one more server, which end stops.
+// callerSetup starts the bystander servers. Each trial then starts a caller and one more server, and calls end to stop
+// that server and measure the effect.
 func call(language string, end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// manyQueries is how many programs wait for a change of one service at the same time.
+// manyQueries is the number of concurrent blocking queries for one service in the memory row.
 const manyQueries = 1000
 
-// consulRows measure queries of Consul's read API that wait for a change.
+// consulRows returns the rows for blocking queries to the Consul-compatible API.
 func consulRows() []row {
 	return []row{
 		{name: "kill -9 → waiting query of Consul's API answered", want: wantMax(250 * time.Millisecond), most: 30, setup: queryAnswered},
@@ -27,7 +27,8 @@ func consulRows() []row {
 	}
 }
 
-// waiting asks for the service of f until count queries wait. They end with the first change.
+// startBlockingQueries starts count blocking queries for f's service, and waits until the server is holding them all.
+// The queries return at the next change.
 func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Group, error) {
 	path := "/v1/health/service/" + f.Service
 	var list []struct{ Service struct{ ModifyIndex uint64 } }
@@ -49,7 +50,7 @@ func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Gro
 			if err != nil {
 				return err
 			}
-			resp, err := http.DefaultClient.Do(req) // that of f.API waits for 5 s
+			resp, err := http.DefaultClient.Do(req) // The client in f.API has a timeout that is too short for this.
 			if err != nil {
 				return err
 			}
@@ -66,7 +67,7 @@ func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Gro
 	})
 }
 
-// startCatalog starts an EDS server with Consul's API, and an upstream.
+// startWithConsulAPI starts an EDS server with the Consul-compatible API, and one upstream.
 func startCatalog(ctx context.Context, f *localfleet.Fleet) (*localfleet.Process, *localfleet.Upstream, error) {
 	eds, err := f.EDS(ctx, "--consul", "--max-connections", "2000")
 	if err != nil {
@@ -103,7 +104,8 @@ func queryAnswered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-// queryAfterOverride measures until the answer has arrived, in a service with so many endpoints beside the upstream.
+// queryAfterOverride measures the time from the response to an override until a blocking query returns. The service has
+// one upstream and the given number of other endpoints.
 func queryAfterOverride(others int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		_, u, err := startCatalog(ctx, f)
@@ -126,7 +128,7 @@ func queryAfterOverride(others int) setup {
 	}
 }
 
-// mergeHosts serves endpoints that do not exist beside those of the fleet's service.
+// mergeHosts adds count fake endpoints to the fleet's service.
 func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
 	hosts := make([]string, count)
 	for n := range hosts {

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// bystanders are the upstreams that keep running while another one stops.
+// bystanders is the number of upstreams that keep running while another one is stopped.
 const bystanders = 2
 
 // sigtermRow measures from SIGTERM to the last request that was sent to the upstream.
@@ -39,12 +39,13 @@ func dies(ctx context.Context, f *localfleet.Fleet, end func(context.Context, *l
 	return diesAs(ctx, f, u, end)
 }
 
-// diesAs stops u, and returns when the last request was sent to it.
+// measureRemovalOf stops u by calling end, and returns the time until the last request was sent to u.
 func diesAs(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
 	return diesUnder(ctx, f, poll(ctx, f), localfleet.Backend, u, end)
 }
 
-// diesUnder is diesAs for a load that reaches u in a cluster. It stops the load.
+// measureRemovalUnderLoad is like measureRemovalOf, but uses an existing load that reaches u through the given cluster.
+// It stops the load.
 func diesUnder(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, cluster string, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, from(u.ID)); err != nil {
@@ -65,6 +66,6 @@ func diesUnder(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, 
 		return 0, err
 	}
 	answers, err := finish(ctx, load)
-	// The others are healthy, so a failed request was sent to the one that stopped.
+	// The other upstreams are healthy, so any failed request must have been sent to u.
 	return lastOf(answers, asked, func(a localfleet.Answer) bool { return a.ID() == u.ID || a.Failure() != nil }), err
 }

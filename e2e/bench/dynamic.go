@@ -9,19 +9,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// dynamicRow measures from the start of a service's first upstream to its first answer through an
-// Envoy that had neither cluster nor route for it.
+// dynamicRow measures the time from starting a service's first upstream to its first response through an Envoy that had
+// no cluster or route for the service.
 var dynamicRow = row{
 	name: "first upstream of a new service started → first 200 through an Envoy that did not know it",
 	want: wanted{median: 60 * time.Millisecond, max: 150 * time.Millisecond}, most: 30, setup: discover,
 }
 
-// routeRow measures from sending an operator's route until Envoy sends all requests by it.
+// routeRow measures the time from setting a route through the API until Envoy uses it for all requests.
 var routeRow = row{
 	name: "PUT of a route → Envoy follows", want: wantP99(15 * time.Millisecond), setup: reroute,
 }
 
-// startDynamic starts an EDS server, and an Envoy that has everything from it.
+// startDynamic starts an EDS server and an Envoy that gets its whole configuration from that server.
 func startDynamic(ctx context.Context, f *localfleet.Fleet, args ...string) error {
 	if _, err := f.EDS(ctx); err != nil {
 		return err

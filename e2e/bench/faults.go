@@ -15,7 +15,7 @@ import (
 // longTimeout limits a trial of the rows that take minutes.
 const longTimeout = 10 * time.Minute
 
-// The rows about death and silence.
+// faultRows returns the rows about crashes, hangs and network faults.
 func faultRows() []row {
 	return []row{
 		{name: "kill -9 of 1 of 10 → last request to it, grpc", want: wantP99(25 * time.Millisecond), most: 100, setup: kill("grpc", 1)},
@@ -56,7 +56,7 @@ func kill(api string, n int) setup {
 			if err := fleet.Fill(ctx, 10); err != nil {
 				return 0, err
 			}
-			time.Sleep(rand.N(time.Second)) // the moment of the death must not depend on when Envoy polls
+			time.Sleep(rand.N(time.Second)) // Randomize the time of the kill relative to Envoy's polls.
 			took, err := fleet.Kill(ctx, n)
 			if err == nil {
 				err = unguarded(ctx, f)
@@ -66,7 +66,7 @@ func kill(api string, n int) setup {
 	}
 }
 
-// unguarded returns an error if a guard is active.
+// checkNoGuard returns an error if the EDS server's guard against mass removal is active for any service.
 func unguarded(ctx context.Context, f *localfleet.Fleet) error {
 	var guards struct{ Guards map[string]any }
 	err := f.API.Get(ctx, "/guards", &guards)
@@ -106,7 +106,7 @@ func harm(harm, heal syscall.Signal, returning bool) setup {
 			out, back, err := fleet.BreakAndHeal(ctx, p, harm, heal)
 			p.Kill()
 			if err == nil {
-				err = fleet.Fill(ctx, 9) // waits until Envoy has removed it
+				err = fleet.Fill(ctx, 9) // This waits until Envoy has removed the killed upstream.
 			}
 			if returning {
 				return back, err
@@ -116,7 +116,7 @@ func harm(harm, heal syscall.Signal, returning bool) setup {
 	}
 }
 
-// stopped stops one of ten processes for d, as a machine does that has no processor time for it.
+// pauseUpstreamSetup suspends one of ten upstreams for d, to simulate a process that is starved of CPU time.
 func stopped(d time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
@@ -155,8 +155,8 @@ func starve(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-// restart uses a new upstream for each trial: damping would delay one that often restarts on the
-// same port.
+// restartUpstreamSetup restarts a different upstream in each trial, because flap damping would delay an upstream that
+// restarts repeatedly on the same port.
 func restart(same bool, pause time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 5, "--no-retries")
@@ -168,7 +168,7 @@ func restart(same bool, pause time.Duration) setup {
 	}
 }
 
-// hosts runs a row on hosts in network namespaces.
+// hostsTrial runs one trial of a row on hosts in network namespaces.
 type hosts func(context.Context, *faults.Machines) (time.Duration, error)
 
 func silence(returning bool) hosts {
@@ -274,7 +274,7 @@ func loss(percent int) hosts {
 	}
 }
 
-// onHosts returns the setup of a row that runs on hosts.
+// setUpHosts creates the network namespaces for a row. It returns the row's trial and a cleanup function.
 func (b *bench) onHosts(ctx context.Context, r row) (trial, func() error, error) {
 	dir, err := os.MkdirTemp(b.dir, "hosts-")
 	if err != nil {

@@ -18,14 +18,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// handshakeRow compares new connections by HTTPS with those of an Envoy whose listener is as short as it can be.
+// handshakeRow compares the CPU cost of a TLS handshake under --tls-dir with the cost under a minimal hand-written
+// listener.
 var handshakeRow = row{
 	name: "Envoy's processor time for a TLS handshake with --tls-dir, of that with a listener written by hand",
 	want: wanted{median: counted(105)}, unit: percent, most: 20, setup: handshakes,
 }
 
-// byHand has a listener that chooses a certificate by name, as Envoy's documentation shows it. Beside one for a single certificate, which does not look
-// at the name, --tls-dir has 106 %.
+// referenceBootstrap has a listener that selects its certificate by SNI, as shown in Envoy's documentation. Compared
+// with a single-certificate listener that ignores SNI, --tls-dir was measured at 106%.
 const byHand = `
 admin: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}
 static_resources:
@@ -55,8 +56,8 @@ static_resources:
 `
 
 const (
-	shaken = 200 // connections in a batch
-	hands  = 4   // at one time
+	shaken = 200
+	hands  = 4
 )
 
 func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
@@ -83,7 +84,7 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}
 	return func(ctx context.Context) (time.Duration, error) {
 			var took [2]time.Duration
-			for range 5 { // in turns, since a machine is not as fast all the time
+			for range 5 { // Alternate, because the machine's speed varies over time.
 				for i, e := range []struct {
 					*localfleet.Process
 					at string
@@ -104,7 +105,7 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		})
 }
 
-// edgeRows have the same death behind a dynamic Envoy with HTTPS, and behind one without.
+// edgeRows returns rows that kill an upstream behind a dynamic Envoy, with and without HTTPS.
 func edgeRows() []row {
 	return []row{
 		{name: "kill -9 behind HTTPS → last failed request", want: wantMax(10 * time.Millisecond), most: 30, setup: killBehind(true)},
@@ -161,7 +162,7 @@ func issue(ca *certs.CA, pair, host string) error {
 	return os.WriteFile(pair+".key", key, 0o600)
 }
 
-// startByHand starts the other Envoy, and returns its address.
+// startReferenceEnvoy starts an Envoy with referenceBootstrap, and returns its process and listener address.
 func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at string, err error) {
 	var ports [2]int
 	for i := range ports {
@@ -177,7 +178,7 @@ func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at st
 	return p, localfleet.LoopbackAddr(ports[1]), err
 }
 
-// costs returns the processor time that the Envoy of a process has for what do does.
+// envoyCPUDuring returns the CPU time that p's child Envoy uses while do runs.
 func costs(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
 	lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.PID()))
 	envoy := 0
@@ -202,7 +203,7 @@ func costs(ctx context.Context, p *localfleet.Process, do func(context.Context) 
 	return after - before, err
 }
 
-// shake opens a batch of connections.
+// runHandshakes opens and closes a batch of TLS connections.
 func shake(ctx context.Context, at string, config *tls.Config) error {
 	var group errgroup.Group
 	for range hands {

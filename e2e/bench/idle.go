@@ -12,10 +12,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// idleFor is how long the processor time of idle upstreams is measured.
+// idleDuration is how long the CPU time of idle upstreams is measured.
 const idleFor = 5 * time.Second
 
-// idleRows measure what an idle upstream in a pool of ten costs.
+// idleRows returns the rows for the memory and CPU use of an idle upstream in a gossip pool of ten.
 func idleRows() []row {
 	return []row{
 		{name: "idle upstream, one of ten → RSS", want: wantMax(counted(14_000)), unit: kilobytes, most: 5, compared: true, setup: idle(memoryOf("Rss"))},
@@ -24,11 +24,12 @@ func idleRows() []row {
 	}
 }
 
-// idle has a trial return the mean of a figure of ten upstreams.
+// idleSetup starts ten upstreams. Each trial calls figure, which returns a total over all of them, and reports the
+// mean.
 func idle(figure func([]*localfleet.Upstream) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
-		time.Sleep(2 * idleFor) // what the start has left is collected
+		time.Sleep(2 * idleFor) // Let the garbage from startup be collected.
 		return func(context.Context) (time.Duration, error) {
 			sum, err := figure(fleet.Upstreams)
 			return sum / time.Duration(len(fleet.Upstreams)), err
@@ -70,7 +71,7 @@ func processorTime(upstreams []*localfleet.Upstream) (time.Duration, error) {
 	return time.Duration(float64(after-before) / time.Since(since).Seconds()), err
 }
 
-// usedBy is the processor time that processes have had.
+// totalCPUTime returns the combined CPU time of the upstreams.
 func usedBy(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 	for _, u := range upstreams {
 		used, err := faults.CPUTime(u.Process)

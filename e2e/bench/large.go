@@ -16,7 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// A large service has ten processes, which have nine tenths of its requests. One program answers at all other addresses.
+// The large service has ten real upstreams, which are weighted to receive about 90% of the requests. One HTTP server
+// answers at all its other addresses.
 const (
 	largeService = 10_000
 	largeOwn     = 10
@@ -61,12 +62,13 @@ func diesAmongMany(ctx context.Context, f *localfleet.Fleet) (time.Duration, err
 	if _, err := load.First(ctx, from(u.ID)); err != nil {
 		return 0, err
 	}
-	time.Sleep(time.Second) // Envoy has done with the change before
+	time.Sleep(time.Second) // Let Envoy finish processing the previous change.
 	killed := time.Now()
 	if err := u.Signal(syscall.SIGKILL); err != nil {
 		return 0, err
 	}
-	time.Sleep(time.Second) // to ask Envoy takes the thread that reads the change
+	// Wait before querying Envoy, because admin requests run on the thread that also processes the update.
+	time.Sleep(time.Second)
 	if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err != nil || n != largeService-1 {
 		return 0, errors.Join(fmt.Errorf("envoy has %d endpoints a second later", n), err)
 	}
@@ -74,7 +76,7 @@ func diesAmongMany(ctx context.Context, f *localfleet.Fleet) (time.Duration, err
 	return lastOf(answers, killed, func(a localfleet.Answer) bool { return a.Failure() != nil }), err
 }
 
-// listOf adds n addresses of the loopback network to a service.
+// loopbackHostList returns a request body that adds n loopback addresses to a service.
 func listOf(n, port int) string {
 	hosts, ip := make([]string, n), netip.MustParseAddr("127.64.0.0")
 	for i := range hosts {
@@ -84,7 +86,7 @@ func listOf(n, port int) string {
 	return `{"hosts":[` + strings.Join(hosts, ",") + `]}`
 }
 
-// answerOnLoopback answers on a port of each address of the loopback device, and of no other.
+// answerOnLoopback serves HTTP on a port of every loopback address, and on no other interface.
 func answerOnLoopback(ctx context.Context, port int) (*http.Server, error) {
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var err error
@@ -95,6 +97,6 @@ func answerOnLoopback(ctx context.Context, port int) (*http.Server, error) {
 		return nil, err
 	}
 	s := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, uuid.Nil) })}
-	go func() { _ = s.Serve(lis) }() // until Close
+	go func() { _ = s.Serve(lis) }() // Serve returns when the server is closed.
 	return s, nil
 }

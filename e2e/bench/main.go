@@ -1,6 +1,6 @@
-// Command bench measures a fleet of real processes behind a real Envoy, and prints a table of
-// durations. It is not a test: it fails only when something does not happen at all. Run it on an
-// otherwise idle machine, inside the module: go run ./e2e/bench, or make bench.
+// Command bench measures a fleet of real processes behind a real Envoy, and prints a table of the results. It is not a
+// test: missing a target does not make it fail, only a scenario that cannot complete does. Run it inside the module on
+// an otherwise idle machine, with `make bench` or `go run ./e2e/bench`.
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// rows are the rows of the table, in order.
+// rows lists the rows of the table in order.
 var rows = append([]row{startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99(20*time.Millisecond)), putRow("rest", wantMax(250*time.Millisecond)), routeRow, handshakeRow, largeRow}, slices.Concat(edgeRows(), overrideRows(), rollingRows(), restartRows(), singleRows(), zoneRows(), rampRows(), callerRows(), consulRows(), registeredRows(), faultRows(), idleRows(), memoryRows())...)
 
 func main() {

@@ -14,21 +14,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// manyClusters is the number of clusters of one Envoy, each with its own stream.
+// manyClusters is the number of clusters per Envoy. Without ADS, each cluster has its own stream.
 const manyClusters = 800
 
-// The number of Envoys with one stream each. As many others are started before them: Go's heap
-// grows in steps, which would hide the memory of a single Envoy.
+// The ADS rows measure the memory of manyEnvoys Envoys, with one stream each, after the same number have already
+// connected. Go's heap grows in steps, which would hide the memory used for a single Envoy.
 const (
 	manyEnvoys = 20
-	perStream  = 60.0  // KB, plus this for each name:
-	perName    = 0.075 // KB
+	perStream  = 60.0  // Memory target for each stream.
+	perName    = 0.075 // Additional allowance for each subscribed name.
 )
 
-// atRest is how long the EDS server gets to collect garbage.
+// gcSettleTime is how long the EDS server is given to collect garbage before its memory is read.
 const atRest = 2 * time.Second
 
-// memoryRows measure what each stream of a real Envoy adds to the memory of an EDS server.
+// memoryRows returns the rows for the memory that an EDS server uses per stream from a real Envoy.
 func memoryRows() []row {
 	var rows []row
 	for _, api := range []string{"grpc", "delta"} {
@@ -46,7 +46,7 @@ func memoryRows() []row {
 	return rows
 }
 
-// aggregatedMemory is streamMemory for one stream that has all clusters.
+// aggregatedMemory is like streamMemory, but for ADS, where one stream carries all clusters.
 func aggregatedMemory(api string) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
@@ -79,7 +79,7 @@ func aggregatedMemory(api string) setup {
 	}
 }
 
-// manyServices are the services of these clusters, in addition to the fleet's.
+// manyServices returns the service names that, together with the fleet's own service, make up manyClusters clusters.
 func manyServices() (names []string) {
 	for i := 1; i < manyClusters; i++ {
 		names = append(names, fmt.Sprintf("service-%d", i))
@@ -114,8 +114,8 @@ func streamMemory(api string) setup {
 	}
 }
 
-// connected returns nil once n Envoys are connected. It reads a metric, since listing all clients
-// would take more memory than they do.
+// checkConnected returns a check that passes once n Envoys are connected. It reads a metric, because listing all
+// clients would make the server allocate more memory than the clients themselves use.
 func connected(f *localfleet.Fleet, api string, n int) func(context.Context) error {
 	want := fmt.Sprintf("rollcall_xds_clients{transport=%q} %d\n", api, n)
 	return func(ctx context.Context) error {
@@ -127,7 +127,7 @@ func connected(f *localfleet.Fleet, api string, n int) func(context.Context) err
 	}
 }
 
-// streams returns nil once each cluster's stream has been answered.
+// checkStreamsAcked returns a check that passes once every cluster's stream has acknowledged a response.
 func streams(f *localfleet.Fleet) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var answer struct{ Clients []client.Follower }
@@ -149,7 +149,7 @@ func streams(f *localfleet.Fleet) func(context.Context) error {
 
 var vmRSS = regexp.MustCompile(`(?m)^VmRSS:\s+(\d+) kB$`)
 
-// resident returns the memory of a process, in KB.
+// residentKB returns the resident memory of a process in KB.
 func resident(pid int) (int, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {

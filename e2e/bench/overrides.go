@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// overrideRows measure overrides for single hosts.
+// overrideRows returns the rows for operators' overrides of single endpoints.
 func overrideRows() []row {
 	return []row{
 		{name: "PATCH → Envoy follows, over grpc", want: wantP99(20 * time.Millisecond), setup: patchFollows},
@@ -23,12 +23,12 @@ func overrideRows() []row {
 	}
 }
 
-// patch overrides a host of a service, and returns the answer.
+// patch overrides one endpoint of a service and returns the response body.
 func patch(ctx context.Context, f *localfleet.Fleet, service, host, body string) (string, error) {
 	return f.API.Expect(ctx, http.StatusOK, http.MethodPatch, "/edsservice/"+service+"/hosts/"+host, body)
 }
 
-// patchFollows measures from sending an exclusion until no request is sent to the host.
+// patchToEnvoy measures the time from excluding an endpoint until Envoy sends it no more requests.
 func patchFollows(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func patchFollows(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, localfleet.Eventually(ctx, both)
 }
 
-// patchReplicates measures from sending an override until the other server has it in force.
+// patchReplicates measures the time from sending an override to one server until it is active on the other.
 func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
@@ -111,18 +111,18 @@ func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, nil
 }
 
-// nth returns the address of a host that does not exist.
+// fakeHostAddr returns a distinct address for each n, for an endpoint that does not exist.
 func nth(n int) string { return fmt.Sprintf("10.%d.%d.%d:80", n>>16, n>>8&255, n&255) }
 
-// manyOverrides is the default limit of overrides in force.
+// manyOverrides is the server's default limit on active overrides.
 const manyOverrides = 10_000
 
-// services is the number of services that have these overrides.
+// overriddenServices is the number of services that the overrides are spread over.
 const services = 100
 
 func serviceOf(n int) string { return fmt.Sprintf("service-%d", n%services) }
 
-// overriddenBefore gives the fleet's EDS server ten thousand overrides on disk.
+// seedOverrides stores manyOverrides overrides in the EDS server's data directory, and stops the server.
 func overriddenBefore(ctx context.Context, f *localfleet.Fleet) error {
 	p, err := f.EDS(ctx, "--http-rate", "0")
 	if err != nil {
@@ -153,8 +153,8 @@ func startWithOverrides(ctx context.Context, f *localfleet.Fleet) (trial, error)
 	}, overriddenBefore(ctx, f)
 }
 
-// startWhileOverridden is startRow at a server with many overrides in force: the difference is what
-// they add to the time for a member's change.
+// startWhileOverridden repeats startRow on a server with many active overrides. The difference shows how much they slow
+// down the handling of a membership change.
 func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := overriddenBefore(ctx, f); err != nil {
 		return nil, err

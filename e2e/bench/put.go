@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// putRow measures from sending a PUT until Envoy applies it: the only host on the new list has
-// answered, and no request is sent to the other one.
+// putRow measures the time from sending a PUT until Envoy has applied it, which is when the new endpoint has answered
+// and the old one receives no more requests.
 func putRow(api string, want wanted) row {
 	name := "PUT → Envoy follows, over " + api
 	if api == "rest" {
@@ -36,7 +36,7 @@ func putRow(api string, want wanted) row {
 	}}
 }
 
-// startPair starts an upstream for each of two services, which may be the same.
+// startPair starts an upstream for each of two services, which may be the same service.
 func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, second *localfleet.Upstream, err error) {
 	if first, err = startUpstream(ctx, f, "--service", a); err == nil {
 		second, err = startUpstream(ctx, f, "--service", b)
@@ -44,8 +44,8 @@ func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, se
 	return first, second, err
 }
 
-// follows measures from the beginning of a change until all requests of the load, which it stops,
-// go to next and no longer to now. None may fail.
+// measureSwitch calls change and measures the time until all requests of the load go to next instead of now. It returns
+// an error if any request fails. It stops the load.
 func follows(ctx context.Context, load *localfleet.Load, now, next *localfleet.Upstream, change func() error) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, from(now.ID)); err != nil {

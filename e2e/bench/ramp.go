@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// rampRows measure ramps to versions that fail.
+// rampRows returns the rows for ramps (gradual traffic shifts) to a version that fails.
 func rampRows() []row {
 	return []row{
 		{name: "ramp to a version that answers 500 → last request to it", want: wantMax(5 * time.Second), most: 20,
@@ -27,8 +27,8 @@ func rampRows() []row {
 	}
 }
 
-// badVersion returns a figure of the requests that are sent for so long after a ramp was made, to a version that
-// answers 500 and gets 5 % of them at first.
+// badVersion starts a ramp that initially sends 5% of requests to a version that responds with 500. Each trial sends
+// requests for length and calls figure to compute the result.
 func badVersion(length time.Duration, figure func(answers localfleet.Answers, made time.Time) time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
@@ -41,7 +41,8 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 		if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, split, `{"tag":"version","shares":{"2":0},"rest":100}`); err != nil {
 			return nil, err
 		}
-		bad := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })) // until this program ends
+		// This server runs until the benchmark exits.
+		bad := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
 		ip, port, _ := strings.Cut(bad.Listener.Addr().String(), ":")
 		_, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s,"tags":{"version":"2"}}]}`, ip, port))
 		return func(ctx context.Context) (time.Duration, error) {

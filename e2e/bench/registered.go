@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// registeredRows measure programs that register themselves by a request.
+// registeredRows returns the rows for applications that register themselves over HTTP.
 func registeredRows() []row {
 	const many = 10_000
 	return []row{
@@ -40,7 +40,8 @@ func registers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-// registered starts n programs that register themselves.
+// newSelfRegisteringFleet starts a fleet of n applications that register themselves. The argument by is faults.Held or
+// faults.Renewed.
 func registered(ctx context.Context, f *localfleet.Fleet, by string, n int) (*faults.Fleet, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 0, "--no-retries")
 	if err != nil {
@@ -87,7 +88,7 @@ func forgetting(r faults.RegistrationRecovery) setup {
 	}
 }
 
-// renewals measures what programs cost that come once a minute, besides their checks.
+// renewals measures the server's CPU use when n applications each renew once a minute, excluding health checks.
 func renewals(n int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		eds, err := f.EDS(ctx)
@@ -95,7 +96,8 @@ func renewals(n int) setup {
 	}
 }
 
-// answersAlone measures the part of that which is Go's HTTP server and the kernel: an upstream answers each request with its id.
+// baselineRenewals measures the part of the renewal cost that is due to Go's HTTP server and the kernel. It sends the
+// same requests to an upstream, which only responds with its ID.
 func answersAlone(n int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
@@ -115,7 +117,7 @@ func renewed(n int, api *localfleet.API, server *localfleet.Process) trial {
 		if err != nil {
 			return 0, err
 		}
-		return counted(int((100*used + took - 1) / took)), nil // rounded up
+		return counted(int((100*used + took - 1) / took)), nil // A percentage, rounded up.
 	}
 }
 

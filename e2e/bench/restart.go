@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The rows for EDS servers that restart while their upstreams keep running: two of each kind, with
-// one trial each.
+// restartRows returns the rows for EDS servers that restart while their upstreams keep running. Each scenario has two
+// rows, with one trial each.
 func restartRows() (all []row) {
 	for _, upstreams := range []int{5, 50} {
 		for _, r := range faults.RestartCases(upstreams) {

@@ -11,7 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The rows about rolling updates.
+// rollingRows returns the rows for rolling restarts and graceful shutdown.
 func rollingRows() []row {
 	return []row{
 		{name: "rolling restart of 10, three rounds, 500 requests/s, no retries → failed", want: wantZero, unit: count, most: 1, setup: roll},
@@ -40,7 +40,7 @@ func roll(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-// rollAll measures how long a rolling restart takes. It fails if a request does.
+// timeRollingRestart measures how long a rolling restart takes. A trial fails if any request fails.
 func rollAll(programs bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
@@ -61,7 +61,7 @@ func rollAll(programs bool) setup {
 	}
 }
 
-// lost stops the loads and returns the number of failed requests.
+// stopAndCountFailures stops the loads and returns the number of failed requests.
 func lost(loads faults.Loads) (time.Duration, error) {
 	made, failed := loads.Stop()
 	fmt.Fprintf(os.Stderr, "%d requests, %d failed %v\n", made, len(failed), errors.Join(failed[:min(len(failed), 5)]...))

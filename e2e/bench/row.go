@@ -10,29 +10,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// row is a line of the table. Each trial runs in a fleet on loopback or on hosts in network
-// namespaces.
+// row is one line of the results table. Its trials run either in a fleet on loopback (setup) or on hosts in network
+// namespaces (machines and hosts).
 type row struct {
 	name string
 	want wanted
-	unit unit // of the results of trials
-	most int  // maximum number of trials; 0: no limit
+	unit unit // Unit of the trials' results.
+	most int  // Zero means no limit.
 
-	compared bool // with another build, unless -rows names others
+	compared bool // The row is included in an -against comparison when -rows is not given.
 
 	setup    setup
-	machines int // upstreams on their own hosts; 0: a fleet on loopback
+	machines int // Number of upstreams, each on its own host. Zero selects a fleet on loopback.
 	hosts    hosts
 }
 
-// setup starts what a row needs in its own fleet, and returns the function for one trial.
+// setup starts the processes that a row needs in a new fleet, and returns the function that runs one trial.
 type setup func(context.Context, *localfleet.Fleet) (trial, error)
 
-// trial runs once and returns a duration, or a count as counted encodes it. It leaves the fleet
-// unchanged.
+// trial takes one measurement. It returns a duration, or a number encoded by encodeCount. It must leave the fleet ready
+// for the next trial.
 type trial func(context.Context) (time.Duration, error)
 
-// unit is the unit of a row's figures.
+// unit is the unit of a row's results.
 type unit int
 
 const (
@@ -42,20 +42,20 @@ const (
 	percent
 )
 
-// counted encodes a count as a duration.
+// encodeCount encodes a count, size or percentage as that many milliseconds, so that all results have the same type.
 func counted(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
 const (
-	pollRate     = 1000                  // requests per second through Envoy during a measurement
-	setUpTimeout = time.Minute           // limit for the setup of a row
-	phase        = time.Second           // random pause before a trial, so that it is not in step with polls
-	overlap      = 50 * time.Millisecond // how long requests continue after the measured event
+	pollRate     = 1000                  // Requests per second through Envoy during a measurement.
+	setUpTimeout = time.Minute           // Limit for the setup of a row.
+	phase        = time.Second           // Limit of the random pause that keeps trials out of step with polls.
+	overlap      = 50 * time.Millisecond // How long requests continue after the measured event.
 )
 
-// bench has what all rows share.
+// bench holds the settings that all rows share.
 type bench struct {
 	binary, envoy, dir string
-	runner             string // the rollcall that starts Envoys; "": binary
+	runner             string // The rollcall binary that starts Envoys. Defaults to binary.
 	trials             int
 }
 
@@ -64,7 +64,7 @@ func (b *bench) measure(ctx context.Context, r row) ([]time.Duration, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = stop() }() // the figures already exist
+	defer func() { _ = stop() }() // A cleanup error does not affect the results.
 	trials := b.trials
 	if r.most > 0 {
 		trials = min(trials, r.most)
@@ -133,18 +133,18 @@ func startUpstream(ctx context.Context, f *localfleet.Fleet, args ...string) (*l
 	return f.Upstream(ctx, port, args...)
 }
 
-// poll starts the requests for a measurement.
+// startLoad starts sending the requests for a measurement.
 func poll(ctx context.Context, f *localfleet.Fleet) *localfleet.Load {
 	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), pollRate)
 }
 
-// from matches the answers of one upstream.
+// answeredBy returns a predicate that matches the answers from one upstream.
 func from(id string) func(localfleet.Answer) bool {
 	return func(a localfleet.Answer) bool { return a.ID() == id }
 }
 
-// finish lets requests continue for a moment, to include late ones, and returns all answers. It
-// returns an error if the requests could not keep their rate.
+// finishLoad lets the load run for loadTail more, to catch late effects, then stops it and returns all answers. It
+// returns an error if the load could not sustain its rate.
 func finish(ctx context.Context, l *localfleet.Load) (localfleet.Answers, error) {
 	until := time.Now().Add(overlap)
 	if _, err := l.First(ctx, func(a localfleet.Answer) bool { return a.Sent.After(until) }); err != nil {
@@ -157,7 +157,7 @@ func finish(ctx context.Context, l *localfleet.Load) (localfleet.Answers, error)
 	return answers, nil
 }
 
-// lastOf returns the time from since to the last request that match accepts; 0 if there was none.
+// timeOfLast returns the time from since until the last matching request was sent, or 0 if there was none.
 func lastOf(answers localfleet.Answers, since time.Time, match func(localfleet.Answer) bool) time.Duration {
 	var last time.Duration
 	for _, a := range answers {

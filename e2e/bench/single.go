@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// singleRows measure a program that serves one connection at a time, with `rollcall run`: the added
-// latency, and how soon its death is noticed.
+// singleRows returns the rows for an application that serves one connection at a time under `rollcall run`. They
+// measure the added latency and how quickly its death is detected.
 func singleRows() []row {
 	var rows []row
 	for _, servers := range []int{1, 3} {
@@ -32,13 +32,14 @@ func singleRows() []row {
 			if err := wrapper.Signal(syscall.SIGKILL); err != nil {
 				return err
 			}
-			_ = syscall.Kill(program, syscall.SIGKILL) // it stops together with its wrapper, and may already have done so
+			// The application dies with its wrapper, so it may be gone already.
+			_ = syscall.Kill(program, syscall.SIGKILL)
 			return nil
 		}))
 }
 
-// latencyRow compares the program with and without run: requests to both, alternately, each on a
-// new connection.
+// latencyRow compares the application's latency with and without `rollcall run`, at percentile p. It alternates between
+// the two, with a new connection for each request.
 func latencyRow(servers, p, most int) row {
 	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone", map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
 	return row{name: name, unit: percent, want: wanted{median: counted(most)}, most: 5, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
@@ -50,7 +51,8 @@ func latencyRow(servers, p, most int) row {
 	}}
 }
 
-// startBoth starts the program directly, and with run and this number of EDS servers.
+// startBoth starts the given number of EDS servers and two copies of the application, one directly and one under
+// `rollcall run`.
 func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, under faults.SerialApp, err error) {
 	if _, err := f.EDS(ctx); err != nil {
 		return alone, under, err
@@ -91,7 +93,8 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 	})
 }
 
-// compare returns the p-th percentile of one as a percentage of the other's.
+// compareLatency returns the p-th percentile of the latency under `rollcall run`, as a percentage of the same
+// percentile without it.
 func compare(ctx context.Context, alone, under faults.SerialApp, p int) (time.Duration, error) {
 	const requests = 1000
 	var took [2][]time.Duration

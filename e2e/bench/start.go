@@ -8,12 +8,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// startRow measures from the start of the process to the answer of its first request through Envoy.
+// startRow measures the time from starting an upstream to its first response through Envoy.
 var startRow = row{name: "upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return startUntilServed(f), startFleet(ctx, f, "grpc")
 }}
 
-// startUntilServed starts the only upstream, and stops it again.
+// startUntilServed returns a trial that starts the service's only upstream, times its first response, and stops it
+// again.
 func startUntilServed(f *localfleet.Fleet) trial {
 	return func(ctx context.Context) (time.Duration, error) {
 		load := poll(ctx, f)

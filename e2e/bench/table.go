@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// result has the measurements of a row, at least one.
+// result holds the measurements of a row. There is at least one.
 type result struct {
 	row
 	took []time.Duration

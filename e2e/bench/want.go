@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// wanted has the limits of a row. Zero means no limit, except for counts.
+// target holds a row's performance targets. Zero means no limit, unless count is set.
 type wanted struct {
 	median, p99, max time.Duration
-	count            bool // max applies even if it is zero
+	count            bool // If true, max applies even when it is zero.
 }
 
 func wantP99(d time.Duration) wanted { return wanted{p99: d} }
@@ -18,7 +18,7 @@ func wantCount(n int) wanted         { return wanted{max: counted(n), count: tru
 
 var wantZero = wantCount(0)
 
-// judge describes the limit and whether it was met.
+// verdict describes the targets and whether they were met.
 func (w wanted) judge(median, p99, longest time.Duration, u unit) string {
 	var parts []string
 	met := true
@@ -41,7 +41,7 @@ func (w wanted) judge(median, p99, longest time.Duration, u unit) string {
 	}
 }
 
-// show formats a figure with its unit.
+// format formats a result with its unit.
 func (u unit) show(d time.Duration) string {
 	switch u {
 	case count:

@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The rows about an Envoy that uses the endpoints of its zone first.
+// zoneRows returns the rows for zone-aware routing, in which an Envoy prefers the endpoints in its own zone.
 func zoneRows() []row {
 	return []row{
 		{name: "kill -9 of the last endpoint of a zone, near ones first → last failed request", want: wantMax(25 * time.Millisecond), most: 30, setup: lastOfZone},
@@ -17,8 +17,8 @@ func zoneRows() []row {
 	}
 }
 
-// startZones starts a server that has clients use near endpoints first, an Envoy in zone a, and
-// endpoints in zone b.
+// startZones starts an EDS server with zone-aware routing, an Envoy in zone a, and the given number of upstreams in
+// zone b.
 func startZones(ctx context.Context, f *localfleet.Fleet, others int) error {
 	if _, err := f.EDS(ctx, "--near", "zone"); err != nil {
 		return err
@@ -45,7 +45,7 @@ func lastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 }
 
 func fewOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	const each = 10 // endpoints in a zone
+	const each = 10 // Endpoints per zone.
 	return func(ctx context.Context) (time.Duration, error) {
 		var zone []*localfleet.Upstream
 		for range each {
@@ -77,13 +77,14 @@ func fewOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 				served++
 			}
 		}
-		// Of two zones with as many requests each, it has those of its own alone.
+		// Report the survivor's load as a percentage of an even share. This assumes two zones with equal traffic, and
+		// that the survivor gets requests only from its own zone.
 		const zones, left = 2, each + 1
 		return counted(100 * served * left / zones / len(answers)), nil
 	}, startZones(ctx, f, each)
 }
 
-// hasHosts waits until Envoy has n hosts.
+// awaitHostCount waits until Envoy has exactly n hosts.
 func hasHosts(ctx context.Context, f *localfleet.Fleet, n int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
