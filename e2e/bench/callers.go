@@ -16,14 +16,14 @@ func callerRows() []row {
 	var rows []row
 	for _, language := range []string{callers.Go, callers.Python, callers.Node, callers.Java} {
 		rows = append(rows,
-			row{name: "gRPC client in " + language + ": kill -9 of a server → last failed call", most: 10, setup: call(language, killed)},
-			row{name: "gRPC client in " + language + ": SIGTERM to a server → failed calls", want: wantZero, unit: count, most: 10, setup: call(language, drained)})
+			row{name: "gRPC client in " + language + ": kill -9 of a server → last failed call", maxTrials: 10, setup: callerSetup(language, killBackend)},
+			row{name: "gRPC client in " + language + ": SIGTERM to a server → failed calls", want: wantZero, unit: count, maxTrials: 10, setup: callerSetup(language, drainBackend)})
 	}
 	return rows
 }
 
 // killBackend kills b and returns the time from the kill to the last failed call.
-func killed(_ context.Context, b callers.Backend, l *callers.Load) (last time.Duration, err error) {
+func killBackend(_ context.Context, b callers.Backend, l *callers.Load) (last time.Duration, err error) {
 	since := time.Now()
 	b.Kill()
 	time.Sleep(time.Second)
@@ -37,11 +37,11 @@ func killed(_ context.Context, b callers.Backend, l *callers.Load) (last time.Du
 }
 
 // drainBackend stops b gracefully and returns the number of failed calls.
-func drained(ctx context.Context, b callers.Backend, l *callers.Load) (time.Duration, error) {
+func drainBackend(ctx context.Context, b callers.Backend, l *callers.Load) (time.Duration, error) {
 	if err := b.Stop(ctx); err != nil {
 		return 0, err
 	}
-	time.Sleep(overlap)
+	time.Sleep(loadTail)
 	calls, err := l.Stop()
 	failed := 0
 	for _, c := range calls {
@@ -49,12 +49,12 @@ func drained(ctx context.Context, b callers.Backend, l *callers.Load) (time.Dura
 			failed++
 		}
 	}
-	return counted(failed), err
+	return encodeCount(failed), err
 }
 
 // callerSetup starts the bystander servers. Each trial then starts a caller and one more server, and calls end to stop
 // that server and measure the effect.
-func call(language string, end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error)) setup {
+func callerSetup(language string, end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
@@ -81,7 +81,7 @@ func call(language string, end func(context.Context, callers.Backend, *callers.L
 				return 0, err
 			}
 			defer c.Stop()
-			if err := localfleet.Eventually(ctx, func(context.Context) error { return reaches(c, b.Addr) }); err != nil {
+			if err := localfleet.Eventually(ctx, func(context.Context) error { return checkReaches(c, b.Addr) }); err != nil {
 				return 0, err
 			}
 			return end(ctx, b, c.StartLoad())
@@ -97,7 +97,7 @@ func startBackend(f *localfleet.Fleet, programs *callers.Programs) (b callers.Ba
 	return programs.StartBackend(f, f.Service, port)
 }
 
-func reaches(c *callers.Caller, addr string) error {
+func checkReaches(c *callers.Caller, addr string) error {
 	seen, err := c.Calls(10)
 	if err == nil && seen[addr] == 0 {
 		err = fmt.Errorf("%s answers no call: %v", addr, seen)

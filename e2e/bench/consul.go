@@ -20,16 +20,16 @@ const manyQueries = 1000
 // consulRows returns the rows for blocking queries to the Consul-compatible API.
 func consulRows() []row {
 	return []row{
-		{name: "kill -9 → waiting query of Consul's API answered", want: wantMax(250 * time.Millisecond), most: 30, setup: queryAnswered},
+		{name: "kill -9 → waiting query of Consul's API answered", want: wantMax(250 * time.Millisecond), maxTrials: 30, setup: queryAfterKill},
 		{name: "override answered → waiting query of Consul's API answered", want: wantP99(5 * time.Millisecond), setup: queryAfterOverride(0)},
 		{name: "the same in a service of 1,000 endpoints: waiting query of Consul's API answered", want: wantP99(5 * time.Millisecond), setup: queryAfterOverride(999)},
-		{name: fmt.Sprintf("%d waiting queries of Consul's API → RSS of the EDS server", manyQueries), want: wantMax(counted(40_000)), unit: kilobytes, most: 3, setup: queryMemory},
+		{name: fmt.Sprintf("%d waiting queries of Consul's API → RSS of the EDS server", manyQueries), want: wantMax(encodeCount(40_000)), unit: kilobytes, maxTrials: 3, setup: queryMemory},
 	}
 }
 
 // startBlockingQueries starts count blocking queries for f's service, and waits until the server is holding them all.
 // The queries return at the next change.
-func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Group, error) {
+func startBlockingQueries(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Group, error) {
 	path := "/v1/health/service/" + f.Service
 	var list []struct{ Service struct{ ModifyIndex uint64 } }
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
@@ -42,11 +42,11 @@ func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Gro
 	if err != nil {
 		return nil, err
 	}
-	queries, asking := errgroup.WithContext(ctx)
+	queries, queryCtx := errgroup.WithContext(ctx)
 	for range count {
 		queries.Go(func() error {
 			url := fmt.Sprintf("http://%s%s?index=%d", f.Addresses.HTTP, path, list[0].Service.ModifyIndex)
-			req, err := http.NewRequestWithContext(asking, http.MethodGet, url, nil)
+			req, err := http.NewRequestWithContext(queryCtx, http.MethodGet, url, nil)
 			if err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ func waiting(ctx context.Context, f *localfleet.Fleet, count int) (*errgroup.Gro
 }
 
 // startWithConsulAPI starts an EDS server with the Consul-compatible API, and one upstream.
-func startCatalog(ctx context.Context, f *localfleet.Fleet) (*localfleet.Process, *localfleet.Upstream, error) {
+func startWithConsulAPI(ctx context.Context, f *localfleet.Fleet) (*localfleet.Process, *localfleet.Upstream, error) {
 	eds, err := f.EDS(ctx, "--consul", "--max-connections", "2000")
 	if err != nil {
 		return nil, nil, err
@@ -77,8 +77,8 @@ func startCatalog(ctx context.Context, f *localfleet.Fleet) (*localfleet.Process
 	return eds, u, err
 }
 
-func queryAnswered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	_, _, err := startCatalog(ctx, f)
+func queryAfterKill(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	_, _, err := startWithConsulAPI(ctx, f)
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f)
 		if err != nil {
@@ -93,7 +93,7 @@ func queryAnswered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		}); err != nil {
 			return 0, err
 		}
-		query, err := waiting(ctx, f, 1)
+		query, err := startBlockingQueries(ctx, f, 1)
 		if err != nil {
 			return 0, err
 		}
@@ -108,13 +108,13 @@ func queryAnswered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // one upstream and the given number of other endpoints.
 func queryAfterOverride(others int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		_, u, err := startCatalog(ctx, f)
+		_, u, err := startWithConsulAPI(ctx, f)
 		if err == nil && others > 0 {
 			err = mergeHosts(ctx, f, others)
 		}
 		weight := 1
 		return func(ctx context.Context) (time.Duration, error) {
-			query, err := waiting(ctx, f, 1)
+			query, err := startBlockingQueries(ctx, f, 1)
 			if err != nil {
 				return 0, err
 			}
@@ -140,24 +140,24 @@ func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
 
 func queryMemory(_ context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
-		eds, u, err := startCatalog(ctx, f)
+		eds, u, err := startWithConsulAPI(ctx, f)
 		if err != nil {
 			return 0, err
 		}
 		defer eds.Kill()
-		time.Sleep(atRest)
-		before, err := resident(eds.PID())
+		time.Sleep(gcSettleTime)
+		before, err := residentKB(eds.PID())
 		if err != nil {
 			return 0, err
 		}
-		queries, err := waiting(ctx, f, manyQueries)
+		queries, err := startBlockingQueries(ctx, f, manyQueries)
 		if err != nil {
 			return 0, err
 		}
-		time.Sleep(atRest)
-		after, err := resident(eds.PID())
+		time.Sleep(gcSettleTime)
+		after, err := residentKB(eds.PID())
 		u.Kill()
 		_ = queries.Wait()
-		return counted(after - before), err
+		return encodeCount(after - before), err
 	}, nil
 }

@@ -18,7 +18,7 @@ var sigtermRow = deathRow("SIGTERM → last request to it", func(ctx context.Con
 })
 
 func deathRow(name string, end func(context.Context, *localfleet.Upstream) error) row {
-	return row{name: name, most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return row{name: name, maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
 		}
@@ -27,31 +27,31 @@ func deathRow(name string, end func(context.Context, *localfleet.Upstream) error
 				return nil, err
 			}
 		}
-		return func(ctx context.Context) (time.Duration, error) { return dies(ctx, f, end) }, nil
+		return func(ctx context.Context) (time.Duration, error) { return measureRemoval(ctx, f, end) }, nil
 	}}
 }
 
-func dies(ctx context.Context, f *localfleet.Fleet, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+func measureRemoval(ctx context.Context, f *localfleet.Fleet, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
 	u, err := startUpstream(ctx, f)
 	if err != nil {
 		return 0, err
 	}
-	return diesAs(ctx, f, u, end)
+	return measureRemovalOf(ctx, f, u, end)
 }
 
 // measureRemovalOf stops u by calling end, and returns the time until the last request was sent to u.
-func diesAs(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
-	return diesUnder(ctx, f, poll(ctx, f), localfleet.Backend, u, end)
+func measureRemovalOf(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+	return measureRemovalUnderLoad(ctx, f, startLoad(ctx, f), localfleet.Backend, u, end)
 }
 
 // measureRemovalUnderLoad is like measureRemovalOf, but uses an existing load that reaches u through the given cluster.
 // It stops the load.
-func diesUnder(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, cluster string, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+func measureRemovalUnderLoad(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, cluster string, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
 	defer load.Stop()
-	if _, err := load.First(ctx, from(u.ID)); err != nil {
+	if _, err := load.First(ctx, answeredBy(u.ID)); err != nil {
 		return 0, err
 	}
-	asked := time.Now()
+	start := time.Now()
 	if err := end(ctx, u); err != nil {
 		return 0, err
 	}
@@ -65,7 +65,7 @@ func diesUnder(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, 
 	if err != nil {
 		return 0, err
 	}
-	answers, err := finish(ctx, load)
+	answers, err := finishLoad(ctx, load)
 	// The other upstreams are healthy, so any failed request must have been sent to u.
-	return lastOf(answers, asked, func(a localfleet.Answer) bool { return a.ID() == u.ID || a.Failure() != nil }), err
+	return timeOfLast(answers, start, func(a localfleet.Answer) bool { return a.ID() == u.ID || a.Failure() != nil }), err
 }

@@ -13,12 +13,12 @@ import (
 // no cluster or route for the service.
 var dynamicRow = row{
 	name: "first upstream of a new service started → first 200 through an Envoy that did not know it",
-	want: wanted{median: 60 * time.Millisecond, max: 150 * time.Millisecond}, most: 30, setup: discover,
+	want: target{median: 60 * time.Millisecond, max: 150 * time.Millisecond}, maxTrials: 30, setup: newServiceSetup,
 }
 
 // routeRow measures the time from setting a route through the API until Envoy uses it for all requests.
 var routeRow = row{
-	name: "PUT of a route → Envoy follows", want: wantP99(15 * time.Millisecond), setup: reroute,
+	name: "PUT of a route → Envoy follows", want: wantP99(15 * time.Millisecond), setup: rerouteSetup,
 }
 
 // startDynamic starts an EDS server and an Envoy that gets its whole configuration from that server.
@@ -33,11 +33,11 @@ func startDynamic(ctx context.Context, f *localfleet.Fleet, args ...string) erro
 	return envoy.Await(ctx, f.Admin.Ready)
 }
 
-func pollFor(ctx context.Context, f *localfleet.Fleet, host string) *localfleet.Load {
-	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).WithHost(host), pollRate)
+func startLoadForHost(ctx context.Context, f *localfleet.Fleet, host string) *localfleet.Load {
+	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).WithHost(host), loadRate)
 }
 
-func discover(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func newServiceSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	services := 0
 	return func(ctx context.Context) (time.Duration, error) {
 		services++
@@ -46,7 +46,7 @@ func discover(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		load := pollFor(ctx, f, name)
+		load := startLoadForHost(ctx, f, name)
 		defer load.Stop()
 		p, err := f.StartUpstream(port, "--service", name)
 		if err != nil {
@@ -60,7 +60,7 @@ func discover(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, startDynamic(ctx, f)
 }
 
-func reroute(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rerouteSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startDynamic(ctx, f); err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func reroute(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
-			took, err := follows(ctx, pollFor(ctx, f, "shop"), now, next, func() error {
+			took, err := measureSwitch(ctx, startLoadForHost(ctx, f, "shop"), now, next, func() error {
 				_, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, "/routes/shop", fmt.Sprintf(`{"service":%q}`, services[1]))
 				return err
 			})

@@ -18,38 +18,38 @@ const longTimeout = 10 * time.Minute
 // faultRows returns the rows about crashes, hangs and network faults.
 func faultRows() []row {
 	return []row{
-		{name: "kill -9 of 1 of 10 → last request to it, grpc", want: wantP99(25 * time.Millisecond), most: 100, setup: kill("grpc", 1)},
-		{name: "kill -9 of 1 of 10 → last request to it, rest", want: wantMax(250 * time.Millisecond), most: 30, setup: kill("rest", 1)},
-		{name: "kill -9 of 8 of 10 → last request to them, guard quiet", want: wantMax(50 * time.Millisecond), most: 10, setup: kill("grpc", 8)},
-		{name: "retries on, 1,000 requests/s, ten kills → requests failed", want: wantZero, unit: count, most: 3, setup: hidden},
-		{name: "SIGSTOP → out", want: wantOut, most: 30, setup: harm(syscall.SIGSTOP, syscall.SIGCONT, false)},
-		{name: "SIGCONT → back", want: wantMax(1500 * time.Millisecond), most: 10, setup: harm(syscall.SIGSTOP, syscall.SIGCONT, true)},
-		{name: "SIGSTOP of 1 of 10 for 1 s → endpoints lost", want: wantZero, unit: count, most: 10, setup: stopped(time.Second)},
-		{name: "hangs while its gossip talks → out", want: wantOut, most: 30, setup: harm(syscall.SIGUSR1, syscall.SIGHUP, false)},
-		{name: "hangs no more → back", want: wantMax(1500 * time.Millisecond), most: 10, setup: harm(syscall.SIGUSR1, syscall.SIGHUP, true)},
-		{name: "/healthz turns 503 → out", want: wantMax(2200 * time.Millisecond), most: 30, setup: harm(syscall.SIGUSR2, syscall.SIGHUP, false)},
-		{name: "a host's link goes down, 10 hosts → out", want: wanted{median: 900 * time.Millisecond, max: 1200 * time.Millisecond}, most: 30, compared: true, machines: 10, hosts: silence(false)},
-		{name: "it is reachable again → back", want: wantMax(300 * time.Millisecond), most: 10, compared: true, machines: 10, hosts: silence(true)},
-		{name: "6 of 10 silent for 20 s → endpoints lost", want: wantZero, unit: count, most: 3, machines: 10, hosts: majority},
-		{name: "6 of 10 heard again → all normal", want: wantMax(3 * time.Second), most: 3, machines: 10, hosts: majorityBack},
-		{name: "EDS server cut off for 60 s → endpoints lost", want: wantZero, unit: count, most: 1, machines: 10, hosts: cutOff(time.Minute)},
-		{name: "EDS server cut off for 2 s → gossip sees all again", want: wantMax(15 * time.Second), most: 5, machines: 10, hosts: wayBack(2 * time.Second)},
-		{name: "EDS server cut off for 60 s → gossip sees all again", want: wantMax(15 * time.Second), most: 2, machines: 10, hosts: wayBack(time.Minute)},
-		{name: "EDS server stopped for 5 s → endpoints lost", want: wantZero, unit: count, most: 3, machines: 10, hosts: asleep},
-		{name: "20 hosts, 20 % of packets lost, 5 min → endpoints lost", want: wantZero, unit: count, most: 1, machines: 20, hosts: loss(20)},
-		{name: "20 hosts, 30 % of packets lost, 5 min → endpoints lost", unit: count, most: 1, machines: 20, hosts: loss(30)},
-		{name: "flapping each second for 60 s → changes of its place", want: wantCount(12), unit: count, most: 1, setup: flap},
-		{name: "16 busy loops for 2 min → endpoints lost", want: wantZero, unit: count, most: 1, setup: starve},
-		{name: "restart, same port, at once → right", want: wantMax(3 * time.Second), most: 5, setup: restart(true, 0)},
-		{name: "restart, other port, at once → right", want: wantMax(3 * time.Second), most: 5, setup: restart(false, 0)},
-		{name: "restart, same port, after 5 s → right", want: wantMax(3 * time.Second), most: 3, setup: restart(true, 5*time.Second)},
-		{name: "restart, other port, after 5 s → right", want: wantMax(3 * time.Second), most: 3, setup: restart(false, 5*time.Second)},
+		{name: "kill -9 of 1 of 10 → last request to it, grpc", want: wantP99(25 * time.Millisecond), maxTrials: 100, setup: killSetup("grpc", 1)},
+		{name: "kill -9 of 1 of 10 → last request to it, rest", want: wantMax(250 * time.Millisecond), maxTrials: 30, setup: killSetup("rest", 1)},
+		{name: "kill -9 of 8 of 10 → last request to them, guard quiet", want: wantMax(50 * time.Millisecond), maxTrials: 10, setup: killSetup("grpc", 8)},
+		{name: "retries on, 1,000 requests/s, ten kills → requests failed", want: wantZero, unit: count, maxTrials: 3, setup: killWithRetries},
+		{name: "SIGSTOP → out", want: wantRemoval, maxTrials: 30, setup: breakAndHealSetup(syscall.SIGSTOP, syscall.SIGCONT, false)},
+		{name: "SIGCONT → back", want: wantMax(1500 * time.Millisecond), maxTrials: 10, setup: breakAndHealSetup(syscall.SIGSTOP, syscall.SIGCONT, true)},
+		{name: "SIGSTOP of 1 of 10 for 1 s → endpoints lost", want: wantZero, unit: count, maxTrials: 10, setup: pauseUpstreamSetup(time.Second)},
+		{name: "hangs while its gossip talks → out", want: wantRemoval, maxTrials: 30, setup: breakAndHealSetup(syscall.SIGUSR1, syscall.SIGHUP, false)},
+		{name: "hangs no more → back", want: wantMax(1500 * time.Millisecond), maxTrials: 10, setup: breakAndHealSetup(syscall.SIGUSR1, syscall.SIGHUP, true)},
+		{name: "/healthz turns 503 → out", want: wantMax(2200 * time.Millisecond), maxTrials: 30, setup: breakAndHealSetup(syscall.SIGUSR2, syscall.SIGHUP, false)},
+		{name: "a host's link goes down, 10 hosts → out", want: target{median: 900 * time.Millisecond, max: 1200 * time.Millisecond}, maxTrials: 30, comparedByDefault: true, machines: 10, hosts: disconnectHost(false)},
+		{name: "it is reachable again → back", want: wantMax(300 * time.Millisecond), maxTrials: 10, comparedByDefault: true, machines: 10, hosts: disconnectHost(true)},
+		{name: "6 of 10 silent for 20 s → endpoints lost", want: wantZero, unit: count, maxTrials: 3, machines: 10, hosts: disconnectMajority},
+		{name: "6 of 10 heard again → all normal", want: wantMax(3 * time.Second), maxTrials: 3, machines: 10, hosts: reconnectMajority},
+		{name: "EDS server cut off for 60 s → endpoints lost", want: wantZero, unit: count, maxTrials: 1, machines: 10, hosts: isolateServer(time.Minute)},
+		{name: "EDS server cut off for 2 s → gossip sees all again", want: wantMax(15 * time.Second), maxTrials: 5, machines: 10, hosts: reconnectServer(2 * time.Second)},
+		{name: "EDS server cut off for 60 s → gossip sees all again", want: wantMax(15 * time.Second), maxTrials: 2, machines: 10, hosts: reconnectServer(time.Minute)},
+		{name: "EDS server stopped for 5 s → endpoints lost", want: wantZero, unit: count, maxTrials: 3, machines: 10, hosts: pauseServer},
+		{name: "20 hosts, 20 % of packets lost, 5 min → endpoints lost", want: wantZero, unit: count, maxTrials: 1, machines: 20, hosts: packetLoss(20)},
+		{name: "20 hosts, 30 % of packets lost, 5 min → endpoints lost", unit: count, maxTrials: 1, machines: 20, hosts: packetLoss(30)},
+		{name: "flapping each second for 60 s → changes of its place", want: wantCount(12), unit: count, maxTrials: 1, setup: flap},
+		{name: "16 busy loops for 2 min → endpoints lost", want: wantZero, unit: count, maxTrials: 1, setup: cpuStarvationSetup},
+		{name: "restart, same port, at once → right", want: wantMax(3 * time.Second), maxTrials: 5, setup: restartUpstreamSetup(true, 0)},
+		{name: "restart, other port, at once → right", want: wantMax(3 * time.Second), maxTrials: 5, setup: restartUpstreamSetup(false, 0)},
+		{name: "restart, same port, after 5 s → right", want: wantMax(3 * time.Second), maxTrials: 3, setup: restartUpstreamSetup(true, 5*time.Second)},
+		{name: "restart, other port, after 5 s → right", want: wantMax(3 * time.Second), maxTrials: 3, setup: restartUpstreamSetup(false, 5*time.Second)},
 	}
 }
 
-var wantOut = wanted{median: 2500 * time.Millisecond, max: 4 * time.Second}
+var wantRemoval = target{median: 2500 * time.Millisecond, max: 4 * time.Second}
 
-func kill(api string, n int) setup {
+func killSetup(api string, n int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, api, 10, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
@@ -59,7 +59,7 @@ func kill(api string, n int) setup {
 			time.Sleep(rand.N(time.Second)) // Randomize the time of the kill relative to Envoy's polls.
 			took, err := fleet.Kill(ctx, n)
 			if err == nil {
-				err = unguarded(ctx, f)
+				err = checkNoGuard(ctx, f)
 			}
 			return took, err
 		}, err
@@ -67,7 +67,7 @@ func kill(api string, n int) setup {
 }
 
 // checkNoGuard returns an error if the EDS server's guard against mass removal is active for any service.
-func unguarded(ctx context.Context, f *localfleet.Fleet) error {
+func checkNoGuard(ctx context.Context, f *localfleet.Fleet) error {
 	var guards struct{ Guards map[string]any }
 	err := f.API.Get(ctx, "/guards", &guards)
 	if err == nil && len(guards.Guards) > 0 {
@@ -76,7 +76,7 @@ func unguarded(ctx context.Context, f *localfleet.Fleet) error {
 	return err
 }
 
-func hidden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		client := localfleet.NewClient(f.Addresses.Listener, true)
@@ -91,11 +91,11 @@ func hidden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 				return 0, err
 			}
 		}
-		return counted(len(load.Stop().Failed())), nil
+		return encodeCount(len(load.Stop().Failed())), nil
 	}, err
 }
 
-func harm(harm, heal syscall.Signal, returning bool) setup {
+func breakAndHealSetup(harm, heal syscall.Signal, measureRecovery bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 9, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
@@ -108,7 +108,7 @@ func harm(harm, heal syscall.Signal, returning bool) setup {
 			if err == nil {
 				err = fleet.Fill(ctx, 9) // This waits until Envoy has removed the killed upstream.
 			}
-			if returning {
+			if measureRecovery {
 				return back, err
 			}
 			return out, err
@@ -117,7 +117,7 @@ func harm(harm, heal syscall.Signal, returning bool) setup {
 }
 
 // pauseUpstreamSetup suspends one of ten upstreams for d, to simulate a process that is starved of CPU time.
-func stopped(d time.Duration) setup {
+func pauseUpstreamSetup(d time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 		return func(ctx context.Context) (time.Duration, error) {
@@ -129,7 +129,7 @@ func stopped(d time.Duration) setup {
 			resume := time.AfterFunc(d, func() { _ = u.Signal(syscall.SIGCONT) })
 			defer resume.Stop()
 			lost, err := fleet.WatchLosses(ctx, d+time.Second)
-			return counted(lost), err
+			return encodeCount(lost), err
 		}, err
 	}
 }
@@ -138,11 +138,11 @@ func flap(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 3)
 	return func(ctx context.Context) (time.Duration, error) {
 		n, err := fleet.Flap(ctx, time.Minute)
-		return counted(n), err
+		return encodeCount(n), err
 	}, err
 }
 
-func starve(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func cpuStarvationSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		stop, err := fleet.StartBusyLoops(16)
@@ -151,13 +151,13 @@ func starve(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		}
 		defer stop()
 		lost, err := fleet.WatchLosses(ctx, 2*time.Minute)
-		return counted(lost), err
+		return encodeCount(lost), err
 	}, err
 }
 
 // restartUpstreamSetup restarts a different upstream in each trial, because flap damping would delay an upstream that
 // restarts repeatedly on the same port.
-func restart(same bool, pause time.Duration) setup {
+func restartUpstreamSetup(same bool, pause time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 5, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
@@ -169,44 +169,44 @@ func restart(same bool, pause time.Duration) setup {
 }
 
 // hostsTrial runs one trial of a row on hosts in network namespaces.
-type hosts func(context.Context, *faults.Machines) (time.Duration, error)
+type hostsTrial func(context.Context, *faults.Machines) (time.Duration, error)
 
-func silence(returning bool) hosts {
+func disconnectHost(measureRecovery bool) hostsTrial {
 	next := 0
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		next = next%10 + 1
 		out, back, err := m.DisconnectAndReconnect(ctx, next)
-		if returning {
+		if measureRecovery {
 			return back, err
 		}
 		return out, err
 	}
 }
 
-var six = []int{1, 2, 3, 4, 5, 6}
+var majorityHosts = []int{1, 2, 3, 4, 5, 6}
 
-func majority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
-	if err := m.Cut(ctx, true, six...); err != nil {
+func disconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+	if err := m.Cut(ctx, true, majorityHosts...); err != nil {
 		return 0, err
 	}
 	lost, err := m.WatchLosses(ctx, 20*time.Second)
 	if err != nil {
 		return 0, err
 	}
-	if err := m.Cut(ctx, false, six...); err != nil {
+	if err := m.Cut(ctx, false, majorityHosts...); err != nil {
 		return 0, err
 	}
-	return counted(lost), m.AwaitUnguarded(ctx)
+	return encodeCount(lost), m.AwaitUnguarded(ctx)
 }
 
-func majorityBack(ctx context.Context, m *faults.Machines) (time.Duration, error) {
-	if err := m.Cut(ctx, true, six...); err != nil {
+func reconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+	if err := m.Cut(ctx, true, majorityHosts...); err != nil {
 		return 0, err
 	}
-	if err := m.AwaitGuarded(ctx, len(six)); err != nil {
+	if err := m.AwaitGuarded(ctx, len(majorityHosts)); err != nil {
 		return 0, err
 	}
-	if err := m.Cut(ctx, false, six...); err != nil {
+	if err := m.Cut(ctx, false, majorityHosts...); err != nil {
 		return 0, err
 	}
 	since := time.Now()
@@ -214,7 +214,7 @@ func majorityBack(ctx context.Context, m *faults.Machines) (time.Duration, error
 	return time.Since(since), err
 }
 
-func cutOff(d time.Duration) hosts {
+func isolateServer(d time.Duration) hostsTrial {
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		if err := m.Cut(ctx, true, 0); err != nil {
 			return 0, err
@@ -227,11 +227,11 @@ func cutOff(d time.Duration) hosts {
 			return 0, err
 		}
 		after, err := m.WatchLosses(ctx, 10*time.Second)
-		return counted(max(lost, after)), err
+		return encodeCount(max(lost, after)), err
 	}
 }
 
-func wayBack(d time.Duration) hosts {
+func reconnectServer(d time.Duration) hostsTrial {
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		if err := m.Cut(ctx, true, 0); err != nil {
 			return 0, err
@@ -246,7 +246,7 @@ func wayBack(d time.Duration) hosts {
 	}
 }
 
-func asleep(ctx context.Context, m *faults.Machines) (time.Duration, error) {
+func pauseServer(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 	if err := m.EDS.Signal(syscall.SIGSTOP); err != nil {
 		return 0, err
 	}
@@ -258,10 +258,10 @@ func asleep(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		return 0, err
 	}
 	after, err := m.WatchLosses(ctx, 10*time.Second)
-	return counted(max(lost, after)), err
+	return encodeCount(max(lost, after)), err
 }
 
-func loss(percent int) hosts {
+func packetLoss(percent int) hostsTrial {
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		if err := m.SetPacketLoss(ctx, percent); err != nil {
 			return 0, err
@@ -270,12 +270,12 @@ func loss(percent int) hosts {
 		if err != nil {
 			return 0, err
 		}
-		return counted(lost), m.SetPacketLoss(ctx, 0)
+		return encodeCount(lost), m.SetPacketLoss(ctx, 0)
 	}
 }
 
 // setUpHosts creates the network namespaces for a row. It returns the row's trial and a cleanup function.
-func (b *bench) onHosts(ctx context.Context, r row) (trial, func() error, error) {
+func (b *bench) setUpHosts(ctx context.Context, r row) (trial, func() error, error) {
 	dir, err := os.MkdirTemp(b.dir, "hosts-")
 	if err != nil {
 		return nil, nil, err

@@ -22,12 +22,12 @@ import (
 // listener.
 var handshakeRow = row{
 	name: "Envoy's processor time for a TLS handshake with --tls-dir, of that with a listener written by hand",
-	want: wanted{median: counted(105)}, unit: percent, most: 20, setup: handshakes,
+	want: target{median: encodeCount(105)}, unit: percent, maxTrials: 20, setup: handshakes,
 }
 
 // referenceBootstrap has a listener that selects its certificate by SNI, as shown in Envoy's documentation. Compared
 // with a single-certificate listener that ignores SNI, --tls-dir was measured at 106%.
-const byHand = `
+const referenceBootstrap = `
 admin: {address: {socket_address: {address: 127.0.0.1, port_value: %d}}}
 static_resources:
   listeners:
@@ -56,8 +56,8 @@ static_resources:
 `
 
 const (
-	shaken = 200
-	hands  = 4
+	handshakesPerBatch   = 200
+	handshakeConcurrency = 4
 )
 
 func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
@@ -68,7 +68,7 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "shop.example.test", MinVersion: tls.VersionTLS13}
 	config.RootCAs.AddCert(ca.Certificate())
 	pair := filepath.Join(f.Dir, "certificates", "shop")
-	if err := issue(ca, pair, config.ServerName); err != nil {
+	if err := writeCertificate(ca, pair, config.ServerName); err != nil {
 		return nil, err
 	}
 	if _, err := f.EDS(ctx); err != nil {
@@ -78,7 +78,7 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	other, at, err := startByHand(f, pair)
+	other, at, err := startReferenceEnvoy(f, pair)
 	if err != nil {
 		return nil, err
 	}
@@ -89,31 +89,31 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 					*localfleet.Process
 					at string
 				}{{own, f.Addresses.Listener}, {other, at}} {
-					used, err := costs(ctx, e.Process, func(ctx context.Context) error { return shake(ctx, e.at, config) })
+					used, err := envoyCPUDuring(ctx, e.Process, func(ctx context.Context) error { return runHandshakes(ctx, e.at, config) })
 					if err != nil {
 						return 0, err
 					}
 					took[i] += used
 				}
 			}
-			return counted(int(100 * took[0] / took[1])), nil
+			return encodeCount(int(100 * took[0] / took[1])), nil
 		}, own.Await(ctx, func(ctx context.Context) error {
-			if err := shake(ctx, f.Addresses.Listener, config); err != nil {
+			if err := runHandshakes(ctx, f.Addresses.Listener, config); err != nil {
 				return err
 			}
-			return shake(ctx, at, config)
+			return runHandshakes(ctx, at, config)
 		})
 }
 
 // edgeRows returns rows that kill an upstream behind a dynamic Envoy, with and without HTTPS.
 func edgeRows() []row {
 	return []row{
-		{name: "kill -9 behind HTTPS → last failed request", want: wantMax(10 * time.Millisecond), most: 30, setup: killBehind(true)},
-		{name: "kill -9 behind HTTP, the same Envoy → last failed request", want: wantMax(10 * time.Millisecond), most: 30, setup: killBehind(false)},
+		{name: "kill -9 behind HTTPS → last failed request", want: wantMax(10 * time.Millisecond), maxTrials: 30, setup: killBehindDynamicEnvoy(true)},
+		{name: "kill -9 behind HTTP, the same Envoy → last failed request", want: wantMax(10 * time.Millisecond), maxTrials: 30, setup: killBehindDynamicEnvoy(false)},
 	}
 }
 
-func killBehind(secure bool) func(context.Context, *localfleet.Fleet) (trial, error) {
+func killBehindDynamicEnvoy(secure bool) func(context.Context, *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		client, args := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service), []string(nil)
 		if secure {
@@ -122,7 +122,7 @@ func killBehind(secure bool) func(context.Context, *localfleet.Fleet) (trial, er
 				return nil, err
 			}
 			dir, trusted := filepath.Join(f.Dir, "certificates"), x509.NewCertPool()
-			if err := issue(ca, filepath.Join(dir, "service"), f.Service); err != nil {
+			if err := writeCertificate(ca, filepath.Join(dir, "service"), f.Service); err != nil {
 				return nil, err
 			}
 			trusted.AddCert(ca.Certificate())
@@ -143,12 +143,12 @@ func killBehind(secure bool) func(context.Context, *localfleet.Fleet) (trial, er
 			if err != nil {
 				return 0, err
 			}
-			return diesUnder(ctx, f, localfleet.StartLoad(ctx, client, pollRate), f.Service, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
+			return measureRemovalUnderLoad(ctx, f, localfleet.StartLoad(ctx, client, loadRate), f.Service, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 		}, nil
 	}
 }
 
-func issue(ca *certs.CA, pair, host string) error {
+func writeCertificate(ca *certs.CA, pair, host string) error {
 	cert, key, err := ca.Issue(certs.Leaf{Hosts: []string{host}})
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func issue(ca *certs.CA, pair, host string) error {
 }
 
 // startReferenceEnvoy starts an Envoy with referenceBootstrap, and returns its process and listener address.
-func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at string, err error) {
+func startReferenceEnvoy(f *localfleet.Fleet, pair string) (p *localfleet.Process, at string, err error) {
 	var ports [2]int
 	for i := range ports {
 		if ports[i], err = localfleet.FreePort(); err != nil {
@@ -171,7 +171,7 @@ func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at st
 		}
 	}
 	file := filepath.Join(f.Dir, "by-hand.yaml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, byHand, ports[0], ports[1], pair), 0o600); err != nil {
+	if err := os.WriteFile(file, fmt.Appendf(nil, referenceBootstrap, ports[0], ports[1], pair), 0o600); err != nil {
 		return nil, "", err
 	}
 	p, err = f.StartEnvoyWithBootstrap(file)
@@ -179,7 +179,7 @@ func startByHand(f *localfleet.Fleet, pair string) (p *localfleet.Process, at st
 }
 
 // envoyCPUDuring returns the CPU time that p's child Envoy uses while do runs.
-func costs(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
+func envoyCPUDuring(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
 	lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.PID()))
 	envoy := 0
 	for _, list := range lists {
@@ -204,11 +204,11 @@ func costs(ctx context.Context, p *localfleet.Process, do func(context.Context) 
 }
 
 // runHandshakes opens and closes a batch of TLS connections.
-func shake(ctx context.Context, at string, config *tls.Config) error {
+func runHandshakes(ctx context.Context, at string, config *tls.Config) error {
 	var group errgroup.Group
-	for range hands {
+	for range handshakeConcurrency {
 		group.Go(func() error {
-			for range shaken / hands {
+			for range handshakesPerBatch / handshakeConcurrency {
 				conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", at)
 				if err != nil {
 					return err

@@ -13,23 +13,23 @@ import (
 )
 
 // idleDuration is how long the CPU time of idle upstreams is measured.
-const idleFor = 5 * time.Second
+const idleDuration = 5 * time.Second
 
 // idleRows returns the rows for the memory and CPU use of an idle upstream in a gossip pool of ten.
 func idleRows() []row {
 	return []row{
-		{name: "idle upstream, one of ten → RSS", want: wantMax(counted(14_000)), unit: kilobytes, most: 5, compared: true, setup: idle(memoryOf("Rss"))},
-		{name: "idle upstream, one of ten → private memory", want: wantMax(counted(5_000)), unit: kilobytes, most: 5, compared: true, setup: idle(memoryOf("Private_Clean", "Private_Dirty"))},
-		{name: "idle upstream, one of ten → processor time a second", want: wantMax(700 * time.Microsecond), most: 5, compared: true, setup: idle(processorTime)},
+		{name: "idle upstream, one of ten → RSS", want: wantMax(encodeCount(14_000)), unit: kilobytes, maxTrials: 5, comparedByDefault: true, setup: idleSetup(memoryOf("Rss"))},
+		{name: "idle upstream, one of ten → private memory", want: wantMax(encodeCount(5_000)), unit: kilobytes, maxTrials: 5, comparedByDefault: true, setup: idleSetup(memoryOf("Private_Clean", "Private_Dirty"))},
+		{name: "idle upstream, one of ten → processor time a second", want: wantMax(700 * time.Microsecond), maxTrials: 5, comparedByDefault: true, setup: idleSetup(cpuPerSecond)},
 	}
 }
 
 // idleSetup starts ten upstreams. Each trial calls figure, which returns a total over all of them, and reports the
 // mean.
-func idle(figure func([]*localfleet.Upstream) (time.Duration, error)) setup {
+func idleSetup(figure func([]*localfleet.Upstream) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
-		time.Sleep(2 * idleFor) // Let the garbage from startup be collected.
+		time.Sleep(2 * idleDuration) // Let the garbage from startup be collected.
 		return func(context.Context) (time.Duration, error) {
 			sum, err := figure(fleet.Upstreams)
 			return sum / time.Duration(len(fleet.Upstreams)), err
@@ -53,26 +53,26 @@ func memoryOf(fields ...string) func([]*localfleet.Upstream) (time.Duration, err
 				if err != nil {
 					return 0, err
 				}
-				sum += counted(n)
+				sum += encodeCount(n)
 			}
 		}
 		return sum, nil
 	}
 }
 
-func processorTime(upstreams []*localfleet.Upstream) (time.Duration, error) {
-	before, err := usedBy(upstreams)
+func cpuPerSecond(upstreams []*localfleet.Upstream) (time.Duration, error) {
+	before, err := totalCPUTime(upstreams)
 	if err != nil {
 		return 0, err
 	}
 	since := time.Now()
-	time.Sleep(idleFor)
-	after, err := usedBy(upstreams)
+	time.Sleep(idleDuration)
+	after, err := totalCPUTime(upstreams)
 	return time.Duration(float64(after-before) / time.Since(since).Seconds()), err
 }
 
 // totalCPUTime returns the combined CPU time of the upstreams.
-func usedBy(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
+func totalCPUTime(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 	for _, u := range upstreams {
 		used, err := faults.CPUTime(u.Process)
 		if err != nil {

@@ -19,18 +19,18 @@ import (
 // The large service has ten real upstreams, which are weighted to receive about 90% of the requests. One HTTP server
 // answers at all its other addresses.
 const (
-	largeService = 10_000
-	largeOwn     = 10
-	largeWeight  = "10000"
+	largeServiceSize      = 10_000
+	largeServiceUpstreams = 10
+	largeWeight           = "10000"
 )
 
-var largeRow = row{name: "kill -9 of one of 10,000 endpoints → last failed request", want: wantMax(100 * time.Millisecond), most: 10, setup: killOneOfMany}
+var largeRow = row{name: "kill -9 of one of 10,000 endpoints → last failed request", want: wantMax(100 * time.Millisecond), maxTrials: 10, setup: killOneOfMany}
 
 func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
-	for range largeOwn - 1 {
+	for range largeServiceUpstreams - 1 {
 		if _, err := startUpstream(ctx, f, "--weight", largeWeight); err != nil {
 			return nil, err
 		}
@@ -39,7 +39,7 @@ func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, listOf(largeService-largeOwn, port)); err != nil {
+	if _, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, loopbackHostList(largeServiceSize-largeServiceUpstreams, port)); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
@@ -48,18 +48,18 @@ func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			return 0, err
 		}
 		defer others.Close()
-		return diesAmongMany(ctx, f)
+		return measureKillInLargeService(ctx, f)
 	}, nil
 }
 
-func diesAmongMany(ctx context.Context, f *localfleet.Fleet) (time.Duration, error) {
+func measureKillInLargeService(ctx context.Context, f *localfleet.Fleet) (time.Duration, error) {
 	u, err := startUpstream(ctx, f, "--weight", largeWeight)
 	if err != nil {
 		return 0, err
 	}
-	load := poll(ctx, f)
+	load := startLoad(ctx, f)
 	defer load.Stop()
-	if _, err := load.First(ctx, from(u.ID)); err != nil {
+	if _, err := load.First(ctx, answeredBy(u.ID)); err != nil {
 		return 0, err
 	}
 	time.Sleep(time.Second) // Let Envoy finish processing the previous change.
@@ -69,15 +69,15 @@ func diesAmongMany(ctx context.Context, f *localfleet.Fleet) (time.Duration, err
 	}
 	// Wait before querying Envoy, because admin requests run on the thread that also processes the update.
 	time.Sleep(time.Second)
-	if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err != nil || n != largeService-1 {
+	if n, err := f.Admin.HealthyCount(ctx, localfleet.Backend); err != nil || n != largeServiceSize-1 {
 		return 0, errors.Join(fmt.Errorf("envoy has %d endpoints a second later", n), err)
 	}
-	answers, err := finish(ctx, load)
-	return lastOf(answers, killed, func(a localfleet.Answer) bool { return a.Failure() != nil }), err
+	answers, err := finishLoad(ctx, load)
+	return timeOfLast(answers, killed, func(a localfleet.Answer) bool { return a.Failure() != nil }), err
 }
 
 // loopbackHostList returns a request body that adds n loopback addresses to a service.
-func listOf(n, port int) string {
+func loopbackHostList(n, port int) string {
 	hosts, ip := make([]string, n), netip.MustParseAddr("127.64.0.0")
 	for i := range hosts {
 		ip = ip.Next()

@@ -61,7 +61,7 @@ func run(ctx context.Context, trials int, only, against string) error {
 		return err
 	}
 	if against != "" {
-		return b.against(ctx, against, slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.name) || only == "" && !r.compared }))
+		return b.compareWithCommit(ctx, against, slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.name) || only == "" && !r.comparedByDefault }))
 	}
 	if b.binary, err = e2e.Build(ctx, dir); err != nil {
 		return err

@@ -20,13 +20,13 @@ const manyClusters = 800
 // The ADS rows measure the memory of manyEnvoys Envoys, with one stream each, after the same number have already
 // connected. Go's heap grows in steps, which would hide the memory used for a single Envoy.
 const (
-	manyEnvoys = 20
-	perStream  = 60.0  // Memory target for each stream.
-	perName    = 0.075 // Additional allowance for each subscribed name.
+	manyEnvoys     = 20
+	maxKBPerStream = 60.0  // Memory target for each stream.
+	maxKBPerName   = 0.075 // Additional allowance for each subscribed name.
 )
 
 // gcSettleTime is how long the EDS server is given to collect garbage before its memory is read.
-const atRest = 2 * time.Second
+const gcSettleTime = 2 * time.Second
 
 // memoryRows returns the rows for the memory that an EDS server uses per stream from a real Envoy.
 func memoryRows() []row {
@@ -34,13 +34,13 @@ func memoryRows() []row {
 	for _, api := range []string{"grpc", "delta"} {
 		rows = append(rows, row{
 			name: fmt.Sprintf("one Envoy, %d clusters over %s → RSS of the EDS server for each stream", manyClusters, api),
-			want: wanted{max: counted(50)}, unit: kilobytes, most: 3, setup: streamMemory(api),
+			want: target{max: encodeCount(50)}, unit: kilobytes, maxTrials: 3, setup: streamMemory(api),
 		})
 	}
 	for _, api := range []string{"ads", "delta-ads"} {
 		rows = append(rows, row{
 			name: fmt.Sprintf("%d Envoys, %d clusters over %s → RSS of the EDS server for each stream", manyEnvoys, manyClusters, api),
-			want: wanted{max: counted(perStream + perName*manyClusters)}, unit: kilobytes, most: 2, setup: aggregatedMemory(api),
+			want: target{max: encodeCount(maxKBPerStream + maxKBPerName*manyClusters)}, unit: kilobytes, maxTrials: 2, setup: aggregatedMemory(api),
 		})
 	}
 	return rows
@@ -62,19 +62,19 @@ func aggregatedMemory(api string) setup {
 					return 0, err
 				}
 				defer proxy.Kill()
-				if err := localfleet.Eventually(ctx, connected(f, api, i+1)); err != nil {
+				if err := localfleet.Eventually(ctx, checkConnected(f, api, i+1)); err != nil {
 					return 0, err
 				}
 				if i == manyEnvoys-1 {
-					time.Sleep(atRest)
-					if before, err = resident(eds.PID()); err != nil {
+					time.Sleep(gcSettleTime)
+					if before, err = residentKB(eds.PID()); err != nil {
 						return 0, err
 					}
 				}
 			}
-			time.Sleep(atRest)
-			after, err := resident(eds.PID())
-			return counted((after - before) / manyEnvoys), err
+			time.Sleep(gcSettleTime)
+			after, err := residentKB(eds.PID())
+			return encodeCount((after - before) / manyEnvoys), err
 		}, nil
 	}
 }
@@ -95,7 +95,7 @@ func streamMemory(api string) setup {
 				return 0, err
 			}
 			defer eds.Kill()
-			before, err := resident(eds.PID())
+			before, err := residentKB(eds.PID())
 			if err != nil {
 				return 0, err
 			}
@@ -104,19 +104,19 @@ func streamMemory(api string) setup {
 				return 0, err
 			}
 			defer proxy.Kill()
-			if err := localfleet.Eventually(ctx, streams(f)); err != nil {
+			if err := localfleet.Eventually(ctx, checkStreamsAcked(f)); err != nil {
 				return 0, err
 			}
-			time.Sleep(atRest)
-			after, err := resident(eds.PID())
-			return counted((after - before) / manyClusters), err
+			time.Sleep(gcSettleTime)
+			after, err := residentKB(eds.PID())
+			return encodeCount((after - before) / manyClusters), err
 		}, nil
 	}
 }
 
 // checkConnected returns a check that passes once n Envoys are connected. It reads a metric, because listing all
 // clients would make the server allocate more memory than the clients themselves use.
-func connected(f *localfleet.Fleet, api string, n int) func(context.Context) error {
+func checkConnected(f *localfleet.Fleet, api string, n int) func(context.Context) error {
 	want := fmt.Sprintf("rollcall_xds_clients{transport=%q} %d\n", api, n)
 	return func(ctx context.Context) error {
 		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
@@ -128,7 +128,7 @@ func connected(f *localfleet.Fleet, api string, n int) func(context.Context) err
 }
 
 // checkStreamsAcked returns a check that passes once every cluster's stream has acknowledged a response.
-func streams(f *localfleet.Fleet) func(context.Context) error {
+func checkStreamsAcked(f *localfleet.Fleet) func(context.Context) error {
 	return func(ctx context.Context) error {
 		var answer struct{ Clients []client.Follower }
 		if err := f.API.Get(ctx, "/clients", &answer); err != nil {
@@ -150,7 +150,7 @@ func streams(f *localfleet.Fleet) func(context.Context) error {
 var vmRSS = regexp.MustCompile(`(?m)^VmRSS:\s+(\d+) kB$`)
 
 // residentKB returns the resident memory of a process in KB.
-func resident(pid int) (int, error) {
+func residentKB(pid int) (int, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err

@@ -15,11 +15,11 @@ import (
 // overrideRows returns the rows for operators' overrides of single endpoints.
 func overrideRows() []row {
 	return []row{
-		{name: "PATCH → Envoy follows, over grpc", want: wantP99(20 * time.Millisecond), setup: patchFollows},
+		{name: "PATCH → Envoy follows, over grpc", want: wantP99(20 * time.Millisecond), setup: patchToEnvoy},
 		{name: "override at one EDS server → in force at the other", want: wantMax(500 * time.Millisecond), setup: patchReplicates},
-		{name: "EDS server started with 10,000 overrides → ready", want: wantMax(time.Second), most: 10, setup: startWithOverrides},
-		{name: "with 10,000 overrides: upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), most: 30, setup: startWhileOverridden},
-		{name: "2,500 overrides by 16 clients, each on disk when answered", want: wantMax(5 * time.Second), most: 3, setup: manyWrites},
+		{name: "EDS server started with 10,000 overrides → ready", want: wantMax(time.Second), maxTrials: 10, setup: startWithOverrides},
+		{name: "with 10,000 overrides: upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), maxTrials: 30, setup: startWhileOverridden},
+		{name: "2,500 overrides by 16 clients, each on disk when answered", want: wantMax(5 * time.Second), maxTrials: 3, setup: manyWrites},
 	}
 }
 
@@ -29,7 +29,7 @@ func patch(ctx context.Context, f *localfleet.Fleet, service, host, body string)
 }
 
 // patchToEnvoy measures the time from excluding an endpoint until Envoy sends it no more requests.
-func patchFollows(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func patchToEnvoy(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
@@ -43,16 +43,16 @@ func patchFollows(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}
 	both := func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, a.ID, b.ID) }
 	return func(ctx context.Context) (time.Duration, error) {
-		load := poll(ctx, f)
+		load := startLoad(ctx, f)
 		defer load.Stop()
-		if _, err := load.First(ctx, from(a.ID)); err != nil {
+		if _, err := load.First(ctx, answeredBy(a.ID)); err != nil {
 			return 0, err
 		}
-		asked := time.Now()
+		start := time.Now()
 		if _, err := patch(ctx, f, f.Service, a.ID, `{"state":"exclude"}`); err != nil {
 			return 0, err
 		}
-		answers, err := finish(ctx, load)
+		answers, err := finishLoad(ctx, load)
 		if failed := answers.Failed(); err == nil && len(failed) > 0 {
 			err = fmt.Errorf("%d requests failed, the first: %w", len(failed), failed[0].Failure())
 		}
@@ -62,7 +62,7 @@ func patchFollows(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err == nil {
 			err = localfleet.Eventually(ctx, both)
 		}
-		return lastOf(answers, asked, from(a.ID)), err
+		return timeOfLast(answers, start, answeredBy(a.ID)), err
 	}, localfleet.Eventually(ctx, both)
 }
 
@@ -89,8 +89,8 @@ func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	n := 0
 	return func(ctx context.Context) (time.Duration, error) {
 		n++
-		asked := time.Now()
-		answer, err := patch(ctx, f, f.Service, nth(n), `{"state":"drain"}`)
+		start := time.Now()
+		answer, err := patch(ctx, f, f.Service, fakeHostAddr(n), `{"state":"drain"}`)
 		if err != nil {
 			return 0, err
 		}
@@ -103,7 +103,7 @@ func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			case err != nil:
 				return 0, err
 			case status == http.StatusOK:
-				return time.Since(asked), nil
+				return time.Since(start), nil
 			case status != http.StatusNotFound:
 				return 0, fmt.Errorf("status %d: %s", status, body)
 			}
@@ -112,18 +112,18 @@ func patchReplicates(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 }
 
 // fakeHostAddr returns a distinct address for each n, for an endpoint that does not exist.
-func nth(n int) string { return fmt.Sprintf("10.%d.%d.%d:80", n>>16, n>>8&255, n&255) }
+func fakeHostAddr(n int) string { return fmt.Sprintf("10.%d.%d.%d:80", n>>16, n>>8&255, n&255) }
 
 // manyOverrides is the server's default limit on active overrides.
 const manyOverrides = 10_000
 
 // overriddenServices is the number of services that the overrides are spread over.
-const services = 100
+const overriddenServices = 100
 
-func serviceOf(n int) string { return fmt.Sprintf("service-%d", n%services) }
+func serviceOf(n int) string { return fmt.Sprintf("service-%d", n%overriddenServices) }
 
 // seedOverrides stores manyOverrides overrides in the EDS server's data directory, and stops the server.
-func overriddenBefore(ctx context.Context, f *localfleet.Fleet) error {
+func seedOverrides(ctx context.Context, f *localfleet.Fleet) error {
 	p, err := f.EDS(ctx, "--http-rate", "0")
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func overriddenBefore(ctx context.Context, f *localfleet.Fleet) error {
 	g.SetLimit(16)
 	for n := range manyOverrides {
 		g.Go(func() error {
-			_, err := patch(ctx, f, serviceOf(n), nth(n), `{"state":"drain","load_balancing_weight":5,"reason":"ten thousand"}`)
+			_, err := patch(ctx, f, serviceOf(n), fakeHostAddr(n), `{"state":"drain","load_balancing_weight":5,"reason":"ten thousand"}`)
 			return err
 		})
 	}
@@ -150,13 +150,13 @@ func startWithOverrides(ctx context.Context, f *localfleet.Fleet) (trial, error)
 		}
 		took := time.Since(p.Started)
 		return took, p.Stop(ctx)
-	}, overriddenBefore(ctx, f)
+	}, seedOverrides(ctx, f)
 }
 
 // startWhileOverridden repeats startRow on a server with many active overrides. The difference shows how much they slow
 // down the handling of a membership change.
 func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	if err := overriddenBefore(ctx, f); err != nil {
+	if err := seedOverrides(ctx, f); err != nil {
 		return nil, err
 	}
 	if err := startFleet(ctx, f, "grpc"); err != nil {
@@ -192,7 +192,7 @@ func manyWrites(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		g.SetLimit(16)
 		for n := range 2500 {
 			g.Go(func() error {
-				_, err := patch(ctx, f, f.Service, nth(n), fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+time.Now().UnixNano()%1000))
+				_, err := patch(ctx, f, f.Service, fakeHostAddr(n), fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+time.Now().UnixNano()%1000))
 				return err
 			})
 		}

@@ -11,12 +11,12 @@ import (
 
 // putRow measures the time from sending a PUT until Envoy has applied it, which is when the new endpoint has answered
 // and the old one receives no more requests.
-func putRow(api string, want wanted) row {
+func putRow(api string, want target) row {
 	name := "PUT → Envoy follows, over " + api
 	if api == "rest" {
 		name += " (refresh_delay 0.1 s)"
 	}
-	return row{name: name, want: want, most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return row{name: name, want: want, maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, api); err != nil {
 			return nil, err
 		}
@@ -29,7 +29,7 @@ func putRow(api string, want wanted) row {
 		}
 		err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, now.ID) })
 		return func(ctx context.Context) (time.Duration, error) {
-			took, err := follows(ctx, poll(ctx, f), now, next, func() error { return putHosts(ctx, f, http.MethodPut, next, http.StatusOK) })
+			took, err := measureSwitch(ctx, startLoad(ctx, f), now, next, func() error { return putHosts(ctx, f, http.MethodPut, next, http.StatusOK) })
 			now, next = next, now
 			return took, err
 		}, err
@@ -46,24 +46,24 @@ func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, se
 
 // measureSwitch calls change and measures the time until all requests of the load go to next instead of now. It returns
 // an error if any request fails. It stops the load.
-func follows(ctx context.Context, load *localfleet.Load, now, next *localfleet.Upstream, change func() error) (time.Duration, error) {
+func measureSwitch(ctx context.Context, load *localfleet.Load, now, next *localfleet.Upstream, change func() error) (time.Duration, error) {
 	defer load.Stop()
-	if _, err := load.First(ctx, from(now.ID)); err != nil {
+	if _, err := load.First(ctx, answeredBy(now.ID)); err != nil {
 		return 0, err
 	}
-	asked := time.Now()
+	start := time.Now()
 	if err := change(); err != nil {
 		return 0, err
 	}
-	first, err := load.First(ctx, from(next.ID))
+	first, err := load.First(ctx, answeredBy(next.ID))
 	if err != nil {
 		return 0, err
 	}
-	answers, err := finish(ctx, load)
+	answers, err := finishLoad(ctx, load)
 	if failed := answers.Failed(); err == nil && len(failed) > 0 {
 		err = fmt.Errorf("%d requests failed, the first: %w", len(failed), failed[0].Failure())
 	}
-	return max(first.Received.Sub(asked), lastOf(answers, asked, from(now.ID))), err
+	return max(first.Received.Sub(start), timeOfLast(answers, start, answeredBy(now.ID))), err
 }
 
 func putHosts(ctx context.Context, f *localfleet.Fleet, method string, u *localfleet.Upstream, want int) error {

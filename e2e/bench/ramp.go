@@ -15,15 +15,15 @@ import (
 // rampRows returns the rows for ramps (gradual traffic shifts) to a version that fails.
 func rampRows() []row {
 	return []row{
-		{name: "ramp to a version that answers 500 → last request to it", want: wantMax(5 * time.Second), most: 20,
+		{name: "ramp to a version that answers 500 → last request to it", want: wantMax(5 * time.Second), maxTrials: 20,
 			setup: badVersion(6*time.Second, func(answers localfleet.Answers, made time.Time) time.Duration {
-				return lastOf(answers, made, func(a localfleet.Answer) bool { return a.Failure() != nil })
+				return timeOfLast(answers, made, func(a localfleet.Answer) bool { return a.Failure() != nil })
 			})},
-		{name: "the same → requests of 30 s that fail, of 1,000", want: wantCount(9), unit: count, most: 3,
+		{name: "the same → requests of 30 s that fail, of 1,000", want: wantCount(9), unit: count, maxTrials: 3,
 			setup: badVersion(30*time.Second, func(answers localfleet.Answers, _ time.Time) time.Duration {
-				return counted((1000*len(answers.Failed()) + len(answers) - 1) / len(answers))
+				return encodeCount((1000*len(answers.Failed()) + len(answers) - 1) / len(answers))
 			})},
-		{name: "kill -9 of the last endpoint of a ramp's group → last failed request", want: wantMax(25 * time.Millisecond), most: 30, setup: lastOfRamp},
+		{name: "kill -9 of the last endpoint of a ramp's group → last failed request", want: wantMax(25 * time.Millisecond), maxTrials: 30, setup: killLastOfRamp},
 	}
 }
 
@@ -46,7 +46,7 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 		ip, port, _ := strings.Cut(bad.Listener.Addr().String(), ":")
 		_, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s,"tags":{"version":"2"}}]}`, ip, port))
 		return func(ctx context.Context) (time.Duration, error) {
-			load := poll(ctx, f)
+			load := startLoad(ctx, f)
 			defer load.Stop()
 			if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Failure() == nil }); err != nil {
 				return 0, err
@@ -56,7 +56,7 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 				return 0, err
 			}
 			time.Sleep(time.Until(made.Add(length)))
-			answers, err := finish(ctx, load)
+			answers, err := finishLoad(ctx, load)
 			if err == nil && len(answers.Failed()) == 0 {
 				err = fmt.Errorf("none of %d requests reached the bad version", len(answers))
 			}
@@ -65,7 +65,7 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 	}
 }
 
-func lastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killLastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
@@ -79,6 +79,6 @@ func lastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		return diesAs(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
+		return measureRemovalOf(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 	}, err
 }

@@ -13,19 +13,19 @@ import (
 func registeredRows() []row {
 	const many = 10_000
 	return []row{
-		{name: "PUT /register → first request", want: wanted{median: 20 * time.Millisecond}, most: 30, setup: registers},
-		{name: "kill -9 of a program that holds its registration → last failed request", want: wantMax(50 * time.Millisecond), most: 30, setup: killRegistered(faults.Held)},
-		{name: "kill -9 of a program that renews its registration → last failed request", want: wantMax(1050 * time.Millisecond), most: 30, setup: killRegistered(faults.Renewed)},
-		{name: "rolling restart of 10 registered programs, 500 requests/s, no retries → failed", want: wantZero, unit: count, most: 1, setup: rollRegistered},
-		{name: "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy", want: wantZero, unit: count, most: 1, setup: forgetting(faults.RegistrationRecovery{})},
-		{name: "the same beside another server: data lost → changes in Envoy", want: wantZero, unit: count, most: 1, setup: forgetting(faults.RegistrationRecovery{LoseData: true, Pair: true})},
-		{name: fmt.Sprintf("%d registrations, each renewed once a minute → processor time", many), want: wantMax(counted(5)), unit: percent, most: 1, setup: renewals(many)},
-		{name: "the requests of these registrations to a server that only answers → processor time", want: wantMax(counted(5)), unit: percent, most: 1, setup: answersAlone(many)},
-		{name: "100,000 requests to register of 200 strangers → heap of the EDS server", want: wantMax(counted(2048)), unit: kilobytes, most: 1, setup: strangers},
+		{name: "PUT /register → first request", want: target{median: 20 * time.Millisecond}, maxTrials: 30, setup: registerSetup},
+		{name: "kill -9 of a program that holds its registration → last failed request", want: wantMax(50 * time.Millisecond), maxTrials: 30, setup: killRegistered(faults.Held)},
+		{name: "kill -9 of a program that renews its registration → last failed request", want: wantMax(1050 * time.Millisecond), maxTrials: 30, setup: killRegistered(faults.Renewed)},
+		{name: "rolling restart of 10 registered programs, 500 requests/s, no retries → failed", want: wantZero, unit: count, maxTrials: 1, setup: rollRegistered},
+		{name: "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy", want: wantZero, unit: count, maxTrials: 1, setup: recoverySetup(faults.RegistrationRecovery{})},
+		{name: "the same beside another server: data lost → changes in Envoy", want: wantZero, unit: count, maxTrials: 1, setup: recoverySetup(faults.RegistrationRecovery{LoseData: true, Pair: true})},
+		{name: fmt.Sprintf("%d registrations, each renewed once a minute → processor time", many), want: wantMax(encodeCount(5)), unit: percent, maxTrials: 1, setup: renewals(many)},
+		{name: "the requests of these registrations to a server that only answers → processor time", want: wantMax(encodeCount(5)), unit: percent, maxTrials: 1, setup: baselineRenewals(many)},
+		{name: "100,000 requests to register of 200 strangers → heap of the EDS server", want: wantMax(encodeCount(2048)), unit: kilobytes, maxTrials: 1, setup: unauthorizedSetup},
 	}
 }
 
-func registers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 2, "--no-retries")
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func registers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 
 // newSelfRegisteringFleet starts a fleet of n applications that register themselves. The argument by is faults.Held or
 // faults.Renewed.
-func registered(ctx context.Context, f *localfleet.Fleet, by string, n int) (*faults.Fleet, error) {
+func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, by string, n int) (*faults.Fleet, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 0, "--no-retries")
 	if err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func registered(ctx context.Context, f *localfleet.Fleet, by string, n int) (*fa
 
 func killRegistered(by string) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := registered(ctx, f, by, 5)
+		fleet, err := newSelfRegisteringFleet(ctx, f, by, 5)
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 5); err != nil {
 				return 0, err
@@ -64,18 +64,18 @@ func killRegistered(by string) setup {
 }
 
 func rollRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	fleet, err := registered(ctx, f, faults.Held, 10)
+	fleet, err := newSelfRegisteringFleet(ctx, f, faults.Held, 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
 		if _, err := fleet.RollingRestart(ctx); err != nil {
 			loads.Stop()
 			return 0, err
 		}
-		return lost(loads)
+		return stopAndCountFailures(loads)
 	}, err
 }
 
-func forgetting(r faults.RegistrationRecovery) setup {
+func recoverySetup(r faults.RegistrationRecovery) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			r.Programs = 1000
@@ -83,7 +83,7 @@ func forgetting(r faults.RegistrationRecovery) setup {
 			if err == nil && left != r.Programs {
 				err = fmt.Errorf("%d of %d programs are left", left, r.Programs)
 			}
-			return counted(changes), err
+			return encodeCount(changes), err
 		}, nil
 	}
 }
@@ -92,13 +92,13 @@ func forgetting(r faults.RegistrationRecovery) setup {
 func renewals(n int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		eds, err := f.EDS(ctx)
-		return renewed(n, f.API, eds), err
+		return renewalTrial(n, f.API, eds), err
 	}
 }
 
 // baselineRenewals measures the part of the renewal cost that is due to Go's HTTP server and the kernel. It sends the
 // same requests to an upstream, which only responds with its ID.
-func answersAlone(n int) setup {
+func baselineRenewals(n int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
@@ -107,21 +107,21 @@ func answersAlone(n int) setup {
 		if err != nil {
 			return nil, err
 		}
-		return renewed(n, localfleet.NewAPI(localfleet.LoopbackAddr(u.Port)), u.Process), nil
+		return renewalTrial(n, localfleet.NewAPI(localfleet.LoopbackAddr(u.Port)), u.Process), nil
 	}
 }
 
-func renewed(n int, api *localfleet.API, server *localfleet.Process) trial {
+func renewalTrial(n int, api *localfleet.API, server *localfleet.Process) trial {
 	return func(ctx context.Context) (time.Duration, error) {
 		used, took, err := faults.Renewals{Service: "renewed", Programs: n, Requests: n / 2, Rate: n / 60}.Run(ctx, api, server)
 		if err != nil {
 			return 0, err
 		}
-		return counted(int((100*used + took - 1) / took)), nil // A percentage, rounded up.
+		return encodeCount(int((100*used + took - 1) / took)), nil // A percentage, rounded up.
 	}
 }
 
-func strangers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func unauthorizedSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
 		return nil, err
@@ -139,6 +139,6 @@ func strangers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			return 0, err
 		}
 		after, err := faults.HeapBytes(ctx, debug)
-		return counted((after - before) >> 10), err
+		return encodeCount((after - before) >> 10), err
 	}, nil
 }

@@ -17,25 +17,27 @@ func restartRows() (all []row) {
 	for _, upstreams := range []int{5, 50} {
 		for _, r := range faults.RestartCases(upstreams) {
 			all = append(all,
-				row{name: r.String() + " → failed", want: wantZero, unit: count, most: 1, setup: lapse(r, failedOf)},
-				row{name: r.String() + " → endpoints missing in Envoy", want: wantZero, unit: count, most: 1, setup: lapse(r, missingOf)},
+				row{name: r.String() + " → failed", want: wantZero, unit: count, maxTrials: 1, setup: serverRestartSetup(r, failedRequests)},
+				row{name: r.String() + " → endpoints missing in Envoy", want: wantZero, unit: count, maxTrials: 1, setup: serverRestartSetup(r, missingEndpoints)},
 			)
 		}
 	}
 	return all
 }
 
-func failedOf(_ faults.Restart, saw faults.RestartResult) int { return len(saw.Failed) }
+func failedRequests(_ faults.Restart, outcome faults.RestartResult) int { return len(outcome.Failed) }
 
-func missingOf(r faults.Restart, saw faults.RestartResult) int { return r.Upstreams - saw.MinEndpoints }
+func missingEndpoints(r faults.Restart, outcome faults.RestartResult) int {
+	return r.Upstreams - outcome.MinEndpoints
+}
 
-func lapse(r faults.Restart, figure func(faults.Restart, faults.RestartResult) int) setup {
+func serverRestartSetup(r faults.Restart, figure func(faults.Restart, faults.RestartResult) int) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
-			saw, err := r.Run(ctx, f)
+			outcome, err := r.Run(ctx, f)
 			fmt.Fprintf(os.Stderr, "%d requests, %d failed %v, at least %d endpoints in Envoy, all served again after %s\n",
-				saw.Requests, len(saw.Failed), errors.Join(saw.Failed[:min(len(saw.Failed), 3)]...), saw.MinEndpoints, saw.Took.Round(time.Millisecond))
-			return counted(figure(r, saw)), err
+				outcome.Requests, len(outcome.Failed), errors.Join(outcome.Failed[:min(len(outcome.Failed), 3)]...), outcome.MinEndpoints, outcome.Took.Round(time.Millisecond))
+			return encodeCount(figure(r, outcome)), err
 		}, nil
 	}
 }

@@ -14,19 +14,19 @@ import (
 // rollingRows returns the rows for rolling restarts and graceful shutdown.
 func rollingRows() []row {
 	return []row{
-		{name: "rolling restart of 10, three rounds, 500 requests/s, no retries → failed", want: wantZero, unit: count, most: 1, setup: roll},
-		{name: "the same, two EDS servers and Envoys, one server restarted → failed", want: wantZero, unit: count, most: 1, setup: rollPair},
-		{name: "SIGTERM, idle → port closed, delta-ads", want: wantMax(100 * time.Millisecond), most: 30, setup: drain(false)},
-		{name: "SIGTERM, idle → process gone", want: wanted{median: 200 * time.Millisecond}, most: 10, compared: true, setup: drain(true)},
-		{name: "rolling restart of 10, one after the other → all restarted", want: wantMax(4 * time.Second), most: 3, compared: true, setup: rollAll(false)},
-		{name: "the same with programs under run → all restarted", want: wantMax(4 * time.Second), most: 3, compared: true, setup: rollAll(true)},
-		{name: "SIGTERM with a 2 s request in flight, answered → process gone", want: wantMax(4 * time.Second), most: 5, setup: inFlight},
-		{name: "100 upstreams started together → all have answered through Envoy", want: wantMax(900 * time.Millisecond), most: 3, compared: true, setup: crowd(false)},
-		{name: "100 upstreams started together → updates of Envoy", want: wantCount(100), unit: count, most: 3, setup: crowd(true)},
+		{name: "rolling restart of 10, three rounds, 500 requests/s, no retries → failed", want: wantZero, unit: count, maxTrials: 1, setup: rollingRestartSetup},
+		{name: "the same, two EDS servers and Envoys, one server restarted → failed", want: wantZero, unit: count, maxTrials: 1, setup: rollPair},
+		{name: "SIGTERM, idle → port closed, delta-ads", want: wantMax(100 * time.Millisecond), maxTrials: 30, setup: drain(false)},
+		{name: "SIGTERM, idle → process gone", want: target{median: 200 * time.Millisecond}, maxTrials: 10, comparedByDefault: true, setup: drain(true)},
+		{name: "rolling restart of 10, one after the other → all restarted", want: wantMax(4 * time.Second), maxTrials: 3, comparedByDefault: true, setup: timeRollingRestart(false)},
+		{name: "the same with programs under run → all restarted", want: wantMax(4 * time.Second), maxTrials: 3, comparedByDefault: true, setup: timeRollingRestart(true)},
+		{name: "SIGTERM with a 2 s request in flight, answered → process gone", want: wantMax(4 * time.Second), maxTrials: 5, setup: inFlight},
+		{name: "100 upstreams started together → all have answered through Envoy", want: wantMax(900 * time.Millisecond), maxTrials: 3, comparedByDefault: true, setup: burstSetup(false)},
+		{name: "100 upstreams started together → updates of Envoy", want: wantCount(100), unit: count, maxTrials: 3, setup: burstSetup(true)},
 	}
 }
 
-func roll(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
@@ -36,12 +36,12 @@ func roll(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 				return 0, err
 			}
 		}
-		return lost(loads)
+		return stopAndCountFailures(loads)
 	}, err
 }
 
 // timeRollingRestart measures how long a rolling restart takes. A trial fails if any request fails.
-func rollAll(programs bool) setup {
+func timeRollingRestart(programs bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		if err != nil {
@@ -62,10 +62,10 @@ func rollAll(programs bool) setup {
 }
 
 // stopAndCountFailures stops the loads and returns the number of failed requests.
-func lost(loads faults.Loads) (time.Duration, error) {
+func stopAndCountFailures(loads faults.Loads) (time.Duration, error) {
 	made, failed := loads.Stop()
 	fmt.Fprintf(os.Stderr, "%d requests, %d failed %v\n", made, len(failed), errors.Join(failed[:min(len(failed), 5)]...))
-	return counted(len(failed)), nil
+	return encodeCount(len(failed)), nil
 }
 
 func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
@@ -100,7 +100,7 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := <-restarted; err != nil {
 			return 0, err
 		}
-		return lost(loads)
+		return stopAndCountFailures(loads)
 	}, nil
 }
 
@@ -125,13 +125,13 @@ func inFlight(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) { return fleet.DrainInFlight(ctx) }, err
 }
 
-func crowd(updates bool) setup {
+func burstSetup(updates bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, n, err := fleet.StartBurst(ctx, 100)
 			if updates {
-				return counted(n), err
+				return encodeCount(n), err
 			}
 			return took, err
 		}, err

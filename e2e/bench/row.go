@@ -13,16 +13,16 @@ import (
 // row is one line of the results table. Its trials run either in a fleet on loopback (setup) or on hosts in network
 // namespaces (machines and hosts).
 type row struct {
-	name string
-	want wanted
-	unit unit // Unit of the trials' results.
-	most int  // Zero means no limit.
+	name      string
+	want      target
+	unit      unit // Unit of the trials' results.
+	maxTrials int  // Zero means no limit.
 
-	compared bool // The row is included in an -against comparison when -rows is not given.
+	comparedByDefault bool // The row is included in an -against comparison when -rows is not given.
 
 	setup    setup
 	machines int // Number of upstreams, each on its own host. Zero selects a fleet on loopback.
-	hosts    hosts
+	hosts    hostsTrial
 }
 
 // setup starts the processes that a row needs in a new fleet, and returns the function that runs one trial.
@@ -43,13 +43,13 @@ const (
 )
 
 // encodeCount encodes a count, size or percentage as that many milliseconds, so that all results have the same type.
-func counted(n int) time.Duration { return time.Duration(n) * time.Millisecond }
+func encodeCount(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
 const (
-	pollRate     = 1000                  // Requests per second through Envoy during a measurement.
-	setUpTimeout = time.Minute           // Limit for the setup of a row.
-	phase        = time.Second           // Limit of the random pause that keeps trials out of step with polls.
-	overlap      = 50 * time.Millisecond // How long requests continue after the measured event.
+	loadRate       = 1000                  // Requests per second through Envoy during a measurement.
+	setUpTimeout   = time.Minute           // Limit for the setup of a row.
+	maxTrialJitter = time.Second           // Limit of the random pause that keeps trials out of step with polls.
+	loadTail       = 50 * time.Millisecond // How long requests continue after the measured event.
 )
 
 // bench holds the settings that all rows share.
@@ -66,17 +66,17 @@ func (b *bench) measure(ctx context.Context, r row) ([]time.Duration, error) {
 	}
 	defer func() { _ = stop() }() // A cleanup error does not affect the results.
 	trials := b.trials
-	if r.most > 0 {
-		trials = min(trials, r.most)
+	if r.maxTrials > 0 {
+		trials = min(trials, r.maxTrials)
 	}
 	var all []time.Duration
 	for i := range trials {
-		took, err := try(ctx, once)
+		took, err := runTrial(ctx, once)
 		if err != nil {
 			return nil, fmt.Errorf("trial %d: %w", i+1, err)
 		}
 		all = append(all, took)
-		fmt.Fprintf(os.Stderr, "%s: %d/%d, %s\n", r.name, i+1, trials, r.unit.show(took))
+		fmt.Fprintf(os.Stderr, "%s: %d/%d, %s\n", r.name, i+1, trials, r.unit.format(took))
 	}
 	return all, nil
 }
@@ -85,7 +85,7 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	ctx, cancel := context.WithTimeout(ctx, setUpTimeout)
 	defer cancel()
 	if r.machines > 0 {
-		return b.onHosts(ctx, r)
+		return b.setUpHosts(ctx, r)
 	}
 	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
@@ -104,13 +104,13 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	return once, func() error { f.Kill(); return nil }, nil
 }
 
-func try(ctx context.Context, once trial) (time.Duration, error) {
+func runTrial(ctx context.Context, once trial) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, longTimeout)
 	defer cancel()
 	select {
 	case <-ctx.Done():
 		return 0, ctx.Err()
-	case <-time.After(rand.N(phase)):
+	case <-time.After(rand.N(maxTrialJitter)):
 	}
 	return once(ctx)
 }
@@ -134,19 +134,19 @@ func startUpstream(ctx context.Context, f *localfleet.Fleet, args ...string) (*l
 }
 
 // startLoad starts sending the requests for a measurement.
-func poll(ctx context.Context, f *localfleet.Fleet) *localfleet.Load {
-	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), pollRate)
+func startLoad(ctx context.Context, f *localfleet.Fleet) *localfleet.Load {
+	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), loadRate)
 }
 
 // answeredBy returns a predicate that matches the answers from one upstream.
-func from(id string) func(localfleet.Answer) bool {
+func answeredBy(id string) func(localfleet.Answer) bool {
 	return func(a localfleet.Answer) bool { return a.ID() == id }
 }
 
 // finishLoad lets the load run for loadTail more, to catch late effects, then stops it and returns all answers. It
 // returns an error if the load could not sustain its rate.
-func finish(ctx context.Context, l *localfleet.Load) (localfleet.Answers, error) {
-	until := time.Now().Add(overlap)
+func finishLoad(ctx context.Context, l *localfleet.Load) (localfleet.Answers, error) {
+	until := time.Now().Add(loadTail)
 	if _, err := l.First(ctx, func(a localfleet.Answer) bool { return a.Sent.After(until) }); err != nil {
 		return nil, err
 	}
@@ -158,7 +158,7 @@ func finish(ctx context.Context, l *localfleet.Load) (localfleet.Answers, error)
 }
 
 // timeOfLast returns the time from since until the last matching request was sent, or 0 if there was none.
-func lastOf(answers localfleet.Answers, since time.Time, match func(localfleet.Answer) bool) time.Duration {
+func timeOfLast(answers localfleet.Answers, since time.Time, match func(localfleet.Answer) bool) time.Duration {
 	var last time.Duration
 	for _, a := range answers {
 		if match(a) {

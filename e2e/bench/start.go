@@ -9,7 +9,7 @@ import (
 )
 
 // startRow measures the time from starting an upstream to its first response through Envoy.
-var startRow = row{name: "upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), most: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+var startRow = row{name: "upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return startUntilServed(f), startFleet(ctx, f, "grpc")
 }}
 
@@ -17,7 +17,7 @@ var startRow = row{name: "upstream started → first 200 from it", want: wantMax
 // again.
 func startUntilServed(f *localfleet.Fleet) trial {
 	return func(ctx context.Context) (time.Duration, error) {
-		load := poll(ctx, f)
+		load := startLoad(ctx, f)
 		defer load.Stop()
 		port, err := localfleet.FreePort()
 		if err != nil {

@@ -42,10 +42,10 @@ func TestLastRequestIsTheOneSentLast(t *testing.T) {
 	}
 	failed := func(a localfleet.Answer) bool { return a.Status != http.StatusOK }
 	answers := localfleet.Answers{at(-5, 503), at(1, 200), at(2, 503), at(3, 200)}
-	if got := lastOf(answers, since, failed); got != 2*time.Millisecond {
+	if got := timeOfLast(answers, since, failed); got != 2*time.Millisecond {
 		t.Errorf("the last one was sent after %s, want 2ms", got)
 	}
-	if got := lastOf(answers[:2], since, failed); got != 0 {
+	if got := timeOfLast(answers[:2], since, failed); got != 0 {
 		t.Errorf("none was sent after the moment, got %s", got)
 	}
 }
@@ -63,7 +63,7 @@ func TestBuildsDifferOnlyBeyondTheirSpread(t *testing.T) {
 		"2.0 × MORE":                      figures(10, 190, 200, 200, 200, 200, 210, 220),
 		"no difference beyond the spread": figures(50, 60, 70, 80, 90, 100, 110, 120),
 	} {
-		if got := verdict(spreadOf(base), spreadOf(now)); got != want {
+		if got := verdict(quartilesOf(base), quartilesOf(now)); got != want {
 			t.Errorf("verdict on %v is %q, want %q", now, got, want)
 		}
 	}

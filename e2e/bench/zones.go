@@ -12,8 +12,8 @@ import (
 // zoneRows returns the rows for zone-aware routing, in which an Envoy prefers the endpoints in its own zone.
 func zoneRows() []row {
 	return []row{
-		{name: "kill -9 of the last endpoint of a zone, near ones first → last failed request", want: wantMax(25 * time.Millisecond), most: 30, setup: lastOfZone},
-		{name: "kill -9 of 9 of 10 endpoints of a zone → load of its last one, of what all would have alike", want: wanted{max: counted(200)}, unit: percent, most: 3, setup: fewOfZone},
+		{name: "kill -9 of the last endpoint of a zone, near ones first → last failed request", want: wantMax(25 * time.Millisecond), maxTrials: 30, setup: killLastOfZone},
+		{name: "kill -9 of 9 of 10 endpoints of a zone → load of its last one, of what all would have alike", want: target{max: encodeCount(200)}, unit: percent, maxTrials: 3, setup: killMostOfZone},
 	}
 }
 
@@ -34,17 +34,17 @@ func startZones(ctx context.Context, f *localfleet.Fleet, others int) error {
 	return nil
 }
 
-func lastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f, "--az", "a")
 		if err != nil {
 			return 0, err
 		}
-		return diesAs(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
+		return measureRemovalOf(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 	}, startZones(ctx, f, bystanders)
 }
 
-func fewOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	const each = 10 // Endpoints per zone.
 	return func(ctx context.Context) (time.Duration, error) {
 		var zone []*localfleet.Upstream
@@ -61,13 +61,13 @@ func fewOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 				return 0, err
 			}
 		}
-		if err := hasHosts(ctx, f, each+1); err != nil {
+		if err := awaitHostCount(ctx, f, each+1); err != nil {
 			return 0, err
 		}
-		load := poll(ctx, f)
+		load := startLoad(ctx, f)
 		defer load.Stop()
 		time.Sleep(3 * time.Second)
-		answers, err := finish(ctx, load)
+		answers, err := finishLoad(ctx, load)
 		if err != nil {
 			return 0, err
 		}
@@ -80,12 +80,12 @@ func fewOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		// Report the survivor's load as a percentage of an even share. This assumes two zones with equal traffic, and
 		// that the survivor gets requests only from its own zone.
 		const zones, left = 2, each + 1
-		return counted(100 * served * left / zones / len(answers)), nil
+		return encodeCount(100 * served * left / zones / len(answers)), nil
 	}, startZones(ctx, f, each)
 }
 
 // awaitHostCount waits until Envoy has exactly n hosts.
-func hasHosts(ctx context.Context, f *localfleet.Fleet, n int) error {
+func awaitHostCount(ctx context.Context, f *localfleet.Fleet, n int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != n {

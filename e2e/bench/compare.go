@@ -20,13 +20,13 @@ const rounds = 10
 // comparison holds the measurements of one row for two builds.
 type comparison struct {
 	row
-	base, now []time.Duration
+	base, current []time.Duration
 }
 
 // compareWithCommit measures rows with a build of commit and a build of the working tree. It alternates between the two
 // so that both run under nearly the same conditions. Only the binaries of the EDS server and the upstreams differ. If a
 // row fails, the results of the other rows are still printed.
-func (b bench) against(ctx context.Context, commit string, rows []row) error {
+func (b bench) compareWithCommit(ctx context.Context, commit string, rows []row) error {
 	base, now := b, b
 	var err error
 	if now.binary, err = buildTree(ctx, "."); err != nil {
@@ -50,48 +50,48 @@ func (b bench) against(ctx context.Context, commit string, rows []row) error {
 }
 
 func (c *comparison) measure(ctx context.Context, base, now bench) error {
-	old, stopOld, err := base.setUp(ctx, c.row)
+	oldTrial, stopOld, err := base.setUp(ctx, c.row)
 	if err != nil {
 		return fmt.Errorf("base: %w", err)
 	}
 	defer func() { _ = stopOld() }() // A cleanup error does not affect the results.
-	young, stopYoung, err := now.setUp(ctx, c.row)
+	newTrial, stopNew, err := now.setUp(ctx, c.row)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = stopYoung() }()
+	defer func() { _ = stopNew() }()
 	for i := range rounds {
 		turns := []struct {
 			once trial
 			took *[]time.Duration
-		}{{old, &c.base}, {young, &c.now}}
+		}{{oldTrial, &c.base}, {newTrial, &c.current}}
 		if i%2 == 1 {
 			slices.Reverse(turns)
 		}
 		for _, t := range turns {
-			took, err := try(ctx, t.once)
+			took, err := runTrial(ctx, t.once)
 			if err != nil {
 				return fmt.Errorf("round %d: %w", i+1, err)
 			}
 			*t.took = append(*t.took, took)
 		}
-		fmt.Fprintf(os.Stderr, "%s: round %d, %s → %s\n", c.name, i+1, c.unit.show(c.base[i]), c.unit.show(c.now[i]))
+		fmt.Fprintf(os.Stderr, "%s: round %d, %s → %s\n", c.name, i+1, c.unit.format(c.base[i]), c.unit.format(c.current[i]))
 	}
 	return nil
 }
 
 // quartiles holds the 25th, 50th and 75th percentiles of a set of measurements.
-type spread struct{ low, median, high time.Duration }
+type quartiles struct{ low, median, high time.Duration }
 
-func spreadOf(figures []time.Duration) spread {
+func quartilesOf(figures []time.Duration) quartiles {
 	sorted := slices.Sorted(slices.Values(figures))
-	return spread{percentile(sorted, 25), percentile(sorted, 50), percentile(sorted, 75)}
+	return quartiles{percentile(sorted, 25), percentile(sorted, 50), percentile(sorted, 75)}
 }
 
 // verdict compares the results of two builds. It reports a difference only if their interquartile ranges do not
 // overlap.
-func verdict(base, now spread) string {
-	ratio := func(more, less spread) float64 { return float64(more.median) / float64(max(less.median, 1)) }
+func verdict(base, now quartiles) string {
+	ratio := func(more, less quartiles) float64 { return float64(more.median) / float64(max(less.median, 1)) }
 	switch {
 	case now.high < base.low:
 		return fmt.Sprintf("%.1f × less", ratio(base, now))
@@ -106,10 +106,10 @@ func printComparisons(w io.Writer, all []comparison) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "rounds\tbase\tmiddle half\tnow\tmiddle half\tnow/base\t  what\t  verdict")
 	for _, c := range all {
-		base, now := spreadOf(c.base), spreadOf(c.now)
-		fmt.Fprintf(t, "%d\t%s\t%s–%s\t%s\t%s–%s\t%.2f\t  %s\t  %s\n", len(c.now),
-			c.unit.show(base.median), c.unit.show(base.low), c.unit.show(base.high),
-			c.unit.show(now.median), c.unit.show(now.low), c.unit.show(now.high),
+		base, now := quartilesOf(c.base), quartilesOf(c.current)
+		fmt.Fprintf(t, "%d\t%s\t%s–%s\t%s\t%s–%s\t%.2f\t  %s\t  %s\n", len(c.current),
+			c.unit.format(base.median), c.unit.format(base.low), c.unit.format(base.high),
+			c.unit.format(now.median), c.unit.format(now.low), c.unit.format(now.high),
 			float64(now.median)/float64(max(base.median, 1)), c.name, verdict(base, now))
 	}
 	return t.Flush()
@@ -121,10 +121,10 @@ func buildCommit(ctx context.Context, commit, dir string) (string, error) {
 	if err := os.Mkdir(tree, 0o700); err != nil {
 		return "", err
 	}
-	if err := command(ctx, "", "git", "archive", "--output", archive, commit); err != nil {
+	if err := runCommand(ctx, "", "git", "archive", "--output", archive, commit); err != nil {
 		return "", err
 	}
-	if err := command(ctx, "", "tar", "-xf", archive, "-C", tree); err != nil {
+	if err := runCommand(ctx, "", "tar", "-xf", archive, "-C", tree); err != nil {
 		return "", err
 	}
 	return buildTree(ctx, tree)
@@ -132,13 +132,13 @@ func buildCommit(ctx context.Context, commit, dir string) (string, error) {
 
 // buildTree builds a source tree with its own Makefile and returns the path of rollcall.
 func buildTree(ctx context.Context, tree string) (string, error) {
-	if err := command(ctx, tree, "make", "build"); err != nil {
+	if err := runCommand(ctx, tree, "make", "build"); err != nil {
 		return "", err
 	}
 	return filepath.Abs(filepath.Join(tree, "bin", "rollcall"))
 }
 
-func command(ctx context.Context, dir, name string, args ...string) error {
+func runCommand(ctx context.Context, dir, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {

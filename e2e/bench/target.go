@@ -7,25 +7,25 @@ import (
 )
 
 // target holds a row's performance targets. Zero means no limit, unless count is set.
-type wanted struct {
+type target struct {
 	median, p99, max time.Duration
 	count            bool // If true, max applies even when it is zero.
 }
 
-func wantP99(d time.Duration) wanted { return wanted{p99: d} }
-func wantMax(d time.Duration) wanted { return wanted{max: d} }
-func wantCount(n int) wanted         { return wanted{max: counted(n), count: true} }
+func wantP99(d time.Duration) target { return target{p99: d} }
+func wantMax(d time.Duration) target { return target{max: d} }
+func wantCount(n int) target         { return target{max: encodeCount(n), count: true} }
 
 var wantZero = wantCount(0)
 
 // verdict describes the targets and whether they were met.
-func (w wanted) judge(median, p99, longest time.Duration, u unit) string {
+func (w target) verdict(median, p99, longest time.Duration, u unit) string {
 	var parts []string
 	met := true
-	check := func(name string, got, most time.Duration, matters bool) {
+	check := func(name string, got, limit time.Duration, matters bool) {
 		if matters {
-			parts = append(parts, fmt.Sprintf("%s ≤ %s", name, u.show(most)))
-			met = met && got <= most
+			parts = append(parts, fmt.Sprintf("%s ≤ %s", name, u.format(limit)))
+			met = met && got <= limit
 		}
 	}
 	check("median", median, w.median, w.median > 0)
@@ -42,7 +42,7 @@ func (w wanted) judge(median, p99, longest time.Duration, u unit) string {
 }
 
 // format formats a result with its unit.
-func (u unit) show(d time.Duration) string {
+func (u unit) format(d time.Duration) string {
 	switch u {
 	case count:
 		return fmt.Sprint(d.Milliseconds())

@@ -19,8 +19,8 @@ import (
 func singleRows() []row {
 	var rows []row
 	for _, servers := range []int{1, 3} {
-		for p, most := range map[int]int{50: 110, 99: 150} {
-			rows = append(rows, latencyRow(servers, p, most))
+		for p, limit := range map[int]int{50: 110, 99: 150} {
+			rows = append(rows, latencyRow(servers, p, limit))
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int { return len(a.name) - len(b.name) })
@@ -40,14 +40,14 @@ func singleRows() []row {
 
 // latencyRow compares the application's latency with and without `rollcall run`, at percentile p. It alternates between
 // the two, with a new connection for each request.
-func latencyRow(servers, p, most int) row {
+func latencyRow(servers, p, limit int) row {
 	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone", map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
-	return row{name: name, unit: percent, want: wanted{median: counted(most)}, most: 5, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+	return row{name: name, unit: percent, want: target{median: encodeCount(limit)}, maxTrials: 5, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		alone, under, err := startBoth(ctx, f, servers)
 		if err != nil {
 			return nil, err
 		}
-		return func(ctx context.Context) (time.Duration, error) { return compare(ctx, alone, under, p) }, nil
+		return func(ctx context.Context) (time.Duration, error) { return compareLatency(ctx, alone, under, p) }, nil
 	}}
 }
 
@@ -95,7 +95,7 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 
 // compareLatency returns the p-th percentile of the latency under `rollcall run`, as a percentage of the same
 // percentile without it.
-func compare(ctx context.Context, alone, under faults.SerialApp, p int) (time.Duration, error) {
+func compareLatency(ctx context.Context, alone, under faults.SerialApp, p int) (time.Duration, error) {
 	const requests = 1000
 	var took [2][]time.Duration
 	for range requests {
@@ -111,7 +111,7 @@ func compare(ctx context.Context, alone, under faults.SerialApp, p int) (time.Du
 	for i := range took {
 		slices.Sort(took[i])
 	}
-	return counted(int(100 * percentile(took[1], p) / percentile(took[0], p))), nil
+	return encodeCount(int(100 * percentile(took[1], p) / percentile(took[0], p))), nil
 }
 
 func singleDeathRow(name string, kill func(wrapper *localfleet.Process, program int) error) row {
@@ -139,7 +139,7 @@ func singleDeathRow(name string, kill func(wrapper *localfleet.Process, program 
 			}
 			defer wrapper.Kill()
 			u := &localfleet.Upstream{Process: wrapper, Port: s.Port, ID: s.Args[3]}
-			return diesAs(ctx, f, u, func(context.Context, *localfleet.Upstream) error {
+			return measureRemovalOf(ctx, f, u, func(context.Context, *localfleet.Upstream) error {
 				pid, err := s.PID()
 				if err != nil {
 					return err
