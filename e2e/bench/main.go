@@ -26,7 +26,7 @@ var rows = append([]row{startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99
 func main() {
 	trials := flag.Int("trials", 100, "trials for each row, 1 or more; the long rows have fewer")
 	only := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
-	against := flag.String("against", "", "commit to build and compare this tree with, in turns")
+	against := flag.String("against", "", "build this commit and compare it with the working tree")
 	flag.Parse()
 	if odd, err := faults.RunIfChild(); odd {
 		if err != nil {
