@@ -1,6 +1,7 @@
 //go:build ignore
 
-// Calls serves, and makes 1,100 calls at once to each target that it reads.
+// Calls starts a slow gRPC server and prints its port. For each target that it reads from stdin, it makes 1,100
+// concurrent calls and prints a count of their outcomes.
 package main
 
 import (
@@ -47,7 +48,7 @@ func main() {
 			}
 			return "OK"
 		}
-		call() // it is connected
+		call() // Establish the connection first.
 		var wg sync.WaitGroup
 		var mu sync.Mutex
 		seen := map[string]int{}

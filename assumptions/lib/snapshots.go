@@ -1,6 +1,7 @@
 //go:build ignore
 
-// Snapshots is an EDS server with a SnapshotCache, whose one assignment Envoy rejects.
+// Snapshots is an EDS server built on go-control-plane's SnapshotCache. It serves a single assignment, which Envoy
+// rejects (NACKs).
 package main
 
 import (
