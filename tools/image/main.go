@@ -1,5 +1,5 @@
-// Command image writes a container image of one program, for each architecture, without a daemon: an
-// OCI layout of all, and an archive of each for docker load and podman load.
+// Command image builds rollcall's container image for each architecture, without a container daemon. It writes a
+// multi-architecture OCI layout, and one archive per architecture for `docker load` and `podman load`.
 package main
 
 import (
@@ -24,7 +24,7 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// user runs the program: it has no name, since the image has no file of users.
+// user is the ID of the user that runs the server. It is numeric because the image has no /etc/passwd.
 const user = 65532
 
 func main() {
@@ -63,7 +63,7 @@ func run(build, out, version string) error {
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
 	}
-	// One entry with a name, as podman and skopeo want it: they choose the architecture.
+	// Podman and skopeo expect a single named entry, from which they choose the architecture.
 	named := v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": version}}
 	_, err = layout.Write(filepath.Join(out, "oci"), mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Descriptor: named}))
 	return err
@@ -101,17 +101,19 @@ func image(program []byte, arch, version string, date time.Time) (v1.Image, erro
 	return mutate.ConfigFile(img, config)
 }
 
-// authorities are the CAs that Mozilla trusts, without which the program reaches no https address. Some are trusted for
-// certificates of an earlier date alone, which are valid for months: a file cannot say so.
+// authorities returns Mozilla's root CAs as PEM. Without them, the server could not connect to any HTTPS address.
+// Mozilla trusts some roots only for certificates issued before a certain date. A PEM file cannot express that, and
+// those certificates stay valid for months, so these roots are included without the restriction.
 func authorities() []byte {
 	var b bytes.Buffer
 	for root := range bundle.Roots() {
-		_ = pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // a buffer takes all
+		// Writing to a buffer cannot fail.
+		_ = pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})
 	}
 	return b.Bytes()
 }
 
-// layer is a tar archive of the program, the CAs and a folder for its data.
+// layer returns a tar archive with the binary, the root CAs and an empty data directory.
 func layer(program []byte, date time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w, cas := tar.NewWriter(&b), authorities()
