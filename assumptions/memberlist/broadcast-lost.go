@@ -1,9 +1,9 @@
 //go:build ignore
 
-// A queued broadcast is lost when another one of its length takes its place (hashicorp/memberlist#263). The message that a
-// member leaves may be the one: Leave then waits for its whole timeout, and returns an error.
+// A queued broadcast can be lost when another broadcast of the same length replaces it (hashicorp/memberlist#263). If
+// the lost broadcast is a member's leave message, Leave waits for its whole timeout and returns an error.
 //
-// Relied on by gossip/leave.go: an error of Leave is logged, and fails no stop.
+// Relied on by gossip/leave.go: an error from Leave is logged, but does not make the shutdown fail.
 package main
 
 import (
@@ -26,7 +26,7 @@ func (b broadcast) Finished()                             { *b.finished = append
 func main() {
 	var finished, sent []string
 	q := memberlist.TransmitLimitedQueue{NumNodes: func() int { return 2 }, RetransmitMult: 3}
-	packet := func() []string { // with room for one
+	packet := func() []string { // Each packet has room for one broadcast.
 		var texts []string
 		for _, b := range q.GetBroadcasts(0, len("first")) {
 			texts = append(texts, string(b))

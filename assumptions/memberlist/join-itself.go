@@ -1,8 +1,9 @@
 //go:build ignore
 
-// A node that joins itself counts as joined: Join succeeds though no other node of its list answers.
+// Join counts a node's connection to itself as a success, so it can succeed even though no other node in the list
+// answers.
 //
-// Relied on by gossip/rejoin.go: pause goes by the members, not by what Join returns.
+// Relied on by gossip/rejoin.go: nextInterval depends on the member list, not on the result of Join.
 package main
 
 import (

@@ -1,8 +1,9 @@
 //go:build ignore
 
-// A node that was killed and returns under its old name at another port stays invisible, though its Join succeeds.
+// If a node is killed and comes back with the same name on another port, other nodes ignore it, even though its Join
+// succeeds.
 //
-// Relied on by gossip/options.go: the id of a member is new at each start.
+// Relied on by gossip/options.go: a member gets a new ID at every start.
 package main
 
 import (
@@ -18,7 +19,7 @@ import (
 func node(name string) *memberlist.Memberlist {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.BindAddr, c.BindPort = name, "127.0.0.1", 0
-	c.PushPullInterval = 5 * time.Second // more attempts than the default of 30 s makes
+	c.PushPullInterval = 5 * time.Second // Sync more often than the default of 30 s.
 	c.Logger = log.New(io.Discard, "", 0)
 	m, err := memberlist.Create(c)
 	if err != nil {
@@ -51,7 +52,7 @@ func main() {
 		panic("the first b did not join")
 	}
 	old := b.LocalNode().Address()
-	b.Shutdown() // without Leave, as when killed
+	b.Shutdown() // Skip Leave, to simulate a crash.
 	again := node("b")
 	joined, err := again.Join([]string{a.LocalNode().Address()})
 	dead := until(30*time.Second, func() bool { return address(a, "b") != old })

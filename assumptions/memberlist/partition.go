@@ -1,9 +1,9 @@
 //go:build ignore
 
-// A pool that was cut in two for a second longer than the nodes took to notice stays in two halves until a node joins
-// another one again.
+// If a network partition lasts one second longer than the nodes take to detect it, the pool stays split after the
+// network heals, until a node calls Join again.
 //
-// Relied on by gossip/rejoin.go: rejoiner.
+// Relied on by gossip/rejoin.go: rejoiner repeats Join periodically.
 package main
 
 import (
@@ -19,11 +19,11 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// link is a node's network: while it is cut, nothing gets from one half to the other.
+// link is a node's transport. While cut is set, nothing passes between the two halves of the pool.
 type link struct {
 	*memberlist.NetTransport
 	cut  *atomic.Bool
-	half map[string]int // by port; complete before the first Join
+	half map[string]int // The half of each node, by port. Complete before the first Join.
 	own  int
 }
 
@@ -34,7 +34,7 @@ func (l link) across(addr string) bool {
 
 func (l link) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	if l.across(a.Addr) {
-		return time.Now(), nil // lost
+		return time.Now(), nil // Drop the packet.
 	}
 	return l.NetTransport.WriteToAddress(b, a)
 }
@@ -84,7 +84,7 @@ func (p *pool) join() {
 
 func (p *pool) seen() [2]int { return [2]int{p.nodes[0].NumMembers(), p.nodes[3].NumMembers()} }
 
-// within waits until both halves count n members, and returns what they count in the end.
+// within waits up to d until both halves see n members, and returns the final counts.
 func (p *pool) within(d time.Duration, n int) [2]int {
 	for end := time.Now().Add(d); time.Now().Before(end) && p.seen() != [2]int{n, n}; {
 		time.Sleep(50 * time.Millisecond)

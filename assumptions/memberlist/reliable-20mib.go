@@ -1,8 +1,8 @@
 //go:build ignore
 
-// The receiver drops a reliable message over 20 MiB, while SendReliable returns nil.
+// The receiver drops a reliable message larger than 20 MiB, although SendReliable returns nil.
 //
-// Relied on by gossip/streammux.go: maxStream.
+// Relied on by gossip/streammux.go: maxStreamSize.
 package main
 
 import (
