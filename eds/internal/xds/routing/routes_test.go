@@ -75,7 +75,7 @@ func TestRouteThatEnvoyWouldRejectIsLeftOutAlone(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, named := range []string{`route a.example: service name "xds_cluster" is that of the cluster`, "b.example/a?b: ", "b.example/heavy: the weights of its services add up to 4294967296", "b.example/none: ", "route b\n.example: "} {
+	for _, named := range []string{`route a.example: service name "xds_cluster" is reserved for the cluster`, "b.example/a?b: ", "b.example/heavy: the weights of its services add up to 4294967296", "b.example/none: ", "route b\n.example: "} {
 		if !strings.Contains(err.Error(), named) {
 			t.Errorf("%q is not in the error: %v", named, err)
 		}
