@@ -31,7 +31,7 @@ func TestStrangersAreNotLetInAndTheLogSaysWhy(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			inside, outside := newBook(slog.LevelDebug), newBook(slog.LevelDebug)
+			inside, outside := newLogRecorder(slog.LevelDebug), newLogRecorder(slog.LevelDebug)
 			c.pool.Logger, c.other.Logger = inside.logger(), outside.logger()
 			p := open(t, c.pool)
 			c.other.Seeds = seedOf(p)
@@ -59,12 +59,12 @@ func TestMembersWithTheSameKeysJoin(t *testing.T) {
 	one, two := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 24)
 	a := open(t, Options{Keys: [][]byte{one, two}})
 	b := open(t, Options{Keys: [][]byte{two, one}, Seeds: seedOf(a)})
-	sees(t, a, b.Self().ID, is(fleet.Alive))
-	sees(t, b, a.Self().ID, is(fleet.Alive))
+	awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Alive))
+	awaitMember(t, b, a.Self().ID, hasLiveness(fleet.Alive))
 }
 
-// raw joins p's pool as a program that is not rollcall.
-func raw(t *testing.T, p *Pool, name string, meta []byte) *memberlist.Memberlist {
+// startRawMemberlist joins p's pool as a program that is not rollcall.
+func startRawMemberlist(t *testing.T, p *Pool, name string, meta []byte) *memberlist.Memberlist {
 	t.Helper()
 	conf := memberlist.DefaultLocalConfig()
 	conf.Name, conf.Label, conf.BindAddr, conf.BindPort = name, DefaultFleet, "127.0.0.1", 0
@@ -101,12 +101,12 @@ func TestMembersThatCannotBeUnderstoodAreQuarantined(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			log := newBook(slog.LevelDebug)
+			log := newLogRecorder(slog.LevelDebug)
 			p := open(t, Options{Logger: log.logger()})
 			other := open(t, Options{Seeds: seedOf(p)})
-			stranger := raw(t, p, c.node, c.meta)
+			stranger := startRawMemberlist(t, p, c.node, c.meta)
 			want, _ := parseName(c.node)
-			m := sees(t, p, want, is(fleet.Alive))
+			m := awaitMember(t, p, want, hasLiveness(fleet.Alive))
 			if !strings.Contains(m.Quarantine, c.want) {
 				t.Errorf("the reason is %q, want one that says %q", m.Quarantine, c.want)
 			}
@@ -120,7 +120,7 @@ func TestMembersThatCannotBeUnderstoodAreQuarantined(t *testing.T) {
 			if n := len(log.grep("level=WARN", "quarantined", want.String())); n != 1 {
 				t.Errorf("it was logged %d times, want once", n)
 			}
-			sees(t, p, other.Self().ID, is(fleet.Alive))
+			awaitMember(t, p, other.Self().ID, hasLiveness(fleet.Alive))
 		})
 	}
 }
@@ -145,23 +145,23 @@ func TestAQuarantinedMemberThatMendsItsWaysIsBelieved(t *testing.T) {
 	if _, err := list.Join(seedOf(p)); err != nil {
 		t.Fatal(err)
 	}
-	sees(t, p, m.ID, func(m fleet.Member) bool { return m.Quarantine != "" })
+	awaitMember(t, p, m.ID, func(m fleet.Member) bool { return m.Quarantine != "" })
 	d.setMeta(good)
 	if err := list.UpdateNode(0); err != nil {
 		t.Fatal(err)
 	}
-	sees(t, p, m.ID, func(m fleet.Member) bool { return m.Quarantine == "" && m.Service == "myservice" })
+	awaitMember(t, p, m.ID, func(m fleet.Member) bool { return m.Quarantine == "" && m.Service == "myservice" })
 }
 
 func TestWhoClaimsAnIDThatIsTakenIsIgnoredAndLogged(t *testing.T) {
 	t.Parallel()
-	log := newBook(slog.LevelDebug)
+	log := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Logger: log.logger()})
 	good, err := fleet.Encode(change(p.Self()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	thief := raw(t, p, p.Self().ID.String(), good)
+	thief := startRawMemberlist(t, p, p.Self().ID.String(), good)
 	log.wait(t, "level=WARN", "claims this one's id", fmt.Sprintf("claimed_from=127.0.0.1:%d", thief.LocalNode().Port))
 	if got := p.Self().Endpoint.Weight; got != 1 {
 		t.Errorf("the claim changed this member's weight to %d", got)

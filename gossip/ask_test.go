@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// answering is an EDS server that answers questions so.
-func answering(t *testing.T, answer func(context.Context, []byte) []byte, seeds ...*Pool) *Pool {
+// startAnsweringServer is an EDS server that answers questions so.
+func startAnsweringServer(t *testing.T, answer func(context.Context, []byte) []byte, seeds ...*Pool) *Pool {
 	t.Helper()
 	return open(t, Options{
 		Member: fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion}, Seeds: seedOf(seeds...),
@@ -26,10 +26,10 @@ func echo(_ context.Context, question []byte) []byte { return append([]byte("re:
 
 func TestAnEDSServerAnswersAnother(t *testing.T) {
 	t.Parallel()
-	p := answering(t, echo)
-	q := answering(t, nil, p)
-	sees(t, p, q.id, is(fleet.Alive))
-	to := sees(t, q, p.id, is(fleet.Alive))
+	p := startAnsweringServer(t, echo)
+	q := startAnsweringServer(t, nil, p)
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	for _, size := range []int{0, 1, 2 * message.MaxSize, maxQuerySize - len("re: ")} {
 		question := bytes.Repeat([]byte{'x'}, size)
 		got, err := q.Ask(t.Context(), &to, question)
@@ -48,9 +48,9 @@ func TestAnEDSServerAnswersAnother(t *testing.T) {
 // A server of an earlier version ignores the kind, one without Answer stands for it.
 func TestQuestionWithoutAnAnswerEndsInTime(t *testing.T) {
 	t.Parallel()
-	p := answering(t, nil)
-	q := answering(t, nil, p)
-	to := sees(t, q, p.id, is(fleet.Alive))
+	p := startAnsweringServer(t, nil)
+	q := startAnsweringServer(t, nil, p)
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := q.Ask(ctx, &to, nil); !errors.Is(err, errNoAnswer) {
@@ -64,9 +64,9 @@ func TestQuestionWithoutAnAnswerEndsInTime(t *testing.T) {
 
 func TestOnlyOtherEDSServersAreAnswered(t *testing.T) {
 	t.Parallel()
-	p := answering(t, func(context.Context, []byte) []byte { t.Error("it is answered"); return nil })
+	p := startAnsweringServer(t, func(context.Context, []byte) []byte { t.Error("it is answered"); return nil })
 	q := open(t, Options{Member: upstreamMember(), Seeds: seedOf(p)})
-	sees(t, p, q.id, is(fleet.Alive))
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
 	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
 		err := p.dispatch(message.Message{Kind: message.ServerQuery, Member: p.id, Sender: sender, Body: make([]byte, nonceSize)})
 		if !errors.Is(err, errNotServer) {
@@ -102,10 +102,10 @@ func TestOnlyTheServerThatWasAskedAnswers(t *testing.T) {
 func TestStopEndsAnswersUnderWay(t *testing.T) {
 	t.Parallel()
 	asked := make(chan struct{})
-	p := answering(t, func(ctx context.Context, _ []byte) []byte { close(asked); <-ctx.Done(); return nil })
-	q := answering(t, nil, p)
-	sees(t, p, q.id, is(fleet.Alive))
-	to := sees(t, q, p.id, is(fleet.Alive))
+	p := startAnsweringServer(t, func(ctx context.Context, _ []byte) []byte { close(asked); <-ctx.Done(); return nil })
+	q := startAnsweringServer(t, nil, p)
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { _, err := q.Ask(ctx, &to, nil); done <- err }()
@@ -121,10 +121,10 @@ func TestStopEndsAnswersUnderWay(t *testing.T) {
 
 func TestQuestionsThatAreTooManyAreDropped(t *testing.T) {
 	t.Parallel()
-	p := answering(t, echo)
-	q := answering(t, nil, p)
-	sees(t, p, q.id, is(fleet.Alive))
-	to := sees(t, q, p.id, is(fleet.Alive))
+	p := startAnsweringServer(t, echo)
+	q := startAnsweringServer(t, nil, p)
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	if !p.answerSlots.TryAcquire(maxConcurrentAnswers) {
 		t.Fatal("there is no room for as many as are answered at once")
 	}

@@ -34,7 +34,7 @@ func TestOversizedMetadataIsQuarantined(t *testing.T) {
 	forge(t, p, func(send func([]byte)) {
 		send(swimwire.Alive(DefaultFleet, id.String(), netip.MustParseAddrPort("127.0.0.1:9"), 1, bytes.Repeat([]byte("x"), 40_000)))
 	})
-	if m := sees(t, p, id, is(fleet.Alive)); m.Quarantine == "" || m.Role != "" {
+	if m := awaitMember(t, p, id, hasLiveness(fleet.Alive)); m.Quarantine == "" || m.Role != "" {
 		t.Errorf("it is believed: %+v", m)
 	}
 }
@@ -114,5 +114,5 @@ func TestMembersFromElsewhereAreNotLetIn(t *testing.T) {
 	}
 	near := open(t, Options{Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}}})
 	q := open(t, Options{Seeds: seedOf(near)})
-	sees(t, near, q.Self().ID, is(fleet.Alive))
+	awaitMember(t, near, q.Self().ID, hasLiveness(fleet.Alive))
 }

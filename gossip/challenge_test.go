@@ -13,7 +13,7 @@ import (
 
 func TestAMemberIsVouchedForWhereItAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		pools := w.fleet(3)
 		w.within(10*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		p, q, r := pools[0], pools[1], pools[2]
@@ -73,9 +73,9 @@ func TestWhoSaysThatItIsAnEDSServerMustProveIt(t *testing.T) {
 	real := open(t, Options{Member: server(), SigningKey: key, EDSKeys: keysOf(pub), Seeds: seedOf(p)})
 	thief := open(t, Options{Member: server(), SigningKey: forged, Seeds: seedOf(p)})
 	plain := open(t, Options{Member: server(), Seeds: seedOf(p)})
-	sees(t, p, real.Self().ID, func(m fleet.Member) bool { return m.Role == fleet.RoleEDS && m.Quarantine == "" })
+	awaitMember(t, p, real.Self().ID, func(m fleet.Member) bool { return m.Role == fleet.RoleEDS && m.Quarantine == "" })
 	for _, q := range []*Pool{thief, plain} {
-		m := sees(t, p, q.Self().ID, func(m fleet.Member) bool { return m.Quarantine != "" })
+		m := awaitMember(t, p, q.Self().ID, func(m fleet.Member) bool { return m.Quarantine != "" })
 		if m.Role != "" {
 			t.Errorf("it counts as an EDS server: %+v", m)
 		}
@@ -88,13 +88,13 @@ func TestWhoSaysThatItIsAnEDSServerMustProveIt(t *testing.T) {
 	if _, err := real.Announce(changed); err != nil {
 		t.Fatal(err)
 	}
-	sees(t, p, changed.ID, func(m fleet.Member) bool { return m.Endpoint.Health == fleet.Draining && m.Quarantine == "" })
+	awaitMember(t, p, changed.ID, func(m fleet.Member) bool { return m.Endpoint.Health == fleet.Draining && m.Quarantine == "" })
 	self := p.Self()
 	for _, c := range []struct {
 		from     *Pool
 		received bool
 	}{{thief, false}, {plain, false}, {real, true}} {
-		sees(t, c.from, self.ID, is(fleet.Alive))
+		awaitMember(t, c.from, self.ID, hasLiveness(fleet.Alive))
 		before := p.Refused().Forged
 		if err := c.from.SendReceipt(&self, fleet.Receipt{Revision: 1, State: fleet.ReceiptGone}); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ type metered struct {
 }
 
 // metered counts what all members send that start from now on.
-func (w *world) metered() *traffic {
+func (w *simNetwork) metered() *traffic {
 	sent := new(traffic)
 	w.wrap = func(t memberlist.Transport) memberlist.Transport { return metered{t, sent} }
 	return sent
@@ -92,7 +92,7 @@ func TestWhatAProfileCosts(t *testing.T) {
 		t.Run(fmt.Sprintf("%s/%d", c.profile, c.members), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 40)
+				w := newSimNetwork(t, 40)
 				sent := w.metered()
 				pools := w.pool(c.profile, c.members, []int{0})
 				w.within(time.Minute, "all see each other", all(pools, fleet.Alive, c.members))
@@ -117,7 +117,7 @@ func TestWhatAProfileCosts(t *testing.T) {
 const crashes = 7
 
 // crash is the median time until the first of pools sees one of the others dead.
-func (w *world) crash(profile Profile, pools []*Pool) time.Duration {
+func (w *simNetwork) crash(profile Profile, pools []*Pool) time.Duration {
 	var took []time.Duration
 	for i := range crashes {
 		time.Sleep(time.Duration(i) * 37 * time.Millisecond)

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// said is n's node with another word of its own, and that word.
-func said(t *testing.T, n *memberlist.Node, revision uint64, change func(*fleet.Member)) (*memberlist.Node, fleet.Member) {
+// withAnnouncement is n's node with another word of its own, and that word.
+func withAnnouncement(t *testing.T, n *memberlist.Node, revision uint64, change func(*fleet.Member)) (*memberlist.Node, fleet.Member) {
 	t.Helper()
 	m := newTestMembers(t).decodeNode(n)
 	m.Revision = revision
@@ -26,17 +26,17 @@ func said(t *testing.T, n *memberlist.Node, revision uint64, change func(*fleet.
 	return &next, m
 }
 
-func weighs(w uint32) func(*fleet.Member) {
+func withWeight(w uint32) func(*fleet.Member) {
 	return func(m *fleet.Member) { m.Endpoint.Weight = w }
 }
 
-func drains(m *fleet.Member) { m.Endpoint.Health = fleet.Draining }
+func setDraining(m *fleet.Member) { m.Endpoint.Health = fleet.Draining }
 
 func TestALaterWordOutranksAnEarlierOneWhicheverWayItCame(t *testing.T) {
 	first := node(t, 2, fleet.Healthy)
-	second, word2 := said(t, first, 2, weighs(2))
-	third, word3 := said(t, first, 3, weighs(3))
-	_, eds := said(t, first, 9, func(m *fleet.Member) {
+	second, word2 := withAnnouncement(t, first, 2, withWeight(2))
+	third, word3 := withAnnouncement(t, first, 3, withWeight(3))
+	_, eds := withAnnouncement(t, first, 9, func(m *fleet.Member) {
 		*m = fleet.Member{ID: m.ID, Role: fleet.RoleEDS, Version: m.Version, Started: m.Started, Revision: m.Revision}
 	})
 	for name, c := range map[string]struct {
@@ -69,7 +69,7 @@ func TestWhoSaidThatItDrainsHasLeftAlthoughGossipHasNotSaidSo(t *testing.T) {
 	ms := newTestMembers(t)
 	n := node(t, 2, fleet.Healthy)
 	ms.NotifyJoin(n)
-	_, word := said(t, n, 1, drains)
+	_, word := withAnnouncement(t, n, 1, setDraining)
 	ms.applyDirectUpdate(word)
 	ms.NotifyLeave(n) // with the metadata from before
 	if got := ms.byName[n.Name].Liveness; got != fleet.Left || ms.departed != 1 {
@@ -88,12 +88,12 @@ func TestAWordOfAStrangerIsIgnored(t *testing.T) {
 // An announcement by gossip alone takes up to half a second, a word milliseconds.
 func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 61)
+		w := newSimNetwork(t, 61)
 		server := fleet.Member{ID: upstreamMember().ID, Role: fleet.RoleEDS, Version: fleet.FormatVersion, Started: time.Now()}
 		a := w.open(Options{Member: server})
 		b := w.open(Options{Seeds: seedOf(a)})
-		sees(t, a, b.id, is(fleet.Alive))
-		sees(t, b, a.id, is(fleet.Alive))
+		awaitMember(t, a, b.id, hasLiveness(fleet.Alive))
+		awaitMember(t, b, a.id, hasLiveness(fleet.Alive))
 		best := time.Hour
 		var revision uint64
 		for range 5 {
@@ -103,9 +103,9 @@ func TestEDSServersHearAChangeAtOnceAndAnswerIt(t *testing.T) {
 			if revision, err = b.Announce(m); err != nil {
 				t.Fatal(err)
 			}
-			sees(t, a, b.id, func(seen fleet.Member) bool { return seen.Revision == revision })
+			awaitMember(t, a, b.id, func(seen fleet.Member) bool { return seen.Revision == revision })
 			best = min(best, time.Since(began))
-			sees(t, b, b.id, func(self fleet.Member) bool { return self.Revision == revision })
+			awaitMember(t, b, b.id, func(self fleet.Member) bool { return self.Revision == revision })
 		}
 		if best > 100*time.Millisecond {
 			t.Errorf("the quickest of five took %s", best)
@@ -139,10 +139,10 @@ func TestAWordAgainstItselfIsUrgent(t *testing.T) {
 		change func(*fleet.Member)
 		urgent bool
 	}{
-		{weighs(2), false}, {drains, true}, {drains, false}, {weighs(2), false},
+		{withWeight(2), false}, {setDraining, true}, {setDraining, false}, {withWeight(2), false},
 		{func(m *fleet.Member) { m.Endpoint.Health = fleet.Unhealthy }, true},
 	} {
-		_, word := said(t, n, uint64(revision+2), c.change)
+		_, word := withAnnouncement(t, n, uint64(revision+2), c.change)
 		ms.applyDirectUpdate(word)
 		urgent := false
 		select {

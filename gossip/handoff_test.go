@@ -15,7 +15,7 @@ import (
 )
 
 // served starts EDS servers, and upstreams that have them for seeds.
-func (w *world) served(servers, upstreams int, opts Options) (eds, others []*Pool) {
+func (w *simNetwork) served(servers, upstreams int, opts Options) (eds, others []*Pool) {
 	w.t.Helper()
 	for range servers {
 		opts.Member, opts.Seeds = fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Version: fleet.FormatVersion, Started: time.Now()}, seedOf(eds...)
@@ -32,7 +32,7 @@ func (w *world) served(servers, upstreams int, opts Options) (eds, others []*Poo
 
 // never fails the test if one of pools lists a member in a state within the time. It looks
 // after each change of a list.
-func (w *world) never(pools []*Pool, l fleet.Liveness, within time.Duration) {
+func (w *simNetwork) never(pools []*Pool, l fleet.Liveness, within time.Duration) {
 	w.t.Helper()
 	var watching sync.WaitGroup
 	for i, p := range pools {
@@ -69,7 +69,7 @@ const atOnce = 2 * initialHandoffTimeout // an answer may be lost with a member 
 
 func TestUpstreamsThatLeaveTogetherLeaveAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 31)
+		w := newSimNetwork(t, 31)
 		eds, ups := w.served(1, 25, Options{})
 		var leaving sync.WaitGroup
 		for _, p := range ups {
@@ -87,14 +87,14 @@ func TestUpstreamsThatLeaveTogetherLeaveAtOnce(t *testing.T) {
 	})
 }
 
-// older is the transport of a member that cannot finish the leave of another one: it does not
+// oldVersionTransport is the transport of a member that cannot finish the leave of another one: it does not
 // answer, as one of an earlier version.
-type older struct{ memberlist.Transport }
+type oldVersionTransport struct{ memberlist.Transport }
 
 func TestAnUpstreamStaysWhereMembersOfOlderVersionsDoNotAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 32)
-		w.wrap = func(t memberlist.Transport) memberlist.Transport { return older{t} }
+		w := newSimNetwork(t, 32)
+		w.wrap = func(t memberlist.Transport) memberlist.Transport { return oldVersionTransport{t} }
 		eds, old := w.served(1, 5, Options{})
 		w.wrap = nil
 		p := w.open(Options{Seeds: seedOf(eds...)})
@@ -113,7 +113,7 @@ func TestAnUpstreamStaysWhereMembersOfOlderVersionsDoNotAnswer(t *testing.T) {
 // Any process can make such a message up in a pool without keys.
 func TestAMemberThatOthersSayLeavesStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 33)
+		w := newSimNetwork(t, 33)
 		eds, ups := w.served(1, 4, Options{})
 		victim := ups[0].Self()
 		last := victim

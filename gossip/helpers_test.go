@@ -45,33 +45,35 @@ func upstreamMember() fleet.Member {
 	}
 }
 
-// book collects log lines.
-type book struct {
-	level slog.Level // what is below is not collected
-	mu    sync.Mutex
-	lines []string
-	news  chan struct{}
+// logRecorder collects log lines.
+type logRecorder struct {
+	level   slog.Level // what is below is not collected
+	mu      sync.Mutex
+	lines   []string
+	changed chan struct{}
 }
 
-func newBook(level slog.Level) *book { return &book{level: level, news: make(chan struct{}, 1)} }
+func newLogRecorder(level slog.Level) *logRecorder {
+	return &logRecorder{level: level, changed: make(chan struct{}, 1)}
+}
 
-func (b *book) logger() *slog.Logger {
+func (b *logRecorder) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(b, &slog.HandlerOptions{Level: b.level}))
 }
 
-func (b *book) Write(p []byte) (int, error) {
+func (b *logRecorder) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lines = append(b.lines, string(p))
 	select {
-	case b.news <- struct{}{}:
+	case b.changed <- struct{}{}:
 	default:
 	}
 	return len(p), nil
 }
 
 // grep returns the lines that hold all of words.
-func (b *book) grep(words ...string) []string {
+func (b *logRecorder) grep(words ...string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var found []string
@@ -88,9 +90,9 @@ next:
 }
 
 // wait returns once a line holds all of words.
-func (b *book) wait(t *testing.T, words ...string) {
+func (b *logRecorder) wait(t *testing.T, words ...string) {
 	t.Helper()
-	await(t, b.news, func() bool { return len(b.grep(words...)) > 0 }, func() string {
+	await(t, b.changed, func() bool { return len(b.grep(words...)) > 0 }, func() string {
 		return fmt.Sprintf("no log line with %q in\n%s", words, strings.Join(b.grep(), ""))
 	})
 }
@@ -148,8 +150,8 @@ func find(p *Pool, id uuid.UUID) (fleet.Member, bool) {
 	return fleet.Member{}, false
 }
 
-// sees waits until p's record of id is as wanted, and returns it.
-func sees(t *testing.T, p *Pool, id uuid.UUID, want func(fleet.Member) bool) fleet.Member {
+// awaitMember waits until p's record of id is as wanted, and returns it.
+func awaitMember(t *testing.T, p *Pool, id uuid.UUID, want func(fleet.Member) bool) fleet.Member {
 	t.Helper()
 	var m fleet.Member
 	await(t, p.Changed(), func() bool {
@@ -160,7 +162,7 @@ func sees(t *testing.T, p *Pool, id uuid.UUID, want func(fleet.Member) bool) fle
 	return m
 }
 
-func is(l fleet.Liveness) func(fleet.Member) bool {
+func hasLiveness(l fleet.Liveness) func(fleet.Member) bool {
 	return func(m fleet.Member) bool { return m.Liveness == l }
 }
 

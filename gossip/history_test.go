@@ -19,7 +19,7 @@ import (
 func TestSurvivorsAgreeAfterAnyHistory(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 13)
+		w := newSimNetwork(t, 13)
 		rnd := rand.New(rand.NewPCG(13, 13))
 		live := w.fleet(3)
 		for range 200 {
@@ -52,7 +52,7 @@ func TestSurvivorsAgreeAfterAnyHistory(t *testing.T) {
 }
 
 // free returns the address of a member that is gone, else a new one.
-func (w *world) free(live []*Pool) netip.AddrPort {
+func (w *simNetwork) free(live []*Pool) netip.AddrPort {
 	taken := addrs(live)
 	for _, p := range w.pools {
 		if a := p.Self().Gossip; !slices.Contains(taken, a) {

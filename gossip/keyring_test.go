@@ -46,7 +46,7 @@ func ask(t *testing.T, p *Pool, q KeyQuery, want int) []KeyAnswer {
 
 func TestAKeyIsRotatedUnderLoadAndNoMemberIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 60)
+		w := newSimNetwork(t, 60)
 		old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 		key, pub := newKey(1)
 		const n = 6
@@ -61,8 +61,8 @@ func TestAKeyIsRotatedUnderLoadAndNoMemberIsLost(t *testing.T) {
 			ups = append(ups, w.open(Options{Keys: [][]byte{old}, KeyFile: files[i], EDSKeys: keysOf(pub), Seeds: seedOf(server)}))
 		}
 		for _, u := range ups {
-			sees(t, server, u.Self().ID, is(fleet.Alive))
-			sees(t, u, server.Self().ID, is(fleet.Alive))
+			awaitMember(t, server, u.Self().ID, hasLiveness(fleet.Alive))
+			awaitMember(t, u, server.Self().ID, hasLiveness(fleet.Alive))
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -106,7 +106,7 @@ func TestAKeyIsRotatedUnderLoadAndNoMemberIsLost(t *testing.T) {
 			t.Errorf("the file's mode: %v, %v", info.Mode(), err)
 		}
 		late := w.open(Options{Keys: [][]byte{next}, EDSKeys: keysOf(pub), Seeds: seedOf(server)})
-		sees(t, server, late.Self().ID, is(fleet.Alive))
+		awaitMember(t, server, late.Self().ID, hasLiveness(fleet.Alive))
 	})
 }
 
@@ -142,8 +142,8 @@ func TestOnlyAnEDSServerAsksForKeys(t *testing.T) {
 	} {
 		p := open(t, Options{Keys: [][]byte{old}, EDSKeys: c.trust})
 		thief := open(t, Options{Member: c.member, Keys: [][]byte{old}, SigningKey: c.key, Seeds: seedOf(p)})
-		sees(t, thief, p.Self().ID, is(fleet.Alive))
-		sees(t, p, thief.Self().ID, is(fleet.Alive))
+		awaitMember(t, thief, p.Self().ID, hasLiveness(fleet.Alive))
+		awaitMember(t, p, thief.Self().ID, hasLiveness(fleet.Alive))
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		if answers := thief.AskKeys(ctx, KeyQuery{Op: ListKeys}); len(answers) != 1 {
 			t.Errorf("%s is answered: %+v", name, answers)
@@ -231,8 +231,8 @@ func TestEDSServerThatWasDownLearnsOfARemovedKey(t *testing.T) {
 	old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 	server := open(t, Options{Member: edsMember(), Keys: [][]byte{next, old}})
 	other := open(t, Options{Member: edsMember(), Keys: [][]byte{next, old}, Seeds: seedOf(server)})
-	sees(t, server, other.Self().ID, is(fleet.Alive))
-	sees(t, other, server.Self().ID, is(fleet.Alive))
+	awaitMember(t, server, other.Self().ID, hasLiveness(fleet.Alive))
+	awaitMember(t, other, server.Self().ID, hasLiveness(fleet.Alive))
 	ask(t, server, KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(old)}, 2)
 	for _, p := range []*Pool{server, other} {
 		<-p.KeyRemoved()
@@ -246,7 +246,7 @@ func TestEDSServerThatWasDownLearnsOfARemovedKey(t *testing.T) {
 
 func TestARemovalIsRepeatedUntilTheServerAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 		server := w.open(Options{Member: edsMember(), Keys: [][]byte{next, old}})
 		ask(t, server, KeyQuery{Op: RemoveKey, Fingerprint: FingerprintOf(old)}, 1)

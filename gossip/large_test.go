@@ -21,7 +21,7 @@ import (
 func TestNineOfFiftyKilledAtOnceAreSeenDeadByAll(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		pools := w.fleet(50)
 		joined := w.within(30*time.Second, "all 50 see each other", all(pools, fleet.Alive, 50))
 		for _, p := range pools[41:] {
@@ -38,7 +38,7 @@ func TestNineOfFiftyKilledAtOnceAreSeenDeadByAll(t *testing.T) {
 func TestWhoLeavesALargePoolHasLeftForAll(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 2)
+		w := newSimNetwork(t, 2)
 		pools := w.fleet(25)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 25))
 		for _, p := range pools[22:] {
@@ -53,7 +53,7 @@ func TestWhoLeavesALargePoolHasLeftForAll(t *testing.T) {
 func TestAMemberThatHasMissedTheGossipOfADrainKnowsALeaveFromADeath(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 2)
+		w := newSimNetwork(t, 2)
 		pools := w.fleet(6)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 6))
 		missed := addrs(pools[1:2])
@@ -69,7 +69,7 @@ func TestAnUpstreamLeavesAtOnceAndAllKnowThatItHasLeft(t *testing.T) {
 	for name, keys := range map[string][][]byte{"plain": nil, "encrypted": {make([]byte, 32)}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 30)
+				w := newSimNetwork(t, 30)
 				eds, ups := w.served(2, 12, Options{Keys: keys})
 				for _, p := range ups[:3] { // as in a rolling restart
 					if took := leaves(t, p); took > atOnce {
@@ -95,7 +95,7 @@ func TestALeaveThatIsAcknowledgedIsKnownToEachEDSServer(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, seed)
+				w := newSimNetwork(t, seed)
 				rnd := rand.New(rand.NewPCG(seed, seed))
 				eds, ups := w.served(1+rnd.IntN(3), 2+rnd.IntN(8), Options{})
 				for _, p := range slices.Concat(eds, ups) {
@@ -125,7 +125,7 @@ func TestALeaveThatIsAcknowledgedIsKnownToEachEDSServer(t *testing.T) {
 func TestPingGetsThroughALossOfThirtyPercent(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 21)
+		w := newSimNetwork(t, 21)
 		p, q := w.open(Options{}), w.open(Options{})
 		w.net.Loss(p.Self().Gossip, 0.3)
 		w.net.Loss(q.Self().Gossip, 0.3)
@@ -147,7 +147,7 @@ func TestTenThousandFakeMembersFindNoRoom(t *testing.T) {
 	const most = 50
 	p := open(t, Options{Bounds: Bounds{MaxMembers: most}})
 	q := open(t, Options{Seeds: seedOf(p)})
-	sees(t, p, q.Self().ID, is(fleet.Alive))
+	awaitMember(t, p, q.Self().ID, hasLiveness(fleet.Alive))
 	meta, err := fleet.Encode(upstreamMember())
 	if err != nil {
 		t.Fatal(err)

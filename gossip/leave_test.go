@@ -13,7 +13,7 @@ import (
 // As when the containers of a machine are stopped together.
 func TestMembersThatLeaveAtOnceDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 5)
+		w := newSimNetwork(t, 5)
 		pools := w.fleet(2)
 		w.within(30*time.Second, "they see each other", all(pools, fleet.Alive, 2))
 		var leaving sync.WaitGroup
@@ -35,7 +35,7 @@ func TestMembersThatLeaveAtOnceDoNotWaitForEachOther(t *testing.T) {
 // The message of leaving reaches no member, which is no reason to report a failed stop.
 func TestAMemberLeavesWithoutAnErrorWhenNoOtherHearsOfIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 6)
+		w := newSimNetwork(t, 6)
 		pools := w.fleet(3)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -51,7 +51,7 @@ func TestAMemberLeavesWithoutAnErrorWhenNoOtherHearsOfIt(t *testing.T) {
 
 func TestLeaveHurriesOnceItsContextIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 3)
+		w := newSimNetwork(t, 3)
 		pools := w.fleet(3)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		ctx, cancel := context.WithCancel(t.Context())

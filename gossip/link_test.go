@@ -18,15 +18,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/link"
 )
 
-// linked starts an EDS server and an upstream, and links them.
-func linked(t *testing.T, of Options) (server, member *Pool, l *Link) {
+// openLink starts an EDS server and an upstream, and links them.
+func openLink(t *testing.T, of Options) (server, member *Pool, l *Link) {
 	t.Helper()
 	of.Member = edsMember()
 	server = open(t, of)
 	of.Member, of.SigningKey, of.Seeds = upstreamMember(), nil, seedOf(server)
 	member = open(t, of)
-	sees(t, member, server.Self().ID, is(fleet.Alive))
-	m := sees(t, server, member.Self().ID, is(fleet.Alive))
+	awaitMember(t, member, server.Self().ID, hasLiveness(fleet.Alive))
+	m := awaitMember(t, server, member.Self().ID, hasLiveness(fleet.Alive))
 	var err error
 	eventually(t, func() bool { // a busy machine answers the offer too late
 		l, err = server.Link(t.Context(), &m)
@@ -61,7 +61,7 @@ func TestLinkReportsAndCarriesAnnouncements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server, member, l := linked(t, opts)
+			server, member, l := openLink(t, opts)
 			if r := report(t, l); r != (Report{Revision: 1, Health: fleet.Healthy}) {
 				t.Errorf("it reports %+v", r)
 			}
@@ -75,7 +75,7 @@ func TestLinkReportsAndCarriesAnnouncements(t *testing.T) {
 			}
 			// The word goes ahead of the report on the same stream, or soon after.
 			go l.Read()
-			sees(t, server, m.ID, func(m fleet.Member) bool { return m.Endpoint.Health == fleet.Unhealthy })
+			awaitMember(t, server, m.ID, func(m fleet.Member) bool { return m.Endpoint.Health == fleet.Unhealthy })
 		})
 	}
 }
@@ -86,15 +86,15 @@ const linkEnded = "link from an EDS server closed"
 func TestBothEndsNoticeThatALinkEnds(t *testing.T) {
 	t.Run("server", func(t *testing.T) {
 		t.Parallel()
-		log := newBook(slog.LevelDebug)
-		server, _, l := linked(t, Options{Logger: log.logger()})
+		log := newLogRecorder(slog.LevelDebug)
+		server, _, l := openLink(t, Options{Logger: log.logger()})
 		at := server.Self()
 		l.Close()
 		log.wait(t, linkEnded, at.ID.String(), at.Gossip.String())
 	})
 	t.Run("member", func(t *testing.T) {
 		t.Parallel()
-		server, member, l := linked(t, Options{})
+		server, member, l := openLink(t, Options{})
 		m, _ := find(server, member.Self().ID)
 		go member.Close()
 		if _, err := l.Read(); err == nil {
@@ -110,8 +110,8 @@ func TestBothEndsNoticeThatALinkEnds(t *testing.T) {
 // A server that links again, since its own end broke, is not lost by that.
 func TestANewLinkTakesThePlaceOfAnOldOne(t *testing.T) {
 	t.Parallel()
-	log := newBook(slog.LevelDebug)
-	server, member, old := linked(t, Options{Logger: log.logger()})
+	log := newLogRecorder(slog.LevelDebug)
+	server, member, old := openLink(t, Options{Logger: log.logger()})
 	m, _ := find(server, member.Self().ID)
 	l, err := server.Link(t.Context(), &m)
 	if err != nil {
@@ -131,7 +131,7 @@ func TestANewLinkTakesThePlaceOfAnOldOne(t *testing.T) {
 // cannot hear of it until it lets the link in.
 func TestAServerThatIsHeldForDeadGetsALink(t *testing.T) {
 	t.Parallel()
-	server, member, old := linked(t, Options{})
+	server, member, old := openLink(t, Options{})
 	old.Close()
 	at, _ := find(member, server.Self().ID)
 	m, _ := find(server, member.Self().ID)
@@ -156,8 +156,8 @@ func TestOnlyEDSServersGetLinks(t *testing.T) {
 	t.Parallel()
 	p := open(t, Options{})
 	q := open(t, Options{Seeds: seedOf(p)})
-	sees(t, p, q.Self().ID, is(fleet.Alive))
-	m := sees(t, q, p.Self().ID, is(fleet.Alive))
+	awaitMember(t, p, q.Self().ID, hasLiveness(fleet.Alive))
+	m := awaitMember(t, q, p.Self().ID, hasLiveness(fleet.Alive))
 	if l, err := q.Link(t.Context(), &m); err == nil {
 		l.Close()
 		t.Error("an upstream has a link to another one")
@@ -188,7 +188,7 @@ func TestAMemberThatDoesNotAnswerTheOfferIsNotDialed(t *testing.T) {
 func TestLinksWorkThroughARotationOfKeys(t *testing.T) {
 	t.Parallel()
 	a, b := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
-	server, member, _ := linked(t, Options{Keys: [][]byte{a}})
+	server, member, _ := openLink(t, Options{Keys: [][]byte{a}})
 	m, _ := find(server, member.Self().ID)
 	for i, step := range []func(*Pool) error{
 		func(p *Pool) error { return p.keyring.ring.AddKey(b) },
@@ -213,7 +213,7 @@ func TestLinksWorkThroughARotationOfKeys(t *testing.T) {
 // must not keep the others out.
 func TestStrangersConnectionsAreBounded(t *testing.T) {
 	t.Parallel()
-	server, member, _ := linked(t, Options{Bounds: Bounds{MaxConnections: 40}})
+	server, member, _ := openLink(t, Options{Bounds: Bounds{MaxConnections: 40}})
 	m, _ := find(server, member.Self().ID)
 	addr := m.Gossip.String()
 	const most = 40

@@ -16,7 +16,7 @@ import (
 )
 
 // openNamed starts a member whose seeds are looked up by lookup.
-func (w *world) openNamed(lookup lookupFunc, seeds ...string) *Pool {
+func (w *simNetwork) openNamed(lookup lookupFunc, seeds ...string) *Pool {
 	w.t.Helper()
 	bind := w.addr()
 	p, err := start(Options{Member: upstreamMember(), Bind: bind, Seeds: seeds, Transport: w.net.Transport(bind), Logger: w.book.logger()}, lookup)
@@ -30,7 +30,7 @@ func (w *world) openNamed(lookup lookupFunc, seeds ...string) *Pool {
 // Go's resolver asks the second nameserver after the first one was silent for 5 s.
 func TestSlowLookupStillFindsTheSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 21)
+		w := newSimNetwork(t, 21)
 		a := w.open(Options{})
 		p := w.openNamed(func(ctx context.Context, _ string) ([]netip.Addr, error) {
 			select {
@@ -49,7 +49,7 @@ func TestSlowLookupStillFindsTheSeed(t *testing.T) {
 
 func TestLookupThatHangsDelaysNoOtherSeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 22)
+		w := newSimNetwork(t, 22)
 		a, b := w.open(Options{}), w.open(Options{})
 		var hanging, most atomic.Int32
 		p := w.openNamed(func(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -77,7 +77,7 @@ func TestLookupThatHangsDelaysNoOtherSeed(t *testing.T) {
 // Some nameservers answer with a few of many addresses, picked at random.
 func TestNameThatResolvesDifferentlyEachTimeIsLookedUpOnceARound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 24)
+		w := newSimNetwork(t, 24)
 		a, b := w.open(Options{}), w.open(Options{})
 		var lookups atomic.Int64
 		p := w.openNamed(func(context.Context, string) ([]netip.Addr, error) {
@@ -141,7 +141,7 @@ func TestAddressesOutliveNameserversButNotNames(t *testing.T) {
 // A name may get its address later, and only some of its addresses may be of use.
 func TestNamesOfSeedsOnOtherMachinesAreReportedByAMemberOnLoopback(t *testing.T) {
 	t.Parallel()
-	a, log := open(t, Options{}), newBook(slog.LevelInfo)
+	a, log := open(t, Options{}), newLogRecorder(slog.LevelInfo)
 	at := a.Self().Gossip
 	p, err := start(Options{
 		Member: upstreamMember(), Bind: loopback, Logger: log.logger(),
@@ -157,5 +157,5 @@ func TestNamesOfSeedsOnOtherMachinesAreReportedByAMemberOnLoopback(t *testing.T)
 	}
 	t.Cleanup(func() { _ = p.Close() })
 	log.wait(t, "level=WARN", "far.example", "it is on another machine")
-	sees(t, p, a.Self().ID, is(fleet.Alive))
+	awaitMember(t, p, a.Self().ID, hasLiveness(fleet.Alive))
 }

@@ -20,7 +20,7 @@ import (
 
 func TestPingIsAnsweredByTheMemberItIsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 19)
+		w := newSimNetwork(t, 19)
 		p, q := w.open(Options{}), w.open(Options{}) // they have not met, and need not
 		if !p.Ping(t.Context(), q.id, q.Self().Gossip) {
 			t.Error("a member does not answer")
@@ -42,7 +42,7 @@ func TestPingIsAnsweredByTheMemberItIsFor(t *testing.T) {
 
 func TestPingWaitsForTheProbeTimeoutOrItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 20)
+		w := newSimNetwork(t, 20)
 		for _, profile := range []Profile{LAN, WAN, Fast} {
 			p := w.open(Options{Profile: profile})
 			start := time.Now()
@@ -68,7 +68,7 @@ func TestPingWaitsForTheProbeTimeoutOrItsContext(t *testing.T) {
 }
 
 // spoof has an outsider tell each of pools that victim is dead.
-func (w *world) spoof(victim uuid.UUID, incarnation uint32, pools ...*Pool) {
+func (w *simNetwork) spoof(victim uuid.UUID, incarnation uint32, pools ...*Pool) {
 	stranger := w.net.Transport(w.addr())
 	for _, p := range pools {
 		packet := swimwire.Death(DefaultFleet, victim.String(), uuid.NewString(), incarnation)
@@ -89,7 +89,7 @@ func signalled(c <-chan struct{}) bool {
 
 func TestAMemberIsToldThatItIsMissingAndIsBackWhenAnnouncedAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 22)
+		w := newSimNetwork(t, 22)
 		pools := w.fleet(3)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		observer, victim := pools[0], pools[1]
@@ -120,7 +120,7 @@ func TestAMemberIsToldThatItIsMissingAndIsBackWhenAnnouncedAnew(t *testing.T) {
 // All packets are lost, so that the member cannot object to its death.
 func TestServerLearnsThatAMemberDrainsWhichItHoldsForDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 24)
+		w := newSimNetwork(t, 24)
 		eds := w.open(Options{Member: edsMember()})
 		member := w.open(Options{Seeds: seedOf(eds)})
 		w.within(time.Second, "they meet", func() bool { return count(eds, fleet.Alive) == 2 && count(member, fleet.Alive) == 2 })
@@ -144,7 +144,7 @@ func TestServerLearnsThatAMemberDrainsWhichItHoldsForDead(t *testing.T) {
 
 func TestADeathOfTheHighestIncarnationNeedsANewID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 23)
+		w := newSimNetwork(t, 23)
 		pools := w.fleet(4)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 4))
 		rest, victim := pools[:3], pools[3]
@@ -188,7 +188,7 @@ func TestTellMissingSaysWhyItCannotTell(t *testing.T) {
 
 func TestMessagesForOthersAndUnknownOnesAreIgnored(t *testing.T) {
 	t.Parallel()
-	log := newBook(slog.LevelDebug)
+	log := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Logger: log.logger()})
 	for _, m := range [][]byte{
 		{}, {0}, {99, 1, 2, 3}, {byte(message.Missing)}, bytes.Repeat([]byte{byte(message.Missing)}, 100), bytes.Repeat([]byte{7}, 5000),
@@ -218,7 +218,7 @@ func FuzzMessage(f *testing.F) {
 // A member that is held for dead is to know whether a new id would be believed.
 func TestHeardIsWhetherPacketsReachTheServersAndTheAccuser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember()})
 		accuser := w.open(Options{Member: edsMember(), Seeds: seedOf(server)})
 		member := w.open(Options{Seeds: seedOf(server)})

@@ -41,12 +41,12 @@ func TestTheModelSaysWhatRealMembersDo(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Run(text, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { compare(newCrowd(t, n), n) })
+			synctest.Test(t, func(t *testing.T) { compare(newChurnPool(t, n), n) })
 		})
 	}
 }
 
-func compare(c *crowd, n int) {
+func compare(c *churnPool, n int) {
 	t := c.w.t
 	c.w.within(2*time.Minute, "all see each other", c.agree)
 	time.Sleep(10*time.Second + time.Duration(n)*time.Second/5) // each join is said as often as it should be
@@ -77,7 +77,7 @@ func compare(c *crowd, n int) {
 		_ = victim.Close()
 		crash = append(crash, c.follow(victim.id, func(m fleet.Member) bool { return m.Liveness == fleet.Dead }))
 		c.join()
-		join = append(join, c.follow(c.live[n-1].id, is(fleet.Alive)))
+		join = append(join, c.follow(c.live[n-1].id, hasLiveness(fleet.Alive)))
 	}
 	c.times("a change", change, model.Median(o, modelRuns, model.Change))
 	c.times("a join", join, model.Median(o, modelRuns, model.Join))
@@ -90,7 +90,7 @@ func announceAnew(m fleet.Member) fleet.Member {
 }
 
 // follow waits until all know of a member what is wanted, and a while longer.
-func (c *crowd) follow(id uuid.UUID, want func(fleet.Member) bool) model.Times {
+func (c *churnPool) follow(id uuid.UUID, want func(fleet.Member) bool) model.Times {
 	var times model.Times
 	start, n := time.Now(), len(c.live)
 	name := id.String()
@@ -128,7 +128,7 @@ func (p *Pool) knows(name string, want func(fleet.Member) bool) bool {
 	return r != nil && want(*r.Member)
 }
 
-func (c *crowd) times(what string, real []model.Times, modelled model.Times) {
+func (c *churnPool) times(what string, real []model.Times, modelled model.Times) {
 	for _, f := range []struct {
 		name string
 		of   func(model.Times) time.Duration
@@ -148,7 +148,7 @@ func (c *crowd) times(what string, real []model.Times, modelled model.Times) {
 
 // near prints a figure beside the model's, and fails if they are further apart than
 // the share of the larger one and the slack.
-func (c *crowd) near(what string, real, modelled, share float64) {
+func (c *churnPool) near(what string, real, modelled, share float64) {
 	c.w.t.Logf("%4d members: %-28s real %8.2f  model %8.2f  %+3.0f %%", len(c.live), what, real, modelled, 100*(modelled/real-1))
 	if d := modelled - real; max(d, -d) > share*max(real, modelled)+slack {
 		c.w.t.Errorf("%s: %.2f, the model says %.2f", what, real, modelled)

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// begun returns the pool of an EDS server that has not joined.
-func begun(t *testing.T, seeds ...*Pool) *Pool {
+// openUnjoined returns the pool of an EDS server that has not joined.
+func openUnjoined(t *testing.T, seeds ...*Pool) *Pool {
 	t.Helper()
 	p, err := Open(Options{
 		Member: fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion},
@@ -27,20 +27,20 @@ func begun(t *testing.T, seeds ...*Pool) *Pool {
 
 func TestAnOpenPoolTriesItsSeedsAndAnswersOnceItJoins(t *testing.T) {
 	t.Parallel()
-	q := answering(t, nil)
-	p := begun(t, q)
+	q := startAnsweringServer(t, nil)
+	p := openUnjoined(t, q)
 	select {
 	case <-p.Joined():
 		t.Error("it has joined already")
 	case <-time.After(100 * time.Millisecond):
 	}
 	p.Join(nil, echo)
-	to := sees(t, q, p.id, is(fleet.Alive))
-	sees(t, p, q.id, is(fleet.Alive))
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
 	if got, err := q.Ask(t.Context(), &to, []byte("a")); err != nil || string(got) != "re: a" {
 		t.Errorf("it answers %q, %v", got, err)
 	}
-	if err := begun(t, q).Leave(t.Context()); err != nil { // as after a failed start
+	if err := openUnjoined(t, q).Leave(t.Context()); err != nil { // as after a failed start
 		t.Errorf("leave without joining: %v", err)
 	}
 }
@@ -48,12 +48,12 @@ func TestAnOpenPoolTriesItsSeedsAndAnswersOnceItJoins(t *testing.T) {
 // A member tells an EDS server that it is alive until that is back in the pool, which may be before it joins.
 func TestAnOpenPoolHearsMembersBeforeItJoins(t *testing.T) {
 	t.Parallel()
-	p, q := begun(t), answering(t, echo)
+	p, q := openUnjoined(t), startAnsweringServer(t, echo)
 	if err := q.sendStillAlive(p.Self().Gossip); err != nil {
 		t.Fatal(err)
 	}
-	sees(t, p, q.id, is(fleet.Alive))
-	to := sees(t, q, p.id, is(fleet.Alive))
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := q.Ask(ctx, &to, nil); err == nil {

@@ -39,7 +39,7 @@ func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
 				t.Run(c.name+"/"+lasts.String()+"/"+string(profile), func(t *testing.T) {
 					t.Parallel()
 					synctest.Test(t, func(t *testing.T) {
-						w := newWorld(t, 30)
+						w := newSimNetwork(t, 30)
 						pools := w.pool(profile, n, c.seeds)
 						w.within(time.Minute, "all see each other", all(pools, fleet.Alive, n))
 						cut := pools[c.cut[0] : c.cut[0]+len(c.cut)]
@@ -60,7 +60,7 @@ func TestEveryMemberSeesTheFullPoolAgainAfterAPartition(t *testing.T) {
 
 // pool starts n members, all of which have those numbered seeds for seeds; without
 // any they remember those that started before.
-func (w *world) pool(profile Profile, n int, seeds []int) []*Pool {
+func (w *simNetwork) pool(profile Profile, n int, seeds []int) []*Pool {
 	binds := make([]string, n)
 	opts := make([]Options, n)
 	for i := range n {
@@ -95,7 +95,7 @@ func TestAPartitionHealsWithoutSeeds(t *testing.T) {
 	for _, lasts := range []time.Duration{2 * time.Second, time.Minute, 10 * time.Minute} {
 		t.Run(lasts.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 4)
+				w := newSimNetwork(t, 4)
 				pools := w.fleet(7)
 				w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 7))
 				lost := pools[4:] // the seed stays on the other side, but is not needed

@@ -20,8 +20,8 @@ func TestMembersFindEachOtherThroughASeed(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	b := open(t, Options{Seeds: seedOf(a)})
-	sees(t, a, b.Self().ID, is(fleet.Alive))
-	got := sees(t, b, a.Self().ID, is(fleet.Alive))
+	awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Alive))
+	got := awaitMember(t, b, a.Self().ID, hasLiveness(fleet.Alive))
 	want := a.Self()
 	got.Since, want.Since = time.Time{}, time.Time{}
 	if got.Gossip != want.Gossip || got.Service != "myservice" || got.Endpoint.Addr != want.Endpoint.Addr || !got.Started.Equal(want.Started) {
@@ -65,21 +65,21 @@ func TestAnAnnouncementReachesTheOthers(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	b := open(t, Options{Seeds: seedOf(a)})
-	before := sees(t, a, b.Self().ID, is(fleet.Alive))
+	before := awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Alive))
 	m := b.Self()
 	m.Endpoint.Weight = 50
 	revision, err := b.Announce(m)
 	if err != nil {
 		t.Fatal(err)
 	}
-	after := sees(t, a, m.ID, func(m fleet.Member) bool { return m.Endpoint.Weight == 50 })
+	after := awaitMember(t, a, m.ID, func(m fleet.Member) bool { return m.Endpoint.Weight == 50 })
 	if after.Revision != revision || revision <= before.Revision {
 		t.Errorf("revision %d was seen, want %d, which is above %d", after.Revision, revision, before.Revision)
 	}
 	if !after.Since.After(before.Since) {
 		t.Errorf("since is %s, which is not after %s", after.Since, before.Since)
 	}
-	sees(t, b, m.ID, func(m fleet.Member) bool { return m.Endpoint.Weight == 50 })
+	awaitMember(t, b, m.ID, func(m fleet.Member) bool { return m.Endpoint.Weight == 50 })
 	if again, err := b.Announce(m); err != nil || again != revision {
 		t.Errorf("the same again is revision %d, %v, want %d", again, err, revision)
 	}
@@ -88,7 +88,7 @@ func TestAnAnnouncementReachesTheOthers(t *testing.T) {
 	if err != nil || again <= revision {
 		t.Errorf("the same with a higher revision is revision %d, %v, want one above %d", again, err, revision)
 	}
-	sees(t, a, m.ID, func(m fleet.Member) bool { return m.Revision == again })
+	awaitMember(t, a, m.ID, func(m fleet.Member) bool { return m.Revision == again })
 }
 
 func TestAnnounceRefusesWhatCannotBeAnnounced(t *testing.T) {
@@ -113,12 +113,12 @@ func TestAMemberThatLeavesHasLeft(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	b := open(t, Options{Seeds: seedOf(a)})
-	sees(t, a, b.Self().ID, is(fleet.Alive))
-	sees(t, b, a.Self().ID, is(fleet.Alive))
+	awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Alive))
+	awaitMember(t, b, a.Self().ID, hasLiveness(fleet.Alive))
 	if err := b.Leave(t.Context()); err != nil {
 		t.Error(err)
 	}
-	sees(t, a, b.Self().ID, func(m fleet.Member) bool { // a has been told, and may not have read it
+	awaitMember(t, a, b.Self().ID, func(m fleet.Member) bool { // a has been told, and may not have read it
 		if m.Liveness == fleet.Dead {
 			t.Error("a member that leaves is taken for dead")
 		}
@@ -141,11 +141,11 @@ func TestAMemberThatGoesWithoutAWordIsDead(t *testing.T) {
 	t.Parallel()
 	a := open(t, Options{})
 	b := open(t, Options{Seeds: seedOf(a)})
-	sees(t, a, b.Self().ID, is(fleet.Alive))
+	awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Alive))
 	if err := errors.Join(b.Close(), b.Close()); err != nil {
 		t.Error(err)
 	}
-	sees(t, a, b.Self().ID, is(fleet.Dead))
+	awaitMember(t, a, b.Self().ID, hasLiveness(fleet.Dead))
 }
 
 func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
@@ -155,11 +155,11 @@ func TestSeedsThatAreAwayAreJoinedWhenTheyCome(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr := netip.MustParseAddrPort(localfleet.LoopbackAddr(port))
-	log := newBook(slog.LevelDebug)
+	log := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Seeds: []string{addr.String()}, Logger: log.logger()})
 	log.wait(t, "level=WARN", addr.String(), "connection refused")
 	late := open(t, Options{Bind: addr})
-	sees(t, p, late.Self().ID, is(fleet.Alive))
+	awaitMember(t, p, late.Self().ID, hasLiveness(fleet.Alive))
 	log.wait(t, "level=INFO", "joined the pool", addr.String())
 	if warnings := log.grep("level=WARN", "still trying"); len(warnings) != 1 {
 		t.Errorf("the absent seed was warned of %d times, want once:\n%s", len(warnings), strings.Join(warnings, ""))
@@ -171,7 +171,7 @@ func TestAHostNameIsASeed(t *testing.T) {
 	a := open(t, Options{})
 	_, port, _ := net.SplitHostPort(a.Self().Gossip.String())
 	b := open(t, Options{Seeds: []string{net.JoinHostPort("localhost", port)}})
-	sees(t, b, a.Self().ID, is(fleet.Alive))
+	awaitMember(t, b, a.Self().ID, hasLiveness(fleet.Alive))
 }
 
 func TestAnAddressThatCannotBeHadIsNamed(t *testing.T) {

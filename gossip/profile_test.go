@@ -44,7 +44,7 @@ func TestNoProfileKillsAnybodyForABadNetwork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 6)
+				w := newSimNetwork(t, 6)
 				pools := w.pool(c.profile, n, []int{0})
 				for _, a := range addrs(pools) {
 					w.net.Loss(a, c.loss)

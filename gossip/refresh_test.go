@@ -12,7 +12,7 @@ import (
 
 func TestRefreshBringsWhatAMemberHasMissed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 6)
+		w := newSimNetwork(t, 6)
 		server := fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Version: fleet.FormatVersion, Started: time.Now()}
 		paused := w.open(Options{Member: server})
 		asked := time.Now()

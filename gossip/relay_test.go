@@ -15,7 +15,7 @@ import (
 
 func TestFreshReportsOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember()})
 		relay, q := w.open(Options{Seeds: seedOf(server)}), w.open(Options{Seeds: seedOf(server)})
 		w.within(10*time.Second, "all see each other", all(w.pools, fleet.Alive, 3))

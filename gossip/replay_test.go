@@ -16,23 +16,23 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
-// taped is three members with a gossip key, of which what the last one sends is kept,
+// recordedNetwork is three members with a gossip key, of which what the last one sends is kept,
 // and an outsider without a key.
-type taped struct {
+type recordedNetwork struct {
 	*testing.T
 	pools    []*Pool // the last one is recorded
 	tape     *memnet.Tape
 	stranger memberlist.Transport
 }
 
-func playTape(t *testing.T, f func(*taped)) {
+func playTape(t *testing.T, f func(*recordedNetwork)) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // the race detector of Go 1.26 crashes in bubbles with many timers
 	synctest.Test(t, func(t *testing.T) {
 		network, keys := memnet.New(1), [][]byte{bytes.Repeat([]byte{1}, 32)}
 		at := func(n byte) netip.AddrPort {
 			return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, n}), DefaultPort)
 		}
-		w := &taped{T: t, stranger: network.Transport(at(9)), tape: memnet.NewTape(network.Transport(at(3)))}
+		w := &recordedNetwork{T: t, stranger: network.Transport(at(9)), tape: memnet.NewTape(network.Transport(at(3)))}
 		for i, transport := range []memberlist.Transport{network.Transport(at(1)), network.Transport(at(2)), w.tape} {
 			member := upstreamMember()
 			if i == 0 {
@@ -61,9 +61,9 @@ func playTape(t *testing.T, f func(*taped)) {
 	})
 }
 
-func (w *taped) last() *Pool { return w.pools[len(w.pools)-1] }
+func (w *recordedNetwork) last() *Pool { return w.pools[len(w.pools)-1] }
 
-func (w *taped) replay() {
+func (w *recordedNetwork) replay() {
 	w.Helper()
 	if packets, streams := w.tape.Replay(w.stranger); packets == 0 || streams == 0 {
 		w.Fatalf("%d packets and %d streams were recorded", packets, streams)
@@ -71,7 +71,7 @@ func (w *taped) replay() {
 }
 
 // seen is the recorded member as another one has it.
-func (w *taped) seen(by *Pool) fleet.Member {
+func (w *recordedNetwork) seen(by *Pool) fleet.Member {
 	w.Helper()
 	m, ok := find(by, w.last().id)
 	if !ok {
@@ -81,7 +81,7 @@ func (w *taped) seen(by *Pool) fleet.Member {
 }
 
 func TestAReplayChangesNothingOfAMemberThatIsThere(t *testing.T) {
-	playTape(t, func(w *taped) {
+	playTape(t, func(w *recordedNetwork) {
 		var before []fleet.Member
 		for _, p := range w.pools[:2] {
 			before = append(before, w.seen(p))
@@ -97,7 +97,7 @@ func TestAReplayChangesNothingOfAMemberThatIsThere(t *testing.T) {
 }
 
 func TestAReplayBringsNobodyBackWhoLeft(t *testing.T) {
-	playTape(t, func(w *taped) {
+	playTape(t, func(w *recordedNetwork) {
 		w.tape.Stop() // its last words are what an attacker leaves out
 		if err := w.last().Leave(w.Context()); err != nil {
 			w.Fatal(err)

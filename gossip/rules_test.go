@@ -128,7 +128,7 @@ func TestMemberlistsLevelsAreKept(t *testing.T) {
 
 func TestAFloodOfLinesIsLoggedAtDebug(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		book := newBook(slog.LevelDebug)
+		book := newLogRecorder(slog.LevelDebug)
 		out := newMemberlistLogger(book.logger(), newLogThrottle(), nil)
 		for port := range 1000 {
 			out.Printf("[ERR] memberlist: Decrypt packet failed: No installed keys could decrypt the message from=10.0.0.1:%d", port)
@@ -150,7 +150,7 @@ func TestAFloodOfLinesIsLoggedAtDebug(t *testing.T) {
 }
 
 func TestAnOrderlyEndLogsNoError(t *testing.T) {
-	book := newBook(slog.LevelDebug)
+	book := newLogRecorder(slog.LevelDebug)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := (&net.Dialer{}).DialContext(ctx, "tcp", "127.0.0.1:1")
@@ -161,7 +161,7 @@ func TestAnOrderlyEndLogsNoError(t *testing.T) {
 }
 
 func TestThatAMemberThatLeavesIsSilentIsNoNews(t *testing.T) {
-	book := newBook(slog.LevelDebug)
+	book := newLogRecorder(slog.LevelDebug)
 	out := newMemberlistLogger(book.logger(), newLogThrottle(), func(name string) bool { return name == "leaver" })
 	for _, name := range []string{"leaver", "other"} {
 		out.Printf("[INFO] memberlist: Suspect %s has failed, no acks received", name)

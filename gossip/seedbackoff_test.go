@@ -27,7 +27,7 @@ type virtualAddress struct {
 }
 
 // virtualAddress makes one that members reach which start from now on.
-func (w *world) virtualAddress(behind *Pool) *virtualAddress {
+func (w *simNetwork) virtualAddress(behind *Pool) *virtualAddress {
 	v := &virtualAddress{addr: "10.9.9.9:7946"}
 	v.lead(behind)
 	w.wrap = func(t memberlist.Transport) memberlist.Transport { return throughVirtualAddress{t, v} }
@@ -54,7 +54,7 @@ func (t throughVirtualAddress) DialTimeout(addr string, timeout time.Duration) (
 func TestSeedBehindAVirtualAddressIsLeftAloneOnceThePoolIsWhole(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 23)
+		w := newSimNetwork(t, 23)
 		server := w.open(Options{})
 		lost := w.open(Options{Seeds: seedOf(server)})
 		virtual := w.virtualAddress(server)
@@ -94,7 +94,7 @@ func TestServerBehindAVirtualAddressIsFoundSoonAfterTheLastOne(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 1)
+				w := newSimNetwork(t, 1)
 				server := w.open(Options{Member: edsMember()})
 				virtual := w.virtualAddress(server)
 				var upstreams []*Pool

@@ -32,8 +32,8 @@ func TestAnEDSServerSharesWithAnotherUpToTheBound(t *testing.T) {
 	got := make(chan []byte, 1)
 	p := server(t, got)
 	q := server(t, nil, p)
-	sees(t, p, q.id, is(fleet.Alive))
-	to := sees(t, q, p.id, is(fleet.Alive))
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
+	to := awaitMember(t, q, p.id, hasLiveness(fleet.Alive))
 	for _, size := range []int{0, 1, message.MaxSize, MaxShare} {
 		want := bytes.Repeat([]byte{'x'}, size)
 		if err := q.Share(&to, want); err != nil {
@@ -52,7 +52,7 @@ func TestWhatNoEDSServerSentIsNotTaken(t *testing.T) {
 	got := make(chan []byte, 1)
 	p := server(t, got)
 	q := open(t, Options{Member: upstreamMember(), Seeds: seedOf(p)})
-	sees(t, p, q.id, is(fleet.Alive))
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
 	for who, sender := range map[string]uuid.UUID{"an upstream": q.id, "a stranger": uuid.New(), "the server itself": p.id} {
 		err := p.dispatch(message.Message{Kind: message.Share, Member: p.id, Sender: sender, Body: []byte("x")})
 		if err == nil || !strings.Contains(err.Error(), "only EDS servers") {
@@ -67,7 +67,7 @@ func TestWhatNoEDSServerSentIsNotTaken(t *testing.T) {
 // An EDS server that has just been started shares before it is known: no fault of any member.
 func TestShareOfAnUnknownMemberIsNoWarning(t *testing.T) {
 	t.Parallel()
-	log := newBook(slog.LevelDebug)
+	log := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Logger: log.logger(), Shared: func(*fleet.Member, []byte) { t.Error("it was taken") }})
 	p.receive(message.Message{Kind: message.Share, Member: p.id, Sender: uuid.New(), Body: []byte("x")}.Encode())
 	log.wait(t, "level=DEBUG", "ignored a message from an unknown member")

@@ -33,7 +33,7 @@ const (
 func TestNoEventIsLostInAPoolThatChurns(t *testing.T) {
 	prereq.LongSimulation(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := newCrowd(t, *size)
+		c := newChurnPool(t, *size)
 		c.w.within(2*time.Minute, "all see each other", c.agree)
 		c.say("joining")
 		for range int(churnFor / churnEvery) {
@@ -49,9 +49,9 @@ func TestNoEventIsLostInAPoolThatChurns(t *testing.T) {
 	})
 }
 
-// crowd is a pool of many, and what became of each member.
-type crowd struct {
-	w    *world
+// churnPool is a pool of many, and what became of each member.
+type churnPool struct {
+	w    *simNetwork
 	sent *traffic
 	rnd  *rand.Rand
 	live []*Pool // the observers first
@@ -74,14 +74,14 @@ type mark struct {
 	cpu            time.Duration
 }
 
-func (c *crowd) now() mark {
+func (c *churnPool) now() mark {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r) // cannot fail
 	return mark{time.Now(), c.sent.packets.Load(), c.sent.bytes.Load(), time.Duration(r.Utime.Nano() + r.Stime.Nano())}
 }
 
 // say logs what a member used since the last time.
-func (c *crowd) say(phase string) {
+func (c *churnPool) say(phase string) {
 	now, old := c.now(), c.mark
 	c.mark = now
 	runtime.GC()
@@ -94,8 +94,8 @@ func (c *crowd) say(phase string) {
 		1e3*(now.cpu-old.cpu).Seconds()/seconds, mem.HeapInuse>>10/uint64(n))
 }
 
-func newCrowd(t *testing.T, n int) *crowd {
-	c := &crowd{w: newWorld(t, 50), rnd: rand.New(rand.NewPCG(50, 50)), fate: make(map[uuid.UUID]fleet.Liveness), left: make(chan error, churnFor/churnEvery)}
+func newChurnPool(t *testing.T, n int) *churnPool {
+	c := &churnPool{w: newSimNetwork(t, 50), rnd: rand.New(rand.NewPCG(50, 50)), fate: make(map[uuid.UUID]fleet.Liveness), left: make(chan error, churnFor/churnEvery)}
 	c.sent = c.w.metered()
 	c.mark = c.now()
 	for range n {
@@ -105,7 +105,7 @@ func newCrowd(t *testing.T, n int) *crowd {
 	return c
 }
 
-func (c *crowd) join() {
+func (c *churnPool) join() {
 	m := upstreamMember()
 	if len(c.live) < observers {
 		m = fleet.Member{ID: m.ID, Role: fleet.RoleEDS, Version: m.Version, Started: m.Started}
@@ -117,7 +117,7 @@ func (c *crowd) join() {
 }
 
 // churn has a member join, leave or crash, so that the size of the pool does not change.
-func (c *crowd) churn() {
+func (c *churnPool) churn() {
 	if len(c.live) < *size {
 		c.join()
 		c.listen(c.live[len(c.live)-1].id.String(), slices.Clone(c.live))
@@ -137,12 +137,12 @@ func (c *crowd) churn() {
 }
 
 // listen notes how many of those who were there know of a join soon.
-func (c *crowd) listen(name string, there []*Pool) {
+func (c *churnPool) listen(name string, there []*Pool) {
 	c.wg.Go(func() {
 		time.Sleep(soon)
 		knows := 0
 		for _, p := range there {
-			if p.knows(name, is(fleet.Alive)) {
+			if p.knows(name, hasLiveness(fleet.Alive)) {
 				knows++
 			}
 		}
@@ -153,7 +153,7 @@ func (c *crowd) listen(name string, there []*Pool) {
 }
 
 // prompt fails unless nearly all heard soon of nearly every join.
-func (c *crowd) prompt() {
+func (c *churnPool) prompt() {
 	c.wg.Wait()
 	slices.Sort(c.heard)
 	tenth, median := c.heard[len(c.heard)/10], c.heard[len(c.heard)/2]
@@ -164,12 +164,12 @@ func (c *crowd) prompt() {
 }
 
 // agree reports whether every member sees exactly those alive that are.
-func (c *crowd) agree() bool {
+func (c *churnPool) agree() bool {
 	return !slices.ContainsFunc(c.live, func(p *Pool) bool { return count(p, fleet.Alive) != len(c.live) || !c.knows(p) })
 }
 
 // knows reports whether p sees all alive that are.
-func (c *crowd) knows(p *Pool) bool {
+func (c *churnPool) knows(p *Pool) bool {
 	p.members.mu.Lock()
 	defer p.members.mu.Unlock()
 	return !slices.ContainsFunc(c.live, func(o *Pool) bool {
@@ -179,7 +179,7 @@ func (c *crowd) knows(p *Pool) bool {
 }
 
 // check fails unless each observer has seen each member come, and how it went.
-func (c *crowd) check() {
+func (c *churnPool) check() {
 	unsure := 0
 	for range c.ends {
 		if err := <-c.left; err != nil {

@@ -21,7 +21,7 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 	for _, n := range []int{3, 30} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 1)
+				w := newSimNetwork(t, 1)
 				server := w.open(Options{Member: edsMember()})
 				addr := server.Self().Gossip
 				var members []*Pool
@@ -58,7 +58,7 @@ func TestServerThatIsBackIsToldByEverybody(t *testing.T) {
 // Members that know no other have only themselves to report.
 func TestServerJoinsEveryMemberThatItDoesNotKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember()})
 		addr := server.Self().Gossip
 		for range 20 {
@@ -73,7 +73,7 @@ func TestMemberKnowsACrashedServerForDeadBeforeGossipDoes(t *testing.T) {
 	for _, back := range []bool{false, true} {
 		t.Run(fmt.Sprintf("back at once: %t", back), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, 1)
+				w := newSimNetwork(t, 1)
 				server := w.open(Options{Member: edsMember()})
 				member, other := w.open(Options{Seeds: seedOf(server)}), w.open(Options{Seeds: seedOf(server)})
 				w.within(10*time.Second, "all see each other", all(w.pools, fleet.Alive, 3))
@@ -104,7 +104,7 @@ func TestMemberKnowsACrashedServerForDeadBeforeGossipDoes(t *testing.T) {
 // A firewall, too, ends connections and refuses them.
 func TestServerThatGossipKeepsAliveIsNotDeadForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember()})
 		member := w.open(Options{Seeds: seedOf(server)})
 		w.within(10*time.Second, "both see each other", all(w.pools, fleet.Alive, 2))
@@ -121,7 +121,7 @@ func TestServerThatGossipKeepsAliveIsNotDeadForLong(t *testing.T) {
 
 func TestLostServerIsToldUntilItIsBackAndNotForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		early, late := w.open(Options{}), w.open(Options{})
 		addr := w.addr()
 		early.members.markServerLost(lostServer{id: uuid.New(), gossip: addr})
@@ -148,7 +148,7 @@ func TestNobodyJoinsForAMessageThatItMustNotBelieve(t *testing.T) {
 		return b
 	}
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		server := w.open(Options{Member: edsMember(), Bounds: Bounds{AllowCIDRs: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}}})
 		upstream := w.open(Options{Seeds: seedOf(server)})
 		w.within(time.Second, "both are there", func() bool { return server.members.countOthers() == 1 })
@@ -193,7 +193,7 @@ func (e *earlyCaller) FinalAdvertiseAddr(ip string, port int) (net.IP, int, erro
 
 func TestServerThatIsCalledWhileItStartsJoinsTheCallerLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newSimNetwork(t, 1)
 		member, addr := w.open(Options{}), w.addr()
 		w.wrap = func(t memberlist.Transport) memberlist.Transport {
 			return &earlyCaller{Transport: t, call: func() {

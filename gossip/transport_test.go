@@ -103,7 +103,7 @@ func TestATakenPortIsNamedWithItsOption(t *testing.T) {
 // A peer that connects and leaves without sending, such as a member that is stopped just
 // then, is no stranger of another fleet.
 func TestAStreamWithoutAWordIsNoError(t *testing.T) {
-	lines := newBook(slog.LevelDebug)
+	lines := newLogRecorder(slog.LevelDebug)
 	p := open(t, Options{Member: upstreamMember(), Bind: loopback, Fleet: "blue", Logger: lines.logger()})
 	say := func(what string) {
 		t.Helper()

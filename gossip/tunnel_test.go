@@ -22,8 +22,8 @@ func agentMember() fleet.Member {
 	return fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion}
 }
 
-// tunneling starts an EDS server that serves h on its tunnels, and a member of the pool.
-func tunneling(t *testing.T, of Options, m fleet.Member, h http.Handler) (server, member *Pool) {
+// startTunnelPair starts an EDS server that serves h on its tunnels, and a member of the pool.
+func startTunnelPair(t *testing.T, of Options, m fleet.Member, h http.Handler) (server, member *Pool) {
 	t.Helper()
 	of.Member = edsMember()
 	server = open(t, of)
@@ -33,13 +33,13 @@ func tunneling(t *testing.T, of Options, m fleet.Member, h http.Handler) (server
 	t.Cleanup(func() { web.Close() })
 	of.Member, of.SigningKey, of.Seeds = m, nil, seedOf(server)
 	member = open(t, of)
-	sees(t, member, server.Self().ID, is(fleet.Alive))
-	sees(t, server, member.Self().ID, is(fleet.Alive))
+	awaitMember(t, member, server.Self().ID, hasLiveness(fleet.Alive))
+	awaitMember(t, server, member.Self().ID, hasLiveness(fleet.Alive))
 	return server, member
 }
 
-// through is an HTTP client whose connections are tunnels.
-func through(from, to *Pool) *http.Client {
+// tunnelClient is an HTTP client whose connections are tunnels.
+func tunnelClient(from, to *Pool) *http.Client {
 	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		server := to.Self()
 		return from.Tunnel(ctx, &server)
@@ -57,11 +57,11 @@ func TestAnAgentSpeaksHTTPWithAnEDSServerThroughATunnel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server, agent := tunneling(t, opts, agentMember(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			server, agent := startTunnelPair(t, opts, agentMember(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = fmt.Fprintf(w, "%s\n", r.RemoteAddr)
 				_, _ = io.Copy(w, r.Body)
 			}))
-			c := through(agent, server)
+			c := tunnelClient(agent, server)
 			defer c.CloseIdleConnections()
 			sent := bytes.Repeat([]byte("0123456789"), 50_000)
 			answer, err := c.Post("http://eds/", "", bytes.NewReader(sent))
@@ -82,7 +82,7 @@ func TestAnAgentSpeaksHTTPWithAnEDSServerThroughATunnel(t *testing.T) {
 }
 
 func TestOnlyAnAgentOfThePoolOpensATunnel(t *testing.T) {
-	server, upstream := tunneling(t, Options{}, upstreamMember(), http.NotFoundHandler())
+	server, upstream := startTunnelPair(t, Options{}, upstreamMember(), http.NotFoundHandler())
 	to := server.Self()
 	if c, err := upstream.Tunnel(t.Context(), &to); err == nil {
 		c.Close()
@@ -96,7 +96,7 @@ func TestOnlyAnAgentOfThePoolOpensATunnel(t *testing.T) {
 }
 
 func TestTheLastTunnelOfAnAgentIsTheOneThatCounts(t *testing.T) {
-	server, agent := tunneling(t, Options{}, agentMember(), http.NotFoundHandler())
+	server, agent := startTunnelPair(t, Options{}, agentMember(), http.NotFoundHandler())
 	to := server.Self()
 	first, err := agent.Tunnel(t.Context(), &to)
 	if err != nil {
@@ -117,7 +117,7 @@ func TestTheLastTunnelOfAnAgentIsTheOneThatCounts(t *testing.T) {
 // Who has lost the pool's key keeps no way in.
 func TestTunnelsEndWhenAKeyIsRemoved(t *testing.T) {
 	old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
-	server, agent := tunneling(t, Options{Keys: [][]byte{next, old}}, agentMember(), http.NotFoundHandler())
+	server, agent := startTunnelPair(t, Options{Keys: [][]byte{next, old}}, agentMember(), http.NotFoundHandler())
 	to := server.Self()
 	open := func() net.Conn {
 		t.Helper()
@@ -151,14 +151,14 @@ func TestServerThatStopsAnswersWhatIsUnderWay(t *testing.T) {
 	web.RegisterOnShutdown(func() { close(stops) })
 	go web.Serve(server.Tunnels())
 	agent := open(t, Options{Member: agentMember(), Seeds: seedOf(server)})
-	sees(t, agent, server.Self().ID, is(fleet.Alive))
-	sees(t, server, agent.Self().ID, is(fleet.Alive))
+	awaitMember(t, agent, server.Self().ID, hasLiveness(fleet.Alive))
+	awaitMember(t, server, agent.Self().ID, hasLiveness(fleet.Alive))
 	stopped := make(chan error, 1)
 	go func() {
 		<-asked
 		stopped <- web.Shutdown(t.Context())
 	}()
-	c := through(agent, server)
+	c := tunnelClient(agent, server)
 	defer c.CloseIdleConnections()
 	answer, err := c.Get("http://eds/")
 	if err != nil {

@@ -18,21 +18,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
 )
 
-// world is a pool in virtual time on a network in memory.
-type world struct {
+// simNetwork is a pool in virtual time on a network in memory.
+type simNetwork struct {
 	t     *testing.T
 	net   *memnet.Network
-	book  *book
+	book  *logRecorder
 	pools []*Pool                                         // every one ever started
 	last  int                                             // for addresses
 	wrap  func(memberlist.Transport) memberlist.Transport // of members that start; may be nil
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
+func newSimNetwork(t *testing.T, seed uint64) *simNetwork {
 	// With several processors the race detector of Go 1.26 crashes now and then
 	// where a bubble has many timers; with one it finds the same races.
 	procs := runtime.GOMAXPROCS(1)
-	w := &world{t: t, net: memnet.New(seed), book: newBook(slog.LevelInfo)}
+	w := &simNetwork{t: t, net: memnet.New(seed), book: newLogRecorder(slog.LevelInfo)}
 	t.Cleanup(func() {
 		for _, p := range w.pools {
 			_ = p.Close()
@@ -43,13 +43,13 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-func (w *world) addr() netip.AddrPort {
+func (w *simNetwork) addr() netip.AddrPort {
 	w.last++
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(w.last >> 8), byte(w.last)}), DefaultPort)
 }
 
 // open starts a member at an address of its own.
-func (w *world) open(opts Options) *Pool {
+func (w *simNetwork) open(opts Options) *Pool {
 	if !opts.Bind.IsValid() {
 		opts.Bind = w.addr()
 	}
@@ -63,7 +63,7 @@ func (w *world) open(opts Options) *Pool {
 }
 
 // fleet starts n members, of which all others have the first for a seed.
-func (w *world) fleet(n int) []*Pool {
+func (w *simNetwork) fleet(n int) []*Pool {
 	pools := []*Pool{w.open(Options{})}
 	for range n - 1 {
 		pools = append(pools, w.open(Options{Seeds: seedOf(pools[0])}))
@@ -72,7 +72,7 @@ func (w *world) fleet(n int) []*Pool {
 }
 
 // within fails unless ok becomes true in virtual time, and returns when it did.
-func (w *world) within(limit time.Duration, what string, ok func() bool) time.Duration {
+func (w *simNetwork) within(limit time.Duration, what string, ok func() bool) time.Duration {
 	w.t.Helper()
 	start := time.Now()
 	for !ok() {
@@ -114,7 +114,7 @@ func addrs(pools []*Pool) []netip.AddrPort {
 
 func TestOneMemberCutOffWithoutSeedsComesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 5)
+		w := newSimNetwork(t, 5)
 		pools := w.fleet(5)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 5))
 		w.net.Cut(addrs(pools[:1])...) // the seed itself: it knows no seeds
@@ -126,7 +126,7 @@ func TestOneMemberCutOffWithoutSeedsComesBack(t *testing.T) {
 
 func TestRememberedMembersAreASeedUntilSomebodyWasMet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 7)
+		w := newSimNetwork(t, 7)
 		a := w.open(Options{})
 		absent := w.addr()
 		p := w.open(Options{Remembered: []netip.AddrPort{absent, a.Self().Gossip}})
@@ -142,7 +142,7 @@ func TestRememberedMembersAreASeedUntilSomebodyWasMet(t *testing.T) {
 
 func TestHostNamesAreLookedUpAtEachRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 8)
+		w := newSimNetwork(t, 8)
 		a, b := w.open(Options{}), w.open(Options{})
 		var answer atomic.Pointer[[]netip.Addr]
 		var lookups atomic.Int64
@@ -170,7 +170,7 @@ func TestHostNamesAreLookedUpAtEachRound(t *testing.T) {
 
 func TestASeedThatIsThisProcessIsNoMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 9)
+		w := newSimNetwork(t, 9)
 		bind := w.addr()
 		p := w.open(Options{Bind: bind, Seeds: []string{bind.String()}})
 		time.Sleep(time.Minute)
@@ -184,7 +184,7 @@ func TestASeedThatIsThisProcessIsNoMember(t *testing.T) {
 
 func TestGoneMembersAreListedForAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 10)
+		w := newSimNetwork(t, 10)
 		pools := w.fleet(3)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		_ = pools[1].Close()
@@ -209,7 +209,7 @@ func TestGoneMembersAreListedForAnHour(t *testing.T) {
 
 func TestSinceIsWhenTheWordLastChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 11)
+		w := newSimNetwork(t, 11)
 		pools := w.fleet(2)
 		w.within(10*time.Second, "both see each other", all(pools, fleet.Alive, 2))
 		first, _ := find(pools[0], pools[1].id)
@@ -229,7 +229,7 @@ func TestSinceIsWhenTheWordLastChanged(t *testing.T) {
 
 func TestNothingIsReportedAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 12)
+		w := newSimNetwork(t, 12)
 		pools := w.fleet(3)
 		w.within(30*time.Second, "all see each other", all(pools, fleet.Alive, 3))
 		_ = pools[2].Close()

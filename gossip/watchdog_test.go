@@ -100,16 +100,16 @@ func TestAPauseOfTheProcessIsNoDeadlock(t *testing.T) {
 	}
 }
 
-// jam is a log handler that hangs once it gets a line with text. memberlist logs,
+// blockingHandler is a log handler that hangs once it gets a line with text. memberlist logs,
 // and calls its delegates, under its lock.
-type jam struct {
+type blockingHandler struct {
 	slog.Handler
 	text    string
 	jammed  chan struct{} // receives when it hangs
 	release chan struct{}
 }
 
-func (j jam) Handle(ctx context.Context, r slog.Record) error {
+func (j blockingHandler) Handle(ctx context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, j.text) {
 		j.jammed <- struct{}{}
 		<-j.release
@@ -119,12 +119,12 @@ func (j jam) Handle(ctx context.Context, r slog.Record) error {
 
 func TestADeadlockOfMemberlistIsReportedAndEndsAllWaiting(t *testing.T) {
 	t.Parallel()
-	handler := jam{Handler: slog.NewTextHandler(io.Discard, nil), text: "member is quarantined", jammed: make(chan struct{}, 1), release: make(chan struct{})}
+	handler := blockingHandler{Handler: slog.NewTextHandler(io.Discard, nil), text: "member is quarantined", jammed: make(chan struct{}, 1), release: make(chan struct{})}
 	t.Cleanup(func() { close(handler.release) })
 	p := open(t, Options{Logger: slog.New(handler)})
 	q := open(t, Options{Seeds: seedOf(p)})
-	sees(t, p, q.id, is(fleet.Alive))
-	raw(t, q, uuid.NewString(), []byte("garbage"))
+	awaitMember(t, p, q.id, hasLiveness(fleet.Alive))
+	startRawMemberlist(t, q, uuid.NewString(), []byte("garbage"))
 	<-handler.jammed
 
 	self := change(p.Self())
