@@ -27,7 +27,7 @@ func TestStrangersAreNotLetInAndTheLogSaysWhy(t *testing.T) {
 		{"another key", Options{Keys: [][]byte{one}}, Options{Keys: [][]byte{two}}, "it has a different gossip key", "could decrypt"},
 		{"no key", Options{Keys: [][]byte{one}}, Options{}, "this process has none: pass --gossip-key-file", "not encrypted"},
 		{"a key too many", Options{}, Options{Keys: [][]byte{one}}, "it has no gossip key and this process has one", "encryption is not configured"},
-		{"another fleet", Options{}, Options{Fleet: "blue"}, "it is of another fleet: this process has --fleet blue", `unacceptable label \"blue\"`},
+		{"another fleet", Options{}, Options{Fleet: "blue"}, "it belongs to another fleet: this process has --fleet blue", `unacceptable label \"blue\"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
