@@ -41,13 +41,13 @@ func files(t *testing.T, f joinclient.Dir) (names []string) {
 	return names
 }
 
-// asked returns how often a server was asked.
-func asked(s *jointest.Server) int {
+// requestCount returns how often a server was asked.
+func requestCount(s *jointest.Server) int {
 	requests, _ := s.Requests()
 	return len(requests)
 }
 
-func newFolder(t *testing.T) joinclient.Dir {
+func newDir(t *testing.T) joinclient.Dir {
 	return joinclient.Dir(filepath.Join(t.TempDir(), "machine"))
 }
 
@@ -73,7 +73,7 @@ func TestMachineGetsWhatItsRoleMayHave(t *testing.T) {
 		joinclient.Upstream: {"eds.pub", "gossip.key"}, joinclient.Envoy: nil, joinclient.Operator: nil, joinclient.EDS: {"eds.pub", "gossip.key", "authority"},
 	} {
 		t.Run(string(role), func(t *testing.T) {
-			s, f := newServer(t), newFolder(t)
+			s, f := newServer(t), newDir(t)
 			s.Set(func(a *joinclient.Response) {
 				if a.Role = role; role == joinclient.EDS {
 					a.Authority = []byte("secret")
@@ -127,10 +127,10 @@ func TestOnlyTheServerOfTheInvitationGetsTheSecret(t *testing.T) {
 		"a token that was cut off":           {fleet, jointest.Loopback, fleet.Token()[:50], "copy the whole line"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, f := jointest.Start(t, tt.ca, tt.leaf), newFolder(t)
+			s, f := jointest.Start(t, tt.ca, tt.leaf), newDir(t)
 			_, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: tt.token})
-			if err == nil || !strings.Contains(err.Error(), tt.want) || asked(s) > 0 || f.Joined() {
-				t.Errorf("%v, want %q; the server was asked %d times", err, tt.want, asked(s))
+			if err == nil || !strings.Contains(err.Error(), tt.want) || requestCount(s) > 0 || f.Joined() {
+				t.Errorf("%v, want %q; the server was asked %d times", err, tt.want, requestCount(s))
 			}
 		})
 	}
@@ -138,7 +138,7 @@ func TestOnlyTheServerOfTheInvitationGetsTheSecret(t *testing.T) {
 
 // The server takes a token once. The same key may show it again.
 func TestLostAnswerIsAskedForAgain(t *testing.T) {
-	s, f := newServer(t), newFolder(t)
+	s, f := newServer(t), newDir(t)
 	for _, lost := range []int{2, 1} { // a process asks twice
 		s.DropResponses(lost)
 		if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); (err == nil) != (lost == 1) || f.Joined() != (lost == 1) {
@@ -157,16 +157,16 @@ func TestLostAnswerIsAskedForAgain(t *testing.T) {
 }
 
 func TestRefusalIsPassedOnAndNotAskedForAgain(t *testing.T) {
-	s, f := newServer(t), newFolder(t)
+	s, f := newServer(t), newDir(t)
 	s.Refuse("used\aup")
 	_, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()})
-	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Detail != "used·up " || p.Status != 403 || asked(s) != 1 {
-		t.Errorf("the error is %v after %d requests", err, asked(s))
+	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Detail != "used·up " || p.Status != 403 || requestCount(s) != 1 {
+		t.Errorf("the error is %v after %d requests", err, requestCount(s))
 	}
 }
 
 func TestClockThatIsWrongIsNamed(t *testing.T) {
-	s, f := newServer(t), newFolder(t)
+	s, f := newServer(t), newDir(t)
 	s.Set(func(a *joinclient.Response) { a.Now = time.Now().Add(3 * time.Hour) })
 	r, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()})
 	if err != nil || !r.HasClockSkew() || r.ClockSkew > -2*time.Hour {
@@ -175,7 +175,7 @@ func TestClockThatIsWrongIsNamed(t *testing.T) {
 }
 
 func TestServerSaysThatItDoesNotReachTheMachine(t *testing.T) {
-	s, f := newServer(t), newFolder(t)
+	s, f := newServer(t), newDir(t)
 	s.Set(func(a *joinclient.Response) { a.UnreachableReason = "no route\x1b[2J" })
 	r, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token(), Address: netip.MustParseAddr("127.0.0.9")})
 	if err != nil || r.Address != "127.0.0.9" || r.UnreachableReason != "no route·[2J" {
@@ -189,7 +189,7 @@ func TestServerSaysThatItDoesNotReachTheMachine(t *testing.T) {
 // Packages make the folder for the group rollcall, in which the programs of units are.
 func TestGroupOfTheFolderReadsWhatIsInIt(t *testing.T) {
 	for folder, want := range map[fs.FileMode]fs.FileMode{0o750 | fs.ModeSetgid: 0o640, 0o750: 0o600, 0o755 | fs.ModeSetgid: 0o600} {
-		s, f := newServer(t), newFolder(t)
+		s, f := newServer(t), newDir(t)
 		if err := errors.Join(os.Mkdir(string(f), 0o700), os.Chmod(string(f), folder)); err != nil {
 			t.Fatal(err)
 		}
@@ -204,8 +204,8 @@ func TestGroupOfTheFolderReadsWhatIsInIt(t *testing.T) {
 	}
 }
 
-// as runs f with the rights of another user to files, if this is root.
-func as(t *testing.T, user int, f func()) {
+// runAsUser runs f with the rights of another user to files, if this is root.
+func runAsUser(t *testing.T, user int, f func()) {
 	t.Helper()
 	prereq.Root(t, "act as another user")
 	runtime.LockOSThread()
@@ -221,20 +221,20 @@ func as(t *testing.T, user int, f func()) {
 }
 
 func TestFolderOfAnotherUserStaysAsItIs(t *testing.T) {
-	s, f := newServer(t), newFolder(t)
+	s, f := newServer(t), newDir(t)
 	if err := f.Make(); err != nil {
 		t.Fatal(err)
 	}
-	as(t, 65534, func() {
+	runAsUser(t, 65534, func() {
 		_, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()})
-		if !errors.Is(err, fs.ErrPermission) || asked(s) > 0 {
-			t.Errorf("it joins with %v after %d requests", err, asked(s))
+		if !errors.Is(err, fs.ErrPermission) || requestCount(s) > 0 {
+			t.Errorf("it joins with %v after %d requests", err, requestCount(s))
 		}
 	})
 	if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); err != nil {
 		t.Fatal(err)
 	}
-	as(t, 65534, func() {
+	runAsUser(t, 65534, func() {
 		if f.Joined() || f.Writable() {
 			t.Error("another user sees what root has")
 		}

@@ -20,7 +20,7 @@ import (
 // joinedTo returns the folder of a machine that has joined at s.
 func joinedTo(t *testing.T, s *jointest.Server) joinclient.Dir {
 	t.Helper()
-	f := newFolder(t)
+	f := newDir(t)
 	if _, err := f.Join(t.Context(), joinclient.Options{Server: s.Addr, Token: s.CA.Token()}); err != nil {
 		t.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func TestSettingsThatAreNoneOfAMachineAreRefused(t *testing.T) {
 		"role: [upstream":                "machine.yaml",
 		"role: upstream\nserver: [https://10.0.0.5:1]": "",
 	} {
-		f := newFolder(t)
+		f := newDir(t)
 		if err := errors.Join(f.Make(), f.Write("machine.yaml", []byte(text))); err != nil {
 			t.Fatal(err)
 		}
@@ -207,7 +207,7 @@ func TestSettingsThatAreNoneOfAMachineAreRefused(t *testing.T) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
-	if _, err := newFolder(t).Settings(); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := newDir(t).Settings(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("of a machine that has not joined: %v", err)
 	}
 }
