@@ -195,7 +195,7 @@ func TestSettingsThatAreNoneOfAMachineAreRefused(t *testing.T) {
 		"role: upstream\nkey: /etc/shadow":           `line 2: key is "/etc/shadow": want machine-key.pem`,
 		"role: upstream\ngossip-key-file: ../../key": "want",
 		"name: web":                      "it has no role",
-		"role: upstream\nserver: {a: b}": "server has no text",
+		"role: upstream\nserver: {a: b}": "server is empty",
 		"role: [upstream":                "machine.yaml",
 		"role: upstream\nserver: [https://10.0.0.5:1]": "",
 	} {
