@@ -34,8 +34,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// ring is a pool's keys in memory.
-type ring struct {
+// fakeKeyring is a pool's keys in memory.
+type fakeKeyring struct {
 	mu   sync.Mutex
 	keys []string
 	made int
@@ -43,7 +43,7 @@ type ring struct {
 	asked func() // is called once, before the next List
 }
 
-func (r *ring) List() (list []Key, err error) {
+func (r *fakeKeyring) List() (list []Key, err error) {
 	if asked := r.asked; asked != nil {
 		r.asked = nil
 		asked()
@@ -56,13 +56,13 @@ func (r *ring) List() (list []Key, err error) {
 	return list, nil
 }
 
-func (r *ring) New() (Key, error) {
+func (r *fakeKeyring) New() (Key, error) {
 	r.made++
 	text := fmt.Sprint("new ", r.made)
 	return Key{"of " + text, text}, nil
 }
 
-func (r *ring) Replace(keys ...string) error {
+func (r *fakeKeyring) Replace(keys ...string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.keys = keys
@@ -73,8 +73,8 @@ func (r *ring) Replace(keys ...string) error {
 type server struct {
 	*testing.T
 	*Handler
-	ring *ring
-	at   string // ip:port
+	keyring *fakeKeyring
+	at      string // ip:port
 }
 
 func serve(t *testing.T, db database.Transactor, self byte, authority []byte) *server {
@@ -88,7 +88,7 @@ func serve(t *testing.T, db database.Transactor, self byte, authority []byte) *s
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{T: t, ring: &ring{keys: []string{"old"}}}
+	s := &server{T: t, keyring: &fakeKeyring{keys: []string{"old"}}}
 	gate := &CertVerifier{Authority: a, Store: store}
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		answer := map[string]func(http.ResponseWriter, *http.Request) error{joinclient.JoinPath: s.Join, joinclient.RenewPath: s.Renew, "/": func(w http.ResponseWriter, r *http.Request) error {
@@ -105,7 +105,7 @@ func serve(t *testing.T, db database.Transactor, self byte, authority []byte) *s
 		}
 	}))
 	s.at = web.Listener.Addr().String()
-	s.Handler = NewHandler(Options{CertVerifier: gate, Fleet: "rollcall", Keys: s.ring, Logger: logger, Servers: func() []joinclient.Server { return []joinclient.Server{{HTTP: s.at, XDS: s.at}} }})
+	s.Handler = NewHandler(Options{CertVerifier: gate, Fleet: "rollcall", Keys: s.keyring, Logger: logger, Servers: func() []joinclient.Server { return []joinclient.Server{{HTTP: s.at, XDS: s.at}} }})
 	web.Listener = tls.NewListener(gate.Listener(web.Listener), gate.TLS(tls.VerifyClientCertIfGiven, "http/1.1"))
 	web.Config.ErrorLog = slog.NewLogLogger(logger.Handler(), slog.LevelDebug)
 	web.Start()
@@ -391,7 +391,7 @@ func TestOtherServerRefusesTheMachineAndGetsTheNewKey(t *testing.T) {
 	}
 	f := keySyncer{Handler: other.Handler}
 	f.sync(t.Context(), time.Now())
-	if keys, _ := other.ring.List(); !hasKey(keys, "of new 1") || other.behind() {
+	if keys, _ := other.keyring.List(); !hasKey(keys, "of new 1") || other.behind() {
 		t.Errorf("it has %v", keys)
 	}
 }

@@ -16,8 +16,8 @@ func (s *server) behind() bool {
 	return newest != nil && newest.Version > has
 }
 
-// throwsOut has a machine join, and revokes it.
-func (s *server) throwsOut() Machine {
+// revokeNewMachine has a machine join, and revokes it.
+func (s *server) revokeNewMachine() Machine {
 	s.Helper()
 	m := newMachine(s.T)
 	m.join(s, s.invite(Invitation{Role: joinclient.Upstream}))
@@ -29,18 +29,18 @@ func (s *server) throwsOut() Machine {
 	return revoked
 }
 
-// hears gives a server what another one has to say of machines.
-func (s *server) hears(other *server) {
+// mergeFrom gives a server what another one has to say of machines.
+func (s *server) mergeFrom(other *server) {
 	s.Helper()
 	if _, err := s.Store.Merge(other.Store.Machines()); err != nil {
 		s.Fatal(err)
 	}
 }
 
-func (s *server) keysAre(want ...string) {
+func (s *server) wantKeys(want ...string) {
 	s.Helper()
-	if !slices.Equal(s.ring.keys, want) {
-		s.Errorf("it has the keys %v, want %v", s.ring.keys, want)
+	if !slices.Equal(s.keyring.keys, want) {
+		s.Errorf("it has the keys %v, want %v", s.keyring.keys, want)
 	}
 }
 
@@ -48,11 +48,11 @@ func (s *server) keysAre(want ...string) {
 func TestServerThatWasOffGetsTheKeyThatThePoolHasByNow(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	off := serve(t, databasetest.New(t), 2, s.Authority.Export())
-	s.throwsOut()
-	s.ring.keys = []string{"new 1"} // the operator's command has removed the old one
+	s.revokeNewMachine()
+	s.keyring.keys = []string{"new 1"} // the operator's command has removed the old one
 	f := keySyncer{Handler: off.Handler, known: []string{off.at, s.at}}
 	f.sync(t.Context(), time.Now())
-	off.keysAre("new 1")
+	off.wantKeys("new 1")
 }
 
 func TestKeysThatOperatorsReplaceLaterReachMachines(t *testing.T) {
@@ -60,10 +60,10 @@ func TestKeysThatOperatorsReplaceLaterReachMachines(t *testing.T) {
 	s := serve(t, db, 1, nil)
 	stays := newMachine(t)
 	stays.join(s, s.invite(Invitation{Role: joinclient.Upstream}))
-	s.throwsOut()
+	s.revokeNewMachine()
 	a, _ := stays.ask(s, joinclient.RenewPath, joinclient.Request{})
 	s = serve(t, db, 1, nil)
-	s.ring.keys = []string{"by hand"}
+	s.keyring.keys = []string{"by hand"}
 	later, refusal := stays.ask(s, joinclient.RenewPath, joinclient.Request{})
 	if refusal != "" || later.Keys.Version < a.Keys.Version || !slices.Equal(later.Keys.Keys, []string{"by hand"}) {
 		t.Errorf("after %+v the machine gets %+v %s", a.Keys, later.Keys, refusal)
@@ -76,8 +76,8 @@ func TestKeysThatOperatorsReplaceLaterReachMachines(t *testing.T) {
 func TestRevokingAgainMakesUpForAKeyThatWasLost(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
-	m := s.throwsOut()
-	other.hears(s)
+	m := s.revokeNewMachine()
+	other.mergeFrom(s)
 	if !other.behind() {
 		t.Fatal("the other server does not know that there is a key")
 	}
@@ -95,7 +95,7 @@ func TestRevocationIsUnfinishedUntilItsKeyIsUsed(t *testing.T) {
 	if s.IsRotationPending() {
 		t.Error("before any revocation")
 	}
-	if s.throwsOut(); !s.IsRotationPending() {
+	if s.revokeNewMachine(); !s.IsRotationPending() {
 		t.Error("not while the old key is the first one")
 	}
 	list, _ := s.Keys.List()
@@ -110,9 +110,9 @@ func TestEachRotationIsLaterThanTheOneBefore(t *testing.T) {
 	if err := s.Store.SetKeysVersion(time.Now().Add(time.Hour).UnixMilli()); err != nil { // the clock was an hour ahead
 		t.Fatal(err)
 	}
-	first := s.throwsOut()
-	other.hears(s)
-	second := other.throwsOut()
+	first := s.revokeNewMachine()
+	other.mergeFrom(s)
+	second := other.revokeNewMachine()
 	if second.Rotation.Version <= first.Rotation.Version {
 		t.Errorf("%+v does not follow %+v", second.Rotation, first.Rotation)
 	}
@@ -142,11 +142,11 @@ func TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	off := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	m, key := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
-	off.hears(s)
+	off.mergeFrom(s)
 	s.revokes(key)
 	f := keySyncer{Handler: off.Handler, known: []string{s.at}}
 	f.sync(t.Context(), time.Now())
-	off.keysAre("old", "new 1")
+	off.wantKeys("old", "new 1")
 	if a, refusal := m.ask(off, joinclient.RenewPath, joinclient.Request{}); refusal == "" {
 		t.Errorf("it gets %+v", a.Keys)
 	}
@@ -155,7 +155,7 @@ func TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine(t *testing.T) {
 func TestMachineThatIsRevokedWhileItRenewsGetsNoKey(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	m, key := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
-	s.ring.asked = func() { s.revokes(key) }
+	s.keyring.asked = func() { s.revokes(key) }
 	if a, refusal := m.ask(s, joinclient.RenewPath, joinclient.Request{}); refusal == "" {
 		t.Errorf("it gets %+v", a.Keys)
 	}
@@ -177,7 +177,7 @@ func TestRevokedMachineComesBackByNoTokenThatItHas(t *testing.T) {
 
 func TestRevokingAgainNamesAKeyThatNoRevokedMachineHas(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
-	first, second := s.throwsOut(), s.throwsOut()
+	first, second := s.revokeNewMachine(), s.revokeNewMachine()
 	if again := s.revokes(first.Key); *again.Rotation != *second.Rotation {
 		t.Errorf("the pool is to use %+v, which the second machine has", again.Rotation)
 	}
