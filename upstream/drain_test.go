@@ -17,8 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// drainTracker begins a drain and returns where its end comes.
-func drainTracker(ctx context.Context, reg *upstream.Registration) <-chan error {
+// startDrain starts a drain and returns a channel that receives its result.
+func startDrain(ctx context.Context, reg *upstream.Registration) <-chan error {
 	drained := make(chan error, 1)
 	go func() { drained <- reg.Drain(ctx) }()
 	return drained
@@ -41,7 +41,7 @@ func TestDrainWaitsForTheReceiptOfEveryEDSServer(t *testing.T) {
 	reg := register(t, listen(t), shop, upstream.WithSeeds(a.Self().Gossip.String(), b.Self().Gossip.String()), upstream.WithDrainTimeout(time.Hour))
 	a.meet(t, reg)
 	b.meet(t, reg)
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	a.receipt(t, reg.ID(), fleet.ReceiptGone, "")
 	stillDraining(t, drained)
 	b.receipt(t, reg.ID(), fleet.ReceiptPending, "envoy-1")
@@ -57,7 +57,7 @@ func TestDrainNamesWhoIsMissing(t *testing.T) {
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(2*time.Second))
 	o.meet(t, reg)
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	o.receipt(t, reg.ID(), fleet.ReceiptPending, "envoy-7")
 	err := receive(t, drained, "Drain's end")
 	if !errors.Is(err, upstream.ErrNotDrained) || !strings.Contains(err.Error(), "envoy-7") {
@@ -68,7 +68,7 @@ func TestDrainNamesWhoIsMissing(t *testing.T) {
 func TestDrainWithoutAnEDSServerDoesNotWait(t *testing.T) {
 	t.Parallel()
 	reg := register(t, listen(t), shop, upstream.WithDrainTimeout(time.Hour))
-	if err := receive(t, drainTracker(t.Context(), reg), "Drain's end"); err != nil {
+	if err := receive(t, startDrain(t.Context(), reg), "Drain's end"); err != nil {
 		t.Errorf("Drain = %v, want nil", err)
 	}
 }
@@ -161,7 +161,7 @@ func TestDrainOfAnotherProgramWaitsForConnectionsOfClientsWhoseReportsSayTooLitt
 			}
 			defer reg.Close()
 			o.meet(t, reg)
-			drained := drainTracker(t.Context(), reg)
+			drained := startDrain(t.Context(), reg)
 			o.receipt(t, reg.ID(), fleet.ReceiptGone, behind)
 			if wait {
 				stillDraining(t, drained)

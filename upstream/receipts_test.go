@@ -31,7 +31,7 @@ func pair(t *testing.T, opts ...upstream.Option) (a, b observer, reg *upstream.R
 func TestDrainGoesOnWithoutAnEDSServerThatDiesInTheMiddle(t *testing.T) {
 	t.Parallel()
 	a, b, reg := pair(t, upstream.WithDrainTimeout(time.Hour))
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	a.receipt(t, reg.ID(), fleet.ReceiptGone, "")
 	stillDraining(t, drained)
 	if err := b.Close(); err != nil {
@@ -48,7 +48,7 @@ func TestDrainWaitsForAnEDSServerThatComesInTheMiddle(t *testing.T) {
 	a := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, a.seed(), upstream.WithDrainTimeout(time.Hour))
 	a.meet(t, reg)
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	a.await(t, reg.ID(), "draining", draining)
 	late := observe(t, gossip.Options{Seeds: []string{reg.Member().Gossip.String()}})
 	late.await(t, reg.ID(), "draining", draining)
@@ -72,7 +72,7 @@ func TestWhatCountsAsAReceipt(t *testing.T) {
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(time.Hour))
 	o.meet(t, reg)
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	m := o.await(t, reg.ID(), "draining", draining)
 	send := func(r fleet.Receipt) {
 		t.Helper()
@@ -98,7 +98,7 @@ func TestWhatCountsAsAReceipt(t *testing.T) {
 	}
 	send(fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptPending, Behind: "envoy-1"}) // overtaken on its way
 	time.Sleep(100 * time.Millisecond)                                                        // The stale receipt must have no effect, so there is no event to wait for.
-	if err := receive(t, drainTracker(t.Context(), reg), "the second Drain's end"); err != nil {
+	if err := receive(t, startDrain(t.Context(), reg), "the second Drain's end"); err != nil {
 		t.Errorf("a second Drain = %v, want nil", err)
 	}
 }
@@ -108,7 +108,7 @@ func TestUndrainEndsADrain(t *testing.T) {
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(time.Hour))
 	o.meet(t, reg)
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	o.await(t, reg.ID(), "draining", draining)
 	if err := reg.Undrain(); err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestADrainGoesOnUnderANewID(t *testing.T) {
 	o := observe(t, gossip.Options{})
 	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(time.Hour))
 	before := o.meet(t, reg)
-	drained := drainTracker(t.Context(), reg)
+	drained := startDrain(t.Context(), reg)
 	o.await(t, before.ID, "draining", draining)
 	o.renew(t, reg)
 	o.receipt(t, reg.ID(), fleet.ReceiptGone, "")

@@ -35,8 +35,8 @@ func upgrades(asked <-chan struct{}) http.Handler {
 	})
 }
 
-// upgradedConns is a client's side of such a connection.
-func upgradedConns(t *testing.T, conn net.Conn) *keptOpen {
+// upgradeConn upgrades conn and returns the client's side of it.
+func upgradeConn(t *testing.T, conn net.Conn) *keptOpen {
 	t.Helper()
 	t.Cleanup(func() { conn.Close() })
 	k := &keptOpen{t: t, conn: conn, r: bufio.NewReader(conn)}
@@ -98,7 +98,7 @@ func TestUpgradedConnectionsAreWaitedFor(t *testing.T) {
 				ln, client = overTLS(t, ln)
 			}
 			stop, served := serving(t, ln, &http.Server{Handler: upgrades(nil)}, time.Hour)
-			first, second := upgradedConns(t, client(dial(t, ln))), upgradedConns(t, client(dial(t, ln)))
+			first, second := upgradeConn(t, client(dial(t, ln))), upgradeConn(t, client(dial(t, ln)))
 			first.conn.Close()
 			stop()
 			// The connection must keep working for some time after the stop.
@@ -124,7 +124,7 @@ func TestUpgradedConnectionsAreCutOffAfterTheShutdownTimeout(t *testing.T) {
 	t.Parallel()
 	ln := listen(t)
 	stop, served := serving(t, ln, &http.Server{Handler: upgrades(nil)}, 100*time.Millisecond)
-	first, second := upgradedConns(t, dial(t, ln)), upgradedConns(t, dial(t, ln))
+	first, second := upgradeConn(t, dial(t, ln)), upgradeConn(t, dial(t, ln))
 	stop()
 	err := receive(t, served, "Serve's end")
 	wantError(t, err, "still open 100ms after the drain, and cut off: 0 connections with requests, 2 upgraded connections")
@@ -141,7 +141,7 @@ func TestAServerCanEndItsUpgradedConnectionsWhenItShutsDown(t *testing.T) {
 	srv := &http.Server{Handler: upgrades(asked)}
 	srv.RegisterOnShutdown(func() { close(asked) })
 	stop, served := serving(t, ln, srv, time.Hour)
-	upgradedConns(t, dial(t, ln))
+	upgradeConn(t, dial(t, ln))
 	stop()
 	if err := receive(t, served, "Serve's end"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
@@ -160,7 +160,7 @@ func TestUpgradedConnectionsWhoseEndCannotBeSeenAreNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	ln := unknownListener{listen(t)}
 	stop, served := serving(t, ln, &http.Server{Handler: upgrades(nil)}, time.Hour)
-	upgradedConns(t, dial(t, ln))
+	upgradeConn(t, dial(t, ln))
 	stop()
 	if err := receive(t, served, "Serve's end"); err != nil {
 		t.Errorf("Serve = %v, want nil", err)
