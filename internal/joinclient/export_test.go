@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// What the tests see of a Folder.
+// These methods expose a Dir's internals to the tests.
 var KeepOn = renewLoop
 
 func (f Dir) Make() error                             { return f.create() }
