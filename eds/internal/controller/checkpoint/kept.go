@@ -16,14 +16,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// The kinds of what Kept cannot read.
+// The kinds that a Map reports for records that it cannot decode.
 const (
 	UnreadableName   = "name"
 	UnreadableOutage = "outage"
 	UnreadableLoss   = "loss"
 )
 
-// Kept keeps on disk what a part hands over as a whole after each change, by key.
+// Map persists a map that another component owns. The owner passes the whole map after each change, and Map writes the
+// differences in the background.
 type Kept[V comparable] struct {
 	db         database.Transactor
 	table      database.Table[V]
@@ -31,20 +32,21 @@ type Kept[V comparable] struct {
 	unreadable func(kind string)
 	logger     *slog.Logger
 	latest     latest.Value[map[string]V]
-	stored     map[string]V // written by Recall, then owned by Run
+	stored     map[string]V // What is on disk. Load fills it, and then only Run uses it.
 }
 
-// NewNames returns a Kept for services, by their names in DNS, so that a restart gives none to another service.
+// NewNames returns a Map from DNS names to services, so that a restart does not give a name to a different service.
 func NewNames(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Kept[string] {
 	return newKept(db, database.Table[string]{Bucket: "names"}, UnreadableName, unreadable, logger)
 }
 
-// NewOutages returns a Kept for outages that have ended.
+// NewOutages returns a Map for outages that have ended.
 func NewOutages(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Kept[client.Outage] {
 	return newKept(db, database.Table[client.Outage]{Bucket: "outages"}, UnreadableOutage, unreadable, logger)
 }
 
-// NewLosses returns a Kept for what services have lost. A Loss that changes is another one.
+// NewLosses returns a Map for the endpoints that services have lost. Values are compared by pointer, so a changed Loss
+// must be a new one.
 func NewLosses(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Kept[*status.Loss] {
 	return newKept(db, database.Table[*status.Loss]{Bucket: "losses"}, UnreadableLoss, unreadable, logger)
 }
@@ -55,7 +57,7 @@ func newKept[V comparable](db database.Transactor, table database.Table[V], kind
 	}
 }
 
-// Recall returns what there was before a restart. What cannot be read is skipped.
+// Load returns the map that was saved before the restart, skipping unreadable records.
 func (k *Kept[V]) Recall() (map[string]V, error) {
 	err := k.db.View(func(tx *bbolt.Tx) error {
 		return k.table.Read(tx, func(key string, v V) error {
@@ -72,13 +74,13 @@ func (k *Kept[V]) Recall() (map[string]V, error) {
 	return maps.Clone(k.stored), nil
 }
 
-// Update hands over all of it, which nobody may change any more. It never blocks.
+// Update passes the current map to Run. It never blocks, and the map must not be modified afterwards.
 func (k *Kept[V]) Update(all map[string]V) { k.latest.Put(all) }
 
-// Run writes it until ctx ends.
+// Run saves each update until ctx is done.
 func (k *Kept[V]) Run(ctx context.Context) {
 	var now map[string]V
-	var again <-chan time.Time // after a write that failed
+	var again <-chan time.Time // Set after a failed write.
 	for {
 		select {
 		case <-ctx.Done():
@@ -94,7 +96,7 @@ func (k *Kept[V]) Run(ctx context.Context) {
 	}
 }
 
-// write writes what changed.
+// write stores the differences between current and what is on disk.
 func (k *Kept[V]) write(now map[string]V) error {
 	put, forget := make(map[string]V), []string(nil)
 	for key, v := range now {

@@ -1,5 +1,6 @@
-// Package checkpoint keeps on disk what a server that starts again has to know: who was in the pool, and since when
-// each endpoint is in its state.
+// Package checkpoint saves the state that an EDS server needs after a restart: the members of the gossip pool, how long
+// each endpoint has been in its state, and a few small maps. The server loads them at startup, and the decision loop
+// then passes each new Snapshot to be saved in the background.
 package checkpoint
 
 import (
@@ -22,49 +23,49 @@ import (
 )
 
 var (
-	memberTable = database.Table[*fleet.Member]{Bucket: "remembered"} // by id
+	memberTable = database.Table[*fleet.Member]{Bucket: "remembered"} // Keyed by member ID.
 
-	// Where all of them were under one key, before.
+	// Earlier versions stored all members under one key in this bucket.
 	OldBucket  = []byte("memory")
 	membersKey = []byte("members")
 )
 
-// UnreadableMember is the kind of a remembered member that cannot be read.
+// UnreadableMember is the kind that is reported for a stored member that cannot be decoded.
 const UnreadableMember = "member"
 
 const (
-	memoryEvery = time.Second // between two writes, but for members that are new
-	memoryMost  = 10_000      // members
-	memoryQueue = 16          // snapshots with new members that wait to be written
+	memoryEvery = time.Second // Minimum time between writes. New members are written at once.
+	memoryMost  = 10_000
+	memoryQueue = 16 // Batches of new members that may wait to be written.
 )
 
-// Members keeps the live members on disk, so that a server that restarts finds the
-// pool again through them, and knows whom it fed to Envoys. A member is written before
-// an Envoy receives it; later changes, and that it left, once a second.
+// Members saves the live members to disk, so that a restarted server can rejoin the gossip pool through them and knows
+// which endpoints it had sent to clients. A new member is written before any client receives it. Later changes,
+// including its departure, are written once a second.
 type Members struct {
 	db         database.Transactor
-	self       uuid.UUID // not worth remembering
+	self       uuid.UUID // This server, which is not saved.
 	unreadable func(kind string)
 	logger     *slog.Logger
 	latest     latest.Value[*registry.Snapshot]
 	fresh      chan newcomers
 
-	// Owned by the loop.
-	seen []*fleet.Member // of the last Snapshot
+	// Only the caller of Update uses this field.
+	seen []*fleet.Member // The members of the previous Snapshot.
 
-	// Written by recall, then owned by run.
+	// Load fills these fields, and then only Run uses them.
 	stored  map[uuid.UUID]*fleet.Member
-	old     bool // members are under the one key, too
-	failing bool // the last write was in vain
+	old     bool // The database still has members in the legacy format.
+	failing bool // The last write failed.
 }
 
-// newcomers are members that were not worth remembering before.
+// newBatch is a batch of members that have just become live.
 type newcomers struct {
 	members []*fleet.Member
-	done    chan struct{} // closed once they are written, or cannot be
+	done    chan struct{} // Closed once the write has succeeded or failed.
 }
 
-// NewMembers returns Members that have read nothing.
+// NewMembers returns an empty Members. Call Load before Run.
 func NewMembers(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) *Members {
 	return &Members{
 		db: db, self: self, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](),
@@ -72,9 +73,8 @@ func NewMembers(db database.Transactor, self uuid.UUID, unreadable func(kind str
 	}
 }
 
-// Recall returns the members that were alive when last seen, EDS servers first:
-// those stay longer than upstreams do. What cannot be read is skipped: the pool is
-// found through the seeds, too.
+// Load returns the members that were alive before the restart. EDS servers come first, because they live longer than
+// upstreams. Unreadable records are skipped, since the pool can also be found through the seeds.
 func (m *Members) Recall() ([]*fleet.Member, error) {
 	err := m.db.View(func(tx *bbolt.Tx) error {
 		if b := tx.Bucket(OldBucket); b != nil && b.Get(membersKey) != nil {
@@ -124,7 +124,7 @@ func (m *Members) skip(err error) {
 	m.unreadable(UnreadableMember)
 }
 
-// serversFirst puts EDS servers first and keeps the order otherwise.
+// serversFirst moves the EDS servers to the front, and otherwise keeps the order.
 func serversFirst(members []*fleet.Member) []*fleet.Member {
 	slices.SortStableFunc(members, func(a, b *fleet.Member) int {
 		switch {
@@ -139,9 +139,8 @@ func serversFirst(members []*fleet.Member) []*fleet.Member {
 	return members
 }
 
-// Update hands over a Snapshot. It returns a channel that is closed once the members
-// that are new in it are written, or cannot be; nil if none is new. It never blocks;
-// only the loop may call it.
+// Update passes a new Snapshot to Run. If the Snapshot has new members, it returns a channel that is closed once their
+// write has succeeded or failed. Otherwise it returns nil. It never blocks, and only the decision loop may call it.
 func (m *Members) Update(snap *registry.Snapshot) <-chan struct{} {
 	m.latest.Put(snap)
 	n := newcomers{members: m.notSeen(snap.Members), done: make(chan struct{})}
@@ -152,17 +151,18 @@ func (m *Members) Update(snap *registry.Snapshot) <-chan struct{} {
 	select {
 	case m.fresh <- n:
 		return n.done
-	default: // they are written with the rest
+	default: // The queue is full, so the periodic write saves them.
 		return nil
 	}
 }
 
-// notSeen returns those of members, which are by id, that are worth remembering and
-// were not in the Snapshot before.
+// newlyLive returns the members that are live peers now but were not in the previous Snapshot. members must be sorted
+// by ID.
 func (m *Members) notSeen(members []*fleet.Member) (fresh []*fleet.Member) {
 	seen := m.seen
 	for _, other := range members {
-		if len(seen) > 0 && seen[0] == other { // not looked at: to fetch thousands from memory is what takes long
+		// Compare only pointers, because reading thousands of members causes cache misses.
+		if len(seen) > 0 && seen[0] == other {
 			seen = seen[1:]
 			continue
 		}
@@ -177,20 +177,20 @@ func (m *Members) notSeen(members []*fleet.Member) (fresh []*fleet.Member) {
 	return fresh
 }
 
-// worthy reports whether a member is alive and another one, of which gossip is sure.
+// isLivePeer reports whether member is a peer that gossip considers alive.
 func (m *Members) worthy(other *fleet.Member) bool {
 	return other.Liveness == fleet.Alive && m.rememberable(other)
 }
 
+// isPeer reports whether member is another process with a gossip address that has not been rejected.
 func (m *Members) rememberable(other *fleet.Member) bool {
 	return other.ID != m.self && other.Gossip.IsValid() && other.Quarantine == ""
 }
 
-// Run writes until ctx ends. Before gossip has settled the pool is known in part
-// only, and what was remembered is worth more: members are added then, and none is
-// forgotten.
+// Run saves members until ctx is done. Until gossip has settled, the server knows only part of the pool, so it adds
+// members to the saved list but removes none.
 func (m *Members) Run(ctx context.Context) {
-	var snap *registry.Snapshot // not written yet
+	var snap *registry.Snapshot // The Snapshot that has not been written yet.
 	var pause <-chan time.Time
 	for {
 		select {
@@ -213,7 +213,7 @@ func (m *Members) Run(ctx context.Context) {
 	}
 }
 
-// add writes members that are new, and all others that wait for it, together.
+// saveNew writes a batch of new members, and all other queued batches, in one transaction.
 func (m *Members) add(n newcomers) {
 	all := []newcomers{n}
 	for len(m.fresh) > 0 {
@@ -230,7 +230,7 @@ func (m *Members) add(n newcomers) {
 	}
 }
 
-// replace makes members those that are remembered, and reports whether that went well.
+// replace makes the stored set equal to members, and reports whether it succeeded.
 func (m *Members) replace(members []*fleet.Member) bool {
 	keep := make(map[uuid.UUID]bool, len(members))
 	var put []*fleet.Member
@@ -249,13 +249,13 @@ func (m *Members) replace(members []*fleet.Member) bool {
 	return m.write(put, forget)
 }
 
-// write writes what changed, and reports whether that went well.
+// write stores and deletes members in one transaction, and reports whether it succeeded.
 func (m *Members) write(put []*fleet.Member, forget []uuid.UUID) bool {
 	if len(put)+len(forget) == 0 && !m.old {
 		return true
 	}
 	err := m.db.Update(func(tx *bbolt.Tx) error {
-		if m.old { // its members are written again
+		if m.old { // Migrate the members from the legacy key.
 			put = slices.Concat(slices.Collect(maps.Values(m.stored)), put)
 		}
 		byID := make(map[string]*fleet.Member, len(put))
@@ -284,7 +284,7 @@ func (m *Members) write(put []*fleet.Member, forget []uuid.UUID) bool {
 	return true
 }
 
-// keys are those of members in a table.
+// tableKeys converts member IDs to database keys.
 func keys(ids []uuid.UUID) []string {
 	keys := make([]string, len(ids))
 	for i, id := range ids {
@@ -293,7 +293,7 @@ func keys(ids []uuid.UUID) []string {
 	return keys
 }
 
-// dropOld removes the one key, so that it is not read for newer than the rest.
+// deleteLegacyKey deletes the legacy member list, so that a later Load does not mistake it for current data.
 func (m *Members) dropOld(tx *bbolt.Tx) error {
 	if b := tx.Bucket(OldBucket); b != nil {
 		return b.Delete(membersKey)
@@ -301,8 +301,7 @@ func (m *Members) dropOld(tx *bbolt.Tx) error {
 	return nil
 }
 
-// worthKeeping are the other members that are alive, or are served although gossip
-// has lost them.
+// membersToSave returns the peers that are alive, or are still served although gossip considers them dead.
 func (m *Members) worthKeeping(snap *registry.Snapshot) []*fleet.Member {
 	var all []*fleet.Member
 	for _, other := range snap.Members {

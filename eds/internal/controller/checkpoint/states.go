@@ -15,41 +15,41 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-var stateTable = database.Table[state]{Bucket: "states"} // by the id of a member with an endpoint
+var stateTable = database.Table[state]{Bucket: "states"} // Keyed by the ID of the endpoint's member.
 
-// UnreadableState is the kind of a state that cannot be read.
+// UnreadableState is the kind that is reported for a stored state that cannot be decoded.
 const UnreadableState = "state"
 
-// States keeps on disk since when each endpoint is in its state, and the departed members that died, or for
-// which a service without any endpoint in service is known. It writes once a second.
+// States saves each endpoint's state and the time when it entered that state. It also saves departed members that died,
+// or that are the last trace of a service with no endpoints in service. It writes at most once a second.
 type States struct {
 	db         database.Transactor
 	unreadable func(kind string)
 	logger     *slog.Logger
 	latest     latest.Value[*registry.Snapshot]
-	stored     map[uuid.UUID]state // written by Recall, then owned by Run
-	failing    bool                // the last write was in vain
+	stored     map[uuid.UUID]state // What is on disk. Load fills it, and then only Run uses it.
+	failing    bool                // The last write failed.
 }
 
-// state is the form on disk.
+// storedState is an endpoint's state on disk.
 type state struct {
 	State  string        `json:"State"`
 	Since  time.Time     `json:"Since"`
 	Served bool          `json:"Served,omitempty"`
-	Member *fleet.Member `json:"Member,omitempty"` // a departed one
+	Member *fleet.Member `json:"Member,omitempty"` // Set only for a departed member.
 }
 
 func (s state) same(o state) bool {
 	return s.State == o.State && s.Served == o.Served && s.Since.Equal(o.Since) && (s.Member == nil) == (o.Member == nil) && (s.Member == nil || s.Member.Equal(o.Member))
 }
 
-// NewStates returns States that have read nothing.
+// NewStates returns an empty States. Call Load before Run.
 func NewStates(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *States {
 	return &States{db: db, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](), stored: make(map[uuid.UUID]state)}
 }
 
-// Recall returns the states from before a restart, and the members that had left or died by
-// then. What cannot be read is skipped.
+// Load returns the states from before the restart, and the members that had left or died by then. It skips unreadable
+// records.
 func (s *States) Recall() (past registry.PriorStates, departed []*fleet.Member, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		return stateTable.Read(tx, func(key string, was state) error {
@@ -77,14 +77,14 @@ func (s *States) Recall() (past registry.PriorStates, departed []*fleet.Member, 
 	return past, departed, nil
 }
 
-// Update hands over a Snapshot. It never blocks.
+// Update passes a new Snapshot to Run. It never blocks.
 func (s *States) Update(snap *registry.Snapshot) { s.latest.Put(snap) }
 
-// Run writes until ctx ends. Before gossip has settled, and while this server may be
-// partitioned, what is on disk is worth more.
+// Run saves states until ctx is done. It writes nothing before gossip has settled or while this server may be
+// partitioned, because the saved states are then more accurate.
 func (s *States) Run(ctx context.Context) {
 	var snap *registry.Snapshot
-	var again <-chan time.Time // after a write that failed
+	var again <-chan time.Time // Set after a failed write.
 	for {
 		select {
 		case <-ctx.Done():
@@ -104,7 +104,7 @@ func (s *States) Run(ctx context.Context) {
 	}
 }
 
-// statesOf lists what is worth keeping of a Snapshot.
+// statesOf returns the states in snap that should be saved.
 func statesOf(snap *registry.Snapshot) map[uuid.UUID]state {
 	all := make(map[uuid.UUID]state)
 	add := func(h *registry.Endpoint, departed bool) {
@@ -127,7 +127,7 @@ func statesOf(snap *registry.Snapshot) map[uuid.UUID]state {
 			add(svc.Last, true)
 		}
 	}
-	for _, svc := range snap.Services { // last, since there may be many
+	for _, svc := range snap.Services { // Departed endpoints come last, because they could use up the limit.
 		for _, h := range svc.Departed {
 			if h.IsDown() {
 				add(h, true)
@@ -137,7 +137,7 @@ func statesOf(snap *registry.Snapshot) map[uuid.UUID]state {
 	return all
 }
 
-// write writes what changed, and reports whether that went well.
+// write stores the differences between current and what is on disk, and reports whether it succeeded.
 func (s *States) write(now map[uuid.UUID]state) bool {
 	put, forget := make(map[string]state), []uuid.UUID(nil)
 	for id, is := range now {
