@@ -123,12 +123,12 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	}
 	self := fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion}
 	mem := checkpoint.NewMembers(db, self.ID, func(string) {}, slog.New(slog.DiscardHandler))
-	remembered, err := mem.Recall()
+	remembered, err := mem.Load()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	states := checkpoint.NewStates(db, func(string) {}, slog.New(slog.DiscardHandler))
-	past, departed, err := states.Recall()
+	past, departed, err := states.Load()
 	if err != nil {
 		w.t.Fatal(err)
 	}

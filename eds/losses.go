@@ -18,12 +18,12 @@ type lossTracker struct {
 	latest  latest.Value[*registry.Snapshot]
 	current atomic.Pointer[status.Losses]
 	memory  status.LossTracker // Owned by run.
-	store   *checkpoint.Kept[*status.Loss]
+	store   *checkpoint.Map[*status.Loss]
 }
 
 func openLossTracker(opts Options, db database.Transactor, onUnreadable func(kind string)) (*lossTracker, error) {
 	store := checkpoint.NewLosses(db, onUnreadable, opts.Logger)
-	prior, err := store.Recall()
+	prior, err := store.Load()
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ func TestServedEndpointIsRememberedFromTheFirstMoment(t *testing.T) {
 		at := make(chan int, 100) // number of members on disk at each published Snapshot
 		w.published = func(snap *registry.Snapshot) {
 			if served(snap) == 1 {
-				members, err := checkpoint.NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).Recall()
+				members, err := checkpoint.NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).Load()
 				if err != nil {
 					t.Error(err)
 				}

@@ -15,7 +15,7 @@ import (
 // outages to disk.
 func openTimeSeries(opts Options, db database.Transactor, onUnreadable func(kind string), reports *loadstats.Table, otherServers *peers.Peers, pool *gossip.Pool) (*timeseries.Figures, []component, error) {
 	outages := checkpoint.NewOutages(db, onUnreadable, opts.Logger)
-	priorOutages, err := outages.Recall()
+	priorOutages, err := outages.Load()
 	if err != nil {
 		return nil, nil, err
 	}

@@ -8,5 +8,5 @@ import (
 
 // The next EDS server to open the database may be of another version.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, state{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, storedState{})
 }

@@ -26,17 +26,17 @@ var (
 	memberTable = database.Table[*fleet.Member]{Bucket: "remembered"} // Keyed by member ID.
 
 	// Earlier versions stored all members under one key in this bucket.
-	OldBucket  = []byte("memory")
-	membersKey = []byte("members")
+	LegacyBucket = []byte("memory")
+	membersKey   = []byte("members")
 )
 
 // UnreadableMember is the kind that is reported for a stored member that cannot be decoded.
 const UnreadableMember = "member"
 
 const (
-	memoryEvery = time.Second // Minimum time between writes. New members are written at once.
-	memoryMost  = 10_000
-	memoryQueue = 16 // Batches of new members that may wait to be written.
+	saveInterval     = time.Second // Minimum time between writes. New members are written at once.
+	maxMembers       = 10_000
+	maxQueuedBatches = 16 // Batches of new members that may wait to be written.
 )
 
 // Members saves the live members to disk, so that a restarted server can rejoin the gossip pool through them and knows
@@ -48,19 +48,19 @@ type Members struct {
 	unreadable func(kind string)
 	logger     *slog.Logger
 	latest     latest.Value[*registry.Snapshot]
-	fresh      chan newcomers
+	newBatches chan newBatch
 
 	// Only the caller of Update uses this field.
-	seen []*fleet.Member // The members of the previous Snapshot.
+	lastMembers []*fleet.Member // The members of the previous Snapshot.
 
 	// Load fills these fields, and then only Run uses them.
-	stored  map[uuid.UUID]*fleet.Member
-	old     bool // The database still has members in the legacy format.
-	failing bool // The last write failed.
+	stored       map[uuid.UUID]*fleet.Member
+	hasLegacyKey bool // The database still has members in the legacy format.
+	failing      bool // The last write failed.
 }
 
 // newBatch is a batch of members that have just become live.
-type newcomers struct {
+type newBatch struct {
 	members []*fleet.Member
 	done    chan struct{} // Closed once the write has succeeded or failed.
 }
@@ -69,19 +69,19 @@ type newcomers struct {
 func NewMembers(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) *Members {
 	return &Members{
 		db: db, self: self, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](),
-		fresh: make(chan newcomers, memoryQueue), stored: make(map[uuid.UUID]*fleet.Member),
+		newBatches: make(chan newBatch, maxQueuedBatches), stored: make(map[uuid.UUID]*fleet.Member),
 	}
 }
 
 // Load returns the members that were alive before the restart. EDS servers come first, because they live longer than
 // upstreams. Unreadable records are skipped, since the pool can also be found through the seeds.
-func (m *Members) Recall() ([]*fleet.Member, error) {
+func (m *Members) Load() ([]*fleet.Member, error) {
 	err := m.db.View(func(tx *bbolt.Tx) error {
-		if b := tx.Bucket(OldBucket); b != nil && b.Get(membersKey) != nil {
-			m.old = true
-			m.recallOld(b.Get(membersKey))
+		if b := tx.Bucket(LegacyBucket); b != nil && b.Get(membersKey) != nil {
+			m.hasLegacyKey = true
+			m.loadLegacy(b.Get(membersKey))
 		}
-		return memberTable.Read(tx, func(_ string, member *fleet.Member) error { return m.recall(member) }, m.skip)
+		return memberTable.Read(tx, func(_ string, member *fleet.Member) error { return m.loadMember(member) }, m.skip)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read remembered members: %w", err)
@@ -91,14 +91,14 @@ func (m *Members) Recall() ([]*fleet.Member, error) {
 	return serversFirst(members), nil
 }
 
-func (m *Members) recallOld(v []byte) {
+func (m *Members) loadLegacy(v []byte) {
 	var members []json.RawMessage
 	err := json.Unmarshal(v, &members)
 	for _, v := range members {
 		member := new(fleet.Member)
 		err := json.Unmarshal(v, member)
 		if err == nil {
-			err = m.recall(member)
+			err = m.loadMember(member)
 		}
 		if err != nil {
 			m.skip(err)
@@ -109,11 +109,11 @@ func (m *Members) recallOld(v []byte) {
 	}
 }
 
-func (m *Members) recall(member *fleet.Member) error {
+func (m *Members) loadMember(member *fleet.Member) error {
 	if member == nil || member.ID == uuid.Nil {
 		return errors.New("id is missing")
 	}
-	if len(m.stored) < memoryMost {
+	if len(m.stored) < maxMembers {
 		m.stored[member.ID] = member
 	}
 	return nil
@@ -143,13 +143,13 @@ func serversFirst(members []*fleet.Member) []*fleet.Member {
 // write has succeeded or failed. Otherwise it returns nil. It never blocks, and only the decision loop may call it.
 func (m *Members) Update(snap *registry.Snapshot) <-chan struct{} {
 	m.latest.Put(snap)
-	n := newcomers{members: m.notSeen(snap.Members), done: make(chan struct{})}
-	m.seen = snap.Members
+	n := newBatch{members: m.newlyLive(snap.Members), done: make(chan struct{})}
+	m.lastMembers = snap.Members
 	if len(n.members) == 0 {
 		return nil
 	}
 	select {
-	case m.fresh <- n:
+	case m.newBatches <- n:
 		return n.done
 	default: // The queue is full, so the periodic write saves them.
 		return nil
@@ -158,33 +158,33 @@ func (m *Members) Update(snap *registry.Snapshot) <-chan struct{} {
 
 // newlyLive returns the members that are live peers now but were not in the previous Snapshot. members must be sorted
 // by ID.
-func (m *Members) notSeen(members []*fleet.Member) (fresh []*fleet.Member) {
-	seen := m.seen
-	for _, other := range members {
+func (m *Members) newlyLive(members []*fleet.Member) (fresh []*fleet.Member) {
+	seen := m.lastMembers
+	for _, member := range members {
 		// Compare only pointers, because reading thousands of members causes cache misses.
-		if len(seen) > 0 && seen[0] == other {
+		if len(seen) > 0 && seen[0] == member {
 			seen = seen[1:]
 			continue
 		}
-		for len(seen) > 0 && fleet.CompareIDs(seen[0], other) < 0 {
+		for len(seen) > 0 && fleet.CompareIDs(seen[0], member) < 0 {
 			seen = seen[1:]
 		}
-		known := len(seen) > 0 && seen[0].ID == other.ID && m.worthy(seen[0])
-		if !known && m.worthy(other) {
-			fresh = append(fresh, other)
+		known := len(seen) > 0 && seen[0].ID == member.ID && m.isLivePeer(seen[0])
+		if !known && m.isLivePeer(member) {
+			fresh = append(fresh, member)
 		}
 	}
 	return fresh
 }
 
 // isLivePeer reports whether member is a peer that gossip considers alive.
-func (m *Members) worthy(other *fleet.Member) bool {
-	return other.Liveness == fleet.Alive && m.rememberable(other)
+func (m *Members) isLivePeer(member *fleet.Member) bool {
+	return member.Liveness == fleet.Alive && m.isPeer(member)
 }
 
 // isPeer reports whether member is another process with a gossip address that has not been rejected.
-func (m *Members) rememberable(other *fleet.Member) bool {
-	return other.ID != m.self && other.Gossip.IsValid() && other.Quarantine == ""
+func (m *Members) isPeer(member *fleet.Member) bool {
+	return member.ID != m.self && member.Gossip.IsValid() && member.Quarantine == ""
 }
 
 // Run saves members until ctx is done. Until gossip has settled, the server knows only part of the pool, so it adds
@@ -196,8 +196,8 @@ func (m *Members) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case n := <-m.fresh:
-			m.add(n)
+		case n := <-m.newBatches:
+			m.saveNew(n)
 			continue
 		case snap = <-m.latest:
 		case <-pause:
@@ -206,24 +206,24 @@ func (m *Members) Run(ctx context.Context) {
 		if snap == nil || pause != nil {
 			continue
 		}
-		if !snap.Settled || snap.Isolated || m.replace(m.worthKeeping(snap)) {
+		if !snap.Settled || snap.Isolated || m.replace(m.membersToSave(snap)) {
 			snap = nil
 		}
-		pause = time.After(memoryEvery)
+		pause = time.After(saveInterval)
 	}
 }
 
 // saveNew writes a batch of new members, and all other queued batches, in one transaction.
-func (m *Members) add(n newcomers) {
-	all := []newcomers{n}
-	for len(m.fresh) > 0 {
-		all = append(all, <-m.fresh)
+func (m *Members) saveNew(n newBatch) {
+	all := []newBatch{n}
+	for len(m.newBatches) > 0 {
+		all = append(all, <-m.newBatches)
 	}
 	var put []*fleet.Member
 	for _, n := range all {
 		put = append(put, n.members...)
 	}
-	put = put[:max(0, min(len(put), memoryMost-len(m.stored)))]
+	put = put[:max(0, min(len(put), maxMembers-len(m.stored)))]
 	m.write(put, nil)
 	for _, n := range all {
 		close(n.done)
@@ -234,35 +234,35 @@ func (m *Members) add(n newcomers) {
 func (m *Members) replace(members []*fleet.Member) bool {
 	keep := make(map[uuid.UUID]bool, len(members))
 	var put []*fleet.Member
-	for _, other := range members {
-		keep[other.ID] = true
-		if was := m.stored[other.ID]; was == nil || !was.Equal(other) {
-			put = append(put, other)
+	for _, member := range members {
+		keep[member.ID] = true
+		if prev := m.stored[member.ID]; prev == nil || !prev.Equal(member) {
+			put = append(put, member)
 		}
 	}
-	var forget []uuid.UUID
+	var remove []uuid.UUID
 	for id := range m.stored {
 		if !keep[id] {
-			forget = append(forget, id)
+			remove = append(remove, id)
 		}
 	}
-	return m.write(put, forget)
+	return m.write(put, remove)
 }
 
 // write stores and deletes members in one transaction, and reports whether it succeeded.
-func (m *Members) write(put []*fleet.Member, forget []uuid.UUID) bool {
-	if len(put)+len(forget) == 0 && !m.old {
+func (m *Members) write(put []*fleet.Member, remove []uuid.UUID) bool {
+	if len(put)+len(remove) == 0 && !m.hasLegacyKey {
 		return true
 	}
 	err := m.db.Update(func(tx *bbolt.Tx) error {
-		if m.old { // Migrate the members from the legacy key.
+		if m.hasLegacyKey { // Migrate the members from the legacy key.
 			put = slices.Concat(slices.Collect(maps.Values(m.stored)), put)
 		}
 		byID := make(map[string]*fleet.Member, len(put))
-		for _, other := range put {
-			byID[string(other.ID[:])] = other
+		for _, member := range put {
+			byID[string(member.ID[:])] = member
 		}
-		return errors.Join(memberTable.Write(tx, byID, keys(forget)), m.dropOld(tx))
+		return errors.Join(memberTable.Write(tx, byID, tableKeys(remove)), m.deleteLegacyKey(tx))
 	})
 	if (err != nil) != m.failing {
 		if m.failing = err != nil; m.failing {
@@ -274,18 +274,18 @@ func (m *Members) write(put []*fleet.Member, forget []uuid.UUID) bool {
 	if err != nil {
 		return false
 	}
-	m.old = false
-	for _, other := range put {
-		m.stored[other.ID] = other
+	m.hasLegacyKey = false
+	for _, member := range put {
+		m.stored[member.ID] = member
 	}
-	for _, id := range forget {
+	for _, id := range remove {
 		delete(m.stored, id)
 	}
 	return true
 }
 
 // tableKeys converts member IDs to database keys.
-func keys(ids []uuid.UUID) []string {
+func tableKeys(ids []uuid.UUID) []string {
 	keys := make([]string, len(ids))
 	for i, id := range ids {
 		keys[i] = string(id[:])
@@ -294,20 +294,20 @@ func keys(ids []uuid.UUID) []string {
 }
 
 // deleteLegacyKey deletes the legacy member list, so that a later Load does not mistake it for current data.
-func (m *Members) dropOld(tx *bbolt.Tx) error {
-	if b := tx.Bucket(OldBucket); b != nil {
+func (m *Members) deleteLegacyKey(tx *bbolt.Tx) error {
+	if b := tx.Bucket(LegacyBucket); b != nil {
 		return b.Delete(membersKey)
 	}
 	return nil
 }
 
 // membersToSave returns the peers that are alive, or are still served although gossip considers them dead.
-func (m *Members) worthKeeping(snap *registry.Snapshot) []*fleet.Member {
+func (m *Members) membersToSave(snap *registry.Snapshot) []*fleet.Member {
 	var all []*fleet.Member
-	for _, other := range snap.Members {
-		if m.worthy(other) || m.rememberable(other) && snap.Serves(other) {
-			all = append(all, other)
+	for _, member := range snap.Members {
+		if m.isLivePeer(member) || m.isPeer(member) && snap.Serves(member) {
+			all = append(all, member)
 		}
 	}
-	return serversFirst(all)[:min(len(all), memoryMost)]
+	return serversFirst(all)[:min(len(all), maxMembers)]
 }

@@ -36,7 +36,7 @@ func poolOf(settled bool, members ...*fleet.Member) *registry.Snapshot {
 // onDisk are the last bytes of the ids of the members that the next start recalls.
 func onDisk(t *testing.T, db *bbolt.DB) (ids []byte) {
 	t.Helper()
-	members, err := NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).Recall()
+	members, err := NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).Load()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func onDisk(t *testing.T, db *bbolt.DB) (ids []byte) {
 func recalling(t *testing.T, db *bbolt.DB, f func(m *Members, log *bytes.Buffer)) {
 	var log bytes.Buffer
 	m := NewMembers(db, uuid.UUID{15: 99}, func(string) {}, slog.New(slog.NewTextHandler(&log, nil)))
-	if _, err := m.Recall(); err != nil {
+	if _, err := m.Load(); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -88,13 +88,13 @@ func TestMembersAreForgottenOnceGossipHasSettled(t *testing.T) {
 		recalling(t, db, func(m *Members, _ *bytes.Buffer) { <-m.Update(poolOf(true, remembered(1), remembered(2))) })
 		recalling(t, db, func(m *Members, _ *bytes.Buffer) {
 			m.Update(poolOf(false, remembered(2)))
-			time.Sleep(2 * memoryEvery)
+			time.Sleep(2 * saveInterval)
 			synctest.Wait()
 			if got := onDisk(t, db); !slices.Equal(got, []byte{1, 2}) {
 				t.Errorf("%v are on disk before gossip has settled, want both", got)
 			}
 			m.Update(poolOf(true, remembered(2)))
-			time.Sleep(2 * memoryEvery)
+			time.Sleep(2 * saveInterval)
 			synctest.Wait()
 			if got := onDisk(t, db); !slices.Equal(got, []byte{2}) {
 				t.Errorf("%v are on disk, want 2", got)
@@ -139,7 +139,7 @@ func TestMembersOfAnOlderVersionAreRecalledAndMoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
-		b, err := tx.CreateBucket(OldBucket)
+		b, err := tx.CreateBucket(LegacyBucket)
 		if err != nil {
 			return err
 		}
@@ -158,7 +158,7 @@ func TestMembersOfAnOlderVersionAreRecalledAndMoved(t *testing.T) {
 		t.Errorf("recalled %v after a new member, want all", got)
 	}
 	_ = db.View(func(tx *bbolt.Tx) error {
-		if tx.Bucket(OldBucket).Get(membersKey) != nil {
+		if tx.Bucket(LegacyBucket).Get(membersKey) != nil {
 			t.Error("the older form is still there")
 		}
 		return nil

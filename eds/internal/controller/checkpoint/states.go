@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-var stateTable = database.Table[state]{Bucket: "states"} // Keyed by the ID of the endpoint's member.
+var stateTable = database.Table[storedState]{Bucket: "states"} // Keyed by the ID of the endpoint's member.
 
 // UnreadableState is the kind that is reported for a stored state that cannot be decoded.
 const UnreadableState = "state"
@@ -27,35 +27,35 @@ type States struct {
 	unreadable func(kind string)
 	logger     *slog.Logger
 	latest     latest.Value[*registry.Snapshot]
-	stored     map[uuid.UUID]state // What is on disk. Load fills it, and then only Run uses it.
-	failing    bool                // The last write failed.
+	stored     map[uuid.UUID]storedState // What is on disk. Load fills it, and then only Run uses it.
+	failing    bool                      // The last write failed.
 }
 
 // storedState is an endpoint's state on disk.
-type state struct {
+type storedState struct {
 	State  string        `json:"State"`
 	Since  time.Time     `json:"Since"`
 	Served bool          `json:"Served,omitempty"`
 	Member *fleet.Member `json:"Member,omitempty"` // Set only for a departed member.
 }
 
-func (s state) same(o state) bool {
+func (s storedState) equal(o storedState) bool {
 	return s.State == o.State && s.Served == o.Served && s.Since.Equal(o.Since) && (s.Member == nil) == (o.Member == nil) && (s.Member == nil || s.Member.Equal(o.Member))
 }
 
 // NewStates returns an empty States. Call Load before Run.
 func NewStates(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *States {
-	return &States{db: db, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](), stored: make(map[uuid.UUID]state)}
+	return &States{db: db, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](), stored: make(map[uuid.UUID]storedState)}
 }
 
 // Load returns the states from before the restart, and the members that had left or died by then. It skips unreadable
 // records.
-func (s *States) Recall() (past registry.PriorStates, departed []*fleet.Member, err error) {
+func (s *States) Load() (past registry.PriorStates, departed []*fleet.Member, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
-		return stateTable.Read(tx, func(key string, was state) error {
+		return stateTable.Read(tx, func(key string, prev storedState) error {
 			id, err := uuid.FromBytes([]byte(key))
 			if err == nil {
-				s.stored[id] = was
+				s.stored[id] = prev
 			}
 			return err
 		}, func(err error) {
@@ -67,9 +67,9 @@ func (s *States) Recall() (past registry.PriorStates, departed []*fleet.Member, 
 		return nil, nil, fmt.Errorf("read the states of endpoints: %w", err)
 	}
 	past = make(registry.PriorStates, len(s.stored))
-	for id, was := range s.stored {
-		past[id] = registry.PriorState{State: was.State, Since: was.Since, Served: was.Served}
-		if m := was.Member; m != nil && m.ID == id && m.Liveness != fleet.Alive {
+	for id, prev := range s.stored {
+		past[id] = registry.PriorState{State: prev.State, Since: prev.Since, Served: prev.Served}
+		if m := prev.Member; m != nil && m.ID == id && m.Liveness != fleet.Alive {
 			departed = append(departed, m)
 		}
 	}
@@ -84,53 +84,53 @@ func (s *States) Update(snap *registry.Snapshot) { s.latest.Put(snap) }
 // partitioned, because the saved states are then more accurate.
 func (s *States) Run(ctx context.Context) {
 	var snap *registry.Snapshot
-	var again <-chan time.Time // Set after a failed write.
+	var retry <-chan time.Time // Set after a failed write.
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case snap = <-s.latest:
-		case <-again:
+		case <-retry:
 		}
-		again = nil
+		retry = nil
 		if snap.Settled && !snap.Isolated && !s.write(statesOf(snap)) {
-			again = time.After(memoryEvery)
+			retry = time.After(saveInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(memoryEvery):
+		case <-time.After(saveInterval):
 		}
 	}
 }
 
 // statesOf returns the states in snap that should be saved.
-func statesOf(snap *registry.Snapshot) map[uuid.UUID]state {
-	all := make(map[uuid.UUID]state)
-	add := func(h *registry.Endpoint, departed bool) {
-		if h.ID == uuid.Nil || len(all) >= memoryMost {
+func statesOf(snap *registry.Snapshot) map[uuid.UUID]storedState {
+	all := make(map[uuid.UUID]storedState)
+	add := func(ep *registry.Endpoint, departed bool) {
+		if ep.ID == uuid.Nil || len(all) >= maxMembers {
 			return
 		}
-		now := state{State: h.State, Since: h.Since, Served: h.Served}
+		current := storedState{State: ep.State, Since: ep.Since, Served: ep.Served}
 		if departed {
-			if m, known := snap.Member(h.ID); known && m.Liveness != fleet.Alive {
-				now.Member = m
+			if m, known := snap.Member(ep.ID); known && m.Liveness != fleet.Alive {
+				current.Member = m
 			}
 		}
-		all[h.ID] = now
+		all[ep.ID] = current
 	}
 	for _, svc := range snap.Services {
-		for _, h := range svc.Endpoints {
-			add(h, svc.Last != nil)
+		for _, ep := range svc.Endpoints {
+			add(ep, svc.Last != nil)
 		}
 		if svc.Last != nil {
 			add(svc.Last, true)
 		}
 	}
 	for _, svc := range snap.Services { // Departed endpoints come last, because they could use up the limit.
-		for _, h := range svc.Departed {
-			if h.IsDown() {
-				add(h, true)
+		for _, ep := range svc.Departed {
+			if ep.IsDown() {
+				add(ep, true)
 			}
 		}
 	}
@@ -138,22 +138,22 @@ func statesOf(snap *registry.Snapshot) map[uuid.UUID]state {
 }
 
 // write stores the differences between current and what is on disk, and reports whether it succeeded.
-func (s *States) write(now map[uuid.UUID]state) bool {
-	put, forget := make(map[string]state), []uuid.UUID(nil)
-	for id, is := range now {
-		if was, known := s.stored[id]; !known || !was.same(is) {
-			put[string(id[:])] = is
+func (s *States) write(current map[uuid.UUID]storedState) bool {
+	put, remove := make(map[string]storedState), []uuid.UUID(nil)
+	for id, next := range current {
+		if prev, known := s.stored[id]; !known || !prev.equal(next) {
+			put[string(id[:])] = next
 		}
 	}
 	for id := range s.stored {
-		if _, known := now[id]; !known {
-			forget = append(forget, id)
+		if _, known := current[id]; !known {
+			remove = append(remove, id)
 		}
 	}
-	if len(put)+len(forget) == 0 {
+	if len(put)+len(remove) == 0 {
 		return true
 	}
-	err := s.db.Update(func(tx *bbolt.Tx) error { return stateTable.Write(tx, put, keys(forget)) })
+	err := s.db.Update(func(tx *bbolt.Tx) error { return stateTable.Write(tx, put, tableKeys(remove)) })
 	if (err != nil) != s.failing {
 		if s.failing = err != nil; s.failing {
 			s.logger.Warn("states of endpoints could not be saved for the next start: check the disk of --data-dir", "err", err)
@@ -162,7 +162,7 @@ func (s *States) write(now map[uuid.UUID]state) bool {
 		}
 	}
 	if err == nil {
-		s.stored = now
+		s.stored = current
 	}
 	return err == nil
 }

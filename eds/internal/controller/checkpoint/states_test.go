@@ -42,10 +42,10 @@ func TestStatesAreWrittenOnceTheDiskHasRoomAgain(t *testing.T) {
 		running.Go(func() { s.Run(ctx) })
 		id := uuid.UUID{7}
 		s.Update(&registry.Snapshot{Settled: true, Services: []registry.Service{{Name: "web", Endpoints: []*registry.Endpoint{{ID: id, State: registry.StateHealthy}}}}})
-		time.Sleep(10 * memoryEvery) // nothing changes meanwhile
+		time.Sleep(10 * saveInterval) // nothing changes meanwhile
 		cancel()
 		running.Wait()
-		past, _, err := NewStates(db, func(string) {}, slog.New(slog.DiscardHandler)).Recall()
+		past, _, err := NewStates(db, func(string) {}, slog.New(slog.DiscardHandler)).Load()
 		if err != nil || past[id].State != registry.StateHealthy {
 			t.Errorf("%v, %v is on disk", err, past)
 		}
@@ -64,7 +64,7 @@ func TestEndpointsThatDiedOutliveARestart(t *testing.T) {
 	}}}}
 	db := databasetest.New(t)
 	NewStates(db, func(string) {}, slog.New(slog.DiscardHandler)).write(statesOf(snap))
-	if _, departed, err := NewStates(db, func(string) {}, slog.New(slog.DiscardHandler)).Recall(); err != nil || len(departed) != 1 || departed[0].ID != dead.ID {
+	if _, departed, err := NewStates(db, func(string) {}, slog.New(slog.DiscardHandler)).Load(); err != nil || len(departed) != 1 || departed[0].ID != dead.ID {
 		t.Errorf("%v, %v", departed, err)
 	}
 }

@@ -17,17 +17,17 @@ func TestNamesOutliveARestartAlsoAfterAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, want := range []map[string]string{{"web": "web", "api": "Api"}, {"web": "Web"}} {
 			n := NewNames(db, func(string) {}, slog.New(slog.DiscardHandler))
-			if _, err := n.Recall(); err != nil {
+			if _, err := n.Load(); err != nil {
 				t.Fatal(err)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			var running sync.WaitGroup
 			running.Go(func() { n.Run(ctx) })
 			n.Update(want)
-			time.Sleep(10 * memoryEvery)
+			time.Sleep(10 * saveInterval)
 			cancel()
 			running.Wait()
-			if got, err := NewNames(db, func(string) {}, slog.New(slog.DiscardHandler)).Recall(); err != nil || !maps.Equal(got, want) {
+			if got, err := NewNames(db, func(string) {}, slog.New(slog.DiscardHandler)).Load(); err != nil || !maps.Equal(got, want) {
 				t.Errorf("%v, %v is on disk, want %v", err, got, want)
 			}
 		}

@@ -25,7 +25,7 @@ const (
 
 // Map persists a map that another component owns. The owner passes the whole map after each change, and Map writes the
 // differences in the background.
-type Kept[V comparable] struct {
+type Map[V comparable] struct {
 	db         database.Transactor
 	table      database.Table[V]
 	kind       string
@@ -36,29 +36,29 @@ type Kept[V comparable] struct {
 }
 
 // NewNames returns a Map from DNS names to services, so that a restart does not give a name to a different service.
-func NewNames(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Kept[string] {
-	return newKept(db, database.Table[string]{Bucket: "names"}, UnreadableName, unreadable, logger)
+func NewNames(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[string] {
+	return newMap(db, database.Table[string]{Bucket: "names"}, UnreadableName, unreadable, logger)
 }
 
 // NewOutages returns a Map for outages that have ended.
-func NewOutages(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Kept[client.Outage] {
-	return newKept(db, database.Table[client.Outage]{Bucket: "outages"}, UnreadableOutage, unreadable, logger)
+func NewOutages(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[client.Outage] {
+	return newMap(db, database.Table[client.Outage]{Bucket: "outages"}, UnreadableOutage, unreadable, logger)
 }
 
 // NewLosses returns a Map for the endpoints that services have lost. Values are compared by pointer, so a changed Loss
 // must be a new one.
-func NewLosses(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Kept[*status.Loss] {
-	return newKept(db, database.Table[*status.Loss]{Bucket: "losses"}, UnreadableLoss, unreadable, logger)
+func NewLosses(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[*status.Loss] {
+	return newMap(db, database.Table[*status.Loss]{Bucket: "losses"}, UnreadableLoss, unreadable, logger)
 }
 
-func newKept[V comparable](db database.Transactor, table database.Table[V], kind string, unreadable func(kind string), logger *slog.Logger) *Kept[V] {
-	return &Kept[V]{
+func newMap[V comparable](db database.Transactor, table database.Table[V], kind string, unreadable func(kind string), logger *slog.Logger) *Map[V] {
+	return &Map[V]{
 		db: db, table: table, kind: kind, unreadable: unreadable, logger: logthrottle.Logger(logger), latest: latest.New[map[string]V](), stored: make(map[string]V),
 	}
 }
 
 // Load returns the map that was saved before the restart, skipping unreadable records.
-func (k *Kept[V]) Recall() (map[string]V, error) {
+func (k *Map[V]) Load() (map[string]V, error) {
 	err := k.db.View(func(tx *bbolt.Tx) error {
 		return k.table.Read(tx, func(key string, v V) error {
 			k.stored[key] = v
@@ -75,46 +75,46 @@ func (k *Kept[V]) Recall() (map[string]V, error) {
 }
 
 // Update passes the current map to Run. It never blocks, and the map must not be modified afterwards.
-func (k *Kept[V]) Update(all map[string]V) { k.latest.Put(all) }
+func (k *Map[V]) Update(all map[string]V) { k.latest.Put(all) }
 
 // Run saves each update until ctx is done.
-func (k *Kept[V]) Run(ctx context.Context) {
-	var now map[string]V
-	var again <-chan time.Time // Set after a failed write.
+func (k *Map[V]) Run(ctx context.Context) {
+	var current map[string]V
+	var retry <-chan time.Time // Set after a failed write.
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case now = <-k.latest:
-		case <-again:
+		case current = <-k.latest:
+		case <-retry:
 		}
-		again = nil
-		if err := k.write(now); err != nil {
+		retry = nil
+		if err := k.write(current); err != nil {
 			k.logger.Warn("records could not be saved for the next start: check the disk of --data-dir", "kind", k.kind, "err", err)
-			again = time.After(memoryEvery)
+			retry = time.After(saveInterval)
 		}
 	}
 }
 
 // write stores the differences between current and what is on disk.
-func (k *Kept[V]) write(now map[string]V) error {
-	put, forget := make(map[string]V), []string(nil)
-	for key, v := range now {
-		if was, known := k.stored[key]; !known || was != v {
+func (k *Map[V]) write(current map[string]V) error {
+	put, remove := make(map[string]V), []string(nil)
+	for key, v := range current {
+		if prev, known := k.stored[key]; !known || prev != v {
 			put[key] = v
 		}
 	}
 	for key := range k.stored {
-		if _, known := now[key]; !known {
-			forget = append(forget, key)
+		if _, known := current[key]; !known {
+			remove = append(remove, key)
 		}
 	}
-	if len(put)+len(forget) == 0 {
+	if len(put)+len(remove) == 0 {
 		return nil
 	}
-	if err := k.db.Update(func(tx *bbolt.Tx) error { return k.table.Write(tx, put, forget) }); err != nil {
+	if err := k.db.Update(func(tx *bbolt.Tx) error { return k.table.Write(tx, put, remove) }); err != nil {
 		return err
 	}
-	k.stored = now
+	k.stored = current
 	return nil
 }
