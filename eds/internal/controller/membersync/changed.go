@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// lookAtChanged sends the receipts that are due after another Snapshot, and forgets members that no longer exist.
+// processChanged sends the receipts that are due after a new Snapshot, and forgets members that no longer exist.
 func (r *Receipts) lookAtChanged(ctx context.Context, snap *registry.Snapshot, now time.Time) {
 	changed := changedMembers(r.seen, snap)
 	r.seen = snap
@@ -33,17 +33,19 @@ func (r *Receipts) lookAtChanged(ctx context.Context, snap *registry.Snapshot, n
 	r.look(ctx, snap, slicediff.Merge(same, others, fleet.CompareIDs), now)
 }
 
-// lookAtWaiting does so where the Snapshot is the same: among 10,000 members few wait for something else.
+// processWaiting sends the receipts that are due when the Snapshot has not changed. It visits only the waiting members,
+// which are few even in a large pool.
 func (r *Receipts) lookAtWaiting(ctx context.Context, snap *registry.Snapshot, now time.Time) {
 	r.look(ctx, snap, r.waiting, now)
 }
 
-// lookAtAll does so after a send has failed, to a member that may not be among those that wait.
+// processAll visits every member. It runs after a failed send, whose member may no longer be in the waiting list.
 func (r *Receipts) lookAtAll(ctx context.Context, snap *registry.Snapshot, now time.Time) {
 	r.look(ctx, snap, snap.Members, now)
 }
 
-// changedMembers returns those that are not as they were, or whose endpoint is not, by id; nil for one that no longer exists.
+// changedMembers returns the members whose metadata or endpoint differs between two Snapshots, keyed by ID. The value
+// is nil for a member that no longer exists.
 func changedMembers(was, now *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 	changed := make(map[uuid.UUID]*fleet.Member)
 	slicediff.Shared(was.Members, now.Members, fleet.CompareIDs, func(before, m *fleet.Member) {
@@ -70,7 +72,7 @@ func changedMembers(was, now *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 	return changed
 }
 
-// endpointsOf returns those of s, which may be nil.
+// endpointsOf returns the endpoints of s, which may be nil.
 func endpointsOf(s *registry.Service) []*registry.Endpoint {
 	if s == nil {
 		return nil
@@ -78,7 +80,8 @@ func endpointsOf(s *registry.Service) []*registry.Endpoint {
 	return s.Endpoints
 }
 
-// withAsked adds the members of services that have their first client to members, which are by id.
+// addNewlySubscribed merges into members, which is sorted by ID, the members of the services that have just gained
+// their first client.
 func (r *Receipts) withAsked(snap *registry.Snapshot, members []*fleet.Member, of func(service string) ledger.ServiceAcks) []*fleet.Member {
 	var asked []*fleet.Member
 	for name := range r.unasked {

@@ -18,23 +18,25 @@ import (
 )
 
 const (
-	linksAtOnce    = 64                     // dials under way; each is bounded
-	linkFirstRetry = 100 * time.Millisecond // after a link that broke or could not be had; doubles up to linkLastRetry
+	linksAtOnce = 64 // Each dial has its own timeout.
+	// Delay after a broken link or a failed dial. It doubles up to maxLinkBackoff.
+	linkFirstRetry = 100 * time.Millisecond
 	linkLastRetry  = 30 * time.Second
 )
 
-// Stream is what links need of a [gossip.Link].
+// Stream is the part of [gossip.Link] that Links uses.
 type Stream interface {
 	Read() (gossip.Report, error)
 	Close() error
 }
 
-// Links holds a stream to each live upstream that is probed over a connection of its
-// own, so that the upstream notices at once when this server ends, and can say at
-// once what it announces. Those that are probed over their stream have one already.
+// Links keeps a stream open to each live upstream that is health-checked over a separate connection. The stream lets
+// the upstream notice at once when this server exits, and announce changes without waiting for gossip. Upstreams that
+// are health-checked over a stream already have one.
 type Links struct {
-	open   func(context.Context, *fleet.Member) (Stream, error)
-	broke  func(m *fleet.Member, ended bool) // ended: by m's host, as when its process ends; must not block
+	open func(context.Context, *fleet.Member) (Stream, error)
+	// ended means that m's machine closed the stream, as it does when the process exits. Must not block.
+	broke  func(m *fleet.Member, ended bool)
 	logger *slog.Logger
 	latest latest.Value[*registry.Snapshot]
 	turns  *semaphore.Weighted
@@ -45,19 +47,19 @@ func NewLinks(open func(context.Context, *fleet.Member) (Stream, error), broke f
 	return &Links{open: open, broke: broke, logger: logger, latest: latest.New[*registry.Snapshot](), turns: semaphore.NewWeighted(linksAtOnce)}
 }
 
-// Update hands over a Snapshot. It never blocks; only the loop may call it.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (l *Links) Update(snap *registry.Snapshot) { l.latest.Put(snap) }
 
-// heldLink is the member that a link leads to, while the link is wanted.
+// activeLink is a link that is open or being dialed.
 type heldLink struct {
 	member *fleet.Member
 	stop   context.CancelFunc
 }
 
-// Run holds links until ctx ends, and returns after all of them are closed.
+// Run maintains the links until ctx is done, and returns once all of them are closed.
 func (l *Links) Run(ctx context.Context) {
 	defer l.wg.Wait()
-	held := make(map[string]heldLink) // by id
+	held := make(map[string]heldLink) // Keyed by member ID.
 	var before []*fleet.Member
 	for {
 		var snap *registry.Snapshot
@@ -77,7 +79,7 @@ func (l *Links) Run(ctx context.Context) {
 	}
 }
 
-// follow makes held what members ask for.
+// reconcile opens and closes links so that there is one for each member that needs it.
 func (l *Links) follow(ctx context.Context, held map[string]heldLink, members []*fleet.Member) {
 	wanted := make(map[string]bool, len(held))
 	for _, m := range members {
@@ -103,13 +105,13 @@ func (l *Links) follow(ctx context.Context, held map[string]heldLink, members []
 	}
 }
 
-// wantsLink reports whether a link is to be held to m by this room.
+// needsLink reports whether Links should keep a stream open to m.
 func wantsLink(m *fleet.Member) bool {
 	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive && m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
 }
 
-// dial opens a link after wait, and has another goroutine read it, which lives long and
-// needs little stack.
+// dial opens a link after wait, retrying with exponential backoff. It reads the link in a new goroutine, so that the
+// large stack that dialing needs is not kept for the life of the link.
 func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
 	for ; ; wait = min(max(2*wait, linkFirstRetry), linkLastRetry) {
 		select {
@@ -130,7 +132,7 @@ func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
 	}
 }
 
-// read returns when the link breaks or ctx ends.
+// read discards messages until the link breaks, and then redials. It also returns when ctx is done.
 func (l *Links) read(ctx context.Context, m *fleet.Member, s Stream) {
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer stop()

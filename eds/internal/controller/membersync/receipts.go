@@ -1,9 +1,11 @@
-// Package membersync serves the members of the pool: receipts report to them how far clients are,
-// links tell at once what they announce, and reminders reach those that gossip has lost.
+// Package membersync sends an EDS server's feedback to the members of the gossip pool. The server runs three parts:
+//   - Receipts tells members when clients have acknowledged their changes.
+//   - Links keeps streams open over which upstreams announce changes at once.
+//   - Remind contacts members that gossip wrongly considers dead.
 //
-// An upstream that drains waits for receipts, not for a time. The xDS server knows for each client
-// which push it has acknowledged, and a receipt says that every client of the service has
-// acknowledged one without the endpoint, or with it.
+// A draining upstream waits for receipts instead of for a fixed time. The xDS server knows which update each client has
+// acknowledged. A receipt says that every client of the service has acknowledged an update that removes the endpoint,
+// or one that adds it.
 package membersync
 
 import (
@@ -27,79 +29,84 @@ import (
 )
 
 const (
-	receiptsTogether = 2 * time.Millisecond // acknowledgements are looked at this long after the first
-	pendingEvery     = time.Second          // how often a draining member receives who is missing
-	receiptsAtOnce   = 64                   // sends under way; each is bounded by the profile's TCP timeout
-	refusedAtOnce    = 4                    // of them to members that are refused, beside the others: those may not be there at all
-	refusedAfter     = 3 * time.Second      // a new member has yet to prove its address
-	refusedAgain     = time.Minute          // after a send that failed
+	receiptsTogether = 2 * time.Millisecond // Acknowledgements are coalesced for this long.
+	pendingEvery     = time.Second          // How often a draining member is told which clients are still behind.
+	receiptsAtOnce   = 64                   // Each send is limited by the gossip profile's TCP timeout.
+	// A separate limit for sends to rejected members, which may not exist at all.
+	refusedAtOnce = 4
+	// Time for a new member to prove its address before it is told of a rejection.
+	refusedAfter = 3 * time.Second
+	refusedAgain = time.Minute // Delay after a failed send to a rejected member.
 )
 
-// Receipts reports to the members of the pool how far Envoys are with what they
-// announced: that every client of the service has the endpoint, or that none has
-// it any more, by what each acknowledged.
+// Receipts tells members when their changes have reached the clients. A receipt is a message saying that every client
+// of the service has acknowledged the endpoint, or that every client has acknowledged its removal.
 type Receipts struct {
 	standings func(service string) ledger.ServiceAcks
-	acked     <-chan struct{} // something may have come further
+	acked     <-chan struct{} // Signaled when a client has acknowledged an update or reported its load.
 	send      func(*fleet.Member, fleet.Receipt) error
 	requests  Requests
 	observe   func(kind string, took time.Duration)
 	logger    *slog.Logger
 	latest    latest.Value[*registry.Snapshot]
 
-	// Owned by run.
+	// Only Run uses the fields below.
 	open    map[uuid.UUID]*awaited
-	seen    *registry.Snapshot // that was looked at last
-	waiting []*fleet.Member    // those whose receipt may be due although the Snapshot is the same
-	unasked map[string]bool    // services without a client: their members are not among those waiting
+	seen    *registry.Snapshot // The Snapshot that was processed last.
+	waiting []*fleet.Member    // Members whose receipt may become due without a new Snapshot.
+	unasked map[string]bool    // Services without clients. Their members are left out of waiting.
 	sending *semaphore.Weighted
-	denying *semaphore.Weighted // sends to those that are refused
-	failed  chan uuid.UUID      // sends that did not reach their member
-	freed   latest.Signal       // a send has ended: others may have waited for that
+	denying *semaphore.Weighted // Limits sends to rejected members.
+	failed  chan uuid.UUID      // Members to which a send has failed.
+	freed   latest.Signal       // Signaled when a send finishes, because others may be waiting for its slot.
 }
 
-// Requests says what clients have in flight at an endpoint of a program that drains.
+// Requests reports the requests that clients have in flight to a draining endpoint.
 type Requests interface {
-	// Idle reports whether no client reports a request.
+	// Idle reports whether no client reports a request in flight.
 	Idle(e loadstats.Leaver, now time.Time) bool
 
-	// UnconfirmedMachines returns the machines (fleet.Party) of clients that may have some, for all that is reported.
+	// UnconfirmedMachines returns the machines (see fleet.Party) of the clients whose load reports cannot rule out a
+	// request in flight.
 	UnconfirmedMachines(e loadstats.Leaver) []netip.Addr
 
-	// StopLingering makes clients close their connections to the endpoint once no request needs them.
+	// StopLingering makes clients close their connections to the endpoint as soon as they are idle.
 	StopLingering(e loadstats.Leaver)
 }
 
-// awaited is a receipt that a member waits for.
+// receiptState tracks the receipt that one member is waiting for.
 type awaited struct {
-	*parting // nil unless it is to be out, not in
+	*parting // Nil unless the endpoint is being removed.
 
 	revision uint64
-	asked    time.Time       // since when it has that revision; zero: it was lost, and waits for none
-	refusal  string          // why this server does not serve it, to be sent to it
-	endpoint *fleet.Endpoint // what is to be in, of its member
+	asked    time.Time       // When the member reached revision. Zero if it was lost and expects no receipt.
+	refusal  string          // Why this server rejects the member, if it does.
+	endpoint *fleet.Endpoint // The version of the endpoint that clients should acknowledge.
 	since    time.Time
-	served   time.Time // since when it is in; zero once it was out: requests of before that are in no report
-	again    time.Time // not before this, after a send that failed
-	clients  int       // that the last receipt spoke of
-	changes  bool      // it was in before, with another weight or the like
+	// Since when the endpoint has been served. Zero once clients have dropped it, because reports then omit its earlier
+	// requests.
+	served   time.Time
+	again    time.Time // Earliest time for the next send, after a failure.
+	clients  int       // Number of clients in the last receipt.
+	changes  bool      // The endpoint was already served, and an attribute such as its weight has changed.
 	done     bool
-	observed bool // for the metrics, once
+	observed bool // The latency has been recorded in the metric.
 }
 
-// parting is how far clients are with an endpoint that is to be out.
+// drainState tracks the progress of removing an endpoint from the clients.
 type parting struct {
-	told   time.Time    // when it last received who is missing
-	unseen bool         // its connections are not seen: longer requests than lifecycle.Unseen are not waited for
-	quiet  time.Time    // since then no client sends new requests to it; zero: not yet
-	letGo  time.Time    // since then clients close their connections to it; zero: reports said enough
-	unsure []netip.Addr // machines that may have requests in flight there
+	told time.Time // When progress was last sent or rechecked.
+	// Nobody can see the endpoint's connections, so requests get only lifecycle.UnobservedGracePeriod.
+	unseen bool
+	quiet  time.Time    // Since when no client sends new requests. Zero until then.
+	letGo  time.Time    // When clients were told to close their connections. Zero if load reports were conclusive.
+	unsure []netip.Addr // Machines that may still have requests in flight.
 }
 
 func (c *awaited) leaves() bool { return c.parting != nil }
 
-// workers is how long an Envoy's worker threads may still send requests to an endpoint after the
-// main thread has acknowledged that it leaves.
+// workerLag is how long Envoy's worker threads may keep sending requests to an endpoint after its main thread has
+// acknowledged the removal.
 const workers = 25 * time.Millisecond
 
 func NewReceipts(standings func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(*fleet.Member, fleet.Receipt) error,
@@ -111,13 +118,13 @@ func NewReceipts(standings func(string) ledger.ServiceAcks, acked <-chan struct{
 		failed:  make(chan uuid.UUID, receiptsAtOnce), freed: latest.NewSignal()}
 }
 
-// Update hands over a Snapshot, after it was given to the xDS server. It never
-// blocks; only the loop may call it.
+// Update passes a new Snapshot to Run, after the xDS server has received it. It never blocks, and only the decision
+// loop may call it.
 func (r *Receipts) Update(snap *registry.Snapshot) {
 	r.latest.Put(snap)
 }
 
-// Run looks at what has come further until ctx ends, and waits for the sends.
+// Run sends receipts as clients acknowledge updates. When ctx is done, it waits for pending sends and returns.
 func (r *Receipts) Run(ctx context.Context) {
 	defer func() {
 		_ = r.sending.Acquire(context.WithoutCancel(ctx), receiptsAtOnce)
@@ -126,7 +133,7 @@ func (r *Receipts) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
 	again := time.NewTicker(pendingEvery)
 	defer again.Stop()
-	failed := false // a send has, to a member that may not be among those waiting
+	failed := false // A send has failed, to a member that may not be in waiting.
 	for {
 		look := r.lookAtChanged
 		select {
@@ -160,7 +167,8 @@ func (r *Receipts) Run(ctx context.Context) {
 	}
 }
 
-// look sends the receipts that are due to members, which are by id and include all that wait.
+// process sends the receipts that are due, and rebuilds the waiting list. members must be sorted by ID and include all
+// waiting members.
 func (r *Receipts) look(ctx context.Context, snap *registry.Snapshot, members []*fleet.Member, now time.Time) {
 	cached := make(map[string]ledger.ServiceAcks)
 	of := func(service string) ledger.ServiceAcks {
@@ -173,7 +181,7 @@ func (r *Receipts) look(ctx context.Context, snap *registry.Snapshot, members []
 	}
 	var waiting []*fleet.Member
 	for _, m := range r.withAsked(snap, members, of) {
-		// One that is refused waits for a receipt when it leaves, like any other.
+		// A rejected member that drains waits for a receipt like any other.
 		refused := m.Quarantine != "" && !(m.Endpoint.Health == fleet.Draining && m.Endpoint.Addr.IsValid())
 		if m.Role != fleet.RoleUpstream {
 			continue
@@ -198,8 +206,7 @@ func (r *Receipts) look(ctx context.Context, snap *registry.Snapshot, members []
 	r.waiting = waiting
 }
 
-// awaitedBy is what m waits for, or nil when there is nothing to say: it is neither
-// served nor about to leave.
+// stateFor returns the up-to-date receipt state of m. It may return nil if m is neither served nor draining.
 func (r *Receipts) awaitedBy(snap *registry.Snapshot, m *fleet.Member, now time.Time) *awaited {
 	leaves := m.Endpoint.Health == fleet.Draining
 	if !leaves && !snap.Serves(m) {
@@ -219,7 +226,8 @@ func (r *Receipts) awaitedBy(snap *registry.Snapshot, m *fleet.Member, now time.
 	}
 	if !leaves && c.endpoint != &m.Endpoint {
 		same := c.endpoint.Equal(&m.Endpoint)
-		if c.endpoint = &m.Endpoint; !same && c.observed { // else it is one change with the one that is under way
+		// Otherwise the change is measured together with the one in progress.
+		if c.endpoint = &m.Endpoint; !same && c.observed {
 			c.changes, c.observed, c.since = true, false, now
 		}
 	}
@@ -229,12 +237,12 @@ func (r *Receipts) awaitedBy(snap *registry.Snapshot, m *fleet.Member, now time.
 	return c
 }
 
-// lost is for a member that left without notice: it waits for no
-// receipt, but the time is measured.
+// stateForLost returns the state of a member that was removed without draining. Such a member expects no receipt, but
+// the latency of its removal is still measured.
 func (r *Receipts) lost(m *fleet.Member, now time.Time) *awaited {
 	c := r.open[m.ID]
 	if c != nil && c.refusal != "" {
-		delete(r.open, m.ID) // a new refusal is sent again
+		delete(r.open, m.ID) // If the member is rejected again, it is told again.
 		return nil
 	}
 	if c != nil && !c.leaves() {
@@ -244,8 +252,8 @@ func (r *Receipts) lost(m *fleet.Member, now time.Time) *awaited {
 	return c
 }
 
-// settle sends the receipts that are due. Clients that connect after the last one count: a member
-// that leaves may wait for those of an EDS server that was lost.
+// sendIfDue sends m a receipt if one is due. It sends another when more clients have connected since the last one,
+// because a draining member may be waiting for the clients of a lost EDS server.
 func (r *Receipts) settle(ctx context.Context, m *fleet.Member, c *awaited, st ledger.AckStatus, now time.Time) {
 	receipt := fleet.Receipt{Revision: c.revision, Clients: st.Of}
 	if now.Before(c.again) || c.done && st.Of <= c.clients && !r.surer(m, c, now) {
@@ -280,14 +288,15 @@ func (r *Receipts) settle(ctx context.Context, m *fleet.Member, c *awaited, st l
 	r.mail(ctx, m, c, receipt)
 }
 
-// finished reports whether no client sends requests to the program that m drains, and none reports one
-// in flight; busy if that is what it waits for. Clients have the endpoint as unhealthy until then. If not all
-// reports can be relied on, they then lose it, and m waits for the end of their connections.
+// checkDrained reports whether clients have stopped sending requests to m's endpoint and report none in flight. busy
+// means that it is waiting for requests in flight. Until then, clients keep the endpoint, marked as unhealthy. If some
+// reports are inconclusive, the endpoint is then removed from the clients, and m waits for their connections to close.
 func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, now time.Time) (yes, busy bool) {
 	e := leaver(m, c)
 	switch {
 	case !c.letGo.IsZero():
-		if c.asked.After(c.letGo) || c.clients > 0 && st.Of > c.clients { // the clients of a lost EDS server may have come
+		// The clients of a lost EDS server may have connected since.
+		if c.asked.After(c.letGo) || c.clients > 0 && st.Of > c.clients {
 			c.unsure = r.requests.UnconfirmedMachines(e)
 		}
 		return st.Out, false
@@ -299,7 +308,8 @@ func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, no
 		c.quiet = now.Add(workers)
 		e.Quiet = c.quiet
 	}
-	if !r.requests.Idle(e, now) { // also where that is not enough: earlier members know nothing of connections
+	// Wait for this even if it is inconclusive, because older members do not watch connections.
+	if !r.requests.Idle(e, now) {
 		return false, true
 	}
 	if c.unsure = r.requests.UnconfirmedMachines(e); len(c.unsure) == 0 {
@@ -310,8 +320,8 @@ func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, no
 	return st.Out, false
 }
 
-// surer reports whether reports clear the program since the last receipt, in which they did not. Some gRPC
-// clients keep a connection for long after its last call.
+// recheckUnconfirmed reports whether load reports have confirmed some of the machines that the last receipt listed as
+// unconfirmed. This matters because some gRPC clients keep a connection open long after their last call.
 func (r *Receipts) surer(m *fleet.Member, c *awaited, now time.Time) bool {
 	if !c.leaves() || len(c.unsure) == 0 || m.Liveness != fleet.Alive || now.Sub(c.told) < pendingEvery {
 		return false
@@ -332,7 +342,7 @@ func leaver(m *fleet.Member, c *awaited) loadstats.Leaver {
 	return e
 }
 
-// refuse notifies a member once that it is not served, and why. It reports whether that is done.
+// sendDenial tells a rejected member, once, why it is not served. It reports whether that has been done.
 func (r *Receipts) refuse(ctx context.Context, m *fleet.Member, now time.Time) bool {
 	c := r.open[m.ID]
 	if c == nil || c.refusal != m.Quarantine {
@@ -346,10 +356,10 @@ func (r *Receipts) refuse(ctx context.Context, m *fleet.Member, now time.Time) b
 	return c.done
 }
 
-// mail sends a receipt to a live member, and has it sent again if that fails.
+// deliver sends a receipt to a live member in the background, and arranges a retry if that fails.
 func (r *Receipts) mail(ctx context.Context, m *fleet.Member, c *awaited, receipt fleet.Receipt) {
 	if m.Registered != (fleet.Registered{}) && m.Liveness == fleet.Alive {
-		_ = r.send(m, receipt) // it stays in this process, and needs no place
+		_ = r.send(m, receipt) // A registration's receipt stays in this process and needs no slot.
 		return
 	}
 	places := r.sending
@@ -357,7 +367,7 @@ func (r *Receipts) mail(ctx context.Context, m *fleet.Member, c *awaited, receip
 		places = r.denying
 	}
 	if m.Liveness != fleet.Alive || !places.TryAcquire(1) {
-		c.done = c.done && m.Liveness != fleet.Alive // else again, once there is a place
+		c.done = c.done && m.Liveness != fleet.Alive // Retry when a slot is free.
 		return
 	}
 	go func() {
@@ -366,15 +376,15 @@ func (r *Receipts) mail(ctx context.Context, m *fleet.Member, c *awaited, receip
 		if err := r.send(m, receipt); err != nil && ctx.Err() == nil {
 			r.logger.Debug("receipt could not be sent", "id", m.ID, "err", err)
 			select {
-			case r.failed <- m.ID: // run never waits for a send
+			case r.failed <- m.ID: // This cannot deadlock, because Run does not wait for a send until ctx is done.
 			case <-ctx.Done():
 			}
 		}
 	}()
 }
 
-// sendAgain is for a send that failed. The address of a refused member is unproven:
-// messages to it are rare.
+// scheduleRetry schedules another attempt after a failed send. Retries to a rejected member are rare, because its
+// address is unverified.
 func (c *awaited) sendAgain(now time.Time) {
 	c.done, c.again = false, now.Add(pendingEvery)
 	if c.refusal != "" {
@@ -382,7 +392,7 @@ func (c *awaited) sendAgain(now time.Time) {
 	}
 }
 
-// kindOf names a change for the metrics.
+// changeKind returns the value of the metric's kind label.
 func kindOf(m *fleet.Member, c *awaited) string {
 	switch {
 	case c.changes:

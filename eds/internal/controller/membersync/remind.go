@@ -14,12 +14,11 @@ import (
 
 const (
 	remindEvery  = 2 * time.Second
-	remindAtOnce = 16 // each takes the profile's TCP timeout at most, and so does the end
+	remindAtOnce = 16 // A round, and therefore shutdown, takes at most the gossip profile's TCP timeout.
 )
 
-// Remind notifies members that gossip has lost although they serve (a death was
-// forged, or an update got lost) that they are missing here, until ctx ends, so
-// that they come back by themselves.
+// Remind periodically notifies the members that gossip considers dead although they pass their health checks, so that
+// they rejoin. That happens when a death was forged or an update was lost. Remind runs until ctx is done.
 func Remind(ctx context.Context, snapshot func() *registry.Snapshot, tell func(*fleet.Member) error, logger *slog.Logger) {
 	tick := time.NewTicker(remindEvery)
 	defer tick.Stop()
@@ -35,7 +34,7 @@ func Remind(ctx context.Context, snapshot func() *registry.Snapshot, tell func(*
 		lost := missing(snapshot())
 		rand.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
 		var g errgroup.Group
-		for _, m := range lost[:min(len(lost), remindAtOnce)] { // the others follow
+		for _, m := range lost[:min(len(lost), remindAtOnce)] { // Later rounds reach the others.
 			g.Go(func() error {
 				if err := tell(m); err != nil {
 					logger.Debug("could not notify a member that gossip lost", "id", m.ID, "gossip", m.Gossip, "err", err)
@@ -43,12 +42,12 @@ func Remind(ctx context.Context, snapshot func() *registry.Snapshot, tell func(*
 				return nil
 			})
 		}
-		_ = g.Wait() // each attempt has its own error
+		_ = g.Wait() // Each goroutine logs its own error.
 	}
 }
 
-// missing returns the members that gossip holds to be dead and that are served,
-// since their probes have good answers.
+// servedButDead returns the upstreams that gossip considers dead but that are served because they pass their health
+// checks.
 func missing(snap *registry.Snapshot) []*fleet.Member {
 	var dead []*fleet.Member
 	for _, m := range snap.Members {
