@@ -33,11 +33,11 @@ func crowd(n int) *registry.Snapshot {
 func BenchmarkAcknowledgement(b *testing.B) {
 	l, snap := ledger.New(10, 10), crowd(10_000)
 	r := NewReceipts(l.ServiceAcks, nil, func(*fleet.Member, fleet.Receipt) error { return nil }, nothingInFlight, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
-	r.lookAtAll(context.Background(), snap, time.Now())
-	for _, c := range r.open {
+	r.processAll(context.Background(), snap, time.Now())
+	for _, c := range r.states {
 		c.done = true
 	}
 	for b.Loop() {
-		r.lookAtWaiting(context.Background(), snap, time.Now())
+		r.processWaiting(context.Background(), snap, time.Now())
 	}
 }

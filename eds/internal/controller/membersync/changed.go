@@ -14,13 +14,13 @@ import (
 )
 
 // processChanged sends the receipts that are due after a new Snapshot, and forgets members that no longer exist.
-func (r *Receipts) lookAtChanged(ctx context.Context, snap *registry.Snapshot, now time.Time) {
-	changed := changedMembers(r.seen, snap)
-	r.seen = snap
+func (r *Receipts) processChanged(ctx context.Context, snap *registry.Snapshot, now time.Time) {
+	changed := changedMembers(r.lastSnapshot, snap)
+	r.lastSnapshot = snap
 	var others []*fleet.Member
 	for id, m := range changed {
 		if m == nil || m.Role != fleet.RoleUpstream {
-			delete(r.open, id)
+			delete(r.states, id)
 		} else {
 			others = append(others, m)
 		}
@@ -30,40 +30,40 @@ func (r *Receipts) lookAtChanged(ctx context.Context, snap *registry.Snapshot, n
 		_, has := changed[m.ID]
 		return has
 	})
-	r.look(ctx, snap, slicediff.Merge(same, others, fleet.CompareIDs), now)
+	r.process(ctx, snap, slicediff.Merge(same, others, fleet.CompareIDs), now)
 }
 
 // processWaiting sends the receipts that are due when the Snapshot has not changed. It visits only the waiting members,
 // which are few even in a large pool.
-func (r *Receipts) lookAtWaiting(ctx context.Context, snap *registry.Snapshot, now time.Time) {
-	r.look(ctx, snap, r.waiting, now)
+func (r *Receipts) processWaiting(ctx context.Context, snap *registry.Snapshot, now time.Time) {
+	r.process(ctx, snap, r.waiting, now)
 }
 
 // processAll visits every member. It runs after a failed send, whose member may no longer be in the waiting list.
-func (r *Receipts) lookAtAll(ctx context.Context, snap *registry.Snapshot, now time.Time) {
-	r.look(ctx, snap, snap.Members, now)
+func (r *Receipts) processAll(ctx context.Context, snap *registry.Snapshot, now time.Time) {
+	r.process(ctx, snap, snap.Members, now)
 }
 
 // changedMembers returns the members whose metadata or endpoint differs between two Snapshots, keyed by ID. The value
 // is nil for a member that no longer exists.
-func changedMembers(was, now *registry.Snapshot) map[uuid.UUID]*fleet.Member {
+func changedMembers(prev, next *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 	changed := make(map[uuid.UUID]*fleet.Member)
-	slicediff.Shared(was.Members, now.Members, fleet.CompareIDs, func(before, m *fleet.Member) {
+	slicediff.Shared(prev.Members, next.Members, fleet.CompareIDs, func(before, m *fleet.Member) {
 		if m == nil {
 			changed[before.ID] = nil
 		} else {
 			changed[m.ID] = m
 		}
 	})
-	note := func(h *registry.Endpoint) {
-		if h == nil {
+	note := func(ep *registry.Endpoint) {
+		if ep == nil {
 			return
 		}
-		if m, known := now.Member(h.ID); known {
+		if m, known := next.Member(ep.ID); known {
 			changed[m.ID] = m
 		}
 	}
-	registry.ForEachChange(was.Services, now.Services, func(before, s *registry.Service) {
+	registry.ForEachChange(prev.Services, next.Services, func(before, s *registry.Service) {
 		slicediff.Shared(endpointsOf(before), endpointsOf(s), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 			note(a)
 			note(b)
@@ -82,23 +82,23 @@ func endpointsOf(s *registry.Service) []*registry.Endpoint {
 
 // addNewlySubscribed merges into members, which is sorted by ID, the members of the services that have just gained
 // their first client.
-func (r *Receipts) withAsked(snap *registry.Snapshot, members []*fleet.Member, of func(service string) ledger.ServiceAcks) []*fleet.Member {
-	var asked []*fleet.Member
-	for name := range r.unasked {
+func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.Member, acksOf func(service string) ledger.ServiceAcks) []*fleet.Member {
+	var added []*fleet.Member
+	for name := range r.unsubscribed {
 		service, exists := snap.Find(name)
-		if exists && of(name).Clients() == 0 {
+		if exists && acksOf(name).Clients() == 0 {
 			continue
 		}
-		delete(r.unasked, name)
-		for _, h := range service.Endpoints {
-			if m, known := snap.Member(h.ID); known {
-				asked = append(asked, m)
+		delete(r.unsubscribed, name)
+		for _, ep := range service.Endpoints {
+			if m, known := snap.Member(ep.ID); known {
+				added = append(added, m)
 			}
 		}
 	}
-	if len(asked) == 0 {
+	if len(added) == 0 {
 		return members
 	}
-	fleet.SortMembers(asked)
-	return slices.CompactFunc(slicediff.Merge(members, asked, fleet.CompareIDs), func(a, b *fleet.Member) bool { return fleet.CompareIDs(a, b) == 0 })
+	fleet.SortMembers(added)
+	return slices.CompactFunc(slicediff.Merge(members, added, fleet.CompareIDs), func(a, b *fleet.Member) bool { return fleet.CompareIDs(a, b) == 0 })
 }

@@ -72,7 +72,7 @@ func TestUnreachableRefusedMembersDelayNoOther(t *testing.T) {
 			all = append(all, new(m))
 		}
 		d.members(all...)
-		time.Sleep(2 * refusedAfter)
+		time.Sleep(2 * denialDelay)
 		d.members(append(all, new(leaving))...)
 		time.Sleep(time.Second)
 		select {
@@ -101,7 +101,7 @@ func TestRefusedMemberThatRejectsMessagesIsRetriedSeldom(t *testing.T) {
 		if n := sends.Load(); n != 1 {
 			t.Errorf("%d sends within ten seconds, want one", n)
 		}
-		time.Sleep(refusedAgain)
+		time.Sleep(denialRetryDelay)
 		if n := sends.Load(); n != 2 {
 			t.Errorf("%d sends a minute later, want another one", n)
 		}
@@ -117,7 +117,7 @@ func TestRefusalIsSentOnceTheMemberIsReachableAndAgainAfterItWasLifted(t *testin
 			t.Helper()
 			m.Liveness, m.Quarantine, m.Endpoint.Health = liveness, quarantine, health
 			d.members(new(m))
-			time.Sleep(2 * refusedAfter)
+			time.Sleep(2 * denialDelay)
 			if synctest.Wait(); len(told) != want {
 				t.Errorf("%s, %q, %s: it was notified %d times, want %d", liveness, quarantine, health, len(told), want)
 			}

@@ -18,10 +18,10 @@ import (
 )
 
 const (
-	linksAtOnce = 64 // Each dial has its own timeout.
+	maxConcurrentDials = 64 // Each dial has its own timeout.
 	// Delay after a broken link or a failed dial. It doubles up to maxLinkBackoff.
-	linkFirstRetry = 100 * time.Millisecond
-	linkLastRetry  = 30 * time.Second
+	minLinkBackoff = 100 * time.Millisecond
+	maxLinkBackoff = 30 * time.Second
 )
 
 // Stream is the part of [gossip.Link] that Links uses.
@@ -36,22 +36,22 @@ type Stream interface {
 type Links struct {
 	open func(context.Context, *fleet.Member) (Stream, error)
 	// ended means that m's machine closed the stream, as it does when the process exits. Must not block.
-	broke  func(m *fleet.Member, ended bool)
-	logger *slog.Logger
-	latest latest.Value[*registry.Snapshot]
-	turns  *semaphore.Weighted
-	wg     sync.WaitGroup
+	onBroken  func(m *fleet.Member, ended bool)
+	logger    *slog.Logger
+	latest    latest.Value[*registry.Snapshot]
+	dialSlots *semaphore.Weighted
+	wg        sync.WaitGroup
 }
 
-func NewLinks(open func(context.Context, *fleet.Member) (Stream, error), broke func(m *fleet.Member, ended bool), logger *slog.Logger) *Links {
-	return &Links{open: open, broke: broke, logger: logger, latest: latest.New[*registry.Snapshot](), turns: semaphore.NewWeighted(linksAtOnce)}
+func NewLinks(open func(context.Context, *fleet.Member) (Stream, error), onBroken func(m *fleet.Member, ended bool), logger *slog.Logger) *Links {
+	return &Links{open: open, onBroken: onBroken, logger: logger, latest: latest.New[*registry.Snapshot](), dialSlots: semaphore.NewWeighted(maxConcurrentDials)}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (l *Links) Update(snap *registry.Snapshot) { l.latest.Put(snap) }
 
 // activeLink is a link that is open or being dialed.
-type heldLink struct {
+type activeLink struct {
 	member *fleet.Member
 	stop   context.CancelFunc
 }
@@ -59,14 +59,14 @@ type heldLink struct {
 // Run maintains the links until ctx is done, and returns once all of them are closed.
 func (l *Links) Run(ctx context.Context) {
 	defer l.wg.Wait()
-	held := make(map[string]heldLink) // Keyed by member ID.
+	links := make(map[string]activeLink) // Keyed by member ID.
 	var before []*fleet.Member
 	for {
 		var snap *registry.Snapshot
 		select {
 		case <-ctx.Done():
-			for _, h := range held {
-				h.stop()
+			for _, ep := range links {
+				ep.stop()
 			}
 			return
 		case snap = <-l.latest:
@@ -75,55 +75,55 @@ func (l *Links) Run(ctx context.Context) {
 			continue
 		}
 		before = snap.Members
-		l.follow(ctx, held, snap.Members)
+		l.reconcile(ctx, links, snap.Members)
 	}
 }
 
 // reconcile opens and closes links so that there is one for each member that needs it.
-func (l *Links) follow(ctx context.Context, held map[string]heldLink, members []*fleet.Member) {
-	wanted := make(map[string]bool, len(held))
+func (l *Links) reconcile(ctx context.Context, links map[string]activeLink, members []*fleet.Member) {
+	wanted := make(map[string]bool, len(links))
 	for _, m := range members {
-		if !wantsLink(m) {
+		if !needsLink(m) {
 			continue
 		}
 		id := m.ID.String()
 		wanted[id] = true
-		if h, ok := held[id]; ok && h.member.Gossip == m.Gossip {
+		if ep, ok := links[id]; ok && ep.member.Gossip == m.Gossip {
 			continue
 		} else if ok {
-			h.stop()
+			ep.stop()
 		}
-		one, stop := context.WithCancel(ctx)
-		held[id] = heldLink{member: m, stop: stop}
-		l.wg.Go(func() { l.dial(one, m, 0) })
+		linkCtx, stop := context.WithCancel(ctx)
+		links[id] = activeLink{member: m, stop: stop}
+		l.wg.Go(func() { l.dial(linkCtx, m, 0) })
 	}
-	for id, h := range held {
+	for id, ep := range links {
 		if !wanted[id] {
-			h.stop()
-			delete(held, id)
+			ep.stop()
+			delete(links, id)
 		}
 	}
 }
 
 // needsLink reports whether Links should keep a stream open to m.
-func wantsLink(m *fleet.Member) bool {
+func needsLink(m *fleet.Member) bool {
 	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive && m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
 }
 
 // dial opens a link after wait, retrying with exponential backoff. It reads the link in a new goroutine, so that the
 // large stack that dialing needs is not kept for the life of the link.
 func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
-	for ; ; wait = min(max(2*wait, linkFirstRetry), linkLastRetry) {
+	for ; ; wait = min(max(2*wait, minLinkBackoff), maxLinkBackoff) {
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
 		}
-		if l.turns.Acquire(ctx, 1) != nil {
+		if l.dialSlots.Acquire(ctx, 1) != nil {
 			return
 		}
 		s, err := l.open(ctx, m)
-		l.turns.Release(1)
+		l.dialSlots.Release(1)
 		if err == nil {
 			l.wg.Go(func() { l.read(ctx, m, s) })
 			return
@@ -142,7 +142,7 @@ func (l *Links) read(ctx context.Context, m *fleet.Member, s Stream) {
 	}
 	_ = s.Close()
 	if ctx.Err() == nil {
-		l.broke(m, errors.Is(err, io.EOF))
-		l.wg.Go(func() { l.dial(ctx, m, linkFirstRetry) })
+		l.onBroken(m, errors.Is(err, io.EOF))
+		l.wg.Go(func() { l.dial(ctx, m, minLinkBackoff) })
 	}
 }

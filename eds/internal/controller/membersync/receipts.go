@@ -29,36 +29,36 @@ import (
 )
 
 const (
-	receiptsTogether = 2 * time.Millisecond // Acknowledgements are coalesced for this long.
-	pendingEvery     = time.Second          // How often a draining member is told which clients are still behind.
-	receiptsAtOnce   = 64                   // Each send is limited by the gossip profile's TCP timeout.
+	debounceDelay      = 2 * time.Millisecond // Acknowledgements are coalesced for this long.
+	pendingInterval    = time.Second          // How often a draining member is told which clients are still behind.
+	maxConcurrentSends = 64                   // Each send is limited by the gossip profile's TCP timeout.
 	// A separate limit for sends to rejected members, which may not exist at all.
-	refusedAtOnce = 4
+	maxConcurrentDenials = 4
 	// Time for a new member to prove its address before it is told of a rejection.
-	refusedAfter = 3 * time.Second
-	refusedAgain = time.Minute // Delay after a failed send to a rejected member.
+	denialDelay      = 3 * time.Second
+	denialRetryDelay = time.Minute // Delay after a failed send to a rejected member.
 )
 
 // Receipts tells members when their changes have reached the clients. A receipt is a message saying that every client
 // of the service has acknowledged the endpoint, or that every client has acknowledged its removal.
 type Receipts struct {
-	standings func(service string) ledger.ServiceAcks
-	acked     <-chan struct{} // Signaled when a client has acknowledged an update or reported its load.
-	send      func(*fleet.Member, fleet.Receipt) error
-	requests  Requests
-	observe   func(kind string, took time.Duration)
-	logger    *slog.Logger
-	latest    latest.Value[*registry.Snapshot]
+	serviceAcks func(service string) ledger.ServiceAcks
+	acked       <-chan struct{} // Signaled when a client has acknowledged an update or reported its load.
+	send        func(*fleet.Member, fleet.Receipt) error
+	requests    Requests
+	observe     func(kind string, took time.Duration)
+	logger      *slog.Logger
+	latest      latest.Value[*registry.Snapshot]
 
 	// Only Run uses the fields below.
-	open    map[uuid.UUID]*awaited
-	seen    *registry.Snapshot // The Snapshot that was processed last.
-	waiting []*fleet.Member    // Members whose receipt may become due without a new Snapshot.
-	unasked map[string]bool    // Services without clients. Their members are left out of waiting.
-	sending *semaphore.Weighted
-	denying *semaphore.Weighted // Limits sends to rejected members.
-	failed  chan uuid.UUID      // Members to which a send has failed.
-	freed   latest.Signal       // Signaled when a send finishes, because others may be waiting for its slot.
+	states       map[uuid.UUID]*receiptState
+	lastSnapshot *registry.Snapshot // The Snapshot that was processed last.
+	waiting      []*fleet.Member    // Members whose receipt may become due without a new Snapshot.
+	unsubscribed map[string]bool    // Services without clients. Their members are left out of waiting.
+	sendSlots    *semaphore.Weighted
+	denialSlots  *semaphore.Weighted // Limits sends to rejected members.
+	failed       chan uuid.UUID      // Members to which a send has failed.
+	slotFreed    latest.Signal       // Signaled when a send finishes, because others may be waiting for its slot.
 }
 
 // Requests reports the requests that clients have in flight to a draining endpoint.
@@ -75,47 +75,47 @@ type Requests interface {
 }
 
 // receiptState tracks the receipt that one member is waiting for.
-type awaited struct {
-	*parting // Nil unless the endpoint is being removed.
+type receiptState struct {
+	*drainState // Nil unless the endpoint is being removed.
 
-	revision uint64
-	asked    time.Time       // When the member reached revision. Zero if it was lost and expects no receipt.
-	refusal  string          // Why this server rejects the member, if it does.
-	endpoint *fleet.Endpoint // The version of the endpoint that clients should acknowledge.
-	since    time.Time
+	revision       uint64
+	revisionSeenAt time.Time       // When the member reached revision. Zero if it was lost and expects no receipt.
+	refusal        string          // Why this server rejects the member, if it does.
+	endpoint       *fleet.Endpoint // The version of the endpoint that clients should acknowledge.
+	since          time.Time
 	// Since when the endpoint has been served. Zero once clients have dropped it, because reports then omit its earlier
 	// requests.
-	served   time.Time
-	again    time.Time // Earliest time for the next send, after a failure.
-	clients  int       // Number of clients in the last receipt.
-	changes  bool      // The endpoint was already served, and an attribute such as its weight has changed.
-	done     bool
-	observed bool // The latency has been recorded in the metric.
+	servedSince time.Time
+	retryAt     time.Time // Earliest time for the next send, after a failure.
+	clients     int       // Number of clients in the last receipt.
+	isUpdate    bool      // The endpoint was already served, and an attribute such as its weight has changed.
+	done        bool
+	observed    bool // The latency has been recorded in the metric.
 }
 
 // drainState tracks the progress of removing an endpoint from the clients.
-type parting struct {
-	told time.Time // When progress was last sent or rechecked.
+type drainState struct {
+	lastProgressAt time.Time // When progress was last sent or rechecked.
 	// Nobody can see the endpoint's connections, so requests get only lifecycle.UnobservedGracePeriod.
-	unseen bool
-	quiet  time.Time    // Since when no client sends new requests. Zero until then.
-	letGo  time.Time    // When clients were told to close their connections. Zero if load reports were conclusive.
-	unsure []netip.Addr // Machines that may still have requests in flight.
+	connsHidden bool
+	quietSince  time.Time    // Since when no client sends new requests. Zero until then.
+	releasedAt  time.Time    // When clients were told to close their connections. Zero if load reports were conclusive.
+	unconfirmed []netip.Addr // Machines that may still have requests in flight.
 }
 
-func (c *awaited) leaves() bool { return c.parting != nil }
+func (state *receiptState) isRemoval() bool { return state.drainState != nil }
 
 // workerLag is how long Envoy's worker threads may keep sending requests to an endpoint after its main thread has
 // acknowledged the removal.
-const workers = 25 * time.Millisecond
+const workerLag = 25 * time.Millisecond
 
-func NewReceipts(standings func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(*fleet.Member, fleet.Receipt) error,
+func NewReceipts(serviceAcks func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(*fleet.Member, fleet.Receipt) error,
 	requests Requests, observe func(string, time.Duration), logger *slog.Logger) *Receipts {
-	return &Receipts{standings: standings, acked: acked, send: send, requests: requests, observe: observe, logger: logger,
-		latest: latest.New[*registry.Snapshot](), seen: new(registry.Snapshot), open: make(map[uuid.UUID]*awaited), unasked: make(map[string]bool),
-		sending: semaphore.NewWeighted(receiptsAtOnce),
-		denying: semaphore.NewWeighted(refusedAtOnce),
-		failed:  make(chan uuid.UUID, receiptsAtOnce), freed: latest.NewSignal()}
+	return &Receipts{serviceAcks: serviceAcks, acked: acked, send: send, requests: requests, observe: observe, logger: logger,
+		latest: latest.New[*registry.Snapshot](), lastSnapshot: new(registry.Snapshot), states: make(map[uuid.UUID]*receiptState), unsubscribed: make(map[string]bool),
+		sendSlots:   semaphore.NewWeighted(maxConcurrentSends),
+		denialSlots: semaphore.NewWeighted(maxConcurrentDenials),
+		failed:      make(chan uuid.UUID, maxConcurrentSends), slotFreed: latest.NewSignal()}
 }
 
 // Update passes a new Snapshot to Run, after the xDS server has received it. It never blocks, and only the decision
@@ -127,252 +127,252 @@ func (r *Receipts) Update(snap *registry.Snapshot) {
 // Run sends receipts as clients acknowledge updates. When ctx is done, it waits for pending sends and returns.
 func (r *Receipts) Run(ctx context.Context) {
 	defer func() {
-		_ = r.sending.Acquire(context.WithoutCancel(ctx), receiptsAtOnce)
-		_ = r.denying.Acquire(context.WithoutCancel(ctx), refusedAtOnce)
+		_ = r.sendSlots.Acquire(context.WithoutCancel(ctx), maxConcurrentSends)
+		_ = r.denialSlots.Acquire(context.WithoutCancel(ctx), maxConcurrentDenials)
 	}()
 	snap := &registry.Snapshot{}
-	again := time.NewTicker(pendingEvery)
-	defer again.Stop()
+	tick := time.NewTicker(pendingInterval)
+	defer tick.Stop()
 	failed := false // A send has failed, to a member that may not be in waiting.
 	for {
-		look := r.lookAtChanged
+		process := r.processChanged
 		select {
 		case <-ctx.Done():
 			return
 		case snap = <-r.latest:
 		case <-r.acked:
-			look = r.lookAtWaiting
-		case <-r.freed:
-			look = r.lookAtWaiting
-		case <-again.C:
-			if look = r.lookAtWaiting; failed {
-				look = r.lookAtAll
+			process = r.processWaiting
+		case <-r.slotFreed:
+			process = r.processWaiting
+		case <-tick.C:
+			if process = r.processWaiting; failed {
+				process = r.processAll
 			}
 			failed = false
 		case id := <-r.failed:
-			if c := r.open[id]; c != nil {
-				c.sendAgain(time.Now())
+			if state := r.states[id]; state != nil {
+				state.scheduleRetry(time.Now())
 				failed = true
 			}
 			continue
 		}
 		if snap.Settled {
-			look(ctx, snap, time.Now())
+			process(ctx, snap, time.Now())
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(receiptsTogether):
+		case <-time.After(debounceDelay):
 		}
 	}
 }
 
 // process sends the receipts that are due, and rebuilds the waiting list. members must be sorted by ID and include all
 // waiting members.
-func (r *Receipts) look(ctx context.Context, snap *registry.Snapshot, members []*fleet.Member, now time.Time) {
+func (r *Receipts) process(ctx context.Context, snap *registry.Snapshot, members []*fleet.Member, now time.Time) {
 	cached := make(map[string]ledger.ServiceAcks)
-	of := func(service string) ledger.ServiceAcks {
-		standings, known := cached[service]
+	acksOf := func(service string) ledger.ServiceAcks {
+		serviceAcks, known := cached[service]
 		if !known {
-			standings = r.standings(service)
-			cached[service] = standings
+			serviceAcks = r.serviceAcks(service)
+			cached[service] = serviceAcks
 		}
-		return standings
+		return serviceAcks
 	}
 	var waiting []*fleet.Member
-	for _, m := range r.withAsked(snap, members, of) {
+	for _, m := range r.addNewlySubscribed(snap, members, acksOf) {
 		// A rejected member that drains waits for a receipt like any other.
 		refused := m.Quarantine != "" && !(m.Endpoint.Health == fleet.Draining && m.Endpoint.Addr.IsValid())
 		if m.Role != fleet.RoleUpstream {
 			continue
 		}
 		if refused {
-			if !r.refuse(ctx, m, now) {
+			if !r.sendDenial(ctx, m, now) {
 				waiting = append(waiting, m)
 			}
 			continue
 		}
-		c := r.awaitedBy(snap, m, now)
-		if c == nil || c.done && !c.leaves() {
+		state := r.stateFor(snap, m, now)
+		if state == nil || state.done && !state.isRemoval() {
 			continue
 		}
-		if !c.leaves() && of(m.Service).Clients() == 0 {
-			r.unasked[m.Service] = true
+		if !state.isRemoval() && acksOf(m.Service).Clients() == 0 {
+			r.unsubscribed[m.Service] = true
 			continue
 		}
 		waiting = append(waiting, m)
-		r.settle(ctx, m, c, of(m.Service).At(m.Endpoint.Addr), now)
+		r.sendIfDue(ctx, m, state, acksOf(m.Service).At(m.Endpoint.Addr), now)
 	}
 	r.waiting = waiting
 }
 
 // stateFor returns the up-to-date receipt state of m. It may return nil if m is neither served nor draining.
-func (r *Receipts) awaitedBy(snap *registry.Snapshot, m *fleet.Member, now time.Time) *awaited {
+func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.Time) *receiptState {
 	leaves := m.Endpoint.Health == fleet.Draining
 	if !leaves && !snap.Serves(m) {
-		return r.lost(m, now)
+		return r.stateForLost(m, now)
 	}
-	c := r.open[m.ID]
-	if c == nil || c.leaves() != leaves || c.refusal != "" || c.asked.IsZero() && m.Liveness == fleet.Alive {
-		was := c
-		c = &awaited{revision: m.Revision, asked: now, endpoint: &m.Endpoint, since: now, served: now}
+	state := r.states[m.ID]
+	if state == nil || state.isRemoval() != leaves || state.refusal != "" || state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
+		prev := state
+		state = &receiptState{revision: m.Revision, revisionSeenAt: now, endpoint: &m.Endpoint, since: now, servedSince: now}
 		if leaves {
-			c.parting = &parting{unseen: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr())}
+			state.drainState = &drainState{connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr())}
 		}
-		if was != nil && was.refusal == "" {
-			c.served = was.served
+		if prev != nil && prev.refusal == "" {
+			state.servedSince = prev.servedSince
 		}
-		r.open[m.ID] = c
+		r.states[m.ID] = state
 	}
-	if !leaves && c.endpoint != &m.Endpoint {
-		same := c.endpoint.Equal(&m.Endpoint)
+	if !leaves && state.endpoint != &m.Endpoint {
+		same := state.endpoint.Equal(&m.Endpoint)
 		// Otherwise the change is measured together with the one in progress.
-		if c.endpoint = &m.Endpoint; !same && c.observed {
-			c.changes, c.observed, c.since = true, false, now
+		if state.endpoint = &m.Endpoint; !same && state.observed {
+			state.isUpdate, state.observed, state.since = true, false, now
 		}
 	}
-	if c.revision != m.Revision {
-		c.revision, c.asked, c.done = m.Revision, now, false
+	if state.revision != m.Revision {
+		state.revision, state.revisionSeenAt, state.done = m.Revision, now, false
 	}
-	return c
+	return state
 }
 
 // stateForLost returns the state of a member that was removed without draining. Such a member expects no receipt, but
 // the latency of its removal is still measured.
-func (r *Receipts) lost(m *fleet.Member, now time.Time) *awaited {
-	c := r.open[m.ID]
-	if c != nil && c.refusal != "" {
-		delete(r.open, m.ID) // If the member is rejected again, it is told again.
+func (r *Receipts) stateForLost(m *fleet.Member, now time.Time) *receiptState {
+	state := r.states[m.ID]
+	if state != nil && state.refusal != "" {
+		delete(r.states, m.ID) // If the member is rejected again, it is told again.
 		return nil
 	}
-	if c != nil && !c.leaves() {
-		c = &awaited{parting: new(parting), revision: m.Revision, since: now}
-		r.open[m.ID] = c
+	if state != nil && !state.isRemoval() {
+		state = &receiptState{drainState: new(drainState), revision: m.Revision, since: now}
+		r.states[m.ID] = state
 	}
-	return c
+	return state
 }
 
 // sendIfDue sends m a receipt if one is due. It sends another when more clients have connected since the last one,
 // because a draining member may be waiting for the clients of a lost EDS server.
-func (r *Receipts) settle(ctx context.Context, m *fleet.Member, c *awaited, st ledger.AckStatus, now time.Time) {
-	receipt := fleet.Receipt{Revision: c.revision, Clients: st.Of}
-	if now.Before(c.again) || c.done && st.Of <= c.clients && !r.surer(m, c, now) {
+func (r *Receipts) sendIfDue(ctx context.Context, m *fleet.Member, state *receiptState, acks ledger.AckStatus, now time.Time) {
+	receipt := fleet.Receipt{Revision: state.revision, Clients: acks.Of}
+	if now.Before(state.retryAt) || state.done && acks.Of <= state.clients && !r.recheckUnconfirmed(m, state, now) {
 		return
 	}
-	left, busy := st.Out || st.ID != m.ID && st.In, false
-	if c.leaves() && !st.In && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
-		left, busy = r.finished(m, c, st, now)
+	left, busy := acks.Out || acks.ID != m.ID && acks.In, false
+	if state.isRemoval() && !acks.In && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
+		left, busy = r.checkDrained(m, state, acks, now)
 	}
 	switch {
-	case c.leaves() && left && st.Acked():
-		receipt.State, c.done = fleet.ReceiptGone, true
-		receipt.Programs, receipt.Behind = st.Programs.Count, string(fleet.MachinesOf(c.unsure))
-	case !c.leaves() && st.In && st.ID == m.ID && st.Acked() && st.Of > 0:
-		receipt.State, c.done = fleet.ReceiptServing, true
-		receipt.Programs, receipt.Behind = st.Programs.Count, strings.Join(st.Programs.Names, ", ")
-	case c.leaves() && !c.done && now.Sub(c.since) >= pendingEvery && now.Sub(c.told) >= pendingEvery:
-		receipt.State, receipt.Behind, c.told = fleet.ReceiptPending, strings.Join(st.Behind, ", "), now
+	case state.isRemoval() && left && acks.Acked():
+		receipt.State, state.done = fleet.ReceiptGone, true
+		receipt.Programs, receipt.Behind = acks.Programs.Count, string(fleet.MachinesOf(state.unconfirmed))
+	case !state.isRemoval() && acks.In && acks.ID == m.ID && acks.Acked() && acks.Of > 0:
+		receipt.State, state.done = fleet.ReceiptServing, true
+		receipt.Programs, receipt.Behind = acks.Programs.Count, strings.Join(acks.Programs.Names, ", ")
+	case state.isRemoval() && !state.done && now.Sub(state.since) >= pendingInterval && now.Sub(state.lastProgressAt) >= pendingInterval:
+		receipt.State, receipt.Behind, state.lastProgressAt = fleet.ReceiptPending, strings.Join(acks.Behind, ", "), now
 		if busy {
 			receipt.Behind = "requests in flight"
 		}
 	default:
 		return
 	}
-	if c.done && !c.observed {
-		c.observed = true
-		r.observe(kindOf(m, c), now.Sub(c.since))
+	if state.done && !state.observed {
+		state.observed = true
+		r.observe(changeKind(m, state), now.Sub(state.since))
 	}
-	if c.done {
-		c.clients = st.Of
+	if state.done {
+		state.clients = acks.Of
 	}
-	r.mail(ctx, m, c, receipt)
+	r.deliver(ctx, m, state, receipt)
 }
 
 // checkDrained reports whether clients have stopped sending requests to m's endpoint and report none in flight. busy
 // means that it is waiting for requests in flight. Until then, clients keep the endpoint, marked as unhealthy. If some
 // reports are inconclusive, the endpoint is then removed from the clients, and m waits for their connections to close.
-func (r *Receipts) finished(m *fleet.Member, c *awaited, st ledger.AckStatus, now time.Time) (yes, busy bool) {
-	e := leaver(m, c)
+func (r *Receipts) checkDrained(m *fleet.Member, state *receiptState, acks ledger.AckStatus, now time.Time) (drained, busy bool) {
+	e := drainingEndpoint(m, state)
 	switch {
-	case !c.letGo.IsZero():
+	case !state.releasedAt.IsZero():
 		// The clients of a lost EDS server may have connected since.
-		if c.asked.After(c.letGo) || c.clients > 0 && st.Of > c.clients {
-			c.unsure = r.requests.UnconfirmedMachines(e)
+		if state.revisionSeenAt.After(state.releasedAt) || state.clients > 0 && acks.Of > state.clients {
+			state.unconfirmed = r.requests.UnconfirmedMachines(e)
 		}
-		return st.Out, false
-	case !st.Acked():
-		c.quiet = time.Time{}
+		return acks.Out, false
+	case !acks.Acked():
+		state.quietSince = time.Time{}
 		return false, false
 	}
-	if c.quiet.IsZero() {
-		c.quiet = now.Add(workers)
-		e.Quiet = c.quiet
+	if state.quietSince.IsZero() {
+		state.quietSince = now.Add(workerLag)
+		e.Quiet = state.quietSince
 	}
 	// Wait for this even if it is inconclusive, because older members do not watch connections.
 	if !r.requests.Idle(e, now) {
 		return false, true
 	}
-	if c.unsure = r.requests.UnconfirmedMachines(e); len(c.unsure) == 0 {
+	if state.unconfirmed = r.requests.UnconfirmedMachines(e); len(state.unconfirmed) == 0 {
 		return true, false
 	}
-	c.letGo, c.served = now, time.Time{}
+	state.releasedAt, state.servedSince = now, time.Time{}
 	r.requests.StopLingering(e)
-	return st.Out, false
+	return acks.Out, false
 }
 
 // recheckUnconfirmed reports whether load reports have confirmed some of the machines that the last receipt listed as
 // unconfirmed. This matters because some gRPC clients keep a connection open long after their last call.
-func (r *Receipts) surer(m *fleet.Member, c *awaited, now time.Time) bool {
-	if !c.leaves() || len(c.unsure) == 0 || m.Liveness != fleet.Alive || now.Sub(c.told) < pendingEvery {
+func (r *Receipts) recheckUnconfirmed(m *fleet.Member, state *receiptState, now time.Time) bool {
+	if !state.isRemoval() || len(state.unconfirmed) == 0 || m.Liveness != fleet.Alive || now.Sub(state.lastProgressAt) < pendingInterval {
 		return false
 	}
-	c.told = now
-	left := r.requests.UnconfirmedMachines(leaver(m, c))
-	still := slices.DeleteFunc(slices.Clone(c.unsure), func(m netip.Addr) bool { return !slices.Contains(left, m) })
-	surer := len(still) < len(c.unsure)
-	c.unsure = still
-	return surer
+	state.lastProgressAt = now
+	left := r.requests.UnconfirmedMachines(drainingEndpoint(m, state))
+	remaining := slices.DeleteFunc(slices.Clone(state.unconfirmed), func(m netip.Addr) bool { return !slices.Contains(left, m) })
+	improved := len(remaining) < len(state.unconfirmed)
+	state.unconfirmed = remaining
+	return improved
 }
 
-func leaver(m *fleet.Member, c *awaited) loadstats.Leaver {
-	e := loadstats.Leaver{Service: m.Service, Addr: m.Endpoint.Addr, Served: c.served, Quiet: c.quiet, Asked: c.asked}
-	if first := c.since.Add(-lifecycle.UnobservedGracePeriod); c.unseen && e.Served.Before(first) {
+func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.Leaver {
+	e := loadstats.Leaver{Service: m.Service, Addr: m.Endpoint.Addr, Served: state.servedSince, Quiet: state.quietSince, Asked: state.revisionSeenAt}
+	if first := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.Served.Before(first) {
 		e.Served = first
 	}
 	return e
 }
 
 // sendDenial tells a rejected member, once, why it is not served. It reports whether that has been done.
-func (r *Receipts) refuse(ctx context.Context, m *fleet.Member, now time.Time) bool {
-	c := r.open[m.ID]
-	if c == nil || c.refusal != m.Quarantine {
-		c = &awaited{revision: m.Revision, refusal: m.Quarantine, since: now}
-		r.open[m.ID] = c
+func (r *Receipts) sendDenial(ctx context.Context, m *fleet.Member, now time.Time) bool {
+	state := r.states[m.ID]
+	if state == nil || state.refusal != m.Quarantine {
+		state = &receiptState{revision: m.Revision, refusal: m.Quarantine, since: now}
+		r.states[m.ID] = state
 	}
-	if !c.done && m.Liveness == fleet.Alive && now.Sub(c.since) >= refusedAfter && !now.Before(c.again) {
-		c.done = true
-		r.mail(ctx, m, c, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: c.refusal})
+	if !state.done && m.Liveness == fleet.Alive && now.Sub(state.since) >= denialDelay && !now.Before(state.retryAt) {
+		state.done = true
+		r.deliver(ctx, m, state, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: state.refusal})
 	}
-	return c.done
+	return state.done
 }
 
 // deliver sends a receipt to a live member in the background, and arranges a retry if that fails.
-func (r *Receipts) mail(ctx context.Context, m *fleet.Member, c *awaited, receipt fleet.Receipt) {
+func (r *Receipts) deliver(ctx context.Context, m *fleet.Member, state *receiptState, receipt fleet.Receipt) {
 	if m.Registered != (fleet.Registered{}) && m.Liveness == fleet.Alive {
 		_ = r.send(m, receipt) // A registration's receipt stays in this process and needs no slot.
 		return
 	}
-	places := r.sending
+	slots := r.sendSlots
 	if m.Quarantine != "" {
-		places = r.denying
+		slots = r.denialSlots
 	}
-	if m.Liveness != fleet.Alive || !places.TryAcquire(1) {
-		c.done = c.done && m.Liveness != fleet.Alive // Retry when a slot is free.
+	if m.Liveness != fleet.Alive || !slots.TryAcquire(1) {
+		state.done = state.done && m.Liveness != fleet.Alive // Retry when a slot is free.
 		return
 	}
 	go func() {
-		defer r.freed.Set()
-		defer places.Release(1)
+		defer r.slotFreed.Set()
+		defer slots.Release(1)
 		if err := r.send(m, receipt); err != nil && ctx.Err() == nil {
 			r.logger.Debug("receipt could not be sent", "id", m.ID, "err", err)
 			select {
@@ -385,19 +385,19 @@ func (r *Receipts) mail(ctx context.Context, m *fleet.Member, c *awaited, receip
 
 // scheduleRetry schedules another attempt after a failed send. Retries to a rejected member are rare, because its
 // address is unverified.
-func (c *awaited) sendAgain(now time.Time) {
-	c.done, c.again = false, now.Add(pendingEvery)
-	if c.refusal != "" {
-		c.again = now.Add(refusedAgain)
+func (state *receiptState) scheduleRetry(now time.Time) {
+	state.done, state.retryAt = false, now.Add(pendingInterval)
+	if state.refusal != "" {
+		state.retryAt = now.Add(denialRetryDelay)
 	}
 }
 
 // changeKind returns the value of the metric's kind label.
-func kindOf(m *fleet.Member, c *awaited) string {
+func changeKind(m *fleet.Member, state *receiptState) string {
 	switch {
-	case c.changes:
+	case state.isUpdate:
 		return "change"
-	case !c.leaves():
+	case !state.isRemoval():
 		return "serve"
 	case m.Endpoint.Health == fleet.Draining:
 		return "drain"

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	remindEvery  = 2 * time.Second
-	remindAtOnce = 16 // A round, and therefore shutdown, takes at most the gossip profile's TCP timeout.
+	remindInterval       = 2 * time.Second
+	maxRemindersPerRound = 16 // A round, and therefore shutdown, takes at most the gossip profile's TCP timeout.
 )
 
 // Remind periodically notifies the members that gossip considers dead although they pass their health checks, so that
 // they rejoin. That happens when a death was forged or an update was lost. Remind runs until ctx is done.
-func Remind(ctx context.Context, snapshot func() *registry.Snapshot, tell func(*fleet.Member) error, logger *slog.Logger) {
-	tick := time.NewTicker(remindEvery)
+func Remind(ctx context.Context, snapshot func() *registry.Snapshot, notify func(*fleet.Member) error, logger *slog.Logger) {
+	tick := time.NewTicker(remindInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -31,12 +31,12 @@ func Remind(ctx context.Context, snapshot func() *registry.Snapshot, tell func(*
 		if ctx.Err() != nil {
 			return
 		}
-		lost := missing(snapshot())
+		lost := servedButDead(snapshot())
 		rand.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
 		var g errgroup.Group
-		for _, m := range lost[:min(len(lost), remindAtOnce)] { // Later rounds reach the others.
+		for _, m := range lost[:min(len(lost), maxRemindersPerRound)] { // Later rounds reach the others.
 			g.Go(func() error {
-				if err := tell(m); err != nil {
+				if err := notify(m); err != nil {
 					logger.Debug("could not notify a member that gossip lost", "id", m.ID, "gossip", m.Gossip, "err", err)
 				}
 				return nil
@@ -48,13 +48,13 @@ func Remind(ctx context.Context, snapshot func() *registry.Snapshot, tell func(*
 
 // servedButDead returns the upstreams that gossip considers dead but that are served because they pass their health
 // checks.
-func missing(snap *registry.Snapshot) []*fleet.Member {
+func servedButDead(snap *registry.Snapshot) []*fleet.Member {
 	var dead []*fleet.Member
 	for _, m := range snap.Members {
 		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream || !m.Gossip.IsValid() {
 			continue
 		}
-		if h := snap.ServedEndpoint(m); h != nil && !h.Held {
+		if ep := snap.ServedEndpoint(m); ep != nil && !ep.Held {
 			dead = append(dead, m)
 		}
 	}
