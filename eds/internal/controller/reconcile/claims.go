@@ -13,30 +13,32 @@ import (
 )
 
 const (
-	claimsAfter = 10 * time.Second // of a start: other servers may know better who had a route first
-	claimsEvery = time.Minute      // another server may have said otherwise, or the disk have failed
+	// Wait after startup, because other servers may know better who had a route first.
+	claimsAfter = 10 * time.Second
+	// Repeat, because another server may have overwritten a record or a write may have failed.
+	claimsEvery = time.Minute
 	claimsMost  = 1000
 )
 
-// Claims shares who has a route that several services claim, so that an EDS server that starts
-// later says the same as those that saw who was first.
+// Claims replicates which service holds each route that several services claim, so that an EDS server that starts later
+// agrees with those that saw who was first.
 type Claims struct {
 	overrides *override.Store
 	logger    *slog.Logger
 	latest    latest.Value[*registry.Snapshot]
 }
 
-// NewClaims returns Claims that have shared nothing.
+// NewClaims returns a Claims. It does nothing until Run is called.
 func NewClaims(overrides *override.Store, logger *slog.Logger) *Claims {
 	return &Claims{overrides: overrides, logger: logger, latest: latest.New[*registry.Snapshot]()}
 }
 
-// Update hands over a Snapshot. It never blocks; only the loop may call it.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (c *Claims) Update(snap *registry.Snapshot) { c.latest.Put(snap) }
 
-// Run writes what is new until ctx ends. A server that may be partitioned writes nothing.
+// Run records changes of holders until ctx is done. It ignores Snapshots while this server may be partitioned.
 func (c *Claims) Run(ctx context.Context) {
-	var table *route.Table // nil until gossip has settled
+	var table *route.Table // Nil until gossip has settled.
 	started := false
 	timer := time.NewTimer(claimsAfter)
 	defer timer.Stop()
@@ -65,7 +67,7 @@ func (c *Claims) Run(ctx context.Context) {
 	}
 }
 
-// share records what is new in table, or is known for so long that the store would forget it.
+// recordHolders stores the holders in table that are new, or whose records are old enough to need a refresh.
 func (c *Claims) share(table *route.Table) {
 	known := c.overrides.Claims()
 	lasting := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })

@@ -17,32 +17,32 @@ import (
 
 const (
 	endingsEvery = time.Second
-	endAfter     = time.Hour // for which a process was dead, or is not known at all
+	endAfter     = time.Hour // How long a process must be dead or unknown before its overrides are revoked.
 )
 
-// Endings revokes the overrides for processes that have left for good. Each EDS
-// server does so for itself: whose tombstone wins does not matter.
+// Orphans revokes the overrides of processes that are gone for good. Every EDS server does this independently, because
+// it does not matter whose tombstone wins.
 type Endings struct {
 	overrides *override.Store
 	logger    *slog.Logger
-	again     *slog.Logger // for what each turn may say
+	again     *slog.Logger // Rate-limited, for messages that every pass may repeat.
 	latest    latest.Value[*registry.Snapshot]
 
-	// Owned by run.
-	gone map[uuid.UUID]time.Time // since when a process with an override is dead, or not known here
+	// Only Run uses this field.
+	gone map[uuid.UUID]time.Time // Since when each process with an override has been dead or unknown.
 }
 
 func NewEndings(overrides *override.Store, logger *slog.Logger) *Endings {
 	return &Endings{overrides: overrides, logger: logger, again: logthrottle.Logger(logger), latest: latest.New[*registry.Snapshot](), gone: make(map[uuid.UUID]time.Time)}
 }
 
-// Update hands over a Snapshot. It never blocks; only the loop may call it.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (e *Endings) Update(snap *registry.Snapshot) {
 	e.latest.Put(snap)
 }
 
-// Run looks each second until ctx ends. A server that may be partitioned, or does
-// not know the pool yet, ends no override.
+// Run checks for orphaned overrides every second until ctx is done. It revokes nothing before gossip has settled or
+// while this server may be partitioned.
 func (e *Endings) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
 	tick := time.NewTicker(endingsEvery)
@@ -66,13 +66,13 @@ func (e *Endings) Run(ctx context.Context) {
 	}
 }
 
-// ending is an override to revoke, and why.
+// orphan is an override to revoke, with the reason.
 type ending struct {
 	key    override.Key
 	reason string
 }
 
-// over lists the overrides for processes that have left.
+// findOrphans returns the overrides whose process has left, or has been dead or unknown for orphanTimeout.
 func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
 	list, _ := e.overrides.Active()
 	if len(list) == 0 {
@@ -92,7 +92,7 @@ func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
 		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > endAfter && (!snap.Serves(m) || o.State == override.Force):
 			over = append(over, ending{o.Key, "the process has been dead for an hour"})
 		case known && m.Liveness == fleet.Dead:
-			gone[id] = m.Since // the pool may forget it before its hour is seen to be over
+			gone[id] = m.Since // Remember the time, because the pool may forget the member before the timeout.
 		case known:
 		case waiting && now.Sub(since) > endAfter:
 			over = append(over, ending{o.Key, "the process has been gone for an hour"})
@@ -106,11 +106,11 @@ func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
 	return over
 }
 
-// end reports whether the disk may take another one.
+// revoke revokes one override. It reports false if the write failed, so that the caller stops for now.
 func (e *Endings) end(over ending) bool {
 	_, _, err := e.overrides.Revoke(over.key, override.SystemActor, over.reason, nil)
 	switch {
-	case errors.Is(err, override.ErrNotFound): // another server, or an operator, was first
+	case errors.Is(err, override.ErrNotFound): // Another server or an operator has already revoked it.
 	case err != nil:
 		e.again.Warn("override for a process that has left could not be removed; trying again", "service", over.key.Service, "id", over.key.Endpoint, "err", err)
 		return false

@@ -11,14 +11,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// counted is what had ended of a service when its ramp took a step.
+// errorBaseline holds a service's request counters at the start of a ramp's step.
 type counted struct {
 	step   int
 	before map[netip.AddrPort]loadstats.Ended
 }
 
-// errors says how many requests to the new group fail, where that is too many: lately, or where there
-// are few, since the last step.
+// checkErrorRate returns a reason to roll back if too many requests to the ramped group fail, and otherwise "". It
+// checks both the last few seconds and, for services with little traffic, the whole step.
 func (r *Ramps) errors(s registry.Service, ramp override.Ramp) string {
 	ended := r.Ended(s.Name, time.Now())
 	since, known := r.counted[ramp.Stamp]
@@ -26,13 +26,13 @@ func (r *Ramps) errors(s registry.Service, ramp override.Ramp) string {
 		since = counted{ramp.Position.Step, ended}
 		r.counted[ramp.Stamp] = since
 	}
-	var lately, all [2]split.Requests // of the new group, and of the others
+	var lately, all [2]split.Requests // Index 0 is the ramped group, and 1 is all other endpoints.
 	for h := range s.EachServed() {
 		of, n, was := 1, ended[h.Addr], since.before[h.Addr]
 		if ramp.Split.GroupOf(ramp.Split.TagValue(&h.Endpoint)) == 0 {
 			of = 0
 		}
-		if n.AllDone < was.AllDone { // all clients had left
+		if n.AllDone < was.AllDone { // The counters were reset because all clients had disconnected.
 			was = loadstats.Ended{}
 		}
 		done, failed := n.AllDone-was.AllDone, n.AllFailed-min(was.AllFailed, n.AllFailed)

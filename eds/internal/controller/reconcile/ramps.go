@@ -1,8 +1,9 @@
-// Package reconcile keeps operators' overrides up to date: the steps of ramps, those that end with
-// their process, and who has a route that several services claim.
+// Package reconcile has the background loops with which an EDS server keeps overrides up to date. Ramps advances ramps,
+// which shift traffic to a group of endpoints in timed steps. Orphans revokes the overrides of processes that are gone.
+// Claims records who holds contested routes.
 //
-// A ramp has no leader. Its times are in the override, and each EDS server keeps for itself which
-// step it has taken. What stops a ramp is shared beside the override (ramp.go of package override).
+// A ramp has no leader. Its schedule is in the override, and each EDS server tracks its own position. Pauses and
+// rollbacks are replicated as separate records (see ramp.go in package override).
 package reconcile
 
 import (
@@ -25,34 +26,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// rampsEvery is how often ramps are looked at while nothing changes, and how late a step is at most.
+// rampInterval is how often ramps are checked when nothing changes, and therefore the longest that a step is delayed.
 const rampsEvery = 200 * time.Millisecond
 
-// RampsOptions are what Ramps learn from.
+// RampsOptions are the dependencies of Ramps.
 type RampsOptions struct {
 	Overrides *override.Store
-	Rollout   func(service string) ledger.Rollout                        // of this server's clients
-	Clients   func(known uint64) (list []ledger.Client, revision uint64) // nil if no client has refused anything since
-	Met       func() bool                                                // whether all other EDS servers answer
-	Ended     func(service string, now time.Time) map[netip.AddrPort]loadstats.Ended
-	Logger    *slog.Logger
+	// Returns how many of this server's clients are up to date.
+	Rollout func(service string) ledger.Rollout
+	// Returns a nil list if no client has rejected an update since revision known.
+	Clients func(known uint64) (list []ledger.Client, revision uint64)
+	// Reports whether all other EDS servers respond.
+	Met    func() bool
+	Ended  func(service string, now time.Time) map[netip.AddrPort]loadstats.Ended
+	Logger *slog.Logger
 }
 
-// Ramps takes the steps of all ramps at this server. Each EDS server does so for itself, by the time
-// that is in the override.
+// Ramps advances all ramps at this server, and pauses or rolls back those that run into trouble. Every EDS server does
+// this independently, following the schedule in the override.
 type Ramps struct {
 	RampsOptions
-	again  *slog.Logger // for what each turn may say
+	again  *slog.Logger // Rate-limited, for messages that every pass may repeat.
 	latest latest.Value[*registry.Snapshot]
 
-	// Owned by Run.
+	// Only Run uses the fields below.
 	clients   []ledger.Client
 	revision  uint64
-	positions map[replica.Stamp]split.Position // with what is not kept over restarts
+	positions map[replica.Stamp]split.Position // Includes the parts of each position that are not persisted.
 	counted   map[replica.Stamp]counted
 }
 
-// NewRamps returns Ramps that have seen none.
+// NewRamps returns a Ramps. It does nothing until Run is called.
 func NewRamps(opts RampsOptions) *Ramps {
 	return &Ramps{
 		RampsOptions: opts, again: logthrottle.Logger(opts.Logger), latest: latest.New[*registry.Snapshot](),
@@ -60,11 +64,11 @@ func NewRamps(opts RampsOptions) *Ramps {
 	}
 }
 
-// Update hands over a Snapshot. It never blocks; only the loop may call it.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
 func (r *Ramps) Update(snap *registry.Snapshot) { r.latest.Put(snap) }
 
-// Run looks until ctx ends: at once after a change, since an endpoint may have died that has requests. A server that
-// may be partitioned, or does not know the pool yet, takes no step.
+// Run advances ramps until ctx is done. It also checks them after every Snapshot, because an endpoint that gets traffic
+// may have died. It takes no step before gossip has settled or while this server may be partitioned.
 func (r *Ramps) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
 	tick := time.NewTicker(rampsEvery)
@@ -101,7 +105,7 @@ func (r *Ramps) look(snap *registry.Snapshot) {
 	}
 }
 
-// next takes a step of a ramp, if it is due and nothing is in its way.
+// advance runs one ramp's state machine, stores the outcome and returns the new position.
 func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Position) split.Position {
 	now := split.Observation{
 		Elapsed: ramp.Elapsed, Course: ramp.Course, RolledBack: ramp.Rollback != nil,
@@ -140,8 +144,8 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 	return next
 }
 
-// unwritten logs an error that comes of the disk alone, after which the ramp is where it should be. It
-// returns any other.
+// ignoreDiskError logs replica.ErrUnwritten and returns nil for it, because the change has still taken effect. It
+// returns any other error.
 func (r *Ramps) unwritten(ramp override.Ramp, err error) error {
 	if !errors.Is(err, replica.ErrUnwritten) {
 		return err
@@ -159,7 +163,7 @@ func (r *Ramps) told(ramp override.Ramp, next split.Position) {
 	r.Logger.Info("ramp has another step", "service", ramp.Service, "group", s.GroupName(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
 }
 
-// trouble says for what a ramp is to be taken back; "" for nothing.
+// abortReason returns why a ramp must be rolled back, or "" if none of its abort conditions is met.
 func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
 	s, _ := snap.Find(ramp.Service)
 	made := time.Now().Add(-ramp.Elapsed)
@@ -184,7 +188,8 @@ func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
 	return ""
 }
 
-// failing names an endpoint of the new group that went down since the ramp was made.
+// checkEndpoints describes an endpoint of the ramped group that has gone down since the ramp was created, or returns
+// "".
 func failing(s registry.Service, by *split.Split, made time.Time) string {
 	for h := range s.Each() {
 		if h.IsDown() && h.State != registry.StateDamped && h.Since.After(made) && by.GroupOf(by.TagValue(&h.Endpoint)) == 0 {
@@ -194,7 +199,7 @@ func failing(s registry.Service, by *split.Split, made time.Time) string {
 	return ""
 }
 
-// refused names a client that refuses an update of the service since the ramp was made.
+// checkNACKs describes a client that has rejected an update of the service since the ramp was created, or returns "".
 func (r *Ramps) refused(service string, made time.Time) string {
 	if list, revision := r.Clients(r.revision); revision != r.revision {
 		r.clients, r.revision = list, revision
