@@ -149,7 +149,7 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	opts.Shared = antientropy.Demux(sharer.Receive, registrations.Receive)
 	s.pool = w.join(self, opts)
 	programs := lifecycle.New(lifecycle.Options{Store: s.programs})
-	endings := reconcile.NewEndings(overrides, slog.New(slog.DiscardHandler))
+	endings := reconcile.NewOrphans(overrides, slog.New(slog.DiscardHandler))
 	claims := reconcile.NewClaims(overrides, slog.New(slog.DiscardHandler))
 	prober := probe.New(probe.Options{
 		Dial: w.endpoints.dial, Ping: func(ctx context.Context, t probe.Target) bool { return s.pool.Ping(ctx, t.ID, t.Gossip) },

@@ -14,10 +14,10 @@ import (
 
 const (
 	// Wait after startup, because other servers may know better who had a route first.
-	claimsAfter = 10 * time.Second
+	claimsStartupDelay = 10 * time.Second
 	// Repeat, because another server may have overwritten a record or a write may have failed.
-	claimsEvery = time.Minute
-	claimsMost  = 1000
+	claimsInterval = time.Minute
+	maxClaims      = 1000
 )
 
 // Claims replicates which service holds each route that several services claim, so that an EDS server that starts later
@@ -40,7 +40,7 @@ func (c *Claims) Update(snap *registry.Snapshot) { c.latest.Put(snap) }
 func (c *Claims) Run(ctx context.Context) {
 	var table *route.Table // Nil until gossip has settled.
 	started := false
-	timer := time.NewTimer(claimsAfter)
+	timer := time.NewTimer(claimsStartupDelay)
 	defer timer.Stop()
 	for {
 		select {
@@ -51,7 +51,7 @@ func (c *Claims) Run(ctx context.Context) {
 				continue
 			}
 			if table == nil {
-				timer.Reset(claimsAfter)
+				timer.Reset(claimsStartupDelay)
 			}
 			if table = snap.Routes; !started {
 				continue
@@ -62,19 +62,19 @@ func (c *Claims) Run(ctx context.Context) {
 		if !started {
 			continue
 		}
-		timer.Reset(claimsEvery)
-		c.share(table)
+		timer.Reset(claimsInterval)
+		c.recordHolders(table)
 	}
 }
 
 // recordHolders stores the holders in table that are new, or whose records are old enough to need a refresh.
-func (c *Claims) share(table *route.Table) {
+func (c *Claims) recordHolders(table *route.Table) {
 	known := c.overrides.Claims()
-	lasting := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })
+	fresh := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })
 	services := make(map[string]string)
-	for _, h := range table.UnrecordedHolders(route.HoldersOf(lasting)) {
-		if len(known)+len(services) < claimsMost {
-			services[h.Route.String()] = h.Service
+	for _, ep := range table.UnrecordedHolders(route.HoldersOf(fresh)) {
+		if len(known)+len(services) < maxClaims {
+			services[ep.Route.String()] = ep.Service
 		}
 	}
 	if len(services) == 0 {

@@ -41,7 +41,7 @@ func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
 			}
 		}
 		c.Update(&registry.Snapshot{Settled: true, Routes: &route.Table{Holders: []route.Holder{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "web"}}}})
-		time.Sleep(claimsAfter - time.Second)
+		time.Sleep(claimsStartupDelay - time.Second)
 		has("")
 		for range 40 {
 			time.Sleep(24 * time.Hour)
@@ -54,7 +54,7 @@ func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
 			t.Fatal(err)
 		}
 		has("h=api")
-		time.Sleep(claimsEvery + time.Second)
+		time.Sleep(claimsInterval + time.Second)
 		has("h=web")
 	})
 }

@@ -27,7 +27,7 @@ import (
 )
 
 // rampInterval is how often ramps are checked when nothing changes, and therefore the longest that a step is delayed.
-const rampsEvery = 200 * time.Millisecond
+const rampInterval = 200 * time.Millisecond
 
 // RampsOptions are the dependencies of Ramps.
 type RampsOptions struct {
@@ -37,30 +37,30 @@ type RampsOptions struct {
 	// Returns a nil list if no client has rejected an update since revision known.
 	Clients func(known uint64) (list []ledger.Client, revision uint64)
 	// Reports whether all other EDS servers respond.
-	Met    func() bool
-	Ended  func(service string, now time.Time) map[netip.AddrPort]loadstats.Ended
-	Logger *slog.Logger
+	PeersReachable func() bool
+	Completed      func(service string, now time.Time) map[netip.AddrPort]loadstats.Ended
+	Logger         *slog.Logger
 }
 
 // Ramps advances all ramps at this server, and pauses or rolls back those that run into trouble. Every EDS server does
 // this independently, following the schedule in the override.
 type Ramps struct {
 	RampsOptions
-	again  *slog.Logger // Rate-limited, for messages that every pass may repeat.
-	latest latest.Value[*registry.Snapshot]
+	throttled *slog.Logger // Rate-limited, for messages that every pass may repeat.
+	latest    latest.Value[*registry.Snapshot]
 
 	// Only Run uses the fields below.
 	clients   []ledger.Client
 	revision  uint64
 	positions map[replica.Stamp]split.Position // Includes the parts of each position that are not persisted.
-	counted   map[replica.Stamp]counted
+	baselines map[replica.Stamp]errorBaseline
 }
 
 // NewRamps returns a Ramps. It does nothing until Run is called.
 func NewRamps(opts RampsOptions) *Ramps {
 	return &Ramps{
-		RampsOptions: opts, again: logthrottle.Logger(opts.Logger), latest: latest.New[*registry.Snapshot](),
-		positions: make(map[replica.Stamp]split.Position), counted: make(map[replica.Stamp]counted),
+		RampsOptions: opts, throttled: logthrottle.Logger(opts.Logger), latest: latest.New[*registry.Snapshot](),
+		positions: make(map[replica.Stamp]split.Position), baselines: make(map[replica.Stamp]errorBaseline),
 	}
 }
 
@@ -71,7 +71,7 @@ func (r *Ramps) Update(snap *registry.Snapshot) { r.latest.Put(snap) }
 // may have died. It takes no step before gossip has settled or while this server may be partitioned.
 func (r *Ramps) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
-	tick := time.NewTicker(rampsEvery)
+	tick := time.NewTicker(rampInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -81,50 +81,50 @@ func (r *Ramps) Run(ctx context.Context) {
 		case <-tick.C:
 		}
 		if snap.Settled {
-			r.look(snap)
+			r.advanceAll(snap)
 		}
 	}
 }
 
-func (r *Ramps) look(snap *registry.Snapshot) {
+func (r *Ramps) advanceAll(snap *registry.Snapshot) {
 	before := r.positions
-	maps.DeleteFunc(r.counted, func(ramp replica.Stamp, _ counted) bool { _, known := before[ramp]; return !known })
+	maps.DeleteFunc(r.baselines, func(ramp replica.Stamp, _ errorBaseline) bool { _, known := before[ramp]; return !known })
 	r.positions = make(map[replica.Stamp]split.Position)
 	for _, ramp := range r.Overrides.Ramps() {
-		at, known := before[ramp.Stamp]
+		pos, known := before[ramp.Stamp]
 		if !known {
-			at = ramp.Position
+			pos = ramp.Position
 		}
-		r.positions[ramp.Stamp] = r.next(snap, ramp, at)
+		r.positions[ramp.Stamp] = r.advance(snap, ramp, pos)
 		if !ramp.NeedsRefresh(time.Now()) {
 			continue
 		}
 		if err := r.Overrides.RefreshRamp(ramp); err != nil {
-			r.again.Warn("the course of a ramp could not be recorded again; trying again", "service", ramp.Service, "err", err)
+			r.throttled.Warn("the course of a ramp could not be recorded again; trying again", "service", ramp.Service, "err", err)
 		}
 	}
 }
 
 // advance runs one ramp's state machine, stores the outcome and returns the new position.
-func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Position) split.Position {
-	now := split.Observation{
+func (r *Ramps) advance(snap *registry.Snapshot, ramp override.Ramp, pos split.Position) split.Position {
+	obs := split.Observation{
 		Elapsed: ramp.Elapsed, Course: ramp.Course, RolledBack: ramp.Rollback != nil,
 		Acked:          func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
-		PeersReachable: func() bool { return !snap.Isolated && r.Met() },
+		PeersReachable: func() bool { return !snap.Isolated && r.PeersReachable() },
 	}
-	if at.Step != split.RolledBack && !now.RolledBack {
-		now.AbortReason = r.trouble(snap, ramp)
+	if pos.Step != split.RolledBack && !obs.RolledBack {
+		obs.AbortReason = r.abortReason(snap, ramp)
 	}
-	next, order, why := at.Next(ramp.Split.Ramp, now)
-	if next.Step != at.Step || next.Course != at.Course {
-		if err := r.unwritten(ramp, r.Overrides.SavePosition(ramp, next)); err != nil {
-			r.again.Warn("a step of a ramp could not be stored; trying again", "service", ramp.Service, "err", err)
-			return at
+	next, command, why := pos.Next(ramp.Split.Ramp, obs)
+	if next.Step != pos.Step || next.Course != pos.Course {
+		if err := r.ignoreDiskError(ramp, r.Overrides.SavePosition(ramp, next)); err != nil {
+			r.throttled.Warn("a step of a ramp could not be stored; trying again", "service", ramp.Service, "err", err)
+			return pos
 		}
-		r.told(ramp, next)
+		r.logStep(ramp, next)
 	}
 	var err error
-	switch order {
+	switch command {
 	case split.Pause:
 		err = r.Overrides.ControlRamp(ramp, false, split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.SystemActor, why)
 	case split.RollBack:
@@ -132,11 +132,11 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 	case split.None:
 		return next
 	}
-	if err = r.unwritten(ramp, err); err != nil {
-		r.again.Warn("a ramp could not be stopped at the other EDS servers; trying again", "service", ramp.Service, "err", err)
-		return at
+	if err = r.ignoreDiskError(ramp, err); err != nil {
+		r.throttled.Warn("a ramp could not be stopped at the other EDS servers; trying again", "service", ramp.Service, "err", err)
+		return pos
 	}
-	if order == split.RollBack {
+	if command == split.RollBack {
 		r.Logger.Warn("ramp taken back", "service", ramp.Service, "reason", why)
 	} else {
 		r.Logger.Warn("ramp paused", "service", ramp.Service, "reason", why, "continue", "rollcall ramp go "+ramp.Service)
@@ -146,17 +146,17 @@ func (r *Ramps) next(snap *registry.Snapshot, ramp override.Ramp, at split.Posit
 
 // ignoreDiskError logs replica.ErrUnwritten and returns nil for it, because the change has still taken effect. It
 // returns any other error.
-func (r *Ramps) unwritten(ramp override.Ramp, err error) error {
+func (r *Ramps) ignoreDiskError(ramp override.Ramp, err error) error {
 	if !errors.Is(err, replica.ErrUnwritten) {
 		return err
 	}
-	r.again.Warn("how far a ramp is cannot be written: look at the disk of --data-dir", "service", ramp.Service, "err", err)
+	r.throttled.Warn("how far a ramp is cannot be written: look at the disk of --data-dir", "service", ramp.Service, "err", err)
 	return nil
 }
 
-func (r *Ramps) told(ramp override.Ramp, next split.Position) {
+func (r *Ramps) logStep(ramp override.Ramp, next split.Position) {
 	if next.Step == split.RolledBack {
-		r.again.Info("the new group of a ramp has no requests any more", "service", ramp.Service)
+		r.throttled.Info("the new group of a ramp has no requests any more", "service", ramp.Service)
 		return
 	}
 	s := ramp.Split.AtStep(next.Step)
@@ -164,25 +164,25 @@ func (r *Ramps) told(ramp override.Ramp, next split.Position) {
 }
 
 // abortReason returns why a ramp must be rolled back, or "" if none of its abort conditions is met.
-func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
+func (r *Ramps) abortReason(snap *registry.Snapshot, ramp override.Ramp) string {
 	s, _ := snap.Find(ramp.Service)
-	made := time.Now().Add(-ramp.Elapsed)
-	for _, on := range ramp.Split.Ramp.AbortOn {
-		said := ""
-		switch on {
+	createdAt := time.Now().Add(-ramp.Elapsed)
+	for _, condition := range ramp.Split.Ramp.AbortOn {
+		reason := ""
+		switch condition {
 		case split.AbortGuard:
 			if s.Guard != nil {
-				said = "the guard keeps endpoints in service"
+				reason = "the guard keeps endpoints in service"
 			}
 		case split.AbortEndpoint:
-			said = failing(s, ramp.Split, made)
+			reason = checkEndpoints(s, ramp.Split, createdAt)
 		case split.AbortNACK:
-			said = r.refused(ramp.Service, made)
+			reason = r.checkNACKs(ramp.Service, createdAt)
 		case split.AbortErrors:
-			said = r.errors(s, ramp)
+			reason = r.checkErrorRate(s, ramp)
 		}
-		if said != "" {
-			return said
+		if reason != "" {
+			return reason
 		}
 	}
 	return ""
@@ -190,22 +190,22 @@ func (r *Ramps) trouble(snap *registry.Snapshot, ramp override.Ramp) string {
 
 // checkEndpoints describes an endpoint of the ramped group that has gone down since the ramp was created, or returns
 // "".
-func failing(s registry.Service, by *split.Split, made time.Time) string {
-	for h := range s.Each() {
-		if h.IsDown() && h.State != registry.StateDamped && h.Since.After(made) && by.GroupOf(by.TagValue(&h.Endpoint)) == 0 {
-			return fmt.Sprintf("endpoint %s is %s", h.Addr, h.State)
+func checkEndpoints(s registry.Service, by *split.Split, createdAt time.Time) string {
+	for ep := range s.Each() {
+		if ep.IsDown() && ep.State != registry.StateDamped && ep.Since.After(createdAt) && by.GroupOf(by.TagValue(&ep.Endpoint)) == 0 {
+			return fmt.Sprintf("endpoint %s is %s", ep.Addr, ep.State)
 		}
 	}
 	return ""
 }
 
 // checkNACKs describes a client that has rejected an update of the service since the ramp was created, or returns "".
-func (r *Ramps) refused(service string, made time.Time) string {
+func (r *Ramps) checkNACKs(service string, createdAt time.Time) string {
 	if list, revision := r.Clients(r.revision); revision != r.revision {
 		r.clients, r.revision = list, revision
 	}
 	for _, c := range r.clients {
-		if c.NACK != nil && c.NACK.At.After(made) && slices.ContainsFunc(c.Services, func(p ledger.Progress) bool { return p.Name == service && p.Sent != p.Acked }) {
+		if c.NACK != nil && c.NACK.At.After(createdAt) && slices.ContainsFunc(c.Services, func(p ledger.Progress) bool { return p.Name == service && p.Sent != p.Acked }) {
 			return fmt.Sprintf("client %q refuses an update", c.Node)
 		}
 	}

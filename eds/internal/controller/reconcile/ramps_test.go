@@ -70,11 +70,11 @@ func startRamp(t *testing.T) *ramping {
 			}
 			return []ledger.Client{{Node: r.client, Services: []ledger.Progress{{Name: "web", Sent: "2", Acked: "1"}}, NACK: r.nack}}, 1
 		},
-		Ended: func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
+		Completed: func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
 			r.ended = loadstats.Ended{Done: 100, Failed: r.failed, AllDone: r.ended.AllDone + 100, AllFailed: r.ended.AllFailed + r.failed}
 			return map[netip.AddrPort]loadstats.Ended{netip.MustParseAddrPort("10.0.0.1:80"): {Done: 100, AllDone: r.ended.AllDone}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
 		},
-		Met: func() bool { return !r.alone }, Logger: slog.New(slog.NewTextHandler(&r.log, nil)),
+		PeersReachable: func() bool { return !r.alone }, Logger: slog.New(slog.NewTextHandler(&r.log, nil)),
 	})
 	return r
 }
@@ -89,8 +89,8 @@ func (r *ramping) withDead() registry.Service {
 // after lets time pass, and fails the test unless the ramp is at this step then.
 func (r *ramping) after(d time.Duration, step int) override.Ramp {
 	r.Helper()
-	for end := time.Now().Add(d); time.Now().Before(end); r.ramps.look(r.snap) {
-		time.Sleep(rampsEvery)
+	for end := time.Now().Add(d); time.Now().Before(end); r.ramps.advanceAll(r.snap) {
+		time.Sleep(rampInterval)
 	}
 	ramp, _ := r.store.Ramp("web")
 	if ramp.Position.Step != step {
@@ -149,7 +149,7 @@ func TestARampThatWasStoppedStaysSo(t *testing.T) {
 				}
 				for range 40 {
 					time.Sleep(24 * time.Hour)
-					r.ramps.look(r.snap)
+					r.ramps.advanceAll(r.snap)
 					if err := r.store.Expire(); err != nil {
 						t.Fatal(err)
 					}
@@ -166,7 +166,7 @@ func TestARampThatWasStoppedStaysSo(t *testing.T) {
 func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, done := startRamp(t), uint64(1000) // before the ramp
-		r.ramps.Ended = func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
+		r.ramps.Completed = func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
 			return map[netip.AddrPort]loadstats.Ended{netip.MustParseAddrPort("10.0.0.2:80"): {Done: 900, Failed: 900, AllDone: done, AllFailed: done}}
 		}
 		r.after(time.Second, 0)
@@ -214,7 +214,7 @@ func TestRampIsTakenBackAsSoonAsAnEndpointDies(t *testing.T) {
 		defer stop()
 		running.Go(func() { r.ramps.Run(ctx) })
 		r.ramps.Update(r.snap)
-		time.Sleep(time.Second + rampsEvery/2)
+		time.Sleep(time.Second + rampInterval/2)
 		r.ramps.Update(registrytest.Settled(r.withDead()))
 		synctest.Wait()
 		if ramp, _ := r.store.Ramp("web"); ramp.Position.Step != split.RolledBack {

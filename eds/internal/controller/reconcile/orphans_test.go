@@ -27,13 +27,13 @@ func TestAnOverrideEndsAnHourAfterItsProcessDiedThoughThePoolForgotIt(t *testing
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := NewEndings(store, slog.New(slog.DiscardHandler))
+	e := NewOrphans(store, slog.New(slog.DiscardHandler))
 	died := time.Now()
 	dead := &registry.Snapshot{Members: []*fleet.Member{{ID: id, Liveness: fleet.Dead, Since: died}}}
-	if over := e.over(dead, died.Add(endAfter)); len(over) != 0 {
+	if over := e.findOrphans(dead, died.Add(orphanTimeout)); len(over) != 0 {
 		t.Errorf("within the hour it ends: %v", over)
 	}
-	if over := e.over(&registry.Snapshot{}, died.Add(endAfter+time.Second)); len(over) != 1 {
+	if over := e.findOrphans(&registry.Snapshot{}, died.Add(orphanTimeout+time.Second)); len(over) != 1 {
 		t.Errorf("after the hour %d end, want 1", len(over))
 	}
 }

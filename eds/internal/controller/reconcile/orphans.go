@@ -16,36 +16,36 @@ import (
 )
 
 const (
-	endingsEvery = time.Second
-	endAfter     = time.Hour // How long a process must be dead or unknown before its overrides are revoked.
+	orphanCheckInterval = time.Second
+	orphanTimeout       = time.Hour // How long a process must be dead or unknown before its overrides are revoked.
 )
 
 // Orphans revokes the overrides of processes that are gone for good. Every EDS server does this independently, because
 // it does not matter whose tombstone wins.
-type Endings struct {
+type Orphans struct {
 	overrides *override.Store
 	logger    *slog.Logger
-	again     *slog.Logger // Rate-limited, for messages that every pass may repeat.
+	throttled *slog.Logger // Rate-limited, for messages that every pass may repeat.
 	latest    latest.Value[*registry.Snapshot]
 
 	// Only Run uses this field.
-	gone map[uuid.UUID]time.Time // Since when each process with an override has been dead or unknown.
+	goneSince map[uuid.UUID]time.Time // Since when each process with an override has been dead or unknown.
 }
 
-func NewEndings(overrides *override.Store, logger *slog.Logger) *Endings {
-	return &Endings{overrides: overrides, logger: logger, again: logthrottle.Logger(logger), latest: latest.New[*registry.Snapshot](), gone: make(map[uuid.UUID]time.Time)}
+func NewOrphans(overrides *override.Store, logger *slog.Logger) *Orphans {
+	return &Orphans{overrides: overrides, logger: logger, throttled: logthrottle.Logger(logger), latest: latest.New[*registry.Snapshot](), goneSince: make(map[uuid.UUID]time.Time)}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
-func (e *Endings) Update(snap *registry.Snapshot) {
+func (e *Orphans) Update(snap *registry.Snapshot) {
 	e.latest.Put(snap)
 }
 
 // Run checks for orphaned overrides every second until ctx is done. It revokes nothing before gossip has settled or
 // while this server may be partitioned.
-func (e *Endings) Run(ctx context.Context) {
+func (e *Orphans) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
-	tick := time.NewTicker(endingsEvery)
+	tick := time.NewTicker(orphanCheckInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -58,8 +58,8 @@ func (e *Endings) Run(ctx context.Context) {
 		if !snap.Settled || snap.Isolated {
 			continue
 		}
-		for _, over := range e.over(snap, time.Now()) {
-			if ctx.Err() != nil || !e.end(over) {
+		for _, o := range e.findOrphans(snap, time.Now()) {
+			if ctx.Err() != nil || !e.revoke(o) {
 				break
 			}
 		}
@@ -67,18 +67,18 @@ func (e *Endings) Run(ctx context.Context) {
 }
 
 // orphan is an override to revoke, with the reason.
-type ending struct {
+type orphan struct {
 	key    override.Key
 	reason string
 }
 
 // findOrphans returns the overrides whose process has left, or has been dead or unknown for orphanTimeout.
-func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
+func (e *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 	list, _ := e.overrides.Active()
 	if len(list) == 0 {
 		return nil
 	}
-	var over []ending
+	var orphans []orphan
 	gone := make(map[uuid.UUID]time.Time)
 	for _, o := range list {
 		id, err := uuid.Parse(o.Endpoint)
@@ -86,36 +86,36 @@ func (e *Endings) over(snap *registry.Snapshot, now time.Time) []ending {
 			continue
 		}
 		m, known := snap.Member(id)
-		switch since, waiting := e.gone[id]; {
+		switch since, waiting := e.goneSince[id]; {
 		case known && m.Liveness == fleet.Left:
-			over = append(over, ending{o.Key, "the process has left"})
-		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > endAfter && (!snap.Serves(m) || o.State == override.Force):
-			over = append(over, ending{o.Key, "the process has been dead for an hour"})
+			orphans = append(orphans, orphan{o.Key, "the process has left"})
+		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout && (!snap.Serves(m) || o.State == override.Force):
+			orphans = append(orphans, orphan{o.Key, "the process has been dead for an hour"})
 		case known && m.Liveness == fleet.Dead:
 			gone[id] = m.Since // Remember the time, because the pool may forget the member before the timeout.
 		case known:
-		case waiting && now.Sub(since) > endAfter:
-			over = append(over, ending{o.Key, "the process has been gone for an hour"})
+		case waiting && now.Sub(since) > orphanTimeout:
+			orphans = append(orphans, orphan{o.Key, "the process has been gone for an hour"})
 		case waiting:
 			gone[id] = since
 		default:
 			gone[id] = now
 		}
 	}
-	e.gone = gone
-	return over
+	e.goneSince = gone
+	return orphans
 }
 
 // revoke revokes one override. It reports false if the write failed, so that the caller stops for now.
-func (e *Endings) end(over ending) bool {
-	_, _, err := e.overrides.Revoke(over.key, override.SystemActor, over.reason, nil)
+func (e *Orphans) revoke(o orphan) bool {
+	_, _, err := e.overrides.Revoke(o.key, override.SystemActor, o.reason, nil)
 	switch {
 	case errors.Is(err, override.ErrNotFound): // Another server or an operator has already revoked it.
 	case err != nil:
-		e.again.Warn("override for a process that has left could not be removed; trying again", "service", over.key.Service, "id", over.key.Endpoint, "err", err)
+		e.throttled.Warn("override for a process that has left could not be removed; trying again", "service", o.key.Service, "id", o.key.Endpoint, "err", err)
 		return false
 	default:
-		e.logger.Info("override ended", "service", over.key.Service, "id", over.key.Endpoint, "reason", over.reason)
+		e.logger.Info("override ended", "service", o.key.Service, "id", o.key.Endpoint, "reason", o.reason)
 	}
 	return true
 }

@@ -1,0 +1,48 @@
+package reconcile
+
+import (
+	"fmt"
+	"net/netip"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// errorBaseline holds a service's request counters at the start of a ramp's step.
+type errorBaseline struct {
+	step   int
+	before map[netip.AddrPort]loadstats.Ended
+}
+
+// checkErrorRate returns a reason to roll back if too many requests to the ramped group fail, and otherwise "". It
+// checks both the last few seconds and, for services with little traffic, the whole step.
+func (r *Ramps) checkErrorRate(s registry.Service, ramp override.Ramp) string {
+	completed := r.Completed(s.Name, time.Now())
+	baseline, known := r.baselines[ramp.Stamp]
+	if !known || baseline.step != ramp.Position.Step {
+		baseline = errorBaseline{ramp.Position.Step, completed}
+		r.baselines[ramp.Stamp] = baseline
+	}
+	var recent, all [2]split.Requests // Index 0 is the ramped group, and 1 is all other endpoints.
+	for ep := range s.EachServed() {
+		group, n, prev := 1, completed[ep.Addr], baseline.before[ep.Addr]
+		if ramp.Split.GroupOf(ramp.Split.TagValue(&ep.Endpoint)) == 0 {
+			group = 0
+		}
+		if n.AllDone < prev.AllDone { // The counters were reset because all clients had disconnected.
+			prev = loadstats.Ended{}
+		}
+		done, failed := n.AllDone-prev.AllDone, n.AllFailed-min(prev.AllFailed, n.AllFailed)
+		all[group] = all[group].Plus(done, failed)
+		recent[group] = recent[group].Plus(min(n.Done, done), min(n.Failed, failed))
+	}
+	for _, group := range [][2]split.Requests{recent, all} {
+		if ramp.Split.Ramp.IsFailing(group[0], group[1]) {
+			return fmt.Sprintf("%d of its last %d requests failed", group[0].Failed, group[0].Done)
+		}
+	}
+	return ""
+}
