@@ -100,7 +100,7 @@ func (r *Ramps) advanceAll(snap *registry.Snapshot) {
 			continue
 		}
 		if err := r.Overrides.RefreshRamp(ramp); err != nil {
-			r.throttled.Warn("the course of a ramp could not be recorded again; trying again", "service", ramp.Service, "err", err)
+			r.throttled.Warn("could not refresh the control records of a ramp; trying again", "service", ramp.Service, "err", err)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func (r *Ramps) advance(snap *registry.Snapshot, ramp override.Ramp, pos split.P
 		return pos
 	}
 	if command == split.RollBack {
-		r.Logger.Warn("ramp taken back", "service", ramp.Service, "reason", why)
+		r.Logger.Warn("ramp rolled back", "service", ramp.Service, "reason", why)
 	} else {
 		r.Logger.Warn("ramp paused", "service", ramp.Service, "reason", why, "continue", "rollcall ramp go "+ramp.Service)
 	}
@@ -150,17 +150,17 @@ func (r *Ramps) ignoreDiskError(ramp override.Ramp, err error) error {
 	if !errors.Is(err, replica.ErrUnwritten) {
 		return err
 	}
-	r.throttled.Warn("how far a ramp is cannot be written: look at the disk of --data-dir", "service", ramp.Service, "err", err)
+	r.throttled.Warn("could not save the position of a ramp: check the disk of --data-dir", "service", ramp.Service, "err", err)
 	return nil
 }
 
 func (r *Ramps) logStep(ramp override.Ramp, next split.Position) {
 	if next.Step == split.RolledBack {
-		r.throttled.Info("the new group of a ramp has no requests any more", "service", ramp.Service)
+		r.throttled.Info("the ramped group no longer receives requests", "service", ramp.Service)
 		return
 	}
 	s := ramp.Split.AtStep(next.Step)
-	r.Logger.Info("ramp has another step", "service", ramp.Service, "group", s.GroupName(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
+	r.Logger.Info("ramp moved to another step", "service", ramp.Service, "group", s.GroupName(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
 }
 
 // abortReason returns why a ramp must be rolled back, or "" if none of its abort conditions is met.
@@ -206,7 +206,7 @@ func (r *Ramps) checkNACKs(service string, createdAt time.Time) string {
 	}
 	for _, c := range r.clients {
 		if c.NACK != nil && c.NACK.At.After(createdAt) && slices.ContainsFunc(c.Services, func(p ledger.Progress) bool { return p.Name == service && p.Sent != p.Acked }) {
-			return fmt.Sprintf("client %q refuses an update", c.Node)
+			return fmt.Sprintf("client %q rejected an update", c.Node)
 		}
 	}
 	return ""
