@@ -2,45 +2,46 @@ package loadstats
 
 import "net/netip"
 
-// Reporter tells clients apart as far as they can be told from other streams: by the node that they
-// name, and their machine.
+// Reporter identifies a client by its node ID and machine. That is all there is for matching a load report stream with
+// the client's xDS streams, and it may not be unique.
 type Reporter struct {
 	Node string
 	From netip.Addr
 }
 
-// Counting is how a client counts the requests that it reports.
+// CountingMode is how a client counts the requests that it reports.
 type Counting int
 
 const (
-	ByEndpoint  Counting = iota // also those that no new one joins
-	ByLocality                  // as gRPC clients do
-	NewRequests                 // by endpoint, and it leaves out those without new ones, as Envoy before 1.37 does
+	ByEndpoint Counting = iota // Per endpoint, including endpoints that only have requests in flight.
+	ByLocality                 // Per locality, as gRPC clients do.
+	// Per endpoint, but omitting endpoints without new requests, as Envoy does before 1.37.
+	NewRequests
 )
 
-// Counts notes how c counts. Until then it is ByEndpoint.
+// SetCountingMode records how c counts. The default is ByEndpoint.
 func (c *Client) Counts(how Counting) {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
 	c.counting = how
 }
 
-// Cleared returns the clients whose latest report, made since e is quiet, says that they have no request in
-// flight there. Only those that count by endpoint can say so: a gRPC client forgets the calls in flight of a
-// locality that it no longer has.
+// ConfirmedIdle reports for each client whether it has confirmed, in a report made after e.QuietSince, that it has no
+// request in flight to e. Only clients that count ByEndpoint can confirm that. A gRPC client forgets the calls in
+// flight to a locality once that locality is removed.
 func (t *Table) Cleared(e Leaver) map[Reporter]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	cleared := make(map[Reporter]bool)
 	for c := range t.clients {
 		who := Reporter{c.Node, c.from.addr}
-		before, other := cleared[who] // another one of the same name may have some
+		before, other := cleared[who] // All clients with the same identity must confirm.
 		cleared[who] = c.cleared(e) && (before || !other)
 	}
 	return cleared
 }
 
-// cleared reports whether c says that it has no request in flight at e. The caller holds mu.
+// confirmsIdle reports whether c's last report shows no request in flight to e. The caller holds mu.
 func (c *Client) cleared(e Leaver) bool {
 	own := c.services[e.Service]
 	if c.counting != ByEndpoint || !c.last.After(e.Quiet) || own == nil {

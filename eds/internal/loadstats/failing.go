@@ -10,38 +10,41 @@ import (
 )
 
 const (
-	enough   = 5   // requests of a client that all fail say something about an endpoint
-	mostFor  = 100 // zones that speak for an endpoint
-	mostBad  = 16  // clients that speak against it
-	machines = 2   // of a zone among these: more prove no more
+	enough   = 5   // A client counts as failing only if all of at least this many requests failed.
+	mostFor  = 100 // Zones listed in Evidence.Succeeding.
+	mostBad  = 16  // Clients listed in Evidence.Failing.
+	machines = 2   // Failing machines listed per zone. More would prove nothing further.
 )
 
-// Testimony is what clients say of an endpoint by their latest requests.
+// Evidence summarizes how clients' recent requests to one endpoint went. It is the input for outlier detection, which
+// finds endpoints that pass health checks but fail real requests.
 type Testimony struct {
 	Endpoint netip.AddrPort `json:"endpoint"`
-	For      []Witness      `json:"for,omitempty"`     // some of their requests succeeded
-	Against  []Witness      `json:"against,omitempty"` // all of them failed
+	For      []Witness      `json:"for,omitempty"`     // Zones from which some requests succeeded.
+	Against  []Witness      `json:"against,omitempty"` // Clients whose requests all failed.
 }
 
-// Witness is where a client runs.
+// Observer is the location of a client.
 type Witness struct {
-	Region  string     `json:"region,omitempty"`
-	Zone    string     `json:"zone,omitempty"`
-	Machine netip.Addr `json:"machine,omitzero"` // fleet.Party of its address; only of those against an endpoint
+	Region string `json:"region,omitempty"`
+	Zone   string `json:"zone,omitempty"`
+	// The fleet.Party of the client's address. Set only in Evidence.Failing.
+	Machine netip.Addr `json:"machine,omitzero"`
 }
 
 func (w Witness) locality() fleet.Locality { return fleet.Locality{Region: w.Region, Zone: w.Zone} }
 
-// About names endpoints, by service.
+// EndpointSet lists endpoints by service.
 type About map[string][]netip.AddrPort
 
-// Heard is what the clients of one EDS server say, and where they run.
+// ServerEvidence is the evidence from the clients of one EDS server. Servers exchange it.
 type Heard struct {
-	Said     map[string][]Testimony `json:"said,omitempty"` // by service
-	Machines []netip.Addr           `json:"machines"`       // of its clients: all of them, or two
+	Said map[string][]Testimony `json:"said,omitempty"`
+	// The machines that the clients run on, or just two if there are more.
+	Machines []netip.Addr `json:"machines"`
 }
 
-// About returns the endpoints of which h says something.
+// Endpoints returns the endpoints that h has evidence about.
 func (h Heard) About() About {
 	about := make(About)
 	for service, said := range h.Said {
@@ -52,10 +55,11 @@ func (h Heard) About() About {
 	return about
 }
 
-// mostSent is of how many endpoints EDS servers tell each other.
+// maxSharedEndpoints limits the endpoints for which EDS servers exchange evidence.
 const mostSent = 1000
 
-// Sent returns h as other EDS servers receive it: they leave out what is too much, too. It changes h.
+// Truncated returns h, cut to the limits for exchanging evidence. Receivers apply the same limits. It modifies the
+// slices in h.
 func (h Heard) Sent() Heard {
 	sent, left := make(map[string][]Testimony), mostSent
 	for _, service := range slices.Sorted(maps.Keys(h.Said)) {
@@ -73,8 +77,8 @@ func (h Heard) Sent() Heard {
 	return Heard{sent, h.Machines}
 }
 
-// Testimonies returns what clients say of endpoints, by service: of these, and of those on which all requests of
-// some client fail.
+// Evidence returns evidence by service. It covers the wanted endpoints, and any other endpoint for which all requests
+// of some client fail.
 func (t *Table) Testimonies(about About) map[string][]Testimony {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +104,7 @@ func (t *Table) Testimonies(about About) map[string][]Testimony {
 	return all
 }
 
-// Failing returns how many clients fail with all of their requests to an endpoint.
+// FailingClients returns the number of clients whose recent requests to an endpoint have all failed.
 func (t *Table) Failing(name string, addr netip.AddrPort) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,7 +139,7 @@ func (l *load) testimony(epoch int32) Testimony {
 	return said
 }
 
-// against counts the machines of a zone that speak against the endpoint.
+// failingMachines counts the machines in a zone whose requests to the endpoint fail.
 func (t Testimony) against(zone fleet.Locality) (n int) {
 	for _, w := range t.Against {
 		if w.locality() == zone {
@@ -145,17 +149,17 @@ func (t Testimony) against(zone fleet.Locality) (n int) {
 	return n
 }
 
-// Verdict is what all clients say together of an endpoint: that their requests fail, or that some succeed.
+// Verdict is the conclusion from all evidence about an endpoint: either all requests to it fail, or some succeed.
 type Verdict struct {
 	Addr  netip.AddrPort
-	Zone  fleet.Locality // whose clients say so, and those elsewhere do not; zero for all clients
+	Zone  fleet.Locality // The zone whose clients the verdict applies to. Zero means all clients.
 	Fails bool
-	Firm  bool       // clients on several machines say that it fails
-	From  netip.Addr // the machine of those that say so, if it is one
+	Firm  bool       // Requests fail from more than one machine.
+	From  netip.Addr // The machine whose requests fail, if there is only one.
 }
 
-// Weigh returns the verdicts on the endpoints of a service, by address, from testimonies that may be of several
-// EDS servers. A single request that succeeds outweighs all that fail.
+// Verdicts combines evidence about a service's endpoints, possibly from several EDS servers, and returns the verdicts
+// sorted by address. One successful request outweighs any number of failures.
 func Weigh(testimonies []Testimony) (all []Verdict) {
 	together := make(map[netip.AddrPort]Testimony)
 	for _, t := range testimonies {
@@ -170,7 +174,8 @@ func Weigh(testimonies []Testimony) (all []Verdict) {
 }
 
 func (t Testimony) verdicts() (said []Verdict) {
-	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr) // machines, by zone
+	// bad holds the failing machines of each zone.
+	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)
 	for _, w := range t.For {
 		good[w.locality()] = true
 	}
@@ -194,7 +199,7 @@ func (t Testimony) verdicts() (said []Verdict) {
 	return said
 }
 
-// against is the verdict of clients on these machines.
+// failureVerdict returns the verdict for an endpoint whose requests fail from the given machines.
 func against(addr netip.AddrPort, zone fleet.Locality, machines []netip.Addr) Verdict {
 	v := Verdict{Addr: addr, Zone: zone, Fails: true, From: machines[0]}
 	if slices.ContainsFunc(machines, func(a netip.Addr) bool { return a != v.From }) {

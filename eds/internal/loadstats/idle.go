@@ -5,30 +5,34 @@ import (
 	"time"
 )
 
-// The time between two reports of a client, and the shorter one while Idle waits for them.
+// The normal interval between a client's reports, and the shorter one that is used while Idle is waiting for them.
 const (
 	Interval = time.Second
 	Soon     = 200 * time.Millisecond
 
-	soonFor = 2 * time.Second // after the last question
-	silence = 3 * time.Second // after which a client is no longer waited for
+	soonFor = 2 * time.Second // How long FastInterval applies after the last call of Idle.
+	silence = 3 * time.Second // How long Idle waits for a client that sends no report.
 )
 
-// Leaver is an endpoint that leaves once its requests in flight have ended.
+// DrainingEndpoint is an endpoint that will be removed once its requests in flight have finished.
 type Leaver struct {
 	Service string
 	Addr    netip.AddrPort
-	Served  time.Time // since then clients could send it requests
-	Quiet   time.Time // since then they send no new ones
-	Asked   time.Time // when it asked last: it does so again once the clients of a lost EDS server have come
+	Served  time.Time // Since when clients could send it requests.
+	Quiet   time.Time // Since when clients send it no new requests.
+	// When the drain was last requested. The request is repeated once the clients of a lost EDS server have
+	// reconnected.
+	Asked time.Time
 
-	Lacking map[Reporter]bool // clients that have other endpoints of the service, and not this one
+	Lacking map[Reporter]bool // Clients that have other endpoints of the service, but not this one.
 }
 
-// Idle reports whether no client has a request in flight at an endpoint, by reports that came after
-// it was quiet. Clients that have not said so are asked to report sooner, and Moved tells when they did.
-// One that reports nothing for a while does not count, nor does one without the service. That while begins
-// again for clients that came before the endpoint asked, but not for later ones: there may always be some.
+// Idle reports whether no client has a request in flight to e, according to reports made after e.QuietSince. Clients
+// that have not confirmed that are asked to report faster, and Updated is signaled when they do.
+//
+// Clients that do not use the service are ignored, and so are those that send no report for reportTimeout. That timeout
+// starts later for a client that connected between e.QuietSince and e.RequestedAt. It is not extended for later
+// clients, because new ones could keep arriving forever.
 func (t *Table) Idle(e Leaver, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -38,7 +42,7 @@ func (t *Table) Idle(e Leaver, now time.Time) bool {
 	}
 	for c := range t.clients {
 		if has := s != nil && c.services[e.Service] != nil; !has && c.last.After(e.Served) {
-			continue // its report would have had the service
+			continue // The client has reported without the service, so it does not use it.
 		}
 		if e.Lacking[Reporter{c.Node, c.from.addr}] {
 			continue
@@ -60,10 +64,11 @@ func (t *Table) Idle(e Leaver, now time.Time) bool {
 	return idle
 }
 
-// Moved receives after reports for which Idle waits.
+// Updated is signaled when a report that Idle is waiting for has arrived.
 func (t *Table) Moved() <-chan struct{} { return t.moved }
 
-// pace notes that c has reported, and lets it return to its interval.
+// adjustInterval runs after each report. It signals Updated while c reports fast, and restores the normal interval
+// afterwards.
 func (c *Client) pace(now time.Time) {
 	switch {
 	case c.soon.IsZero():

@@ -1,6 +1,7 @@
-// Package loadstats keeps what clients report of their requests: for each endpoint and client how many
-// ended, how many of these failed, and how many are in flight. It forgets what a client reported
-// once that client leaves. It has no clock: the time is an argument.
+// Package loadstats aggregates the load reports (LRS) that the xDS server receives from clients. For each endpoint and
+// client, it tracks completed requests, failed requests and requests in flight. Drains, ramps, outlier detection and
+// the API read the results. A client's data is discarded when it disconnects. The package has no clock, so callers pass
+// the time.
 package loadstats
 
 import (
@@ -13,34 +14,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// Place is what a client counts requests for: an endpoint, or all endpoints of a locality, by which
-// gRPC clients count. One of the two is zero.
+// Target is what a client counts requests for: one endpoint or, for gRPC clients, a whole locality. Only one of the
+// fields is set.
 type Place struct {
 	Addr netip.AddrPort
 	At   fleet.Locality
 }
 
-// Count is what a client reports of a place.
+// Count is what a client reports for one target.
 type Count struct {
-	Done   uint64 // requests that ended since the report before
-	Failed uint64 // of them, those that were answered with 5xx or found no connection
-	Active uint64 // requests in flight
+	Done   uint64 // Requests completed since the previous report.
+	Failed uint64 // The part of Done that got a 5xx response or could not connect.
+	Active uint64 // Requests in flight.
 }
 
-// Service is the part of a report about one service. Places without requests may be left out.
+// ServiceReport is the part of a report that covers one service. It may omit targets without requests.
 type Service struct {
 	Name   string
 	Places []Counted
 }
 
-// Counted is a place with its requests.
+// TargetCount is a target and its request counts.
 type Counted struct {
 	Place
 	Count
 }
 
-// Table has the latest reports of all clients. Its methods, and those of its clients, may be called
-// from any goroutine. The caller bounds the clients, and leaves out of reports what it does not know.
+// Table holds the latest reports of all clients. It and its clients are safe for concurrent use. The caller must limit
+// the number of clients, and remove unknown services and endpoints from reports.
 type Table struct {
 	began time.Time
 
@@ -48,43 +49,44 @@ type Table struct {
 	services map[string]*service
 	clients  map[*Client]struct{}
 	machines map[netip.Addr]*machine
-	room     int                 // for further services and places of clients
-	untaken  map[string]Requests // of services of which no client reports any longer; see Take
+	room     int                 // What is left of MaxSlots.
+	untaken  map[string]Requests // Counts of deleted services that DrainCounts has not returned yet.
 
 	moved latest.Signal
 }
 
-// MaxParts bounds the services and places of all clients together. Each takes some 100 bytes.
+// MaxSlots limits the table's memory. Each service and each target that a client reports uses one slot of about 100
+// bytes.
 const MaxParts = 1_000_000
 
-// service is what clients report of one service.
+// serviceStats aggregates all clients' reports for one service.
 type service struct {
-	clients map[*Client]struct{} // that report of it
-	total   Requests             // since there were clients
-	taken   Requests             // of it, by Take
-	recent  recent               // of all places
-	covered recent               // by all reports, of all clients
+	clients map[*Client]struct{} // The clients that report the service.
+	total   Requests             // Counted for as long as the service has had clients.
+	taken   Requests             // The part of total that DrainCounts has returned.
+	recent  recent               // Recent requests to all targets.
+	covered recent               // The time covered by recent reports, summed over all clients.
 	places  map[Place]*load
 }
 
-// load is what all clients report of a place.
+// targetStats aggregates all clients' reports for one target.
 type load struct {
 	place  Place
-	total  Requests // since a client reports of it
+	total  Requests // Counted for as long as some client has reported the target.
 	active uint64
 	recent recent
 	parts  map[*Client]*part
 }
 
-// part is what one client reports of it.
+// clientTargetStats holds one client's reports for one target.
 type part struct {
 	load   *load
 	active uint64
-	turn   uint32 // the last report that had it
+	turn   uint32 // The last report that included the target.
 	recent recent
 }
 
-// Client is one that reports.
+// Client is a client that sends load reports.
 type Client struct {
 	Node string
 	At   fleet.Locality
@@ -95,13 +97,13 @@ type Client struct {
 	table    *Table
 	ask      func(every time.Duration)
 	joined   time.Time
-	turn     uint32    // counts its reports
-	last     time.Time // when it reported; zero: not yet
-	soon     time.Time // until then it is to report sooner; zero: no longer
+	turn     uint32    // Number of reports so far.
+	last     time.Time // Zero before the first report.
+	soon     time.Time // Until when the client reports at FastInterval. Zero if it does not.
 	services map[string]*share
 }
 
-// share is what one client reports of a service.
+// clientServiceStats holds one client's reports for one service.
 type share struct {
 	turn    uint32
 	covered recent
@@ -113,8 +115,8 @@ func New(now time.Time) *Table {
 	return &Table{began: now, services: make(map[string]*service), clients: make(map[*Client]struct{}), machines: make(map[netip.Addr]*machine), untaken: make(map[string]Requests), room: MaxParts, moved: latest.NewSignal()}
 }
 
-// Join adds a client, which must Leave; from is its machine (fleet.Party). ask makes it report at another
-// interval; it must not wait, and is not called by two goroutines at once.
+// Join adds a client, which must later call Leave. from is its machine (see fleet.Party). setInterval changes how often
+// the client reports. It must not block, and is never called concurrently.
 func (t *Table) Join(node string, at fleet.Locality, from netip.Addr, ask func(every time.Duration), now time.Time) *Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -125,7 +127,7 @@ func (t *Table) Join(node string, at fleet.Locality, from netip.Addr, ask func(e
 	return c
 }
 
-// Report replaces what the client reported before.
+// Report records a load report, which replaces the client's previous counts of requests in flight.
 func (c *Client) Report(report []Service, now time.Time) {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
@@ -156,7 +158,7 @@ func (c *Client) Report(report []Service, now time.Time) {
 	c.pace(now)
 }
 
-// Leave forgets what the client reported.
+// Leave removes the client and everything that it reported.
 func (c *Client) Leave() {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
@@ -167,7 +169,8 @@ func (c *Client) Leave() {
 	c.table.exit(c.from, c.At)
 }
 
-// join returns a service, and what c reports of it; nil if there is no room.
+// statsFor returns the overall stats of a service and c's own, creating them if necessary. Both are nil if there is no
+// free slot.
 func (c *Client) join(name string) (*service, *share) {
 	of, own := c.table.services[name], c.services[name]
 	if own == nil && !c.take() {
@@ -185,8 +188,8 @@ func (c *Client) join(name string) (*service, *share) {
 	return of, own
 }
 
-// count counts what c reports of a place. A report may have it twice: two clusters of an Envoy may
-// be of one service.
+// record adds c's counts for one target. A report may list a target twice, because two Envoy clusters can use the same
+// service.
 func (c *Client) count(of *service, own *share, n Counted, epoch int32) {
 	l := of.places[n.Place]
 	if l == nil {
@@ -213,7 +216,8 @@ func (c *Client) count(of *service, own *share, n Counted, epoch int32) {
 	of.recent.add(n.tally(), epoch)
 }
 
-// tidy forgets what the latest report no longer has, but for requests that ended a moment ago.
+// prune deletes the service and targets that the latest report omits, but keeps targets with recently completed
+// requests.
 func (c *Client) tidy(name string, own *share, epoch int32) {
 	if own.turn != c.turn {
 		c.drop(name, own)

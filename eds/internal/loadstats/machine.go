@@ -6,18 +6,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// maxZones is of how many zones the clients of one machine may say that they are: what is said of an
-// endpoint is weighed for each zone. A load balancer is such a machine, too.
+// maxZones limits the zones that the clients on one machine can claim to be in, because evidence is weighed per zone.
+// Clients behind a load balancer count as one machine.
 const maxZones = 4
 
-// machine is what all clients at one address have together.
+// machine is the state that all clients at one IP address share.
 type machine struct {
 	addr  netip.Addr
-	zones map[fleet.Locality]int // clients
-	held  int                    // services and places
+	zones map[fleet.Locality]int // Number of clients in each zone.
+	held  int                    // Slots that the machine's clients use.
 }
 
-// enter returns the machine of a client, and the zone that counts for it: none if the machine has too many.
+// joinMachine adds a client to its machine. It returns the machine and the client's effective zone, which is empty if
+// the machine already has maxZones others.
 func (t *Table) enter(from netip.Addr, at fleet.Locality) (*machine, fleet.Locality) {
 	m := t.machines[from]
 	if m == nil {
@@ -31,7 +32,7 @@ func (t *Table) enter(from netip.Addr, at fleet.Locality) (*machine, fleet.Local
 	return m, at
 }
 
-// exit ends what enter began.
+// leaveMachine undoes joinMachine.
 func (t *Table) exit(m *machine, at fleet.Locality) {
 	if m.zones[at]--; m.zones[at] == 0 {
 		delete(m.zones, at)
@@ -41,8 +42,8 @@ func (t *Table) exit(m *machine, at fleet.Locality) {
 	}
 }
 
-// take reports whether there is room for another part of c, whose machine may have as much as is left for
-// all others: so none has more than half, and there is always some for the next one.
+// acquireSlot takes a slot for c, and reports whether it got one. A machine may use only as many slots as remain free,
+// so none gets more than half and there are always some left for the next.
 func (c *Client) take() bool {
 	if c.from.held >= c.table.room {
 		return false

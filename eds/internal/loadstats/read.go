@@ -10,29 +10,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Load is how many requests a place has.
+// Load is the current traffic of a target.
 type Load struct {
-	Requests float64 `json:"Requests"` // that ended, each second
-	Failed   float64 `json:"Failed"`   // of them
-	Active   uint64  `json:"Active"`   // in flight
+	Requests float64 `json:"Requests"` // Completed requests per second.
+	Failed   float64 `json:"Failed"`   // Failed requests per second.
+	Active   uint64  `json:"Active"`   // Requests in flight.
 }
 
 func (a Load) plus(b Load) Load {
 	return Load{a.Requests + b.Requests, a.Failed + b.Failed, a.Active + b.Active}
 }
 
-// Loads is what clients report of a service.
+// Loads is the current traffic of a service.
 type Loads struct {
-	Clients    int // that report; none of the rest is known without any
+	Clients    int // Number of reporting clients. If it is zero, the load is unknown.
 	Total      Load
-	Localities map[fleet.Locality]Load // of gRPC clients, which do not count by endpoint
+	Localities map[fleet.Locality]Load // Load from gRPC clients, which do not count per endpoint.
 	endpoints  map[netip.AddrPort]Load
 }
 
 // At returns the load of an endpoint.
 func (l Loads) At(addr netip.AddrPort) Load { return l.endpoints[addr] }
 
-// With returns l with what clients of another EDS server report. l must not be used afterwards.
+// With adds the load that another EDS server's clients report. l must not be used afterwards.
 func (l Loads) With(clients int, total Load, endpoints iter.Seq2[netip.AddrPort, Load]) Loads {
 	l.Clients, l.Total = l.Clients+clients, l.Total.plus(total)
 	if l.endpoints == nil {
@@ -44,7 +44,7 @@ func (l Loads) With(clients int, total Load, endpoints iter.Seq2[netip.AddrPort,
 	return l
 }
 
-// Of returns what clients report of a service.
+// Loads returns the current traffic of a service.
 func (t *Table) Of(name string) Loads {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -65,13 +65,13 @@ func (t *Table) Of(name string) Loads {
 	return all
 }
 
-// Ended counts requests that ended, and those of them that failed.
+// Completed counts an endpoint's completed requests, and how many of them failed.
 type Ended struct {
-	Done, Failed       uint64 // within the last 5 to 10 seconds
-	AllDone, AllFailed uint64 // since some client reports of the endpoint
+	Done, Failed       uint64 // In the last 5 to 10 seconds.
+	AllDone, AllFailed uint64 // For as long as some client has reported the endpoint.
 }
 
-// Ended returns how many requests to each endpoint of a service ended.
+// Completed returns the request counts of each of a service's endpoints.
 func (t *Table) Ended(name string, now time.Time) map[netip.AddrPort]Ended {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,13 +85,13 @@ func (t *Table) Ended(name string, now time.Time) map[netip.AddrPort]Ended {
 	return all
 }
 
-// Total counts the requests of a service since clients report of it.
+// Total counts a service's requests for as long as it has had reporting clients.
 type Total struct {
 	Done, Failed, Active uint64
 	Clients              int
 }
 
-// Totals returns that of each service, by name.
+// Totals returns the Total of each service, keyed by name.
 func (t *Table) Totals() map[string]Total {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -106,13 +106,14 @@ func (t *Table) Totals() map[string]Total {
 	return all
 }
 
-// Traffic is what a service has had within the last 5 to 10 seconds, or since far fewer of its requests fail.
+// Traffic counts a service's requests in the last 5 to 10 seconds, or only those in the current epoch if its error rate
+// has dropped sharply.
 type Traffic struct {
 	Requests Requests
-	Each     float64 // that ended each second
+	Each     float64 // Completed requests per second.
 }
 
-// Traffic returns that of each service of which a client reports, by name.
+// Traffic returns the recent traffic of each service that had any, keyed by name.
 func (t *Table) Traffic(now time.Time) map[string]Traffic {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -125,14 +126,14 @@ func (t *Table) Traffic(now time.Time) map[string]Traffic {
 	return all
 }
 
-// Part is what one client reports of an endpoint.
+// ClientLoad is one client's traffic to an endpoint.
 type Part struct {
 	Node string
 	At   fleet.Locality
 	Load
 }
 
-// Parts returns what each client reports of an endpoint, the busiest first.
+// ClientLoads returns each client's traffic to an endpoint, busiest first.
 func (t *Table) Parts(name string, addr netip.AddrPort) []Part {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,8 +152,8 @@ func (t *Table) Parts(name string, addr netip.AddrPort) []Part {
 	return parts
 }
 
-// each is what r has of each second that was covered, by so many clients. Reports of a moment ago
-// count too: the last one of each client is up to an Interval old.
+// rate converts r to requests per second. It divides by the average time that the clients' reports cover and not by the
+// elapsed time, because each client's last report may be up to an Interval old.
 func (r recent) each(covered recent, clients int, active uint64) Load {
 	epoch := covered.epoch
 	n, over := r.at(epoch).sum(), float64(covered.sum().over)/1000/float64(clients)

@@ -5,28 +5,27 @@ import (
 	"time"
 )
 
-// span is the time over which requests are counted together. What is shown covers the current span
-// and the one before.
+// epochLength is the width of one bucket of a window. Results cover the current epoch and the previous one.
 const span = 5 * time.Second
 
-// Reach is how long ago requests ended that testimonies are about, at most: two spans, the interval of reports,
-// and that at which testimonies are looked at.
+// MaxEvidenceAge is the age of the oldest request that Evidence can reflect: two epochs, plus one Interval for the
+// report and one until the evidence is read.
 const Reach = 2*span + 2*Interval
 
-// epoch counts the spans since t began.
+// epoch returns the number of whole epochs since t was created.
 func (t *Table) epoch(now time.Time) int32 { return int32(now.Sub(t.began) / span) }
 
-// recent is what was reported in the last two spans.
+// window is a sliding window of two buckets, for the current and the previous epoch.
 type recent struct {
 	epoch       int32
 	now, before tally
 }
 
-// tally counts requests that ended, or the time that reports cover. It is small, since there is one for each
-// endpoint and client.
+// tally counts completed requests, or the time that reports cover. Its fields are small because there are two tallies
+// for each pair of endpoint and client.
 type tally struct {
 	done, failed uint32
-	over         uint32 // milliseconds
+	over         uint32
 }
 
 func (c Count) tally() tally {
@@ -42,7 +41,8 @@ func (r *recent) add(n tally, epoch int32) {
 	r.now = r.now.plus(n)
 }
 
-// at is what is left of r in an epoch. One before that of r is of a moment ago: another client was sooner.
+// at returns r as seen from the given epoch, with older buckets dropped. An epoch before r's own is treated as current,
+// because a report with a slightly later time may have been processed first.
 func (r recent) at(epoch int32) recent {
 	switch {
 	case epoch <= r.epoch:
@@ -54,16 +54,17 @@ func (r recent) at(epoch int32) recent {
 	}
 }
 
-// old reports whether nothing is left of r.
+// isEmpty reports whether r has no counts left in the given epoch.
 func (r recent) old(epoch int32) bool { return r.at(epoch).sum() == tally{} }
 
 func (r recent) sum() tally { return r.now.plus(r.before) }
 
-// expected is how many requests have to fail in the present span, at the rate of the one before, until it says something that
-// far fewer do.
+// minExpectedFailures is how many failures the previous epoch's error rate must predict for the current epoch before a
+// drop is significant.
 const expected = 8
 
-// lasting is sum without the span before, once far fewer requests fail than in that: what is over does not count.
+// sumUnlessRecovered is like sum, but leaves out the previous epoch if the error rate has since dropped to a quarter or
+// less. That way an incident stops being reported soon after it ends.
 func (r recent) lasting() tally {
 	due := float64(r.now.done) * float64(r.before.failed) / float64(max(r.before.done, 1))
 	if due >= expected && 4*float64(r.now.failed) <= due {

@@ -2,19 +2,21 @@ package loadstats
 
 import "encoding/json"
 
-// Requests counts requests that ended, and those of them that failed. EDS servers tell each other [done, failed].
+// Requests counts completed requests, and how many of them failed. Its JSON form, which EDS servers exchange, is [done,
+// failed].
 type Requests struct{ Done, Failed uint64 }
 
-// Plus returns the sum of both.
+// Plus returns the sum of r and o.
 func (r Requests) Plus(o Requests) Requests { return Requests{r.Done + o.Done, r.Failed + o.Failed} }
 
-// Minus returns what r has beyond o, which was counted before.
+// Minus returns the increase from o, an earlier count, to r.
 func (r Requests) Minus(o Requests) Requests { return Requests{r.Done - o.Done, r.Failed - o.Failed} }
 
-// few requests say nothing about a service, even if all of them fail.
+// minRequests is the smallest sample that says anything about a service, even if every request fails.
 const few = 50
 
-// Fail reports whether this share of r failed, or more. With 0 it never does.
+// FailsAtLeast reports whether at least the given fraction of the requests failed. It is false if share is 0 or the
+// sample is too small.
 func (r Requests) Fail(share float64) bool {
 	return share > 0 && r.Done >= few && float64(r.Failed) >= share*float64(r.Done)
 }

@@ -1,14 +1,14 @@
 package loadstats
 
-// take returns what was reported of s since the last call.
+// drain returns the requests that were reported for s since the last call.
 func (s *service) take() Requests {
 	n := s.total.Minus(s.taken)
 	s.taken = s.total
 	return n
 }
 
-// Take returns what clients have reported since the last call, by service, without those that had no requests. Each
-// request is taken once: it has one caller.
+// DrainCounts returns the requests that were reported since the last call, by service, omitting services without any.
+// Each request is returned once, so there must be a single caller.
 func (t *Table) Take() map[string]Requests {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -22,7 +22,8 @@ func (t *Table) Take() map[string]Requests {
 	return all
 }
 
-// leave keeps what was not taken of a service that is about to be forgotten. The caller holds mu.
+// keepUndrained saves the counts of a service that is about to be deleted, for the next DrainCounts. The caller holds
+// mu.
 func (t *Table) leave(name string, s *service) {
 	if n := s.take(); n != (Requests{}) {
 		t.untaken[name] = t.untaken[name].Plus(n)
