@@ -20,7 +20,7 @@ func openTimeSeries(opts Options, db database.Transactor, onUnreadable func(kind
 		return nil, nil, err
 	}
 	f := timeseries.New(timeseries.Options{
-		Take: reports.Take, Servers: otherServers.Alive, Ask: pool.Ask, MaxFailed: opts.MaxFailed, Past: priorOutages, Keep: outages.Update,
+		Take: reports.DrainCounts, Servers: otherServers.Alive, Ask: pool.Ask, MaxFailed: opts.MaxFailed, Past: priorOutages, Keep: outages.Update,
 	})
 	return f, []component{
 		{name: "outages", run: outages.Run},

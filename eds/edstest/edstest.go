@@ -91,7 +91,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		CertReports: new(certreports.Table), Lifecycle: lifecycle.New(lifecycle.Options{Store: registrations}),
 		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.Active()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), FailingClients: reports.Failing}
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), FailingClients: reports.FailingClients}
 		},
 		Address: "127.0.0.1:8080", Peers: peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
 		Probe: func(context.Context, probe.Key) (probe.Evidence, probe.Answer, bool) {

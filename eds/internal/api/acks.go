@@ -20,7 +20,7 @@ type fleetAcks struct {
 func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[string]fleetAcks {
 	all, peerAcks := make(map[string]fleetAcks, len(services)), a.Peers.Acks(ctx, services, nil)
 	for _, name := range services {
-		service := fleetAcks{load: a.Loads.Of(name), local: a.ServiceAcks(name)}
+		service := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name)}
 		for _, h := range peerAcks {
 			if s, ok := h.Services[name]; ok {
 				service.remote, service.load = append(service.remote, s), service.load.With(s.Reporting, s.Load, s.Loads())

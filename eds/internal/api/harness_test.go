@@ -168,7 +168,7 @@ func newRig(t testing.TB) *rig {
 			return r.behind == nil, 2, r.behind
 		},
 		RefusesConnections: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &fakeKeyring{}, OnLimitReached: func(string) {},
-		TimeSeries: timeseries.New(timeseries.Options{Take: reports.Take, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
+		TimeSeries: timeseries.New(timeseries.Options{Take: reports.DrainCounts, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
 		History:    fakeHistory, RouteAcks: func(fleet.Route) ledger.AckStatus {
 			return ledger.AckStatus{Have: 2, Of: 3, Behind: []string{"edge-1"}}
 		},
@@ -177,7 +177,7 @@ func newRig(t testing.TB) *rig {
 		CertReports: new(certreports.Table),
 		StatusInput: func(now time.Time) status.Input {
 			inForce, _ := store.Active()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers(), FailingClients: reports.Failing}
+			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: reg.Snapshot(), Overrides: inForce, Envoys: ledger.Envoys(clients()), Servers: fakePeers{}.Servers(), FailingClients: reports.FailingClients}
 		},
 		Address: "127.0.0.1:8080", Peers: fakePeers{}, Probe: fakeProbe,
 		Metrics: promhttp.HandlerFor(prometheus.NewRegistry(), promhttp.HandlerOpts{}), Logger: logger,

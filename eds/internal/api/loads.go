@@ -33,12 +33,12 @@ func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 // maxClientLoads is the number of clients whose load is listed individually.
 const maxClientLoads = 10
 
-func viewClientLoads(parts []loadstats.Part) (v []client.ClientLoad) {
+func viewClientLoads(parts []loadstats.ClientLoad) (v []client.ClientLoad) {
 	for _, p := range parts[:min(len(parts), maxClientLoads)] {
 		v = append(v, client.ClientLoad{
 			Node:   cmp.Or(sanitize.Name(p.Node), "unknown"),
-			Region: sanitize.Clean(p.At.Region),
-			AZ:     sanitize.Clean(p.At.Zone),
+			Region: sanitize.Clean(p.Locality.Region),
+			AZ:     sanitize.Clean(p.Locality.Zone),
 			Load:   viewLoad(p.Load),
 		})
 	}

@@ -16,9 +16,9 @@ func TestRequestsThatClientsReportAreShown(t *testing.T) {
 	r := newRig(t)
 	zone := fleet.Locality{Region: "eu", Zone: "a"}
 	host := netip.MustParseAddrPort(memberAddr)
-	r.opts.Loads.Join("envoy-1", zone, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.Service{{Name: "myservice", Places: []loadstats.Counted{
-		{Place: loadstats.Place{Addr: host}, Count: loadstats.Count{Done: 10, Failed: 1, Active: 3}},
-		{Place: loadstats.Place{At: zone}, Count: loadstats.Count{Done: 5}},
+	r.opts.Loads.Join("envoy-1", zone, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
+		{Target: loadstats.Target{Addr: host}, Count: loadstats.Count{Done: 10, Failed: 1, Active: 3}},
+		{Target: loadstats.Target{Locality: zone}, Count: loadstats.Count{Done: 5}},
 	}}}, time.Now())
 	check := r.form()
 	const figures = `"requests_per_second":10,"failed_per_second":1,"in_flight":3`
@@ -36,8 +36,8 @@ func TestRequestsThatClientsReportAreShown(t *testing.T) {
 
 func TestNamesOfClientsThatReportAreFitToBeShown(t *testing.T) {
 	r := newRig(t)
-	r.opts.Loads.Join("a\u202eb", fleet.Locality{Region: "\x1b[2J", Zone: "\u202ea"}, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.Service{{Name: "myservice", Places: []loadstats.Counted{
-		{Place: loadstats.Place{Addr: netip.MustParseAddrPort(memberAddr)}, Count: loadstats.Count{Done: 1}},
+	r.opts.Loads.Join("a\u202eb", fleet.Locality{Region: "\x1b[2J", Zone: "\u202ea"}, netip.Addr{}, func(time.Duration) {}, time.Now()).Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
+		{Target: loadstats.Target{Addr: netip.MustParseAddrPort(memberAddr)}, Count: loadstats.Count{Done: 1}},
 	}}}, time.Now())
 	const want = `"loads":[{"node":"a\\u{202e}b","region":"` + "\ufffd" + `[2J","az":"` + "\ufffd" + `a",`
 	if got := r.must(200, "GET", "/why/myservice/"+memberAddr, "").body; !strings.Contains(got, want) {

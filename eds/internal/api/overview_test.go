@@ -38,8 +38,8 @@ func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 		t.Errorf("before the first request: %+v", first)
 	}
 	edge := r.opts.Loads.Join("edge-1", fleet.Locality{}, netip.MustParseAddr("10.0.0.1"), func(time.Duration) {}, time.Now())
-	edge.Report([]loadstats.Service{{Name: "myservice", Places: []loadstats.Counted{
-		{Place: loadstats.Place{Addr: upstream().Endpoint.Addr}, Count: loadstats.Count{Done: 160, Failed: 70}},
+	edge.Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
+		{Target: loadstats.Target{Addr: upstream().Endpoint.Addr}, Count: loadstats.Count{Done: 160, Failed: 70}},
 	}}}, time.Now())
 	r.opts.TimeSeries.Follow(r.registry.Snapshot(), time.Now())
 	r.opts.TimeSeries.Point(t.Context())

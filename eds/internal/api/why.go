@@ -69,7 +69,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	if acks.load.Clients > 0 {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))
 	}
-	v.Loads = viewClientLoads(a.Loads.Parts(v.Service, v.Host))
+	v.Loads = viewClientLoads(a.Loads.ClientLoads(v.Service, v.Host))
 	return writeJSON(w, http.StatusOK, v)
 }
 

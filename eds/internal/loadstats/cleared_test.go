@@ -9,32 +9,32 @@ import (
 
 func TestOnlyReportsThatHaveAllRequestsOfAnEndpointClearIt(t *testing.T) {
 	elsewhere := fleet.Locality{Zone: "b"}
-	calls := func(at fleet.Locality, n uint64) []Service {
-		return web(Counted{Place{At: at}, Count{Active: n}})
+	calls := func(at fleet.Locality, n uint64) []ServiceReport {
+		return web(TargetCount{Target{Locality: at}, Count{Active: n}})
 	}
 	for name, c := range map[string]struct {
-		counts Counting
-		report []Service
+		counts CountingMode
+		report []ServiceReport
 		want   bool
 	}{
 		"an Envoy without a request there":        {ByEndpoint, web(at(hostB, 0, 0, 3)), true},
 		"an Envoy with one":                       {ByEndpoint, web(at(hostA, 0, 0, 1)), false},
 		"an Envoy that has lost the cluster":      {ByEndpoint, nil, false},
-		"an Envoy that reports new requests only": {NewRequests, web(), false},
+		"an Envoy that reports new requests only": {ByActiveEndpoint, web(), false},
 		"a gRPC client with a call in the zone":   {ByLocality, calls(zone, 1), false},
 		"a gRPC client with calls elsewhere":      {ByLocality, calls(elsewhere, 1), false},
 		"a gRPC client without calls":             {ByLocality, nil, false},
 	} {
 		table := New(start)
 		client := join(table, "a", zone)
-		client.Counts(c.counts)
+		client.SetCountingMode(c.counts)
 		client.Report(c.report, start.Add(2*time.Second))
 		who := Reporter{"a", machineOf("a")}
-		e := Leaver{Service: "web", Addr: hostA, Quiet: start.Add(time.Second)}
-		if got := table.Cleared(e)[who]; got != c.want {
+		e := DrainingEndpoint{Service: "web", Addr: hostA, QuietSince: start.Add(time.Second)}
+		if got := table.ConfirmedIdle(e)[who]; got != c.want {
 			t.Errorf("%s: cleared is %v, want %v", name, got, c.want)
 		}
-		if e.Quiet = start.Add(3 * time.Second); table.Cleared(e)[who] {
+		if e.QuietSince = start.Add(3 * time.Second); table.ConfirmedIdle(e)[who] {
 			t.Errorf("%s: cleared by a report that is too old", name)
 		}
 	}
@@ -45,7 +45,7 @@ func TestEndpointIsNotClearedWhileOneOfTwoClientsOfOneNameHasARequest(t *testing
 	for n := range uint64(2) {
 		join(table, "a", zone).Report(web(at(hostA, 0, 0, n)), start.Add(time.Second))
 	}
-	if got := table.Cleared(Leaver{Service: "web", Addr: hostA, Quiet: start}); got[Reporter{"a", machineOf("a")}] {
+	if got := table.ConfirmedIdle(DrainingEndpoint{Service: "web", Addr: hostA, QuietSince: start}); got[Reporter{"a", machineOf("a")}] {
 		t.Errorf("cleared by %v", got)
 	}
 }

@@ -16,9 +16,9 @@ import (
 
 // Target is what a client counts requests for: one endpoint or, for gRPC clients, a whole locality. Only one of the
 // fields is set.
-type Place struct {
-	Addr netip.AddrPort
-	At   fleet.Locality
+type Target struct {
+	Addr     netip.AddrPort
+	Locality fleet.Locality
 }
 
 // Count is what a client reports for one target.
@@ -29,14 +29,14 @@ type Count struct {
 }
 
 // ServiceReport is the part of a report that covers one service. It may omit targets without requests.
-type Service struct {
-	Name   string
-	Places []Counted
+type ServiceReport struct {
+	Name    string
+	Targets []TargetCount
 }
 
 // TargetCount is a target and its request counts.
-type Counted struct {
-	Place
+type TargetCount struct {
+	Target
 	Count
 }
 
@@ -45,117 +45,117 @@ type Counted struct {
 type Table struct {
 	began time.Time
 
-	mu       sync.Mutex
-	services map[string]*service
-	clients  map[*Client]struct{}
-	machines map[netip.Addr]*machine
-	room     int                 // What is left of MaxSlots.
-	untaken  map[string]Requests // Counts of deleted services that DrainCounts has not returned yet.
+	mu        sync.Mutex
+	services  map[string]*serviceStats
+	clients   map[*Client]struct{}
+	machines  map[netip.Addr]*machine
+	freeSlots int                 // What is left of MaxSlots.
+	undrained map[string]Requests // Counts of deleted services that DrainCounts has not returned yet.
 
-	moved latest.Signal
+	updated latest.Signal
 }
 
 // MaxSlots limits the table's memory. Each service and each target that a client reports uses one slot of about 100
 // bytes.
-const MaxParts = 1_000_000
+const MaxSlots = 1_000_000
 
 // serviceStats aggregates all clients' reports for one service.
-type service struct {
+type serviceStats struct {
 	clients map[*Client]struct{} // The clients that report the service.
 	total   Requests             // Counted for as long as the service has had clients.
-	taken   Requests             // The part of total that DrainCounts has returned.
-	recent  recent               // Recent requests to all targets.
-	covered recent               // The time covered by recent reports, summed over all clients.
-	places  map[Place]*load
+	drained Requests             // The part of total that DrainCounts has returned.
+	recent  window               // Recent requests to all targets.
+	covered window               // The time covered by recent reports, summed over all clients.
+	targets map[Target]*targetStats
 }
 
 // targetStats aggregates all clients' reports for one target.
-type load struct {
-	place  Place
-	total  Requests // Counted for as long as some client has reported the target.
-	active uint64
-	recent recent
-	parts  map[*Client]*part
+type targetStats struct {
+	target   Target
+	total    Requests // Counted for as long as some client has reported the target.
+	active   uint64
+	recent   window
+	byClient map[*Client]*clientTargetStats
 }
 
 // clientTargetStats holds one client's reports for one target.
-type part struct {
-	load   *load
-	active uint64
-	turn   uint32 // The last report that included the target.
-	recent recent
+type clientTargetStats struct {
+	load      *targetStats
+	active    uint64
+	reportSeq uint32 // The last report that included the target.
+	recent    window
 }
 
 // Client is a client that sends load reports.
 type Client struct {
-	Node string
-	At   fleet.Locality
+	Node     string
+	Locality fleet.Locality
 
-	counting Counting
+	counting CountingMode
 
-	from     *machine
-	table    *Table
-	ask      func(every time.Duration)
-	joined   time.Time
-	turn     uint32    // Number of reports so far.
-	last     time.Time // Zero before the first report.
-	soon     time.Time // Until when the client reports at FastInterval. Zero if it does not.
-	services map[string]*share
+	machine     *machine
+	table       *Table
+	setInterval func(every time.Duration)
+	joined      time.Time
+	reportSeq   uint32    // Number of reports so far.
+	lastReport  time.Time // Zero before the first report.
+	fastUntil   time.Time // Until when the client reports at FastInterval. Zero if it does not.
+	services    map[string]*clientServiceStats
 }
 
 // clientServiceStats holds one client's reports for one service.
-type share struct {
-	turn    uint32
-	covered recent
-	parts   []*part
+type clientServiceStats struct {
+	reportSeq uint32
+	covered   window
+	targets   []*clientTargetStats
 }
 
 // New returns an empty Table.
 func New(now time.Time) *Table {
-	return &Table{began: now, services: make(map[string]*service), clients: make(map[*Client]struct{}), machines: make(map[netip.Addr]*machine), untaken: make(map[string]Requests), room: MaxParts, moved: latest.NewSignal()}
+	return &Table{began: now, services: make(map[string]*serviceStats), clients: make(map[*Client]struct{}), machines: make(map[netip.Addr]*machine), undrained: make(map[string]Requests), freeSlots: MaxSlots, updated: latest.NewSignal()}
 }
 
 // Join adds a client, which must later call Leave. from is its machine (see fleet.Party). setInterval changes how often
 // the client reports. It must not block, and is never called concurrently.
-func (t *Table) Join(node string, at fleet.Locality, from netip.Addr, ask func(every time.Duration), now time.Time) *Client {
+func (t *Table) Join(node string, at fleet.Locality, from netip.Addr, setInterval func(every time.Duration), now time.Time) *Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	ask(Interval)
-	c := &Client{Node: node, table: t, ask: ask, joined: now, services: make(map[string]*share)}
-	c.from, c.At = t.enter(from, at)
+	setInterval(Interval)
+	c := &Client{Node: node, table: t, setInterval: setInterval, joined: now, services: make(map[string]*clientServiceStats)}
+	c.machine, c.Locality = t.joinMachine(from, at)
 	t.clients[c] = struct{}{}
 	return c
 }
 
 // Report records a load report, which replaces the client's previous counts of requests in flight.
-func (c *Client) Report(report []Service, now time.Time) {
+func (c *Client) Report(report []ServiceReport, now time.Time) {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
 	since := Interval
-	if c.turn++; c.turn > 1 {
-		since = now.Sub(c.last)
+	if c.reportSeq++; c.reportSeq > 1 {
+		since = now.Sub(c.lastReport)
 	}
-	covers := tally{over: uint32(since.Milliseconds())}
-	c.last = now
+	covers := tally{coveredMillis: uint32(since.Milliseconds())}
+	c.lastReport = now
 	epoch := c.table.epoch(now)
 	for _, s := range report {
-		of, own := c.join(s.Name)
-		if own == nil {
+		svc, clientStats := c.statsFor(s.Name)
+		if clientStats == nil {
 			continue
 		}
-		if own.turn != c.turn {
-			own.turn = c.turn
-			own.covered.add(covers, epoch)
-			of.covered.add(covers, epoch)
+		if clientStats.reportSeq != c.reportSeq {
+			clientStats.reportSeq = c.reportSeq
+			clientStats.covered.add(covers, epoch)
+			svc.covered.add(covers, epoch)
 		}
-		for _, n := range s.Places {
-			c.count(of, own, n, epoch)
+		for _, n := range s.Targets {
+			c.record(svc, clientStats, n, epoch)
 		}
 	}
-	for name, own := range c.services {
-		c.tidy(name, own, epoch)
+	for name, clientStats := range c.services {
+		c.prune(name, clientStats, epoch)
 	}
-	c.pace(now)
+	c.adjustInterval(now)
 }
 
 // Leave removes the client and everything that it reported.
@@ -163,98 +163,98 @@ func (c *Client) Leave() {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
 	delete(c.table.clients, c)
-	for name, own := range c.services {
-		c.drop(name, own)
+	for name, clientStats := range c.services {
+		c.dropService(name, clientStats)
 	}
-	c.table.exit(c.from, c.At)
+	c.table.leaveMachine(c.machine, c.Locality)
 }
 
 // statsFor returns the overall stats of a service and c's own, creating them if necessary. Both are nil if there is no
 // free slot.
-func (c *Client) join(name string) (*service, *share) {
-	of, own := c.table.services[name], c.services[name]
-	if own == nil && !c.take() {
+func (c *Client) statsFor(name string) (*serviceStats, *clientServiceStats) {
+	svc, clientStats := c.table.services[name], c.services[name]
+	if clientStats == nil && !c.acquireSlot() {
 		return nil, nil
 	}
-	if of == nil {
-		of = &service{clients: make(map[*Client]struct{}), places: make(map[Place]*load)}
-		c.table.services[name] = of
+	if svc == nil {
+		svc = &serviceStats{clients: make(map[*Client]struct{}), targets: make(map[Target]*targetStats)}
+		c.table.services[name] = svc
 	}
-	if own == nil {
-		own = new(share)
-		c.services[name] = own
-		of.clients[c] = struct{}{}
+	if clientStats == nil {
+		clientStats = new(clientServiceStats)
+		c.services[name] = clientStats
+		svc.clients[c] = struct{}{}
 	}
-	return of, own
+	return svc, clientStats
 }
 
 // record adds c's counts for one target. A report may list a target twice, because two Envoy clusters can use the same
 // service.
-func (c *Client) count(of *service, own *share, n Counted, epoch int32) {
-	l := of.places[n.Place]
+func (c *Client) record(svc *serviceStats, clientStats *clientServiceStats, n TargetCount, epoch int32) {
+	l := svc.targets[n.Target]
 	if l == nil {
-		l = &load{place: n.Place, parts: make(map[*Client]*part)}
+		l = &targetStats{target: n.Target, byClient: make(map[*Client]*clientTargetStats)}
 	}
-	p := l.parts[c]
+	p := l.byClient[c]
 	if p == nil {
-		if !c.take() {
+		if !c.acquireSlot() {
 			return
 		}
-		p = &part{load: l}
-		of.places[n.Place], l.parts[c], own.parts = l, p, append(own.parts, p)
+		p = &clientTargetStats{load: l}
+		svc.targets[n.Target], l.byClient[c], clientStats.targets = l, p, append(clientStats.targets, p)
 	}
 	active := n.Active
-	if p.turn == c.turn {
+	if p.reportSeq == c.reportSeq {
 		active += p.active
 	}
 	l.active += active - p.active
-	p.turn, p.active = c.turn, active
+	p.reportSeq, p.active = c.reportSeq, active
 	p.recent.add(n.tally(), epoch)
 	l.recent.add(n.tally(), epoch)
 	ended := Requests{n.Done, n.Failed}
-	l.total, of.total = l.total.Plus(ended), of.total.Plus(ended)
-	of.recent.add(n.tally(), epoch)
+	l.total, svc.total = l.total.Plus(ended), svc.total.Plus(ended)
+	svc.recent.add(n.tally(), epoch)
 }
 
 // prune deletes the service and targets that the latest report omits, but keeps targets with recently completed
 // requests.
-func (c *Client) tidy(name string, own *share, epoch int32) {
-	if own.turn != c.turn {
-		c.drop(name, own)
+func (c *Client) prune(name string, clientStats *clientServiceStats, epoch int32) {
+	if clientStats.reportSeq != c.reportSeq {
+		c.dropService(name, clientStats)
 		return
 	}
-	own.parts = slices.DeleteFunc(own.parts, func(p *part) bool {
-		if p.turn == c.turn {
+	clientStats.targets = slices.DeleteFunc(clientStats.targets, func(p *clientTargetStats) bool {
+		if p.reportSeq == c.reportSeq {
 			return false
 		}
 		p.load.active -= p.active
 		p.active = 0
-		if !p.recent.old(epoch) {
+		if !p.recent.isEmpty(epoch) {
 			return false
 		}
-		c.forget(name, p)
+		c.dropTarget(name, p)
 		return true
 	})
 }
 
-func (c *Client) drop(name string, own *share) {
-	for _, p := range own.parts {
-		c.forget(name, p)
+func (c *Client) dropService(name string, clientStats *clientServiceStats) {
+	for _, p := range clientStats.targets {
+		c.dropTarget(name, p)
 	}
 	delete(c.services, name)
-	c.give()
-	of := c.table.services[name]
-	if delete(of.clients, c); len(of.clients) == 0 {
-		c.table.leave(name, of)
+	c.releaseSlot()
+	svc := c.table.services[name]
+	if delete(svc.clients, c); len(svc.clients) == 0 {
+		c.table.keepUndrained(name, svc)
 		delete(c.table.services, name)
 	}
 }
 
-func (c *Client) forget(name string, p *part) {
+func (c *Client) dropTarget(name string, p *clientTargetStats) {
 	l := p.load
 	l.active -= p.active
-	c.give()
-	if delete(l.parts, c); len(l.parts) == 0 {
-		delete(c.table.services[name].places, l.place)
+	c.releaseSlot()
+	if delete(l.byClient, c); len(l.byClient) == 0 {
+		delete(c.table.services[name].targets, l.target)
 	}
 }

@@ -16,12 +16,12 @@ var (
 	zone  = fleet.Locality{Region: "eu", Zone: "a"}
 )
 
-func at(addr netip.AddrPort, done, failed, active uint64) Counted {
-	return Counted{Place{Addr: addr}, Count{done, failed, active}}
+func at(addr netip.AddrPort, done, failed, active uint64) TargetCount {
+	return TargetCount{Target{Addr: addr}, Count{done, failed, active}}
 }
 
 // web is a report about one service.
-func web(places ...Counted) []Service { return []Service{{"web", places}} }
+func web(places ...TargetCount) []ServiceReport { return []ServiceReport{{"web", places}} }
 
 // machineOf is that of a client, which its node begins with.
 func machineOf(node string) netip.Addr { return netip.AddrFrom4([4]byte{10, 1, 0, node[0]}) }
@@ -43,17 +43,17 @@ func TestLoadIsTheSumOfWhatClientsReport(t *testing.T) {
 	a, b := join(table, "a", zone), join(table, "b", fleet.Locality{})
 	seconds(1, 13, func(now time.Time) {
 		a.Report(web(at(hostA, 10, 2, 1), at(hostB, 5, 0, 0)), now)
-		b.Report(web(at(hostA, 30, 0, 4), Counted{Place{At: zone}, Count{Done: 7}}), now)
+		b.Report(web(at(hostA, 30, 0, 4), TargetCount{Target{Locality: zone}, Count{Done: 7}}), now)
 	})
-	got := table.Of("web")
+	got := table.Loads("web")
 	if got.Clients != 2 || got.At(hostA) != (Load{40, 2, 5}) || got.At(hostB) != (Load{Requests: 5}) || got.Localities[zone] != (Load{Requests: 7}) || got.Total != (Load{52, 2, 5}) {
 		t.Errorf("it is %+v", got)
 	}
 	if n := table.Totals()["web"]; n != (Total{52 * 13, 2 * 13, 5, 2}) {
 		t.Errorf("the totals are %+v", n)
 	}
-	parts := table.Parts("web", hostA)
-	if len(parts) != 2 || parts[0] != (Part{"b", fleet.Locality{}, Load{30, 0, 4}}) || parts[1] != (Part{"a", zone, Load{10, 2, 1}}) {
+	parts := table.ClientLoads("web", hostA)
+	if len(parts) != 2 || parts[0] != (ClientLoad{"b", fleet.Locality{}, Load{30, 0, 4}}) || parts[1] != (ClientLoad{"a", zone, Load{10, 2, 1}}) {
 		t.Errorf("the parts are %+v", parts)
 	}
 }
@@ -61,8 +61,8 @@ func TestLoadIsTheSumOfWhatClientsReport(t *testing.T) {
 func TestRequestsThatEndedLatelyAreForgotten(t *testing.T) {
 	table := New(start)
 	join(table, "a", zone).Report(web(at(hostA, 10, 3, 0)), start.Add(time.Second))
-	for after, want := range map[time.Duration]Ended{time.Second: {10, 3, 10, 3}, 9 * time.Second: {10, 3, 10, 3}, 10 * time.Second: {0, 0, 10, 3}} {
-		if got := table.Ended("web", start.Add(after))[hostA]; got != want {
+	for after, want := range map[time.Duration]Completed{time.Second: {10, 3, 10, 3}, 9 * time.Second: {10, 3, 10, 3}, 10 * time.Second: {0, 0, 10, 3}} {
+		if got := table.Completed("web", start.Add(after))[hostA]; got != want {
 			t.Errorf("after %s there are %+v, want %+v", after, got, want)
 		}
 	}
@@ -72,12 +72,12 @@ func TestRequestsThatEndedLatelyAreForgotten(t *testing.T) {
 func TestReportThatComesLateForgetsNothing(t *testing.T) {
 	table := New(start)
 	good, bad := join(table, "a", zone), join(table, "b", zone)
-	good.Report(web(at(hostA, 10, 0, 0)), start.Add(span))
-	bad.Report(web(at(hostA, 10, 10, 0)), start.Add(span-1))
-	if n := table.Ended("web", start.Add(span))[hostA]; n.Done != 20 {
+	good.Report(web(at(hostA, 10, 0, 0)), start.Add(epochLength))
+	bad.Report(web(at(hostA, 10, 10, 0)), start.Add(epochLength-1))
+	if n := table.Completed("web", start.Add(epochLength))[hostA]; n.Done != 20 {
 		t.Errorf("%d of 20 requests are known", n.Done)
 	}
-	if got := Weigh(table.Testimonies(nil)["web"]); len(got) == 0 || got[0].Fails {
+	if got := Verdicts(table.Evidence(nil)["web"]); len(got) == 0 || got[0].Fails {
 		t.Errorf("with a client whose requests succeed, the verdicts are %+v", got)
 	}
 }
@@ -85,7 +85,7 @@ func TestReportThatComesLateForgetsNothing(t *testing.T) {
 func TestFirstReportCountsForItsInterval(t *testing.T) {
 	table := New(start)
 	join(table, "a", zone).Report(web(at(hostA, 10, 0, 0)), start.Add(7*time.Second))
-	if got := table.Of("web").At(hostA); got != (Load{Requests: 10}) {
+	if got := table.Loads("web").At(hostA); got != (Load{Requests: 10}) {
 		t.Errorf("it is %+v", got)
 	}
 }
@@ -95,11 +95,11 @@ func TestEndpointWithoutRequestsIsForgottenAfterAMoment(t *testing.T) {
 	a := join(table, "a", zone)
 	a.Report(web(at(hostA, 10, 0, 3)), start.Add(time.Second))
 	a.Report(web(), start.Add(2*time.Second))
-	if got := table.Of("web").At(hostA); got.Active != 0 || got.Requests != 5 {
+	if got := table.Loads("web").At(hostA); got.Active != 0 || got.Requests != 5 {
 		t.Errorf("it is %+v a second later", got)
 	}
 	seconds(3, 11, func(now time.Time) { a.Report(web(), now) })
-	if parts := table.Parts("web", hostA); parts != nil || table.Of("web").Clients != 1 {
+	if parts := table.ClientLoads("web", hostA); parts != nil || table.Loads("web").Clients != 1 {
 		t.Errorf("the parts are %+v", parts)
 	}
 }
@@ -110,16 +110,16 @@ func TestClientThatLeavesIsForgotten(t *testing.T) {
 	a.Report(web(at(hostA, 10, 0, 3)), start.Add(time.Second))
 	b.Report(web(at(hostA, 10, 0, 4)), start.Add(time.Second))
 	a.Leave()
-	if got := table.Of("web"); got.Clients != 1 || got.At(hostA).Active != 4 {
+	if got := table.Loads("web"); got.Clients != 1 || got.At(hostA).Active != 4 {
 		t.Errorf("it is %+v", got)
 	}
-	b.Report([]Service{{"api", nil}}, start.Add(2*time.Second)) // its cluster was removed
-	if got := table.Of("web"); got.Clients != 0 {
+	b.Report([]ServiceReport{{"api", nil}}, start.Add(2*time.Second)) // its cluster was removed
+	if got := table.Loads("web"); got.Clients != 0 {
 		t.Errorf("it is %+v", got)
 	}
 	b.Leave()
-	if len(table.services) > 0 || table.room != MaxParts {
-		t.Errorf("%d services are left, and room for %d of %d parts", len(table.services), table.room, MaxParts)
+	if len(table.services) > 0 || table.freeSlots != MaxSlots {
+		t.Errorf("%d services are left, and room for %d of %d parts", len(table.services), table.freeSlots, MaxSlots)
 	}
 }
 
@@ -129,33 +129,33 @@ func TestTwoClustersOfOneServiceCountTogether(t *testing.T) {
 	for range 2 {
 		a.Report(slices.Concat(web(at(hostA, 1, 0, 3)), web(at(hostA, 2, 1, 4))), start.Add(time.Second))
 	}
-	if got := table.Of("web"); got.Clients != 1 || got.At(hostA) != (Load{6, 2, 7}) {
+	if got := table.Loads("web"); got.Clients != 1 || got.At(hostA) != (Load{6, 2, 7}) {
 		t.Errorf("it is %+v", got)
 	}
 }
 
 func TestReportsBeyondTheRoomAreLeftOut(t *testing.T) {
 	table := New(start)
-	table.room = 3
+	table.freeSlots = 3
 	a, b := join(table, "a", zone), join(table, "b", zone)
 	a.Report(web(at(hostA, 1, 0, 1)), start)
 	b.Report(web(at(hostA, 1, 0, 1)), start) // its service takes the last room
-	b.Report([]Service{{"api", nil}, {"web", nil}}, start)
-	if got := table.Of("web"); got.Clients != 2 || got.At(hostA).Active != 1 || table.Of("api").Clients != 0 {
+	b.Report([]ServiceReport{{"api", nil}, {"web", nil}}, start)
+	if got := table.Loads("web"); got.Clients != 2 || got.At(hostA).Active != 1 || table.Loads("api").Clients != 0 {
 		t.Errorf("it is %+v", got)
 	}
 	a.Leave()
 	b.Leave()
-	if table.room != 3 || len(table.services) > 0 {
-		t.Errorf("there is room for %d, and %d services", table.room, len(table.services))
+	if table.freeSlots != 3 || len(table.services) > 0 {
+		t.Errorf("there is room for %d, and %d services", table.freeSlots, len(table.services))
 	}
 }
 
 func TestClientsOfOneMachineLeaveRoomForTheOthers(t *testing.T) {
 	table := New(start)
-	table.room = 1000
+	table.freeSlots = 1000
 	greedy := []*Client{join(table, "greedy", zone), join(table, "greedy", zone), join(table, "greedy", zone)}
-	var all []Counted
+	var all []TargetCount
 	for port := range uint16(2000) {
 		all = append(all, at(netip.AddrPortFrom(hostA.Addr(), port+1), 1, 0, 1))
 	}
@@ -164,12 +164,12 @@ func TestClientsOfOneMachineLeaveRoomForTheOthers(t *testing.T) {
 	}
 	for i := range 100 {
 		c := table.Join("modest", zone, netip.AddrFrom4([4]byte{10, 2, 0, byte(i)}), func(time.Duration) {}, start)
-		if c.Report(web(at(hostA, 1, 0, 1), at(hostB, 1, 0, 1)), start); c.from.held != 3 {
-			t.Fatalf("client %d has %d parts", i, c.from.held)
+		if c.Report(web(at(hostA, 1, 0, 1), at(hostB, 1, 0, 1)), start); c.machine.slots != 3 {
+			t.Fatalf("client %d has %d parts", i, c.machine.slots)
 		}
 	}
-	if greedy[0].from.held != 500 {
-		t.Errorf("one machine has %d of 1000 parts", greedy[0].from.held)
+	if greedy[0].machine.slots != 500 {
+		t.Errorf("one machine has %d of 1000 parts", greedy[0].machine.slots)
 	}
 }
 
@@ -179,9 +179,9 @@ func TestEndpointIsIdleOnceEachClientHasSaidSo(t *testing.T) {
 	a, b := table.Join("a", zone, machineOf("a"), func(every time.Duration) { asked = append(asked, every) }, start), join(table, "b", zone)
 	second := func(n float64) time.Time { return start.Add(time.Duration(n * float64(time.Second))) }
 	idle := func(now float64) bool {
-		return table.Idle(Leaver{"web", hostA, start, second(1.1), start, nil}, second(now))
+		return table.Idle(DrainingEndpoint{"web", hostA, start, second(1.1), start, nil}, second(now))
 	}
-	if !New(start).Idle(Leaver{"web", hostA, start, start, start, nil}, start) {
+	if !New(start).Idle(DrainingEndpoint{"web", hostA, start, start, start, nil}, start) {
 		t.Error("nothing reports, and it is busy")
 	}
 	if idle(0.5) {
@@ -201,15 +201,15 @@ func TestEndpointIsIdleOnceEachClientHasSaidSo(t *testing.T) {
 		t.Error("it is busy without a request")
 	}
 	select {
-	case <-table.Moved():
+	case <-table.Updated():
 	default:
 		t.Error("reports that are waited for wake nothing")
 	}
-	if !idle(4.2) || table.Idle(Leaver{"web", hostA, start, second(2), start, nil}, second(4.2)) {
+	if !idle(4.2) || table.Idle(DrainingEndpoint{"web", hostA, start, second(2), start, nil}, second(4.2)) {
 		t.Error("a client that reports nothing is waited for without end, or not at all")
 	}
 	a.Report(web(), second(7))
-	if !slices.Equal(asked, []time.Duration{Interval, Soon, Interval}) {
+	if !slices.Equal(asked, []time.Duration{Interval, FastInterval, Interval}) {
 		t.Errorf("the client is asked for %v", asked)
 	}
 }
@@ -217,18 +217,18 @@ func TestEndpointIsIdleOnceEachClientHasSaidSo(t *testing.T) {
 func TestEndpointIsNotIdleForClientsThatReportedBeforeItWasServed(t *testing.T) {
 	table := New(start)
 	c := join(table, "a", zone)
-	c.Report([]Service{{"other", nil}}, start.Add(time.Second))
+	c.Report([]ServiceReport{{"other", nil}}, start.Add(time.Second))
 	early, late := start.Add(500*time.Millisecond), start.Add(1500*time.Millisecond)
-	if !table.Idle(Leaver{"web", hostA, early, late, start, nil}, late) {
+	if !table.Idle(DrainingEndpoint{"web", hostA, early, late, start, nil}, late) {
 		t.Error("a client without the service is waited for")
 	}
-	if table.Idle(Leaver{"web", hostA, late, late, start, nil}, late) {
+	if table.Idle(DrainingEndpoint{"web", hostA, late, late, start, nil}, late) {
 		t.Error("it is idle, and the client has not reported since the service exists")
 	}
-	if c.Report(web(at(hostA, 0, 0, 1)), start.Add(2*time.Second)); table.Idle(Leaver{"web", hostA, late, late, start, nil}, late) {
+	if c.Report(web(at(hostA, 0, 0, 1)), start.Add(2*time.Second)); table.Idle(DrainingEndpoint{"web", hostA, late, late, start, nil}, late) {
 		t.Error("a request is in flight, and it is idle")
 	}
-	if c.Report(web(), start.Add(3*time.Second)); !table.Idle(Leaver{"web", hostA, late, late, start, nil}, late) {
+	if c.Report(web(), start.Add(3*time.Second)); !table.Idle(DrainingEndpoint{"web", hostA, late, late, start, nil}, late) {
 		t.Error("it is busy without a request")
 	}
 }
@@ -238,7 +238,7 @@ func TestEndpointIsNotIdleBeforeAClientThatHasJustComeReports(t *testing.T) {
 	table := New(start)
 	after := func(s time.Duration) time.Time { return start.Add(s * time.Second) }
 	idle := func(now time.Time) bool {
-		return table.Idle(Leaver{"web", hostA, start, start, after(60), nil}, now)
+		return table.Idle(DrainingEndpoint{"web", hostA, start, start, after(60), nil}, now)
 	}
 	c := table.Join("late", zone, machineOf("late"), func(time.Duration) {}, after(60))
 	if idle(after(61)) {
@@ -260,7 +260,7 @@ func TestEndpointIsNotIdleBeforeAClientThatHasJustComeReports(t *testing.T) {
 func BenchmarkReports(b *testing.B) {
 	table := New(start)
 	clients := make([]*Client, 1000)
-	places := make([]Counted, 100)
+	places := make([]TargetCount, 100)
 	for i := range places {
 		places[i] = at(netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 80), 10, 1, 2)
 	}
@@ -281,7 +281,7 @@ func TestEachRequestIsTakenOnce(t *testing.T) {
 	a, b := join(table, "a", zone), join(table, "b", zone)
 	a.Report(web(at(hostA, 10, 3, 0)), start.Add(time.Second))
 	b.Report(web(at(hostA, 5, 0, 0), at(hostB, 1, 1, 0)), start.Add(time.Second))
-	if got := table.Take(); len(got) != 1 || got["web"] != (Requests{16, 4}) {
+	if got := table.DrainCounts(); len(got) != 1 || got["web"] != (Requests{16, 4}) {
 		t.Errorf("took %v", got)
 	}
 	a.Report(web(at(hostA, 7, 0, 0)), start.Add(2*time.Second))
@@ -289,10 +289,10 @@ func TestEachRequestIsTakenOnce(t *testing.T) {
 	b.Leave() // the service is forgotten, its requests are not
 	c := join(table, "c", zone)
 	c.Report(web(at(hostA, 2, 2, 0)), start.Add(3*time.Second))
-	if got := table.Take(); len(got) != 1 || got["web"] != (Requests{9, 2}) {
+	if got := table.DrainCounts(); len(got) != 1 || got["web"] != (Requests{9, 2}) {
 		t.Errorf("took %v after clients left", got)
 	}
-	if got := table.Take(); len(got) != 0 {
+	if got := table.DrainCounts(); len(got) != 0 {
 		t.Errorf("took %v again", got)
 	}
 }
@@ -300,11 +300,11 @@ func TestEachRequestIsTakenOnce(t *testing.T) {
 func TestClientThatLacksAnEndpointIsNotWaitedFor(t *testing.T) {
 	table := New(start)
 	join(table, "a", zone)
-	e := Leaver{Service: "web", Addr: hostA, Served: start, Quiet: start, Asked: start}
+	e := DrainingEndpoint{Service: "web", Addr: hostA, ServedSince: start, QuietSince: start, RequestedAt: start}
 	if table.Idle(e, start) {
 		t.Error("its client has not reported yet, and it is idle")
 	}
-	if e.Lacking = map[Reporter]bool{{"a", machineOf("a")}: true}; !table.Idle(e, start) {
+	if e.NotSentTo = map[Reporter]bool{{"a", machineOf("a")}: true}; !table.Idle(e, start) {
 		t.Error("its client has other endpoints, and it is busy")
 	}
 }

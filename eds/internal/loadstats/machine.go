@@ -14,12 +14,12 @@ const maxZones = 4
 type machine struct {
 	addr  netip.Addr
 	zones map[fleet.Locality]int // Number of clients in each zone.
-	held  int                    // Slots that the machine's clients use.
+	slots int                    // Slots that the machine's clients use.
 }
 
 // joinMachine adds a client to its machine. It returns the machine and the client's effective zone, which is empty if
 // the machine already has maxZones others.
-func (t *Table) enter(from netip.Addr, at fleet.Locality) (*machine, fleet.Locality) {
+func (t *Table) joinMachine(from netip.Addr, at fleet.Locality) (*machine, fleet.Locality) {
 	m := t.machines[from]
 	if m == nil {
 		m = &machine{addr: from, zones: make(map[fleet.Locality]int)}
@@ -33,7 +33,7 @@ func (t *Table) enter(from netip.Addr, at fleet.Locality) (*machine, fleet.Local
 }
 
 // leaveMachine undoes joinMachine.
-func (t *Table) exit(m *machine, at fleet.Locality) {
+func (t *Table) leaveMachine(m *machine, at fleet.Locality) {
 	if m.zones[at]--; m.zones[at] == 0 {
 		delete(m.zones, at)
 	}
@@ -44,16 +44,16 @@ func (t *Table) exit(m *machine, at fleet.Locality) {
 
 // acquireSlot takes a slot for c, and reports whether it got one. A machine may use only as many slots as remain free,
 // so none gets more than half and there are always some left for the next.
-func (c *Client) take() bool {
-	if c.from.held >= c.table.room {
+func (c *Client) acquireSlot() bool {
+	if c.machine.slots >= c.table.freeSlots {
 		return false
 	}
-	c.from.held++
-	c.table.room--
+	c.machine.slots++
+	c.table.freeSlots--
 	return true
 }
 
-func (c *Client) give() {
-	c.from.held--
-	c.table.room++
+func (c *Client) releaseSlot() {
+	c.machine.slots--
+	c.table.freeSlots++
 }

@@ -45,41 +45,41 @@ func (l Loads) With(clients int, total Load, endpoints iter.Seq2[netip.AddrPort,
 }
 
 // Loads returns the current traffic of a service.
-func (t *Table) Of(name string) Loads {
+func (t *Table) Loads(name string) Loads {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.services[name]
 	if s == nil {
 		return Loads{}
 	}
-	all := Loads{Clients: len(s.clients), Localities: make(map[fleet.Locality]Load), endpoints: make(map[netip.AddrPort]Load, len(s.places))}
-	for at, l := range s.places {
-		n := l.recent.each(s.covered, len(s.clients), l.active)
+	all := Loads{Clients: len(s.clients), Localities: make(map[fleet.Locality]Load), endpoints: make(map[netip.AddrPort]Load, len(s.targets))}
+	for at, l := range s.targets {
+		n := l.recent.rate(s.covered, len(s.clients), l.active)
 		all.Total = all.Total.plus(n)
 		if at.Addr.IsValid() {
 			all.endpoints[at.Addr] = n
 		} else {
-			all.Localities[at.At] = n
+			all.Localities[at.Locality] = n
 		}
 	}
 	return all
 }
 
 // Completed counts an endpoint's completed requests, and how many of them failed.
-type Ended struct {
+type Completed struct {
 	Done, Failed       uint64 // In the last 5 to 10 seconds.
 	AllDone, AllFailed uint64 // For as long as some client has reported the endpoint.
 }
 
 // Completed returns the request counts of each of a service's endpoints.
-func (t *Table) Ended(name string, now time.Time) map[netip.AddrPort]Ended {
+func (t *Table) Completed(name string, now time.Time) map[netip.AddrPort]Completed {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := make(map[netip.AddrPort]Ended)
+	all := make(map[netip.AddrPort]Completed)
 	if s := t.services[name]; s != nil {
-		for at, l := range s.places {
+		for at, l := range s.targets {
 			n := l.recent.at(t.epoch(now)).sum()
-			all[at.Addr] = Ended{uint64(n.done), uint64(n.failed), l.total.Done, l.total.Failed}
+			all[at.Addr] = Completed{uint64(n.done), uint64(n.failed), l.total.Done, l.total.Failed}
 		}
 	}
 	return all
@@ -98,7 +98,7 @@ func (t *Table) Totals() map[string]Total {
 	all := make(map[string]Total, len(t.services))
 	for name, s := range t.services {
 		n := Total{Done: s.total.Done, Failed: s.total.Failed, Clients: len(s.clients)}
-		for _, l := range s.places {
+		for _, l := range s.targets {
 			n.Active += l.active
 		}
 		all[name] = n
@@ -110,7 +110,7 @@ func (t *Table) Totals() map[string]Total {
 // has dropped sharply.
 type Traffic struct {
 	Requests Requests
-	Each     float64 // Completed requests per second.
+	Rate     float64 // Completed requests per second.
 }
 
 // Traffic returns the recent traffic of each service that had any, keyed by name.
@@ -119,34 +119,34 @@ func (t *Table) Traffic(now time.Time) map[string]Traffic {
 	defer t.mu.Unlock()
 	all, epoch := make(map[string]Traffic, len(t.services)), t.epoch(now)
 	for name, s := range t.services {
-		if n := s.recent.at(epoch).lasting(); n.done > 0 {
-			all[name] = Traffic{Requests{uint64(n.done), uint64(n.failed)}, s.recent.each(s.covered, len(s.clients), 0).Requests}
+		if n := s.recent.at(epoch).sumUnlessRecovered(); n.done > 0 {
+			all[name] = Traffic{Requests{uint64(n.done), uint64(n.failed)}, s.recent.rate(s.covered, len(s.clients), 0).Requests}
 		}
 	}
 	return all
 }
 
 // ClientLoad is one client's traffic to an endpoint.
-type Part struct {
-	Node string
-	At   fleet.Locality
+type ClientLoad struct {
+	Node     string
+	Locality fleet.Locality
 	Load
 }
 
 // ClientLoads returns each client's traffic to an endpoint, busiest first.
-func (t *Table) Parts(name string, addr netip.AddrPort) []Part {
+func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.services[name]
-	if s == nil || s.places[Place{Addr: addr}] == nil {
+	if s == nil || s.targets[Target{Addr: addr}] == nil {
 		return nil
 	}
-	l := s.places[Place{Addr: addr}]
-	parts := make([]Part, 0, len(l.parts))
-	for c, p := range l.parts {
-		parts = append(parts, Part{c.Node, c.At, p.recent.each(c.services[name].covered, 1, p.active)})
+	l := s.targets[Target{Addr: addr}]
+	parts := make([]ClientLoad, 0, len(l.byClient))
+	for c, p := range l.byClient {
+		parts = append(parts, ClientLoad{c.Node, c.Locality, p.recent.rate(c.services[name].covered, 1, p.active)})
 	}
-	slices.SortFunc(parts, func(a, b Part) int {
+	slices.SortFunc(parts, func(a, b ClientLoad) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Active, a.Active), cmp.Compare(a.Node, b.Node))
 	})
 	return parts
@@ -154,11 +154,11 @@ func (t *Table) Parts(name string, addr netip.AddrPort) []Part {
 
 // rate converts r to requests per second. It divides by the average time that the clients' reports cover and not by the
 // elapsed time, because each client's last report may be up to an Interval old.
-func (r recent) each(covered recent, clients int, active uint64) Load {
+func (r window) rate(covered window, clients int, active uint64) Load {
 	epoch := covered.epoch
-	n, over := r.at(epoch).sum(), float64(covered.sum().over)/1000/float64(clients)
-	if over <= 0 {
+	n, seconds := r.at(epoch).sum(), float64(covered.sum().coveredMillis)/1000/float64(clients)
+	if seconds <= 0 {
 		return Load{Active: active}
 	}
-	return Load{float64(n.done) / over, float64(n.failed) / over, active}
+	return Load{float64(n.done) / seconds, float64(n.failed) / seconds, active}
 }

@@ -13,12 +13,12 @@ func (r Requests) Plus(o Requests) Requests { return Requests{r.Done + o.Done, r
 func (r Requests) Minus(o Requests) Requests { return Requests{r.Done - o.Done, r.Failed - o.Failed} }
 
 // minRequests is the smallest sample that says anything about a service, even if every request fails.
-const few = 50
+const minRequests = 50
 
 // FailsAtLeast reports whether at least the given fraction of the requests failed. It is false if share is 0 or the
 // sample is too small.
-func (r Requests) Fail(share float64) bool {
-	return share > 0 && r.Done >= few && float64(r.Failed) >= share*float64(r.Done)
+func (r Requests) FailsAtLeast(share float64) bool {
+	return share > 0 && r.Done >= minRequests && float64(r.Failed) >= share*float64(r.Done)
 }
 
 // MarshalJSON implements json.Marshaler.

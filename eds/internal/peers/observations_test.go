@@ -13,14 +13,14 @@ import (
 func TestOtherServersSayWhatTheirClientsReport(t *testing.T) {
 	p := newPair()
 	machine := netip.MustParseAddr("10.0.0.7")
-	p.heard = func(about loadstats.About) loadstats.Heard {
-		said := make(map[string][]loadstats.Testimony)
+	p.heard = func(about loadstats.EndpointSet) loadstats.ServerEvidence {
+		said := make(map[string][]loadstats.Evidence)
 		for _, addr := range about["web"] {
-			said["web"] = append(said["web"], loadstats.Testimony{Endpoint: addr, Against: []loadstats.Witness{{Zone: "a", Machine: machine}}})
+			said["web"] = append(said["web"], loadstats.Evidence{Endpoint: addr, Failing: []loadstats.Observer{{Zone: "a", Machine: machine}}})
 		}
-		return loadstats.Heard{Said: said, Machines: []netip.Addr{machine}}
+		return loadstats.ServerEvidence{ByService: said, Machines: []netip.Addr{machine}}
 	}
-	about := loadstats.About{"web": {netip.MustParseAddrPort("10.0.0.9:80")}}
+	about := loadstats.EndpointSet{"web": {netip.MustParseAddrPort("10.0.0.9:80")}}
 	if heard, all := p.here.QueryObservations(t.Context(), about); !all || len(heard) != 1 || !reflect.DeepEqual(heard[0], p.heard(about)) {
 		t.Errorf("all: %v, heard %+v", all, heard)
 	}
@@ -36,15 +36,15 @@ func TestOtherServersSayWhatTheirClientsReport(t *testing.T) {
 
 func TestWhatOtherServersSayIsBounded(t *testing.T) {
 	p := newPair()
-	p.heard = func(loadstats.About) loadstats.Heard { return loadstats.Heard{} }
-	many := loadstats.Heard{Said: map[string][]loadstats.Testimony{"web": make([]loadstats.Testimony, 10_000)}, Machines: []netip.Addr{}}
-	for i := range many.Said["web"] {
-		many.Said["web"][i].Endpoint = netip.MustParseAddrPort("10.0.0.9:80")
+	p.heard = func(loadstats.EndpointSet) loadstats.ServerEvidence { return loadstats.ServerEvidence{} }
+	many := loadstats.ServerEvidence{ByService: map[string][]loadstats.Evidence{"web": make([]loadstats.Evidence, 10_000)}, Machines: []netip.Addr{}}
+	for i := range many.ByService["web"] {
+		many.ByService["web"][i].Endpoint = netip.MustParseAddrPort("10.0.0.9:80")
 	}
-	many.Said["web"][0] = loadstats.Testimony{Endpoint: netip.MustParseAddrPort("10.0.0.1:80"), For: make([]loadstats.Witness, 10_000)}
+	many.ByService["web"][0] = loadstats.Evidence{Endpoint: netip.MustParseAddrPort("10.0.0.1:80"), Succeeding: make([]loadstats.Observer, 10_000)}
 	p.here.Ask = func(context.Context, *fleet.Member, []byte) ([]byte, error) { return encode(many), nil }
 	heard, _ := p.here.QueryObservations(t.Context(), nil)
-	if said := heard[0].Said["web"]; len(said) > 1000 || len(said[0].For) > 100 {
-		t.Errorf("%d endpoints, the first with %d witnesses", len(said), len(said[0].For))
+	if said := heard[0].ByService["web"]; len(said) > 1000 || len(said[0].Succeeding) > 100 {
+		t.Errorf("%d endpoints, the first with %d witnesses", len(said), len(said[0].Succeeding))
 	}
 }

@@ -32,7 +32,7 @@ type request struct {
 	Actor  string    `json:"actor,omitempty"`
 	Role   auth.Role `json:"role,omitempty"` // The actor's role. Empty if authentication is off.
 
-	About loadstats.About `json:"about,omitempty"` // For "requests": the endpoints that are suspected outliers.
+	About loadstats.EndpointSet `json:"about,omitempty"` // For "requests": the endpoints that are suspected outliers.
 
 	Services []string `json:"services,omitempty"` // For "acks". A "holders" request has one service and sets Addr.
 	Routes   []string `json:"routes,omitempty"`   // For "acks", as HOST[/PREFIX].
@@ -120,8 +120,8 @@ func (p *Peers) proxy(ctx context.Context, m *fleet.Member, q request) (v Respon
 
 // Sources provides the local data with which this server answers other servers' requests.
 type Sources struct {
-	Observations func(about loadstats.About) loadstats.Heard // What this server's clients report about the endpoints.
-	Report       func(now time.Time) status.Report           // This server's status report.
+	Observations func(about loadstats.EndpointSet) loadstats.ServerEvidence // What this server's clients report about the endpoints.
+	Report       func(now time.Time) status.Report                          // This server's status report.
 	ServiceAcks  func(service string) ledger.ServiceAcks
 	Loads        func(service string) loadstats.Loads
 	RouteAcks    func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
@@ -148,7 +148,7 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 		case "ages":
 			return encode(statesOf(p.Snapshot())), true
 		case "requests":
-			return encode(sources.Observations(q.About).Sent()), true
+			return encode(sources.Observations(q.About).Truncated()), true
 		case "report":
 			return encode(sources.Report(time.Now())), true
 		case "acks":

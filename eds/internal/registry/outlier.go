@@ -232,7 +232,7 @@ func matchReports(cand *rankedCandidate, states []outlierState, reports []loadst
 		a := suspect{rankedCandidate: cand, outlierState: d}
 		for _, v := range reports {
 			if v.Zone == d.zone {
-				a.report = clientReport{fails: v.Fails, works: !v.Fails, confirmed: v.Firm}
+				a.report = clientReport{fails: v.Fails, works: !v.Fails, confirmed: v.Corroborated}
 			}
 		}
 		list = append(list, a)

@@ -46,9 +46,9 @@ var zoneB = fleet.Locality{Zone: "b"}
 
 // reports are what clients may say of an endpoint.
 var reports = map[string][]loadstats.Verdict{
-	"fail":       {{Fails: true, Firm: true}},
+	"fail":       {{Fails: true, Corroborated: true}},
 	"suspicious": {{Fails: true}},
-	"cut":        {{}, {Zone: zoneB, Fails: true, Firm: true}},
+	"cut":        {{}, {Zone: zoneB, Fails: true, Corroborated: true}},
 	"work":       {{}, {Zone: zoneB}},
 	"idle":       {},
 }

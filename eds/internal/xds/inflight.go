@@ -13,14 +13,14 @@ import (
 const clusterWarmupTime = 2 * time.Second
 
 // Idle reports whether no client reports a request in flight to a draining endpoint. See loadstats.Table.
-func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
+func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 	lacking := make(map[loadstats.Reporter]bool)
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
 		who := loadstats.Reporter{Node: u.Node, From: u.From}
 		others, known := lacking[who]
 		lacking[who] = u.Excludes(e.Addr) && (others || !known)
 	}
-	e.Lacking = lacking
+	e.NotSentTo = lacking
 	return s.loads.Idle(e, now)
 }
 
@@ -30,14 +30,14 @@ func (s *Server) Idle(e loadstats.Leaver, now time.Time) bool {
 // An Envoy's reports omit the requests of a cluster that has been replaced (seen with 1.40.0). They also omit requests
 // to endpoints that were removed without being sent as unhealthy first, such as endpoints that left the Envoy's part of
 // the service. Other clients count by locality, or do not report at all.
-func (s *Server) UnconfirmedMachines(e loadstats.Leaver) []netip.Addr {
-	cleared, lingering := s.loads.Cleared(e), make(map[bool]bool)
+func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
+	cleared, lingering := s.loads.ConfirmedIdle(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {
 		lingering[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
-		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && lingering[u.NoPanic] && !u.HasPart() && e.Served.After(u.Since.Add(clusterWarmupTime)) {
+		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && lingering[u.NoPanic] && !u.HasPart() && e.ServedSince.After(u.Since.Add(clusterWarmupTime)) {
 			continue
 		}
 		if !slices.Contains(machines, u.From) {
@@ -50,4 +50,6 @@ func (s *Server) UnconfirmedMachines(e loadstats.Leaver) []netip.Addr {
 
 // StopLingering removes a draining endpoint from the assignments that have kept it as unhealthy for the sake of load
 // reports. Clients then close their connections to it once their requests have finished.
-func (s *Server) StopLingering(e loadstats.Leaver) { s.publisher.StopLingering(e.Service, e.Addr) }
+func (s *Server) StopLingering(e loadstats.DrainingEndpoint) {
+	s.publisher.StopLingering(e.Service, e.Addr)
+}

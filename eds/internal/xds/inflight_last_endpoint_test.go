@@ -54,7 +54,7 @@ func TestReportsClearTheLastEndpointOfAServiceWhereEnvoyKeepsItAsUnhealthy(t *te
 			must(t, stream.Send(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{loadOf("shop", "shop")}}))
 		}
 		s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
-		unsure := s.UnconfirmedMachines(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostA), Served: quiet.Add(time.Minute), Quiet: quiet})
+		unsure := s.UnconfirmedMachines(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostA), ServedSince: quiet.Add(time.Minute), QuietSince: quiet})
 		if (len(unsure) == 0) != sure {
 			t.Errorf("with a panic threshold of %q its report leaves %v", threshold, unsure)
 		}

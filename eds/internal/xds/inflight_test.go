@@ -52,12 +52,12 @@ func TestReportCountsOnlyForEndpointsThatCameAfterTheClientsCluster(t *testing.T
 	}
 	s.reports(t, "shop", func(l loadstats.Loads) bool { return l.Clients == 1 })
 	unsure := func(served time.Time) bool {
-		return len(s.UnconfirmedMachines(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB), Served: served, Quiet: after})) > 0
+		return len(s.UnconfirmedMachines(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostB), ServedSince: served, QuietSince: after})) > 0
 	}
 	if !unsure(before) || unsure(after.Add(clusterWarmupTime)) {
 		t.Errorf("a report without requests counts for an endpoint that came before the cluster: %v; after it: %v", !unsure(before), !unsure(after.Add(clusterWarmupTime)))
 	}
-	s.StopLingering(loadstats.Leaver{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
+	s.StopLingering(loadstats.DrainingEndpoint{Service: "shop", Addr: netip.MustParseAddrPort(hostB)})
 	if !unsure(after.Add(clusterWarmupTime)) {
 		t.Error("a report counts for an endpoint that the client no longer has")
 	}
@@ -80,7 +80,7 @@ func TestClusterFromElsewhereMayHaveChangedWhereAnotherIsNew(t *testing.T) {
 }
 
 func TestEnvoyThatReportsNewRequestsAloneIsKnownByItsVersion(t *testing.T) {
-	for want, minor := range map[loadstats.Counting]uint32{loadstats.NewRequests: 36, loadstats.ByEndpoint: 37} {
+	for want, minor := range map[loadstats.CountingMode]uint32{loadstats.ByActiveEndpoint: 36, loadstats.ByEndpoint: 37} {
 		if got := countingIn(t, 1, minor); got != want {
 			t.Errorf("Envoy 1.%d counts as %v, want %v", minor, got, want)
 		}
@@ -91,7 +91,7 @@ func TestEnvoyThatReportsNewRequestsAloneIsKnownByItsVersion(t *testing.T) {
 }
 
 // countingIn is how a client of this version counts.
-func countingIn(t *testing.T, major, minor uint32) loadstats.Counting {
+func countingIn(t *testing.T, major, minor uint32) loadstats.CountingMode {
 	t.Helper()
 	n := &corev3.Node{Id: "envoy-1", UserAgentName: "envoy"}
 	if major > 0 {

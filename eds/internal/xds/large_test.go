@@ -137,17 +137,17 @@ func TestReportOfManyLocalitiesTakesNoLongTime(t *testing.T) {
 	many.Endpoints[0].Locality.Zone = "a"
 	s := start(t, Options{})
 	s.Update(settled(many))
-	report := loadstats.Service{Name: "web", Places: make([]loadstats.Counted, maxReportEntries)}
-	report.Places[0].At.Zone = "a"
-	for i := range report.Places[1:] {
-		report.Places[1+i].At.Zone = strconv.Itoa(i)
+	report := loadstats.ServiceReport{Name: "web", Targets: make([]loadstats.TargetCount, maxReportEntries)}
+	report.Targets[0].Locality.Zone = "a"
+	for i := range report.Targets[1:] {
+		report.Targets[1+i].Locality.Zone = strconv.Itoa(i)
 	}
 	least := time.Hour
 	for range 5 { // on a busy machine one may take long
 		one := report
-		one.Places = slices.Clone(report.Places) // of which it leaves out some
+		one.Targets = slices.Clone(report.Targets) // of which it leaves out some
 		began := time.Now()
-		if known := s.filterReport("", []loadstats.Service{one}); len(known) != 1 || len(known[0].Places) != 1 {
+		if known := s.filterReport("", []loadstats.ServiceReport{one}); len(known) != 1 || len(known[0].Targets) != 1 {
 			t.Errorf("it believes %+v", known)
 		}
 		least = min(least, time.Since(began))

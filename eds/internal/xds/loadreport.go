@@ -49,19 +49,19 @@ const (
 // loadReport holds the relevant parts of a LoadStatsRequest.
 type loadReport struct {
 	node     *corev3.Node // Present in the first report. Some gRPC clients send it in every report.
-	counting loadstats.Counting
-	services []loadstats.Service
-	counts   []loadstats.Counted // Counts by endpoint or locality. Each service refers to a subslice.
-	entries  int                 // Number of services and counts read so far.
+	counting loadstats.CountingMode
+	services []loadstats.ServiceReport
+	counts   []loadstats.TargetCount // Counts by endpoint or locality. Each service refers to a subslice.
+	entries  int                     // Number of services and counts read so far.
 
 	buffers *sync.Pool // Pool of buffers for counts. It may be nil.
 }
 
 // getBuffer returns a pooled buffer for counts, or nil. Pooling matters because reports may contain 100,000 counts per
 // second.
-func (r *loadReport) getBuffer() []loadstats.Counted {
+func (r *loadReport) getBuffer() []loadstats.TargetCount {
 	if r.buffers != nil {
-		if b, ok := r.buffers.Get().(*[]loadstats.Counted); ok {
+		if b, ok := r.buffers.Get().(*[]loadstats.TargetCount); ok {
 			return (*b)[:0]
 		}
 	}
@@ -100,7 +100,7 @@ const (
 )
 
 // countingOf determines how a client counts requests, from its decoded node and the encoded form of that node.
-func countingOf(node *corev3.Node, encoded []byte) (loadstats.Counting, error) {
+func countingOf(node *corev3.Node, encoded []byte) (loadstats.CountingMode, error) {
 	if node.GetUserAgentName() != "" { // readNode keeps the user agent only for gRPC clients.
 		return loadstats.ByLocality, nil
 	}
@@ -116,7 +116,7 @@ func countingOf(node *corev3.Node, encoded []byte) (loadstats.Counting, error) {
 		}
 	})
 	if major == 1 && minor < minMinorWithInFlight {
-		return loadstats.NewRequests, err
+		return loadstats.ByActiveEndpoint, err
 	}
 	return loadstats.ByEndpoint, err
 }
@@ -153,13 +153,13 @@ func (r *loadReport) readCluster(b []byte) error {
 		}
 		return nil
 	})
-	r.services = append(r.services, loadstats.Service{Name: cmp.Or(service, name), Places: r.counts[from:len(r.counts):len(r.counts)]})
+	r.services = append(r.services, loadstats.ServiceReport{Name: cmp.Or(service, name), Targets: r.counts[from:len(r.counts):len(r.counts)]})
 	return err
 }
 
 // readLocality reads the counts of a locality's endpoints, or of the locality as a whole if it lists no endpoints.
 func (r *loadReport) readLocality(b []byte) error {
-	var total loadstats.Counted
+	var total loadstats.TargetCount
 	var locality corev3.Locality
 	hasEndpoints := false
 	err := eachField(b, func(f wireField) error {
@@ -179,21 +179,21 @@ func (r *loadReport) readLocality(b []byte) error {
 		return nil
 	})
 	if !hasEndpoints {
-		total.At = fleet.Locality{Region: locality.GetRegion(), Zone: locality.GetZone()}
+		total.Locality = fleet.Locality{Region: locality.GetRegion(), Zone: locality.GetZone()}
 		r.add(total)
 	}
 	return err
 }
 
 // add records the counts of an endpoint or locality, unless they are all zero.
-func (r *loadReport) add(c loadstats.Counted) {
+func (r *loadReport) add(c loadstats.TargetCount) {
 	if c.Count != (loadstats.Count{}) && r.entries < maxReportEntries {
 		r.counts = append(r.counts, c)
 		r.entries++
 	}
 }
 
-func readEndpointLoad(b []byte) (e loadstats.Counted, err error) {
+func readEndpointLoad(b []byte) (e loadstats.TargetCount, err error) {
 	err = eachField(b, func(f wireField) (err error) {
 		switch {
 		case f.typ == protowire.VarintType:

@@ -50,13 +50,13 @@ func TestLoadReportIsRead(t *testing.T) {
 	must(t, err)
 	var r loadReport
 	must(t, r.read(b))
-	at := func(addr string) loadstats.Place { return loadstats.Place{Addr: netip.MustParseAddrPort(addr)} }
-	want := []loadstats.Service{
-		{Name: "web", Places: []loadstats.Counted{
-			{Place: at(hostA), Count: loadstats.Count{Done: 8, Failed: 3, Active: 2}}, {Place: at("[2001:db8::1]:80"), Count: loadstats.Count{Done: 1, Failed: 1}},
+	at := func(addr string) loadstats.Target { return loadstats.Target{Addr: netip.MustParseAddrPort(addr)} }
+	want := []loadstats.ServiceReport{
+		{Name: "web", Targets: []loadstats.TargetCount{
+			{Target: at(hostA), Count: loadstats.Count{Done: 8, Failed: 3, Active: 2}}, {Target: at("[2001:db8::1]:80"), Count: loadstats.Count{Done: 1, Failed: 1}},
 		}},
-		{Name: "api", Places: []loadstats.Counted{{Place: loadstats.Place{At: fleet.Locality{Region: "eu", Zone: "a"}}, Count: loadstats.Count{Done: 4, Active: 1}}}},
-		{Name: "idle", Places: []loadstats.Counted{}},
+		{Name: "api", Targets: []loadstats.TargetCount{{Target: loadstats.Target{Locality: fleet.Locality{Region: "eu", Zone: "a"}}, Count: loadstats.Count{Done: 4, Active: 1}}}},
+		{Name: "idle", Targets: []loadstats.TargetCount{}},
 	}
 	if r.node.GetId() != "envoy-1" || !reflect.DeepEqual(r.services, want) {
 		t.Errorf("it is %s %+v, want %+v", r.node.GetId(), r.services, want)
@@ -102,7 +102,7 @@ func FuzzLoadReport(f *testing.F) {
 			for _, l := range c.GetUpstreamLocalityStats() {
 				endpoints += max(1, len(l.GetUpstreamEndpointStats()))
 			}
-			if s := read.services[i]; c.GetClusterServiceName() != "" && len(c.GetClusterServiceName()) < maxNameLen && s.Name != c.GetClusterServiceName() || len(s.Places) > endpoints {
+			if s := read.services[i]; c.GetClusterServiceName() != "" && len(c.GetClusterServiceName()) < maxNameLen && s.Name != c.GetClusterServiceName() || len(s.Targets) > endpoints {
 				t.Errorf("%+v was read of %v", s, c)
 			}
 		}

@@ -109,7 +109,7 @@ type loadReporter struct {
 // throttle delays a client that reports much more often than requested, because processing reports takes time from all
 // other clients.
 func (r *loadReporter) throttle(ctx context.Context) {
-	if early := time.Until(r.lastMessage.Add(loadstats.Soon / 2)); early > 0 {
+	if early := time.Until(r.lastMessage.Add(loadstats.FastInterval / 2)); early > 0 {
 		select {
 		case <-ctx.Done():
 		case <-time.After(early):
@@ -139,7 +139,7 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 	r.id = cmp.Or(r.id, r.node.GetId())
 	locality := r.node.GetLocality()
 	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{Region: locality.GetRegion(), Zone: locality.GetZone()}, r.from, r.requestInterval, r.lastMessage)
-	r.client.Counts(r.counting)
+	r.client.SetCountingMode(r.counting)
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (s *Server) admitReporter(ctx context.Context) (id string, done func(), err
 
 // filterReport removes the services that are unknown or that the client may not read, and the endpoints and localities
 // that a service does not have. A client reports on all its clusters, including those that do not come from rollcall.
-func (s *Server) filterReport(id string, report []loadstats.Service) []loadstats.Service {
+func (s *Server) filterReport(id string, report []loadstats.ServiceReport) []loadstats.ServiceReport {
 	snap := s.feed.newest.Load()
 	if snap == nil {
 		return nil
@@ -190,14 +190,14 @@ func (s *Server) filterReport(id string, report []loadstats.Service) []loadstats
 		if !found || policy != nil && !policy.Allows(id, r.Name) {
 			continue
 		}
-		r.Places = slices.DeleteFunc(r.Places, func(c loadstats.Counted) bool {
+		r.Targets = slices.DeleteFunc(r.Targets, func(c loadstats.TargetCount) bool {
 			if c.Addr.IsValid() {
 				return len(service.At(c.Addr)) == 0
 			}
 			if localities[r.Name] == nil {
 				localities[r.Name] = localitiesOf(service)
 			}
-			return !localities[r.Name][c.At]
+			return !localities[r.Name][c.Locality]
 		})
 		known = append(known, r)
 	}

@@ -32,9 +32,9 @@ func reporter(t *testing.T, s *runningServer, node *corev3.Node) (loadstatsv3.Lo
 func (s *runningServer) reports(t *testing.T, service string, fits func(loadstats.Loads) bool) {
 	t.Helper()
 	// The sleep paces a bounded poll.
-	for deadline := time.Now().Add(patience); !fits(s.loads.Of(service)); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(patience); !fits(s.loads.Loads(service)); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("the load of %s is %+v", service, s.loads.Of(service))
+			t.Fatalf("the load of %s is %+v", service, s.loads.Loads(service))
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestReportsThatComeTooOftenWait(t *testing.T) {
 		}}))
 	}
 	s.reports(t, "web", func(loadstats.Loads) bool { return s.loads.Totals()["web"].Done == 5 })
-	if took := time.Since(began); took < 2*loadstats.Soon {
+	if took := time.Since(began); took < 2*loadstats.FastInterval {
 		t.Errorf("5 reports were taken within %v", took)
 	}
 }

@@ -137,9 +137,9 @@ type inFlight struct {
 	letGo    func()
 }
 
-func (f *inFlight) Idle(loadstats.Leaver, time.Time) bool { return !f.reported.Load() }
-func (f *inFlight) StopLingering(loadstats.Leaver)        { f.letGo() }
-func (f *inFlight) UnconfirmedMachines(loadstats.Leaver) []netip.Addr {
+func (f *inFlight) Idle(loadstats.DrainingEndpoint, time.Time) bool { return !f.reported.Load() }
+func (f *inFlight) StopLingering(loadstats.DrainingEndpoint)        { f.letGo() }
+func (f *inFlight) UnconfirmedMachines(loadstats.DrainingEndpoint) []netip.Addr {
 	if f.cleared.Load() {
 		return nil
 	}

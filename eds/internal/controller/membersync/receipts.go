@@ -64,14 +64,14 @@ type Receipts struct {
 // Requests reports the requests that clients have in flight to a draining endpoint.
 type Requests interface {
 	// Idle reports whether no client reports a request in flight.
-	Idle(e loadstats.Leaver, now time.Time) bool
+	Idle(e loadstats.DrainingEndpoint, now time.Time) bool
 
 	// UnconfirmedMachines returns the machines (see fleet.Party) of the clients whose load reports cannot rule out a
 	// request in flight.
-	UnconfirmedMachines(e loadstats.Leaver) []netip.Addr
+	UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr
 
 	// StopLingering makes clients close their connections to the endpoint as soon as they are idle.
-	StopLingering(e loadstats.Leaver)
+	StopLingering(e loadstats.DrainingEndpoint)
 }
 
 // receiptState tracks the receipt that one member is waiting for.
@@ -306,7 +306,7 @@ func (r *Receipts) checkDrained(m *fleet.Member, state *receiptState, acks ledge
 	}
 	if state.quietSince.IsZero() {
 		state.quietSince = now.Add(workerLag)
-		e.Quiet = state.quietSince
+		e.QuietSince = state.quietSince
 	}
 	// Wait for this even if it is inconclusive, because older members do not watch connections.
 	if !r.requests.Idle(e, now) {
@@ -334,10 +334,10 @@ func (r *Receipts) recheckUnconfirmed(m *fleet.Member, state *receiptState, now 
 	return improved
 }
 
-func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.Leaver {
-	e := loadstats.Leaver{Service: m.Service, Addr: m.Endpoint.Addr, Served: state.servedSince, Quiet: state.quietSince, Asked: state.revisionSeenAt}
-	if first := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.Served.Before(first) {
-		e.Served = first
+func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.DrainingEndpoint {
+	e := loadstats.DrainingEndpoint{Service: m.Service, Addr: m.Endpoint.Addr, ServedSince: state.servedSince, QuietSince: state.quietSince, RequestedAt: state.revisionSeenAt}
+	if first := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.ServedSince.Before(first) {
+		e.ServedSince = first
 	}
 	return e
 }

@@ -21,8 +21,8 @@ type asking struct {
 	served atomic.Pointer[time.Time]
 }
 
-func (a *asking) UnconfirmedMachines(e loadstats.Leaver) []netip.Addr {
-	a.served.Store(&e.Served)
+func (a *asking) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
+	a.served.Store(&e.ServedSince)
 	return nil
 }
 
@@ -105,7 +105,7 @@ func TestDrainWaitsForReportedRequestsOfAnEnvoyWhoseReportsMayLackSome(t *testin
 	}
 	report(0) // says who it is
 	report(1)
-	for deadline := time.Now().Add(time.Minute); o.reports.Of("myservice").Total.Active == 0; {
+	for deadline := time.Now().Add(time.Minute); o.reports.Loads("myservice").Total.Active == 0; {
 		if time.Now().After(deadline) {
 			t.Fatal("the load report did not arrive")
 		}

@@ -14,7 +14,7 @@ import (
 // errorBaseline holds a service's request counters at the start of a ramp's step.
 type errorBaseline struct {
 	step   int
-	before map[netip.AddrPort]loadstats.Ended
+	before map[netip.AddrPort]loadstats.Completed
 }
 
 // checkErrorRate returns a reason to roll back if too many requests to the ramped group fail, and otherwise "". It
@@ -33,7 +33,7 @@ func (r *Ramps) checkErrorRate(s registry.Service, ramp override.Ramp) string {
 			group = 0
 		}
 		if n.AllDone < prev.AllDone { // The counters were reset because all clients had disconnected.
-			prev = loadstats.Ended{}
+			prev = loadstats.Completed{}
 		}
 		done, failed := n.AllDone-prev.AllDone, n.AllFailed-min(prev.AllFailed, n.AllFailed)
 		all[group] = all[group].Plus(done, failed)

@@ -38,7 +38,7 @@ type RampsOptions struct {
 	Clients func(known uint64) (list []ledger.Client, revision uint64)
 	// Reports whether all other EDS servers respond.
 	PeersReachable func() bool
-	Completed      func(service string, now time.Time) map[netip.AddrPort]loadstats.Ended
+	Completed      func(service string, now time.Time) map[netip.AddrPort]loadstats.Completed
 	Logger         *slog.Logger
 }
 

@@ -33,7 +33,7 @@ type ramping struct {
 	nack   *ledger.NACK
 	client string // that refuses an update
 	failed uint64 // of the last 100 requests to version 2
-	ended  loadstats.Ended
+	ended  loadstats.Completed
 	log    strings.Builder
 }
 
@@ -70,9 +70,9 @@ func startRamp(t *testing.T) *ramping {
 			}
 			return []ledger.Client{{Node: r.client, Services: []ledger.Progress{{Name: "web", Sent: "2", Acked: "1"}}, NACK: r.nack}}, 1
 		},
-		Completed: func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
-			r.ended = loadstats.Ended{Done: 100, Failed: r.failed, AllDone: r.ended.AllDone + 100, AllFailed: r.ended.AllFailed + r.failed}
-			return map[netip.AddrPort]loadstats.Ended{netip.MustParseAddrPort("10.0.0.1:80"): {Done: 100, AllDone: r.ended.AllDone}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
+		Completed: func(string, time.Time) map[netip.AddrPort]loadstats.Completed {
+			r.ended = loadstats.Completed{Done: 100, Failed: r.failed, AllDone: r.ended.AllDone + 100, AllFailed: r.ended.AllFailed + r.failed}
+			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.1:80"): {Done: 100, AllDone: r.ended.AllDone}, netip.MustParseAddrPort("10.0.0.2:80"): r.ended}
 		},
 		PeersReachable: func() bool { return !r.alone }, Logger: slog.New(slog.NewTextHandler(&r.log, nil)),
 	})
@@ -166,8 +166,8 @@ func TestARampThatWasStoppedStaysSo(t *testing.T) {
 func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, done := startRamp(t), uint64(1000) // before the ramp
-		r.ramps.Completed = func(string, time.Time) map[netip.AddrPort]loadstats.Ended {
-			return map[netip.AddrPort]loadstats.Ended{netip.MustParseAddrPort("10.0.0.2:80"): {Done: 900, Failed: 900, AllDone: done, AllFailed: done}}
+		r.ramps.Completed = func(string, time.Time) map[netip.AddrPort]loadstats.Completed {
+			return map[netip.AddrPort]loadstats.Completed{netip.MustParseAddrPort("10.0.0.2:80"): {Done: 900, Failed: 900, AllDone: done, AllFailed: done}}
 		}
 		r.after(time.Second, 0)
 		done += 4

@@ -33,7 +33,7 @@ const (
 
 // Options holds the data sources of a Detector.
 type Options struct {
-	Reports  func(about loadstats.About) map[string][]loadstats.Testimony
+	Reports  func(about loadstats.EndpointSet) map[string][]loadstats.Evidence
 	Snapshot func() *registry.Snapshot
 	// Returns the machines of this server's clients. Two are enough if there are more.
 	Machines func() []netip.Addr
@@ -43,7 +43,7 @@ type Options struct {
 
 	// QueryPeers fetches the reports of all other EDS servers, which must cover at least the given endpoints. all
 	// reports whether every server answered.
-	QueryPeers func(ctx context.Context, about loadstats.About) (heard []loadstats.Heard, all bool)
+	QueryPeers func(ctx context.Context, about loadstats.EndpointSet) (heard []loadstats.ServerEvidence, all bool)
 }
 
 // Detector combines what the clients of all EDS servers report about endpoints, and decides whether enough of them
@@ -73,13 +73,13 @@ func (d *Detector) Verdicts() map[string][]loadstats.Verdict { return *d.verdict
 func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
-func (d *Detector) LocalReports(about loadstats.About) loadstats.Heard {
-	return loadstats.Heard{Said: d.Reports(d.withOutliers(about)), Machines: d.Machines()}
+func (d *Detector) LocalReports(about loadstats.EndpointSet) loadstats.ServerEvidence {
+	return loadstats.ServerEvidence{ByService: d.Reports(d.withOutliers(about)), Machines: d.Machines()}
 }
 
 // withOutliers returns the given endpoints plus this server's current outliers.
-func (d *Detector) withOutliers(about loadstats.About) loadstats.About {
-	all := make(loadstats.About)
+func (d *Detector) withOutliers(about loadstats.EndpointSet) loadstats.EndpointSet {
+	all := make(loadstats.EndpointSet)
 	maps.Copy(all, about)
 	for _, s := range d.Snapshot().Services {
 		for _, outlier := range s.Outliers {
@@ -106,17 +106,17 @@ func (d *Detector) Run(ctx context.Context) {
 // update merges the reports of all servers' clients into new verdicts. While any endpoint is suspected, it queries the
 // other servers every time.
 func (d *Detector) update(ctx context.Context, now time.Time) {
-	perServer, all := []loadstats.Heard{d.LocalReports(nil)}, false
-	about := d.withOutliers(perServer[0].Sent().About())
+	perServer, all := []loadstats.ServerEvidence{d.LocalReports(nil)}, false
+	about := d.withOutliers(perServer[0].Truncated().Endpoints())
 	if len(about) > 0 || now.Sub(d.lastPeerQuery) >= idlePollInterval {
-		var others []loadstats.Heard
+		var others []loadstats.ServerEvidence
 		others, all = d.QueryPeers(ctx, about)
 		perServer, d.lastPeerQuery = append(perServer, others...), now
 	}
-	reports, machines := make(map[string][]loadstats.Testimony), []netip.Addr(nil)
+	reports, machines := make(map[string][]loadstats.Evidence), []netip.Addr(nil)
 	for _, h := range perServer {
 		machines = append(machines, h.Machines...)
-		for service, list := range h.Said {
+		for service, list := range h.ByService {
 			reports[service] = slices.Concat(reports[service], list)
 		}
 	}
@@ -141,17 +141,17 @@ func (d *Detector) soleMachine(machines []netip.Addr, all bool, now time.Time) n
 
 // updateVerdicts turns the reports into verdicts. A single machine's reports are enough if it runs all clients of the
 // fleet or of the zone.
-func (d *Detector) updateVerdicts(reports map[string][]loadstats.Testimony, soleMachine netip.Addr) {
+func (d *Detector) updateVerdicts(reports map[string][]loadstats.Evidence, soleMachine netip.Addr) {
 	verdicts := make(map[string][]loadstats.Verdict, len(reports))
 	for service, list := range reports {
-		all := loadstats.Weigh(list)
+		all := loadstats.Verdicts(list)
 		for i := range all {
 			switch v := &all[i]; {
-			case !v.Fails || v.Firm:
+			case !v.Fails || v.Corroborated:
 			case v.Zone == (fleet.Locality{}):
-				v.Firm = soleMachine.IsValid() && v.From == soleMachine
+				v.Corroborated = soleMachine.IsValid() && v.From == soleMachine
 			default:
-				v.Firm = d.IsSoleMachine(v.Zone, v.From)
+				v.Corroborated = d.IsSoleMachine(v.Zone, v.From)
 			}
 		}
 		verdicts[service] = all

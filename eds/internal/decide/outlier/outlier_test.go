@@ -13,20 +13,20 @@ import (
 
 func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
 	one, two, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
-	a, b := loadstats.Witness{Zone: "a"}, loadstats.Witness{Zone: "b"}
+	a, b := loadstats.Observer{Zone: "a"}, loadstats.Observer{Zone: "b"}
 	alone := func(zone fleet.Locality, machine netip.Addr) bool { return zone.Zone == "b" && machine == two }
-	against := func(w loadstats.Witness, machine netip.Addr) loadstats.Testimony {
+	against := func(w loadstats.Observer, machine netip.Addr) loadstats.Evidence {
 		w.Machine = machine
-		return loadstats.Testimony{Endpoint: netip.MustParseAddrPort("10.0.1.1:80"), Against: []loadstats.Witness{w}}
+		return loadstats.Evidence{Endpoint: netip.MustParseAddrPort("10.0.1.1:80"), Failing: []loadstats.Observer{w}}
 	}
-	cut := func(zone loadstats.Witness, machine netip.Addr) loadstats.Testimony {
+	cut := func(zone loadstats.Observer, machine netip.Addr) loadstats.Evidence {
 		t := against(zone, machine)
-		t.For = []loadstats.Witness{{Zone: "c"}}
+		t.Succeeding = []loadstats.Observer{{Zone: "c"}}
 		return t
 	}
 	for _, tt := range []struct {
 		name      string
-		said      loadstats.Testimony
+		said      loadstats.Evidence
 		machines  []netip.Addr // of this server's clients
 		elsewhere []netip.Addr // of another one's
 		silent    bool         // that one does not answer
@@ -44,21 +44,21 @@ func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
 		{"not the one of the zone", cut(b, one), []netip.Addr{one, two}, nil, true, 0, false},
 	} {
 		w := New(Options{
-			Reports: func(loadstats.About) map[string][]loadstats.Testimony {
-				return map[string][]loadstats.Testimony{"web": {tt.said}}
+			Reports: func(loadstats.EndpointSet) map[string][]loadstats.Evidence {
+				return map[string][]loadstats.Evidence{"web": {tt.said}}
 			},
 			Snapshot: func() *registry.Snapshot { return &registry.Snapshot{} },
 			Machines: func() []netip.Addr { return tt.machines }, IsSoleMachine: alone,
-			QueryPeers: func(context.Context, loadstats.About) ([]loadstats.Heard, bool) {
-				return []loadstats.Heard{{Machines: tt.elsewhere}}, !tt.silent
+			QueryPeers: func(context.Context, loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
+				return []loadstats.ServerEvidence{{Machines: tt.elsewhere}}, !tt.silent
 			},
 		})
 		start := time.Unix(0, 0)
 		w.update(t.Context(), start)
 		w.update(t.Context(), start.Add(tt.after))
 		for _, v := range w.Verdicts()["web"] {
-			if v.Fails && v.Firm != tt.firm {
-				t.Errorf("%s: it is firm: %v", tt.name, v.Firm)
+			if v.Fails && v.Corroborated != tt.firm {
+				t.Errorf("%s: it is firm: %v", tt.name, v.Corroborated)
 			}
 		}
 	}
@@ -66,12 +66,12 @@ func TestSingleMachineIsBelievedOnlyWhereThereIsNoOther(t *testing.T) {
 
 func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
 	endpoint := netip.MustParseAddrPort("10.0.1.1:80")
-	asked, said, snap := 0, map[string][]loadstats.Testimony(nil), &registry.Snapshot{}
+	asked, said, snap := 0, map[string][]loadstats.Evidence(nil), &registry.Snapshot{}
 	w := New(Options{
-		Reports:  func(loadstats.About) map[string][]loadstats.Testimony { return said },
+		Reports:  func(loadstats.EndpointSet) map[string][]loadstats.Evidence { return said },
 		Snapshot: func() *registry.Snapshot { return snap },
 		Machines: func() []netip.Addr { return nil },
-		QueryPeers: func(_ context.Context, about loadstats.About) ([]loadstats.Heard, bool) {
+		QueryPeers: func(_ context.Context, about loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
 			asked++
 			if asked > 1 && (len(about["web"]) != 1 || about["web"][0] != endpoint) {
 				t.Errorf("asked about %v", about)
@@ -87,7 +87,7 @@ func TestOtherServersAreAskedWhileAnEndpointIsInDoubt(t *testing.T) {
 	if looks(4); asked != 1 {
 		t.Errorf("they were asked %d times without a reason", asked)
 	}
-	said = map[string][]loadstats.Testimony{"web": {{Endpoint: endpoint, Against: []loadstats.Witness{{Machine: netip.MustParseAddr("10.0.0.1")}}}}}
+	said = map[string][]loadstats.Evidence{"web": {{Endpoint: endpoint, Failing: []loadstats.Observer{{Machine: netip.MustParseAddr("10.0.0.1")}}}}}
 	if looks(4); asked != 5 {
 		t.Errorf("they were asked %d times about what clients here say", asked)
 	}

@@ -267,7 +267,7 @@ func TestClientsOfAZoneReachNoOtherOne(t *testing.T) {
 	p := newPool(t)
 	p.expectProblem(time.Minute, "")
 	cut := func(i int) loadstats.Verdict {
-		return loadstats.Verdict{Addr: p.members[i].Endpoint.Addr, Zone: fleet.Locality{Zone: "b"}, Fails: true, Firm: true}
+		return loadstats.Verdict{Addr: p.members[i].Endpoint.Addr, Zone: fleet.Locality{Zone: "b"}, Fails: true, Corroborated: true}
 	}
 	p.reports = map[string][]loadstats.Verdict{"web": {cut(3)}}
 	p.expectProblem(time.Second, "partition")
@@ -320,7 +320,7 @@ func TestPinnedEndpointsLeave(t *testing.T) {
 func TestEndpointFailsEachRequest(t *testing.T) {
 	p := newPool(t)
 	p.expectProblem(time.Minute, "")
-	p.reports = map[string][]loadstats.Verdict{"web": {{Addr: p.members[3].Endpoint.Addr, Fails: true, Firm: true}}}
+	p.reports = map[string][]loadstats.Verdict{"web": {{Addr: p.members[3].Endpoint.Addr, Fails: true, Corroborated: true}}}
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 300, Failed: 100}}}
 	p.expectEffects(p.expectProblem(time.Second, "lying", "web: all requests to 10.0.0.1:81 fail", "rollcall why web 10.0.0.1:81"), "failing")
 }

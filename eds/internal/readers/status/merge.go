@@ -43,7 +43,7 @@ func ReportOf(in Input) Report {
 	found := findAll(in)
 	r := Report{Status: found.Status, GossipAddr: in.GossipAddr, Traffic: requestsByService(in), now: in.Now, maxFailed: in.MaxFailed, causes: found.causes}
 	for _, t := range in.Traffic {
-		r.Requests += t.Each
+		r.Requests += t.Rate
 	}
 	for _, e := range in.Envoys {
 		host, _, _ := net.SplitHostPort(e.Peer)

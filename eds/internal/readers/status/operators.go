@@ -34,7 +34,7 @@ func (s *statusBuilder) checkPins(in Input) {
 		case len(kept) > 0:
 			f.Since = latestDownTime(kept)
 			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, countPhrase(len(kept), "endpoint is down but stays", "endpoints are down but stay"), list, roundDuration(in.Now.Sub(f.Since)))
-		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.Fail(unprobedFailureRatio) && !slices.ContainsFunc(workingEndpoints(svc), isChecked):
+		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) && !slices.ContainsFunc(workingEndpoints(svc), isChecked):
 			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have no health check", svc.Name, list)
 		default:
 			continue
@@ -189,7 +189,7 @@ const DefaultMaxFailed = 0.1
 // service with the most failures comes first.
 func findFailingServices(traffic map[string]loadstats.Requests, share float64, causes causeIndex) (found []client.Finding) {
 	names := slices.Collect(maps.Keys(traffic))
-	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].Fail(share) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].FailsAtLeast(share) })
 	slices.SortFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(traffic[b].Failed, traffic[a].Failed), strings.Compare(a, b))
 	})

@@ -67,7 +67,7 @@ func (r *row) begin(s registry.Service, last int, at time.Time) *outage {
 
 // watch follows the outage of a service when a point ends that began then. It returns the outage once it is over.
 func (r *row) watch(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
-	fails := r.fresh.Fail(maxFailed)
+	fails := r.fresh.FailsAtLeast(maxFailed)
 	if fails && r.outage == nil {
 		r.outage = r.begin(s, last, began)
 	}

@@ -1,21 +1,21 @@
 package loadstats
 
 // drain returns the requests that were reported for s since the last call.
-func (s *service) take() Requests {
-	n := s.total.Minus(s.taken)
-	s.taken = s.total
+func (s *serviceStats) drain() Requests {
+	n := s.total.Minus(s.drained)
+	s.drained = s.total
 	return n
 }
 
 // DrainCounts returns the requests that were reported since the last call, by service, omitting services without any.
 // Each request is returned once, so there must be a single caller.
-func (t *Table) Take() map[string]Requests {
+func (t *Table) DrainCounts() map[string]Requests {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := t.untaken
-	t.untaken = make(map[string]Requests)
+	all := t.undrained
+	t.undrained = make(map[string]Requests)
 	for name, s := range t.services {
-		if n := s.take(); n != (Requests{}) {
+		if n := s.drain(); n != (Requests{}) {
 			all[name] = all[name].Plus(n)
 		}
 	}
@@ -24,8 +24,8 @@ func (t *Table) Take() map[string]Requests {
 
 // keepUndrained saves the counts of a service that is about to be deleted, for the next DrainCounts. The caller holds
 // mu.
-func (t *Table) leave(name string, s *service) {
-	if n := s.take(); n != (Requests{}) {
-		t.untaken[name] = t.untaken[name].Plus(n)
+func (t *Table) keepUndrained(name string, s *serviceStats) {
+	if n := s.drain(); n != (Requests{}) {
+		t.undrained[name] = t.undrained[name].Plus(n)
 	}
 }

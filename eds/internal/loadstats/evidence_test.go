@@ -18,10 +18,10 @@ func TestFailuresOfAllClientsAndOfOneZoneAreFound(t *testing.T) {
 		return []Verdict{{Addr: hostA, Zone: zone, Fails: true, From: machineOf(node)}}
 	}
 	for name, c := range map[string]struct {
-		a, a2, b Counted // what two clients on a machine in one zone, and one in another, report
+		a, a2, b TargetCount // what two clients on a machine in one zone, and one in another, report
 		want     []Verdict
 	}{
-		"all":                      {bad, bad, bad, []Verdict{{Addr: hostA, Fails: true, Firm: true}}},
+		"all":                      {bad, bad, bad, []Verdict{{Addr: hostA, Fails: true, Corroborated: true}}},
 		"all of one machine":       {bad, bad, few, lies},
 		"all of one zone":          {good, good, bad, cut(other, "b")},
 		"all of another zone":      {bad, bad, good, cut(here, "a")},
@@ -33,10 +33,10 @@ func TestFailuresOfAllClientsAndOfOneZoneAreFound(t *testing.T) {
 		"requests still in flight": {at(hostA, 0, 0, 9), at(hostA, 0, 0, 9), at(hostA, 0, 0, 9), nil},
 	} {
 		table := New(start)
-		for client, n := range map[*Client]Counted{join(table, "a", here): c.a, join(table, "a2", here): c.a2, join(table, "b", other): c.b} {
+		for client, n := range map[*Client]TargetCount{join(table, "a", here): c.a, join(table, "a2", here): c.a2, join(table, "b", other): c.b} {
 			client.Report(web(n), start.Add(time.Second))
 		}
-		got := Weigh(table.Testimonies(nil)["web"])
+		got := Verdicts(table.Evidence(nil)["web"])
 		got = slices.DeleteFunc(got, func(v Verdict) bool { return !v.Fails })
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
@@ -46,10 +46,10 @@ func TestFailuresOfAllClientsAndOfOneZoneAreFound(t *testing.T) {
 
 func TestClientsAreCountedWhoseRequestsAllFail(t *testing.T) {
 	table := New(start)
-	for i, n := range []Counted{at(hostA, 10, 10, 0), at(hostA, 10, 10, 0), at(hostA, 10, 9, 0), at(hostA, 2, 2, 0), at(hostB, 10, 10, 0)} {
+	for i, n := range []TargetCount{at(hostA, 10, 10, 0), at(hostA, 10, 10, 0), at(hostA, 10, 9, 0), at(hostA, 2, 2, 0), at(hostB, 10, 10, 0)} {
 		join(table, strconv.Itoa(i), zone).Report(web(n), start.Add(time.Second))
 	}
-	if a, none := table.Failing("web", hostA), table.Failing("other", hostA); a != 2 || none != 0 {
+	if a, none := table.FailingClients("web", hostA), table.FailingClients("other", hostA); a != 2 || none != 0 {
 		t.Errorf("%d and %d are counted, want 2 and 0", a, none)
 	}
 }
@@ -57,21 +57,21 @@ func TestClientsAreCountedWhoseRequestsAllFail(t *testing.T) {
 func TestSuccessesAreReportedOfEndpointsInDoubt(t *testing.T) {
 	table := New(start)
 	join(table, "a", zone).Report(web(at(hostA, 1, 0, 0), at(hostB, 1, 0, 0)), start.Add(time.Second))
-	got := table.Testimonies(About{"web": {hostA}})["web"]
-	if !slices.Equal(Weigh(got), []Verdict{{Addr: hostA}, {Addr: hostA, Zone: zone}}) {
+	got := table.Evidence(EndpointSet{"web": {hostA}})["web"]
+	if !slices.Equal(Verdicts(got), []Verdict{{Addr: hostA}, {Addr: hostA, Zone: zone}}) {
 		t.Errorf("they are %+v", got)
 	}
 }
 
 func TestTestimoniesOfAllServersCountTogether(t *testing.T) {
-	against := func(machine string) Testimony {
-		return Testimony{Endpoint: hostA, Against: []Witness{{Machine: netip.MustParseAddr(machine)}}}
+	against := func(machine string) Evidence {
+		return Evidence{Endpoint: hostA, Failing: []Observer{{Machine: netip.MustParseAddr(machine)}}}
 	}
 	one, other := against("10.0.0.1"), against("10.0.0.2")
-	if got := Weigh([]Testimony{one, other}); !slices.Equal(got, []Verdict{{Addr: hostA, Fails: true, Firm: true}}) {
+	if got := Verdicts([]Evidence{one, other}); !slices.Equal(got, []Verdict{{Addr: hostA, Fails: true, Corroborated: true}}) {
 		t.Errorf("two machines at two servers say %+v", got)
 	}
-	if got := Weigh([]Testimony{one, {Endpoint: hostA, For: other.Against}}); !slices.Equal(got, []Verdict{{Addr: hostA}}) {
+	if got := Verdicts([]Evidence{one, {Endpoint: hostA, Succeeding: other.Failing}}); !slices.Equal(got, []Verdict{{Addr: hostA}}) {
 		t.Errorf("with a success at another server they say %+v", got)
 	}
 }
@@ -86,7 +86,7 @@ func TestClientsOfOneMachineHaveFewZones(t *testing.T) {
 		clients = append(clients, c)
 	}
 	other := join(table, "b", fleet.Locality{Zone: "b"})
-	if got := table.Testimonies(About{"web": {hostA}})["web"][0]; len(got.For)+len(got.Against) > maxZones+2 || other.At.Zone != "b" {
+	if got := table.Evidence(EndpointSet{"web": {hostA}})["web"][0]; len(got.Succeeding)+len(got.Failing) > maxZones+2 || other.Locality.Zone != "b" {
 		t.Errorf("they say %+v", got)
 	}
 	for _, c := range append(clients, other) {

@@ -1,0 +1,209 @@
+package loadstats
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+const (
+	minFailures        = 5   // A client counts as failing only if all of at least this many requests failed.
+	maxSucceeding      = 100 // Zones listed in Evidence.Succeeding.
+	maxFailing         = 16  // Clients listed in Evidence.Failing.
+	maxMachinesPerZone = 2   // Failing machines listed per zone. More would prove nothing further.
+)
+
+// Evidence summarizes how clients' recent requests to one endpoint went. It is the input for outlier detection, which
+// finds endpoints that pass health checks but fail real requests.
+type Evidence struct {
+	Endpoint   netip.AddrPort `json:"endpoint"`
+	Succeeding []Observer     `json:"for,omitempty"`     // Zones from which some requests succeeded.
+	Failing    []Observer     `json:"against,omitempty"` // Clients whose requests all failed.
+}
+
+// Observer is the location of a client.
+type Observer struct {
+	Region string `json:"region,omitempty"`
+	Zone   string `json:"zone,omitempty"`
+	// The fleet.Party of the client's address. Set only in Evidence.Failing.
+	Machine netip.Addr `json:"machine,omitzero"`
+}
+
+func (w Observer) locality() fleet.Locality { return fleet.Locality{Region: w.Region, Zone: w.Zone} }
+
+// EndpointSet lists endpoints by service.
+type EndpointSet map[string][]netip.AddrPort
+
+// ServerEvidence is the evidence from the clients of one EDS server. Servers exchange it.
+type ServerEvidence struct {
+	ByService map[string][]Evidence `json:"said,omitempty"`
+	// The machines that the clients run on, or just two if there are more.
+	Machines []netip.Addr `json:"machines"`
+}
+
+// Endpoints returns the endpoints that h has evidence about.
+func (h ServerEvidence) Endpoints() EndpointSet {
+	set := make(EndpointSet)
+	for service, evidence := range h.ByService {
+		for _, t := range evidence {
+			set[service] = append(set[service], t.Endpoint)
+		}
+	}
+	return set
+}
+
+// maxSharedEndpoints limits the endpoints for which EDS servers exchange evidence.
+const maxSharedEndpoints = 1000
+
+// Truncated returns h, cut to the limits for exchanging evidence. Receivers apply the same limits. It modifies the
+// slices in h.
+func (h ServerEvidence) Truncated() ServerEvidence {
+	sent, left := make(map[string][]Evidence), maxSharedEndpoints
+	for _, service := range slices.Sorted(maps.Keys(h.ByService)) {
+		evidence := h.ByService[service]
+		slices.SortFunc(evidence, func(a, b Evidence) int { return a.Endpoint.Compare(b.Endpoint) })
+		evidence = evidence[:min(left, len(evidence))]
+		for i, t := range evidence {
+			evidence[i].Succeeding, evidence[i].Failing = t.Succeeding[:min(len(t.Succeeding), maxSucceeding)], t.Failing[:min(len(t.Failing), maxFailing)]
+		}
+		if len(evidence) > 0 {
+			sent[service] = evidence
+		}
+		left -= len(evidence)
+	}
+	return ServerEvidence{sent, h.Machines}
+}
+
+// Evidence returns evidence by service. It covers the wanted endpoints, and any other endpoint for which all requests
+// of some client fail.
+func (t *Table) Evidence(wanted EndpointSet) map[string][]Evidence {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make(map[string][]Evidence)
+	for name, s := range t.services {
+		asked := make(map[netip.AddrPort]bool, len(wanted[name]))
+		for _, addr := range wanted[name] {
+			asked[addr] = true
+		}
+		for at, l := range s.targets {
+			if !at.Addr.IsValid() {
+				continue
+			}
+			known := asked[at.Addr]
+			if !known && l.recent.at(s.covered.epoch).sum().failed < minFailures {
+				continue
+			}
+			if evidence := l.evidence(s.covered.epoch); known || len(evidence.Failing) > 0 {
+				all[name] = append(all[name], evidence)
+			}
+		}
+	}
+	return all
+}
+
+// FailingClients returns the number of clients whose recent requests to an endpoint have all failed.
+func (t *Table) FailingClients(name string, addr netip.AddrPort) (n int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.services[name]
+	if s == nil || s.targets[Target{Addr: addr}] == nil {
+		return 0
+	}
+	for _, p := range s.targets[Target{Addr: addr}].byClient {
+		if sum := p.recent.at(s.covered.epoch).sum(); sum.failed == sum.done && sum.done >= minFailures {
+			n++
+		}
+	}
+	return n
+}
+
+func (l *targetStats) evidence(epoch int32) Evidence {
+	evidence := Evidence{Endpoint: l.target.Addr}
+	for c, p := range l.byClient {
+		w := Observer{Region: c.Locality.Region, Zone: c.Locality.Zone}
+		switch n := p.recent.at(epoch).sum(); {
+		case n.failed < n.done:
+			if len(evidence.Succeeding) < maxSucceeding && !slices.Contains(evidence.Succeeding, w) {
+				evidence.Succeeding = append(evidence.Succeeding, w)
+			}
+		case n.done >= minFailures:
+			w.Machine = c.machine.addr
+			if len(evidence.Failing) < maxFailing && !slices.Contains(evidence.Failing, w) && evidence.failingMachines(c.Locality) < maxMachinesPerZone {
+				evidence.Failing = append(evidence.Failing, w)
+			}
+		}
+	}
+	return evidence
+}
+
+// failingMachines counts the machines in a zone whose requests to the endpoint fail.
+func (t Evidence) failingMachines(zone fleet.Locality) (n int) {
+	for _, w := range t.Failing {
+		if w.locality() == zone {
+			n++
+		}
+	}
+	return n
+}
+
+// Verdict is the conclusion from all evidence about an endpoint: either all requests to it fail, or some succeed.
+type Verdict struct {
+	Addr         netip.AddrPort
+	Zone         fleet.Locality // The zone whose clients the verdict applies to. Zero means all clients.
+	Fails        bool
+	Corroborated bool       // Requests fail from more than one machine.
+	From         netip.Addr // The machine whose requests fail, if there is only one.
+}
+
+// Verdicts combines evidence about a service's endpoints, possibly from several EDS servers, and returns the verdicts
+// sorted by address. One successful request outweighs any number of failures.
+func Verdicts(evidence []Evidence) (all []Verdict) {
+	together := make(map[netip.AddrPort]Evidence)
+	for _, t := range evidence {
+		sum := together[t.Endpoint]
+		together[t.Endpoint] = Evidence{t.Endpoint, slices.Concat(sum.Succeeding, t.Succeeding), slices.Concat(sum.Failing, t.Failing)}
+	}
+	for _, t := range together {
+		all = append(all, t.verdicts()...)
+	}
+	slices.SortFunc(all, func(a, b Verdict) int { return cmp.Or(a.Addr.Compare(b.Addr), a.Zone.Compare(b.Zone)) })
+	return all
+}
+
+func (t Evidence) verdicts() (evidence []Verdict) {
+	// bad holds the failing machines of each zone.
+	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)
+	for _, w := range t.Succeeding {
+		good[w.locality()] = true
+	}
+	for _, w := range t.Failing {
+		bad[w.locality()] = append(bad[w.locality()], w.Machine)
+	}
+	if len(good) == 0 && len(bad) > 0 {
+		return []Verdict{failureVerdict(t.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(bad))...))}
+	}
+	for zone, from := range bad {
+		if !good[zone] && zone != (fleet.Locality{}) {
+			evidence = append(evidence, failureVerdict(t.Endpoint, zone, from))
+		}
+	}
+	if len(good) > 0 {
+		good[fleet.Locality{}] = true
+	}
+	for zone := range good {
+		evidence = append(evidence, Verdict{Addr: t.Endpoint, Zone: zone})
+	}
+	return evidence
+}
+
+// failureVerdict returns the verdict for an endpoint whose requests fail from the given machines.
+func failureVerdict(addr netip.AddrPort, zone fleet.Locality, machines []netip.Addr) Verdict {
+	v := Verdict{Addr: addr, Zone: zone, Fails: true, From: machines[0]}
+	if slices.ContainsFunc(machines, func(a netip.Addr) bool { return a != v.From }) {
+		v.Corroborated, v.From = true, netip.Addr{}
+	}
+	return v
+}
