@@ -13,15 +13,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// waitTimeout limits waiting for what takes a few seconds at most on an idle machine. A busy one took more than
-// 40 s for the slowest steps.
+// waitTimeout limits waits for steps that take a few seconds at most on an idle machine. On a busy machine, the slowest
+// steps have taken more than 40 s.
 const waitTimeout = time.Minute
 
-// harness is a fleet that fails its test when it fails, and stops with it.
+// harness wraps a local fleet for one test. Its methods fail the test on an error, and its processes are killed when
+// the test ends.
 type harness struct {
 	*localfleet.Fleet
 	t      *testing.T
-	called connections // to backends
+	called connections // Connections to the gRPC backends.
 }
 
 func newHarness(t *testing.T) *harness {
@@ -52,7 +53,7 @@ func newHarnessAt(t *testing.T, addrs localfleet.Addresses) *harness {
 	return h
 }
 
-// testContext returns a context with a timeout, which does not count the wait for the test's turn.
+// testContext returns a context that times out after d. Time spent waiting in startQueue does not count.
 func testContext(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	startQueue.await(t)
@@ -126,7 +127,7 @@ func (h *harness) unroutedUpstream() *localfleet.Upstream {
 	return h.upstream("--service", "other")
 }
 
-// mustFunc is must for two arguments of a function call.
+// mustFunc is like must, but accepts the two results of a call directly: mustFunc(f())(t).
 func mustFunc[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
 		t.Helper()
@@ -185,7 +186,7 @@ func (h *harness) request(want int, method, path, body string) string {
 	return must(h.t, got, err)
 }
 
-// rollcall runs a command at the EDS server.
+// rollcall runs a CLI command against the EDS server, and fails the test unless it succeeds.
 func (h *harness) rollcall(args ...string) {
 	h.t.Helper()
 	if code, out := rollcall(h.t, append(args, "--server", "http://"+h.Addresses.HTTP)...); code != 0 {
@@ -193,13 +194,13 @@ func (h *harness) rollcall(args ...string) {
 	}
 }
 
-// requestService changes the fleet's service, as an operator does.
+// requestService sends a request to /edsservice for the fleet's service, and fails the test unless its status is want.
 func (h *harness) requestService(want int, method, body string) string {
 	h.t.Helper()
 	return h.request(want, method, "/edsservice/"+h.Service, body)
 }
 
-// load sends requests through Envoy until noneFailed.
+// load starts sending requests through Envoy. Stop it with assertNoFailures.
 func (h *harness) load() *localfleet.Load {
 	h.t.Helper()
 	client := localfleet.NewClient(h.Addresses.Listener, true)

@@ -23,7 +23,7 @@ import (
 var (
 	binary    string // rollcall, built for this run
 	envoyPath string // the real Envoy
-	sharedDir string // for what several tests use; removed after the last
+	sharedDir string // For files that several tests share. Removed after the last test.
 )
 
 func TestMain(m *testing.M) {
@@ -117,8 +117,8 @@ func TestEnvoyAndPythonAreInstalled(t *testing.T) {
 	}
 }
 
-// bypassPythonShim puts a python3 first on PATH that starts the interpreter straight away, where the one of this machine is a
-// script that looks for it: those of pyenv and asdf take longer than Python itself, for each program that a test starts.
+// bypassPythonShim puts a python3 first on PATH that runs the interpreter directly, if this machine's python3 is a
+// shim. The shims of pyenv and asdf take longer to start than Python itself, and the tests start Python many times.
 func bypassPythonShim(dir string) error {
 	found, err := exec.LookPath("python3")
 	if err != nil {
@@ -153,13 +153,13 @@ func raiseParallelism() error {
 	return flag.Set("test.parallel", strconv.Itoa(8*runtime.NumCPU()))
 }
 
-// dependOnSources tells `go test` that a result is of these sources, so that it does not take it for others. It
-// knows the files that tests open, from a log that is written during m.Run, but not those that a compiler reads
-// for them. An entry for a folder stands for the names, sizes and times of all that is in it.
+// dependOnSources makes `go test` invalidate its cached result when any source file changes. The go command tracks the
+// files that tests open, through a log written during m.Run, but not the files that a compiler reads on their behalf. A
+// log entry for a directory covers the names, sizes and modification times of its contents.
 func dependOnSources(root string) error {
 	name := flag.Lookup("test.testlogfile").Value.String()
 	if name == "" {
-		return nil // the test was not started by go test, or it keeps no result
+		return nil // Not started by go test, or results are not being cached.
 	}
 	root, err := filepath.Abs(root)
 	if err != nil {

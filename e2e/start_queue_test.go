@@ -10,24 +10,26 @@ import (
 	"time"
 )
 
-// startQueue lets tests begin while the machine has time for them. Many can wait side by side, but a few that compute
-// fill it. More would then only slow each other down, until a step of 3 s takes longer than patience, and all the
-// while their fleets gossip and check.
+// startQueue delays the start of tests while the machine is overloaded. Most tests mainly wait, so many can run in
+// parallel, but a few CPU-bound ones saturate the machine. Starting more would slow them all down until a 3-second step
+// exceeds waitTimeout, because every running fleet also keeps gossiping and checking health.
 var startQueue = queue{begun: make(map[string]bool)}
 
 const (
-	perProcessor = 3 // so many tests always run, and so many threads that want to run make the machine full
+	// This many tests per CPU may always run. The same number of runnable threads per CPU counts as overload.
+	perProcessor = 3
 	longestTurn  = 10 * time.Second
 )
 
 type queue struct {
-	next sync.Mutex // held by the test that begins next
+	next sync.Mutex // Held by the test that is next to start.
 
 	mu    sync.Mutex
-	begun map[string]bool // the names of tests that have not ended
+	begun map[string]bool // Names of the tests that have started and not finished.
 }
 
-// await returns when the test may begin: at once if it has begun, or the test that it is a part of.
+// await blocks until the test may start, but no longer than maxQueueWait once it is next in line. It returns
+// immediately if the test or one of its parents has already started.
 func (q *queue) await(t *testing.T) {
 	if q.has(t.Name()) {
 		return
@@ -43,7 +45,7 @@ func (q *queue) await(t *testing.T) {
 	q.begin(t)
 }
 
-// begin counts the test as one that runs, without waiting.
+// begin records the test as running, without waiting.
 func (q *queue) begin(t *testing.T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -72,8 +74,8 @@ func (q *queue) len() int {
 	return len(q.begun)
 }
 
-// runnable returns how many threads of this machine run or want to, on average over the next 100 ms; 0 if it does
-// not say. The fourth field of /proc/loadavg has their number at one moment: proc_loadavg(5).
+// runnableThreads returns the number of runnable threads on this machine, averaged over the next 100 ms, or 0 if it is
+// unavailable. It samples the fourth field of /proc/loadavg; see proc_loadavg(5).
 func runnable() int {
 	const samples = 5
 	sum := 0
