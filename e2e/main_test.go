@@ -145,9 +145,9 @@ func bypassPythonShim(dir string) error {
 // raiseParallelism runs more tests in parallel than there are CPUs, since they mostly wait for
 // gossip, unless the command line sets -parallel.
 func raiseParallelism() error {
-	said := false
-	flag.Visit(func(f *flag.Flag) { said = said || f.Name == "test.parallel" })
-	if said {
+	isSet := false
+	flag.Visit(func(f *flag.Flag) { isSet = isSet || f.Name == "test.parallel" })
+	if isSet {
 		return nil
 	}
 	return flag.Set("test.parallel", strconv.Itoa(8*runtime.NumCPU()))

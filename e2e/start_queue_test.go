@@ -13,32 +13,32 @@ import (
 // startQueue delays the start of tests while the machine is overloaded. Most tests mainly wait, so many can run in
 // parallel, but a few CPU-bound ones saturate the machine. Starting more would slow them all down until a 3-second step
 // exceeds waitTimeout, because every running fleet also keeps gossiping and checking health.
-var startQueue = queue{begun: make(map[string]bool)}
+var startQueue = testQueue{running: make(map[string]bool)}
 
 const (
 	// This many tests per CPU may always run. The same number of runnable threads per CPU counts as overload.
-	perProcessor = 3
-	longestTurn  = 10 * time.Second
+	testsPerCPU  = 3
+	maxQueueWait = 10 * time.Second
 )
 
-type queue struct {
+type testQueue struct {
 	next sync.Mutex // Held by the test that is next to start.
 
-	mu    sync.Mutex
-	begun map[string]bool // Names of the tests that have started and not finished.
+	mu      sync.Mutex
+	running map[string]bool // Names of the tests that have started and not finished.
 }
 
 // await blocks until the test may start, but no longer than maxQueueWait once it is next in line. It returns
 // immediately if the test or one of its parents has already started.
-func (q *queue) await(t *testing.T) {
-	if q.has(t.Name()) {
+func (q *testQueue) await(t *testing.T) {
+	if q.isRunning(t.Name()) {
 		return
 	}
 	q.next.Lock()
 	defer q.next.Unlock()
-	most := perProcessor * runtime.NumCPU()
-	for end := time.Now().Add(longestTurn); time.Now().Before(end); {
-		if q.len() < most || runnable() < most {
+	limit := testsPerCPU * runtime.NumCPU()
+	for end := time.Now().Add(maxQueueWait); time.Now().Before(end); {
+		if q.len() < limit || runnableThreads() < limit {
 			break
 		}
 	}
@@ -46,21 +46,21 @@ func (q *queue) await(t *testing.T) {
 }
 
 // begin records the test as running, without waiting.
-func (q *queue) begin(t *testing.T) {
+func (q *testQueue) begin(t *testing.T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.begun[t.Name()] = true
+	q.running[t.Name()] = true
 	t.Cleanup(func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		delete(q.begun, t.Name())
+		delete(q.running, t.Name())
 	})
 }
 
-func (q *queue) has(name string) bool {
+func (q *testQueue) isRunning(name string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for begun := range q.begun {
+	for begun := range q.running {
 		if strings.HasPrefix(name+"/", begun+"/") {
 			return true
 		}
@@ -68,15 +68,15 @@ func (q *queue) has(name string) bool {
 	return false
 }
 
-func (q *queue) len() int {
+func (q *testQueue) len() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.begun)
+	return len(q.running)
 }
 
 // runnableThreads returns the number of runnable threads on this machine, averaged over the next 100 ms, or 0 if it is
 // unavailable. It samples the fourth field of /proc/loadavg; see proc_loadavg(5).
-func runnable() int {
+func runnableThreads() int {
 	const samples = 5
 	sum := 0
 	for range samples {
