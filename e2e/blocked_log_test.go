@@ -32,7 +32,7 @@ func (h *harness) awaitEndpointCount(n int) {
 	})
 }
 
-// allAnswered is noneFailed for answers that come from a program and have no uuid.
+// allAnswered is like assertNoFailures, but for an application whose responses have no UUID.
 func (h *harness) allAnswered(l *localfleet.Load) {
 	h.t.Helper()
 	answers := l.Stop()

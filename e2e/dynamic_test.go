@@ -22,7 +22,7 @@ func (h *harness) dynamicEnvoy(api envoy.API, args ...string) *localfleet.Proces
 	return p
 }
 
-// loadOn is load for one service.
+// loadOn is like load, but sends the requests to the given service.
 func (h *harness) loadOn(service string) *localfleet.Load {
 	h.t.Helper()
 	client := localfleet.NewClient(h.Addresses.Listener, true)

@@ -29,7 +29,7 @@ var (
 func TestMain(m *testing.M) {
 	if odd, err := faults.RunIfChild(); odd {
 		if err != nil {
-			fmt.Fprintln(os.Stderr, "odd upstream:", err)
+			fmt.Fprintln(os.Stderr, "helper process:", err)
 			os.Exit(1)
 		}
 		os.Exit(0)

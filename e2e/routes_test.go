@@ -14,7 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// awaitPathUpstreams is reaches for a path.
+// awaitPathUpstreams is like awaitServiceUpstreams, but for a host and path.
 func (h *harness) awaitPathUpstreams(host, path string, us ...*localfleet.Upstream) {
 	h.t.Helper()
 	var ids []string

@@ -30,7 +30,7 @@ func main() {
 	flag.Parse()
 	if odd, err := faults.RunIfChild(); odd {
 		if err != nil {
-			fmt.Fprintln(os.Stderr, "odd upstream:", err)
+			fmt.Fprintln(os.Stderr, "helper process:", err)
 			os.Exit(1)
 		}
 		return
