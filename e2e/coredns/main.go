@@ -1,5 +1,5 @@
-// Command coredns is CoreDNS with the plugins that tests and benchmarks use, which builds in a
-// fraction of the time of all.
+// Command coredns is CoreDNS with only the plugins that the tests and benchmarks use. It builds much faster than the
+// full CoreDNS.
 package main
 
 import (
