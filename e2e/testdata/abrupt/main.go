@@ -1,5 +1,5 @@
-// Command abrupt is a program that knows nothing of rollcall: it answers on port 8080 with its own id, after the time that is the
-// path, and ends at once when it is told to, whatever it is doing.
+// Command abrupt is an application that does not use rollcall and has no graceful shutdown. It responds on port 8080
+// with its ID, after the delay given in the request's path, such as /2s.
 package main
 
 import (

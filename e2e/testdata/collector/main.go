@@ -1,5 +1,5 @@
-// Command collector is the OpenTelemetry collector's receiver of OTLP over HTTP: it prints the traces
-// that it accepts, a line of JSON for each request. Its argument is the address to listen at.
+// Command collector runs the OpenTelemetry Collector's OTLP/HTTP receiver on the address in its argument. It prints the
+// traces that it accepts, as one line of JSON per request.
 package main
 
 import (

@@ -1,5 +1,4 @@
-// Program consul follows a service with Consul's own client, and writes what it reads: a line for
-// each answer.
+// Command consul watches a service with Consul's official Go client, and prints one line for each response.
 package main
 
 import (
@@ -19,7 +18,7 @@ func main() {
 	}
 }
 
-// follow asks the server at address for a service until it fails.
+// follow sends blocking queries for a service to the server at address, until a query fails.
 func follow(address, service string) error {
 	client, err := api.NewClient(&api.Config{Address: address})
 	if err != nil {
@@ -43,7 +42,7 @@ func follow(address, service string) error {
 	}
 }
 
-// look reads what does not change.
+// look prints the agent's configuration, the leader and the service's catalog entries once.
 func look(client *api.Client, service string) error {
 	self, err := client.Agent().Self()
 	if err != nil {

@@ -1,5 +1,6 @@
-// Command shop is a program that knows nothing of rollcall: it answers on port 8080 with its own id, and ends at once when it is
-// told to. It also says since when it listens, in nanoseconds since 1970. Its argument is how long it takes to start, such as 1s.
+// Command shop is an application that does not use rollcall and has no graceful shutdown. It responds on port 8080 with
+// its ID, and reports in a header when it started listening, in Unix nanoseconds. The optional argument is a startup
+// delay, such as 1s.
 package main
 
 import (

@@ -1,6 +1,6 @@
-// Backend is a gRPC server, which says its address in each answer. It answers after a few
-// milliseconds, so that most callers have a call in flight at any time. With a file as its second argument it
-// answers only once that exists, and dies of SIGTERM at once.
+// Backend is a gRPC server that reports its address in each response. It responds after a few milliseconds, so that
+// most callers have a call in flight at any time. If a file is given as the second argument, it responds only once that
+// file exists, and SIGTERM kills it without a graceful stop.
 package main
 
 import (

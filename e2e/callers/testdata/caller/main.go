@@ -1,6 +1,5 @@
-// Caller is a gRPC client without a proxy. For each line on its standard input, a number of
-// calls, it writes a line of JSON: how many were answered by which backend, or failed with
-// which code. caller.py does the same.
+// Caller is a proxyless gRPC client. It reads a number from each line of stdin, makes that many calls, and prints a
+// line of JSON with the number of calls per backend and per failure code. caller.py does the same.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Program register serves requests, and registers with Consul's own client.
+// Command register is an HTTP server that registers itself with Consul's official Go client.
 package main
 
 import (
@@ -22,7 +22,7 @@ func main() {
 	}
 }
 
-// serve answers each request with what it is told, until it is asked to end. An empty address of Consul is the usual one.
+// serve responds to every request with answer, until SIGTERM. If consul is empty, the client's default address is used.
 func serve(consul, service, port, answer string) error {
 	number, err := strconv.Atoi(port)
 	if err != nil {
