@@ -1,5 +1,6 @@
-// Package certreports keeps what is wrong with the certificates that Envoys show to their callers. No certificate passes an EDS server, so
-// `rollcall envoy run` reports it, and again as long as it lasts: what is not reported any more is forgotten.
+// Package certreports stores problems with the certificates that Envoys present to their callers. Those certificates
+// never pass through an EDS server, so `rollcall envoy run` reports each problem, and repeats the report while the
+// problem lasts. A report that is not repeated expires.
 package certreports
 
 import (
@@ -20,21 +21,21 @@ import (
 const (
 	lasts      = 3*client.CertificatesEvery + 5*time.Second
 	mostEnvoys = 1000
-	mostOfOne  = 20  // Envoys at one address
-	maxText    = 400 // bytes
+	mostOfOne  = 20  // Limits the Envoys at one address.
+	maxText    = 400 // In bytes.
 )
 
 // ErrFull is returned when there is no room for the report of another Envoy.
 var ErrFull = errors.New("too many Envoys report problems of certificates")
 
-// Problem is one that an Envoy has.
+// Problem is a certificate problem of one Envoy.
 type Problem struct {
 	Envoy
 	client.CertificateProblem
 	Since time.Time
 }
 
-// Envoy is one that reports.
+// Envoy identifies the sender of a report.
 type Envoy struct {
 	From           netip.Addr
 	Node, Listener string
@@ -45,13 +46,13 @@ type report struct {
 	at       time.Time
 }
 
-// Table has the last report of each Envoy. Its zero value is empty. Any goroutine may call its methods.
+// Table contains the latest report of each Envoy. The zero value is ready to use, and it is safe for concurrent use.
 type Table struct {
 	mu      sync.Mutex
 	reports map[Envoy]report
 }
 
-// Put replaces what is known of an Envoy.
+// Put replaces an Envoy's report. A report without problems removes it.
 func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) error {
 	if len(r.Problems) > client.MaxCertificateProblems {
 		return fmt.Errorf("there are %d problems: want up to %d", len(r.Problems), client.MaxCertificateProblems)
@@ -83,7 +84,7 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 	return nil
 }
 
-// at counts the Envoys at an address. The caller holds mu.
+// countAt returns the number of Envoys at an address. The caller must hold mu.
 func (t *Table) at(from netip.Addr) (n int) {
 	for e := range t.reports {
 		if fleet.Party(e.From) == fleet.Party(from) {
@@ -93,12 +94,12 @@ func (t *Table) at(from netip.Addr) (n int) {
 	return n
 }
 
-// forget removes the reports that were not repeated. The caller holds mu.
+// expire removes the reports that have not been repeated within reportTTL. The caller must hold mu.
 func (t *Table) forget(now time.Time) {
 	maps.DeleteFunc(t.reports, func(_ Envoy, r report) bool { return now.Sub(r.at) > lasts })
 }
 
-// Problems returns all that last, by Envoy.
+// Problems returns all current problems, sorted by Envoy.
 func (t *Table) Problems(now time.Time) (all []Problem) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
