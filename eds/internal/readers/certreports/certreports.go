@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	lasts      = 3*client.CertificatesEvery + 5*time.Second
-	mostEnvoys = 1000
-	mostOfOne  = 20  // Limits the Envoys at one address.
-	maxText    = 400 // In bytes.
+	reportTTL        = 3*client.CertificatesEvery + 5*time.Second
+	maxEnvoys        = 1000
+	maxEnvoysPerAddr = 20  // Limits the Envoys at one address.
+	maxTextLen       = 400 // In bytes.
 )
 
 // ErrFull is returned when there is no room for the report of another Envoy.
@@ -57,21 +57,21 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 	if len(r.Problems) > client.MaxCertificateProblems {
 		return fmt.Errorf("there are %d problems: want up to %d", len(r.Problems), client.MaxCertificateProblems)
 	}
-	e := Envoy{from, sanitize.Clip(r.Node, maxText), sanitize.Clip(r.Listener, maxText)}
+	e := Envoy{from, sanitize.Clip(r.Node, maxTextLen), sanitize.Clip(r.Listener, maxTextLen)}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.forget(now)
+	t.expire(now)
 	before, known := t.reports[e]
 	if len(r.Problems) == 0 {
 		delete(t.reports, e)
 		return nil
 	}
-	if !known && (len(t.reports) >= mostEnvoys || t.at(from) >= mostOfOne) {
-		return fmt.Errorf("%w: at most %d, %d of them at one address", ErrFull, mostEnvoys, mostOfOne)
+	if !known && (len(t.reports) >= maxEnvoys || t.countAt(from) >= maxEnvoysPerAddr) {
+		return fmt.Errorf("%w: at most %d, %d of them at one address", ErrFull, maxEnvoys, maxEnvoysPerAddr)
 	}
 	next := report{at: now}
-	for _, said := range r.Problems {
-		p := Problem{e, client.CertificateProblem{Name: sanitize.Clip(said.Name, maxText), Text: sanitize.Clip(said.Text, maxText)}, now}
+	for _, reported := range r.Problems {
+		p := Problem{e, client.CertificateProblem{Name: sanitize.Clip(reported.Name, maxTextLen), Text: sanitize.Clip(reported.Text, maxTextLen)}, now}
 		if i := slices.IndexFunc(before.problems, func(was Problem) bool { return was.Name == p.Name }); i >= 0 {
 			p.Since = before.problems[i].Since
 		}
@@ -85,7 +85,7 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 }
 
 // countAt returns the number of Envoys at an address. The caller must hold mu.
-func (t *Table) at(from netip.Addr) (n int) {
+func (t *Table) countAt(from netip.Addr) (n int) {
 	for e := range t.reports {
 		if fleet.Party(e.From) == fleet.Party(from) {
 			n++
@@ -95,15 +95,15 @@ func (t *Table) at(from netip.Addr) (n int) {
 }
 
 // expire removes the reports that have not been repeated within reportTTL. The caller must hold mu.
-func (t *Table) forget(now time.Time) {
-	maps.DeleteFunc(t.reports, func(_ Envoy, r report) bool { return now.Sub(r.at) > lasts })
+func (t *Table) expire(now time.Time) {
+	maps.DeleteFunc(t.reports, func(_ Envoy, r report) bool { return now.Sub(r.at) > reportTTL })
 }
 
 // Problems returns all current problems, sorted by Envoy.
 func (t *Table) Problems(now time.Time) (all []Problem) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.forget(now)
+	t.expire(now)
 	for _, e := range slices.SortedFunc(maps.Keys(t.reports), func(a, b Envoy) int {
 		return cmp.Or(a.From.Compare(b.From), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Listener, b.Listener))
 	}) {
