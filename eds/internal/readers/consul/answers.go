@@ -12,21 +12,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// refusal is an answer without a list. Readers know Consul's errors by their text.
+// apiError is an error response. Its text matters, because Consul clients recognize errors by their text.
 type refusal struct {
 	status int
 	text   string
 }
 
 var (
-	noLeader  = &refusal{http.StatusInternalServerError, "No cluster leader"} // they keep what they have
+	noLeader  = &refusal{http.StatusInternalServerError, "No cluster leader"} // Readers keep their current list.
 	denied    = &refusal{http.StatusForbidden, "Permission denied"}
 	noService = &refusal{http.StatusBadRequest, "Missing service name"}
 	full      = &refusal{http.StatusTooManyRequests, "Too many blocking queries: see --max-blocking"}
 	busy      = &refusal{http.StatusTooManyRequests, "Too many queries with tags wait for their answers"}
 )
 
-// routes are the paths of Consul's that are answered.
+// routes returns the handler for the supported Consul paths.
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/agent/self", s.self)
@@ -50,17 +50,18 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// content makes the answer to a query of a list, as it is in a Snapshot, in JSON.
+// renderFunc builds the JSON response to a query from a Snapshot.
 type content func(snap *registry.Snapshot, q query, e edition) []byte
 
-// ofService is list for the service that the path names.
+// serviceHandler is like listHandler, for the service in the request's path.
 func (s *Server) ofService(make content) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		s.list(about{service: r.PathValue("service")}, make)(w, r)
 	}
 }
 
-// list answers queries of a list: at once, or once it differs from the one that the reader has.
+// listHandler returns the handler for queries of one list. It responds immediately, unless the reader already has the
+// current index. In that case it blocks until the list changes.
 func (s *Server) list(a about, make content) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q, err := parseQuery(r.URL.RawQuery, s.opts.Datacenter)
@@ -89,10 +90,11 @@ func setIndex(w http.ResponseWriter, index uint64) {
 	h.Set("X-Consul-LastContact", "0")
 }
 
-// noKey answers as Consul does for a key that does not exist, since there are none here. With an index, and held
-// queries, a program goes on with what it does without the key: a template that has one of these is written.
+// handleKV responds as Consul does for a missing key, because rollcall has no key-value store. It sends an index and
+// supports blocking queries, so that a tool carries on without the key. For example, a template with an optional key is
+// still rendered.
 func (s *Server) noKey(w http.ResponseWriter, r *http.Request) {
-	const index = 1 // the list of keys never changes
+	const index = 1 // The set of keys never changes.
 	q, err := parseQuery(r.URL.RawQuery, s.opts.Datacenter)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -108,8 +110,9 @@ func (s *Server) noKey(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNotFound)
 }
 
-// answer returns what others receive, too; or with tags, of which there are too many to choose from, what
-// is made for one reader. Each of a large service takes time and memory, so that addresses take turns.
+// buildResponse returns the response to a query. Responses without a tag filter are shared between readers. There are
+// too many combinations of tags to share, so those responses are built for each reader. That is expensive for a large
+// service, so addresses take turns.
 func (s *Server) answer(r *http.Request, q query, e edition, make func() []byte) (*payload, *refusal) {
 	accepts := middleware.AcceptsGzip(r.Header)
 	if len(q.tags) == 0 {
@@ -124,7 +127,8 @@ func (s *Server) answer(r *http.Request, q query, e edition, make func() []byte)
 	return encode(make(), accepts), nil
 }
 
-// await returns the list that answers a query.
+// awaitVersion returns the version of the list that answers a query, blocking first if the reader already has the
+// current one.
 func (s *Server) await(w http.ResponseWriter, r *http.Request, a about, q query) (*registry.Snapshot, edition, *refusal) {
 	snap, e := s.lists.look(a)
 	switch err := fleet.CheckService(a.service); {
@@ -132,7 +136,7 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, a about, q query)
 		return nil, e, noService
 	case a.all == 0 && err != nil:
 		return nil, e, &refusal{http.StatusBadRequest, err.Error()}
-	case !snap.Settled, !s.opts.Snapshot().Ready(): // an empty list would be an outage
+	case !snap.Settled, !s.opts.Snapshot().Ready(): // An empty list would cause an outage.
 		return nil, e, noLeader
 	}
 	reader := s.readers.note(r, cmp.Or(e.service, a.service), q)
@@ -153,8 +157,8 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, a about, q query)
 	return snap, e, nil
 }
 
-// names are all services, each with the tags of its endpoints. One without endpoints stays for as
-// long as it is known, so that readers keep its name.
+// renderServiceNames lists all services with the tags of their endpoints. A service without endpoints is listed for as
+// long as the registry knows it, so that readers keep its name.
 func (s *Server) names(snap *registry.Snapshot, _ query, _ edition) []byte {
 	names := make(map[string][]string, len(snap.Services))
 	for _, of := range snap.Services {
@@ -173,7 +177,8 @@ func (s *Server) entries(snap *registry.Snapshot, q query, e edition) []byte {
 	return marshal(list, len(list))
 }
 
-// catalogued has only endpoints in service: it has no checks by which readers could leave out others.
+// renderCatalog lists only the endpoints that are in service, because this format has no checks by which readers could
+// filter out the others.
 func (s *Server) catalogued(snap *registry.Snapshot, q query, e edition) []byte {
 	of, _ := snap.Find(e.service)
 	q.passing = true
@@ -181,7 +186,7 @@ func (s *Server) catalogued(snap *registry.Snapshot, q query, e edition) []byte 
 	return marshal(list, len(list))
 }
 
-// checks are those of all endpoints, in one state or in any.
+// renderChecks returns a renderFunc that lists the checks of all endpoints in the given state, which may be "any".
 func (s *Server) checks(state string) content {
 	return func(snap *registry.Snapshot, _ query, e edition) []byte {
 		list := []check{}
@@ -193,19 +198,19 @@ func (s *Server) checks(state string) content {
 	}
 }
 
-// self has what clients ask of their agent: the datacenter, and where it is.
+// handleSelf tells clients the datacenter and address of what they take for their Consul agent.
 func (s *Server) self(w http.ResponseWriter, _ *http.Request) {
-	host, _, _ := net.SplitHostPort(s.opts.Address) // of a listener
+	host, _, _ := net.SplitHostPort(s.opts.Address) // This is a listener's address, so it is valid.
 	encode(marshal(map[string]any{
 		"Config": map[string]any{"Datacenter": s.opts.Datacenter, "NodeName": s.opts.Name, "NodeID": s.opts.Name, "Server": true, "Version": s.opts.Version},
 		"Member": map[string]any{"Name": s.opts.Name, "Addr": host, "Tags": none, "Status": alive},
 	}, 1), false).write(w)
 }
 
-// alive is a member's status in serf.
+// serfAlive is Serf's status code for a live member.
 const alive = 1
 
-// leader is this server, once it can answer.
+// handleLeader reports this server as the leader once it is ready.
 func (s *Server) leader(w http.ResponseWriter, _ *http.Request) {
 	address := ""
 	if s.opts.Snapshot().Ready() {

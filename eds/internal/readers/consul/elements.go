@@ -12,14 +12,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// What Consul's readers use of its objects, in its order. There are no nodes here: an address is one.
+// These types contain the fields of Consul's objects that readers use, in Consul's order. rollcall has no nodes, so
+// each IP address is presented as a node.
 type (
 	indexes struct {
 		CreateIndex uint64 `json:"CreateIndex"`
 		ModifyIndex uint64 `json:"ModifyIndex"`
 	}
 
-	// entry is an element of /v1/health/service: an endpoint with its node and its check.
+	// healthEntry is an element of /v1/health/service: an endpoint with its node and its check.
 	entry struct {
 		Node    node    `json:"Node"`
 		Service service `json:"Service"`
@@ -62,7 +63,7 @@ type (
 		indexes
 	}
 
-	// catalogued is an element of /v1/catalog/service.
+	// catalogEntry is an element of /v1/catalog/service.
 	catalogued struct {
 		ID              string            `json:"ID"`
 		Node            string            `json:"Node"`
@@ -90,14 +91,15 @@ type (
 	}
 )
 
-// elements makes elements of endpoints.
+// converter converts endpoints to Consul's objects.
 type elements struct {
 	datacenter string
 	indexes    indexes
-	called     func(endpoint probe.Key) string // the id that its program has given it; ""
+	// Returns the ID that the application chose when it registered, or "".
+	called func(endpoint probe.Key) string
 }
 
-// id names an endpoint: Consul's ids are unique in a node.
+// id returns an endpoint's service ID, which Consul requires to be unique within a node.
 func (e elements) id(service string, h *registry.Endpoint) string {
 	if h.ID == uuid.Nil {
 		return service + "-" + h.Addr.String()
@@ -133,7 +135,7 @@ func (e elements) catalogued(of string, h *registry.Endpoint) catalogued {
 	}
 }
 
-var none = map[string]string{} // readers want an object
+var none = map[string]string{} // Readers expect an object, not null.
 
 func metaOf(h *registry.Endpoint) map[string]string {
 	if h.Tags == nil {
@@ -142,7 +144,7 @@ func metaOf(h *registry.Endpoint) map[string]string {
 	return h.Tags
 }
 
-// listOf makes an element of each endpoint.
+// convertAll converts each endpoint with element.
 func listOf[T any](of string, endpoints []*registry.Endpoint, element func(string, *registry.Endpoint) T) []T {
 	list := make([]T, len(endpoints))
 	for i, h := range endpoints {
@@ -158,15 +160,15 @@ func localityOf(l fleet.Locality) *locality {
 	return &locality{l.Region, l.Zone}
 }
 
-// usual is about the length of an element.
+// typicalElementSize is the approximate size of one encoded element, in bytes.
 const usual = 1 << 10
 
-// marshal writes v, which has so many elements.
+// marshal encodes v as JSON. The number of elements is used to size the buffer.
 func marshal(v any, elements int) []byte {
 	var b bytes.Buffer
 	b.Grow(usual * elements)
 	encode := json.NewEncoder(&b)
 	encode.SetEscapeHTML(false)
-	_ = encode.Encode(v) // plain values always encode
+	_ = encode.Encode(v) // Plain values always encode.
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }

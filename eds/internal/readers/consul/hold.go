@@ -7,9 +7,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-const writeTime = 30 * time.Second // for a reader to receive its answer
+const writeTime = 30 * time.Second // How long a reader may take to receive its response.
 
-// hold returns once e is over, or the time of q.
+// block implements a blocking query. It returns when e is superseded or the query's wait time has passed.
 func (s *Server) hold(w http.ResponseWriter, r *http.Request, q query, e edition) *refusal {
 	party := fleet.PartyOf(r.RemoteAddr)
 	if !s.places.TryAcquire(party) {
@@ -18,7 +18,7 @@ func (s *Server) hold(w http.ResponseWriter, r *http.Request, q query, e edition
 	}
 	defer s.places.Release(party)
 	most := q.hold()
-	control := http.NewResponseController(w) // a server without deadlines has none to move
+	control := http.NewResponseController(w) // Errors only mean that the server has no deadlines to extend.
 	_ = control.SetReadDeadline(time.Time{})
 	_ = control.SetWriteDeadline(time.Now().Add(most + writeTime))
 	end := time.NewTimer(most)
@@ -28,7 +28,7 @@ func (s *Server) hold(w http.ResponseWriter, r *http.Request, q query, e edition
 	case <-e.renamed:
 	case <-end.C:
 	case <-s.closed.Done():
-	case <-r.Context().Done(): // the reader has left, or may no longer ask
+	case <-r.Context().Done(): // The reader has disconnected, or is no longer authorized.
 		return denied
 	}
 	return nil

@@ -11,41 +11,42 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// maxStep is how far an index grows with a change, at most. The steps are random, so that a reader
-// that comes from another EDS server has an index of this one only by a rare chance: any other index
-// is answered at once, and no change is missed.
+// maxIndexStep is the most that the index grows with one change. The steps are random, so that a reader that switches
+// from another EDS server is unlikely to have this server's current index. Any other index is answered immediately, so
+// the reader misses no change.
 const maxStep = 1024
 
-// lists number the states of what readers ask for: each service, the names of all services, and the
-// checks of all. An index begins with the time of the start in milliseconds, and only grows.
+// versionTable assigns a Consul index to each version of the lists that readers can query: each service, the names of
+// all services, and all checks. Indexes start at the Unix time in milliseconds of the first Snapshot, and only
+// increase.
 type lists struct {
 	snapshot func() *registry.Snapshot
 
 	mu       sync.Mutex
-	seen     *registry.Snapshot // what follows is about this one
-	index    uint64             // the latest
+	seen     *registry.Snapshot // The Snapshot that the fields below describe.
+	index    uint64             // The most recent index.
 	names    edition
 	checks   edition
 	services map[string]edition
-	folded   map[string]string // the services by their names in lower case, "" for several; nil: not made yet
-	left     []departure       // in the last while
+	folded   map[string]string // Service names by their lower-case form, or "" if ambiguous. Built on demand.
+	left     []departure       // Departures within the last maxAckWait, oldest first.
 }
 
-// edition is one state of a list.
+// listVersion is one version of a list.
 type edition struct {
-	service string // that the list is of; "": none that is known, or all
+	service string // Empty for an unknown service and for lists of all services.
 	index   uint64
-	over    chan struct{} // closed when another one follows
-	renamed chan struct{} // closed when another service may have the name that was asked for; nil: none can
+	over    chan struct{} // Closed when a newer version exists.
+	renamed chan struct{} // Closed when the queried name may resolve to another service. Nil if it cannot.
 
-	answers *shared // nil: none are
+	answers *shared // Nil if responses are not shared.
 }
 
-// departure is an endpoint that left service.
+// departure records that an endpoint was taken out of service.
 type departure struct {
 	service string
 	addr    netip.AddrPort
-	index   uint64 // lists of the service from this one on do not have it
+	index   uint64 // The first index at which the service's list no longer has the endpoint.
 	at      time.Time
 }
 
@@ -53,7 +54,7 @@ func newLists(snapshot func() *registry.Snapshot) lists {
 	return lists{snapshot: snapshot, seen: &registry.Snapshot{}, services: make(map[string]edition)}
 }
 
-// about names a list: that of a service, or one of all services.
+// listKey identifies a list: either one service, or a list that covers all services.
 type about struct {
 	all     kind
 	service string
@@ -63,11 +64,11 @@ type kind int
 
 const (
 	ofNames  kind = iota + 1
-	ofChecks      // of all endpoints
+	ofChecks      // The checks of all endpoints.
 )
 
-// look returns the latest Snapshot, and the edition that a list has in it. An unknown service
-// changes when the names of services do.
+// lookup returns the latest Snapshot and the list's version in it. An unknown service has the version of the list of
+// names, so that its readers wake up when it appears.
 func (l *lists) look(a about) (*registry.Snapshot, edition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,12 +87,12 @@ func (l *lists) look(a about) (*registry.Snapshot, edition) {
 		return l.seen, e
 	}
 	e := l.names
-	e.answers = nil // anyone may ask for names without end
+	e.answers = nil // Caching would be unbounded, because readers can query any name.
 	return l.seen, e
 }
 
-// fold returns the one service that has a name in another case, as Consul finds it; "" for none. The caller
-// holds mu.
+// findIgnoringCase returns the service whose name matches case-insensitively, as in Consul. It returns "" unless there
+// is exactly one. The caller must hold mu.
 func (l *lists) fold(name string) string {
 	if l.folded == nil {
 		l.folded = make(map[string]string, len(l.services))
@@ -106,13 +107,13 @@ func (l *lists) fold(name string) string {
 	return l.folded[strings.ToLower(name)]
 }
 
-// update ends the editions that the latest Snapshot replaces. It returns for how long a drain may still
-// wait until readers have heard of the endpoint that left first.
+// update supersedes the versions that the latest Snapshot changes. It returns how much longer a drain may wait for
+// readers to acknowledge the oldest recent departure.
 func (l *lists) update(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.follow()
-	for _, d := range l.left { // the latest last
+	for _, d := range l.left {
 		if rest := heardWithin - now.Sub(d.at); rest > 0 {
 			return rest
 		}
@@ -120,7 +121,7 @@ func (l *lists) update(now time.Time) time.Duration {
 	return 0
 }
 
-// follow compares the latest Snapshot with the one before. The caller holds mu.
+// advance compares the latest Snapshot with the previous one, and creates new versions. The caller must hold mu.
 func (l *lists) follow() {
 	now := l.snapshot()
 	if now == l.seen || !now.Ready() {
@@ -149,7 +150,7 @@ func (l *lists) follow() {
 	l.seen = now
 }
 
-// replace begins a new edition of a service; now is nil if it no longer exists.
+// replaceService creates a new version of a service's list. If now is nil, the service no longer exists.
 func (l *lists) replace(was, now *registry.Service, index uint64, at time.Time) {
 	if now == nil {
 		l.services[was.Name].end()
@@ -163,7 +164,7 @@ func (l *lists) replace(was, now *registry.Service, index uint64, at time.Time) 
 	}
 }
 
-// leave notes which endpoints are no longer in service.
+// recordDepartures records the endpoints that are no longer in service.
 func (l *lists) leave(was, now *registry.Service, index uint64, at time.Time) {
 	served := make(map[netip.AddrPort]bool, len(now.Endpoints))
 	for h := range now.EachServed() {
@@ -176,14 +177,13 @@ func (l *lists) leave(was, now *registry.Service, index uint64, at time.Time) {
 	}
 }
 
-// departures returns the endpoints of a service that left it in the last while, each with the index
-// from which on its list does not have them.
+// departures returns the endpoints that recently left a service, each with the first index that no longer includes it.
 func (l *lists) departures(service string, now time.Time) map[netip.AddrPort]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.follow()
 	left := make(map[netip.AddrPort]uint64)
-	for _, d := range l.left { // the latest last
+	for _, d := range l.left { // A later departure overwrites an earlier one.
 		if d.service == service && now.Sub(d.at) < heardWithin {
 			left[d.addr] = d.index
 		}
@@ -191,7 +191,7 @@ func (l *lists) departures(service string, now time.Time) map[netip.AddrPort]uin
 	return left
 }
 
-// next ends e, and returns the edition that follows.
+// next supersedes e and returns the following version.
 func (e edition) next(service string, index uint64) edition {
 	e.end()
 	return edition{service: service, index: index, over: make(chan struct{}), answers: newShared()}
@@ -203,7 +203,7 @@ func (e edition) end() {
 	}
 }
 
-// alike reports whether readers receive the same of both.
+// sameForReaders reports whether both endpoints look the same in responses.
 func alike(a, b *registry.Endpoint) bool {
 	return a == b || a.SameForClients(b) && a.Served == b.Served && a.State == b.State
 }

@@ -10,31 +10,31 @@ import (
 	"time"
 )
 
-// How long a query is held: Consul's own bounds. So that not all readers ask again at the same
-// moment, up to a sixteenth is added.
+// These are Consul's default and maximum wait times for a blocking query. Up to a sixteenth is added as jitter, so that
+// readers do not all poll at the same moment.
 const (
 	defaultWait = 5 * time.Minute
 	maxWait     = 10 * time.Minute
 	spread      = 16
 )
 
-// maxTags bounds the tags of one query, each of which is compared with those of every endpoint.
+// maxTags limits the tags in one query, because each is compared with the tags of every endpoint.
 const maxTags = 64
 
-// narrowing are the parameters that would leave out a part of the answer. A reader that received
-// all, or another part, would not notice: it is refused. Other parameters are ignored, as in Consul.
+// unsupportedFilters are Consul parameters that would narrow the response. They are rejected, because a reader would
+// not notice that it received the wrong endpoints. Other unknown parameters are ignored, as in Consul.
 var narrowing = []string{"filter", "node-meta", "ns", "partition", "peer", "sg"}
 
-// query is what a reader asks of a list.
+// query contains the parameters of a request for a list.
 type query struct {
-	passing bool     // only endpoints in service
-	tags    []string // only endpoints with all of these
-	index   uint64   // that the reader has; 0: none, so that it does not wait
+	passing bool     // Return only endpoints that are in service.
+	tags    []string // Return only endpoints that have all of these tags.
+	index   uint64   // The index that the reader already has. Zero means do not block.
 	wait    time.Duration
-	ack     bool // a drain waits until the reader has heard of it
+	ack     bool // Drains should wait until this reader has seen the removal.
 }
 
-// parseQuery reads the parameters of a URL. Its errors are for the reader.
+// parseQuery parses a URL's query string. Its errors are sent to the reader.
 func parseQuery(raw, datacenter string) (q query, err error) {
 	params, err := url.ParseQuery(raw)
 	if err != nil {
@@ -59,7 +59,7 @@ func parseQuery(raw, datacenter string) (q query, err error) {
 	}
 	q.tags = slices.DeleteFunc(params["tag"], func(tag string) bool { return tag == "" })
 	for i, tag := range q.tags {
-		q.tags[i] = strings.TrimSuffix(tag, "=") // a tag without a value is written without it
+		q.tags[i] = strings.TrimSuffix(tag, "=") // A tag with an empty value is listed without the "=".
 	}
 	if text := params.Get("index"); text != "" {
 		if q.index, err = strconv.ParseUint(text, 10, 64); err != nil {
@@ -78,5 +78,5 @@ func parseQuery(raw, datacenter string) (q query, err error) {
 	return q, nil
 }
 
-// hold is how long the query is held without a change.
+// blockTimeout returns how long the query blocks if nothing changes, including jitter.
 func (q query) hold() time.Duration { return q.wait + rand.N(q.wait/spread+1) }

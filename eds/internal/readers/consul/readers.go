@@ -17,41 +17,44 @@ import (
 )
 
 const (
-	heardWithin = 5 * time.Second // a drain waits no longer for readers
-	maxReaders  = 10_000          // each with one list, of one address as many as are left for the others; further ones are not shown
-	maxName     = 200             // bytes of what a reader calls itself
-	remembered  = 2 * time.Minute // since the last query
+	heardWithin = 5 * time.Second // The longest that a drain waits for readers.
+	// Limits tracked pairs of reader and list. One address may use as many as remain free. Additional readers are
+	// served but not shown.
+	maxReaders = 10_000
+	maxName    = 200             // In bytes.
+	remembered = 2 * time.Minute // How long a reader is remembered after its last query.
 )
 
-// readers remember who asks for what: operators see them, and a drain may wait for them.
+// readerTable tracks which readers query which lists, so that operators can see them and drains can wait for them.
 type readers struct {
 	mu    sync.Mutex
 	known map[who]*reader
-	by    map[netip.Addr]int // of known, by address
+	by    map[netip.Addr]int // The number of entries in known for each address.
 	swept time.Time
 }
 
-// who is a reader of one list. Readers at one address with the same name are one, unless a drain waits
-// for them.
+// readerKey identifies a reader of one list. Readers with the same IP address and name are merged, unless drains wait
+// for them, in which case each connection is tracked separately.
 type who struct{ peer, name, service string }
 
-// reader is guarded by the mutex of its table.
+// reader is the state of one readerKey. It is guarded by table.mu.
 type reader struct {
 	table       *readers
 	party       netip.Addr
-	peer        string // of its last query
+	peer        string // The remote address of the last query.
 	since, seen time.Time
 	held        int
-	index       uint64 // that it was sent last
-	heard       uint64 // that it has asked with after that: it has read the answer
-	ack         bool   // a drain waits for it
+	index       uint64 // The index in the last response.
+	// The last sent index that the reader has queried with, which proves that it read the response.
+	heard uint64
+	ack   bool // Whether drains wait for this reader.
 }
 
 func newReaders() *readers {
 	return &readers{known: make(map[who]*reader), by: make(map[netip.Addr]int)}
 }
 
-// note takes in a query.
+// recordQuery records a query and returns its reader.
 func (t *readers) note(r *http.Request, service string, q query) *reader {
 	now, k := time.Now(), who{r.RemoteAddr, cmp.Or(r.Header.Get(fleet.ActorHeader), r.UserAgent()), service}
 	if addr, err := netip.ParseAddrPort(k.peer); err == nil && !q.ack {
@@ -72,21 +75,21 @@ func (t *readers) note(r *http.Request, service string, q query) *reader {
 	return known
 }
 
-// add remembers a reader if there is room. It looks for room once a second at most, since that takes a look at
-// all readers. The caller holds mu.
+// add tracks a reader if there is room. A full table is swept at most once a second, because that scans all readers.
+// The caller must hold mu.
 func (t *readers) add(k who, r *reader) {
 	full := func() bool { return t.by[r.party] >= maxReaders-len(t.known) }
 	if full() && r.since.Sub(t.swept) >= time.Second {
 		t.sweep(r.since)
 	}
 	if !full() {
-		k.service = strings.Clone(k.service) // a part of its URL, which may be long
+		k.service = strings.Clone(k.service) // Avoid retaining the whole URL, which may be long.
 		t.known[k] = r
 		t.by[r.party]++
 	}
 }
 
-// sweep forgets readers that no longer ask. The caller holds mu.
+// sweep removes readers that have stopped querying. The caller must hold mu.
 func (t *readers) sweep(now time.Time) {
 	t.swept = now
 	maps.DeleteFunc(t.known, func(_ who, r *reader) bool {
@@ -100,7 +103,7 @@ func (t *readers) sweep(now time.Time) {
 	})
 }
 
-// holds counts a query that is held, or no longer.
+// addBlocking adds n to the reader's number of blocking queries.
 func (r *reader) holds(n int) {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
@@ -108,21 +111,21 @@ func (r *reader) holds(n int) {
 	r.seen = time.Now()
 }
 
-// sent notes which state of the list r receives.
+// recordSent records the index that is sent to r.
 func (r *reader) sent(index uint64) {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
 	r.index = index
 }
 
-// leave notes that r has ended its query: nothing waits for it until it asks again.
+// stopAcking records that r abandoned its query. Drains do not wait for it until it queries again.
 func (r *reader) leave() {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
 	r.ack = false
 }
 
-// Clients returns the readers, each with the services that it asks for. Their versions are indexes.
+// Clients returns the readers, each with the services that it queries. The versions are Consul indexes.
 func (s *Server) Clients() []ledger.Client {
 	t := s.readers
 	t.mu.Lock()
@@ -160,9 +163,9 @@ func version(index uint64) string {
 	return strconv.FormatUint(index, 10)
 }
 
-// Heard returns for an endpoint that left a service how many readers have heard of that, and names the
-// others. Only readers count that asked for it, and only for a while. It returns nil if no endpoint
-// has left lately, and of a nil Server.
+// DrainProgress returns a function that reports, for an endpoint that has left the service, how many readers have
+// acknowledged the removal and which have not. It only considers readers that opted in with rollcall-ack=1, and only
+// for maxAckWait. It returns nil if no endpoint has left recently or if s is nil.
 func (s *Server) Heard(service string) func(netip.AddrPort) (have int, behind []string) {
 	if s == nil {
 		return nil
@@ -187,7 +190,7 @@ func (s *Server) Heard(service string) func(netip.AddrPort) (have int, behind []
 	}
 }
 
-// heard returns which state of a service's list each reader has read for which a drain waits.
+// ackedIndexes returns the acknowledged index of each reader of a service that drains wait for.
 func (t *readers) heard(service string) map[string]uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,9 +1,11 @@
-// Package consul answers readers of Consul's catalog: a part of its read API, over published
-// Snapshots. A reader holds a query until the list that it asks for changes. Programs register at its agent.
+// Package consul implements part of Consul's read API on top of the registry's Snapshots, for tools that read Consul's
+// catalog. Such a tool is called a reader. Readers use blocking queries (long polling), which return when the list
+// changes. Registration requests are passed to an Agent.
 //
-// Tags are key=value, or a word if they have no value, and are in ServiceMeta, too. Each address is a node of its own. Names of
-// services and tags count whatever their case, as in Consul; of two services that differ in case alone, each is found by its
-// exact name. A query waits for 5 minutes unless it has wait, and costs some 20 KB of memory, with TLS up to 50.
+// Tags are formatted as key=value, or as the key if the value is empty, and also appear in ServiceMeta. Each IP address
+// is its own node. Service names and tags are case-insensitive, as in Consul. If two services differ only in case, each
+// is found by its exact name. A query blocks for 5 minutes unless it sets wait, and uses about 20 KB of memory, or up
+// to 50 KB with TLS.
 package consul
 
 import (
@@ -19,51 +21,50 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// DefaultMaxBlocking is how many queries may be held unless Options say otherwise.
+// DefaultMaxBlocking is the default limit on concurrent blocking queries.
 const DefaultMaxBlocking = 4096
 
-// RefusedBlocking is the reason under which queries that would be held are refused: a value of a
-// metric's label.
+// RefusedBlocking is the metric label value for queries that are rejected because too many are blocking.
 const RefusedBlocking = "consul_blocking"
 
-// madeAtOnce is how many answers are made at a time that are for one reader each, a quarter of them for one
-// address.
+// maxConcurrentRenders limits how many unshared responses are built at once. One address may use a quarter of them.
 const madeAtOnce = 4
 
-// Agent answers programs that register at Consul's agent.
+// Agent handles the requests of applications that register through Consul's agent API.
 type Agent interface {
 	http.Handler
-	ServiceID(endpoint probe.Key) string // that its program has given it; ""
+	ServiceID(endpoint probe.Key) string // Returns the ID that the application chose, or "".
 }
 
-// Options are the parts of a Server; all are required but MaxBlocking and Version.
+// Options configure a Server. All are required except MaxBlocking and Version.
 type Options struct {
-	Snapshot    func() *registry.Snapshot // the latest
-	Datacenter  string
-	Name        string // of this server
-	Address     string // of the HTTP port
-	Version     string
-	Agent       Agent
-	MaxBlocking int                 // queries held at a time, half of them for one address; 0: DefaultMaxBlocking
-	Moved       func()              // called when Heard may answer differently
-	Refused     func(reason string) // called when a query is not held, since there are too many
+	Snapshot   func() *registry.Snapshot // Returns the latest Snapshot.
+	Datacenter string
+	Name       string // The name of this EDS server.
+	Address    string // The address of the HTTP port.
+	Version    string
+	Agent      Agent
+	// Limits concurrent blocking queries. One address may use half. Zero means DefaultMaxBlocking.
+	MaxBlocking int
+	Moved       func()              // Called when the result of DrainProgress may have changed.
+	Refused     func(reason string) // Called when a query is rejected because of a limit.
 }
 
-// Server is the handler of Consul's paths. Its methods may be called from any goroutine, but for
-// Run and Update, which have one caller at a time.
+// Server handles Consul's HTTP paths. It is safe for concurrent use, except that Run and Update must each have one
+// caller at a time.
 type Server struct {
 	http.Handler
 	opts    Options
 	lists   lists
-	places  *connlimit.Limiter // of queries that are held
+	places  *connlimit.Limiter // Limits blocking queries.
 	readers *readers
-	turns   *fairsem.Semaphore // of answers that are made for one reader
+	turns   *fairsem.Semaphore // Limits the building of unshared responses.
 	updated latest.Signal
-	closed  context.Context // done once no query is to be held
+	closed  context.Context // Done once queries must no longer block.
 	close   context.CancelFunc
 }
 
-// New returns a Server. Close ends its held queries.
+// New returns a Server. Call Close to release its blocking queries.
 func New(opts Options) *Server {
 	most := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
 	s := &Server{opts: opts, lists: newLists(opts.Snapshot), places: connlimit.New(most, most/2), readers: newReaders(), updated: latest.NewSignal()}
@@ -73,10 +74,10 @@ func New(opts Options) *Server {
 	return s
 }
 
-// Update announces a new Snapshot, and never blocks.
+// Update signals that there is a new Snapshot. It never blocks.
 func (s *Server) Update(*registry.Snapshot) { s.updated.Set() }
 
-// Run answers the queries that are held as soon as their list changes, until ctx ends.
+// Run wakes blocking queries as soon as their list changes, until ctx is done.
 func (s *Server) Run(ctx context.Context) {
 	defer s.Close()
 	forgotten := time.NewTimer(0)
@@ -95,10 +96,10 @@ func (s *Server) Run(ctx context.Context) {
 	}
 }
 
-// Close has every held query answered at once, now and later.
+// Close makes all current and future blocking queries return immediately.
 func (s *Server) Close() { s.close() }
 
-// Held returns how many queries are held now.
+// BlockingQueries returns the number of queries that are blocking now.
 func (s *Server) Held() int {
 	if s == nil {
 		return 0

@@ -11,14 +11,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 )
 
-// shared are the answers to queries of one edition. All who wait for a change ask for the same at
-// the same moment: one of them makes the answer. It is kept only while it is sent.
+// responseCache shares the responses for one version of a list. All blocked readers wake at the same moment and need
+// the same response, so only one of them builds it. Weak pointers keep it in memory only while it is being sent.
 type shared struct {
 	mu sync.Mutex
 	by map[string]weak.Pointer[payload]
 }
 
-// payload is an answer as it is sent.
+// payload is an encoded response body.
 type payload struct {
 	body   []byte
 	packed bool
@@ -26,8 +26,8 @@ type payload struct {
 
 func newShared() *shared { return &shared{by: make(map[string]weak.Pointer[payload])} }
 
-// get returns the answer to what key names, compressed for readers that accept that. With s nil answers
-// are short, and not shared.
+// get returns the response for key, compressed if the reader accepts gzip. A nil cache builds it every time, and is
+// only used for short responses.
 func (s *shared) get(key string, accepts bool, make func() []byte) *payload {
 	if s == nil {
 		return encode(make(), accepts)
@@ -43,7 +43,7 @@ func (s *shared) get(key string, accepts bool, make func() []byte) *payload {
 	return p
 }
 
-// encode returns JSON as it is sent.
+// encode turns JSON into a response body.
 func encode(b []byte, accepts bool) *payload {
 	b = append(b, '\n')
 	if accepts {
@@ -51,10 +51,10 @@ func encode(b []byte, accepts bool) *payload {
 			return &payload{packed, true}
 		}
 	}
-	return &payload{bytes.Clone(b), false} // it may have room for more
+	return &payload{bytes.Clone(b), false} // The copy drops the buffer's spare capacity.
 }
 
-// write sends p. A reader that is slow keeps no more in memory than that.
+// write sends p. A slow reader keeps only p in memory.
 func (p *payload) write(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "application/json")
@@ -63,6 +63,6 @@ func (p *payload) write(w http.ResponseWriter) {
 		h.Add("Vary", "Accept-Encoding")
 	}
 	h.Set("Content-Length", strconv.Itoa(len(p.body)))
-	_, _ = w.Write(p.body) // fails only when the reader has left
+	_, _ = w.Write(p.body) // This only fails if the reader has disconnected.
 	runtime.KeepAlive(p)
 }

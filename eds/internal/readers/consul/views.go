@@ -14,12 +14,12 @@ const (
 	critical = "critical"
 )
 
-// listed returns the endpoints that readers may see, one for each address: those in service, and those
-// that may come back or have died. One that has left, or is refused, has no entry, as in Consul.
+// visibleEndpoints returns the endpoints that readers can see, one per address. They include those that are in service,
+// may recover or have died. As in Consul, an endpoint that has left or whose registration was rejected is not listed.
 func listed(s registry.Service) []*registry.Endpoint {
 	list := make([]*registry.Endpoint, 0, len(s.Endpoints)+len(s.Departed))
 	for _, h := range s.Endpoints {
-		if n := len(list); n == 0 || list[n-1].Addr != h.Addr { // the first has the address
+		if n := len(list); n == 0 || list[n-1].Addr != h.Addr { // The first endpoint at an address owns it.
 			list = append(list, h)
 		}
 	}
@@ -29,13 +29,13 @@ func listed(s registry.Service) []*registry.Endpoint {
 	})
 }
 
-// selected returns what of listed a query asks for.
+// selectEndpoints returns the visible endpoints that match a query.
 func selected(s registry.Service, q query) []*registry.Endpoint {
 	return slices.DeleteFunc(tagged(listed(s), q.tags), func(h *registry.Endpoint) bool { return q.passing && !h.Served })
 }
 
-// tagged returns the endpoints that have all of these tags. As in Consul, tags count whatever their case, unless
-// some endpoint has them as they are written.
+// filterByTags returns the endpoints that have all the tags. It prefers exact matches, and otherwise ignores case, as
+// Consul does.
 func tagged(list []*registry.Endpoint, tags []string) []*registry.Endpoint {
 	if len(tags) == 0 {
 		return list
@@ -59,7 +59,7 @@ func having(list []*registry.Endpoint, tags []string, same func(a, b string) boo
 	return found
 }
 
-// tagsAt returns the tags of an endpoint as key=value, sorted. One without a value is a tag of Consul's.
+// formatTags returns an endpoint's tags as sorted key=value strings. A tag without a value becomes a plain Consul tag.
 func tagsAt(h *registry.Endpoint) []string {
 	tags := make([]string, 0, len(h.Tags)+1)
 	for key, value := range h.Tags {
@@ -75,7 +75,7 @@ func tagsAt(h *registry.Endpoint) []string {
 	return tags
 }
 
-// tagsOf returns the tags that endpoints of a service have, sorted.
+// serviceTags returns the sorted union of the tags of a service's endpoints.
 func tagsOf(s registry.Service) []string {
 	found := make(map[string]bool)
 	for _, h := range listed(s) {
