@@ -22,7 +22,7 @@ func BenchmarkChange(b *testing.B) {
 		b.Run(fmt.Sprintf("readers=%d/endpoints=%d", size.readers, size.endpoints), func(b *testing.B) {
 			var snap atomic.Pointer[registry.Snapshot]
 			snap.Store(registrytest.Settled(registrytest.LargeService(size.endpoints, 1)))
-			s := New(Options{Snapshot: snap.Load, Datacenter: "rollcall", Moved: func() {}, Refused: func(string) {}})
+			s := New(Options{Snapshot: snap.Load, Datacenter: "rollcall", OnAck: func() {}, Refused: func(string) {}})
 			go s.Run(b.Context())
 			server := httptest.NewServer(middleware.New(s, middleware.Options{Logger: slog.New(slog.DiscardHandler)}))
 			defer server.Close()
@@ -31,11 +31,11 @@ func BenchmarkChange(b *testing.B) {
 			path := server.URL + "/v1/health/service/crowd?passing&index="
 			for i := range b.N + 1 {
 				b.StopTimer()
-				_, e := s.lists.look(about{service: "crowd"})
+				_, e := s.versions.lookup(listKey{service: "crowd"})
 				for range size.readers {
 					go func() { answered <- read(b.Context(), client, path+fmt.Sprint(e.index)) }()
 				}
-				for s.Held() < size.readers {
+				for s.BlockingQueries() < size.readers {
 					time.Sleep(time.Millisecond) // This paces the poll.
 				}
 				next := registrytest.Settled(registrytest.LargeService(size.endpoints, uint32(i+2)))

@@ -14,6 +14,6 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		Unmarshal: json.Unmarshal,
 	}
 	golden.Formats(t, "testdata/structs.golden", codec,
-		indexes{}, entry{}, node{}, service{}, check{}, catalogued{}, weights{}, locality{},
+		indexes{}, healthEntry{}, node{}, service{}, check{}, catalogEntry{}, weights{}, locality{},
 	)
 }

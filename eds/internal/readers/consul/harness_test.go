@@ -43,7 +43,7 @@ func newRig(t *testing.T, most int) (r *rig, stop func()) {
 	r.snap.Store(registrytest.Unsettled())
 	r.Server = New(Options{
 		Snapshot: r.snap.Load, Datacenter: "rollcall", Name: "eds-1", Address: "10.0.0.9:8080", Version: "v1", Agent: nobody{http.NotFoundHandler()}, MaxBlocking: most,
-		Moved: func() { r.moved.Add(1) }, Refused: func(string) { r.refused.Add(1) },
+		OnAck: func() { r.moved.Add(1) }, Refused: func(string) { r.refused.Add(1) },
 	})
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -13,9 +13,9 @@ import (
 // These are Consul's default and maximum wait times for a blocking query. Up to a sixteenth is added as jitter, so that
 // readers do not all poll at the same moment.
 const (
-	defaultWait = 5 * time.Minute
-	maxWait     = 10 * time.Minute
-	spread      = 16
+	defaultWait   = 5 * time.Minute
+	maxWait       = 10 * time.Minute
+	jitterDivisor = 16
 )
 
 // maxTags limits the tags in one query, because each is compared with the tags of every endpoint.
@@ -23,7 +23,7 @@ const maxTags = 64
 
 // unsupportedFilters are Consul parameters that would narrow the response. They are rejected, because a reader would
 // not notice that it received the wrong endpoints. Other unknown parameters are ignored, as in Consul.
-var narrowing = []string{"filter", "node-meta", "ns", "partition", "peer", "sg"}
+var unsupportedFilters = []string{"filter", "node-meta", "ns", "partition", "peer", "sg"}
 
 // query contains the parameters of a request for a list.
 type query struct {
@@ -40,7 +40,7 @@ func parseQuery(raw, datacenter string) (q query, err error) {
 	if err != nil {
 		return q, fmt.Errorf("the query cannot be read: %w", err)
 	}
-	for _, name := range narrowing {
+	for _, name := range unsupportedFilters {
 		if params.Get(name) != "" {
 			return q, fmt.Errorf("%s is not supported: ask without it", name)
 		}
@@ -79,4 +79,4 @@ func parseQuery(raw, datacenter string) (q query, err error) {
 }
 
 // blockTimeout returns how long the query blocks if nothing changes, including jitter.
-func (q query) hold() time.Duration { return q.wait + rand.N(q.wait/spread+1) }
+func (q query) blockTimeout() time.Duration { return q.wait + rand.N(q.wait/jitterDivisor+1) }

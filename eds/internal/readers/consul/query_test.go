@@ -17,8 +17,8 @@ func TestProxyOfTheDocsWaitsLongerThanAQueryIsHeld(t *testing.T) {
 	if found == nil {
 		t.Fatalf("%s has no proxy_read_timeout", page)
 	}
-	if timeout, err := time.ParseDuration(string(found[1])); err != nil || timeout <= maxWait+maxWait/spread {
-		t.Errorf("%s: want more than %v, %v", found[0], maxWait+maxWait/spread, err)
+	if timeout, err := time.ParseDuration(string(found[1])); err != nil || timeout <= maxWait+maxWait/jitterDivisor {
+		t.Errorf("%s: want more than %v, %v", found[0], maxWait+maxWait/jitterDivisor, err)
 	}
 }
 
@@ -31,7 +31,7 @@ func FuzzQuery(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if hold := q.hold(); hold < q.wait || hold <= 0 || hold > maxWait+maxWait/spread {
+		if hold := q.blockTimeout(); hold < q.wait || hold <= 0 || hold > maxWait+maxWait/jitterDivisor {
 			t.Errorf("%q is held for %v", raw, hold)
 		}
 		if len(q.tags) > maxTags {

@@ -17,109 +17,109 @@ import (
 )
 
 const (
-	heardWithin = 5 * time.Second // The longest that a drain waits for readers.
+	maxAckWait = 5 * time.Second // The longest that a drain waits for readers.
 	// Limits tracked pairs of reader and list. One address may use as many as remain free. Additional readers are
 	// served but not shown.
-	maxReaders = 10_000
-	maxName    = 200             // In bytes.
-	remembered = 2 * time.Minute // How long a reader is remembered after its last query.
+	maxReaders       = 10_000
+	maxReaderNameLen = 200             // In bytes.
+	readerTTL        = 2 * time.Minute // How long a reader is remembered after its last query.
 )
 
 // readerTable tracks which readers query which lists, so that operators can see them and drains can wait for them.
-type readers struct {
-	mu    sync.Mutex
-	known map[who]*reader
-	by    map[netip.Addr]int // The number of entries in known for each address.
-	swept time.Time
+type readerTable struct {
+	mu           sync.Mutex
+	known        map[readerKey]*reader
+	countByParty map[netip.Addr]int // The number of entries in known for each address.
+	lastSweep    time.Time
 }
 
 // readerKey identifies a reader of one list. Readers with the same IP address and name are merged, unless drains wait
 // for them, in which case each connection is tracked separately.
-type who struct{ peer, name, service string }
+type readerKey struct{ peer, name, service string }
 
 // reader is the state of one readerKey. It is guarded by table.mu.
 type reader struct {
-	table       *readers
-	party       netip.Addr
-	peer        string // The remote address of the last query.
-	since, seen time.Time
-	held        int
-	index       uint64 // The index in the last response.
+	table               *readerTable
+	party               netip.Addr
+	peer                string // The remote address of the last query.
+	firstSeen, lastSeen time.Time
+	blocking            int
+	sentIndex           uint64 // The index in the last response.
 	// The last sent index that the reader has queried with, which proves that it read the response.
-	heard uint64
-	ack   bool // Whether drains wait for this reader.
+	ackedIndex uint64
+	ack        bool // Whether drains wait for this reader.
 }
 
-func newReaders() *readers {
-	return &readers{known: make(map[who]*reader), by: make(map[netip.Addr]int)}
+func newReaderTable() *readerTable {
+	return &readerTable{known: make(map[readerKey]*reader), countByParty: make(map[netip.Addr]int)}
 }
 
 // recordQuery records a query and returns its reader.
-func (t *readers) note(r *http.Request, service string, q query) *reader {
-	now, k := time.Now(), who{r.RemoteAddr, cmp.Or(r.Header.Get(fleet.ActorHeader), r.UserAgent()), service}
+func (t *readerTable) recordQuery(r *http.Request, service string, q query) *reader {
+	now, k := time.Now(), readerKey{r.RemoteAddr, cmp.Or(r.Header.Get(fleet.ActorHeader), r.UserAgent()), service}
 	if addr, err := netip.ParseAddrPort(k.peer); err == nil && !q.ack {
 		k.peer = addr.Addr().String()
 	}
-	k.name = sanitize.Clean(sanitize.Clip(k.name, maxName))
+	k.name = sanitize.Clean(sanitize.Clip(k.name, maxReaderNameLen))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	known := t.known[k]
 	if known == nil {
-		known = &reader{table: t, party: fleet.PartyOf(r.RemoteAddr), since: now}
+		known = &reader{table: t, party: fleet.PartyOf(r.RemoteAddr), firstSeen: now}
 		t.add(k, known)
 	}
-	known.peer, known.seen, known.ack = r.RemoteAddr, now, q.ack
-	if q.index == known.index {
-		known.heard = q.index
+	known.peer, known.lastSeen, known.ack = r.RemoteAddr, now, q.ack
+	if q.index == known.sentIndex {
+		known.ackedIndex = q.index
 	}
 	return known
 }
 
 // add tracks a reader if there is room. A full table is swept at most once a second, because that scans all readers.
 // The caller must hold mu.
-func (t *readers) add(k who, r *reader) {
-	full := func() bool { return t.by[r.party] >= maxReaders-len(t.known) }
-	if full() && r.since.Sub(t.swept) >= time.Second {
-		t.sweep(r.since)
+func (t *readerTable) add(k readerKey, r *reader) {
+	full := func() bool { return t.countByParty[r.party] >= maxReaders-len(t.known) }
+	if full() && r.firstSeen.Sub(t.lastSweep) >= time.Second {
+		t.sweep(r.firstSeen)
 	}
 	if !full() {
 		k.service = strings.Clone(k.service) // Avoid retaining the whole URL, which may be long.
 		t.known[k] = r
-		t.by[r.party]++
+		t.countByParty[r.party]++
 	}
 }
 
 // sweep removes readers that have stopped querying. The caller must hold mu.
-func (t *readers) sweep(now time.Time) {
-	t.swept = now
-	maps.DeleteFunc(t.known, func(_ who, r *reader) bool {
-		if r.held > 0 || now.Sub(r.seen) < remembered {
+func (t *readerTable) sweep(now time.Time) {
+	t.lastSweep = now
+	maps.DeleteFunc(t.known, func(_ readerKey, r *reader) bool {
+		if r.blocking > 0 || now.Sub(r.lastSeen) < readerTTL {
 			return false
 		}
-		if t.by[r.party]--; t.by[r.party] == 0 {
-			delete(t.by, r.party)
+		if t.countByParty[r.party]--; t.countByParty[r.party] == 0 {
+			delete(t.countByParty, r.party)
 		}
 		return true
 	})
 }
 
 // addBlocking adds n to the reader's number of blocking queries.
-func (r *reader) holds(n int) {
+func (r *reader) addBlocking(n int) {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
-	r.held += n
-	r.seen = time.Now()
+	r.blocking += n
+	r.lastSeen = time.Now()
 }
 
 // recordSent records the index that is sent to r.
-func (r *reader) sent(index uint64) {
+func (r *reader) recordSent(index uint64) {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
-	r.index = index
+	r.sentIndex = index
 }
 
 // stopAcking records that r abandoned its query. Drains do not wait for it until it queries again.
-func (r *reader) leave() {
+func (r *reader) stopAcking() {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
 	r.ack = false
@@ -131,32 +131,32 @@ func (s *Server) Clients() []ledger.Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweep(time.Now())
-	at, list := make(map[who]int), []ledger.Client{}
-	keys := slices.SortedFunc(maps.Keys(t.known), func(a, b who) int {
+	at, list := make(map[readerKey]int), []ledger.Client{}
+	keys := slices.SortedFunc(maps.Keys(t.known), func(a, b readerKey) int {
 		return cmp.Or(strings.Compare(a.peer, b.peer), strings.Compare(a.name, b.name), strings.Compare(a.service, b.service))
 	})
 	for _, k := range keys {
-		r, one := t.known[k], who{peer: k.peer, name: k.name}
+		r, one := t.known[k], readerKey{peer: k.peer, name: k.name}
 		i, known := at[one]
 		if !known {
 			i = len(list)
-			at[one], list = i, append(list, ledger.Client{Node: k.name, Transport: ledger.TransportConsul, Peer: r.peer, Connected: r.since, Seen: r.seen})
+			at[one], list = i, append(list, ledger.Client{Node: k.name, Transport: ledger.TransportConsul, Peer: r.peer, Connected: r.firstSeen, Seen: r.lastSeen})
 		}
 		c := &list[i]
-		if r.since.Before(c.Connected) {
-			c.Connected = r.since
+		if r.firstSeen.Before(c.Connected) {
+			c.Connected = r.firstSeen
 		}
-		if r.seen.After(c.Seen) {
-			c.Seen, c.Peer = r.seen, r.peer
+		if r.lastSeen.After(c.Seen) {
+			c.Seen, c.Peer = r.lastSeen, r.peer
 		}
 		if k.service != "" {
-			c.Services = append(c.Services, ledger.Progress{Name: k.service, Sent: version(r.index), Acked: version(r.heard)})
+			c.Services = append(c.Services, ledger.Progress{Name: k.service, Sent: formatIndex(r.sentIndex), Acked: formatIndex(r.ackedIndex)})
 		}
 	}
 	return list
 }
 
-func version(index uint64) string {
+func formatIndex(index uint64) string {
 	if index == 0 {
 		return ""
 	}
@@ -166,39 +166,39 @@ func version(index uint64) string {
 // DrainProgress returns a function that reports, for an endpoint that has left the service, how many readers have
 // acknowledged the removal and which have not. It only considers readers that opted in with rollcall-ack=1, and only
 // for maxAckWait. It returns nil if no endpoint has left recently or if s is nil.
-func (s *Server) Heard(service string) func(netip.AddrPort) (have int, behind []string) {
+func (s *Server) DrainProgress(service string) func(netip.AddrPort) (acked int, behind []string) {
 	if s == nil {
 		return nil
 	}
-	left := s.lists.departures(service, time.Now())
+	left := s.versions.departures(service, time.Now())
 	if len(left) == 0 {
 		return nil
 	}
-	heard := s.readers.heard(service)
-	return func(addr netip.AddrPort) (have int, behind []string) {
-		index, lately := left[addr]
-		for name, at := range heard {
+	ackedIndexes := s.readers.ackedIndexes(service)
+	return func(addr netip.AddrPort) (acked int, behind []string) {
+		index, leftRecently := left[addr]
+		for name, at := range ackedIndexes {
 			switch {
-			case !lately:
+			case !leftRecently:
 			case at >= index:
-				have++
+				acked++
 			default:
 				behind = append(behind, name)
 			}
 		}
-		return have, behind
+		return acked, behind
 	}
 }
 
 // ackedIndexes returns the acknowledged index of each reader of a service that drains wait for.
-func (t *readers) heard(service string) map[string]uint64 {
+func (t *readerTable) ackedIndexes(service string) map[string]uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	heard := make(map[string]uint64)
+	acked := make(map[string]uint64)
 	for k, r := range t.known {
 		if k.service == service && r.ack {
-			heard[k.name+" at "+k.peer] = r.heard
+			acked[k.name+" at "+k.peer] = r.ackedIndex
 		}
 	}
-	return heard
+	return acked
 }

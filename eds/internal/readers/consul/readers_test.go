@@ -46,7 +46,7 @@ func TestDrainWaitsForReadersThatAskForIt(t *testing.T) {
 		const asks = web + "rollcall-ack=1&"
 		r.get(t.Context(), someone, asks)
 		held, other := r.begin(t.Context(), someone, after(asks, own)), r.begin(t.Context(), "10.0.0.2:1", after(web, own))
-		if r.Heard("web") != nil {
+		if r.DrainProgress("web") != nil {
 			t.Error("a drain waits though no endpoint has left")
 		}
 		r.publish(one)
@@ -54,7 +54,7 @@ func TestDrainWaitsForReadersThatAskForIt(t *testing.T) {
 		<-other
 		wants := func(what string, have int, behind ...string) {
 			t.Helper()
-			heard := r.Heard("web")
+			heard := r.DrainProgress("web")
 			if heard == nil {
 				t.Fatalf("%s: a drain waits for no reader", what)
 			}
@@ -77,10 +77,10 @@ func TestDrainWaitsForReadersThatAskForIt(t *testing.T) {
 		<-held
 		wants("once it has left", 0)
 
-		time.Sleep(heardWithin)
+		time.Sleep(maxAckWait)
 		synctest.Wait()
-		if r.Heard("web") != nil {
-			t.Errorf("a drain still waits after %v", heardWithin)
+		if r.DrainProgress("web") != nil {
+			t.Errorf("a drain still waits after %v", maxAckWait)
 		}
 	})
 }
@@ -91,16 +91,16 @@ func TestDrainWaitsForAReaderOnlyForAWhile(t *testing.T) {
 		r.get(t.Context(), someone, web+"rollcall-ack=1")
 		r.publish(registrytest.Service("web"))
 		synctest.Wait()
-		if _, behind := r.Heard("web")(netip.MustParseAddrPort("10.0.0.1:80")); len(behind) != 1 {
+		if _, behind := r.DrainProgress("web")(netip.MustParseAddrPort("10.0.0.1:80")); len(behind) != 1 {
 			t.Errorf("a drain waits for %q, want one reader", behind)
 		}
 		moved := r.moved.Load()
-		time.Sleep(heardWithin / 2)
+		time.Sleep(maxAckWait / 2)
 		r.publish(registrytest.Service("users", "10.0.1.1:80"), registrytest.Service("web"))
-		time.Sleep(heardWithin / 2)
+		time.Sleep(maxAckWait / 2)
 		synctest.Wait()
-		if r.Heard("web") != nil || r.moved.Load() == moved {
-			t.Errorf("a drain still waits after %v, or is not notified", heardWithin)
+		if r.DrainProgress("web") != nil || r.moved.Load() == moved {
+			t.Errorf("a drain still waits after %v, or is not notified", maxAckWait)
 		}
 	})
 }
@@ -108,7 +108,7 @@ func TestDrainWaitsForAReaderOnlyForAWhile(t *testing.T) {
 // A request has up to 64 KiB of headers, and readers are remembered for minutes.
 func TestRememberedReadersKeepNoPartOfTheirRequests(t *testing.T) {
 	const readers, long = 1000, 60_000
-	table := newReaders()
+	table := newReaderTable()
 	size := func() int {
 		var m runtime.MemStats
 		runtime.GC() // what pools have kept for other tests is garbage after the second one
@@ -120,7 +120,7 @@ func TestRememberedReadersKeepNoPartOfTheirRequests(t *testing.T) {
 	for i := range readers {
 		r := httptest.NewRequest(http.MethodGet, fmt.Sprintf("/v1/health/service/s%d?%s", i, strings.Repeat("x", long/2)), nil)
 		r.Header.Set("User-Agent", strings.Repeat("x", long/2))
-		table.note(r, r.URL.Path[len("/v1/health/service/"):], query{})
+		table.recordQuery(r, r.URL.Path[len("/v1/health/service/"):], query{})
 	}
 	if kept := size() - before; len(table.known) != readers || kept > readers*2000 {
 		t.Errorf("%d readers keep %d bytes", len(table.known), kept)
@@ -130,12 +130,12 @@ func TestRememberedReadersKeepNoPartOfTheirRequests(t *testing.T) {
 // Drains would not wait for others, and operators not see them.
 func TestReadersOfOneAddressLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		table := newReaders()
+		table := newReaderTable()
 		note := func(from, name string) {
 			r := httptest.NewRequest(http.MethodGet, "/", nil)
 			r.RemoteAddr = from
 			r.Header.Set("User-Agent", name)
-			table.note(r, "web", query{})
+			table.recordQuery(r, "web", query{})
 		}
 		fill := func() {
 			for i := range 2 * maxReaders {
@@ -146,13 +146,13 @@ func TestReadersOfOneAddressLeaveRoomForOthers(t *testing.T) {
 		if note("10.0.0.2:1", "Prometheus"); len(table.known) != maxReaders/2+1 {
 			t.Errorf("%d readers are known, want half of %d and the other one", len(table.known), maxReaders)
 		}
-		swept := table.swept
-		if fill(); table.swept != swept {
+		swept := table.lastSweep
+		if fill(); table.lastSweep != swept {
 			t.Error("all readers are looked at again within a second")
 		}
-		time.Sleep(remembered)
-		if table.sweep(time.Now()); len(table.known)+len(table.by) > 0 {
-			t.Errorf("%d readers of %d addresses are left", len(table.known), len(table.by))
+		time.Sleep(readerTTL)
+		if table.sweep(time.Now()); len(table.known)+len(table.countByParty) > 0 {
+			t.Errorf("%d readers of %d addresses are left", len(table.known), len(table.countByParty))
 		}
 	})
 }

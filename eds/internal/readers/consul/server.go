@@ -28,7 +28,7 @@ const DefaultMaxBlocking = 4096
 const RefusedBlocking = "consul_blocking"
 
 // maxConcurrentRenders limits how many unshared responses are built at once. One address may use a quarter of them.
-const madeAtOnce = 4
+const maxConcurrentRenders = 4
 
 // Agent handles the requests of applications that register through Consul's agent API.
 type Agent interface {
@@ -46,7 +46,7 @@ type Options struct {
 	Agent      Agent
 	// Limits concurrent blocking queries. One address may use half. Zero means DefaultMaxBlocking.
 	MaxBlocking int
-	Moved       func()              // Called when the result of DrainProgress may have changed.
+	OnAck       func()              // Called when the result of DrainProgress may have changed.
 	Refused     func(reason string) // Called when a query is rejected because of a limit.
 }
 
@@ -54,21 +54,21 @@ type Options struct {
 // caller at a time.
 type Server struct {
 	http.Handler
-	opts    Options
-	lists   lists
-	places  *connlimit.Limiter // Limits blocking queries.
-	readers *readers
-	turns   *fairsem.Semaphore // Limits the building of unshared responses.
-	updated latest.Signal
-	closed  context.Context // Done once queries must no longer block.
-	close   context.CancelFunc
+	opts          Options
+	versions      versionTable
+	blockingSlots *connlimit.Limiter // Limits blocking queries.
+	readers       *readerTable
+	renderSlots   *fairsem.Semaphore // Limits the building of unshared responses.
+	updated       latest.Signal
+	closed        context.Context // Done once queries must no longer block.
+	close         context.CancelFunc
 }
 
 // New returns a Server. Call Close to release its blocking queries.
 func New(opts Options) *Server {
-	most := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
-	s := &Server{opts: opts, lists: newLists(opts.Snapshot), places: connlimit.New(most, most/2), readers: newReaders(), updated: latest.NewSignal()}
-	s.turns = fairsem.New(fairsem.Options{Total: madeAtOnce, MaxWaiters: maxReaders, MaxWait: writeTime})
+	maxBlocking := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
+	s := &Server{opts: opts, versions: newVersionTable(opts.Snapshot), blockingSlots: connlimit.New(maxBlocking, maxBlocking/2), readers: newReaderTable(), updated: latest.NewSignal()}
+	s.renderSlots = fairsem.New(fairsem.Options{Total: maxConcurrentRenders, MaxWaiters: maxReaders, MaxWait: writeTimeout})
 	s.closed, s.close = context.WithCancel(context.Background())
 	s.Handler = s.routes()
 	return s
@@ -80,18 +80,18 @@ func (s *Server) Update(*registry.Snapshot) { s.updated.Set() }
 // Run wakes blocking queries as soon as their list changes, until ctx is done.
 func (s *Server) Run(ctx context.Context) {
 	defer s.Close()
-	forgotten := time.NewTimer(0)
-	defer forgotten.Stop()
+	ackDeadline := time.NewTimer(0)
+	defer ackDeadline.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.updated:
-		case <-forgotten.C:
-			s.opts.Moved()
+		case <-ackDeadline.C:
+			s.opts.OnAck()
 		}
-		if rest := s.lists.update(time.Now()); rest > 0 {
-			forgotten.Reset(rest)
+		if remaining := s.versions.update(time.Now()); remaining > 0 {
+			ackDeadline.Reset(remaining)
 		}
 	}
 }
@@ -100,9 +100,9 @@ func (s *Server) Run(ctx context.Context) {
 func (s *Server) Close() { s.close() }
 
 // BlockingQueries returns the number of queries that are blocking now.
-func (s *Server) Held() int {
+func (s *Server) BlockingQueries() int {
 	if s == nil {
 		return 0
 	}
-	return s.places.InUse()
+	return s.blockingSlots.InUse()
 }

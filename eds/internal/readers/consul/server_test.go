@@ -105,13 +105,13 @@ func TestQueryIsHeldUntilItsListChanges(t *testing.T) {
 		ofWeb := r.begin(t.Context(), someone, after(web, first.index))
 		ofNames := r.begin(t.Context(), someone, after("/v1/catalog/services?", names))
 		ofNone := r.begin(t.Context(), someone, after("/v1/health/service/new?", names))
-		if n := r.Held(); n != 3 {
+		if n := r.BlockingQueries(); n != 3 {
 			t.Fatalf("%d queries are held, want 3", n)
 		}
 		time.Sleep(time.Second)
 		r.publish(registrytest.Service("users", "10.0.1.2:80"), registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80"))
 		synctest.Wait()
-		if n := r.Held(); n != 3 {
+		if n := r.BlockingQueries(); n != 3 {
 			t.Errorf("%d queries are held after a change of another service, want 3", n)
 		}
 		r.publish(registrytest.Service("users", "10.0.1.2:80"), registrytest.Service("web", "10.0.0.2:80"))
@@ -179,7 +179,7 @@ func TestHeldQueriesAreBounded(t *testing.T) {
 		leave()
 		<-gone
 		held = append(held, r.begin(t.Context(), "10.0.0.3:1", after(web, own)))
-		if n := r.Held(); n != 4 {
+		if n := r.BlockingQueries(); n != 4 {
 			t.Errorf("%d are held once one has left, want 4", n)
 		}
 		r.Close()

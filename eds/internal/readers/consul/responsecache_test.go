@@ -36,7 +36,7 @@ func TestReadersWithAndWithoutGzipReceiveTheSame(t *testing.T) {
 }
 
 func TestAnswerIsMadeOnceForAllWhoWait(t *testing.T) {
-	s, made := newShared(), 0
+	s, made := newResponseCache(), 0
 	ask := func(key string) *payload {
 		return s.get(key, false, func() []byte { made++; return []byte{byte(made)} })
 	}
@@ -53,7 +53,7 @@ func TestReadersWithTagsTakeTurnsByAddress(t *testing.T) {
 		ask := func(from string, q query) {
 			req := httptest.NewRequest("GET", web, nil)
 			req.RemoteAddr = from
-			go r.answer(req, q, edition{answers: newShared()}, func() []byte { making <- from; <-finish; return nil })
+			go r.buildResponse(req, q, listVersion{responses: newResponseCache()}, func() []byte { making <- from; <-finish; return nil })
 			synctest.Wait()
 		}
 		tags := query{tags: []string{"a=b"}}
@@ -71,7 +71,7 @@ func TestReadersWithTagsTakeTurnsByAddress(t *testing.T) {
 
 func TestSlowReaderKeepsOnlyWhatItIsSent(t *testing.T) {
 	made := encode(bytes.Repeat([]byte("a"), 1<<20), true)
-	if !made.packed || cap(made.body) > 1<<14 {
+	if !made.gzipped || cap(made.body) > 1<<14 {
 		t.Errorf("%d bytes are kept of an answer that is %d long", cap(made.body), len(made.body))
 	}
 }

@@ -16,7 +16,7 @@ const (
 
 // visibleEndpoints returns the endpoints that readers can see, one per address. They include those that are in service,
 // may recover or have died. As in Consul, an endpoint that has left or whose registration was rejected is not listed.
-func listed(s registry.Service) []*registry.Endpoint {
+func visibleEndpoints(s registry.Service) []*registry.Endpoint {
 	list := make([]*registry.Endpoint, 0, len(s.Endpoints)+len(s.Departed))
 	for _, h := range s.Endpoints {
 		if n := len(list); n == 0 || list[n-1].Addr != h.Addr { // The first endpoint at an address owns it.
@@ -30,27 +30,27 @@ func listed(s registry.Service) []*registry.Endpoint {
 }
 
 // selectEndpoints returns the visible endpoints that match a query.
-func selected(s registry.Service, q query) []*registry.Endpoint {
-	return slices.DeleteFunc(tagged(listed(s), q.tags), func(h *registry.Endpoint) bool { return q.passing && !h.Served })
+func selectEndpoints(s registry.Service, q query) []*registry.Endpoint {
+	return slices.DeleteFunc(filterByTags(visibleEndpoints(s), q.tags), func(h *registry.Endpoint) bool { return q.passing && !h.Served })
 }
 
 // filterByTags returns the endpoints that have all the tags. It prefers exact matches, and otherwise ignores case, as
 // Consul does.
-func tagged(list []*registry.Endpoint, tags []string) []*registry.Endpoint {
+func filterByTags(list []*registry.Endpoint, tags []string) []*registry.Endpoint {
 	if len(tags) == 0 {
 		return list
 	}
-	if exact := having(list, tags, func(a, b string) bool { return a == b }); len(exact) > 0 {
+	if exact := withAllTags(list, tags, func(a, b string) bool { return a == b }); len(exact) > 0 {
 		return exact
 	}
-	return having(list, tags, strings.EqualFold)
+	return withAllTags(list, tags, strings.EqualFold)
 }
 
-func having(list []*registry.Endpoint, tags []string, same func(a, b string) bool) (found []*registry.Endpoint) {
+func withAllTags(list []*registry.Endpoint, tags []string, same func(a, b string) bool) (found []*registry.Endpoint) {
 	for _, h := range list {
-		own := tagsAt(h)
+		endpointTags := formatTags(h)
 		lacks := func(tag string) bool {
-			return !slices.ContainsFunc(own, func(has string) bool { return same(has, tag) })
+			return !slices.ContainsFunc(endpointTags, func(has string) bool { return same(has, tag) })
 		}
 		if !slices.ContainsFunc(tags, lacks) {
 			found = append(found, h)
@@ -60,7 +60,7 @@ func having(list []*registry.Endpoint, tags []string, same func(a, b string) boo
 }
 
 // formatTags returns an endpoint's tags as sorted key=value strings. A tag without a value becomes a plain Consul tag.
-func tagsAt(h *registry.Endpoint) []string {
+func formatTags(h *registry.Endpoint) []string {
 	tags := make([]string, 0, len(h.Tags)+1)
 	for key, value := range h.Tags {
 		if value != "" {
@@ -68,7 +68,7 @@ func tagsAt(h *registry.Endpoint) []string {
 		}
 		tags = append(tags, key)
 	}
-	if _, own := h.Tags["canary"]; h.Canary && !own {
+	if _, hasTag := h.Tags["canary"]; h.Canary && !hasTag {
 		tags = append(tags, "canary=true")
 	}
 	slices.Sort(tags)
@@ -76,10 +76,10 @@ func tagsAt(h *registry.Endpoint) []string {
 }
 
 // serviceTags returns the sorted union of the tags of a service's endpoints.
-func tagsOf(s registry.Service) []string {
+func serviceTags(s registry.Service) []string {
 	found := make(map[string]bool)
-	for _, h := range listed(s) {
-		for _, tag := range tagsAt(h) {
+	for _, h := range visibleEndpoints(s) {
+		for _, tag := range formatTags(h) {
 			found[tag] = true
 		}
 	}

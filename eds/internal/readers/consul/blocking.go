@@ -7,29 +7,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-const writeTime = 30 * time.Second // How long a reader may take to receive its response.
+const writeTimeout = 30 * time.Second // How long a reader may take to receive its response.
 
 // block implements a blocking query. It returns when e is superseded or the query's wait time has passed.
-func (s *Server) hold(w http.ResponseWriter, r *http.Request, q query, e edition) *refusal {
+func (s *Server) block(w http.ResponseWriter, r *http.Request, q query, e listVersion) *apiError {
 	party := fleet.PartyOf(r.RemoteAddr)
-	if !s.places.TryAcquire(party) {
+	if !s.blockingSlots.TryAcquire(party) {
 		s.opts.Refused(RefusedBlocking)
-		return full
+		return errTooManyBlocking
 	}
-	defer s.places.Release(party)
-	most := q.hold()
+	defer s.blockingSlots.Release(party)
+	timeout := q.blockTimeout()
 	control := http.NewResponseController(w) // Errors only mean that the server has no deadlines to extend.
 	_ = control.SetReadDeadline(time.Time{})
-	_ = control.SetWriteDeadline(time.Now().Add(most + writeTime))
-	end := time.NewTimer(most)
-	defer end.Stop()
+	_ = control.SetWriteDeadline(time.Now().Add(timeout + writeTimeout))
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	select {
-	case <-e.over:
-	case <-e.renamed:
-	case <-end.C:
+	case <-e.superseded:
+	case <-e.namesChanged:
+	case <-timer.C:
 	case <-s.closed.Done():
 	case <-r.Context().Done(): // The reader has disconnected, or is no longer authorized.
-		return denied
+		return errDenied
 	}
 	return nil
 }

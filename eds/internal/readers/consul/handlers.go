@@ -13,31 +13,31 @@ import (
 )
 
 // apiError is an error response. Its text matters, because Consul clients recognize errors by their text.
-type refusal struct {
+type apiError struct {
 	status int
 	text   string
 }
 
 var (
-	noLeader  = &refusal{http.StatusInternalServerError, "No cluster leader"} // Readers keep their current list.
-	denied    = &refusal{http.StatusForbidden, "Permission denied"}
-	noService = &refusal{http.StatusBadRequest, "Missing service name"}
-	full      = &refusal{http.StatusTooManyRequests, "Too many blocking queries: see --max-blocking"}
-	busy      = &refusal{http.StatusTooManyRequests, "Too many queries with tags wait for their answers"}
+	errNoLeader          = &apiError{http.StatusInternalServerError, "No cluster leader"} // Readers keep their current list.
+	errDenied            = &apiError{http.StatusForbidden, "Permission denied"}
+	errNoService         = &apiError{http.StatusBadRequest, "Missing service name"}
+	errTooManyBlocking   = &apiError{http.StatusTooManyRequests, "Too many blocking queries: see --max-blocking"}
+	errTooManyTagQueries = &apiError{http.StatusTooManyRequests, "Too many queries with tags wait for their answers"}
 )
 
 // routes returns the handler for the supported Consul paths.
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/agent/self", s.self)
-	mux.HandleFunc("GET /v1/status/leader", s.leader)
-	mux.HandleFunc("GET /v1/catalog/services", s.list(about{all: ofNames}, s.names))
+	mux.HandleFunc("GET /v1/agent/self", s.handleSelf)
+	mux.HandleFunc("GET /v1/status/leader", s.handleLeader)
+	mux.HandleFunc("GET /v1/catalog/services", s.listHandler(listKey{all: namesList}, s.renderServiceNames))
 	for _, state := range []string{"any", passing, "warning", critical} {
-		mux.HandleFunc("GET /v1/health/state/"+state, s.list(about{all: ofChecks}, s.checks(state)))
+		mux.HandleFunc("GET /v1/health/state/"+state, s.listHandler(listKey{all: checksList}, s.renderChecks(state)))
 	}
-	mux.HandleFunc("GET /v1/catalog/service/{service...}", s.ofService(s.catalogued))
-	mux.HandleFunc("GET /v1/health/service/{service...}", s.ofService(s.entries))
-	mux.HandleFunc("GET /v1/kv/{key...}", s.noKey)
+	mux.HandleFunc("GET /v1/catalog/service/{service...}", s.serviceHandler(s.renderCatalog))
+	mux.HandleFunc("GET /v1/health/service/{service...}", s.serviceHandler(s.renderHealth))
+	mux.HandleFunc("GET /v1/kv/{key...}", s.handleKV)
 	mux.Handle("/v1/agent/", s.opts.Agent)
 	for path, what := range map[string]string{
 		"/v1/kv/": "writing keys", "/v1/session/": "sessions", "/v1/connect/": "intentions and certificates", "/v1/event/": "events",
@@ -51,31 +51,31 @@ func (s *Server) routes() http.Handler {
 }
 
 // renderFunc builds the JSON response to a query from a Snapshot.
-type content func(snap *registry.Snapshot, q query, e edition) []byte
+type renderFunc func(snap *registry.Snapshot, q query, e listVersion) []byte
 
 // serviceHandler is like listHandler, for the service in the request's path.
-func (s *Server) ofService(make content) http.HandlerFunc {
+func (s *Server) serviceHandler(render renderFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		s.list(about{service: r.PathValue("service")}, make)(w, r)
+		s.listHandler(listKey{service: r.PathValue("service")}, render)(w, r)
 	}
 }
 
 // listHandler returns the handler for queries of one list. It responds immediately, unless the reader already has the
 // current index. In that case it blocks until the list changes.
-func (s *Server) list(a about, make content) http.HandlerFunc {
+func (s *Server) listHandler(a listKey, render renderFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q, err := parseQuery(r.URL.RawQuery, s.opts.Datacenter)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		snap, e, no := s.await(w, r, a, q)
+		snap, e, apiErr := s.awaitVersion(w, r, a, q)
 		var answer *payload
-		if no == nil {
-			answer, no = s.answer(r, q, e, func() []byte { return make(snap, q, e) })
+		if apiErr == nil {
+			answer, apiErr = s.buildResponse(r, q, e, func() []byte { return render(snap, q, e) })
 		}
-		if no != nil {
-			http.Error(w, no.text, no.status)
+		if apiErr != nil {
+			http.Error(w, apiErr.text, apiErr.status)
 			return
 		}
 		setIndex(w, e.index)
@@ -93,7 +93,7 @@ func setIndex(w http.ResponseWriter, index uint64) {
 // handleKV responds as Consul does for a missing key, because rollcall has no key-value store. It sends an index and
 // supports blocking queries, so that a tool carries on without the key. For example, a template with an optional key is
 // still rendered.
-func (s *Server) noKey(w http.ResponseWriter, r *http.Request) {
+func (s *Server) handleKV(w http.ResponseWriter, r *http.Request) {
 	const index = 1 // The set of keys never changes.
 	q, err := parseQuery(r.URL.RawQuery, s.opts.Datacenter)
 	if err != nil {
@@ -101,8 +101,8 @@ func (s *Server) noKey(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if q.index == index {
-		if no := s.hold(w, r, q, edition{}); no != nil {
-			http.Error(w, no.text, no.status)
+		if apiErr := s.block(w, r, q, listVersion{}); apiErr != nil {
+			http.Error(w, apiErr.text, apiErr.status)
 			return
 		}
 	}
@@ -113,105 +113,105 @@ func (s *Server) noKey(w http.ResponseWriter, r *http.Request) {
 // buildResponse returns the response to a query. Responses without a tag filter are shared between readers. There are
 // too many combinations of tags to share, so those responses are built for each reader. That is expensive for a large
 // service, so addresses take turns.
-func (s *Server) answer(r *http.Request, q query, e edition, make func() []byte) (*payload, *refusal) {
-	accepts := middleware.AcceptsGzip(r.Header)
+func (s *Server) buildResponse(r *http.Request, q query, e listVersion, render func() []byte) (*payload, *apiError) {
+	acceptsGzip := middleware.AcceptsGzip(r.Header)
 	if len(q.tags) == 0 {
-		return e.answers.get(r.Pattern+strconv.FormatBool(q.passing), accepts, make), nil
+		return e.responses.get(r.Pattern+strconv.FormatBool(q.passing), acceptsGzip, render), nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
-	if err := s.turns.Acquire(r.Context(), party, 1); err != nil {
+	if err := s.renderSlots.Acquire(r.Context(), party, 1); err != nil {
 		s.opts.Refused(middleware.RefusedRate)
-		return nil, busy
+		return nil, errTooManyTagQueries
 	}
-	defer s.turns.Release(party, 1)
-	return encode(make(), accepts), nil
+	defer s.renderSlots.Release(party, 1)
+	return encode(render(), acceptsGzip), nil
 }
 
 // awaitVersion returns the version of the list that answers a query, blocking first if the reader already has the
 // current one.
-func (s *Server) await(w http.ResponseWriter, r *http.Request, a about, q query) (*registry.Snapshot, edition, *refusal) {
-	snap, e := s.lists.look(a)
+func (s *Server) awaitVersion(w http.ResponseWriter, r *http.Request, a listKey, q query) (*registry.Snapshot, listVersion, *apiError) {
+	snap, e := s.versions.lookup(a)
 	switch err := fleet.CheckService(a.service); {
-	case a == about{}:
-		return nil, e, noService
+	case a == listKey{}:
+		return nil, e, errNoService
 	case a.all == 0 && err != nil:
-		return nil, e, &refusal{http.StatusBadRequest, err.Error()}
+		return nil, e, &apiError{http.StatusBadRequest, err.Error()}
 	case !snap.Settled, !s.opts.Snapshot().Ready(): // An empty list would cause an outage.
-		return nil, e, noLeader
+		return nil, e, errNoLeader
 	}
-	reader := s.readers.note(r, cmp.Or(e.service, a.service), q)
+	reader := s.readers.recordQuery(r, cmp.Or(e.service, a.service), q)
 	if q.ack {
-		s.opts.Moved()
+		s.opts.OnAck()
 	}
 	if q.index == e.index {
-		reader.holds(1)
-		no := s.hold(w, r, q, e)
-		reader.holds(-1)
-		if no != nil {
-			reader.leave()
-			return nil, e, no
+		reader.addBlocking(1)
+		apiErr := s.block(w, r, q, e)
+		reader.addBlocking(-1)
+		if apiErr != nil {
+			reader.stopAcking()
+			return nil, e, apiErr
 		}
-		snap, e = s.lists.look(a)
+		snap, e = s.versions.lookup(a)
 	}
-	reader.sent(e.index)
+	reader.recordSent(e.index)
 	return snap, e, nil
 }
 
 // renderServiceNames lists all services with the tags of their endpoints. A service without endpoints is listed for as
 // long as the registry knows it, so that readers keep its name.
-func (s *Server) names(snap *registry.Snapshot, _ query, _ edition) []byte {
+func (s *Server) renderServiceNames(snap *registry.Snapshot, _ query, _ listVersion) []byte {
 	names := make(map[string][]string, len(snap.Services))
-	for _, of := range snap.Services {
-		names[of.Name] = tagsOf(of)
+	for _, svc := range snap.Services {
+		names[svc.Name] = serviceTags(svc)
 	}
 	return marshal(names, len(names))
 }
 
-func (s *Server) elements(index uint64) elements {
-	return elements{datacenter: s.opts.Datacenter, indexes: indexes{index, index}, called: s.opts.Agent.ServiceID}
+func (s *Server) newConverter(index uint64) converter {
+	return converter{datacenter: s.opts.Datacenter, indexes: indexes{index, index}, serviceID: s.opts.Agent.ServiceID}
 }
 
-func (s *Server) entries(snap *registry.Snapshot, q query, e edition) []byte {
-	of, _ := snap.Find(e.service)
-	list := listOf(of.Name, selected(of, q), s.elements(e.index).entry)
+func (s *Server) renderHealth(snap *registry.Snapshot, q query, e listVersion) []byte {
+	svc, _ := snap.Find(e.service)
+	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(e.index).toHealthEntry)
 	return marshal(list, len(list))
 }
 
 // renderCatalog lists only the endpoints that are in service, because this format has no checks by which readers could
 // filter out the others.
-func (s *Server) catalogued(snap *registry.Snapshot, q query, e edition) []byte {
-	of, _ := snap.Find(e.service)
+func (s *Server) renderCatalog(snap *registry.Snapshot, q query, e listVersion) []byte {
+	svc, _ := snap.Find(e.service)
 	q.passing = true
-	list := listOf(of.Name, selected(of, q), s.elements(e.index).catalogued)
+	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(e.index).toCatalogEntry)
 	return marshal(list, len(list))
 }
 
 // renderChecks returns a renderFunc that lists the checks of all endpoints in the given state, which may be "any".
-func (s *Server) checks(state string) content {
-	return func(snap *registry.Snapshot, _ query, e edition) []byte {
+func (s *Server) renderChecks(state string) renderFunc {
+	return func(snap *registry.Snapshot, _ query, e listVersion) []byte {
 		list := []check{}
-		for _, of := range snap.Services {
-			in := slices.DeleteFunc(listed(of), func(h *registry.Endpoint) bool { return state != "any" && state != statusOf(h) })
-			list = append(list, listOf(of.Name, in, s.elements(e.index).check)...)
+		for _, svc := range snap.Services {
+			in := slices.DeleteFunc(visibleEndpoints(svc), func(h *registry.Endpoint) bool { return state != "any" && state != statusOf(h) })
+			list = append(list, convertAll(svc.Name, in, s.newConverter(e.index).toCheck)...)
 		}
 		return marshal(list, len(list))
 	}
 }
 
 // handleSelf tells clients the datacenter and address of what they take for their Consul agent.
-func (s *Server) self(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) handleSelf(w http.ResponseWriter, _ *http.Request) {
 	host, _, _ := net.SplitHostPort(s.opts.Address) // This is a listener's address, so it is valid.
 	encode(marshal(map[string]any{
 		"Config": map[string]any{"Datacenter": s.opts.Datacenter, "NodeName": s.opts.Name, "NodeID": s.opts.Name, "Server": true, "Version": s.opts.Version},
-		"Member": map[string]any{"Name": s.opts.Name, "Addr": host, "Tags": none, "Status": alive},
+		"Member": map[string]any{"Name": s.opts.Name, "Addr": host, "Tags": emptyObject, "Status": serfAlive},
 	}, 1), false).write(w)
 }
 
 // serfAlive is Serf's status code for a live member.
-const alive = 1
+const serfAlive = 1
 
 // handleLeader reports this server as the leader once it is ready.
-func (s *Server) leader(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) handleLeader(w http.ResponseWriter, _ *http.Request) {
 	address := ""
 	if s.opts.Snapshot().Ready() {
 		address = s.opts.Address

@@ -13,40 +13,42 @@ import (
 
 // responseCache shares the responses for one version of a list. All blocked readers wake at the same moment and need
 // the same response, so only one of them builds it. Weak pointers keep it in memory only while it is being sent.
-type shared struct {
-	mu sync.Mutex
-	by map[string]weak.Pointer[payload]
+type responseCache struct {
+	mu    sync.Mutex
+	byKey map[string]weak.Pointer[payload]
 }
 
 // payload is an encoded response body.
 type payload struct {
-	body   []byte
-	packed bool
+	body    []byte
+	gzipped bool
 }
 
-func newShared() *shared { return &shared{by: make(map[string]weak.Pointer[payload])} }
+func newResponseCache() *responseCache {
+	return &responseCache{byKey: make(map[string]weak.Pointer[payload])}
+}
 
 // get returns the response for key, compressed if the reader accepts gzip. A nil cache builds it every time, and is
 // only used for short responses.
-func (s *shared) get(key string, accepts bool, make func() []byte) *payload {
+func (s *responseCache) get(key string, acceptsGzip bool, render func() []byte) *payload {
 	if s == nil {
-		return encode(make(), accepts)
+		return encode(render(), acceptsGzip)
 	}
-	key += strconv.FormatBool(accepts)
+	key += strconv.FormatBool(acceptsGzip)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p := s.by[key].Value(); p != nil {
+	if p := s.byKey[key].Value(); p != nil {
 		return p
 	}
-	p := encode(make(), accepts)
-	s.by[key] = weak.Make(p)
+	p := encode(render(), acceptsGzip)
+	s.byKey[key] = weak.Make(p)
 	return p
 }
 
 // encode turns JSON into a response body.
-func encode(b []byte, accepts bool) *payload {
+func encode(b []byte, acceptsGzip bool) *payload {
 	b = append(b, '\n')
-	if accepts {
+	if acceptsGzip {
 		if packed := middleware.Compress(b); packed != nil {
 			return &payload{packed, true}
 		}
@@ -58,7 +60,7 @@ func encode(b []byte, accepts bool) *payload {
 func (p *payload) write(w http.ResponseWriter) {
 	h := w.Header()
 	h.Set("Content-Type", "application/json")
-	if p.packed {
+	if p.gzipped {
 		h.Set("Content-Encoding", "gzip")
 		h.Add("Vary", "Accept-Encoding")
 	}

@@ -21,7 +21,7 @@ type (
 	}
 
 	// healthEntry is an element of /v1/health/service: an endpoint with its node and its check.
-	entry struct {
+	healthEntry struct {
 		Node    node    `json:"Node"`
 		Service service `json:"Service"`
 		Checks  []check `json:"Checks"`
@@ -64,7 +64,7 @@ type (
 	}
 
 	// catalogEntry is an element of /v1/catalog/service.
-	catalogued struct {
+	catalogEntry struct {
 		ID              string            `json:"ID"`
 		Node            string            `json:"Node"`
 		Address         string            `json:"Address"`
@@ -92,63 +92,63 @@ type (
 )
 
 // converter converts endpoints to Consul's objects.
-type elements struct {
+type converter struct {
 	datacenter string
 	indexes    indexes
 	// Returns the ID that the application chose when it registered, or "".
-	called func(endpoint probe.Key) string
+	serviceID func(endpoint probe.Key) string
 }
 
 // id returns an endpoint's service ID, which Consul requires to be unique within a node.
-func (e elements) id(service string, h *registry.Endpoint) string {
+func (e converter) id(service string, h *registry.Endpoint) string {
 	if h.ID == uuid.Nil {
 		return service + "-" + h.Addr.String()
 	}
-	return cmp.Or(e.called(probe.Key{ID: h.ID, Addr: h.Addr}), h.ID.String())
+	return cmp.Or(e.serviceID(probe.Key{ID: h.ID, Addr: h.Addr}), h.ID.String())
 }
 
-func (e elements) entry(of string, h *registry.Endpoint) entry {
-	c := e.check(of, h)
-	return entry{
-		Node: node{Node: c.Node, Address: c.Node, Datacenter: e.datacenter, Meta: none, indexes: e.indexes},
+func (e converter) toHealthEntry(svc string, h *registry.Endpoint) healthEntry {
+	c := e.toCheck(svc, h)
+	return healthEntry{
+		Node: node{Node: c.Node, Address: c.Node, Datacenter: e.datacenter, Meta: emptyObject, indexes: e.indexes},
 		Service: service{
-			ID: c.ServiceID, Service: of, Tags: c.ServiceTags, Meta: metaOf(h), Address: c.Node, Port: h.Addr.Port(),
+			ID: c.ServiceID, Service: svc, Tags: c.ServiceTags, Meta: metaOf(h), Address: c.Node, Port: h.Addr.Port(),
 			Weights: weights{h.Weight, 1}, Locality: localityOf(h.Locality), indexes: e.indexes,
 		},
 		Checks: []check{c},
 	}
 }
 
-func (e elements) check(of string, h *registry.Endpoint) check {
-	id := e.id(of, h)
+func (e converter) toCheck(svc string, h *registry.Endpoint) check {
+	id := e.id(svc, h)
 	return check{
 		Node: h.Addr.Addr().Unmap().String(), CheckID: "service:" + id, Name: "rollcall", Status: statusOf(h), Output: h.State,
-		ServiceID: id, ServiceName: of, ServiceTags: tagsAt(h), Type: "rollcall", indexes: e.indexes,
+		ServiceID: id, ServiceName: svc, ServiceTags: formatTags(h), Type: "rollcall", indexes: e.indexes,
 	}
 }
 
-func (e elements) catalogued(of string, h *registry.Endpoint) catalogued {
-	c := e.check(of, h)
-	return catalogued{
-		Node: c.Node, Address: c.Node, Datacenter: e.datacenter, NodeMeta: none, ServiceID: c.ServiceID, ServiceName: of, ServiceTags: c.ServiceTags, ServiceMeta: metaOf(h),
+func (e converter) toCatalogEntry(svc string, h *registry.Endpoint) catalogEntry {
+	c := e.toCheck(svc, h)
+	return catalogEntry{
+		Node: c.Node, Address: c.Node, Datacenter: e.datacenter, NodeMeta: emptyObject, ServiceID: c.ServiceID, ServiceName: svc, ServiceTags: c.ServiceTags, ServiceMeta: metaOf(h),
 		ServiceAddress: c.Node, ServicePort: h.Addr.Port(), ServiceWeights: weights{h.Weight, 1}, ServiceLocality: localityOf(h.Locality), indexes: e.indexes,
 	}
 }
 
-var none = map[string]string{} // Readers expect an object, not null.
+var emptyObject = map[string]string{} // Readers expect an object, not null.
 
 func metaOf(h *registry.Endpoint) map[string]string {
 	if h.Tags == nil {
-		return none
+		return emptyObject
 	}
 	return h.Tags
 }
 
 // convertAll converts each endpoint with element.
-func listOf[T any](of string, endpoints []*registry.Endpoint, element func(string, *registry.Endpoint) T) []T {
+func convertAll[T any](svc string, endpoints []*registry.Endpoint, element func(string, *registry.Endpoint) T) []T {
 	list := make([]T, len(endpoints))
 	for i, h := range endpoints {
-		list[i] = element(of, h)
+		list[i] = element(svc, h)
 	}
 	return list
 }
@@ -161,12 +161,12 @@ func localityOf(l fleet.Locality) *locality {
 }
 
 // typicalElementSize is the approximate size of one encoded element, in bytes.
-const usual = 1 << 10
+const typicalElementSize = 1 << 10
 
 // marshal encodes v as JSON. The number of elements is used to size the buffer.
 func marshal(v any, elements int) []byte {
 	var b bytes.Buffer
-	b.Grow(usual * elements)
+	b.Grow(typicalElementSize * elements)
 	encode := json.NewEncoder(&b)
 	encode.SetEscapeHTML(false)
 	_ = encode.Encode(v) // Plain values always encode.
