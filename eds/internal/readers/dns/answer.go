@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	maxUDP     = 1232 // bytes of an answer, which no network breaks into fragments
+	maxUDP     = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
 	maxTCP     = dns.MaxMsgSize - 1
 	maxPointer = 1<<14 - 1
-	pointer    = 2 // bytes that stand for a name
+	pointer    = 2 // The size of a name compression pointer, in bytes.
 )
 
-// asker is what an answer depends on beside the query.
+// requester contains everything besides the query that affects a response.
 type asker struct {
 	tcp   bool
-	place uint64 // in lists that are too long for an answer
-	turn  int    // which address comes first
+	place uint64 // Selects the client's subset of a list that does not fit in a response.
+	turn  int    // Selects which address comes first.
 }
 
-// answer writes the answer to a query into b, and returns it; nil if there is to be none.
+// answer writes the response to msg into b and returns it. It returns nil if the message should be ignored.
 func (z *zone) answer(b, msg []byte, by asker) []byte {
 	var q query
 	b, rcode := q.begin(b, msg)
@@ -39,7 +39,7 @@ func (z *zone) answer(b, msg []byte, by asker) []byte {
 		rcode = z.fill(&r, &q, by)
 	}
 	if by.tcp {
-		r.b[2] &^= truncated // there is no other way to ask for the rest
+		r.b[2] &^= truncated // Over TCP, the client has no other way to get the rest.
 	}
 	r.b[3] |= byte(rcode & 0xf)
 	if q.edns {
@@ -48,7 +48,7 @@ func (z *zone) answer(b, msg []byte, by asker) []byte {
 	return r.b
 }
 
-// short writes an answer that is no longer than the query, and makes a resolver ask again over TCP.
+// truncatedAnswer writes a response that is no longer than the query and makes the resolver retry over TCP.
 func short(b, msg []byte) []byte {
 	var q query
 	if b, _ = q.begin(b, msg); b != nil {
@@ -57,14 +57,14 @@ func short(b, msg []byte) []byte {
 	return b
 }
 
-// begin reads a query, and writes header and question of its answer into b. It returns the error
-// with which to answer, and nil if there is to be no answer.
+// startResponse parses a query, and writes the header and question of its response into b. It returns the response so
+// far and its response code, or nil if the message should be ignored.
 func (q *query) begin(b, msg []byte) (answer []byte, rcode int) {
-	if len(msg) < headerSize || msg[2]&isAnswer != 0 { // two servers could answer each other without end
+	if len(msg) < headerSize || msg[2]&isAnswer != 0 { // Answering a response could make two servers loop forever.
 		return nil, 0
 	}
 	rcode = q.read(msg)
-	b = append(b[:0], msg[:q.end]...) // with the name in the case in which it was asked for
+	b = append(b[:0], msg[:q.end]...) // This preserves the case of the queried name.
 	b[2], b[3] = isAnswer|msg[2]&(opcode|recursion), msg[3]&checking
 	clear(b[4:headerSize])
 	if q.end > headerSize {
@@ -73,7 +73,7 @@ func (q *query) begin(b, msg []byte) (answer []byte, rcode int) {
 	return b, rcode
 }
 
-// fill adds what z says about a question, and returns the code of the answer.
+// addRecords adds the zone's records for a question, and returns the response code.
 func (z *zone) fill(r *reply, q *query, by asker) (rcode int) {
 	labels, n := q.within(z.origin)
 	switch {
@@ -103,8 +103,8 @@ func (z *zone) fill(r *reply, q *query, by asker) (rcode int) {
 	return dns.RcodeSuccess
 }
 
-// find returns the name with these labels before the domain. A name exists if it has records, or
-// one below it has, or could have them: a service without endpoints in service exists.
+// find looks up a name, given the n labels that precede the domain. A name exists if it or a name below it has or could
+// have records. In particular, a service exists even if none of its endpoints is in service.
 func (z *zone) find(labels [3][]byte, n int) (found name, exists bool) {
 	switch {
 	case n == 0, n == 1 && string(labels[0]) == "_tcp":
@@ -140,33 +140,36 @@ func (n *name) of(kind uint16) list {
 	}
 }
 
-// Sections of a message, by where their number of records is.
+// Each section of a message is identified by the offset of its record count in the header.
 const (
 	answers    = 6
 	authority  = 8
 	additional = 10
 )
 
-// reply is an answer being written.
+// reply is a response under construction.
 type reply struct {
 	b    []byte
-	most int // bytes
+	most int // In bytes.
 }
 
 func (r *reply) count(section int) {
 	binary.BigEndian.PutUint16(r.b[section:], binary.BigEndian.Uint16(r.b[section:])+1)
 }
 
-// add adds a record to a section. Its owner's name is at owner in the message, and there is room.
+// add appends a record to a section. The owner is the offset of the record's name in the message. The caller must have
+// checked that the record fits.
 func (r *reply) add(section, owner int, body []byte) {
 	r.b = append(append(r.b, 0xc0|byte(owner>>8), byte(owner)), body...)
 	r.count(section)
 }
 
-// addAll adds the records of a name, as many as fit. Addresses are in another order each time, since many clients use
-// the first. Targets keep their order: HAProxy uses what there is room for, and would lose some servers, and find
-// others, with each answer. Their addresses are in the answer as far as there is room: clients ask for the rest, so it
-// is not truncated without them (RFC 2181, 9).
+// addAll adds as many of the records as fit. Address records are rotated in each response, because many clients use
+// only the first. SRV records keep their order, because HAProxy uses only as many as it has slots for, and would
+// otherwise swap servers with each response.
+//
+// The addresses of SRV targets are added while there is room. Clients query for the rest, so omitting them does not set
+// the truncation bit (RFC 2181, section 9).
 func (r *reply) addAll(l list, by asker) {
 	fit := l.fit(by.place, r.most-len(r.b))
 	if fit < len(l.records) {
@@ -189,10 +192,10 @@ func (r *reply) addAll(l list, by asker) {
 	}
 }
 
-// minimal answers a query for records of any type, as RFC 8482 has it.
+// minimalAnyRecord is the response to ANY queries that RFC 8482 recommends.
 var minimal = packed(&dns.HINFO{Hdr: header(dns.TypeHINFO), Cpu: "RFC8482"})
 
-// addOPT adds the record of EDNS, for which there is always room.
+// addOPT adds the EDNS OPT record, for which room is always reserved.
 func (r *reply) addOPT(rcode int, dnssec bool) {
 	r.b = append(r.b, 0, 0, byte(dns.TypeOPT), maxUDP>>8, maxUDP&0xff, byte(rcode>>4), 0, 0, 0, 0, 0)
 	if dnssec {

@@ -6,25 +6,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// Gaps are what resolvers do not find.
+// Gaps lists what resolvers cannot find in DNS.
 type Gaps struct {
-	Unnamed []string // services that cannot have a name, sorted
+	Unnamed []string // Services whose names are not valid DNS labels, sorted.
 	Taken   []Taken
 	Cut     []Cut
 }
 
-// Taken is a service whose name another one has: DNS does not tell upper case from lower.
+// Conflict is a service whose DNS name belongs to another service, because DNS names are case-insensitive.
 type Taken struct{ Service, By string }
 
-// Cut is a service that has more records of a type than a message has room for.
+// Truncation is a service that has more records of one type than fit in a DNS message.
 type Cut struct {
 	Service, Type string
-	Fit, All      int // records
+	Fit, All      int // Numbers of records.
 }
 
-// assign returns the service that has each label, and notes those that have none. A service that had a label keeps
-// it for as long as it is known, also over a restart: owners says so. While it has no endpoint, since all have left,
-// another one may use its label.
+// assignLabels returns the service that uses each label, and records the services that get none. A service owns its
+// label for as long as the registry knows it, even across restarts, as recorded in owners. While the owner is vacant,
+// another service may use the label.
 func (z *zone) assign(snap *registry.Snapshot, owners map[string]string) map[string]*registry.Service {
 	has, lost := make(map[string]*registry.Service, len(snap.Services)), []*registry.Service(nil)
 	for i := range snap.Services {
@@ -43,18 +43,19 @@ func (z *zone) assign(snap *registry.Snapshot, owners map[string]string) map[str
 		has[label] = s
 	}
 	for _, s := range lost {
-		if !s.IsRetired() { // it may have been renamed
+		if !s.IsRetired() { // A retired service may just have been renamed.
 			z.Taken = append(z.Taken, Taken{Service: s.Name, By: has[strings.ToLower(s.Name)].Name})
 		}
 	}
-	if z.owners = owners; snap.Settled { // before, the owner may still be unknown
+	if z.owners = owners; snap.Settled { // Until then, the owner may not have been discovered yet.
 		z.owners = ownersOf(snap, has, owners)
 	}
 	return has
 }
 
-// precedes reports whether a has the label of both, and not b, which comes later in a Snapshot. Where neither is the
-// owner, the one with fewer endpoints is more likely a mistake, and so is the one in upper case, which comes first.
+// winsLabel reports whether a gets the label rather than b, which comes later in the Snapshot. If neither is the owner,
+// the service with fewer endpoints loses, because it is more likely a mistake. In a tie, the upper-case name, which
+// sorts first, loses for the same reason.
 func precedes(a, b *registry.Service, owner string) bool {
 	if vacant(a) != vacant(b) {
 		return vacant(b)
@@ -67,12 +68,13 @@ func precedes(a, b *registry.Service, owner string) bool {
 	return inA > inB
 }
 
-// vacant reports whether a service has no endpoint, and none is missing: operators named it, or all have left.
+// isVacant reports whether a service has no endpoints for a benign reason: only operators have mentioned it, or all its
+// endpoints left gracefully.
 func vacant(s *registry.Service) bool {
 	return len(s.Endpoints) == 0 && (s.Last == nil || s.IsRetired())
 }
 
-// ownersOf returns to which service each label belongs, whoever uses it.
+// ownersOf returns the service that owns each label, which may differ from the one that currently uses it.
 func ownersOf(snap *registry.Snapshot, has map[string]*registry.Service, last map[string]string) map[string]string {
 	owners := make(map[string]string, len(has))
 	for label, s := range has {

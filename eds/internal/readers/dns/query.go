@@ -8,48 +8,49 @@ import (
 
 const (
 	headerSize  = 12
-	questionEnd = 4  // bytes of a question after its name
-	optSize     = 11 // of an OPT record without options
+	questionEnd = 4  // The type and class that follow a question's name, in bytes.
+	optSize     = 11 // The size of an OPT record without options.
 	maxName     = 255
 )
 
-// Bits of the third and the fourth byte of a message.
+// Flags in the third and fourth bytes of the header.
 const (
 	isAnswer      = 0x80
 	opcode        = 0x78
 	authoritative = 0x04
 	truncated     = 0x02
-	recursion     = 0x01 // desired
-	checking      = 0x10 // disabled
+	recursion     = 0x01 // RD
+	checking      = 0x10 // CD
 )
 
-// query is what an answer depends on.
+// query is a parsed DNS query.
 type query struct {
-	end         int // of the question in the message; headerSize if it could not be read
+	end         int // The offset at which the question ends, or headerSize if it is malformed.
 	name        [maxName]byte
-	length      int // of name, which is in wire format and lower case
+	length      int // The length of name, which is in wire format and lower case.
 	kind, class uint16
 
 	edns    bool
 	version byte
-	size    int  // that the client can receive over UDP
-	dnssec  bool // the client wants signatures
+	size    int  // The largest UDP response that the client accepts.
+	dnssec  bool // Whether the client set the DNSSEC OK bit.
 }
 
-// read reads a message of at least headerSize bytes, and returns the error that it is to be answered with.
+// parse parses a message of at least headerSize bytes, and returns the response code.
 func (q *query) read(msg []byte) (rcode int) {
 	q.end, q.size = headerSize, dns.MinMsgSize
 	if msg[2]&opcode != 0 {
 		return dns.RcodeNotImplemented
 	}
-	if binary.BigEndian.Uint16(msg[4:]) != 1 || binary.BigEndian.Uint32(msg[6:]) != 0 { // one question, no answers
+	// A query has one question and no answer or authority records.
+	if binary.BigEndian.Uint16(msg[4:]) != 1 || binary.BigEndian.Uint32(msg[6:]) != 0 {
 		return dns.RcodeFormatError
 	}
 	end := endOfName(msg)
 	if end == 0 || end+questionEnd > len(msg) {
 		return dns.RcodeFormatError
 	}
-	for i, c := range msg[headerSize:end] { // the lengths between labels are below 'A'
+	for i, c := range msg[headerSize:end] { // Label lengths are below 'A', so they are unaffected.
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
 		}
@@ -65,8 +66,8 @@ func (q *query) read(msg []byte) (rcode int) {
 	return dns.RcodeSuccess
 }
 
-// endOfName returns where the name of the question ends, or 0 if it is none. A pointer is none:
-// there is no name before it.
+// endOfName returns the offset at which the question's name ends, or 0 if the name is invalid. A compression pointer is
+// invalid here, because there is no earlier name to point to.
 func endOfName(msg []byte) int {
 	for at := headerSize; at < len(msg) && at < headerSize+maxName; at += 1 + int(msg[at]) {
 		switch {
@@ -79,7 +80,7 @@ func endOfName(msg []byte) int {
 	return 0
 }
 
-// readOPT reads the record of EDNS, which comes first where there is one.
+// readOPT parses the EDNS OPT record, if it is the first record after the question.
 func (q *query) readOPT(b []byte) {
 	if len(b) < optSize || b[0] != 0 || binary.BigEndian.Uint16(b[1:]) != dns.TypeOPT {
 		return
@@ -87,8 +88,8 @@ func (q *query) readOPT(b []byte) {
 	q.edns, q.size, q.version, q.dnssec = true, int(binary.BigEndian.Uint16(b[3:])), b[6], b[7]&0x80 != 0
 }
 
-// within returns the labels of the query's name before origin, the first three at most, and how
-// many there are; or -1 if the name is not below origin.
+// labelsBelow returns up to three leading labels of the query's name, and the total number of labels before origin. The
+// number is -1 if the name is not within origin.
 func (q *query) within(origin []byte) (labels [3][]byte, n int) {
 	name := q.name[:q.length]
 	for ; len(name) > len(origin); n++ {

@@ -8,21 +8,23 @@ import (
 )
 
 const (
-	retryWithin = time.Second // a resolver asks again at once
-	retryAgain  = time.Hour   // after which a client is told again: it may be another one
-	maxRetries  = 10_000      // clients
+	retryWithin = time.Second // A resolver that retries over TCP does so within this time.
+	// After this time the client is tested again, because the address may have been reused.
+	retryAgain = time.Hour
+	maxRetries = 10_000
 )
 
-// retries knows the clients that do not ask again over TCP although an answer over UDP says that it is truncated.
-// HAProxy takes such addresses for an error, and drops all servers; to others a firewall leaves no TCP. They get what
-// fits without that mark. Resolvers that do ask again need it: what they receive is for many clients.
+// tcpRetryTracker detects clients that do not retry over TCP after a truncated UDP response. HAProxy treats a truncated
+// address list as an error and drops all servers, and other clients have TCP blocked by a firewall. Such clients get as
+// many records as fit, without the truncation bit. Resolvers that do retry still need the bit, because they cache the
+// response for many clients.
 type retries struct {
 	mu    sync.Mutex
-	told  map[netip.Addr]time.Time // since when a client was told, and has not asked over TCP
+	told  map[netip.Addr]time.Time // When each client was sent the truncation bit. A TCP query removes the entry.
 	swept time.Time
 }
 
-// tell reports whether to tell a client that an answer is truncated.
+// shouldSetTruncated reports whether a truncated response to client should have the truncation bit.
 func (r *retries) tell(client netip.Addr, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,7 +42,7 @@ func (r *retries) tell(client netip.Addr, now time.Time) bool {
 	return true
 }
 
-// came notes that a client asks over TCP.
+// recordTCPQuery records that client has sent a query over TCP.
 func (r *retries) came(client netip.Addr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

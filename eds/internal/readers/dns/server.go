@@ -1,9 +1,10 @@
-// Package dns answers resolvers: which endpoints of a service are in service, as A, AAAA and SRV
-// records. It follows Snapshots, and knows beside them which service had which name before.
+// Package dns is an authoritative DNS server that returns the endpoints of each service that are in service, as A, AAAA
+// and SRV records. The EDS server passes it the registry's Snapshots. Its only other state is which service owns which
+// name.
 //
-// Addresses are in another order each time. The largest weight of SRV records is about 65535, and the others are in proportion.
-// Of two services that differ in case alone, the one that was there first keeps the name while it has endpoints. Names outside
-// of the domain are refused, and queries from networks that are not allowed are dropped.
+// Addresses are rotated in each response. SRV weights are scaled so that the largest is about 65535. If two services
+// differ only in case, the older one keeps the name while it has endpoints. Names outside the domain get REFUSED, and
+// queries from networks that are not allowed are dropped.
 package dns
 
 import (
@@ -25,16 +26,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// Why a client got no answer, or a short one over UDP.
+// The reasons why a query is dropped, delayed or given a truncated response. They are metric label values.
 const (
-	RefusedNetwork = "dns_network" // it may not ask
-	RefusedRate    = "dns_rate"    // its network asks too often
+	RefusedNetwork = "dns_network" // The client's network is not allowed.
+	RefusedRate    = "dns_rate"    // The client has exceeded its rate limit.
 )
 
-// Refusals are all reasons.
+// Refusals lists all of these reasons.
 var Refusals = []string{RefusedNetwork, RefusedRate}
 
-// Defaults of Options.
+// The default values of Options.
 const (
 	DefaultDomain = "rollcall."
 	DefaultRate   = 10_000
@@ -42,36 +43,38 @@ const (
 
 // Options configure a Server.
 type Options struct {
-	Domain string         // below which the services are
-	Zone   string         // whose endpoints have priority in SRV records; "": none has
-	Allow  []netip.Prefix // who may ask, beside this machine; none: everyone
-	Rate   int            // answers per second to a network over UDP, and to an address over TCP; 0 or less: no limit
+	Domain string         // The parent domain of all service names.
+	Zone   string         // Endpoints in this availability zone have priority in SRV records. Optional.
+	Allow  []netip.Prefix // The networks that may query, in addition to loopback. Empty allows all.
+	// Responses per second, per network over UDP and per address over TCP. Zero or less means no limit.
+	Rate int
 
-	Owners map[string]string       // which service had which name before a restart
-	Store  func(map[string]string) // receives them when they change, and does not block; may be nil
+	Owners map[string]string // The service that owned each label before the restart.
+	// Called with the new owners when they change. It must not block, and may be nil.
+	Store func(map[string]string)
 
 	Refused func(reason string)
 	Panics  panics.Catcher
 	Logger  *slog.Logger
 }
 
-// Server answers queries. Update has one caller, Run one owner.
+// Server answers DNS queries. Update and Run must each be called from only one goroutine.
 type Server struct {
 	Options
-	again  *slog.Logger // for what each turn of a loop may say
+	again  *slog.Logger // For errors that a loop may hit on every iteration.
 	domain domain
 	latest latest.Value[*registry.Snapshot]
 	zone   atomic.Pointer[zone]
-	rates  *ratelimit.Table // over UDP, by network
+	rates  *ratelimit.Table // Keyed by network.
 
-	overTCP *ratelimit.Table // by address
+	overTCP *ratelimit.Table // Keyed by address.
 	retries retries
 }
 
-// longest is the longest that a change waits for the next one. Resolvers keep an answer for longer.
+// maxRebuildDelay is the longest pause between two rebuilds of the zone. It is shorter than the TTL of the records.
 const longest = 500 * time.Millisecond
 
-// CheckDomain reports why text cannot be a domain of services.
+// CheckDomain returns an error if text cannot be used as the domain.
 func CheckDomain(text string) error {
 	_, err := newDomain(text, "")
 	return err
@@ -91,10 +94,10 @@ func New(opts Options) (*Server, error) {
 	return s, nil
 }
 
-// Update hands over a Snapshot. It never blocks.
+// Update passes a new Snapshot to Run. It never blocks.
 func (s *Server) Update(snap *registry.Snapshot) { s.latest.Put(snap) }
 
-// Serve answers at both ports, and follows Snapshots, until ctx ends.
+// Serve answers queries over UDP and TCP, and applies new Snapshots, until ctx is done.
 func (s *Server) Serve(ctx context.Context, udp *net.UDPConn, tcp net.Listener) {
 	var serving sync.WaitGroup
 	serving.Go(func() { s.ServeUDP(ctx, udp) })
@@ -103,7 +106,7 @@ func (s *Server) Serve(ctx context.Context, udp *net.UDPConn, tcp net.Listener) 
 	serving.Wait()
 }
 
-// Run follows Snapshots until ctx ends.
+// Run rebuilds the zone from each new Snapshot until ctx is done.
 func (s *Server) Run(ctx context.Context) {
 	for {
 		select {
@@ -112,7 +115,7 @@ func (s *Server) Run(ctx context.Context) {
 		case snap := <-s.latest:
 			began := time.Now()
 			s.follow(snap)
-			select { // changes that follow each other closely take a tenth of a processor at most
+			select { // Pause, so that frequent changes use at most 10% of a CPU.
 			case <-ctx.Done():
 			case <-time.After(min(9*time.Since(began), longest)):
 			}
@@ -120,7 +123,7 @@ func (s *Server) Run(ctx context.Context) {
 	}
 }
 
-// Gaps returns what resolvers do not find. s may be nil.
+// Gaps returns what resolvers currently cannot find. The receiver may be nil.
 func (s *Server) Gaps() Gaps {
 	if s == nil {
 		return Gaps{}
@@ -147,7 +150,7 @@ func (s *Server) follow(snap *registry.Snapshot) {
 	}
 }
 
-// allowed reports whether a client may ask. Those of this machine always may.
+// isAllowed reports whether client may send queries. Loopback clients always may.
 func (s *Server) allowed(client netip.Addr) bool {
 	if len(s.Allow) == 0 || client.IsLoopback() || slices.ContainsFunc(s.Allow, func(p netip.Prefix) bool { return p.Contains(client) }) {
 		return true
@@ -156,9 +159,9 @@ func (s *Server) allowed(client netip.Addr) bool {
 	return false
 }
 
-// answerUDP writes the answer for a client into b. The networks that ask too often may be those of a
-// victim whose address the queries have: they get answers that are no longer than the queries, and
-// which make a resolver ask again over TCP.
+// answerUDP writes the response for a UDP client into b. A network that exceeds its rate limit may be the victim of an
+// amplification attack with spoofed source addresses. It gets truncated responses that are no longer than the queries,
+// which make a real resolver retry over TCP.
 func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []byte {
 	client = client.Unmap()
 	if !s.allowed(client) {
@@ -176,18 +179,18 @@ func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []by
 	return b
 }
 
-// answer is called for each query.
+// answer responds to one query from the current zone, and recovers from panics.
 func (s *Server) answer(b, msg []byte, client netip.Addr, tcp bool) (answer []byte) {
 	defer s.Panics.Catch(panics.DNS, func(any) { answer = nil })
 	return s.zone.Load().answer(b, msg, asker{tcp: tcp, place: scatter(client), turn: int(rand.Int32())})
 }
 
-// network is what shares an allowance: a /24 of IPv4, a /56 of IPv6.
+// rateLimitKey returns the network that shares a rate limit: a /24 for IPv4 and a /56 for IPv6.
 func network(client netip.Addr) netip.Addr {
 	bits := 24
 	if client.Is6() {
 		bits = 56
 	}
-	p, _ := client.Prefix(bits) // of a valid address
+	p, _ := client.Prefix(bits) // The address is valid, so this cannot fail.
 	return p.Addr()
 }

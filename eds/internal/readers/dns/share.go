@@ -6,15 +6,17 @@ import (
 	"net/netip"
 )
 
-// list has the records of a name and a type in the order of scatter, which all EDS servers have. Where a message has
-// no room for all, each client gets its share: those that follow its place in the list. So it gets the same ones from
-// each server, all clients together use all endpoints alike, and one that comes or goes changes two records at most.
+// recordList contains the records of one name and type, ordered by hashAddr so that all EDS servers agree on the order.
+//
+// If they do not all fit in a message, the list is used like a consistent-hashing ring: each client gets the records
+// that follow its position. So a client gets the same subset from every server, clients together use all endpoints
+// evenly, and adding or removing an endpoint changes at most two records.
 type list struct {
 	records []record
-	first   int // how many come before the others, whoever asks: those with priority
+	first   int // The number of leading records that have priority, and come first for every client.
 }
 
-// at returns the ith record for a client with this place, which is a part of 2^64.
+// at returns the ith record for a client. The client's position is a fraction of 2^64.
 func (l list) at(place uint64, i int) record {
 	group := l.records[:l.first]
 	if i >= l.first {
@@ -24,7 +26,7 @@ func (l list) at(place uint64, i int) record {
 	return group[(int(begin)+i)%len(group)] // #nosec G115 -- begin is less than the length
 }
 
-// fit returns how many records have room in a message that has so many bytes left.
+// countFitting returns how many records fit in bytesLeft.
 func (l list) fit(place uint64, room int) int {
 	for i := range l.records {
 		if room -= pointer + len(l.at(place, i).body); room < 0 {
@@ -34,8 +36,8 @@ func (l list) fit(place uint64, room int) int {
 	return len(l.records)
 }
 
-// scatter returns a number for an address. Those of neighbours, which may share a machine or a zone, have nothing in
-// common. It mixes bits as splitmix64 does.
+// hashAddr hashes an address with the splitmix64 finalizer. Adjacent addresses, which may share a machine or a zone,
+// get unrelated values.
 func scatter(addr netip.Addr) (x uint64) {
 	b := addr.As16()
 	for _, half := range [][]byte{b[:8], b[8:]} {

@@ -7,13 +7,14 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-// controlSize is enough for the control messages that say to which address a query came.
+// controlSize is large enough for the control message that contains a query's destination address.
 const controlSize = 128
 
-// socket reads and writes several datagrams with one call of the system.
+// socket reads and writes several datagrams per system call.
 type socket struct {
 	batches
-	from func(control []byte) net.IP // to which a datagram came; nil: there is only one
+	// Extracts a datagram's destination address. Nil if the socket is bound to one address.
+	from func(control []byte) net.IP
 }
 
 type batches interface {
@@ -21,8 +22,8 @@ type batches interface {
 	WriteBatch(ms []ipv4.Message, flags int) (int, error)
 }
 
-// newSocket returns conn as a socket. One that is bound to all addresses of the machine has to answer
-// from the one that was asked, since resolvers ignore an answer from another.
+// newSocket wraps conn. A socket bound to all addresses must respond from the address that was queried, because
+// resolvers ignore responses from any other.
 func newSocket(conn *net.UDPConn) (socket, error) {
 	bound := conn.LocalAddr().(*net.UDPAddr).IP
 	if bound.To4() != nil {
@@ -32,7 +33,7 @@ func newSocket(conn *net.UDPConn) (socket, error) {
 		}
 		return socket{c, func(control []byte) net.IP {
 			var cm ipv4.ControlMessage
-			_ = cm.Parse(control) // without an address the system chooses one
+			_ = cm.Parse(control) // If this fails, the kernel chooses the source address.
 			return cm.Dst
 		}}, c.SetControlMessage(ipv4.FlagDst, true)
 	}
@@ -42,12 +43,13 @@ func newSocket(conn *net.UDPConn) (socket, error) {
 	}
 	return socket{c, func(control []byte) net.IP {
 		var cm ipv6.ControlMessage
-		_ = cm.Parse(control) // as above
+		_ = cm.Parse(control) // If this fails, the kernel chooses the source address.
 		return cm.Dst
 	}}, c.SetControlMessage(ipv6.FlagDst, true)
 }
 
-// source returns the control message with which to answer a datagram that came with another.
+// replyControlMessage returns the control message that sets a response's source address, given the control message of
+// the query.
 func (s socket) source(control []byte) []byte {
 	if s.from == nil {
 		return nil
@@ -59,7 +61,7 @@ func (s socket) source(control []byte) []byte {
 	return (&ipv6.ControlMessage{Src: ip}).Marshal()
 }
 
-// write sends ms, without those that cannot be sent.
+// write sends ms, skipping any message that cannot be sent.
 func (s socket) write(ms []ipv4.Message) {
 	for len(ms) > 0 {
 		n, err := s.WriteBatch(ms, 0)

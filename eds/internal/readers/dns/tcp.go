@@ -18,11 +18,11 @@ import (
 const (
 	maxConnections = 1000
 	maxQuery       = 4096
-	idle           = 10 * time.Second // for the next query, and for writing an answer
+	idle           = 10 * time.Second // Limits waiting for the next query and writing its response.
 	turn           = 100 * time.Millisecond
 )
 
-// ServeTCP answers at lis until ctx ends, and closes it. Connections beyond a bound wait.
+// ServeTCP serves lis until ctx is done, and then closes it. Connections beyond maxConnections wait to be accepted.
 func (s *Server) ServeTCP(ctx context.Context, lis net.Listener) {
 	lis = netutil.LimitListener(lis, maxConnections)
 	defer context.AfterFunc(ctx, func() { _ = lis.Close() })()
@@ -47,7 +47,7 @@ func (s *Server) ServeTCP(ctx context.Context, lis net.Listener) {
 	}
 }
 
-// converse answers the queries of a connection, one after the other, until it ends.
+// serveConn answers the queries on a connection in order, until it closes.
 func (s *Server) converse(ctx context.Context, conn net.Conn, client netip.Addr) {
 	in := make([]byte, maxQuery)
 	for {
@@ -66,7 +66,8 @@ func (s *Server) converse(ctx context.Context, conn net.Conn, client netip.Addr)
 			return
 		}
 		s.retries.came(client)
-		answer := s.answer(nil, in[:size], client, true) // of up to 64 KiB, which a connection must not keep
+		// Allocate per query, so that an idle connection does not retain up to 64 KiB.
+		answer := s.answer(nil, in[:size], client, true)
 		if answer == nil {
 			return
 		}
@@ -78,8 +79,8 @@ func (s *Server) converse(ctx context.Context, conn net.Conn, client netip.Addr)
 	}
 }
 
-// awaitTurn returns once a client has not asked too often, or false if ctx ends before. What others ask over
-// UDP in its name does not count here.
+// waitForRateLimit blocks until client is within its rate limit. It returns false if ctx is done first. TCP has its own
+// limit, so spoofed UDP queries cannot use it up.
 func (s *Server) awaitTurn(ctx context.Context, client netip.Addr) bool {
 	for refused := false; ; refused = true {
 		if ok, _ := s.overTCP.Allow(client, time.Now()); ok {
@@ -96,7 +97,7 @@ func (s *Server) awaitTurn(ctx context.Context, client netip.Addr) bool {
 	}
 }
 
-// pause waits for a moment after an error of a socket, which would fill the log otherwise.
+// backOffAfterError logs a socket error and waits for a second, so that a persistent error does not cause a busy loop.
 func (s *Server) pause(ctx context.Context, err error) {
 	s.again.Warn("receiving DNS queries failed; trying again in a second", "err", err)
 	select {

@@ -11,13 +11,13 @@ import (
 	"golang.org/x/net/ipv4"
 )
 
-// batch is how many queries are read, and their answers written, with one call of the system.
+// batchSize is how many queries are read, or responses written, per system call.
 const batch = 32
 
-// maxReaders bounds the goroutines that share a socket. One reads while others answer.
+// maxReaders limits the goroutines that share the socket. One reads while the others respond.
 const maxReaders = 4
 
-// ServeUDP answers at conn until ctx ends, and closes it.
+// ServeUDP serves conn until ctx is done, and then closes it.
 func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	socket, err := newSocket(conn)
@@ -31,7 +31,7 @@ func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
 	readers.Wait()
 }
 
-// readUDP answers until conn is closed.
+// readUDP answers queries until conn is closed.
 func (s *Server) readUDP(ctx context.Context, conn socket) {
 	in, out := messages(), messages()
 	for {

@@ -16,53 +16,52 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// ttl is how long a resolver may keep any answer, in seconds, those that there is nothing, too.
+// ttl is how long a resolver may cache any response, including a negative one, in seconds.
 const ttl = 1
 
-// zone is what a Snapshot says in the terms of DNS. It is immutable, and everything in it is
-// packed as it is sent.
+// zone is the DNS view of a Snapshot. It is immutable, and its records are already in wire format.
 type zone struct {
 	settled bool
 	domain
-	services map[string]*service // by label, in lower case
-	owners   map[string]string   // to which service a label belongs
+	services map[string]*service // Keyed by lower-case label.
+	owners   map[string]string   // The service that owns each label.
 	Gaps
 }
 
-// service has the names of one service.
+// service contains the records of all DNS names of one service.
 type service struct {
 	of      registry.Service
 	own     name            // payments.rollcall.
 	srv     name            // _payments._tcp.rollcall.
-	targets map[string]name // 0e7a….payments.rollcall., by first label
+	targets map[string]name // 0e7a….payments.rollcall., keyed by the first label
 	cut     []Cut
 }
 
-// name has the records of one name, by type.
+// recordSet contains the records of one DNS name, by type.
 type name struct {
 	a, aaaa, srv []record
-	near         int // how many of srv have priority
+	near         int // The number of leading SRV records that have priority.
 }
 
-// record is a resource record without its owner.
+// record is a resource record without its owner name.
 type record struct {
-	body   []byte // from the type on
-	target []byte // of an SRV record: the body of the record with its target's address
+	body   []byte // The wire format, starting at the type field.
+	target []byte // For an SRV record, the body of its target's address record.
 }
 
-// Where the fields of an SRV record are in its body.
+// The offsets of an SRV record's fields within its body.
 const (
 	priorityAt = 10
 	weightAt   = 12
 	targetAt   = 16
 )
 
-// domain is the part of names that all have in common, and which zone has priority in it.
+// domain is the suffix that all names share, with the availability zone whose endpoints have priority.
 type domain struct {
-	name   string // fully qualified
-	origin []byte // name in wire format
-	soa    []byte // the body of its SOA record
-	zone   string // of the endpoints that come first; "": none
+	name   string // Fully qualified.
+	origin []byte // The name in wire format.
+	soa    []byte // The body of the SOA record.
+	zone   string // The preferred availability zone, or "".
 }
 
 func newDomain(text, zone string) (domain, error) {
@@ -79,27 +78,28 @@ func newDomain(text, zone string) (domain, error) {
 	d.origin = pack(d.name)
 	d.soa = packed(&dns.SOA{
 		Hdr: header(dns.TypeSOA), Ns: d.name, Mbox: "hostmaster." + d.name,
-		Serial: 1, Refresh: 60, Retry: 60, Expire: 60, Minttl: ttl, // without Minttl, resolvers keep that there is nothing for long
+		// Minttl limits how long resolvers cache negative responses.
+		Serial: 1, Refresh: 60, Retry: 60, Expire: 60, Minttl: ttl,
 	})
 	return d, nil
 }
 
-// maxDomain leaves room for a service and an endpoint in a name of 255 bytes, and for such a name
-// and the SOA record in an answer of 512.
+// maxDomainLen leaves room for a service label and an endpoint label in a 255-byte name, and for that name and the SOA
+// record in a 512-byte response.
 const maxDomain = 80
 
-// pack returns a name in wire format. It must be valid.
+// packName returns a valid name in wire format.
 func pack(name string) []byte {
 	b := make([]byte, len(name)+1)
 	n, err := dns.PackDomainName(name, b, 0, nil, false)
 	if err != nil {
-		panic(fmt.Sprintf("pack %q: %v", name, err)) // a bug: it was made of labels
+		panic(fmt.Sprintf("pack %q: %v", name, err)) // This is a bug, because the labels were validated.
 	}
 	return b[:n]
 }
 
-// isLabel reports whether s can be a part of a host's name. RFC 952 has no underscores in one, but
-// resolvers accept them, unless they come first.
+// isLabel reports whether s can be a label of a host name. RFC 952 forbids underscores, but resolvers accept them
+// except at the start.
 func isLabel(s string) bool {
 	if s == "" || len(s) > maxLabel || s[0] == '-' || s[0] == '_' || s[len(s)-1] == '-' {
 		return false
@@ -112,10 +112,10 @@ func isLabel(s string) bool {
 	return true
 }
 
-// maxLabel is one less than DNS allows: the name of SRV records has an underscore before it.
+// maxLabelLen is one less than DNS allows, because SRV names add a leading underscore.
 const maxLabel = 62
 
-// newZone makes the zone of a Snapshot. It takes from the last one what has not changed.
+// newZone builds the zone for a Snapshot, reusing unchanged services from the last one.
 func (d domain) newZone(snap *registry.Snapshot, last *zone) *zone {
 	z := &zone{settled: snap.Ready(), domain: d, services: make(map[string]*service, len(snap.Services))}
 	has := z.assign(snap, last.owners)
@@ -145,7 +145,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 	for _, e := range served {
 		host, ip := labelOf(e), e.Addr.Addr().Unmap()
 		address := newAddress(ip)
-		if ip != last { // they are sorted, and a record must not be there twice
+		if ip != last { // Endpoints with the same IP address are adjacent, and records must be unique.
 			made.own.add(address)
 			last = ip
 		}
@@ -168,7 +168,8 @@ func (d domain) newService(label string, s registry.Service) *service {
 	return made
 }
 
-// cut returns the lists of a name, which d follows, that the longest message has no room for.
+// findTruncations returns the record types of a name that do not fit even in a TCP response. The name is before
+// followed by the domain.
 func (d domain) cut(service, before string, n *name) (cut []Cut) {
 	room := maxTCP - headerSize - len(before) - len(d.origin) - questionEnd - optSize
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
@@ -180,8 +181,8 @@ func (d domain) cut(service, before string, n *name) (cut []Cut) {
 	return cut
 }
 
-// scaleOf returns by what all weights of s are multiplied. HAProxy (2.6) divides those of SRV records by 256, so that
-// it would treat small ones alike.
+// weightScale returns the factor by which all weights of s are multiplied. HAProxy 2.6 divides SRV weights by 256, so
+// it would treat all small weights as equal.
 func scaleOf(s registry.Service) uint32 {
 	most := uint32(1)
 	for e := range s.EachServed() {
@@ -190,7 +191,7 @@ func scaleOf(s registry.Service) uint32 {
 	return fleet.MaxWeight / most
 }
 
-// priority is lower for what is to be used first.
+// priority returns an endpoint's SRV priority. Lower values are preferred.
 func (d domain) priority(e *registry.Endpoint) uint16 {
 	if d.zone == "" || e.Locality.Zone == d.zone {
 		return 0
@@ -198,7 +199,7 @@ func (d domain) priority(e *registry.Endpoint) uint16 {
 	return 1
 }
 
-// labelOf returns the label of an endpoint: the member's id, or the address of one that has none.
+// labelOf returns an endpoint's DNS label: its member ID, or its IP address in hex if it has none.
 func labelOf(e *registry.Endpoint) string {
 	if e.ID != uuid.Nil {
 		return e.ID.String()
@@ -213,7 +214,7 @@ func newAddress(addr netip.Addr) record {
 	return record{body: packed(&dns.AAAA{Hdr: header(dns.TypeAAAA), AAAA: addr.AsSlice()})}
 }
 
-// add adds the record of an address.
+// add adds an A or AAAA record.
 func (n *name) add(address record) {
 	if address.body[1] == byte(dns.TypeA) {
 		n.a = append(n.a, address)
@@ -226,12 +227,12 @@ func header(kind uint16) dns.RR_Header {
 	return dns.RR_Header{Name: ".", Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
 }
 
-// packed returns rr from its type on.
+// packRecord returns rr in wire format, without its owner name.
 func packed(rr dns.RR) []byte {
 	b := make([]byte, dns.Len(rr))
 	n, err := dns.PackRR(rr, b, 0, nil, false)
 	if err != nil {
-		panic(fmt.Sprintf("pack %v: %v", rr, err)) // a bug: names and addresses were checked
+		panic(fmt.Sprintf("pack %v: %v", rr, err)) // This is a bug, because names and addresses were validated.
 	}
 	return b[1:n]
 }
