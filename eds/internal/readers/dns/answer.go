@@ -8,38 +8,38 @@ import (
 )
 
 const (
-	maxUDP     = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
-	maxTCP     = dns.MaxMsgSize - 1
-	maxPointer = 1<<14 - 1
-	pointer    = 2 // The size of a name compression pointer, in bytes.
+	maxUDP      = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
+	maxTCP      = dns.MaxMsgSize - 1
+	maxPointer  = 1<<14 - 1
+	pointerSize = 2 // The size of a name compression pointer, in bytes.
 )
 
 // requester contains everything besides the query that affects a response.
-type asker struct {
-	tcp   bool
-	place uint64 // Selects the client's subset of a list that does not fit in a response.
-	turn  int    // Selects which address comes first.
+type requester struct {
+	tcp      bool
+	position uint64 // Selects the client's subset of a list that does not fit in a response.
+	rotation int    // Selects which address comes first.
 }
 
 // answer writes the response to msg into b and returns it. It returns nil if the message should be ignored.
-func (z *zone) answer(b, msg []byte, by asker) []byte {
+func (z *zone) answer(b, msg []byte, from requester) []byte {
 	var q query
-	b, rcode := q.begin(b, msg)
+	b, rcode := q.startResponse(b, msg)
 	if b == nil {
 		return nil
 	}
-	r := reply{b: b, most: maxTCP}
-	if !by.tcp {
-		r.most = min(max(q.size, dns.MinMsgSize), maxUDP)
+	r := reply{b: b, maxSize: maxTCP}
+	if !from.tcp {
+		r.maxSize = min(max(q.udpSize, dns.MinMsgSize), maxUDP)
 	}
 	if q.edns {
-		r.most -= optSize
+		r.maxSize -= optSize
 	}
 	if rcode == dns.RcodeSuccess {
-		rcode = z.fill(&r, &q, by)
+		rcode = z.addRecords(&r, &q, from)
 	}
-	if by.tcp {
-		r.b[2] &^= truncated // Over TCP, the client has no other way to get the rest.
+	if from.tcp {
+		r.b[2] &^= truncatedBit // Over TCP, the client has no other way to get the rest.
 	}
 	r.b[3] |= byte(rcode & 0xf)
 	if q.edns {
@@ -49,23 +49,23 @@ func (z *zone) answer(b, msg []byte, by asker) []byte {
 }
 
 // truncatedAnswer writes a response that is no longer than the query and makes the resolver retry over TCP.
-func short(b, msg []byte) []byte {
+func truncatedAnswer(b, msg []byte) []byte {
 	var q query
-	if b, _ = q.begin(b, msg); b != nil {
-		b[2] |= truncated
+	if b, _ = q.startResponse(b, msg); b != nil {
+		b[2] |= truncatedBit
 	}
 	return b
 }
 
 // startResponse parses a query, and writes the header and question of its response into b. It returns the response so
 // far and its response code, or nil if the message should be ignored.
-func (q *query) begin(b, msg []byte) (answer []byte, rcode int) {
-	if len(msg) < headerSize || msg[2]&isAnswer != 0 { // Answering a response could make two servers loop forever.
+func (q *query) startResponse(b, msg []byte) (answer []byte, rcode int) {
+	if len(msg) < headerSize || msg[2]&responseBit != 0 { // Answering a response could make two servers loop forever.
 		return nil, 0
 	}
-	rcode = q.read(msg)
+	rcode = q.parse(msg)
 	b = append(b[:0], msg[:q.end]...) // This preserves the case of the queried name.
-	b[2], b[3] = isAnswer|msg[2]&(opcode|recursion), msg[3]&checking
+	b[2], b[3] = responseBit|msg[2]&(opcodeMask|recursionDesiredBit), msg[3]&checkingDisabledBit
 	clear(b[4:headerSize])
 	if q.end > headerSize {
 		b[5] = 1
@@ -74,30 +74,30 @@ func (q *query) begin(b, msg []byte) (answer []byte, rcode int) {
 }
 
 // addRecords adds the zone's records for a question, and returns the response code.
-func (z *zone) fill(r *reply, q *query, by asker) (rcode int) {
-	labels, n := q.within(z.origin)
+func (z *zone) addRecords(r *reply, q *query, from requester) (rcode int) {
+	labels, n := q.labelsBelow(z.origin)
 	switch {
-	case n < 0, q.class != dns.ClassINET, q.kind == dns.TypeAXFR, q.kind == dns.TypeIXFR:
+	case n < 0, q.qclass != dns.ClassINET, q.qtype == dns.TypeAXFR, q.qtype == dns.TypeIXFR:
 		return dns.RcodeRefused
 	case !z.settled:
 		return dns.RcodeServerFailure
 	}
-	r.b[2] |= authoritative
+	r.b[2] |= authoritativeBit
 	found, exists := z.find(labels, n)
-	apex := q.end - questionEnd - len(z.origin)
+	apex := q.end - questionTailSize - len(z.origin)
 	switch {
 	case !exists:
-		r.add(authority, apex, z.soa)
+		r.add(authoritySection, apex, z.soa)
 		return dns.RcodeNameError
-	case n == 0 && q.kind == dns.TypeSOA:
-		r.add(answers, apex, z.soa)
-	case q.kind == dns.TypeANY:
-		r.add(answers, headerSize, minimal)
+	case n == 0 && q.qtype == dns.TypeSOA:
+		r.add(answerSection, apex, z.soa)
+	case q.qtype == dns.TypeANY:
+		r.add(answerSection, headerSize, minimalAnyRecord)
 	default:
-		if list := found.of(q.kind); len(list.records) > 0 {
-			r.addAll(list, by)
+		if list := found.recordsOfType(q.qtype); len(list.records) > 0 {
+			r.addAll(list, from)
 		} else {
-			r.add(authority, apex, z.soa)
+			r.add(authoritySection, apex, z.soa)
 		}
 	}
 	return dns.RcodeSuccess
@@ -105,13 +105,13 @@ func (z *zone) fill(r *reply, q *query, by asker) (rcode int) {
 
 // find looks up a name, given the n labels that precede the domain. A name exists if it or a name below it has or could
 // have records. In particular, a service exists even if none of its endpoints is in service.
-func (z *zone) find(labels [3][]byte, n int) (found name, exists bool) {
+func (z *zone) find(labels [3][]byte, n int) (found recordSet, exists bool) {
 	switch {
 	case n == 0, n == 1 && string(labels[0]) == "_tcp":
-		return name{}, true
+		return recordSet{}, true
 	case n == 1:
 		if s := z.services[string(labels[0])]; s != nil {
-			return s.own, true
+			return s.addresses, true
 		}
 	case n == 2 && string(labels[1]) == "_tcp":
 		if label, ok := bytes.CutPrefix(labels[0], []byte("_")); ok {
@@ -127,33 +127,33 @@ func (z *zone) find(labels [3][]byte, n int) (found name, exists bool) {
 	return found, exists
 }
 
-func (n *name) of(kind uint16) list {
+func (n *recordSet) recordsOfType(kind uint16) recordList {
 	switch kind {
 	case dns.TypeA:
-		return list{records: n.a}
+		return recordList{records: n.a}
 	case dns.TypeAAAA:
-		return list{records: n.aaaa}
+		return recordList{records: n.aaaa}
 	case dns.TypeSRV:
-		return list{records: n.srv, first: n.near}
+		return recordList{records: n.srv, preferred: n.preferred}
 	default:
-		return list{}
+		return recordList{}
 	}
 }
 
 // Each section of a message is identified by the offset of its record count in the header.
 const (
-	answers    = 6
-	authority  = 8
-	additional = 10
+	answerSection     = 6
+	authoritySection  = 8
+	additionalSection = 10
 )
 
 // reply is a response under construction.
 type reply struct {
-	b    []byte
-	most int // In bytes.
+	b       []byte
+	maxSize int // In bytes.
 }
 
-func (r *reply) count(section int) {
+func (r *reply) incrementCount(section int) {
 	binary.BigEndian.PutUint16(r.b[section:], binary.BigEndian.Uint16(r.b[section:])+1)
 }
 
@@ -161,7 +161,7 @@ func (r *reply) count(section int) {
 // checked that the record fits.
 func (r *reply) add(section, owner int, body []byte) {
 	r.b = append(append(r.b, 0xc0|byte(owner>>8), byte(owner)), body...)
-	r.count(section)
+	r.incrementCount(section)
 }
 
 // addAll adds as many of the records as fit. Address records are rotated in each response, because many clients use
@@ -170,30 +170,30 @@ func (r *reply) add(section, owner int, body []byte) {
 //
 // The addresses of SRV targets are added while there is room. Clients query for the rest, so omitting them does not set
 // the truncation bit (RFC 2181, section 9).
-func (r *reply) addAll(l list, by asker) {
-	fit := l.fit(by.place, r.most-len(r.b))
+func (r *reply) addAll(l recordList, from requester) {
+	fit := l.countFitting(from.position, r.maxSize-len(r.b))
 	if fit < len(l.records) {
-		r.b[2] |= truncated
+		r.b[2] |= truncatedBit
 	}
 	if l.records[0].target != nil {
-		by.turn = 0
+		from.rotation = 0
 	}
-	target := len(r.b) + pointer + targetAt
+	target := len(r.b) + pointerSize + targetOffset
 	for i := range fit {
-		r.add(answers, headerSize, l.at(by.place, (by.turn+i)%fit).body)
+		r.add(answerSection, headerSize, l.at(from.position, (from.rotation+i)%fit).body)
 	}
 	for i := range fit {
-		rec := l.at(by.place, i)
-		if rec.target == nil || target > maxPointer || len(r.b)+pointer+len(rec.target) > r.most {
+		rec := l.at(from.position, i)
+		if rec.target == nil || target > maxPointer || len(r.b)+pointerSize+len(rec.target) > r.maxSize {
 			break
 		}
-		r.add(additional, target, rec.target)
-		target += pointer + len(rec.body)
+		r.add(additionalSection, target, rec.target)
+		target += pointerSize + len(rec.body)
 	}
 }
 
 // minimalAnyRecord is the response to ANY queries that RFC 8482 recommends.
-var minimal = packed(&dns.HINFO{Hdr: header(dns.TypeHINFO), Cpu: "RFC8482"})
+var minimalAnyRecord = packRecord(&dns.HINFO{Hdr: header(dns.TypeHINFO), Cpu: "RFC8482"})
 
 // addOPT adds the EDNS OPT record, for which room is always reserved.
 func (r *reply) addOPT(rcode int, dnssec bool) {
@@ -201,5 +201,5 @@ func (r *reply) addOPT(rcode int, dnssec bool) {
 	if dnssec {
 		r.b[len(r.b)-4] = 0x80
 	}
-	r.count(additional)
+	r.incrementCount(additionalSection)
 }

@@ -64,7 +64,7 @@ func question(name string, kind uint16) *dns.Msg {
 }
 
 // ask returns the answer to q, which must be one that the library can read.
-func ask(t *testing.T, z *zone, q *dns.Msg, by asker) *dns.Msg {
+func ask(t *testing.T, z *zone, q *dns.Msg, by requester) *dns.Msg {
 	t.Helper()
 	msg, err := q.Pack()
 	if err != nil {
@@ -125,7 +125,7 @@ func TestAnswers(t *testing.T) {
 		{"rollcall.internal.", dns.TypeSOA, dns.RcodeSuccess, []string{"rollcall.internal. hostmaster.rollcall.internal. 1 60 60 60 1"}},
 	} {
 		t.Run(fmt.Sprintf("%s %s", dns.TypeToString[tt.kind], tt.name), func(t *testing.T) {
-			a := ask(t, z, question(tt.name, tt.kind), asker{})
+			a := ask(t, z, question(tt.name, tt.kind), requester{})
 			slices.Sort(tt.want)
 			if got := records(a.Answer); a.Rcode != tt.rcode || !a.Authoritative || a.Truncated || !slices.Equal(got, tt.want) {
 				t.Errorf("got %v", a)
@@ -145,7 +145,7 @@ func TestAnswers(t *testing.T) {
 }
 
 func TestAddressesOfTargetsComeWithServiceRecords(t *testing.T) {
-	a := ask(t, someZone(t), question("_payments._tcp.rollcall.internal.", dns.TypeSRV), asker{})
+	a := ask(t, someZone(t), question("_payments._tcp.rollcall.internal.", dns.TypeSRV), requester{})
 	if want := []string{"10.0.0.1", "10.0.0.1", "10.0.0.2", "2001:db8::1"}; !slices.Equal(records(a.Extra), want) {
 		t.Fatalf("got %v, want %v", a.Extra, want)
 	}
@@ -173,12 +173,12 @@ func TestOtherQueriesAreRefused(t *testing.T) {
 		{question("rollcall.internal.", dns.TypeAXFR), dns.RcodeRefused},
 		{chaos, dns.RcodeRefused},
 	} {
-		if a := ask(t, someZone(t), tt.q, asker{}); a.Rcode != tt.rcode || len(a.Answer)+len(a.Ns) > 0 {
+		if a := ask(t, someZone(t), tt.q, requester{}); a.Rcode != tt.rcode || len(a.Answer)+len(a.Ns) > 0 {
 			t.Errorf("%v was answered with %v", tt.q, a)
 		}
 	}
 	msg, _ := update.Pack()
-	if a := new(dns.Msg); a.Unpack(someZone(t).answer(nil, msg, asker{})) != nil || a.Rcode != dns.RcodeNotImplemented {
+	if a := new(dns.Msg); a.Unpack(someZone(t).answer(nil, msg, requester{})) != nil || a.Rcode != dns.RcodeNotImplemented {
 		t.Errorf("an update was answered with %v", a)
 	}
 }
@@ -186,7 +186,7 @@ func TestOtherQueriesAreRefused(t *testing.T) {
 func TestNothingIsKnownUntilGossipHasSettled(t *testing.T) {
 	z := zoneOf(t, registrytest.Unsettled(payments()))
 	for _, name := range []string{"payments.rollcall.internal.", "unknown.rollcall.internal.", "rollcall.internal."} {
-		if a := ask(t, z, question(name, dns.TypeA), asker{}); a.Rcode != dns.RcodeServerFailure || len(a.Answer)+len(a.Ns) > 0 {
+		if a := ask(t, z, question(name, dns.TypeA), requester{}); a.Rcode != dns.RcodeServerFailure || len(a.Answer)+len(a.Ns) > 0 {
 			t.Errorf("%s was answered with %v", name, a)
 		}
 	}
@@ -196,7 +196,7 @@ func TestNothingIsKnownUntilGossipHasSettled(t *testing.T) {
 func TestAddressesRotate(t *testing.T) {
 	z, seen := zoneOf(t, registrytest.Settled(crowd(20))), make(map[string]int)
 	for turn := range 20 {
-		a := ask(t, z, question("crowd.rollcall.internal.", dns.TypeA), asker{turn: turn})
+		a := ask(t, z, question("crowd.rollcall.internal.", dns.TypeA), requester{rotation: turn})
 		if len(a.Answer) != 20 || a.Truncated {
 			t.Fatalf("%d addresses, truncated %t", len(a.Answer), a.Truncated)
 		}
@@ -222,8 +222,8 @@ func TestAnswersFitTheirTransport(t *testing.T) {
 			q.SetEdns0(tt.edns, true)
 		}
 		msg, _ := q.Pack()
-		size := len(z.answer(nil, msg, asker{tcp: tt.tcp, turn: 7}))
-		a := ask(t, z, q, asker{tcp: tt.tcp, turn: 7})
+		size := len(z.answer(nil, msg, requester{tcp: tt.tcp, rotation: 7}))
+		a := ask(t, z, q, requester{tcp: tt.tcp, rotation: 7})
 		if size > tt.most || size < tt.most*4/5 || a.Truncated != tt.short || len(a.Extra) == 0 {
 			t.Errorf("%+v: %d bytes, truncated %t", tt, size, a.Truncated)
 		}
@@ -236,7 +236,7 @@ func TestAnswersFitTheirTransport(t *testing.T) {
 func TestUnknownVersionOfEDNS(t *testing.T) {
 	q := question("payments.rollcall.internal.", dns.TypeA)
 	q.SetEdns0(1232, false).IsEdns0().SetVersion(1)
-	if a := ask(t, someZone(t), q, asker{}); a.Rcode != dns.RcodeBadVers || len(a.Answer) > 0 {
+	if a := ask(t, someZone(t), q, requester{}); a.Rcode != dns.RcodeBadVers || len(a.Answer) > 0 {
 		t.Errorf("got %v", a)
 	}
 }

@@ -20,7 +20,7 @@ func FuzzAnswer(f *testing.F) {
 	}
 	z := someZone(f)
 	f.Fuzz(func(t *testing.T, msg []byte, tcp bool, turn int) {
-		answer := z.answer(nil, msg, asker{tcp: tcp, turn: turn & 0x7fffffff, place: uint64(turn)})
+		answer := z.answer(nil, msg, requester{tcp: tcp, rotation: turn & 0x7fffffff, position: uint64(turn)})
 		if answer == nil {
 			return
 		}
@@ -34,7 +34,7 @@ func FuzzAnswer(f *testing.F) {
 		if len(got.Question) > 0 && (asked.Unpack(msg) == nil && got.Question[0] != asked.Question[0]) {
 			t.Errorf("the question %v became %v", asked.Question, got.Question)
 		}
-		if s := short(nil, msg); len(s) == 0 || len(s) > len(msg) {
+		if s := truncatedAnswer(nil, msg); len(s) == 0 || len(s) > len(msg) {
 			t.Errorf("a short answer has %d bytes, the query %d", len(s), len(msg))
 		}
 	})
@@ -54,7 +54,7 @@ func FuzzServiceName(f *testing.F) {
 			return
 		}
 		for kind, asked := range map[uint16]string{dns.TypeA: name, dns.TypeSRV: "_" + name + "._tcp"} {
-			if a := ask(t, z, question(asked+".rollcall.internal.", kind), asker{}); len(a.Answer) != 1 {
+			if a := ask(t, z, question(asked+".rollcall.internal.", kind), requester{}); len(a.Answer) != 1 {
 				t.Errorf("%q is answered with %v", asked, a)
 			}
 		}

@@ -38,31 +38,31 @@ func TestServiceKeepsItsNameWhenAnotherDiffersInCase(t *testing.T) {
 		name   string
 		owners map[string]string // from before a restart
 		steps  [][]registry.Service
-		want   []string // the service that has the name, after each step
-		taken  []Taken  // at the end
+		want   []string   // the service that has the name, after each step
+		taken  []Conflict // at the end
 	}{
 		{"one in upper case appears and leaves", nil, [][]registry.Service{{lower}, {upper, lower}, {retired("Web"), lower}, {lower}}, []string{"web", "web", "web", "web"}, nil},
-		{"one in lower case appears", nil, [][]registry.Service{{upper}, {upper, three}}, []string{"Web", "Web"}, []Taken{{"web", "Web"}}},
-		{"a file names one", nil, [][]registry.Service{{lower}, {named, lower}}, []string{"web", "web"}, []Taken{{"Web", "web"}}},
-		{"a file names one first", nil, [][]registry.Service{{named}, {named, lower}, {upper, lower}}, []string{"Web", "web", "web"}, []Taken{{"Web", "web"}}},
-		{"the endpoints of the first are dead", nil, [][]registry.Service{{lower}, {upper, crashed}}, []string{"web", "web"}, []Taken{{"Web", "web"}}},
-		{"it is renamed", nil, [][]registry.Service{{lower}, {upper, lower}, {upper, retired("web")}, {upper}, {upper, lower}}, []string{"web", "web", "Web", "Web", "Web"}, []Taken{{"web", "Web"}}},
-		{"it stops and starts again", nil, [][]registry.Service{{lower}, {upper, retired("web")}, {upper, lower}}, []string{"web", "Web", "web"}, []Taken{{"Web", "web"}}},
-		{"the server has restarted", map[string]string{"web": "Web"}, [][]registry.Service{{upper, three}}, []string{"Web"}, []Taken{{"web", "Web"}}},
-		{"the server is new", nil, [][]registry.Service{{upper, three}}, []string{"web"}, []Taken{{"Web", "web"}}},
-		{"the server is new, and they are alike", nil, [][]registry.Service{{upper, lower}}, []string{"web"}, []Taken{{"Web", "web"}}},
+		{"one in lower case appears", nil, [][]registry.Service{{upper}, {upper, three}}, []string{"Web", "Web"}, []Conflict{{"web", "Web"}}},
+		{"a file names one", nil, [][]registry.Service{{lower}, {named, lower}}, []string{"web", "web"}, []Conflict{{"Web", "web"}}},
+		{"a file names one first", nil, [][]registry.Service{{named}, {named, lower}, {upper, lower}}, []string{"Web", "web", "web"}, []Conflict{{"Web", "web"}}},
+		{"the endpoints of the first are dead", nil, [][]registry.Service{{lower}, {upper, crashed}}, []string{"web", "web"}, []Conflict{{"Web", "web"}}},
+		{"it is renamed", nil, [][]registry.Service{{lower}, {upper, lower}, {upper, retired("web")}, {upper}, {upper, lower}}, []string{"web", "web", "Web", "Web", "Web"}, []Conflict{{"web", "Web"}}},
+		{"it stops and starts again", nil, [][]registry.Service{{lower}, {upper, retired("web")}, {upper, lower}}, []string{"web", "Web", "web"}, []Conflict{{"Web", "web"}}},
+		{"the server has restarted", map[string]string{"web": "Web"}, [][]registry.Service{{upper, three}}, []string{"Web"}, []Conflict{{"web", "Web"}}},
+		{"the server is new", nil, [][]registry.Service{{upper, three}}, []string{"web"}, []Conflict{{"Web", "web"}}},
+		{"the server is new, and they are alike", nil, [][]registry.Service{{upper, lower}}, []string{"web"}, []Conflict{{"Web", "web"}}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			d, _ := newDomain("rollcall.internal", "")
 			z := &zone{owners: tt.owners}
 			for i, step := range tt.steps {
 				z = d.newZone(registrytest.Settled(step...), z)
-				if got := z.services["web"].of.Name; got != tt.want[i] {
+				if got := z.services["web"].source.Name; got != tt.want[i] {
 					t.Errorf("after step %d %s has the name, want %s", i, got, tt.want[i])
 				}
 			}
-			if !slices.Equal(z.Taken, tt.taken) {
-				t.Errorf("without a name are %v, want %v", z.Taken, tt.taken)
+			if !slices.Equal(z.Conflicts, tt.taken) {
+				t.Errorf("without a name are %v, want %v", z.Conflicts, tt.taken)
 			}
 		})
 	}
@@ -74,7 +74,7 @@ func TestNameStaysWithItsOwnerWhileTheServerStarts(t *testing.T) {
 	upper, lower := serviceOf("Web", "10.0.0.1:80", "10.0.0.3:80"), serviceOf("web", "10.0.0.2:80")
 	z := d.newZone(registrytest.Unsettled(upper), &zone{owners: map[string]string{"web": "web"}})
 	z = d.newZone(registrytest.Settled(upper, lower), z)
-	if a := ask(t, z, question("web.rollcall.internal.", dns.TypeA), asker{}); !slices.Equal(records(a.Answer), []string{"10.0.0.2"}) {
+	if a := ask(t, z, question("web.rollcall.internal.", dns.TypeA), requester{}); !slices.Equal(records(a.Answer), []string{"10.0.0.2"}) {
 		t.Errorf("got %v", a)
 	}
 }
@@ -84,7 +84,7 @@ func TestOwnersOfNamesAreStoredWhenTheyChange(t *testing.T) {
 	var stored []string
 	s.Store = func(owners map[string]string) { stored = append(stored, fmt.Sprint(owners)) }
 	for _, list := range [][]registry.Service{{serviceOf("web", "10.0.0.1:80")}, {serviceOf("web", "10.0.0.2:80")}, {serviceOf("Api", "10.0.0.1:80"), serviceOf("web", "10.0.0.2:80")}} {
-		s.follow(registrytest.Settled(list...))
+		s.rebuildZone(registrytest.Settled(list...))
 	}
 	if want := []string{"map[web:web]", "map[api:Api web:web]"}; !slices.Equal(stored, want) {
 		t.Errorf("stored were %q, want %q", stored, want)

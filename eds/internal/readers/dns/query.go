@@ -7,39 +7,39 @@ import (
 )
 
 const (
-	headerSize  = 12
-	questionEnd = 4  // The type and class that follow a question's name, in bytes.
-	optSize     = 11 // The size of an OPT record without options.
-	maxName     = 255
+	headerSize       = 12
+	questionTailSize = 4  // The type and class that follow a question's name, in bytes.
+	optSize          = 11 // The size of an OPT record without options.
+	maxNameLen       = 255
 )
 
 // Flags in the third and fourth bytes of the header.
 const (
-	isAnswer      = 0x80
-	opcode        = 0x78
-	authoritative = 0x04
-	truncated     = 0x02
-	recursion     = 0x01 // RD
-	checking      = 0x10 // CD
+	responseBit         = 0x80
+	opcodeMask          = 0x78
+	authoritativeBit    = 0x04
+	truncatedBit        = 0x02
+	recursionDesiredBit = 0x01 // RD
+	checkingDisabledBit = 0x10 // CD
 )
 
 // query is a parsed DNS query.
 type query struct {
-	end         int // The offset at which the question ends, or headerSize if it is malformed.
-	name        [maxName]byte
-	length      int // The length of name, which is in wire format and lower case.
-	kind, class uint16
+	end           int // The offset at which the question ends, or headerSize if it is malformed.
+	name          [maxNameLen]byte
+	nameLen       int // The length of name, which is in wire format and lower case.
+	qtype, qclass uint16
 
 	edns    bool
 	version byte
-	size    int  // The largest UDP response that the client accepts.
+	udpSize int  // The largest UDP response that the client accepts.
 	dnssec  bool // Whether the client set the DNSSEC OK bit.
 }
 
 // parse parses a message of at least headerSize bytes, and returns the response code.
-func (q *query) read(msg []byte) (rcode int) {
-	q.end, q.size = headerSize, dns.MinMsgSize
-	if msg[2]&opcode != 0 {
+func (q *query) parse(msg []byte) (rcode int) {
+	q.end, q.udpSize = headerSize, dns.MinMsgSize
+	if msg[2]&opcodeMask != 0 {
 		return dns.RcodeNotImplemented
 	}
 	// A query has one question and no answer or authority records.
@@ -47,7 +47,7 @@ func (q *query) read(msg []byte) (rcode int) {
 		return dns.RcodeFormatError
 	}
 	end := endOfName(msg)
-	if end == 0 || end+questionEnd > len(msg) {
+	if end == 0 || end+questionTailSize > len(msg) {
 		return dns.RcodeFormatError
 	}
 	for i, c := range msg[headerSize:end] { // Label lengths are below 'A', so they are unaffected.
@@ -56,9 +56,9 @@ func (q *query) read(msg []byte) (rcode int) {
 		}
 		q.name[i] = c
 	}
-	q.length = end - headerSize
-	q.kind, q.class = binary.BigEndian.Uint16(msg[end:]), binary.BigEndian.Uint16(msg[end+2:])
-	q.end = end + questionEnd
+	q.nameLen = end - headerSize
+	q.qtype, q.qclass = binary.BigEndian.Uint16(msg[end:]), binary.BigEndian.Uint16(msg[end+2:])
+	q.end = end + questionTailSize
 	q.readOPT(msg[q.end:])
 	if q.version != 0 {
 		return dns.RcodeBadVers
@@ -69,7 +69,7 @@ func (q *query) read(msg []byte) (rcode int) {
 // endOfName returns the offset at which the question's name ends, or 0 if the name is invalid. A compression pointer is
 // invalid here, because there is no earlier name to point to.
 func endOfName(msg []byte) int {
-	for at := headerSize; at < len(msg) && at < headerSize+maxName; at += 1 + int(msg[at]) {
+	for at := headerSize; at < len(msg) && at < headerSize+maxNameLen; at += 1 + int(msg[at]) {
 		switch {
 		case msg[at] == 0:
 			return at + 1
@@ -85,13 +85,13 @@ func (q *query) readOPT(b []byte) {
 	if len(b) < optSize || b[0] != 0 || binary.BigEndian.Uint16(b[1:]) != dns.TypeOPT {
 		return
 	}
-	q.edns, q.size, q.version, q.dnssec = true, int(binary.BigEndian.Uint16(b[3:])), b[6], b[7]&0x80 != 0
+	q.edns, q.udpSize, q.version, q.dnssec = true, int(binary.BigEndian.Uint16(b[3:])), b[6], b[7]&0x80 != 0
 }
 
 // labelsBelow returns up to three leading labels of the query's name, and the total number of labels before origin. The
 // number is -1 if the name is not within origin.
-func (q *query) within(origin []byte) (labels [3][]byte, n int) {
-	name := q.name[:q.length]
+func (q *query) labelsBelow(origin []byte) (labels [3][]byte, n int) {
+	name := q.name[:q.nameLen]
 	for ; len(name) > len(origin); n++ {
 		length := int(name[0])
 		if n < len(labels) {

@@ -61,18 +61,18 @@ type Options struct {
 // Server answers DNS queries. Update and Run must each be called from only one goroutine.
 type Server struct {
 	Options
-	again  *slog.Logger // For errors that a loop may hit on every iteration.
-	domain domain
-	latest latest.Value[*registry.Snapshot]
-	zone   atomic.Pointer[zone]
-	rates  *ratelimit.Table // Keyed by network.
+	throttledLog *slog.Logger // For errors that a loop may hit on every iteration.
+	domain       domain
+	latest       latest.Value[*registry.Snapshot]
+	zone         atomic.Pointer[zone]
+	udpLimits    *ratelimit.Table // Keyed by network.
 
-	overTCP *ratelimit.Table // Keyed by address.
-	retries retries
+	tcpLimits  *ratelimit.Table // Keyed by address.
+	tcpRetries tcpRetryTracker
 }
 
 // maxRebuildDelay is the longest pause between two rebuilds of the zone. It is shorter than the TTL of the records.
-const longest = 500 * time.Millisecond
+const maxRebuildDelay = 500 * time.Millisecond
 
 // CheckDomain returns an error if text cannot be used as the domain.
 func CheckDomain(text string) error {
@@ -87,8 +87,8 @@ func New(opts Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Options: opts, again: logthrottle.Logger(opts.Logger), domain: d, latest: latest.New[*registry.Snapshot](),
-		rates: ratelimit.New(opts.Rate, opts.Rate), overTCP: ratelimit.New(opts.Rate, opts.Rate), retries: retries{told: make(map[netip.Addr]time.Time)},
+		Options: opts, throttledLog: logthrottle.Logger(opts.Logger), domain: d, latest: latest.New[*registry.Snapshot](),
+		udpLimits: ratelimit.New(opts.Rate, opts.Rate), tcpLimits: ratelimit.New(opts.Rate, opts.Rate), tcpRetries: tcpRetryTracker{truncatedAt: make(map[netip.Addr]time.Time)},
 	}
 	s.zone.Store(&zone{domain: d, owners: opts.Owners})
 	return s, nil
@@ -114,10 +114,10 @@ func (s *Server) Run(ctx context.Context) {
 			return
 		case snap := <-s.latest:
 			began := time.Now()
-			s.follow(snap)
+			s.rebuildZone(snap)
 			select { // Pause, so that frequent changes use at most 10% of a CPU.
 			case <-ctx.Done():
-			case <-time.After(min(9*time.Since(began), longest)):
+			case <-time.After(min(9*time.Since(began), maxRebuildDelay)):
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func (s *Server) Gaps() Gaps {
 	return s.zone.Load().Gaps
 }
 
-func (s *Server) follow(snap *registry.Snapshot) {
+func (s *Server) rebuildZone(snap *registry.Snapshot) {
 	last := s.zone.Load()
 	next := s.domain.newZone(snap, last)
 	s.zone.Store(next)
@@ -139,19 +139,19 @@ func (s *Server) follow(snap *registry.Snapshot) {
 		s.Store(next.owners)
 	}
 	for _, name := range next.Unnamed {
-		if _, told := slices.BinarySearch(last.Unnamed, name); !told {
+		if _, logged := slices.BinarySearch(last.Unnamed, name); !logged {
 			s.Logger.Warn("service has no name in DNS: want up to 62 letters, digits, hyphens and underscores", "service", name)
 		}
 	}
-	for _, t := range next.Taken {
-		if !slices.Contains(last.Taken, t) {
-			s.Logger.Warn("service is not in DNS, since the name of another one differs in upper and lower case alone: rename one of them", "service", t.Service, "other", t.By)
+	for _, t := range next.Conflicts {
+		if !slices.Contains(last.Conflicts, t) {
+			s.Logger.Warn("service is not in DNS, since the name of another one differs in upper and lower case alone: rename one of them", "service", t.Service, "other", t.Owner)
 		}
 	}
 }
 
 // isAllowed reports whether client may send queries. Loopback clients always may.
-func (s *Server) allowed(client netip.Addr) bool {
+func (s *Server) isAllowed(client netip.Addr) bool {
 	if len(s.Allow) == 0 || client.IsLoopback() || slices.ContainsFunc(s.Allow, func(p netip.Prefix) bool { return p.Contains(client) }) {
 		return true
 	}
@@ -164,17 +164,17 @@ func (s *Server) allowed(client netip.Addr) bool {
 // which make a real resolver retry over TCP.
 func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []byte {
 	client = client.Unmap()
-	if !s.allowed(client) {
+	if !s.isAllowed(client) {
 		return nil
 	}
-	ok, _ := s.rates.Allow(network(client), now)
+	ok, _ := s.udpLimits.Allow(rateLimitKey(client), now)
 	if !ok {
 		s.Refused(RefusedRate)
-		return short(b, msg)
+		return truncatedAnswer(b, msg)
 	}
 	b = s.answer(b, msg, client, false)
-	if b != nil && b[2]&truncated != 0 && !s.retries.tell(client, now) {
-		b[2] &^= truncated
+	if b != nil && b[2]&truncatedBit != 0 && !s.tcpRetries.shouldSetTruncated(client, now) {
+		b[2] &^= truncatedBit
 	}
 	return b
 }
@@ -182,11 +182,11 @@ func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []by
 // answer responds to one query from the current zone, and recovers from panics.
 func (s *Server) answer(b, msg []byte, client netip.Addr, tcp bool) (answer []byte) {
 	defer s.Panics.Catch(panics.DNS, func(any) { answer = nil })
-	return s.zone.Load().answer(b, msg, asker{tcp: tcp, place: scatter(client), turn: int(rand.Int32())})
+	return s.zone.Load().answer(b, msg, requester{tcp: tcp, position: hashAddr(client), rotation: int(rand.Int32())})
 }
 
 // rateLimitKey returns the network that shares a rate limit: a /24 for IPv4 and a /56 for IPv6.
-func network(client netip.Addr) netip.Addr {
+func rateLimitKey(client netip.Addr) netip.Addr {
 	bits := 24
 	if client.Is6() {
 		bits = 56

@@ -27,7 +27,7 @@ func newServer(t *testing.T, opts Options) (s *Server, refused map[string]int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.follow(registrytest.Settled(payments(), crowd(100)))
+	s.rebuildZone(registrytest.Settled(payments(), crowd(100)))
 	return s, refused
 }
 
@@ -97,7 +97,7 @@ func TestConnectionAnswersOneQueryAfterTheOtherUntilOneIsTooLong(t *testing.T) {
 			t.Fatalf("got %v, %v", a, err)
 		}
 	}
-	if _, err := conn.Write(make([]byte, maxQuery+1)); err != nil {
+	if _, err := conn.Write(make([]byte, maxQuerySize+1)); err != nil {
 		t.Fatal(err)
 	}
 	if n, err := tcp.Read(make([]byte, 1)); err == nil {
@@ -110,7 +110,7 @@ func TestClientThatAsksTooOftenOverTCPWaits(t *testing.T) {
 		s, refused := newServer(t, Options{Rate: 10})
 		here, there := net.Pipe()
 		done, conn := make(chan struct{}), dns.Conn{Conn: there}
-		go func() { defer close(done); s.converse(t.Context(), here, netip.MustParseAddr("10.0.0.1")) }()
+		go func() { defer close(done); s.serveConn(t.Context(), here, netip.MustParseAddr("10.0.0.1")) }()
 		began := time.Now()
 		for range 50 {
 			if err := conn.WriteMsg(question("payments.rollcall.internal.", dns.TypeA)); err != nil {
@@ -176,7 +176,7 @@ func TestServicesWithoutANameAreLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	s.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	for range 3 {
-		s.follow(registrytest.Settled(serviceOf("a.b", "10.0.0.1:80"), serviceOf("web", "10.0.0.1:80")))
+		s.rebuildZone(registrytest.Settled(serviceOf("a.b", "10.0.0.1:80"), serviceOf("web", "10.0.0.1:80")))
 	}
 	if n := bytes.Count(log.Bytes(), []byte("service=a.b")); n != 1 || bytes.Contains(log.Bytes(), []byte("service=web")) {
 		t.Errorf("logged %d times: %s", n, log.String())

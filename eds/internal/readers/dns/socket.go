@@ -12,12 +12,12 @@ const controlSize = 128
 
 // socket reads and writes several datagrams per system call.
 type socket struct {
-	batches
+	batchConn
 	// Extracts a datagram's destination address. Nil if the socket is bound to one address.
-	from func(control []byte) net.IP
+	destination func(control []byte) net.IP
 }
 
-type batches interface {
+type batchConn interface {
 	ReadBatch(ms []ipv4.Message, flags int) (int, error)
 	WriteBatch(ms []ipv4.Message, flags int) (int, error)
 }
@@ -29,7 +29,7 @@ func newSocket(conn *net.UDPConn) (socket, error) {
 	if bound.To4() != nil {
 		c := ipv4.NewPacketConn(conn)
 		if !bound.IsUnspecified() {
-			return socket{batches: c}, nil
+			return socket{batchConn: c}, nil
 		}
 		return socket{c, func(control []byte) net.IP {
 			var cm ipv4.ControlMessage
@@ -39,7 +39,7 @@ func newSocket(conn *net.UDPConn) (socket, error) {
 	}
 	c := ipv6.NewPacketConn(conn)
 	if !bound.IsUnspecified() {
-		return socket{batches: c}, nil
+		return socket{batchConn: c}, nil
 	}
 	return socket{c, func(control []byte) net.IP {
 		var cm ipv6.ControlMessage
@@ -50,11 +50,11 @@ func newSocket(conn *net.UDPConn) (socket, error) {
 
 // replyControlMessage returns the control message that sets a response's source address, given the control message of
 // the query.
-func (s socket) source(control []byte) []byte {
-	if s.from == nil {
+func (s socket) replyControlMessage(control []byte) []byte {
+	if s.destination == nil {
 		return nil
 	}
-	ip := s.from(control)
+	ip := s.destination(control)
 	if ip.To4() != nil {
 		return (&ipv4.ControlMessage{Src: ip}).Marshal()
 	}

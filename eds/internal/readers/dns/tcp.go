@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	maxConnections = 1000
-	maxQuery       = 4096
-	idle           = 10 * time.Second // Limits waiting for the next query and writing its response.
-	turn           = 100 * time.Millisecond
+	maxConnections        = 1000
+	maxQuerySize          = 4096
+	tcpIdleTimeout        = 10 * time.Second // Limits waiting for the next query and writing its response.
+	rateLimitPollInterval = 100 * time.Millisecond
 )
 
 // ServeTCP serves lis until ctx is done, and then closes it. Connections beyond maxConnections wait to be accepted.
@@ -34,38 +34,38 @@ func (s *Server) ServeTCP(ctx context.Context, lis net.Listener) {
 			return
 		}
 		if err != nil {
-			s.pause(ctx, err)
+			s.backOffAfterError(ctx, err)
 			continue
 		}
 		clients.Go(func() {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			if from, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil && s.allowed(from.Addr().Unmap()) {
-				s.converse(ctx, conn, from.Addr().Unmap())
+			if from, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil && s.isAllowed(from.Addr().Unmap()) {
+				s.serveConn(ctx, conn, from.Addr().Unmap())
 			}
 		})
 	}
 }
 
 // serveConn answers the queries on a connection in order, until it closes.
-func (s *Server) converse(ctx context.Context, conn net.Conn, client netip.Addr) {
-	in := make([]byte, maxQuery)
+func (s *Server) serveConn(ctx context.Context, conn net.Conn, client netip.Addr) {
+	in := make([]byte, maxQuerySize)
 	for {
-		_ = conn.SetDeadline(time.Now().Add(idle))
+		_ = conn.SetDeadline(time.Now().Add(tcpIdleTimeout))
 		if _, err := io.ReadFull(conn, in[:2]); err != nil {
 			return
 		}
 		size := int(binary.BigEndian.Uint16(in))
-		if size > maxQuery {
+		if size > maxQuerySize {
 			return
 		}
 		if _, err := io.ReadFull(conn, in[:size]); err != nil {
 			return
 		}
-		if !s.awaitTurn(ctx, fleet.Party(client)) {
+		if !s.waitForRateLimit(ctx, fleet.Party(client)) {
 			return
 		}
-		s.retries.came(client)
+		s.tcpRetries.recordTCPQuery(client)
 		// Allocate per query, so that an idle connection does not retain up to 64 KiB.
 		answer := s.answer(nil, in[:size], client, true)
 		if answer == nil {
@@ -81,9 +81,9 @@ func (s *Server) converse(ctx context.Context, conn net.Conn, client netip.Addr)
 
 // waitForRateLimit blocks until client is within its rate limit. It returns false if ctx is done first. TCP has its own
 // limit, so spoofed UDP queries cannot use it up.
-func (s *Server) awaitTurn(ctx context.Context, client netip.Addr) bool {
+func (s *Server) waitForRateLimit(ctx context.Context, client netip.Addr) bool {
 	for refused := false; ; refused = true {
-		if ok, _ := s.overTCP.Allow(client, time.Now()); ok {
+		if ok, _ := s.tcpLimits.Allow(client, time.Now()); ok {
 			return true
 		}
 		if !refused {
@@ -92,14 +92,14 @@ func (s *Server) awaitTurn(ctx context.Context, client netip.Addr) bool {
 		select {
 		case <-ctx.Done():
 			return false
-		case <-time.After(turn):
+		case <-time.After(rateLimitPollInterval):
 		}
 	}
 }
 
 // backOffAfterError logs a socket error and waits for a second, so that a persistent error does not cause a busy loop.
-func (s *Server) pause(ctx context.Context, err error) {
-	s.again.Warn("receiving DNS queries failed; trying again in a second", "err", err)
+func (s *Server) backOffAfterError(ctx context.Context, err error) {
+	s.throttledLog.Warn("receiving DNS queries failed; trying again in a second", "err", err)
 	select {
 	case <-ctx.Done():
 	case <-time.After(time.Second):

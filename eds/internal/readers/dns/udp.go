@@ -12,7 +12,7 @@ import (
 )
 
 // batchSize is how many queries are read, or responses written, per system call.
-const batch = 32
+const batchSize = 32
 
 // maxReaders limits the goroutines that share the socket. One reads while the others respond.
 const maxReaders = 4
@@ -33,14 +33,14 @@ func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
 
 // readUDP answers queries until conn is closed.
 func (s *Server) readUDP(ctx context.Context, conn socket) {
-	in, out := messages(), messages()
+	in, out := newBatch(), newBatch()
 	for {
 		n, err := conn.ReadBatch(in, 0)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
-			s.pause(ctx, err)
+			s.backOffAfterError(ctx, err)
 			continue
 		}
 		now, answers := time.Now(), 0
@@ -51,7 +51,7 @@ func (s *Server) readUDP(ctx context.Context, conn socket) {
 			}
 			to := &out[answers]
 			if b := s.answerUDP(to.Buffers[0], m.Buffers[0][:m.N], from.AddrPort().Addr(), now); b != nil {
-				to.Buffers[0], to.Addr, to.OOB = b, from, conn.source(m.OOB[:m.NN])
+				to.Buffers[0], to.Addr, to.OOB = b, from, conn.replyControlMessage(m.OOB[:m.NN])
 				answers++
 			}
 		}
@@ -59,8 +59,8 @@ func (s *Server) readUDP(ctx context.Context, conn socket) {
 	}
 }
 
-func messages() []ipv4.Message {
-	list := make([]ipv4.Message, batch)
+func newBatch() []ipv4.Message {
+	list := make([]ipv4.Message, batchSize)
 	for i := range list {
 		list[i].Buffers, list[i].OOB = [][]byte{make([]byte, maxUDP)}, make([]byte, controlSize)
 	}

@@ -30,17 +30,17 @@ type zone struct {
 
 // service contains the records of all DNS names of one service.
 type service struct {
-	of      registry.Service
-	own     name            // payments.rollcall.
-	srv     name            // _payments._tcp.rollcall.
-	targets map[string]name // 0e7a….payments.rollcall., keyed by the first label
-	cut     []Cut
+	source      registry.Service
+	addresses   recordSet            // payments.rollcall.
+	srv         recordSet            // _payments._tcp.rollcall.
+	targets     map[string]recordSet // 0e7a….payments.rollcall., keyed by the first label
+	truncations []Truncation
 }
 
 // recordSet contains the records of one DNS name, by type.
-type name struct {
+type recordSet struct {
 	a, aaaa, srv []record
-	near         int // The number of leading SRV records that have priority.
+	preferred    int // The number of leading SRV records that have priority.
 }
 
 // record is a resource record without its owner name.
@@ -51,9 +51,9 @@ type record struct {
 
 // The offsets of an SRV record's fields within its body.
 const (
-	priorityAt = 10
-	weightAt   = 12
-	targetAt   = 16
+	priorityOffset = 10
+	weightOffset   = 12
+	targetOffset   = 16
 )
 
 // domain is the suffix that all names share, with the availability zone whose endpoints have priority.
@@ -67,16 +67,16 @@ type domain struct {
 func newDomain(text, zone string) (domain, error) {
 	d := domain{name: strings.ToLower(dns.Fqdn(text)), zone: zone}
 	labels := dns.SplitDomainName(d.name)
-	if len(labels) == 0 || len(d.name) > maxDomain {
-		return d, fmt.Errorf("%q is no domain name of 1 to %d bytes: want one such as rollcall.internal", text, maxDomain)
+	if len(labels) == 0 || len(d.name) > maxDomainLen {
+		return d, fmt.Errorf("%q is no domain name of 1 to %d bytes: want one such as rollcall.internal", text, maxDomainLen)
 	}
 	for _, l := range labels {
 		if !isLabel(l) {
 			return d, fmt.Errorf("%q has %q between its dots: want letters, digits and hyphens", text, l)
 		}
 	}
-	d.origin = pack(d.name)
-	d.soa = packed(&dns.SOA{
+	d.origin = packName(d.name)
+	d.soa = packRecord(&dns.SOA{
 		Hdr: header(dns.TypeSOA), Ns: d.name, Mbox: "hostmaster." + d.name,
 		// Minttl limits how long resolvers cache negative responses.
 		Serial: 1, Refresh: 60, Retry: 60, Expire: 60, Minttl: ttl,
@@ -86,10 +86,10 @@ func newDomain(text, zone string) (domain, error) {
 
 // maxDomainLen leaves room for a service label and an endpoint label in a 255-byte name, and for that name and the SOA
 // record in a 512-byte response.
-const maxDomain = 80
+const maxDomainLen = 80
 
 // packName returns a valid name in wire format.
-func pack(name string) []byte {
+func packName(name string) []byte {
 	b := make([]byte, len(name)+1)
 	n, err := dns.PackDomainName(name, b, 0, nil, false)
 	if err != nil {
@@ -101,7 +101,7 @@ func pack(name string) []byte {
 // isLabel reports whether s can be a label of a host name. RFC 952 forbids underscores, but resolvers accept them
 // except at the start.
 func isLabel(s string) bool {
-	if s == "" || len(s) > maxLabel || s[0] == '-' || s[0] == '_' || s[len(s)-1] == '-' {
+	if s == "" || len(s) > maxLabelLen || s[0] == '-' || s[0] == '_' || s[len(s)-1] == '-' {
 		return false
 	}
 	for i := range len(s) {
@@ -113,69 +113,71 @@ func isLabel(s string) bool {
 }
 
 // maxLabelLen is one less than DNS allows, because SRV names add a leading underscore.
-const maxLabel = 62
+const maxLabelLen = 62
 
 // newZone builds the zone for a Snapshot, reusing unchanged services from the last one.
 func (d domain) newZone(snap *registry.Snapshot, last *zone) *zone {
 	z := &zone{settled: snap.Ready(), domain: d, services: make(map[string]*service, len(snap.Services))}
-	has := z.assign(snap, last.owners)
+	byLabel := z.assignLabels(snap, last.owners)
 	for i := range snap.Services {
 		s := &snap.Services[i]
 		label := strings.ToLower(s.Name)
-		if has[label] != s {
+		if byLabel[label] != s {
 			continue
 		}
-		made := last.services[label]
-		if made == nil || made.of.Name != s.Name || !made.of.Same(*s) {
-			made = d.newService(label, *s)
+		built := last.services[label]
+		if built == nil || built.source.Name != s.Name || !built.source.Same(*s) {
+			built = d.newService(label, *s)
 		}
-		z.services[label], z.Cut = made, append(z.Cut, made.cut...)
+		z.services[label], z.Truncations = built, append(z.Truncations, built.truncations...)
 	}
 	return z
 }
 
 func (d domain) newService(label string, s registry.Service) *service {
-	made := &service{of: s, targets: make(map[string]name)}
-	scale := scaleOf(s)
+	built := &service{source: s, targets: make(map[string]recordSet)}
+	scale := weightScale(s)
 	served := s.Served()
 	slices.SortFunc(served, func(a, b *registry.Endpoint) int {
-		return cmp.Or(cmp.Compare(scatter(a.Addr.Addr()), scatter(b.Addr.Addr())), a.Addr.Compare(b.Addr))
+		return cmp.Or(cmp.Compare(hashAddr(a.Addr.Addr()), hashAddr(b.Addr.Addr())), a.Addr.Compare(b.Addr))
 	})
 	var last netip.Addr
 	for _, e := range served {
 		host, ip := labelOf(e), e.Addr.Addr().Unmap()
 		address := newAddress(ip)
 		if ip != last { // Endpoints with the same IP address are adjacent, and records must be unique.
-			made.own.add(address)
+			built.addresses.add(address)
 			last = ip
 		}
-		var target name
+		var target recordSet
 		target.add(address)
-		made.targets[host] = target
+		built.targets[host] = target
 		if d.priority(e) == 0 {
-			made.srv.near++
+			built.srv.preferred++
 		}
-		made.srv.srv = append(made.srv.srv, record{
-			body: packed(&dns.SRV{
+		built.srv.srv = append(built.srv.srv, record{
+			body: packRecord(&dns.SRV{
 				Hdr: header(dns.TypeSRV), Priority: d.priority(e), Weight: uint16(e.Weight * scale), // #nosec G115 -- at most fleet.MaxWeight
 				Port: e.Addr.Port(), Target: host + "." + label + "." + d.name,
 			}),
 			target: address.body,
 		})
 	}
-	slices.SortStableFunc(made.srv.srv, func(a, b record) int { return bytes.Compare(a.body[priorityAt:weightAt], b.body[priorityAt:weightAt]) })
-	made.cut = slices.Concat(d.cut(s.Name, "_"+label+"._tcp.", &made.srv), d.cut(s.Name, label+".", &made.own))
-	return made
+	slices.SortStableFunc(built.srv.srv, func(a, b record) int {
+		return bytes.Compare(a.body[priorityOffset:weightOffset], b.body[priorityOffset:weightOffset])
+	})
+	built.truncations = slices.Concat(d.findTruncations(s.Name, "_"+label+"._tcp.", &built.srv), d.findTruncations(s.Name, label+".", &built.addresses))
+	return built
 }
 
 // findTruncations returns the record types of a name that do not fit even in a TCP response. The name is before
 // followed by the domain.
-func (d domain) cut(service, before string, n *name) (cut []Cut) {
-	room := maxTCP - headerSize - len(before) - len(d.origin) - questionEnd - optSize
+func (d domain) findTruncations(service, before string, n *recordSet) (cut []Truncation) {
+	room := maxTCP - headerSize - len(before) - len(d.origin) - questionTailSize - optSize
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
-		l := n.of(kind)
-		if fit := l.fit(0, room); fit < len(l.records) {
-			cut = append(cut, Cut{Service: service, Type: dns.TypeToString[kind], Fit: fit, All: len(l.records)})
+		l := n.recordsOfType(kind)
+		if fit := l.countFitting(0, room); fit < len(l.records) {
+			cut = append(cut, Truncation{Service: service, Type: dns.TypeToString[kind], Fit: fit, Total: len(l.records)})
 		}
 	}
 	return cut
@@ -183,12 +185,12 @@ func (d domain) cut(service, before string, n *name) (cut []Cut) {
 
 // weightScale returns the factor by which all weights of s are multiplied. HAProxy 2.6 divides SRV weights by 256, so
 // it would treat all small weights as equal.
-func scaleOf(s registry.Service) uint32 {
-	most := uint32(1)
+func weightScale(s registry.Service) uint32 {
+	maxWeight := uint32(1)
 	for e := range s.EachServed() {
-		most = max(most, e.Weight)
+		maxWeight = max(maxWeight, e.Weight)
 	}
-	return fleet.MaxWeight / most
+	return fleet.MaxWeight / maxWeight
 }
 
 // priority returns an endpoint's SRV priority. Lower values are preferred.
@@ -209,13 +211,13 @@ func labelOf(e *registry.Endpoint) string {
 
 func newAddress(addr netip.Addr) record {
 	if addr.Is4() {
-		return record{body: packed(&dns.A{Hdr: header(dns.TypeA), A: addr.AsSlice()})}
+		return record{body: packRecord(&dns.A{Hdr: header(dns.TypeA), A: addr.AsSlice()})}
 	}
-	return record{body: packed(&dns.AAAA{Hdr: header(dns.TypeAAAA), AAAA: addr.AsSlice()})}
+	return record{body: packRecord(&dns.AAAA{Hdr: header(dns.TypeAAAA), AAAA: addr.AsSlice()})}
 }
 
 // add adds an A or AAAA record.
-func (n *name) add(address record) {
+func (n *recordSet) add(address record) {
 	if address.body[1] == byte(dns.TypeA) {
 		n.a = append(n.a, address)
 	} else {
@@ -228,7 +230,7 @@ func header(kind uint16) dns.RR_Header {
 }
 
 // packRecord returns rr in wire format, without its owner name.
-func packed(rr dns.RR) []byte {
+func packRecord(rr dns.RR) []byte {
 	b := make([]byte, dns.Len(rr))
 	n, err := dns.PackRR(rr, b, 0, nil, false)
 	if err != nil {

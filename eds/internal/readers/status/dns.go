@@ -8,11 +8,11 @@ import (
 )
 
 // checkDNSCollisions reports services that are missing from DNS because another service's name differs only in case.
-func (s *statusBuilder) checkDNSCollisions(taken []dns.Taken) {
+func (s *statusBuilder) checkDNSCollisions(taken []dns.Conflict) {
 	for _, t := range taken {
 		s.addProblem(KindDNSNameTaken, client.Finding{
 			Service: t.Service,
-			Text:    fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them", t.Service, t.By),
+			Text:    fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them", t.Service, t.Owner),
 			Command: "rollcall hosts " + shellQuote(t.Service),
 		})
 	}
@@ -27,11 +27,11 @@ func (s *statusBuilder) checkDNSGaps(gaps dns.Gaps) {
 			Text:    name + ": not in DNS because a name must be at most 62 letters, digits, hyphens and underscores",
 		})
 	}
-	for i, c := range gaps.Cut {
+	for i, c := range gaps.Truncations {
 		s.addNote(i+1, KindDNSTruncated, client.Finding{
 			Service: c.Service,
 			Name:    c.Type,
-			Text:    fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset", c.Service, c.Fit, c.All, c.Type),
+			Text:    fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset", c.Service, c.Fit, c.Total, c.Type),
 		})
 	}
 }

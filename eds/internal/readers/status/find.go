@@ -44,7 +44,7 @@ func findAll(in Input) statusBuilder {
 	s.checkSplits(in.Snapshot)
 	s.checkRejectedMembers(in.Now, refusals)
 	s.checkRouteConflicts(in.Snapshot)
-	s.checkDNSCollisions(in.DNS.Taken)
+	s.checkDNSCollisions(in.DNS.Conflicts)
 	s.checkLostEndpoints(in)
 	s.listUnknownServices(in.Snapshot, subscribers, refusals)
 	s.checkClients(in)

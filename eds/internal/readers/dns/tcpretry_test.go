@@ -30,7 +30,7 @@ func TestClientThatDoesNotAskOverTCPGetsAnswersWithoutTheMark(t *testing.T) {
 				t.Errorf("after %d s an answer to a resolver is not truncated", second)
 			}
 		}
-		s.retries.came(resolver)
+		s.tcpRetries.recordTCPQuery(resolver)
 		now = now.Add(time.Second)
 	}
 	if now = now.Add(time.Hour); !truncated(haproxy) {
@@ -39,14 +39,14 @@ func TestClientThatDoesNotAskOverTCPGetsAnswersWithoutTheMark(t *testing.T) {
 }
 
 func TestClientsThatDoNotAskOverTCPAreBounded(t *testing.T) {
-	r, now := retries{told: make(map[netip.Addr]time.Time)}, time.Now()
-	for i := range 2 * maxRetries {
-		if got := r.tell(address(i), now); got != (i < maxRetries) {
+	r, now := tcpRetryTracker{truncatedAt: make(map[netip.Addr]time.Time)}, time.Now()
+	for i := range 2 * maxTrackedClients {
+		if got := r.shouldSetTruncated(address(i), now); got != (i < maxTrackedClients) {
 			t.Fatalf("client %d is told: %t", i, got)
 		}
 	}
-	if !r.tell(address(0), now.Add(time.Hour)) || !r.tell(address(2*maxRetries), now.Add(time.Hour)) || len(r.told) > 2 {
-		t.Errorf("%d clients are known after an hour", len(r.told))
+	if !r.shouldSetTruncated(address(0), now.Add(time.Hour)) || !r.shouldSetTruncated(address(2*maxTrackedClients), now.Add(time.Hour)) || len(r.truncatedAt) > 2 {
+		t.Errorf("%d clients are known after an hour", len(r.truncatedAt))
 	}
 }
 

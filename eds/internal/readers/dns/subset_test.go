@@ -36,12 +36,12 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 			q.SetEdns0(tt.edns, false)
 		}
 		z := zoneOf(t, registrytest.Settled(crowd(tt.endpoints)))
-		a := ask(t, z, q, asker{tcp: tt.tcp, place: 1 << 63, turn: 5})
+		a := ask(t, z, q, requester{tcp: tt.tcp, position: 1 << 63, rotation: 5})
 		if len(slices.Compact(records(a.Answer))) != tt.want || a.Truncated != tt.truncated {
 			t.Errorf("%+v: %d records, truncated %t", tt, len(a.Answer), a.Truncated)
 		}
-		if tt.tcp && tt.want < tt.endpoints && !slices.Contains(z.Cut, Cut{"crowd", dns.TypeToString[tt.kind], tt.want, tt.endpoints}) {
-			t.Errorf("%+v: noted is %v", tt, z.Cut)
+		if tt.tcp && tt.want < tt.endpoints && !slices.Contains(z.Truncations, Truncation{"crowd", dns.TypeToString[tt.kind], tt.want, tt.endpoints}) {
+			t.Errorf("%+v: noted is %v", tt, z.Truncations)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 // sees returns what a client receives over UDP, sorted.
 func sees(t *testing.T, z *zone, name string, kind uint16, client uint64, turn int) []string {
 	t.Helper()
-	return records(ask(t, z, question(name, kind).SetEdns0(1232, false), asker{place: client, turn: turn}).Answer)
+	return records(ask(t, z, question(name, kind).SetEdns0(1232, false), requester{position: client, rotation: turn}).Answer)
 }
 
 func TestClientGetsTheSameAddressesWhileNothingChanges(t *testing.T) {
@@ -65,7 +65,7 @@ func TestClientsShareTheEndpointsThatDoNotFit(t *testing.T) {
 	const endpoints, clients = 200, 2000
 	z, seen := zoneOf(t, registrytest.Settled(crowd(endpoints))), make(map[string]int)
 	for i := range clients { // neighbours, as in one network
-		list := sees(t, z, "crowd.rollcall.internal.", dns.TypeA, scatter(address(i)), 0)
+		list := sees(t, z, "crowd.rollcall.internal.", dns.TypeA, hashAddr(address(i)), 0)
 		for _, a := range list {
 			seen[a]++
 		}
@@ -103,7 +103,7 @@ func TestClientGetsEndpointsWithPriorityFirst(t *testing.T) {
 	}
 	for client := range 10 {
 		q, near := question("_crowd._tcp.rollcall.internal.", dns.TypeSRV).SetEdns0(1232, false), 0
-		for i, rr := range ask(t, zoneOf(t, registrytest.Settled(s)), q, asker{place: uint64(client) << 60}).Answer {
+		for i, rr := range ask(t, zoneOf(t, registrytest.Settled(s)), q, requester{position: uint64(client) << 60}).Answer {
 			if rr.(*dns.SRV).Priority == 0 {
 				near++
 				if i >= 10 {
