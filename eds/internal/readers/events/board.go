@@ -9,12 +9,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// progressKept is for how long progress stays that has come to its end. It is longer than a reader
-// may take for what it was sent before.
+// completedProgressTTL is how long the progress of a completed rollout is kept. It is longer than a reader may take to
+// receive earlier events.
 const progressKept = 15 * time.Second
 
-// board has the latest progress of each service, in the order of its numbers. Readers take from it
-// what is newer than what they have, so one that is slow misses only what has been replaced.
+// progressBoard contains the latest progress event of each service, ordered by sequence number. Readers take the
+// entries that are newer than their last one, so a slow reader only misses progress that has been superseded.
 type board struct {
 	posted []posted
 	last   uint64
@@ -27,7 +27,7 @@ type posted struct {
 	event  Event
 }
 
-// clearBoard reports whether there is a reader. Without one nothing is kept.
+// clearProgressIfUnread discards all progress if there are no readers, and reports whether there are any.
 func (h *Hub) clearBoard() (read bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -37,8 +37,8 @@ func (h *Hub) clearBoard() (read bool) {
 	return len(h.readers) > 0
 }
 
-// post replaces what has changed. It leaves out what all clients had acknowledged by the push began,
-// and services without clients.
+// postProgress replaces the progress entries that have changed. It omits services without clients, and rollouts up to
+// the push number baseline that were already complete.
 func (h *Hub) post(found []ledger.Rollout, began uint64) {
 	now := time.Now()
 	h.mu.Lock()
@@ -65,7 +65,7 @@ func (b *board) put(r ledger.Rollout, began uint64, now time.Time) {
 		b.posted = slices.Delete(b.posted, i, i+1)
 	}
 	data, err := json.Marshal(Progress{r.Service, r.Have, r.Of, append([]string{}, r.Behind...)})
-	if err != nil { // plain values always encode
+	if err != nil { // Plain values always encode.
 		return
 	}
 	b.last++
@@ -76,7 +76,8 @@ func (p posted) same(r ledger.Rollout) bool {
 	return p.Push == r.Push && p.Have == r.Have && p.Of == r.Of && slices.Equal(p.Behind, r.Behind)
 }
 
-// after returns at most so many events that were posted after a number, and the number of the last.
+// after returns up to limit events with sequence numbers after the given one, and the number of the last event
+// returned.
 func (b *board) after(number uint64, most int) ([]Event, uint64) {
 	i := sort.Search(len(b.posted), func(i int) bool { return b.posted[i].number > number })
 	var events []Event

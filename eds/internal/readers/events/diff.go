@@ -13,7 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// fact is an Event without its number.
+// pendingEvent is an Event that has not been encoded or numbered yet.
 type fact struct {
 	kind Kind
 	data any
@@ -47,7 +47,8 @@ func diffEndpoints(service string, was, now []*registry.Endpoint) []fact {
 	return facts
 }
 
-// first returns one endpoint for each address: the one that has it. Others only claim it.
+// addressOwners returns the first endpoint at each address, which is the one that owns it. The others only claim the
+// address.
 func first(endpoints []*registry.Endpoint) []*registry.Endpoint {
 	for i := 1; i < len(endpoints); i++ {
 		if endpoints[i].Addr == endpoints[i-1].Addr {
@@ -82,7 +83,7 @@ func diffGuards(was, now *registry.Service) []fact {
 	return []fact{{KindGuard, g}}
 }
 
-// diffOverrides lists what changed between two lists of overrides in force.
+// diffOverrides lists what changed between two lists of active overrides.
 func diffOverrides(was, now []override.Override, at time.Time) []fact {
 	var facts []fact
 	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) }, func(a, b *override.Override) {
@@ -116,8 +117,8 @@ func diffClients(was, now []ledger.Client) []fact {
 	return facts
 }
 
-// compareClients orders by what stays the same for a client: a stream keeps its port; a
-// client that polls can change it, but always has a node.
+// compareClients orders clients by properties that do not change. A stream keeps its port. A polling client may change
+// its port, but always has a node ID.
 func compareClients(a, b *ledger.Client) int {
 	return cmp.Or(a.Connected.Compare(b.Connected), strings.Compare(a.Transport, b.Transport), strings.Compare(lasting(a), lasting(b)))
 }
@@ -129,7 +130,7 @@ func lasting(c *ledger.Client) string {
 	return c.Peer
 }
 
-// changeOf returns the change from a to b; "" when they are the same.
+// changeOf returns the kind of change from a to b, or "" if there is none.
 func changeOf[T any](a, b *T, same func() bool) Change {
 	switch {
 	case a == nil && b == nil:
@@ -145,7 +146,7 @@ func changeOf[T any](a, b *T, same func() bool) Change {
 	}
 }
 
-// present returns b, or a if b is nil.
+// newerOf returns b, or a if b is nil.
 func present[T any](a, b *T) *T {
 	if b == nil {
 		return a

@@ -1,7 +1,6 @@
-// Package events reports what changes at an EDS server. It compares each state with the one before,
-// keeps the latest changes in a bounded ring, and hands them to readers, each at its own place in
-// the ring. A slow reader delays no other: it is disconnected when it falls behind the ring, and is
-// sent a reset once it is back.
+// Package events produces the EDS server's stream of change events. It compares each state with the previous one and
+// stores the differences in a ring buffer, in which every reader has its own position. A slow reader does not delay the
+// others. If it falls behind the ring, it is disconnected, and receives a reset event when it reconnects.
 package events
 
 import (
@@ -37,27 +36,30 @@ const (
 	Added   Change = "added"
 	Changed Change = "changed"
 	Removed Change = "removed"
-	Expired Change = "expired" // an override that reached its end
+	Expired Change = "expired" // An override reached its expiry time.
 )
 
 // Event is one change.
 type Event struct {
-	ID   string // contains its number in the order of this server's events; "" for progress, which a reader receives again
+	// Contains the event's sequence number on this server. Empty for progress, which is resent after a reconnect.
+	ID   string
 	Kind Kind
-	Data json.RawMessage // the type named after Kind, which has its fields alone: client.Changed has those of all; an empty object for Reset
+	// The JSON of the type that Kind names, or an empty object for Reset. client.Changed is the union of these types.
+	Data json.RawMessage
 }
 
-// Member is a process in the pool after the change, or before it was removed.
+// Member describes a member of the gossip pool after the change, or before it was removed.
 type Member struct {
-	Change     Change         `json:"change"`
-	ID         uuid.UUID      `json:"id"`
-	Role       fleet.Role     `json:"role,omitempty"`
-	Service    string         `json:"service,omitempty"`
-	Address    netip.AddrPort `json:"address,omitzero"`
-	Liveness   fleet.Liveness `json:"liveness"`
-	Late       bool           `json:"late,omitempty"` // it registers by requests, and has not come in time
-	State      fleet.Health   `json:"state,omitempty"`
-	Quarantine string         `json:"quarantine,omitempty"`
+	Change   Change         `json:"change"`
+	ID       uuid.UUID      `json:"id"`
+	Role     fleet.Role     `json:"role,omitempty"`
+	Service  string         `json:"service,omitempty"`
+	Address  netip.AddrPort `json:"address,omitzero"`
+	Liveness fleet.Liveness `json:"liveness"`
+	// The member registers over HTTP, and has not renewed in time.
+	Late       bool         `json:"late,omitempty"`
+	State      fleet.Health `json:"state,omitempty"`
+	Quarantine string       `json:"quarantine,omitempty"`
 }
 
 // Endpoint is the state of an endpoint after the change, or before it was removed.
@@ -66,15 +68,15 @@ type Endpoint struct {
 	Service   string     `json:"service"`
 	IPAddress netip.Addr `json:"ip_address"`
 	Port      uint16     `json:"port"`
-	ID        uuid.UUID  `json:"id,omitzero"` // of the member; absent for a manual endpoint
+	ID        uuid.UUID  `json:"id,omitzero"` // The member's ID. Absent for a manual endpoint.
 	State     string     `json:"state"`
 	Served    bool       `json:"served"`
 	Held      bool       `json:"held,omitempty"`
 	Weight    uint32     `json:"load_balancing_weight"`
-	Override  string     `json:"override,omitempty"` // id of the override in force
+	Override  string     `json:"override,omitempty"` // The ID of the active override.
 }
 
-// Override is an operator's override.
+// Override describes an operator's override.
 type Override struct {
 	Change  Change         `json:"change"`
 	ID      string         `json:"id"`
@@ -86,7 +88,7 @@ type Override struct {
 
 	override.SettingsJSON
 	Split    *split.Split       `json:"split,omitempty"`
-	Selector override.Selection `json:"selector,omitempty"` // in place of Service and Host
+	Selector override.Selection `json:"selector,omitempty"` // Set instead of Service and Host.
 	Route    string             `json:"route,omitempty"`
 	Services map[string]uint32  `json:"services,omitempty"`
 
@@ -101,11 +103,11 @@ type Client struct {
 	Node      string `json:"node"`
 	Transport string `json:"transport"`
 	Peer      string `json:"peer"`
-	Refused   string `json:"refused,omitempty"` // the client's reason, if it has just rejected a response
+	Refused   string `json:"refused,omitempty"` // The client's reason, if it has just rejected a response.
 }
 
-// Guard keeps a service in service after most of its endpoints stopped answering at once.
-// Without a service, no endpoint answers this server.
+// Guard describes a change of the guard, which keeps endpoints in service when most of them stop responding at once. An
+// empty Service means that this server is isolated and reaches no endpoint at all.
 type Guard struct {
 	Change  Change    `json:"change"`
 	Service string    `json:"service,omitempty"`
@@ -113,10 +115,10 @@ type Guard struct {
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// Progress is how many xDS clients of a service have acknowledged its last change.
+// Progress reports how many of a service's xDS clients have acknowledged its latest change.
 type Progress struct {
 	Service string   `json:"service"`
 	Have    int      `json:"have"`
 	Of      int      `json:"of"`
-	Behind  []string `json:"behind"` // node ids of the others, at most five
+	Behind  []string `json:"behind"` // The node IDs of up to five clients that have not.
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// sameMember ignores when and how the state of a member was learned.
+// sameMember compares two members, ignoring when and how their state was learned.
 func sameMember(a, b *fleet.Member) bool {
 	return a.Equal(b) || memberFact("", a) == memberFact("", b) && a.Endpoint.Equal(&b.Endpoint)
 }
@@ -21,13 +21,13 @@ func memberFact(change Change, m *fleet.Member) Member {
 	}
 }
 
-// sameEndpoint ignores fields that change with time alone.
+// sameEndpoint compares two endpoints, ignoring fields that change merely because time passes.
 func sameEndpoint(a, b *registry.Endpoint) bool {
 	return a.ID == b.ID && a.Source == b.Source && a.State == b.State && a.Served == b.Served && a.Held == b.Held &&
 		idOf(a) == idOf(b) && a.Endpoint.Equal(&b.Endpoint)
 }
 
-// idOf returns the id of the override for an endpoint; "" for none.
+// overrideID returns the ID of an endpoint's override, or "" if it has none.
 func idOf(e *registry.Endpoint) string {
 	if e.Override == nil {
 		return ""

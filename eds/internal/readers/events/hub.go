@@ -20,52 +20,53 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// DefaultMaxReaders limits the readers unless Options set another limit.
+// DefaultMaxReaders is the default limit on concurrent readers.
 const DefaultMaxReaders = 256
 
 // The limits of a Hub.
 const (
-	Kept         = 4096        // events for readers that reconnect or are slow
-	atOnce       = 256         // events that Take returns at most
-	clientsEvery = time.Second // between comparisons of the clients
+	Kept         = 4096        // The number of events kept for slow or reconnecting readers.
+	atOnce       = 256         // The most events that one Take returns.
+	clientsEvery = time.Second // How often the list of xDS clients is compared.
 )
 
-// The errors of Subscribe and Take.
+// The errors that Subscribe and Take return.
 var (
 	ErrFull   = errors.New("too many readers of events")
 	ErrClosed = errors.New("the server is stopping")
 	ErrSlow   = errors.New("the reader was too slow")
 )
 
-// Options are the sources of a Hub.
+// Options provide the data sources of a Hub.
 type Options struct {
-	Overrides func() ([]override.Override, uint64)         // in force, sorted by key, with their revision
-	Clients   func(known uint64) ([]ledger.Client, uint64) // see ledger.Ledger.Connected
+	// Returns the active overrides, sorted by key, and their revision.
+	Overrides func() ([]override.Override, uint64)
+	Clients   func(known uint64) ([]ledger.Client, uint64) // See ledger.Ledger.Connected.
 
 	Rollouts Rollouts
 
-	MaxReaders int // 0 stands for DefaultMaxReaders
+	MaxReaders int // Zero means DefaultMaxReaders.
 }
 
-// Hub keeps the latest events and hands them to readers. Its methods may be called from
-// any goroutine; only Run and Update have one caller at a time.
+// Hub stores recent events and delivers them to readers. It is safe for concurrent use, except that Run and Update must
+// each have one caller at a time.
 type Hub struct {
 	Options
-	epoch  string // part of each id, so that ids of other processes are not accepted
+	epoch  string // A random prefix of each event ID, so that IDs from other processes are not accepted.
 	latest latest.Value[*registry.Snapshot]
-	done   chan struct{} // closed by Close
+	done   chan struct{} // Closed by Close.
 
 	// Owned by Run.
 	snap      *registry.Snapshot
 	overrides []override.Override
 	revision  uint64
 	clients   []ledger.Client
-	connected uint64 // revision of clients
+	connected uint64
 	rollouts  rollouts
 
-	mu      sync.Mutex // guards the fields below
-	ring    []Event    // the latest; event n is at (n-1) % Kept
-	last    uint64     // number of the latest event; the first is 1
+	mu      sync.Mutex // Guards the fields below.
+	ring    []Event    // Event n is at index (n-1) % RingSize.
+	last    uint64     // The sequence number of the latest event. The first is 1.
 	board   board
 	readers map[*Reader]struct{}
 	closed  bool
@@ -79,12 +80,12 @@ func New(opts Options) *Hub {
 	}
 }
 
-// Update passes on a Snapshot, and never blocks.
+// Update passes a new Snapshot to Run. It never blocks.
 func (h *Hub) Update(snap *registry.Snapshot) {
 	h.latest.Put(snap)
 }
 
-// Run compares states until ctx ends.
+// Run generates events until ctx is done.
 func (h *Hub) Run(ctx context.Context) {
 	defer h.Close()
 	tick := time.NewTicker(clientsEvery)
@@ -106,8 +107,8 @@ func (h *Hub) Run(ctx context.Context) {
 	}
 }
 
-// look reports clients that connected, left or rejected a response. After a start these are
-// very many; without a reader they are dropped, so as not to push out other events.
+// pollClients adds events for xDS clients that connected, left or rejected a response. There are very many just after
+// startup. If there is no reader, such a burst is dropped so that it does not evict other events.
 func (h *Hub) look() {
 	list, revision := h.Clients(h.connected)
 	if revision == h.connected {
@@ -139,7 +140,7 @@ func (h *Hub) Readers() int {
 	return len(h.readers)
 }
 
-// add numbers the facts and appends them to the ring.
+// add encodes and numbers the events, and appends them to the ring.
 func (h *Hub) add(facts []fact) {
 	if len(facts) == 0 {
 		return
@@ -147,7 +148,7 @@ func (h *Hub) add(facts []fact) {
 	made := make([]Event, len(facts))
 	for i, f := range facts {
 		data, err := json.Marshal(f.data)
-		if err != nil { // structs of plain values always encode
+		if err != nil { // Structs of plain values always encode.
 			data = []byte("{}")
 		}
 		made[i] = Event{Kind: f.kind, Data: data}
@@ -170,7 +171,7 @@ func (h *Hub) add(facts []fact) {
 
 func (h *Hub) id(n uint64) string { return fmt.Sprintf("%s-%d", h.epoch, n) }
 
-// place returns the number in id, if the event is of this Hub and still in the ring.
+// parseID returns the sequence number in id, if id comes from this Hub and the events after it are still in the ring.
 func (h *Hub) place(id string) (uint64, bool) {
 	epoch, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
@@ -180,9 +181,8 @@ func (h *Hub) place(id string) (uint64, bool) {
 	return n, true
 }
 
-// Subscribe returns a Reader of the events after the one with this id, or of new events if
-// id is "". If that event is no longer known, Reset is the first event. The error is ErrFull
-// or ErrClosed.
+// Subscribe returns a Reader that starts after the event lastID, or with new events if lastID is "". If that event is
+// no longer known, the first event is Reset. The error is ErrFull or ErrClosed.
 func (h *Hub) Subscribe(lastID string) (*Reader, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -207,7 +207,7 @@ func (h *Hub) Subscribe(lastID string) (*Reader, error) {
 	return r, nil
 }
 
-// Close ends all readers; Subscribe fails afterwards.
+// Close stops all readers. Later calls to Subscribe fail.
 func (h *Hub) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -217,22 +217,22 @@ func (h *Hub) Close() {
 	}
 }
 
-// Reader receives events. It is used from one goroutine. It reads from the Hub's ring and has
-// no queue of its own, so a slow Reader delays no other.
+// Reader is one subscriber's position in the Hub's ring. It has no queue of its own, so a slow Reader does not delay
+// others. It is not safe for concurrent use.
 type Reader struct {
 	hub  *Hub
 	more latest.Signal
 
 	// Guarded by hub.mu.
-	next  uint64 // number of the event taken last
-	shown uint64 // number of the progress taken last
+	next  uint64 // The sequence number of the last event taken.
+	shown uint64 // The sequence number of the last progress entry taken.
 	reset bool
 }
 
-// More receives when Take may have events.
+// More returns a channel that receives when Take may have events.
 func (r *Reader) More() <-chan struct{} { return r.more }
 
-// Done is closed when the Hub is closed.
+// Done returns a channel that is closed when the Hub is closed.
 func (r *Reader) Done() <-chan struct{} { return r.hub.done }
 
 // Take returns the next events, at most 256; if there are more, More receives again. It

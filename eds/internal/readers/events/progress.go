@@ -7,28 +7,29 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// The bounds of what is reported of acknowledgements.
+// These limits bound the cost of reporting acknowledgements.
 const (
-	progressEvery = 100 * time.Millisecond // between two events of one service
-	progressMost  = 5 * time.Millisecond   // of work at a time; other services are next
+	progressEvery = 100 * time.Millisecond // The shortest time between two progress events of one service.
+	progressMost  = 5 * time.Millisecond   // The time spent per poll. The remaining services wait for the next one.
 )
 
-// Rollouts says what clients have acknowledged; see ledger.Ledger.
+// Rollouts reports which changes xDS clients have acknowledged. See ledger.Ledger.
 type Rollouts interface {
 	ChangedSince(after uint64) (services []string, last uint64)
 	Rollout(service string) ledger.Rollout
 }
 
-// rollouts is what Hub.Run knows of changes that clients are acknowledging.
+// rolloutTracker is Hub.Run's state about the changes that clients are still acknowledging.
 type rollouts struct {
-	last   uint64   // the last push that changed a service
-	active bool     // there is a reader
-	began  uint64   // last, when the first reader came: what all have acknowledged of that is old
-	open   []string // services to look at: those that changed, and those of which a client is behind
+	last   uint64 // The number of the last push that changed a service.
+	active bool   // Whether there is a reader.
+	// The value of last when the first reader subscribed. Completed rollouts up to it are not reported.
+	began uint64
+	open  []string // The services to check, because they changed or a client is behind.
 }
 
-// follow posts how far clients have come with the last change of each service. Without a reader it
-// only notes which push was the last one.
+// pollProgress posts how many clients have acknowledged the latest change of each service. If there is no reader, it
+// only records the last push.
 func (h *Hub) follow() {
 	if h.Rollouts == nil {
 		return
@@ -41,7 +42,7 @@ func (h *Hub) follow() {
 		return
 	case !p.active:
 		p.active, p.began = true, p.last
-		changed, last = h.Rollouts.ChangedSince(0) // clients may be behind with any of them
+		changed, last = h.Rollouts.ChangedSince(0) // Clients may be behind on any service.
 	}
 	p.last = last
 	slices.Sort(changed)
