@@ -14,57 +14,57 @@ import (
 )
 
 // pendingEvent is an Event that has not been encoded or numbered yet.
-type fact struct {
+type pendingEvent struct {
 	kind Kind
 	data any
 }
 
 // diffSnapshots lists what changed between two Snapshots.
-func diffSnapshots(was, now *registry.Snapshot) []fact {
-	var facts []fact
+func diffSnapshots(was, now *registry.Snapshot) []pendingEvent {
+	var pending []pendingEvent
 	slicediff.Shared(was.Members, now.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
 		if change := changeOf(a, b, func() bool { return sameMember(a, b) }); change != "" {
-			facts = append(facts, fact{KindMember, memberFact(change, present(a, b))})
+			pending = append(pending, pendingEvent{KindMember, memberEvent(change, newerOf(a, b))})
 		}
 	})
 	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
-		facts = append(facts, diffEndpoints(present(a, b).Name, endpointsOf(a), endpointsOf(b))...)
-		facts = append(facts, diffGuards(a, b)...)
+		pending = append(pending, diffEndpoints(newerOf(a, b).Name, endpointsOf(a), endpointsOf(b))...)
+		pending = append(pending, diffGuards(a, b)...)
 	})
 	if was.Isolated != now.Isolated {
-		facts = append(facts, fact{KindGuard, Guard{Change: onOff(now.Isolated)}})
+		pending = append(pending, pendingEvent{KindGuard, Guard{Change: onOff(now.Isolated)}})
 	}
-	return facts
+	return pending
 }
 
-func diffEndpoints(service string, was, now []*registry.Endpoint) []fact {
-	var facts []fact
-	slicediff.Shared(first(was), first(now), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
+func diffEndpoints(service string, was, now []*registry.Endpoint) []pendingEvent {
+	var pending []pendingEvent
+	slicediff.Shared(addressOwners(was), addressOwners(now), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 		if change := changeOf(a, b, func() bool { return sameEndpoint(a, b) }); change != "" {
-			facts = append(facts, fact{KindEndpoint, endpointFact(change, service, present(a, b))})
+			pending = append(pending, pendingEvent{KindEndpoint, endpointEvent(change, service, newerOf(a, b))})
 		}
 	})
-	return facts
+	return pending
 }
 
 // addressOwners returns the first endpoint at each address, which is the one that owns it. The others only claim the
 // address.
-func first(endpoints []*registry.Endpoint) []*registry.Endpoint {
+func addressOwners(endpoints []*registry.Endpoint) []*registry.Endpoint {
 	for i := 1; i < len(endpoints); i++ {
 		if endpoints[i].Addr == endpoints[i-1].Addr {
-			firsts := slices.Clone(endpoints[:i])
+			owners := slices.Clone(endpoints[:i])
 			for _, e := range endpoints[i:] {
-				if e.Addr != firsts[len(firsts)-1].Addr {
-					firsts = append(firsts, e)
+				if e.Addr != owners[len(owners)-1].Addr {
+					owners = append(owners, e)
 				}
 			}
-			return firsts
+			return owners
 		}
 	}
 	return endpoints
 }
 
-func diffGuards(was, now *registry.Service) []fact {
+func diffGuards(was, now *registry.Service) []pendingEvent {
 	var a, b *registry.Guard
 	if was != nil {
 		a = was.Guard
@@ -76,54 +76,54 @@ func diffGuards(was, now *registry.Service) []fact {
 	if change == "" {
 		return nil
 	}
-	g := Guard{Change: change, Service: present(was, now).Name}
+	g := Guard{Change: change, Service: newerOf(was, now).Name}
 	if b != nil {
 		g.Held, g.Until = b.Held, b.Until
 	}
-	return []fact{{KindGuard, g}}
+	return []pendingEvent{{KindGuard, g}}
 }
 
 // diffOverrides lists what changed between two lists of active overrides.
-func diffOverrides(was, now []override.Override, at time.Time) []fact {
-	var facts []fact
+func diffOverrides(was, now []override.Override, at time.Time) []pendingEvent {
+	var pending []pendingEvent
 	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) }, func(a, b *override.Override) {
 		change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
 		if change == Removed && !a.IsActive(at) {
 			change = Expired
 		}
 		if change != "" {
-			facts = append(facts, fact{KindOverride, overrideFact(change, present(a, b))})
+			pending = append(pending, pendingEvent{KindOverride, overrideEvent(change, newerOf(a, b))})
 		}
 	})
-	return facts
+	return pending
 }
 
 // diffClients lists which xDS clients connected, left or rejected a response. Both lists
 // are sorted by compareClients.
-func diffClients(was, now []ledger.Client) []fact {
-	var facts []fact
+func diffClients(was, now []ledger.Client) []pendingEvent {
+	var pending []pendingEvent
 	slicediff.Sorted(was, now, compareClients, func(a, b *ledger.Client) {
 		change := changeOf(a, b, func() bool { return b.NACK == nil || a.NACK != nil && *a.NACK == *b.NACK })
 		if change == "" {
 			return
 		}
-		c := present(a, b)
+		c := newerOf(a, b)
 		f := Client{Change: change, Node: c.Node, Transport: c.Transport, Peer: c.Peer}
 		if b != nil && b.NACK != nil {
 			f.Refused = b.NACK.Detail
 		}
-		facts = append(facts, fact{KindClient, f})
+		pending = append(pending, pendingEvent{KindClient, f})
 	})
-	return facts
+	return pending
 }
 
 // compareClients orders clients by properties that do not change. A stream keeps its port. A polling client may change
 // its port, but always has a node ID.
 func compareClients(a, b *ledger.Client) int {
-	return cmp.Or(a.Connected.Compare(b.Connected), strings.Compare(a.Transport, b.Transport), strings.Compare(lasting(a), lasting(b)))
+	return cmp.Or(a.Connected.Compare(b.Connected), strings.Compare(a.Transport, b.Transport), strings.Compare(stableIdentity(a), stableIdentity(b)))
 }
 
-func lasting(c *ledger.Client) string {
+func stableIdentity(c *ledger.Client) string {
 	if c.Transport == ledger.TransportREST || c.Transport == ledger.TransportRESTv2 {
 		return c.Node
 	}
@@ -147,7 +147,7 @@ func changeOf[T any](a, b *T, same func() bool) Change {
 }
 
 // newerOf returns b, or a if b is nil.
-func present[T any](a, b *T) *T {
+func newerOf[T any](a, b *T) *T {
 	if b == nil {
 		return a
 	}

@@ -36,7 +36,7 @@ func snapshot(endpoints ...*registry.Endpoint) *registry.Snapshot {
 }
 
 // describe returns facts as "kind data".
-func describe(t *testing.T, facts []fact) []string {
+func describe(t *testing.T, facts []pendingEvent) []string {
 	t.Helper()
 	lines := []string{}
 	for _, f := range facts {
@@ -49,7 +49,7 @@ func describe(t *testing.T, facts []fact) []string {
 	return lines
 }
 
-func wantFacts(t *testing.T, facts []fact, want ...string) {
+func wantFacts(t *testing.T, facts []pendingEvent, want ...string) {
 	t.Helper()
 	got := describe(t, facts)
 	ok := len(got) == len(want)
@@ -129,10 +129,10 @@ func newHub(list *[]override.Override) *Hub {
 	})
 }
 
-func many(n int) []fact {
-	facts := make([]fact, n)
+func many(n int) []pendingEvent {
+	facts := make([]pendingEvent, n)
 	for i := range facts {
-		facts[i] = fact{KindMember, i}
+		facts[i] = pendingEvent{KindMember, i}
 	}
 	return facts
 }
@@ -170,7 +170,7 @@ func TestReaderContinuesWhereItWas(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	r.Close()
-	h.add(many(atOnce + 1))
+	h.add(many(maxBatch + 1))
 	if r, err = h.Subscribe(id); err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestReaderContinuesWhereItWas(t *testing.T) {
 	default:
 		t.Error("there is nothing to take")
 	}
-	if got, _ := numbers(t, r); len(got) != atOnce+1 || got[0] != "member0" {
+	if got, _ := numbers(t, r); len(got) != maxBatch+1 || got[0] != "member0" {
 		t.Errorf("after %s there are %d: %v", id, len(got), got)
 	}
 }
@@ -188,7 +188,7 @@ func TestReaderThatCannotContinueGetsAReset(t *testing.T) {
 	h, other := newHub(new([]override.Override)), newHub(new([]override.Override))
 	h.add(many(1))
 	old := h.id(h.last)
-	h.add(many(Kept + 1))
+	h.add(many(RingSize + 1))
 	for name, id := range map[string]string{"too old": old, "of another server": other.id(1), "not one": "x", "of the future": h.id(h.last + 1)} {
 		r, err := h.Subscribe(id)
 		if err != nil {
@@ -209,8 +209,8 @@ func TestOnlyTheSlowReaderIsDisconnected(t *testing.T) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	h.add(many(Kept))
-	if got, _ := numbers(t, quick); len(got) != Kept {
+	h.add(many(RingSize))
+	if got, _ := numbers(t, quick); len(got) != RingSize {
 		t.Errorf("the quick one has %d", len(got))
 	}
 	h.add(many(1))
@@ -286,14 +286,14 @@ func TestHubReportsSnapshotsAndClients(t *testing.T) {
 		h.Update(snapshot(endpoint(1, false)))
 		next()
 		clients.Store(&[]ledger.Client{{Node: "n", Connected: epoch}})
-		time.Sleep(clientsEvery)
+		time.Sleep(clientPollInterval)
 		next("client")
-		time.Sleep(clientsEvery)
+		time.Sleep(clientPollInterval)
 		next() // nothing changed
 		last := h.id(h.last)
 		r.Close()
 		clients.Store(&[]ledger.Client{{Node: "n", Connected: epoch}, {Node: "m", Connected: epoch}})
-		time.Sleep(clientsEvery) // reported at once, even without a reader
+		time.Sleep(clientPollInterval) // reported at once, even without a reader
 		if r, err = h.Subscribe(last); err != nil {
 			t.Fatal(err)
 		}
@@ -328,7 +328,7 @@ func TestResetHidesNoLaterEvent(t *testing.T) {
 func TestFloodOfClientsReachesActiveReaders(t *testing.T) {
 	for _, tc := range []struct {
 		readers, clients, want int
-	}{{0, Kept / 4, Kept / 4}, {0, Kept/4 + 1, 0}, {1, Kept/4 + 1, Kept/4 + 1}} {
+	}{{0, RingSize / 4, RingSize / 4}, {0, RingSize/4 + 1, 0}, {1, RingSize/4 + 1, RingSize/4 + 1}} {
 		h := newHub(new([]override.Override))
 		h.Clients = func(uint64) ([]ledger.Client, uint64) {
 			list := make([]ledger.Client, tc.clients)
@@ -342,7 +342,7 @@ func TestFloodOfClientsReachesActiveReaders(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		h.look()
+		h.pollClients()
 		if h.last != uint64(tc.want) {
 			t.Errorf("%d clients and %d readers make %d events, want %d", tc.clients, tc.readers, h.last, tc.want)
 		}

@@ -25,9 +25,9 @@ const DefaultMaxReaders = 256
 
 // The limits of a Hub.
 const (
-	Kept         = 4096        // The number of events kept for slow or reconnecting readers.
-	atOnce       = 256         // The most events that one Take returns.
-	clientsEvery = time.Second // How often the list of xDS clients is compared.
+	RingSize           = 4096        // The number of events kept for slow or reconnecting readers.
+	maxBatch           = 256         // The most events that one Take returns.
+	clientPollInterval = time.Second // How often the list of xDS clients is compared.
 )
 
 // The errors that Subscribe and Take return.
@@ -57,19 +57,19 @@ type Hub struct {
 	done   chan struct{} // Closed by Close.
 
 	// Owned by Run.
-	snap      *registry.Snapshot
-	overrides []override.Override
-	revision  uint64
-	clients   []ledger.Client
-	connected uint64
-	rollouts  rollouts
+	snap              *registry.Snapshot
+	overrides         []override.Override
+	overridesRevision uint64
+	clients           []ledger.Client
+	clientsRevision   uint64
+	rollouts          rolloutTracker
 
-	mu      sync.Mutex // Guards the fields below.
-	ring    []Event    // Event n is at index (n-1) % RingSize.
-	last    uint64     // The sequence number of the latest event. The first is 1.
-	board   board
-	readers map[*Reader]struct{}
-	closed  bool
+	mu       sync.Mutex // Guards the fields below.
+	ring     []Event    // Event n is at index (n-1) % RingSize.
+	last     uint64     // The sequence number of the latest event. The first is 1.
+	progress progressBoard
+	readers  map[*Reader]struct{}
+	closed   bool
 }
 
 // New returns a Hub without events.
@@ -88,10 +88,10 @@ func (h *Hub) Update(snap *registry.Snapshot) {
 // Run generates events until ctx is done.
 func (h *Hub) Run(ctx context.Context) {
 	defer h.Close()
-	tick := time.NewTicker(clientsEvery)
+	tick := time.NewTicker(clientPollInterval)
 	defer tick.Stop()
-	often := time.NewTicker(progressEvery)
-	defer often.Stop()
+	progressTick := time.NewTicker(progressInterval)
+	defer progressTick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -100,37 +100,37 @@ func (h *Hub) Run(ctx context.Context) {
 			h.add(append(h.overrideChanges(), diffSnapshots(h.snap, snap)...))
 			h.snap = snap
 		case <-tick.C:
-			h.look()
-		case <-often.C:
-			h.follow()
+			h.pollClients()
+		case <-progressTick.C:
+			h.pollProgress()
 		}
 	}
 }
 
 // pollClients adds events for xDS clients that connected, left or rejected a response. There are very many just after
 // startup. If there is no reader, such a burst is dropped so that it does not evict other events.
-func (h *Hub) look() {
-	list, revision := h.Clients(h.connected)
-	if revision == h.connected {
+func (h *Hub) pollClients() {
+	list, revision := h.Clients(h.clientsRevision)
+	if revision == h.clientsRevision {
 		return
 	}
 	slices.SortFunc(list, func(a, b ledger.Client) int { return compareClients(&a, &b) })
-	facts := diffClients(h.clients, list)
-	h.clients, h.connected = list, revision
-	if len(facts) <= Kept/4 || h.Readers() > 0 {
-		h.add(facts)
+	pending := diffClients(h.clients, list)
+	h.clients, h.clientsRevision = list, revision
+	if len(pending) <= RingSize/4 || h.Readers() > 0 {
+		h.add(pending)
 	}
 }
 
 // overrideChanges lists the overrides that changed since the last call.
-func (h *Hub) overrideChanges() []fact {
+func (h *Hub) overrideChanges() []pendingEvent {
 	list, revision := h.Overrides()
-	if revision == h.revision {
+	if revision == h.overridesRevision {
 		return nil
 	}
-	facts := diffOverrides(h.overrides, list, time.Now())
-	h.overrides, h.revision = list, revision
-	return facts
+	pending := diffOverrides(h.overrides, list, time.Now())
+	h.overrides, h.overridesRevision = list, revision
+	return pending
 }
 
 // Readers returns how many readers are connected.
@@ -141,27 +141,27 @@ func (h *Hub) Readers() int {
 }
 
 // add encodes and numbers the events, and appends them to the ring.
-func (h *Hub) add(facts []fact) {
-	if len(facts) == 0 {
+func (h *Hub) add(pending []pendingEvent) {
+	if len(pending) == 0 {
 		return
 	}
-	made := make([]Event, len(facts))
-	for i, f := range facts {
+	encoded := make([]Event, len(pending))
+	for i, f := range pending {
 		data, err := json.Marshal(f.data)
 		if err != nil { // Structs of plain values always encode.
 			data = []byte("{}")
 		}
-		made[i] = Event{Kind: f.kind, Data: data}
+		encoded[i] = Event{Kind: f.kind, Data: data}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, e := range made {
+	for _, e := range encoded {
 		h.last++
 		e.ID = h.id(h.last)
-		if len(h.ring) < Kept {
+		if len(h.ring) < RingSize {
 			h.ring = append(h.ring, e)
 		} else {
-			h.ring[(h.last-1)%Kept] = e
+			h.ring[(h.last-1)%RingSize] = e
 		}
 	}
 	for r := range h.readers {
@@ -172,7 +172,7 @@ func (h *Hub) add(facts []fact) {
 func (h *Hub) id(n uint64) string { return fmt.Sprintf("%s-%d", h.epoch, n) }
 
 // parseID returns the sequence number in id, if id comes from this Hub and the events after it are still in the ring.
-func (h *Hub) place(id string) (uint64, bool) {
+func (h *Hub) parseID(id string) (uint64, bool) {
 	epoch, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
 	if err != nil || epoch != h.epoch || n > h.last || n+uint64(len(h.ring)) < h.last {
@@ -192,14 +192,14 @@ func (h *Hub) Subscribe(lastID string) (*Reader, error) {
 	case len(h.readers) >= cmp.Or(h.MaxReaders, DefaultMaxReaders):
 		return nil, ErrFull
 	}
-	r := &Reader{hub: h, next: h.last, more: latest.NewSignal()}
-	if len(h.board.posted) > 0 {
+	r := &Reader{hub: h, lastEvent: h.last, more: latest.NewSignal()}
+	if len(h.progress.entries) > 0 {
 		r.wake()
 	}
 	if lastID != "" {
-		n, known := h.place(lastID)
+		n, known := h.parseID(lastID)
 		if r.reset = !known; known {
-			r.next = n
+			r.lastEvent = n
 		}
 		r.wake()
 	}
@@ -224,9 +224,9 @@ type Reader struct {
 	more latest.Signal
 
 	// Guarded by hub.mu.
-	next  uint64 // The sequence number of the last event taken.
-	shown uint64 // The sequence number of the last progress entry taken.
-	reset bool
+	lastEvent    uint64 // The sequence number of the last event taken.
+	lastProgress uint64 // The sequence number of the last progress entry taken.
+	reset        bool
 }
 
 // More returns a channel that receives when Take may have events.
@@ -244,20 +244,20 @@ func (r *Reader) Take() ([]Event, error) {
 	if r.reset {
 		r.reset = false
 		r.wake()
-		return []Event{{ID: h.id(r.next), Kind: Reset, Data: []byte("{}")}}, nil
+		return []Event{{ID: h.id(r.lastEvent), Kind: Reset, Data: []byte("{}")}}, nil
 	}
-	behind := h.last - r.next
+	behind := h.last - r.lastEvent
 	if behind > uint64(len(h.ring)) {
 		return nil, ErrSlow
 	}
-	taken := make([]Event, min(behind, atOnce))
+	taken := make([]Event, min(behind, maxBatch))
 	for i := range taken {
-		taken[i] = h.ring[r.next%Kept]
-		r.next++
+		taken[i] = h.ring[r.lastEvent%RingSize]
+		r.lastEvent++
 	}
 	var progress []Event
-	progress, r.shown = h.board.after(r.shown, atOnce-len(taken))
-	if taken = append(taken, progress...); len(taken) == atOnce {
+	progress, r.lastProgress = h.progress.after(r.lastProgress, maxBatch-len(taken))
+	if taken = append(taken, progress...); len(taken) == maxBatch {
 		r.wake()
 	}
 	return taken, nil

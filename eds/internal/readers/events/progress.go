@@ -9,8 +9,8 @@ import (
 
 // These limits bound the cost of reporting acknowledgements.
 const (
-	progressEvery = 100 * time.Millisecond // The shortest time between two progress events of one service.
-	progressMost  = 5 * time.Millisecond   // The time spent per poll. The remaining services wait for the next one.
+	progressInterval   = 100 * time.Millisecond // The shortest time between two progress events of one service.
+	progressTimeBudget = 5 * time.Millisecond   // The time spent per poll. The remaining services wait for the next one.
 )
 
 // Rollouts reports which changes xDS clients have acknowledged. See ledger.Ledger.
@@ -20,44 +20,44 @@ type Rollouts interface {
 }
 
 // rolloutTracker is Hub.Run's state about the changes that clients are still acknowledging.
-type rollouts struct {
+type rolloutTracker struct {
 	last   uint64 // The number of the last push that changed a service.
 	active bool   // Whether there is a reader.
 	// The value of last when the first reader subscribed. Completed rollouts up to it are not reported.
-	began uint64
-	open  []string // The services to check, because they changed or a client is behind.
+	baseline uint64
+	pending  []string // The services to check, because they changed or a client is behind.
 }
 
 // pollProgress posts how many clients have acknowledged the latest change of each service. If there is no reader, it
 // only records the last push.
-func (h *Hub) follow() {
+func (h *Hub) pollProgress() {
 	if h.Rollouts == nil {
 		return
 	}
 	p := &h.rollouts
 	changed, last := h.Rollouts.ChangedSince(p.last)
-	switch active := h.clearBoard(); {
+	switch active := h.clearProgressIfUnread(); {
 	case !active:
-		*p = rollouts{last: last}
+		*p = rolloutTracker{last: last}
 		return
 	case !p.active:
-		p.active, p.began = true, p.last
+		p.active, p.baseline = true, p.last
 		changed, last = h.Rollouts.ChangedSince(0) // Clients may be behind on any service.
 	}
 	p.last = last
 	slices.Sort(changed)
-	open := slices.Concat(changed, slices.DeleteFunc(p.open, func(name string) bool {
-		_, again := slices.BinarySearch(changed, name)
-		return again
+	open := slices.Concat(changed, slices.DeleteFunc(p.pending, func(name string) bool {
+		_, alsoChanged := slices.BinarySearch(changed, name)
+		return alsoChanged
 	}))
 	var found []ledger.Rollout
 	var behind []string
-	for start := time.Now(); len(open) > 0 && time.Since(start) < progressMost; open = open[1:] {
+	for start := time.Now(); len(open) > 0 && time.Since(start) < progressTimeBudget; open = open[1:] {
 		r := h.Rollouts.Rollout(open[0])
 		if found = append(found, r); r.Have < r.Of {
 			behind = append(behind, r.Service)
 		}
 	}
-	p.open = append(open, behind...)
-	h.post(found, p.began)
+	p.pending = append(open, behind...)
+	h.postProgress(found, p.baseline)
 }

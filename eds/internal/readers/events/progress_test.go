@@ -84,7 +84,7 @@ func subscribe(t *testing.T, h *Hub) *Reader {
 // shows waits until the Hub has looked, and compares what a reader gets: "service have/of".
 func shows(t *testing.T, r *Reader, want ...string) {
 	t.Helper()
-	time.Sleep(progressEvery + progressMost)
+	time.Sleep(progressInterval + progressTimeBudget)
 	synctest.Wait()
 	taken, err := r.Take()
 	if err != nil {
@@ -126,7 +126,7 @@ func TestProgressIsReportedUntilAllClientsHaveAcknowledged(t *testing.T) {
 		f.set("web", true, 3, 3) // between two looks
 		shows(t, r, "web 3/3")
 		shows(t, subscribe(t, h), "stuck 2/3", "old 3/3", "web 3/3")
-		time.Sleep(progressKept)
+		time.Sleep(completedProgressTTL)
 		shows(t, subscribe(t, h), "stuck 2/3")
 		if h.last > 0 {
 			t.Errorf("progress takes %d places in the ring", h.last)
@@ -140,14 +140,14 @@ func TestSlowReaderGetsTheLatestProgress(t *testing.T) {
 		r := subscribe(t, h)
 		for have := range 10 {
 			f.set("web", have == 0, have, 10)
-			time.Sleep(progressEvery)
+			time.Sleep(progressInterval)
 		}
 		shows(t, r, "web 9/10")
 	})
 }
 
 func TestLatestChangesComeFirstWhenThereIsTooMuchToLookAt(t *testing.T) {
-	f := &fleetOf{takes: progressMost / 5}
+	f := &fleetOf{takes: progressTimeBudget / 5}
 	for i := range 100 {
 		f.set(fmt.Sprintf("s%02d", i), true, 0, 1)
 	}

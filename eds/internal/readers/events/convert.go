@@ -10,10 +10,10 @@ import (
 
 // sameMember compares two members, ignoring when and how their state was learned.
 func sameMember(a, b *fleet.Member) bool {
-	return a.Equal(b) || memberFact("", a) == memberFact("", b) && a.Endpoint.Equal(&b.Endpoint)
+	return a.Equal(b) || memberEvent("", a) == memberEvent("", b) && a.Endpoint.Equal(&b.Endpoint)
 }
 
-func memberFact(change Change, m *fleet.Member) Member {
+func memberEvent(change Change, m *fleet.Member) Member {
 	return Member{
 		Change: change, ID: m.ID, Role: m.Role, Service: m.Service, Address: m.Endpoint.Addr,
 		Liveness: m.Liveness, State: m.Endpoint.Health, Quarantine: m.Quarantine,
@@ -24,25 +24,25 @@ func memberFact(change Change, m *fleet.Member) Member {
 // sameEndpoint compares two endpoints, ignoring fields that change merely because time passes.
 func sameEndpoint(a, b *registry.Endpoint) bool {
 	return a.ID == b.ID && a.Source == b.Source && a.State == b.State && a.Served == b.Served && a.Held == b.Held &&
-		idOf(a) == idOf(b) && a.Endpoint.Equal(&b.Endpoint)
+		overrideID(a) == overrideID(b) && a.Endpoint.Equal(&b.Endpoint)
 }
 
 // overrideID returns the ID of an endpoint's override, or "" if it has none.
-func idOf(e *registry.Endpoint) string {
+func overrideID(e *registry.Endpoint) string {
 	if e.Override == nil {
 		return ""
 	}
 	return e.Override.Key.ID()
 }
 
-func endpointFact(change Change, service string, e *registry.Endpoint) Endpoint {
+func endpointEvent(change Change, service string, e *registry.Endpoint) Endpoint {
 	return Endpoint{
 		Change: change, Service: service, IPAddress: e.Addr.Addr(), Port: e.Addr.Port(), ID: e.ID,
-		State: e.State, Served: e.Served && change != Removed, Held: e.Held && change != Removed, Weight: e.Weight, Override: idOf(e),
+		State: e.State, Served: e.Served && change != Removed, Held: e.Held && change != Removed, Weight: e.Weight, Override: overrideID(e),
 	}
 }
 
-func overrideFact(change Change, o *override.Override) Override {
+func overrideEvent(change Change, o *override.Override) Override {
 	host, selector := o.Endpoint, o.Selection()
 	if selector != nil {
 		host = ""
