@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// changes lists what changed of state between two Snapshots: endpoints first, then the
-// services and guards that follow from them.
+// diffSnapshots lists the state changes between two Snapshots. Endpoint changes come before the service and guard
+// changes that they cause.
 func changes(was, now *registry.Snapshot) []client.StateChange {
 	var list []client.StateChange
 	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
@@ -50,7 +50,7 @@ func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []clie
 	return list
 }
 
-// same returns what s has of the process that e is about, at its address.
+// findSameProcess returns the endpoint of s that has the same address and process as e, or nil.
 func same(s *registry.Service, e *registry.Endpoint) *registry.Endpoint {
 	for _, other := range s.At(e.Addr) {
 		if other.ID == e.ID {
@@ -60,7 +60,7 @@ func same(s *registry.Service, e *registry.Endpoint) *registry.Endpoint {
 	return nil
 }
 
-// serviceChange is for a service that has its first endpoint, or has lost its last one.
+// serviceChange returns an entry if the service has gained its first served endpoint or lost its last one.
 func serviceChange(was, now *registry.Service, endpoints []client.StateChange) []client.StateChange {
 	before, after := up(was), up(now)
 	if before == after {
@@ -78,8 +78,8 @@ func serviceChange(was, now *registry.Service, endpoints []client.StateChange) [
 	return []client.StateChange{e}
 }
 
-// servedBy reports whether s serves the endpoint that e is about. One that was dead before
-// may have an entry, too: it is shown again when none is left.
+// servedBy reports whether s serves the endpoint that e describes. An endpoint that was already dead can also have an
+// entry, because it is listed again when no other is left.
 func servedBy(s *registry.Service, e client.StateChange) bool {
 	return slices.ContainsFunc(s.At(e.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == e.ID })
 }
@@ -103,7 +103,8 @@ func guardChange(was, now *registry.Service) []client.StateChange {
 	}
 }
 
-// activeCause does not count: the guard is active from the first silence that others will follow.
+// activeCause explains why the guard became active. It gives no count, because the guard activates at the first
+// timeout, before the others have followed.
 func activeCause(s *registry.Service) string {
 	if s.Guard.HoldsSilent() {
 		return "too many of its endpoints stopped answering at once"

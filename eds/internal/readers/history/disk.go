@@ -15,16 +15,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
-// Bucket is where the entries are, by number.
+// Bucket is the database bucket that contains the entries, keyed by sequence number.
 const Bucket = "history"
 
 var bucket = []byte(Bucket)
 
-// Unreadable is the kind of an entry that cannot be read from disk.
+// Unreadable is the kind passed to Options.Unreadable for a corrupt history entry.
 const Unreadable = "history"
 
-// load returns the ring that db has, and what it says last of each process. What cannot be
-// read is skipped, and deleted with the next write.
+// load reads the ring from db, along with the last entry for each process. Unreadable entries are skipped, and deleted
+// by the next write.
 func load(db database.Transactor, skip func(error)) (r *ring, p past, err error) {
 	r, p, whole := newRing(), make(past), true
 	err = db.View(func(tx *bbolt.Tx) error {
@@ -72,7 +72,7 @@ func read(k, v []byte) (*client.StateChange, error) {
 	return e, nil
 }
 
-// write makes the disk hold what b says.
+// write applies b to the database.
 func (b batch) write(db database.Transactor) error {
 	return db.Update(func(tx *bbolt.Tx) error {
 		if b.afresh && tx.Bucket(bucket) != nil {
@@ -84,7 +84,7 @@ func (b batch) write(db database.Transactor) error {
 		if err != nil {
 			return err
 		}
-		entries.FillPercent = 0.9 // it only grows at the end
+		entries.FillPercent = 0.9 // Keys are only appended, so pages can be nearly full.
 		for _, seq := range slices.Sorted(maps.Keys(b.entries)) {
 			key := binary.BigEndian.AppendUint64(nil, seq)
 			if body := b.entries[seq]; body == nil {

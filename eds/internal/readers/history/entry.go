@@ -1,9 +1,8 @@
-// Package history keeps the changes of state of endpoints, services and guards, over
-// restarts too. It reads Snapshots and what clients have acknowledged; nothing that
-// decides or serves reads it.
+// Package history records the state changes of endpoints, services and guards, and persists them across restarts. A
+// guard keeps endpoints in service when too many stop responding at once. The package reads Snapshots and client
+// acknowledgements, and has no effect on which endpoints are served.
 //
-// An entry is a client.StateChange: on disk as in answers, since the JSON of both has to
-// stay readable.
+// An entry is a client.StateChange, both on disk and in API responses, because both JSON formats must stay compatible.
 package history
 
 import (
@@ -16,24 +15,24 @@ import (
 const (
 	KindEndpoint = "endpoint"
 	KindService  = "service"
-	KindGuard    = "guard" // of a service; without one it is about every endpoint
+	KindGuard    = "guard" // The guard of a service. An entry without a service means that this server is isolated.
 )
 
-// The states of services and guards. Those of endpoints are the registry's.
+// The states of services and guards. Endpoint entries use the registry's states.
 const (
-	Up       = "up"   // some endpoint is served
-	Down     = "down" // none is
+	Up       = "up"   // At least one endpoint is served.
+	Down     = "down" // No endpoint is served.
 	Active   = "active"
 	Released = "released"
 )
 
-// process is what is followed: an endpoint by its address and its process.
+// processKey identifies what an entry is about. For an endpoint, that is its address and the process behind it.
 type process struct {
 	subject
-	id uuid.UUID // uuid.Nil for a manual endpoint
+	id uuid.UUID // uuid.Nil for a manual endpoint.
 }
 
 func processOf(e *client.StateChange) process {
-	id, _ := uuid.Parse(e.ID) // it was a uuid, or is ""
+	id, _ := uuid.Parse(e.ID) // The ID is either a valid UUID or empty.
 	return process{subject{e.Service, e.Host, e.Kind == KindGuard}, id}
 }

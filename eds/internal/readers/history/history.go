@@ -16,30 +16,31 @@ import (
 )
 
 const (
-	writeEvery = time.Second      // what is new, in one transaction
-	writeAgain = 30 * time.Second // all of it, after a write that failed
-	maxSlow    = 3                // clients that an exposure names
+	writeEvery = time.Second      // New entries are written in one transaction per interval.
+	writeAgain = 30 * time.Second // After a failed write, everything is rewritten after this delay.
+	maxSlow    = 3                // The most clients that an exposure lists.
 )
 
-// Options are the parts that a History needs.
+// Options provide the dependencies of a History.
 type Options struct {
-	DB         database.Transactor
-	Removals   func(now time.Time) []ledger.Removal // that clients have acknowledged since the last call; nil: unknown
-	Unreadable func(kind string)                    // called for each entry that cannot be read
+	DB database.Transactor
+	// Returns the removals that clients have acknowledged since the last call. Optional.
+	Removals   func(now time.Time) []ledger.Removal
+	Unreadable func(kind string) // Called for each stored entry that cannot be read.
 	Logger     *slog.Logger
 }
 
-// History follows Snapshots. Update has one caller, Run one owner; any goroutine may call
-// List.
+// History records the differences between successive Snapshots. List is safe for concurrent use. Update and Run must
+// each be called from only one goroutine.
 type History struct {
 	Options
 	latest latest.Value[*registry.Snapshot]
 
 	// Owned by Run.
-	past    past               // until a Snapshot has settled
-	snap    *registry.Snapshot // followed last
-	writing <-chan error       // nil: no write is under way
-	again   time.Time          // zero: the last write went well; else when to try again
+	past    past               // The state from before the restart, kept until the first settled Snapshot.
+	snap    *registry.Snapshot // The last Snapshot that was recorded.
+	writing <-chan error       // Nil unless a write is in progress.
+	again   time.Time          // When to retry after a failed write. Zero if the last write succeeded.
 
 	mu   sync.Mutex
 	ring *ring
@@ -56,23 +57,22 @@ func New(opts Options) (*History, error) {
 	return h, err
 }
 
-// Update hands over a Snapshot. It never blocks.
+// Update passes a new Snapshot to Run. It never blocks.
 func (h *History) Update(snap *registry.Snapshot) { h.latest.Put(snap) }
 
-// List returns the entries that q asks for, newest first.
+// List returns the entries that match q, newest first.
 func (h *History) List(q Query) []client.StateChange {
 	h.mu.Lock()
 	found := h.ring.find(q)
 	h.mu.Unlock()
 	list := make([]client.StateChange, len(found))
 	for i, r := range found {
-		_ = json.Unmarshal(r.body, &list[i]) // it was encoded, or read from disk, without an error
+		_ = json.Unmarshal(r.body, &list[i]) // The body has already been encoded or decoded successfully.
 	}
 	return list
 }
 
-// Run follows Snapshots until ctx ends, and writes what is new. A slow disk delays nothing
-// but the next write.
+// Run records Snapshots and saves new entries until ctx is done. A slow disk only delays the next write.
 func (h *History) Run(ctx context.Context) {
 	tick := time.NewTicker(writeEvery)
 	defer tick.Stop()
@@ -101,8 +101,7 @@ func (h *History) Run(ctx context.Context) {
 	}
 }
 
-// Follow adds what changed since the last Snapshot. Run calls it; without Run it has one
-// caller at a time.
+// Record adds entries for what changed since the last Snapshot. Run calls it. It must not be called concurrently.
 func (h *History) Follow(snap *registry.Snapshot, now time.Time) {
 	if h.snap == nil {
 		h.snap, h.past = h.past.snapshot(snap), nil
@@ -117,7 +116,7 @@ func (h *History) Follow(snap *registry.Snapshot, now time.Time) {
 	}
 }
 
-// expose adds for how long clients could still use what was removed.
+// recordExposures adds to each removal's entry its exposure, which is how long clients could still use the endpoint.
 func (h *History) expose(now time.Time) {
 	if h.Removals == nil {
 		return
@@ -135,7 +134,7 @@ func (h *History) expose(now time.Time) {
 	}
 }
 
-// write starts to write what is new.
+// startWrite saves the unsaved entries in the background.
 func (h *History) write() {
 	h.mu.Lock()
 	b := h.ring.takeUnsaved()
@@ -148,7 +147,7 @@ func (h *History) write() {
 	go func() { done <- b.write(h.DB) }()
 }
 
-// wrote notes how a write ended. After one that failed all is written again.
+// finishWrite handles the result of a write. After a failure, everything is scheduled to be rewritten.
 func (h *History) wrote(err error) {
 	h.writing = nil
 	switch {

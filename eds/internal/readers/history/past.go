@@ -12,11 +12,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// past is the last entry about each process, service and guard before this server started.
+// lastEntries contains the last entry for each process, service and guard from before this server started.
 type past map[process]*client.StateChange
 
-// snapshot is the fleet as it was, to compare now with. An endpoint that has no entry any
-// more was there, if its state began before the latest entry.
+// snapshot reconstructs the fleet as it was before the restart, for comparison with now. An endpoint whose entries have
+// been evicted is assumed to be unchanged if its state began before the latest entry.
 func (p past) snapshot(now *registry.Snapshot) *registry.Snapshot {
 	was := &registry.Snapshot{}
 	services := make(map[string]*registry.Service)

@@ -12,61 +12,60 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// The bounds of a ring.
+// The limits of a ring.
 const (
-	ringBytes   = 4 << 20 // of memory
-	subjectMost = 100     // entries of one endpoint, whatever processes it had
-	shedShare   = 16      // the oldest of so many entries go together
+	ringBytes   = 4 << 20 // Estimated memory use.
+	subjectMost = 100     // Counted per endpoint address, across all of its processes.
+	shedShare   = 16      // A full ring evicts the oldest 1/16 of its entries at once.
 )
 
-// What an entry and a subject take beside their text, with the room that slices and maps
-// keep free.
+// The bytes that a record and a subject use in addition to their text, including spare capacity in slices and maps.
 const (
 	recordBytes  = 128
 	subjectBytes = 272
 )
 
-// subject is what entries are counted for. A process that crashes again and again has
-// another id each time, so that is not part of it.
+// subject is the unit to which maxEntriesPerSubject applies. It excludes the process ID, because a process in a crash
+// loop has a new ID each time.
 type subject struct {
 	service  string
-	endpoint netip.AddrPort // not valid for a service and its guard
+	endpoint netip.AddrPort // The zero value for a service or its guard.
 	guard    bool
 }
 
-// record is an encoded entry, with what is needed to find it.
+// record is an encoded entry with the fields needed to search for it.
 type record struct {
 	seq  uint64
-	at   int64 // Unix time in ns
+	at   int64 // Unix time in nanoseconds.
 	id   uuid.UUID
-	body []byte // never written
+	body []byte // Immutable.
 }
 
 func (r record) size() int { return recordBytes + len(r.body) + len(r.body)/8 }
 
-// ring keeps the latest entries, and notes what the disk does not have yet.
+// ring keeps the latest entries in memory, and tracks which changes have not been saved yet.
 type ring struct {
-	last     uint64 // number of the latest entry
-	saved    uint64 // no later one is on disk
+	last     uint64 // The sequence number of the latest entry.
+	saved    uint64 // No entry after this number is on disk.
 	subjects map[subject][]record
-	size     int // bytes
+	size     int // In bytes.
 	unsaved  batch
 }
 
-// batch is what is to be written to disk: entries by number, nil for those to be deleted.
+// batch is a set of changes to write to disk. It maps sequence numbers to entries, or to nil for a deletion.
 type batch struct {
 	entries map[uint64][]byte
-	afresh  bool // in place of all that the disk has
+	afresh  bool // Whether to delete all stored entries first.
 }
 
 func newRing() *ring {
 	return &ring{subjects: make(map[subject][]record), unsaved: batch{entries: make(map[uint64][]byte)}}
 }
 
-// add appends e, and drops what no longer has room.
+// add appends e, and evicts old entries if necessary.
 func (r *ring) add(e *client.StateChange) {
 	body, err := json.Marshal(e)
-	if err != nil { // plain values always encode
+	if err != nil { // Plain values always encode.
 		return
 	}
 	r.last++
@@ -74,7 +73,7 @@ func (r *ring) add(e *client.StateChange) {
 	r.put(e, r.last, body)
 }
 
-// put gives an encoded entry its place.
+// put inserts an encoded entry and enforces the limits.
 func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
 	of := processOf(e)
 	s := of.subject
@@ -94,7 +93,7 @@ func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
 	}
 }
 
-// drop notes that a record is removed.
+// drop accounts for a removed record, and schedules its deletion from disk.
 func (r *ring) drop(old record) {
 	r.size -= old.size()
 	if old.seq > r.saved {
@@ -104,8 +103,7 @@ func (r *ring) drop(old record) {
 	r.unsaved.entries[old.seq] = nil
 }
 
-// expose adds an exposure to the first entry since a moment that says that a process is no
-// longer served.
+// attachExposure adds an exposure to the first entry, at or after since, in which the process is not served.
 func (r *ring) expose(s subject, id uuid.UUID, since time.Time, exposure *client.Exposure) {
 	records := r.subjects[s]
 	for i, rec := range records {
@@ -124,7 +122,7 @@ func (r *ring) expose(s subject, id uuid.UUID, since time.Time, exposure *client
 	}
 }
 
-// shed removes the oldest entries.
+// evictOldest removes the oldest entries.
 func (r *ring) shed() {
 	var all []uint64
 	for _, records := range r.subjects {
@@ -148,7 +146,7 @@ func (r *ring) shed() {
 	}
 }
 
-// Query says which entries are wanted. Zero fields ask for all.
+// Query selects entries. A field with the zero value matches everything.
 type Query struct {
 	Service  string
 	Endpoint netip.AddrPort
@@ -157,7 +155,7 @@ type Query struct {
 	Limit    int
 }
 
-// find returns the records that q asks for, newest first.
+// find returns the records that match q, newest first.
 func (r *ring) find(q Query) []record {
 	var found []record
 	for s, records := range r.subjects {
@@ -177,14 +175,14 @@ func (r *ring) find(q Query) []record {
 	return found
 }
 
-// takeUnsaved returns what is to be written now.
+// takeUnsaved returns the pending changes and resets them.
 func (r *ring) takeUnsaved() batch {
 	b := r.unsaved
 	r.unsaved, r.saved = batch{entries: make(map[uint64][]byte)}, r.last
 	return b
 }
 
-// saveAll has everything written: what the disk holds is unknown.
+// markAllUnsaved schedules a full rewrite, for when the contents of the disk are unknown.
 func (r *ring) saveAll() {
 	r.unsaved = batch{entries: make(map[uint64][]byte), afresh: true}
 	for _, records := range r.subjects {
