@@ -194,7 +194,7 @@ func (f *fakeLoop) Preview(_ context.Context, active []override.Override) (befor
 func (f *fakeLoop) history(q history.Query) []client.StateChange {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.stateHistory.Follow(f.Snapshot(), time.Now())
+	f.stateHistory.Record(f.Snapshot(), time.Now())
 	return f.stateHistory.List(q)
 }
 

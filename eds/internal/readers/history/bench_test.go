@@ -44,13 +44,13 @@ func BenchmarkFlapping(b *testing.B) {
 			list[i] = &e
 		}
 		snap, before := web(list...), processorTime(b)
-		h.Follow(snap, time.Now())
+		h.Record(snap, time.Now())
 		spent += processorTime(b) - before
 	}
 	write := func() {
 		before := processorTime(b)
-		if h.write(); h.writing != nil {
-			h.wrote(<-h.writing)
+		if h.startWrite(); h.writeDone != nil {
+			h.finishWrite(<-h.writeDone)
 		}
 		spent += processorTime(b) - before
 	}

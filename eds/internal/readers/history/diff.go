@@ -10,8 +10,8 @@ import (
 )
 
 // diffSnapshots lists the state changes between two Snapshots. Endpoint changes come before the service and guard
-// changes that they cause.
-func changes(was, now *registry.Snapshot) []client.StateChange {
+// diffSnapshots that they cause.
+func diffSnapshots(was, now *registry.Snapshot) []client.StateChange {
 	var list []client.StateChange
 	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
 		switch {
@@ -36,13 +36,13 @@ func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []clie
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
 	slicediff.Shared(was.Endpoints, now.Endpoints, byAddr, func(a, b *registry.Endpoint) {
 		if b != nil {
-			if before := same(was, b); before == nil || before.State != b.State || before.Served != b.Served {
+			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {
 				list = append(list, client.StateChange{
 					Service: now.Name, Host: b.Addr, ID: b.IDText(), Kind: KindEndpoint, State: b.State, Served: b.Served, Cause: now.Cause(b),
 				})
 			}
 		}
-		if a != nil && a.Served && same(now, a) == nil {
+		if a != nil && a.Served && findSameProcess(now, a) == nil {
 			state, cause := snap.CurrentState(now.Name, a)
 			list = append(list, client.StateChange{Service: now.Name, Host: a.Addr, ID: a.IDText(), Kind: KindEndpoint, State: state, Cause: cause})
 		}
@@ -51,7 +51,7 @@ func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []clie
 }
 
 // findSameProcess returns the endpoint of s that has the same address and process as e, or nil.
-func same(s *registry.Service, e *registry.Endpoint) *registry.Endpoint {
+func findSameProcess(s *registry.Service, e *registry.Endpoint) *registry.Endpoint {
 	for _, other := range s.At(e.Addr) {
 		if other.ID == e.ID {
 			return other
@@ -62,7 +62,7 @@ func same(s *registry.Service, e *registry.Endpoint) *registry.Endpoint {
 
 // serviceChange returns an entry if the service has gained its first served endpoint or lost its last one.
 func serviceChange(was, now *registry.Service, endpoints []client.StateChange) []client.StateChange {
-	before, after := up(was), up(now)
+	before, after := isUp(was), isUp(now)
 	if before == after {
 		return nil
 	}
@@ -84,7 +84,7 @@ func servedBy(s *registry.Service, e client.StateChange) bool {
 	return slices.ContainsFunc(s.At(e.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == e.ID })
 }
 
-func up(s *registry.Service) bool {
+func isUp(s *registry.Service) bool {
 	for range s.EachServed() {
 		return true
 	}
@@ -97,7 +97,7 @@ func guardChange(was, now *registry.Service) []client.StateChange {
 		return []client.StateChange{{Service: now.Name, Kind: KindGuard, State: Active, Served: true,
 			Cause: activeCause(now)}}
 	case was.Guard != nil && now.Guard == nil:
-		return []client.StateChange{{Service: now.Name, Kind: KindGuard, State: Released, Served: up(now), Cause: releasedCause(now)}}
+		return []client.StateChange{{Service: now.Name, Kind: KindGuard, State: Released, Served: isUp(now), Cause: releasedCause(now)}}
 	default:
 		return nil
 	}

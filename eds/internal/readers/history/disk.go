@@ -25,37 +25,37 @@ const Unreadable = "history"
 
 // load reads the ring from db, along with the last entry for each process. Unreadable entries are skipped, and deleted
 // by the next write.
-func load(db database.Transactor, skip func(error)) (r *ring, p past, err error) {
-	r, p, whole := newRing(), make(past), true
+func load(db database.Transactor, skip func(error)) (r *ring, p lastEntries, err error) {
+	r, p, allReadable := newRing(), make(lastEntries), true
 	err = db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucket)
 		if b == nil {
 			return nil
 		}
 		return b.ForEach(func(k, v []byte) error {
-			e, err := read(k, v)
+			e, err := decodeEntry(k, v)
 			if err != nil {
 				skip(err)
-				whole = false
+				allReadable = false
 				return nil
 			}
 			r.last = binary.BigEndian.Uint64(k)
 			r.saved = r.last
 			r.put(e, r.last, slices.Clone(v))
-			p[processOf(e)] = e
+			p[processKeyOf(e)] = e
 			return nil
 		})
 	})
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the history: %w", err)
 	}
-	if !whole {
-		r.saveAll()
+	if !allReadable {
+		r.markAllUnsaved()
 	}
 	return r, p, nil
 }
 
-func read(k, v []byte) (*client.StateChange, error) {
+func decodeEntry(k, v []byte) (*client.StateChange, error) {
 	if len(k) != 8 {
 		return nil, fmt.Errorf("its key has %d bytes: want 8", len(k))
 	}
@@ -75,7 +75,7 @@ func read(k, v []byte) (*client.StateChange, error) {
 // write applies b to the database.
 func (b batch) write(db database.Transactor) error {
 	return db.Update(func(tx *bbolt.Tx) error {
-		if b.afresh && tx.Bucket(bucket) != nil {
+		if b.replaceAll && tx.Bucket(bucket) != nil {
 			if err := tx.DeleteBucket(bucket); err != nil {
 				return err
 			}

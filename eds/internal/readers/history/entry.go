@@ -27,12 +27,12 @@ const (
 )
 
 // processKey identifies what an entry is about. For an endpoint, that is its address and the process behind it.
-type process struct {
+type processKey struct {
 	subject
 	id uuid.UUID // uuid.Nil for a manual endpoint.
 }
 
-func processOf(e *client.StateChange) process {
+func processKeyOf(e *client.StateChange) processKey {
 	id, _ := uuid.Parse(e.ID) // The ID is either a valid UUID or empty.
-	return process{subject{e.Service, e.Host, e.Kind == KindGuard}, id}
+	return processKey{subject{e.Service, e.Host, e.Kind == KindGuard}, id}
 }

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	writeEvery = time.Second      // New entries are written in one transaction per interval.
-	writeAgain = 30 * time.Second // After a failed write, everything is rewritten after this delay.
-	maxSlow    = 3                // The most clients that an exposure lists.
+	writeInterval   = time.Second      // New entries are written in one transaction per interval.
+	writeRetryDelay = 30 * time.Second // After a failed write, everything is rewritten after this delay.
+	maxSlowClients  = 3                // The most clients that an exposure lists.
 )
 
 // Options provide the dependencies of a History.
@@ -37,10 +37,10 @@ type History struct {
 	latest latest.Value[*registry.Snapshot]
 
 	// Owned by Run.
-	past    past               // The state from before the restart, kept until the first settled Snapshot.
-	snap    *registry.Snapshot // The last Snapshot that was recorded.
-	writing <-chan error       // Nil unless a write is in progress.
-	again   time.Time          // When to retry after a failed write. Zero if the last write succeeded.
+	restored  lastEntries        // The state from before the restart, kept until the first settled Snapshot.
+	snap      *registry.Snapshot // The last Snapshot that was recorded.
+	writeDone <-chan error       // Nil unless a write is in progress.
+	retryAt   time.Time          // When to retry after a failed write. Zero if the last write succeeded.
 
 	mu   sync.Mutex
 	ring *ring
@@ -50,7 +50,7 @@ type History struct {
 func New(opts Options) (*History, error) {
 	h := &History{Options: opts, latest: latest.New[*registry.Snapshot]()}
 	var err error
-	h.ring, h.past, err = load(opts.DB, func(err error) {
+	h.ring, h.restored, err = load(opts.DB, func(err error) {
 		opts.Logger.Warn("ignoring an entry of the history that cannot be read from disk", "err", err)
 		opts.Unreadable(Unreadable)
 	})
@@ -74,39 +74,39 @@ func (h *History) List(q Query) []client.StateChange {
 
 // Run records Snapshots and saves new entries until ctx is done. A slow disk only delays the next write.
 func (h *History) Run(ctx context.Context) {
-	tick := time.NewTicker(writeEvery)
+	tick := time.NewTicker(writeInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
-			if h.writing != nil {
-				h.wrote(<-h.writing)
+			if h.writeDone != nil {
+				h.finishWrite(<-h.writeDone)
 			}
-			if h.write(); h.writing != nil {
-				h.wrote(<-h.writing)
+			if h.startWrite(); h.writeDone != nil {
+				h.finishWrite(<-h.writeDone)
 			}
 			return
 		case snap := <-h.latest:
 			if snap.Settled {
-				h.Follow(snap, time.Now())
+				h.Record(snap, time.Now())
 			}
-		case err := <-h.writing:
-			h.wrote(err)
+		case err := <-h.writeDone:
+			h.finishWrite(err)
 		case now := <-tick.C:
-			h.expose(now)
-			if h.writing == nil && !now.Before(h.again) {
-				h.write()
+			h.recordExposures(now)
+			if h.writeDone == nil && !now.Before(h.retryAt) {
+				h.startWrite()
 			}
 		}
 	}
 }
 
 // Record adds entries for what changed since the last Snapshot. Run calls it. It must not be called concurrently.
-func (h *History) Follow(snap *registry.Snapshot, now time.Time) {
+func (h *History) Record(snap *registry.Snapshot, now time.Time) {
 	if h.snap == nil {
-		h.snap, h.past = h.past.snapshot(snap), nil
+		h.snap, h.restored = h.restored.snapshot(snap), nil
 	}
-	list := changes(h.snap, snap)
+	list := diffSnapshots(h.snap, snap)
 	h.snap = snap
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -117,49 +117,49 @@ func (h *History) Follow(snap *registry.Snapshot, now time.Time) {
 }
 
 // recordExposures adds to each removal's entry its exposure, which is how long clients could still use the endpoint.
-func (h *History) expose(now time.Time) {
+func (h *History) recordExposures(now time.Time) {
 	if h.Removals == nil {
 		return
 	}
 	for _, r := range h.Removals(now) {
 		e := &client.Exposure{Clients: r.Clients, MedianMS: r.Median.Milliseconds()}
-		for _, late := range r.Worst[:min(len(r.Worst), maxSlow)] {
-			e.Worst = append(e.Worst, client.SlowClient{Node: sanitize.Name(late.Node), MS: late.Took.Milliseconds()})
+		for _, slow := range r.Worst[:min(len(r.Worst), maxSlowClients)] {
+			e.Worst = append(e.Worst, client.SlowClient{Node: sanitize.Name(slow.Node), MS: slow.Took.Milliseconds()})
 		}
 		h.mu.Lock()
 		for _, removed := range r.Endpoints {
-			h.ring.expose(subject{service: r.Service, endpoint: removed.Addr}, removed.ID, r.At, e)
+			h.ring.attachExposure(subject{service: r.Service, endpoint: removed.Addr}, removed.ID, r.At, e)
 		}
 		h.mu.Unlock()
 	}
 }
 
 // startWrite saves the unsaved entries in the background.
-func (h *History) write() {
+func (h *History) startWrite() {
 	h.mu.Lock()
 	b := h.ring.takeUnsaved()
 	h.mu.Unlock()
-	if len(b.entries) == 0 && !b.afresh {
+	if len(b.entries) == 0 && !b.replaceAll {
 		return
 	}
 	done := make(chan error, 1)
-	h.writing = done
+	h.writeDone = done
 	go func() { done <- b.write(h.DB) }()
 }
 
 // finishWrite handles the result of a write. After a failure, everything is scheduled to be rewritten.
-func (h *History) wrote(err error) {
-	h.writing = nil
+func (h *History) finishWrite(err error) {
+	h.writeDone = nil
 	switch {
-	case err != nil && h.again.IsZero():
+	case err != nil && h.retryAt.IsZero():
 		h.Logger.Warn("the history could not be saved for the next start: check the disk of --data-dir", "err", err)
-	case err == nil && !h.again.IsZero():
+	case err == nil && !h.retryAt.IsZero():
 		h.Logger.Info("the history is saved again")
 	}
-	if h.again = (time.Time{}); err != nil {
-		h.again = time.Now().Add(writeAgain)
+	if h.retryAt = (time.Time{}); err != nil {
+		h.retryAt = time.Now().Add(writeRetryDelay)
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.ring.saveAll()
+		h.ring.markAllUnsaved()
 	}
 }

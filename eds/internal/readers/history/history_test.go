@@ -70,7 +70,7 @@ func lines(entries []client.StateChange) []string {
 	for _, e := range slices.Backward(entries) {
 		about := strings.TrimSpace(fmt.Sprintf("%s %s", e.Kind, e.Service))
 		if e.Kind == KindEndpoint {
-			about = fmt.Sprintf("%s/%d", e.Host.Addr(), processOf(&e).id[0])
+			about = fmt.Sprintf("%s/%d", e.Host.Addr(), processKeyOf(&e).id[0])
 		}
 		if said = append(said, about+" "+e.State); e.Served {
 			said[len(said)-1] += " served"
@@ -113,7 +113,7 @@ func TestChangesOfStateAreKept(t *testing.T) {
 		"end of isolation":       {isolated, web(healthy(1, 1)), []string{"guard released served"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			list := changes(tt.was, tt.now)
+			list := diffSnapshots(tt.was, tt.now)
 			slices.Reverse(list)
 			if got := lines(list); !slices.Equal(got, tt.want) {
 				t.Errorf("the changes are %q, want %q", got, tt.want)
@@ -123,7 +123,7 @@ func TestChangesOfStateAreKept(t *testing.T) {
 }
 
 func TestServiceIsDownBecauseOfAnEndpointThatItHad(t *testing.T) {
-	list := changes(web(healthy(1, 1)), web(dead(1, 1), dead(2, 2)))
+	list := diffSnapshots(web(healthy(1, 1)), web(dead(1, 1), dead(2, 2)))
 	if last := list[len(list)-1]; last.State != Down || !strings.HasPrefix(last.Cause, "10.0.0.1:80: ") {
 		t.Errorf("the service is %s with the cause %q, want 10.0.0.1:80", last.State, last.Cause)
 	}
@@ -132,10 +132,10 @@ func TestServiceIsDownBecauseOfAnEndpointThatItHad(t *testing.T) {
 func TestHistoryIsFound(t *testing.T) {
 	h := open(t, openDB(t, filepath.Join(t.TempDir(), "db")))
 	api := registry.Service{Name: "api", Endpoints: []*registry.Endpoint{healthy(3, 3)}}
-	h.Follow(web(healthy(1, 1), healthy(2, 2)), epoch)
+	h.Record(web(healthy(1, 1), healthy(2, 2)), epoch)
 	next := web(dead(1, 1), healthy(2, 2))
 	next.Services = slices.Insert(next.Services, 0, api)
-	h.Follow(next, epoch.Add(time.Minute))
+	h.Record(next, epoch.Add(time.Minute))
 	for name, tt := range map[string]struct {
 		query Query
 		want  []string
@@ -215,13 +215,13 @@ func TestHistoryOutlivesARestart(t *testing.T) {
 }
 
 func TestEndpointWhoseEntriesHadNoRoomIsNotNewAfterARestart(t *testing.T) {
-	p := past{}
+	p := lastEntries{}
 	e := client.StateChange{At: epoch.Add(time.Hour), Service: "web", Kind: KindEndpoint, Host: healthy(1, 1).Addr, ID: healthy(1, 1).IDText(), State: "healthy", Served: true}
-	p[processOf(&e)] = &e
+	p[processKeyOf(&e)] = &e
 	late := healthy(3, 3)
 	late.Since = epoch.Add(2 * time.Hour)
 	now := web(healthy(1, 1), healthy(2, 2), late)
-	list := changes(p.snapshot(now), now)
+	list := diffSnapshots(p.snapshot(now), now)
 	if got, want := lines(list), []string{"10.0.0.3/3 healthy served"}; !slices.Equal(got, want) {
 		t.Errorf("the changes are %q, want %q", got, want)
 	}
@@ -237,21 +237,21 @@ func TestRemovalHasItsExposure(t *testing.T) {
 	db := openDB(t, filepath.Join(t.TempDir(), "db"))
 	h := open(t, db)
 	removed := epoch.Add(time.Minute)
-	h.Follow(web(healthy(1, 1), healthy(2, 2)), epoch)
-	h.Follow(web(dead(1, 1), healthy(2, 2)), removed)
-	h.Follow(web(healthy(1, 1), healthy(2, 2)), removed.Add(time.Second))
-	h.Follow(web(dead(1, 1), healthy(2, 2)), removed.Add(2*time.Second))
-	h.write()
-	h.wrote(<-h.writing)
+	h.Record(web(healthy(1, 1), healthy(2, 2)), epoch)
+	h.Record(web(dead(1, 1), healthy(2, 2)), removed)
+	h.Record(web(healthy(1, 1), healthy(2, 2)), removed.Add(time.Second))
+	h.Record(web(dead(1, 1), healthy(2, 2)), removed.Add(2*time.Second))
+	h.startWrite()
+	h.finishWrite(<-h.writeDone)
 	h.Removals = func(time.Time) []ledger.Removal {
 		return []ledger.Removal{{
 			Service: "web", At: removed, Endpoints: []ledger.Removed{{Addr: healthy(1, 1).Addr, ID: uuid.UUID{1}}, {Addr: healthy(9, 9).Addr}},
 			Clients: 41, Median: 3 * time.Millisecond, Worst: []ledger.SlowClient{{Node: "edge-7", Took: 796 * time.Millisecond}},
 		}}
 	}
-	h.expose(removed.Add(3 * time.Second))
-	h.write()
-	h.wrote(<-h.writing)
+	h.recordExposures(removed.Add(3 * time.Second))
+	h.startWrite()
+	h.finishWrite(<-h.writeDone)
 	want := &client.Exposure{Clients: 41, MedianMS: 3, Worst: []client.SlowClient{{Node: "edge-7", MS: 796}}}
 	for _, h := range []*History{h, open(t, db)} {
 		for _, e := range h.List(Query{}) {
@@ -334,7 +334,7 @@ func TestHistoryIsFollowedWhileTheDiskHangs(t *testing.T) {
 func TestUnreadableEntriesAreSkippedCountedAndDeleted(t *testing.T) {
 	db := openDB(t, filepath.Join(t.TempDir(), "db"))
 	h := open(t, db)
-	h.Follow(web(healthy(1, 1)), epoch)
+	h.Record(web(healthy(1, 1)), epoch)
 	good := h.ring.takeUnsaved()
 	good.entries[7], good.entries[8] = []byte("{"), []byte("{}")
 	if err := good.write(db); err != nil {

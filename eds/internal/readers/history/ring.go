@@ -14,15 +14,15 @@ import (
 
 // The limits of a ring.
 const (
-	ringBytes   = 4 << 20 // Estimated memory use.
-	subjectMost = 100     // Counted per endpoint address, across all of its processes.
-	shedShare   = 16      // A full ring evicts the oldest 1/16 of its entries at once.
+	maxRingBytes         = 4 << 20 // Estimated memory use.
+	maxEntriesPerSubject = 100     // Counted per endpoint address, across all of its processes.
+	evictDivisor         = 16      // A full ring evicts the oldest 1/16 of its entries at once.
 )
 
 // The bytes that a record and a subject use in addition to their text, including spare capacity in slices and maps.
 const (
-	recordBytes  = 128
-	subjectBytes = 272
+	recordOverhead  = 128
+	subjectOverhead = 272
 )
 
 // subject is the unit to which maxEntriesPerSubject applies. It excludes the process ID, because a process in a crash
@@ -41,7 +41,7 @@ type record struct {
 	body []byte // Immutable.
 }
 
-func (r record) size() int { return recordBytes + len(r.body) + len(r.body)/8 }
+func (r record) size() int { return recordOverhead + len(r.body) + len(r.body)/8 }
 
 // ring keeps the latest entries in memory, and tracks which changes have not been saved yet.
 type ring struct {
@@ -54,8 +54,8 @@ type ring struct {
 
 // batch is a set of changes to write to disk. It maps sequence numbers to entries, or to nil for a deletion.
 type batch struct {
-	entries map[uint64][]byte
-	afresh  bool // Whether to delete all stored entries first.
+	entries    map[uint64][]byte
+	replaceAll bool // Whether to delete all stored entries first.
 }
 
 func newRing() *ring {
@@ -75,21 +75,21 @@ func (r *ring) add(e *client.StateChange) {
 
 // put inserts an encoded entry and enforces the limits.
 func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
-	of := processOf(e)
-	s := of.subject
+	key := processKeyOf(e)
+	s := key.subject
 	records, known := r.subjects[s]
 	if !known {
-		r.size += subjectBytes + len(s.service)
+		r.size += subjectOverhead + len(s.service)
 	}
-	if len(records) == subjectMost {
+	if len(records) == maxEntriesPerSubject {
 		r.drop(records[0])
 		records = slices.Delete(records, 0, 1)
 	}
-	added := record{seq: seq, at: e.At.UnixNano(), id: of.id, body: body}
+	added := record{seq: seq, at: e.At.UnixNano(), id: key.id, body: body}
 	r.subjects[s] = append(records, added)
 	r.size += added.size()
-	if r.size > ringBytes {
-		r.shed()
+	if r.size > maxRingBytes {
+		r.evictOldest()
 	}
 }
 
@@ -104,7 +104,7 @@ func (r *ring) drop(old record) {
 }
 
 // attachExposure adds an exposure to the first entry, at or after since, in which the process is not served.
-func (r *ring) expose(s subject, id uuid.UUID, since time.Time, exposure *client.Exposure) {
+func (r *ring) attachExposure(s subject, id uuid.UUID, since time.Time, exposure *client.Exposure) {
 	records := r.subjects[s]
 	for i, rec := range records {
 		var e client.StateChange
@@ -123,7 +123,7 @@ func (r *ring) expose(s subject, id uuid.UUID, since time.Time, exposure *client
 }
 
 // evictOldest removes the oldest entries.
-func (r *ring) shed() {
+func (r *ring) evictOldest() {
 	var all []uint64
 	for _, records := range r.subjects {
 		for _, old := range records {
@@ -131,14 +131,14 @@ func (r *ring) shed() {
 		}
 	}
 	slices.Sort(all)
-	first := all[min(len(all)/shedShare+1, len(all)-1)]
+	first := all[min(len(all)/evictDivisor+1, len(all)-1)]
 	for s, records := range r.subjects {
 		n, _ := slices.BinarySearchFunc(records, first, func(old record, seq uint64) int { return cmp.Compare(old.seq, seq) })
 		for _, old := range records[:n] {
 			r.drop(old)
 		}
 		if n == len(records) {
-			r.size -= subjectBytes + len(s.service)
+			r.size -= subjectOverhead + len(s.service)
 			delete(r.subjects, s)
 		} else if n > 0 {
 			r.subjects[s] = slices.Clone(records[n:])
@@ -183,8 +183,8 @@ func (r *ring) takeUnsaved() batch {
 }
 
 // markAllUnsaved schedules a full rewrite, for when the contents of the disk are unknown.
-func (r *ring) saveAll() {
-	r.unsaved = batch{entries: make(map[uint64][]byte), afresh: true}
+func (r *ring) markAllUnsaved() {
+	r.unsaved = batch{entries: make(map[uint64][]byte), replaceAll: true}
 	for _, records := range r.subjects {
 		for _, rec := range records {
 			r.unsaved.entries[rec.seq] = rec.body

@@ -44,8 +44,8 @@ func TestHistoryTakesFourMegabytes(t *testing.T) {
 			}
 			r.takeUnsaved()
 			took := heapBytes() - before
-			if took > ringBytes || took < ringBytes/2 {
-				t.Errorf("%d entries take %d bytes, want %d at most and not much less", len(r.find(Query{})), took, ringBytes)
+			if took > maxRingBytes || took < maxRingBytes/2 {
+				t.Errorf("%d entries take %d bytes, want %d at most and not much less", len(r.find(Query{})), took, maxRingBytes)
 			}
 			t.Logf("%d entries take %d bytes", len(r.find(Query{})), took)
 		})
@@ -97,7 +97,7 @@ func TestDiskHoldsWhatTheRingHolds(t *testing.T) {
 		r.add(numbered(n, 100, "web"))
 		if n%1000 == 0 {
 			if n == 6000 {
-				r.saveAll()
+				r.markAllUnsaved()
 			}
 			if err := r.takeUnsaved().write(db); err != nil {
 				t.Fatal(err)

@@ -13,21 +13,21 @@ import (
 )
 
 // lastEntries contains the last entry for each process, service and guard from before this server started.
-type past map[process]*client.StateChange
+type lastEntries map[processKey]*client.StateChange
 
 // snapshot reconstructs the fleet as it was before the restart, for comparison with now. An endpoint whose entries have
 // been evicted is assumed to be unchanged if its state began before the latest entry.
-func (p past) snapshot(now *registry.Snapshot) *registry.Snapshot {
+func (p lastEntries) snapshot(now *registry.Snapshot) *registry.Snapshot {
 	was := &registry.Snapshot{}
 	services := make(map[string]*registry.Service)
-	of := func(name string) *registry.Service {
+	serviceNamed := func(name string) *registry.Service {
 		if services[name] == nil {
 			services[name] = &registry.Service{Name: name}
 		}
 		return services[name]
 	}
 	var latest time.Time
-	for followed, e := range p {
+	for key, e := range p {
 		if e.At.After(latest) {
 			latest = e.At
 		}
@@ -35,20 +35,20 @@ func (p past) snapshot(now *registry.Snapshot) *registry.Snapshot {
 		case e.Kind == KindGuard && e.Service == "":
 			was.Isolated = e.State == Active
 		case e.Kind == KindGuard && e.State == Active:
-			of(e.Service).Guard = &registry.Guard{}
+			serviceNamed(e.Service).Guard = &registry.Guard{}
 		case e.Kind == KindEndpoint:
 			source := registry.Gossip
-			if followed.id == uuid.Nil {
+			if key.id == uuid.Nil {
 				source = registry.Manual
 			}
-			of(e.Service).Endpoints = append(of(e.Service).Endpoints,
-				&registry.Endpoint{Endpoint: fleet.Endpoint{Addr: e.Host}, ID: followed.id, Source: source, State: e.State, Served: e.Served})
+			serviceNamed(e.Service).Endpoints = append(serviceNamed(e.Service).Endpoints,
+				&registry.Endpoint{Endpoint: fleet.Endpoint{Addr: e.Host}, ID: key.id, Source: source, State: e.State, Served: e.Served})
 		}
 	}
 	for _, s := range now.Services {
 		for _, e := range s.Endpoints {
-			if p[process{subject{service: s.Name, endpoint: e.Addr}, e.ID}] == nil && e.Since.Before(latest) {
-				of(s.Name).Endpoints = append(of(s.Name).Endpoints, e)
+			if p[processKey{subject{service: s.Name, endpoint: e.Addr}, e.ID}] == nil && e.Since.Before(latest) {
+				serviceNamed(s.Name).Endpoints = append(serviceNamed(s.Name).Endpoints, e)
 			}
 		}
 	}
