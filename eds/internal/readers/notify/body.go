@@ -10,17 +10,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// slackBody is what Slack, and much that followed it, takes.
+// slackBody is the default webhook body, which Slack and compatible services accept.
 const slackBody = `{"text":"{{slack}}"}`
 
-const maxLines = 20 // of states in one text; the others are counted
+const maxLines = 20 // The most alerts listed in one message. The rest are only counted.
 
 var variable = regexp.MustCompile(`\{\{\s*(\w*)\s*\}\}`)
 
-// body is a JSON document with variables. text/template would make the linker keep every exported method.
+// bodyTemplate is a JSON document with {{variables}}. It does not use text/template, which would make the linker keep
+// every exported method.
 type body string
 
-// parseBody checks a body; "" stands for Slack's.
+// parseBody validates a body template. An empty string selects slackBody.
 func parseBody(s string) (body, error) {
 	if s == "" {
 		s = slackBody
@@ -37,23 +38,23 @@ func parseBody(s string) (body, error) {
 	return b, nil
 }
 
-// fill puts values, which are parts of JSON, in place of variables.
+// render replaces the variables with values, which must already be JSON-encoded.
 func (b body) fill(values map[string]string) []byte {
 	return variable.ReplaceAllFunc([]byte(b), func(name []byte) []byte {
 		return []byte(values[string(variable.FindSubmatch(name)[1])])
 	})
 }
 
-// slack escapes what would call people: Slack has <!channel>, and Mattermost, which takes the same body, @channel.
+// slackEscaper defuses mentions: <!channel> in Slack, and @channel in Mattermost, which accepts the same body.
 var slack = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b")
 
-// source is who sends.
+// sender identifies the EDS server that sends a message.
 type source struct{ fleet, server string }
 
-// values returns the variables of a message. All but alerts are parts of a string.
+// templateValues returns the variables for a message. All except alerts are escaped for use inside a JSON string.
 func (s source) values(notes []Note, now time.Time) map[string]string {
 	said, state := s.text(notes), "resolved"
-	if len(notes) > 0 && notes[0].Ended.IsZero() { // what lasts comes first
+	if len(notes) > 0 && notes[0].Ended.IsZero() { // Firing alerts are sorted first.
 		state = "firing"
 	}
 	return map[string]string{
@@ -62,7 +63,7 @@ func (s source) values(notes []Note, now time.Time) map[string]string {
 	}
 }
 
-// text has a line for each state, and who says so.
+// text formats one line per alert, followed by the sender.
 func (s source) text(notes []Note) string {
 	var b strings.Builder
 	for _, n := range notes[:min(len(notes), maxLines)] {
@@ -75,7 +76,8 @@ func (s source) text(notes []Note) string {
 	return b.String()
 }
 
-// line says what lasts, and what helps; or what has ended, by its names: its text is no longer true.
+// line describes a firing alert with a suggested command. A resolved alert is only identified, because its text is no
+// longer true.
 func (n Note) line() string {
 	if n.Ended.IsZero() {
 		line := "FIRING " + n.Alert + ": " + sanitize.Clean(n.Text)
@@ -91,7 +93,7 @@ func (n Note) line() string {
 	return line
 }
 
-// alertJSON is an alert in Alertmanager's API, and in what that sends itself.
+// alertJSON is an alert as it appears in Alertmanager's API and in its own webhooks.
 type alertJSON struct {
 	Status      string            `json:"status"`
 	Labels      map[string]string `json:"labels"`
@@ -101,9 +103,9 @@ type alertJSON struct {
 	Fingerprint string            `json:"fingerprint"`
 }
 
-// alerts are the notes for programs. One that lasts ends by itself unless it is sent again.
+// alerts converts notes to Alertmanager's format. A firing alert expires after alertTTL unless it is resent.
 func (s source) alerts(notes []Note, now time.Time) []alertJSON {
-	alerts := make([]alertJSON, 0, len(notes)) // not null
+	alerts := make([]alertJSON, 0, len(notes)) // Encode an empty list as [], not null.
 	for _, n := range notes {
 		a := alertJSON{
 			Status: "firing", Fingerprint: n.fingerprint(), StartsAt: earlier(n.Began, now), EndsAt: now.Add(lastsFor),
@@ -135,13 +137,13 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-// escape returns s as it is between the quotation marks of JSON.
+// escapeJSON escapes s for use inside a JSON string.
 func escape(s string) string {
 	quoted := encode(s)
 	return string(quoted[1 : len(quoted)-1])
 }
 
-// encode writes values of this package, which always have a JSON form.
+// encode marshals one of this package's types, which cannot fail.
 func encode(v any) []byte {
 	b, _ := json.Marshal(v)
 	return b

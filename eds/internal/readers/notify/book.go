@@ -11,45 +11,48 @@ import (
 )
 
 const (
-	maxStates = 1000             // that are followed, of one alert as many as are left for the others; further ones wait until some have ended
-	maxSize   = 1500             // bytes of one that another server has sent: all of them fit into a message
-	maxOthers = 100              // servers that are heard
-	hold      = 15 * time.Second // for each server that should send a message first: longer than it takes to send one
-	heardFor  = time.Minute      // what another server sees counts for so long
-	endedFor  = 15 * time.Minute // a state that has ended is remembered for so long
-	aheadMost = 24 * time.Hour   // of a stamp, before this server's clock
+	// Limits tracked states. One alert name may use as many as remain free. Additional states wait until others end.
+	maxStates = 1000
+	maxSize   = 1500 // Limits a note from a peer, in bytes, so that all notes fit in one message.
+	maxOthers = 100  // Limits the tracked EDS servers.
+	// The delay per server that is ahead in the sending order. It is longer than a send can take.
+	hold      = 15 * time.Second
+	heardFor  = time.Minute      // How long a peer's observations remain valid.
+	endedFor  = 15 * time.Minute // How long a resolved note is remembered.
+	aheadMost = 24 * time.Hour   // How far a peer's timestamp may be ahead of this server's clock.
 )
 
-// Note is what was sent last about a state.
+// Note is the last notification that was sent about a State.
 type Note struct {
 	State
 	Began time.Time `json:"began"`
-	Ended time.Time `json:"ended,omitzero"` // zero while it lasts
-	At    int64     `json:"at"`             // Unix milliseconds; of two notes about one state the later counts
+	Ended time.Time `json:"ended,omitzero"` // Zero while the alert is firing.
+	// Unix milliseconds. Notes about the same State are merged by last-writer-wins.
+	At int64 `json:"at"`
 }
 
 func (n Note) firing() bool { return n.At > 0 && n.Ended.IsZero() }
 
-// book decides what to send: from the states that servers see, and from what was sent, to the notes that
-// are due. It has no clock, no goroutine, no I/O.
+// tracker decides which notifications are due, from the states that the EDS servers observe and the notes that were
+// already sent. It has no clock, goroutines or I/O.
 type book struct {
 	self  uuid.UUID
-	lasts func(alert string) time.Duration // a state, before it counts, and its absence
+	lasts func(alert string) time.Duration // How long a state must be present to fire, or absent to resolve.
 
-	seen    map[string]sight     // by fingerprint
-	notes   map[string]Note      // by fingerprint
-	changed bool                 // the notes are others than those on disk
-	quiet   map[string]time.Time // since when no server sees a state that was sent
+	seen    map[string]sight     // Keyed by fingerprint.
+	notes   map[string]Note      // Keyed by fingerprint.
+	changed bool                 // Whether notes differs from what is on disk.
+	quiet   map[string]time.Time // For each firing note, since when no server has observed its state.
 	others  map[uuid.UUID]other
 }
 
-// sight is a state that this server sees.
+// observation is a state that this server currently observes.
 type sight struct {
 	State
-	since time.Time // without a break
+	since time.Time // When the state was first observed without interruption.
 }
 
-// other is what another server said last.
+// peerView is the latest report from another EDS server.
 type other struct {
 	heard time.Time
 	sees  map[string]bool
@@ -62,8 +65,8 @@ func newBook(self uuid.UUID, lasts func(alert string) time.Duration) *book {
 	}
 }
 
-// look takes the states that this server sees now. Only a server that knows the fleet can say that a
-// state has ended.
+// observe replaces the states that this server observes. Alerts only move towards being resolved if canResolve is set,
+// which requires that this server has a complete view of the fleet.
 func (b *book) look(now time.Time, knows bool, states []State) {
 	there := make(map[string]State, len(states))
 	for _, s := range states {
@@ -72,14 +75,15 @@ func (b *book) look(now time.Time, knows bool, states []State) {
 		}
 	}
 	maps.DeleteFunc(b.seen, func(id string, _ sight) bool { _, ok := there[id]; return !ok })
-	alike := make(map[string]int) // by alert
+	alike := make(map[string]int)
 	for _, s := range b.seen {
 		alike[s.Alert]++
 	}
 	for id, s := range there {
 		if known, ok := b.seen[id]; ok {
 			b.seen[id] = sight{s, known.since}
-		} else if alike[s.Alert] < maxStates-len(b.seen) { // one Envoy can cause many of some kinds
+		} else if alike[s.Alert] < maxStates-len(b.seen) {
+			// One faulty Envoy can cause many states with the same alert name.
 			b.seen[id] = sight{s, now}
 			alike[s.Alert]++
 		}
@@ -113,8 +117,9 @@ func (b *book) isSeen(id string) bool {
 	return false
 }
 
-// due returns what to send now, the worst first. Of several servers that could send it, the one with
-// the lowest id does so at once, and the next one after hold, unless it has heard by then that it was sent.
+// dueNotes returns the notes to send now, most severe first. If several servers could send a note, the one with the
+// lowest ID does so immediately. Each further server waits another peerDelay, and only sends if it has not learned by
+// then that the note was sent.
 func (b *book) due(now time.Time) (due []Note) {
 	for id, s := range b.seen {
 		first := func(o other) bool { return o.sees[id] }
@@ -125,7 +130,7 @@ func (b *book) due(now time.Time) (due []Note) {
 	for id, since := range b.quiet {
 		n, all := b.notes[id], func(other) bool { return true }
 		if n.firing() && b.isTurn(now, since, n.Alert, all) {
-			n.Ended = cmpx.Later(since, n.Began.Add(time.Second)) // clocks differ
+			n.Ended = cmpx.Later(since, n.Began.Add(time.Second)) // Began may come from another server's clock.
 			due = append(due, n)
 		}
 	}
@@ -133,8 +138,8 @@ func (b *book) due(now time.Time) (due []Note) {
 	return due
 }
 
-// isTurn reports whether something has lasted for long enough, and those before this server have had
-// their time to send it.
+// isTurn reports whether a condition has lasted long enough, and the servers ahead of this one have had time to report
+// it.
 func (b *book) isTurn(now, since time.Time, alert string, sends func(other) bool) bool {
 	wait := b.lasts(alert)
 	for id, o := range b.others {
@@ -145,7 +150,7 @@ func (b *book) isTurn(now, since time.Time, alert string, sends func(other) bool
 	return now.Sub(since) >= wait
 }
 
-// sent notes what was sent.
+// markSent records that notes were sent.
 func (b *book) sent(now time.Time, notes []Note) {
 	for _, n := range notes {
 		id := n.fingerprint()
@@ -155,8 +160,8 @@ func (b *book) sent(now time.Time, notes []Note) {
 	}
 }
 
-// all returns all notes, due ones in place of those before them, with what this server sees of their
-// states now.
+// allNotes returns every note, with the due notes replacing their predecessors. Firing notes get the state that this
+// server currently observes.
 func (b *book) all(due []Note) (notes []Note) {
 	latest := maps.Clone(b.notes)
 	for _, n := range due {
@@ -172,7 +177,7 @@ func (b *book) all(due []Note) (notes []Note) {
 	return notes
 }
 
-// hear takes what another server sees, and what was sent as far as it knows.
+// mergePeer records the states that another server observes, and merges the notes that it knows were sent.
 func (b *book) hear(now time.Time, from uuid.UUID, sees []string, notes []Note) {
 	o := other{heard: now, sees: make(map[string]bool)}
 	for _, id := range sees[:min(len(sees), maxStates)] {
@@ -193,7 +198,7 @@ func (b *book) hear(now time.Time, from uuid.UUID, sees []string, notes []Note) 
 	}
 }
 
-// compare orders notes: what lasts first, then what is critical.
+// compareNotes sorts firing before resolved, and then critical before other severities.
 func compare(a, b Note) int {
 	rank := func(n Note) (r int) {
 		if !n.Ended.IsZero() {

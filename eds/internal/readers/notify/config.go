@@ -26,33 +26,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-const maxFile = 1 << 20 // bytes
+const maxFile = 1 << 20 // In bytes.
 
-// file is the YAML file of --notify. The files that it names are relative to its folder.
+// file is the content of the --notify YAML file. Relative paths in it start at its directory.
 type file struct {
 	Webhook       string   `json:"webhook"`
-	WebhookFile   string   `json:"webhook_file"` // of the URL, where that is a secret
+	WebhookFile   string   `json:"webhook_file"` // A file that contains the URL, for URLs that are secret.
 	Body          string   `json:"body"`
 	Alertmanagers []string `json:"alertmanagers"`
 
-	AuthorizationFile string `json:"authorization_file"` // of the header's value
+	AuthorizationFile string `json:"authorization_file"` // A file that contains the Authorization header's value.
 	CAFile            string `json:"ca_file"`
 	For               string `json:"for"`
 }
 
-// config is a file that was checked, with what the files have that it names.
+// config is a validated file, together with the contents of the files that it refers to.
 type config struct {
 	file
-	lines map[string]int // of each key
+	lines map[string]int // The line number of each key.
 	body  body
-	lasts time.Duration // 0: as long as each alert says
+	lasts time.Duration // Zero means each alert's default.
 
 	client        *http.Client
-	urls          []string // where to send to
-	authorization string   // value of the header; ""
+	urls          []string // The receivers' URLs.
+	authorization string   // The Authorization header's value, or "".
 }
 
-// Files returns the files that the one at path names. The error says what of them, or of itself, cannot be used.
+// Files returns the files that the configuration at path refers to. It returns an error if any of them, or the
+// configuration itself, cannot be used.
 func Files(path string) (secrets, others []string, err error) {
 	c, err := read(path)
 	if !reload.Usable(err) {
@@ -67,7 +68,7 @@ func (f file) named() (secrets, others []string) {
 	return slices.DeleteFunc([]string{f.WebhookFile, f.AuthorizationFile}, none), slices.DeleteFunc([]string{f.CAFile}, none)
 }
 
-// follow returns what the file at path has, and those that it names. All are read again when they change.
+// watchConfig loads the configuration at path, and reloads it when it or a file that it refers to changes.
 func follow(path string, files *reload.Watcher, logger *slog.Logger) (func() *config, error) {
 	v, err := reload.Watch(files, reload.Source[*config]{
 		Paths: []string{path}, Read: func() (*config, error) { return read(path) },
@@ -84,7 +85,7 @@ func follow(path string, files *reload.Watcher, logger *slog.Logger) (func() *co
 	return v.Get, nil
 }
 
-// warn names the secrets that are none on this machine.
+// warnIfSecretsExposed logs the secret files that every user of this machine can access.
 func (c *config) warn(logger *slog.Logger) {
 	for _, path := range []string{c.WebhookFile, c.AuthorizationFile} {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o006 != 0 {
@@ -93,7 +94,7 @@ func (c *config) warn(logger *slog.Logger) {
 	}
 }
 
-// read returns what could be read, also with an error.
+// readConfig reads a configuration. On error it still returns the part that it could read.
 func read(path string) (*config, error) {
 	c := &config{lines: make(map[string]int)}
 	b, err := reload.ReadFile(path, maxFile)
@@ -110,17 +111,17 @@ func read(path string) (*config, error) {
 	return c, err
 }
 
-// decode reads the fields of root, and checks them. Files are relative to dir.
+// decode reads and validates the fields of root. Relative paths start at dir.
 func (c *config) decode(root *yaml.Node, dir string) error {
 	if root.Kind != yaml.MappingNode {
 		return yamlfile.ErrorAt(root, "want lines such as webhook_file: slack-url")
 	}
-	into := make(map[string]any) // pointers to the fields
+	into := make(map[string]any) // Pointers to the fields, by key.
 	for field, v := range reflect.ValueOf(&c.file).Elem().Fields() {
 		into[field.Tag.Get("json")] = v.Addr().Interface()
 	}
 	for name, value := range yamlfile.Fields(root) {
-		key := strings.ToLower(name.Value) // whose case never mattered
+		key := strings.ToLower(name.Value) // Keys are case-insensitive.
 		switch {
 		case into[key] == nil:
 			return unknownKey(name, slices.Sorted(maps.Keys(into)))
@@ -174,7 +175,7 @@ func readURLs(name, value *yaml.Node) (urls []string, err error) {
 	return urls, nil
 }
 
-// check completes c. Its error may be a reload.Incomplete.
+// check validates c and fills in its derived fields. The error may be a reload.Incomplete.
 func (c *config) check() (err error) {
 	given := 0
 	for _, is := range []bool{c.Webhook != "", c.WebhookFile != "", len(c.Alertmanagers) > 0} {
@@ -197,7 +198,8 @@ func (c *config) check() (err error) {
 		return c.wrong("body", err)
 	}
 	if c.Webhook != "" && checkURL(c.Webhook) != nil {
-		err = c.wrong("webhook", errors.New(wantURL)) // without the URL: it may be a secret, and is read by all who see rollcall status
+		// The error omits the URL, which may be secret, because it appears in rollcall status.
+		err = c.wrong("webhook", errors.New(wantURL))
 	}
 	var noSecret, noURL error
 	if c.AuthorizationFile != "" {
@@ -219,7 +221,7 @@ func (c *config) check() (err error) {
 	return c.wrong("ca_file", err)
 }
 
-// wrong adds a key and its line to err, which may be nil.
+// keyError adds a key and its line number to err. It returns nil if err is nil.
 func (c *config) wrong(key string, err error) error {
 	if err == nil {
 		return nil
@@ -227,13 +229,13 @@ func (c *config) wrong(key string, err error) error {
 	return &textfile.LineError{Line: c.lines[key], Err: fmt.Errorf("%s: %w", key, err)}
 }
 
-// receivers returns where to send to.
+// receivers returns the URLs to send to.
 func (c *config) receivers() (urls []string, err error) {
 	switch {
 	case c.WebhookFile != "":
 		secret, err := secretIn(c.WebhookFile)
 		if err == nil && checkURL(secret) != nil {
-			err = fmt.Errorf("%s: %s", c.WebhookFile, wantURL) // without the secret
+			err = fmt.Errorf("%s: %s", c.WebhookFile, wantURL) // The error must not include the secret.
 		}
 		return []string{secret}, err
 	case c.Webhook != "":
@@ -259,7 +261,7 @@ func secretIn(path string) (string, error) {
 
 const wantURL = "want an https URL, such as https://hooks.example.org/rollcall, or one on this machine"
 
-// checkURL allows http on this machine alone.
+// checkURL requires HTTPS, except for loopback addresses.
 func checkURL(s string) error {
 	u, err := url.Parse(s)
 	if err != nil || u.Host == "" || u.Scheme != "https" && !(u.Scheme == "http" && isLoopback(u.Hostname())) {
@@ -273,7 +275,7 @@ func isLoopback(host string) bool {
 	return host == "localhost" || err == nil && addr.Unmap().IsLoopback()
 }
 
-// hostOf is what may be shown of a URL.
+// hostOf returns the host of a URL, which is the only part that is safe to show.
 func hostOf(s string) string {
 	u, err := url.Parse(s)
 	if err != nil {

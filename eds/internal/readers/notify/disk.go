@@ -9,16 +9,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
-// Bucket is where the notes are, by fingerprint: a server that starts again neither repeats them, nor
-// forgets to say that a state has ended.
+// Bucket is the database bucket that contains the notes, keyed by fingerprint. They are stored so that a restarted
+// server neither repeats notifications nor forgets to resolve them.
 const Bucket = "notifications"
 
 var sent = database.Table[Note]{Bucket: Bucket}
 
-// Unreadable is the kind of a note that cannot be read from disk.
+// Unreadable is the kind passed to Options.Unreadable for a corrupt note.
 const Unreadable = "notification"
 
-// load reads the notes. What cannot be read is skipped.
+// load reads the stored notes, and skips any that cannot be read.
 func (n *Notifier) load() error {
 	err := n.DB.View(func(tx *bbolt.Tx) error {
 		return sent.Read(tx, func(key string, note Note) error {
@@ -38,7 +38,7 @@ func (n *Notifier) load() error {
 	return nil
 }
 
-// save writes the notes if they have changed. What could not be written is written with the next change.
+// save writes the notes if they have changed. After a failure, they are written with the next change.
 func (n *Notifier) save() {
 	notes, changed := n.changes()
 	if !changed {
@@ -61,7 +61,7 @@ func (n *Notifier) save() {
 	}
 }
 
-// changes returns all notes if they are not as they were at the last call.
+// takeDirtyNotes returns all notes if any have changed since the last call.
 func (n *Notifier) changes() (notes []Note, changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -1,8 +1,8 @@
-// Package notify tells people, by a webhook or through Alertmanager, which problems of the fleet
-// last, and when they have ended. Problems are those of eds/internal/readers/status, and each
-// server tells what it sees itself. The servers share what was sent, so that as a rule one of them
-// sends it. What is to be sent follows from what the servers see and what was sent, without a clock
-// or I/O (book.go).
+// Package notify sends alerts about the fleet's problems, and about their resolution, to a webhook or to Alertmanager.
+// The problems come from package status, and each EDS server reports those that it observes itself.
+//
+// The servers exchange what they have sent and stagger their sends, as an Alertmanager cluster does, so that normally
+// only one of them sends each notification. The decision about what to send has no clock or I/O (see tracker.go).
 package notify
 
 import (
@@ -24,46 +24,46 @@ import (
 )
 
 const (
-	every   = 5 * time.Second // between two looks at the fleet
-	part    = 20              // a look takes a twentieth of the time at most
+	every   = 5 * time.Second // How often the fleet's status is checked.
+	part    = 20              // The pause after a check is at least this many times its duration.
 	between = 10 * time.Second
-	burst   = 3 // messages that do not wait for each other
+	burst   = 3 // How many messages may be sent without waiting for minSendInterval.
 )
 
-// Options are the parts of a Notifier; all are required.
+// Options configure a Notifier. All are required.
 type Options struct {
-	File       string          // YAML
-	Files      *reload.Watcher // of it, and of those that it names
+	File       string          // The path of the YAML configuration.
+	Files      *reload.Watcher // Reloads File and the files that it refers to.
 	Self       uuid.UUID
-	Server     string // how people know this server
+	Server     string // This server's name in notifications.
 	Fleet      string
-	Status     func(now time.Time) client.Status // with every problem
+	Status     func(now time.Time) client.Status // Must include every problem.
 	Members    func() []*fleet.Member
 	Ask        func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
-	Sent       func(err error) // called after each message
+	Sent       func(err error) // Called after each attempt to send a message.
 	DB         database.Transactor
-	Unreadable func(kind string) // called for each record that is skipped because it cannot be read
+	Unreadable func(kind string) // Called for each stored record that cannot be read.
 	Logger     *slog.Logger
 }
 
-// Notifier sends notifications. Its methods may be called from any goroutine, but for Run.
+// Notifier sends notifications. It is safe for concurrent use, except that Run must only be called once.
 type Notifier struct {
 	Options
 	config func() *config
-	told   latest.Signal // there is news for the other servers
+	told   latest.Signal // Set when there are new notes for the other servers.
 
 	mu     sync.Mutex
 	book   *book
-	failed string // what was wrong with the last message; "": nothing
+	failed string // The error of the last send, or "" if it succeeded.
 
 	// Owned by Run.
 	limit    *rate.Limiter
-	pause    time.Duration // after a failure
-	next     time.Time     // no message is sent before
-	repeated time.Time     // when Alertmanager was sent everything
+	pause    time.Duration // The current delay after a failure.
+	next     time.Time     // No message is sent before this time.
+	repeated time.Time     // When all alerts were last sent to Alertmanager.
 }
 
-// New returns a Notifier. Its error is one of the file or the database.
+// New returns a Notifier. It fails if the configuration or the database cannot be read.
 func New(opts Options) (*Notifier, error) {
 	config, err := follow(opts.File, opts.Files, opts.Logger)
 	if err != nil {
@@ -74,7 +74,7 @@ func New(opts Options) (*Notifier, error) {
 	return n, n.load()
 }
 
-// Run looks at the fleet and sends what is due, until ctx ends.
+// Run checks the fleet and sends notifications until ctx is done.
 func (n *Notifier) Run(ctx context.Context) {
 	var sharing sync.WaitGroup
 	sharing.Go(func() { n.share(ctx) })
@@ -96,7 +96,8 @@ func (n *Notifier) Run(ctx context.Context) {
 	}
 }
 
-// deliver sends what is due. There is no queue: what could not be sent is still due, or has ended.
+// deliver sends the notes that are due. There is no queue: a note that could not be sent is either still due at the
+// next check or no longer relevant.
 func (n *Notifier) deliver(ctx context.Context, now time.Time) {
 	if now.Before(n.next) {
 		return
@@ -133,7 +134,7 @@ func (n *Notifier) deliver(ctx context.Context, now time.Time) {
 	n.Logger.Info("notification sent", "states", len(due), "first", due[0].Alert, "service", due[0].Service, "firing", due[0].Ended.IsZero())
 }
 
-// retry waits for twice as long after each failure, or for as long as the receiver wants.
+// scheduleRetry backs off exponentially, or for as long as the receiver's Retry-After header asks.
 func (n *Notifier) retry(now time.Time, err error) {
 	n.pause = min(max(2*n.pause, retryFirst), retryMost)
 	wait := n.pause
@@ -143,7 +144,7 @@ func (n *Notifier) retry(now time.Time, err error) {
 	n.next = now.Add(wait)
 }
 
-// report logs a failure once.
+// recordResult stores the outcome of a send, and logs it if it differs from the previous one.
 func (n *Notifier) report(err error) {
 	said := ""
 	if err != nil {
@@ -162,7 +163,7 @@ func (n *Notifier) report(err error) {
 	}
 }
 
-// Failure returns what was wrong with the last message, or "". n may be nil.
+// Failure returns the error of the last send, or "" if it succeeded. The receiver may be nil.
 func (n *Notifier) Failure() string {
 	if n == nil {
 		return ""

@@ -16,24 +16,25 @@ import (
 )
 
 const (
-	sendWithin = 10 * time.Second // less than hold
-	resend     = time.Minute      // to Alertmanager
-	lastsFor   = 4 * resend       // an alert that is not sent again
+	sendWithin = 10 * time.Second // Must be less than peerDelay.
+	resend     = time.Minute      // How often all alerts are resent to Alertmanager.
+	lastsFor   = 4 * resend       // Alertmanager resolves an alert that is not resent within this time.
 	retryFirst = 5 * time.Second
 	retryMost  = time.Minute
-	restMost   = 10 * time.Minute // that a receiver may want
+	restMost   = 10 * time.Minute // Caps a receiver's Retry-After.
 )
 
-// refusal is an answer other than 2xx.
+// statusError is a response with a status other than 2xx.
 type refusal struct {
 	said  string
-	after time.Duration // the receiver wants to be left alone for so long
+	after time.Duration // From the Retry-After header.
 }
 
 func (r *refusal) Error() string { return r.said }
 
-// send sends notes, and reports whether a receiver has taken them. Each Alertmanager of a cluster wants
-// all alerts, since they tell each other only what they have notified of: err names those without.
+// send sends notes to every receiver, and reports whether at least one accepted them. The error lists those that did
+// not. Every Alertmanager in a cluster needs all alerts, because they only replicate which notifications they have
+// sent.
 func (c *config) send(ctx context.Context, from source, notes []Note, now time.Time) (taken bool, err error) {
 	message := c.body.fill(from.values(notes, now))
 	if len(c.Alertmanagers) > 0 {
@@ -49,7 +50,7 @@ func (c *config) send(ctx context.Context, from source, notes []Note, now time.T
 	return taken, err
 }
 
-// post returns errors without the URL, which may be a secret.
+// post sends one message. Its errors omit the URL, which may be secret.
 func post(ctx context.Context, client *http.Client, to, authorization string, message []byte, now time.Time) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(message))
 	if err != nil {
@@ -67,7 +68,7 @@ func post(ctx context.Context, client *http.Client, to, authorization string, me
 		return err
 	}
 	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // what it has of a reason
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // A partial body is good enough for the error message.
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
@@ -80,7 +81,7 @@ func post(ctx context.Context, client *http.Client, to, authorization string, me
 	return r
 }
 
-// restOf reads a Retry-After: seconds, or a date (RFC 9110, section 10.2.3).
+// parseRetryAfter parses a Retry-After header, which is a number of seconds or a date (RFC 9110, section 10.2.3).
 func restOf(text string, now time.Time) (rest time.Duration) {
 	if s, err := strconv.Atoi(text); err == nil {
 		rest = time.Duration(min(s, int(restMost/time.Second))) * time.Second
@@ -90,11 +91,12 @@ func restOf(text string, now time.Time) (rest time.Duration) {
 	return min(max(rest, 0), restMost)
 }
 
-// without returns said without the parts of secrets: some receivers repeat a path that they do not know.
+// redactSecrets removes the components of secrets from text, because some receivers echo an unknown path in their
+// error.
 func without(said string, secrets ...string) string {
 	for _, secret := range secrets {
 		for _, part := range strings.FieldsFunc(secret, func(r rune) bool { return strings.ContainsRune("/?&=: ", r) }) {
-			if len(part) >= 6 { // others are words rather than secrets
+			if len(part) >= 6 { // Shorter components are probably ordinary words.
 				said = strings.ReplaceAll(said, part, "…")
 			}
 		}

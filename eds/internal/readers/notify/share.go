@@ -18,15 +18,15 @@ const (
 	askedAtOnce  = 16
 )
 
-// message is what two servers tell each other: the one that asks, and the one that answers.
+// syncMessage is both the request and the response of an exchange between two EDS servers.
 type message struct {
-	Peer  string    `json:"peer,omitempty"` // notes, in a question
+	Peer  string    `json:"peer,omitempty"` // Set to "notes" in a request.
 	From  uuid.UUID `json:"from"`
-	Sees  []string  `json:"sees"` // fingerprints
+	Sees  []string  `json:"sees"` // The fingerprints of the states that the sender observes.
 	Notes []Note    `json:"notes"`
 }
 
-// share tells the other servers what this one sees and what was sent, and hears the same, until ctx ends.
+// syncLoop exchanges observations and notes with every other EDS server (push-pull anti-entropy) until ctx is done.
 func (n *Notifier) share(ctx context.Context) {
 	tick := time.NewTicker(shareEvery)
 	defer tick.Stop()
@@ -36,7 +36,7 @@ func (n *Notifier) share(ctx context.Context) {
 		for _, m := range n.servers() {
 			asking.Go(func() error { n.exchange(ctx, m); return nil })
 		}
-		_ = asking.Wait() // none fails
+		_ = asking.Wait() // The goroutines never return an error.
 		select {
 		case <-ctx.Done():
 			return
@@ -46,7 +46,7 @@ func (n *Notifier) share(ctx context.Context) {
 	}
 }
 
-// servers returns the other servers, and forgets what those that have ended saw.
+// livePeers returns the other live EDS servers, and forgets the observations of those that are gone.
 func (n *Notifier) servers() (list []*fleet.Member) {
 	alive := make(map[uuid.UUID]bool)
 	for _, m := range n.Members() {
@@ -66,12 +66,13 @@ func (n *Notifier) exchange(ctx context.Context, m *fleet.Member) {
 	defer cancel()
 	question := n.tell()
 	question.Peer = "notes"
-	if b, err := n.Ask(ctx, m, encode(question)); err == nil { // else the next one tells it all
+	// After a failure, the next exchange sends everything again.
+	if b, err := n.Ask(ctx, m, encode(question)); err == nil {
 		n.hear(b)
 	}
 }
 
-// Answer answers another server, and reports whether the question was for it.
+// Answer handles a request from another EDS server. It returns false if the request is not meant for this package.
 func (n *Notifier) Answer(b []byte) ([]byte, bool) {
 	var q struct {
 		Peer string `json:"peer"`
@@ -96,7 +97,8 @@ func (n *Notifier) tell() message {
 	return m
 }
 
-// hear takes what another server says. One that does not notify answers something else.
+// mergeMessage merges a peer's syncMessage. It ignores other responses, which come from servers that have notifications
+// disabled.
 func (n *Notifier) hear(b []byte) {
 	var m message
 	if json.Unmarshal(b, &m) != nil || m.From == uuid.Nil || m.From == n.Self {

@@ -10,21 +10,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-const maxText = 500 // bytes; an Envoy may refuse an update in thousands
+const maxText = 500 // In bytes. An Envoy's NACK message can have thousands.
 
-// State is something that an operator should look at. Its text changes while it lasts; what else it
-// has does not.
+// State is a condition that needs an operator's attention. Its text may change while it lasts, but the fields that
+// identify it do not.
 type State struct {
-	Alert    string `json:"alert"` // its heading in docs/alerts.md
+	Alert    string `json:"alert"` // The alert's name, which is its heading in docs/alerts.md.
 	Severity string `json:"severity"`
 	Service  string `json:"service,omitempty"`
-	Subject  string `json:"subject,omitempty"` // what else it is about: an endpoint, an Envoy, an EDS server
+	Subject  string `json:"subject,omitempty"` // The endpoint, Envoy or EDS server that is affected.
 	Text     string `json:"text"`
-	Command  string `json:"command,omitempty"` // what shows more
-	Because  string `json:"because,omitempty"` // the problem that causes it, as GET /status has it
+	Command  string `json:"command,omitempty"` // A command that shows more detail.
+	Because  string `json:"because,omitempty"` // The underlying problem, as reported by GET /status.
 }
 
-// fingerprint is the same for one state at all servers, at any time.
+// fingerprint identifies a state across servers and over time.
 func (s State) fingerprint() string {
 	sum := sha256.Sum256([]byte(s.Alert + "\x00" + s.Service + "\x00" + s.Subject))
 	return hex.EncodeToString(sum[:8])
@@ -34,14 +34,14 @@ func (s State) size() int {
 	return len(s.Alert) + len(s.Severity) + len(s.Service) + len(s.Subject) + len(s.Text) + len(s.Command) + len(s.Because)
 }
 
-// alert is how a kind of problem is called, and how long it lasts before it counts.
+// alertRule gives a kind of problem its alert name and severity, and how long it must last before it fires.
 type alert struct {
 	name, severity string
 	lasts          time.Duration
 }
 
-// alerts has a row for each kind of problem, but for that of notifications themselves. Those that packaging/prometheus/rules.yaml has, too, are
-// alike there.
+// alertRules has a rule for each kind of problem, except for the failure of notifications themselves. Alerts that also
+// appear in packaging/prometheus/rules.yaml must match their definition there.
 var alerts = map[status.Kind]alert{
 	status.KindUnsettled:         {"RollcallServerNotSettled", "critical", time.Minute},
 	status.KindIsolated:          {"RollcallServerIsolated", "critical", time.Minute},
@@ -74,18 +74,18 @@ var alerts = map[status.Kind]alert{
 	status.KindFailing:           {"RollcallRequestsFail", "critical", time.Minute},
 }
 
-// lasting is how long a state lasts, by its alert, before a message says so.
+// defaultPendingFor returns how long the named alert's state must last before it fires.
 func lasting(name string) time.Duration {
 	for _, a := range alerts {
 		if a.name == name {
 			return a.lasts
 		}
 	}
-	return time.Minute // of a later version
+	return time.Minute // The alert comes from a newer release.
 }
 
-// statesOf returns the problems that a server at an address has found. Before it knows the fleet, it
-// can say that alone. Two servers that disagree, or whose clocks differ, have one state in common.
+// statesOf converts the problems in a server's status to states. Until the server has settled, it only reports that it
+// has not. Disagreement and clock skew have no subject, so that both servers involved report the same state.
 func statesOf(s client.Status, server string) (states []State) {
 	for _, p := range s.Problems {
 		kind := status.Kind(p.Kind)
