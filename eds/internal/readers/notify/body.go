@@ -15,56 +15,56 @@ const slackBody = `{"text":"{{slack}}"}`
 
 const maxLines = 20 // The most alerts listed in one message. The rest are only counted.
 
-var variable = regexp.MustCompile(`\{\{\s*(\w*)\s*\}\}`)
+var variablePattern = regexp.MustCompile(`\{\{\s*(\w*)\s*\}\}`)
 
 // bodyTemplate is a JSON document with {{variables}}. It does not use text/template, which would make the linker keep
 // every exported method.
-type body string
+type bodyTemplate string
 
 // parseBody validates a body template. An empty string selects slackBody.
-func parseBody(s string) (body, error) {
+func parseBody(s string) (bodyTemplate, error) {
 	if s == "" {
 		s = slackBody
 	}
-	b, values := body(s), source{}.values(nil, time.Time{})
-	for _, name := range variable.FindAllStringSubmatch(s, -1) {
+	b, values := bodyTemplate(s), sender{}.templateValues(nil, time.Time{})
+	for _, name := range variablePattern.FindAllStringSubmatch(s, -1) {
 		if _, ok := values[name[1]]; !ok {
 			return "", fmt.Errorf("it has %s: want {{text}}, {{slack}}, {{status}}, {{server}}, {{fleet}} or {{alerts}}", name[0])
 		}
 	}
-	if !json.Valid(b.fill(values)) {
+	if !json.Valid(b.render(values)) {
 		return "", fmt.Errorf(`it is no JSON: want something like %s`, slackBody)
 	}
 	return b, nil
 }
 
 // render replaces the variables with values, which must already be JSON-encoded.
-func (b body) fill(values map[string]string) []byte {
-	return variable.ReplaceAllFunc([]byte(b), func(name []byte) []byte {
-		return []byte(values[string(variable.FindSubmatch(name)[1])])
+func (b bodyTemplate) render(values map[string]string) []byte {
+	return variablePattern.ReplaceAllFunc([]byte(b), func(name []byte) []byte {
+		return []byte(values[string(variablePattern.FindSubmatch(name)[1])])
 	})
 }
 
 // slackEscaper defuses mentions: <!channel> in Slack, and @channel in Mattermost, which accepts the same body.
-var slack = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b")
+var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "@", "@\u200b")
 
 // sender identifies the EDS server that sends a message.
-type source struct{ fleet, server string }
+type sender struct{ fleet, server string }
 
 // templateValues returns the variables for a message. All except alerts are escaped for use inside a JSON string.
-func (s source) values(notes []Note, now time.Time) map[string]string {
-	said, state := s.text(notes), "resolved"
+func (s sender) templateValues(notes []Note, now time.Time) map[string]string {
+	text, state := s.text(notes), "resolved"
 	if len(notes) > 0 && notes[0].Ended.IsZero() { // Firing alerts are sorted first.
 		state = "firing"
 	}
 	return map[string]string{
-		"text": escape(said), "slack": escape(slack.Replace(said)),
-		"status": state, "server": escape(s.server), "fleet": escape(s.fleet), "alerts": string(encode(s.alerts(notes, now))),
+		"text": escapeJSON(text), "slack": escapeJSON(slackEscaper.Replace(text)),
+		"status": state, "server": escapeJSON(s.server), "fleet": escapeJSON(s.fleet), "alerts": string(encode(s.alerts(notes, now))),
 	}
 }
 
 // text formats one line per alert, followed by the sender.
-func (s source) text(notes []Note) string {
+func (s sender) text(notes []Note) string {
 	var b strings.Builder
 	for _, n := range notes[:min(len(notes), maxLines)] {
 		b.WriteString(n.line() + "\n")
@@ -104,11 +104,11 @@ type alertJSON struct {
 }
 
 // alerts converts notes to Alertmanager's format. A firing alert expires after alertTTL unless it is resent.
-func (s source) alerts(notes []Note, now time.Time) []alertJSON {
+func (s sender) alerts(notes []Note, now time.Time) []alertJSON {
 	alerts := make([]alertJSON, 0, len(notes)) // Encode an empty list as [], not null.
 	for _, n := range notes {
 		a := alertJSON{
-			Status: "firing", Fingerprint: n.fingerprint(), StartsAt: earlier(n.Began, now), EndsAt: now.Add(lastsFor),
+			Status: "firing", Fingerprint: n.fingerprint(), StartsAt: earlier(n.Began, now), EndsAt: now.Add(alertTTL),
 			Labels:      map[string]string{"alertname": n.Alert, "severity": n.Severity, "fleet": s.fleet},
 			Annotations: map[string]string{"summary": sanitize.Clean(n.Text), "server": s.server, "runbook": "docs/alerts.md#" + strings.ToLower(n.Alert)},
 		}
@@ -138,7 +138,7 @@ func earlier(a, b time.Time) time.Time {
 }
 
 // escapeJSON escapes s for use inside a JSON string.
-func escape(s string) string {
+func escapeJSON(s string) string {
 	quoted := encode(s)
 	return string(quoted[1 : len(quoted)-1])
 }

@@ -20,7 +20,7 @@ import (
 func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
 	odd := State{Alert: "RollcallMembersRefused", Severity: "warning", Service: "a\"b\\", Text: "<!channel> @all \"a\"\n\x1b[1m & }} {{alerts}}", Command: "rollcall members"}
 	notes := []Note{{State: odd, Began: start}, {State: empty("web"), Began: start, Ended: start.Add(90 * time.Second)}}
-	from := source{fleet: "shop", server: "10.0.0.5:7946"}
+	from := sender{fleet: "shop", server: "10.0.0.5:7946"}
 	for template, want := range map[string]string{
 		"": `{"text":"FIRING RollcallMembersRefused: &lt;!channel&gt; @` + "\u200b" + `all \"a\" �[1m &amp; }} {{alerts}} (rollcall members)\n` +
 			`RESOLVED RollcallServiceHasNoEndpoint after 1m30s: web\nEDS server 10.0.0.5:7946, fleet shop"}`,
@@ -31,7 +31,7 @@ func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got, wanted any
-		if err := json.Unmarshal(b.fill(from.values(notes, start)), &got); err != nil {
+		if err := json.Unmarshal(b.render(from.templateValues(notes, start)), &got); err != nil {
 			t.Errorf("%s: %v", template, err)
 		}
 		if err := json.Unmarshal([]byte(want), &wanted); err != nil || !reflect.DeepEqual(got, wanted) {
@@ -43,14 +43,14 @@ func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got struct{ Alerts []alertJSON }
-	if err := json.Unmarshal(b.fill(from.values(notes, start)), &got); err != nil || len(got.Alerts) != 2 || got.Alerts[0].Labels["service"] != odd.Service || got.Alerts[1].Status != "resolved" {
+	if err := json.Unmarshal(b.render(from.templateValues(notes, start)), &got); err != nil || len(got.Alerts) != 2 || got.Alerts[0].Labels["service"] != odd.Service || got.Alerts[1].Status != "resolved" {
 		t.Errorf("%v, %+v", err, got)
 	}
 }
 
 // Alertmanager refuses alerts that end before they start.
 func TestAlertsOfAServerWhoseClockIsAheadStartNow(t *testing.T) {
-	a := source{}.alerts([]Note{{State: empty("web"), Began: start.Add(time.Hour)}}, start)[0]
+	a := sender{}.alerts([]Note{{State: empty("web"), Began: start.Add(time.Hour)}}, start)[0]
 	if !a.StartsAt.Equal(start) || !a.EndsAt.After(start) {
 		t.Errorf("it lasts from %s to %s", a.StartsAt, a.EndsAt)
 	}
@@ -61,7 +61,7 @@ func TestManyStatesAreOneMessageOfReadableLength(t *testing.T) {
 	for i := range 50 {
 		notes = append(notes, Note{State: empty(fmt.Sprint("s", i)), Began: start})
 	}
-	said := source{}.text(notes)
+	said := sender{}.text(notes)
 	if strings.Count(said, "\n") != maxLines+1 || !strings.Contains(said, "and 30 more") {
 		t.Error(said)
 	}
@@ -97,17 +97,17 @@ func TestAlertsAreCalledAsInTheirDocumentation(t *testing.T) {
 	problems, _, _ := strings.Cut(string(source), "// The kinds of notes")
 	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(problems, -1)
 	kinds = slices.DeleteFunc(kinds, func(kind []string) bool { return kind[1] == string(status.KindNotifyFailed) })
-	if len(kinds) != len(alerts) {
-		t.Errorf("%d kinds of problems, %d alerts", len(kinds), len(alerts))
+	if len(kinds) != len(alertRules) {
+		t.Errorf("%d kinds of problems, %d alerts", len(kinds), len(alertRules))
 	}
 	for _, kind := range kinds {
-		a := alerts[status.Kind(kind[1])]
+		a := alertRules[status.Kind(kind[1])]
 		if a.name == "" || !strings.Contains(string(doc), "\n## "+a.name+"\n") {
 			t.Errorf("docs/alerts.md does not explain %q, of %s", a.name, kind[1])
 		}
 		for _, r := range rules.Groups[0].Rules {
-			if lasts, _ := time.ParseDuration(r.For); r.Alert == a.name && (lasts != a.lasts || r.Labels["severity"] != a.severity) {
-				t.Errorf("%s is %s after %s, and %s after %s for Prometheus", a.name, a.severity, a.lasts, r.Labels["severity"], r.For)
+			if lasts, _ := time.ParseDuration(r.For); r.Alert == a.name && (lasts != a.pendingFor || r.Labels["severity"] != a.severity) {
+				t.Errorf("%s is %s after %s, and %s after %s for Prometheus", a.name, a.severity, a.pendingFor, r.Labels["severity"], r.For)
 			}
 		}
 	}

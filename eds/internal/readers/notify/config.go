@@ -26,7 +26,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-const maxFile = 1 << 20 // In bytes.
+const maxFileSize = 1 << 20 // In bytes.
 
 // file is the content of the --notify YAML file. Relative paths in it start at its directory.
 type file struct {
@@ -43,9 +43,9 @@ type file struct {
 // config is a validated file, together with the contents of the files that it refers to.
 type config struct {
 	file
-	lines map[string]int // The line number of each key.
-	body  body
-	lasts time.Duration // Zero means each alert's default.
+	lines      map[string]int // The line number of each key.
+	body       bodyTemplate
+	pendingFor time.Duration // Zero means each alert's default.
 
 	client        *http.Client
 	urls          []string // The receivers' URLs.
@@ -55,38 +55,38 @@ type config struct {
 // Files returns the files that the configuration at path refers to. It returns an error if any of them, or the
 // configuration itself, cannot be used.
 func Files(path string) (secrets, others []string, err error) {
-	c, err := read(path)
+	c, err := readConfig(path)
 	if !reload.Usable(err) {
 		return nil, nil, err
 	}
-	secrets, others = c.named()
+	secrets, others = c.referencedFiles()
 	return secrets, others, err
 }
 
-func (f file) named() (secrets, others []string) {
+func (f file) referencedFiles() (secrets, others []string) {
 	none := func(path string) bool { return path == "" }
 	return slices.DeleteFunc([]string{f.WebhookFile, f.AuthorizationFile}, none), slices.DeleteFunc([]string{f.CAFile}, none)
 }
 
 // watchConfig loads the configuration at path, and reloads it when it or a file that it refers to changes.
-func follow(path string, files *reload.Watcher, logger *slog.Logger) (func() *config, error) {
+func watchConfig(path string, files *reload.Watcher, logger *slog.Logger) (func() *config, error) {
 	v, err := reload.Watch(files, reload.Source[*config]{
-		Paths: []string{path}, Read: func() (*config, error) { return read(path) },
+		Paths: []string{path}, Read: func() (*config, error) { return readConfig(path) },
 		ExtraPaths: func(c *config) []string {
-			secrets, others := c.named()
+			secrets, others := c.referencedFiles()
 			return append(secrets, others...)
 		},
-		OnChange: func(c *config) { c.warn(logger) },
+		OnChange: func(c *config) { c.warnIfSecretsExposed(logger) },
 	})
 	if err != nil {
 		return nil, err
 	}
-	v.Get().warn(logger)
+	v.Get().warnIfSecretsExposed(logger)
 	return v.Get, nil
 }
 
 // warnIfSecretsExposed logs the secret files that every user of this machine can access.
-func (c *config) warn(logger *slog.Logger) {
+func (c *config) warnIfSecretsExposed(logger *slog.Logger) {
 	for _, path := range []string{c.WebhookFile, c.AuthorizationFile} {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o006 != 0 {
 			logger.Warn("every user of this machine has access to a secret: chmod 600", "file", path)
@@ -95,9 +95,9 @@ func (c *config) warn(logger *slog.Logger) {
 }
 
 // readConfig reads a configuration. On error it still returns the part that it could read.
-func read(path string) (*config, error) {
+func readConfig(path string) (*config, error) {
 	c := &config{lines: make(map[string]int)}
-	b, err := reload.ReadFile(path, maxFile)
+	b, err := reload.ReadFile(path, maxFileSize)
 	if err != nil {
 		return c, fmt.Errorf("--notify: %w", err)
 	}
@@ -187,42 +187,42 @@ func (c *config) check() (err error) {
 		return errors.New("want one of webhook, webhook_file and alertmanagers, such as webhook_file: slack-url")
 	}
 	if len(c.Alertmanagers) > 0 && c.Body != "" {
-		return c.wrong("body", errors.New("it is that of a webhook: leave it out with alertmanagers"))
+		return c.keyError("body", errors.New("it is that of a webhook: leave it out with alertmanagers"))
 	}
 	if c.For != "" {
-		if c.lasts, err = userinput.Duration(c.For); err != nil || c.lasts < time.Second || c.lasts > time.Hour {
-			return c.wrong("for", fmt.Errorf("%q: want 1s to 1h, such as 30s", c.For))
+		if c.pendingFor, err = userinput.Duration(c.For); err != nil || c.pendingFor < time.Second || c.pendingFor > time.Hour {
+			return c.keyError("for", fmt.Errorf("%q: want 1s to 1h, such as 30s", c.For))
 		}
 	}
 	if c.body, err = parseBody(c.Body); err != nil {
-		return c.wrong("body", err)
+		return c.keyError("body", err)
 	}
 	if c.Webhook != "" && checkURL(c.Webhook) != nil {
 		// The error omits the URL, which may be secret, because it appears in rollcall status.
-		err = c.wrong("webhook", errors.New(wantURL))
+		err = c.keyError("webhook", errors.New(wantURL))
 	}
-	var noSecret, noURL error
+	var authErr, urlErr error
 	if c.AuthorizationFile != "" {
-		c.authorization, noSecret = secretIn(c.AuthorizationFile)
+		c.authorization, authErr = readSecret(c.AuthorizationFile)
 	}
-	c.urls, noURL = c.receivers()
-	if err := errors.Join(err, c.wrong("authorization_file", noSecret), c.wrong("webhook_file", noURL)); err != nil {
+	c.urls, urlErr = c.receivers()
+	if err := errors.Join(err, c.keyError("authorization_file", authErr), c.keyError("webhook_file", urlErr)); err != nil {
 		return err
 	}
 	tls, err := certs.Client(certs.Files{PeerCA: c.CAFile})
 	if !reload.Usable(err) {
-		return c.wrong("ca_file", err)
+		return c.keyError("ca_file", err)
 	}
 	c.client = &http.Client{
-		Timeout:       sendWithin,
+		Timeout:       sendTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, DisableKeepAlives: true, ForceAttemptHTTP2: true},
 	}
-	return c.wrong("ca_file", err)
+	return c.keyError("ca_file", err)
 }
 
 // keyError adds a key and its line number to err. It returns nil if err is nil.
-func (c *config) wrong(key string, err error) error {
+func (c *config) keyError(key string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -233,7 +233,7 @@ func (c *config) wrong(key string, err error) error {
 func (c *config) receivers() (urls []string, err error) {
 	switch {
 	case c.WebhookFile != "":
-		secret, err := secretIn(c.WebhookFile)
+		secret, err := readSecret(c.WebhookFile)
 		if err == nil && checkURL(secret) != nil {
 			err = fmt.Errorf("%s: %s", c.WebhookFile, wantURL) // The error must not include the secret.
 		}
@@ -247,8 +247,8 @@ func (c *config) receivers() (urls []string, err error) {
 	return urls, nil
 }
 
-func secretIn(path string) (string, error) {
-	b, err := reload.ReadFile(path, maxFile)
+func readSecret(path string) (string, error) {
+	b, err := reload.ReadFile(path, maxFileSize)
 	if err != nil {
 		return "", fmt.Errorf("read a secret: %w", err)
 	}

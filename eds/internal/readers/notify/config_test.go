@@ -15,7 +15,7 @@ func TestNamedFilesMayBeInTheHomeFolder(t *testing.T) {
 	t.Setenv("HOME", home)
 	write(t, filepath.Join(home, "slack-url"), "https://hooks.example.org/a")
 	write(t, path, "webhook_file: ~/slack-url")
-	if c, err := read(path); err != nil || len(c.urls) != 1 {
+	if c, err := readConfig(path); err != nil || len(c.urls) != 1 {
 		t.Errorf("it sends to %q, %v", c.urls, err)
 	}
 }
@@ -64,7 +64,7 @@ func TestNotificationsAreTheSameHoweverTheFileIsSaved(t *testing.T) {
 	textfiletest.Check(t, "# für alle\nWebhook: https://hooks.example.org/a\nauthorization_file: secret\nbody: |\n  {\"text\":\"{{text}}\"}\nfor: 30s\n", func(file string) (*config, error) {
 		write(t, path, file)
 		write(t, filepath.Join(dir, "secret"), "Bearer a\n")
-		c, err := read(path)
+		c, err := readConfig(path)
 		if err == nil {
 			c.Body, c.body, c.lines, c.client = strings.TrimSpace(c.Body), "", nil, nil // spaces of JSON, and functions
 		}
@@ -73,7 +73,7 @@ func TestNotificationsAreTheSameHoweverTheFileIsSaved(t *testing.T) {
 	textfiletest.Check(t, "https://hooks.example.org/a\n", func(file string) ([]string, error) {
 		write(t, path, "webhook_file: secret")
 		write(t, filepath.Join(dir, "secret"), file)
-		c, err := read(path)
+		c, err := readConfig(path)
 		return c.urls, err
 	})
 }

@@ -13,7 +13,7 @@ import (
 // server neither repeats notifications nor forgets to resolve them.
 const Bucket = "notifications"
 
-var sent = database.Table[Note]{Bucket: Bucket}
+var notesTable = database.Table[Note]{Bucket: Bucket}
 
 // Unreadable is the kind passed to Options.Unreadable for a corrupt note.
 const Unreadable = "notification"
@@ -21,11 +21,11 @@ const Unreadable = "notification"
 // load reads the stored notes, and skips any that cannot be read.
 func (n *Notifier) load() error {
 	err := n.DB.View(func(tx *bbolt.Tx) error {
-		return sent.Read(tx, func(key string, note Note) error {
+		return notesTable.Read(tx, func(key string, note Note) error {
 			if note.fingerprint() != key || note.At <= 0 {
 				return errors.New("it is not about what its key says")
 			}
-			n.book.notes[key] = note
+			n.tracker.notes[key] = note
 			return nil
 		}, func(err error) {
 			n.Logger.Warn("ignoring what was sent of a notification: it cannot be read from disk", "err", err)
@@ -40,7 +40,7 @@ func (n *Notifier) load() error {
 
 // save writes the notes if they have changed. After a failure, they are written with the next change.
 func (n *Notifier) save() {
-	notes, changed := n.changes()
+	notes, changed := n.takeDirtyNotes()
 	if !changed {
 		return
 	}
@@ -54,7 +54,7 @@ func (n *Notifier) save() {
 		for _, note := range notes {
 			all[note.fingerprint()] = note
 		}
-		return sent.Write(tx, all, nil)
+		return notesTable.Write(tx, all, nil)
 	})
 	if err != nil {
 		n.Logger.Warn("what was sent of notifications could not be saved for the next start: check the disk of --data-dir", "err", err)
@@ -62,12 +62,12 @@ func (n *Notifier) save() {
 }
 
 // takeDirtyNotes returns all notes if any have changed since the last call.
-func (n *Notifier) changes() (notes []Note, changed bool) {
+func (n *Notifier) takeDirtyNotes() (notes []Note, changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.book.changed {
+	if !n.tracker.dirty {
 		return nil, false
 	}
-	n.book.changed = false
-	return n.book.all(nil), true
+	n.tracker.dirty = false
+	return n.tracker.allNotes(nil), true
 }

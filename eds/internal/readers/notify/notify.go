@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	every   = 5 * time.Second // How often the fleet's status is checked.
-	part    = 20              // The pause after a check is at least this many times its duration.
-	between = 10 * time.Second
-	burst   = 3 // How many messages may be sent without waiting for minSendInterval.
+	checkInterval   = 5 * time.Second // How often the fleet's status is checked.
+	checkCostFactor = 20              // The pause after a check is at least this many times its duration.
+	minSendInterval = 10 * time.Second
+	sendBurst       = 3 // How many messages may be sent without waiting for minSendInterval.
 )
 
 // Options configure a Notifier. All are required.
@@ -49,35 +49,35 @@ type Options struct {
 // Notifier sends notifications. It is safe for concurrent use, except that Run must only be called once.
 type Notifier struct {
 	Options
-	config func() *config
-	told   latest.Signal // Set when there are new notes for the other servers.
+	config  func() *config
+	syncNow latest.Signal // Set when there are new notes for the other servers.
 
-	mu     sync.Mutex
-	book   *book
-	failed string // The error of the last send, or "" if it succeeded.
+	mu        sync.Mutex
+	tracker   *tracker
+	lastError string // The error of the last send, or "" if it succeeded.
 
 	// Owned by Run.
-	limit    *rate.Limiter
-	pause    time.Duration // The current delay after a failure.
-	next     time.Time     // No message is sent before this time.
-	repeated time.Time     // When all alerts were last sent to Alertmanager.
+	limit       *rate.Limiter
+	backoff     time.Duration // The current delay after a failure.
+	nextAttempt time.Time     // No message is sent before this time.
+	lastResend  time.Time     // When all alerts were last sent to Alertmanager.
 }
 
 // New returns a Notifier. It fails if the configuration or the database cannot be read.
 func New(opts Options) (*Notifier, error) {
-	config, err := follow(opts.File, opts.Files, opts.Logger)
+	config, err := watchConfig(opts.File, opts.Files, opts.Logger)
 	if err != nil {
 		return nil, err
 	}
-	n := &Notifier{Options: opts, config: config, told: latest.NewSignal(), limit: rate.NewLimiter(rate.Every(between), burst)}
-	n.book = newBook(opts.Self, func(alert string) time.Duration { return cmp.Or(config().lasts, lasting(alert)) })
+	n := &Notifier{Options: opts, config: config, syncNow: latest.NewSignal(), limit: rate.NewLimiter(rate.Every(minSendInterval), sendBurst)}
+	n.tracker = newTracker(opts.Self, func(alert string) time.Duration { return cmp.Or(config().pendingFor, defaultPendingFor(alert)) })
 	return n, n.load()
 }
 
 // Run checks the fleet and sends notifications until ctx is done.
 func (n *Notifier) Run(ctx context.Context) {
 	var sharing sync.WaitGroup
-	sharing.Go(func() { n.share(ctx) })
+	sharing.Go(func() { n.syncLoop(ctx) })
 	defer sharing.Wait()
 	for wait := time.Second; ; {
 		select {
@@ -88,9 +88,9 @@ func (n *Notifier) Run(ctx context.Context) {
 		now := time.Now()
 		s := n.Status(now)
 		n.mu.Lock()
-		n.book.look(now, s.Settled && !s.Isolated, statesOf(s, n.Server))
+		n.tracker.observe(now, s.Settled && !s.Isolated, statesOf(s, n.Server))
 		n.mu.Unlock()
-		wait = max(min(every, cmp.Or(n.config().lasts, every)), part*time.Since(now))
+		wait = max(min(checkInterval, cmp.Or(n.config().pendingFor, checkInterval)), checkCostFactor*time.Since(now))
 		n.deliver(ctx, now)
 		n.save()
 	}
@@ -99,63 +99,63 @@ func (n *Notifier) Run(ctx context.Context) {
 // deliver sends the notes that are due. There is no queue: a note that could not be sent is either still due at the
 // next check or no longer relevant.
 func (n *Notifier) deliver(ctx context.Context, now time.Time) {
-	if now.Before(n.next) {
+	if now.Before(n.nextAttempt) {
 		return
 	}
 	c := n.config()
 	n.mu.Lock()
-	due := n.book.due(now)
+	due := n.tracker.dueNotes(now)
 	notes := due
-	if len(c.Alertmanagers) > 0 && (len(due) > 0 || now.Sub(n.repeated) >= resend) {
-		notes = n.book.all(due)
+	if len(c.Alertmanagers) > 0 && (len(due) > 0 || now.Sub(n.lastResend) >= resendInterval) {
+		notes = n.tracker.allNotes(due)
 	}
 	n.mu.Unlock()
 	if len(notes) == 0 || !n.limit.AllowN(now, 1) {
 		return
 	}
-	taken, err := c.send(ctx, source{n.Fleet, n.Server}, notes, now)
+	accepted, err := c.send(ctx, sender{n.Fleet, n.Server}, notes, now)
 	if ctx.Err() != nil {
 		return
 	}
 	n.Sent(err)
-	n.report(err)
-	if !taken {
-		n.retry(now, err)
+	n.recordResult(err)
+	if !accepted {
+		n.scheduleRetry(now, err)
 		return
 	}
-	n.pause, n.repeated = 0, now
+	n.backoff, n.lastResend = 0, now
 	if len(due) == 0 {
 		return
 	}
 	n.mu.Lock()
-	n.book.sent(now, due)
+	n.tracker.markSent(now, due)
 	n.mu.Unlock()
-	n.told.Set()
+	n.syncNow.Set()
 	n.Logger.Info("notification sent", "states", len(due), "first", due[0].Alert, "service", due[0].Service, "firing", due[0].Ended.IsZero())
 }
 
 // scheduleRetry backs off exponentially, or for as long as the receiver's Retry-After header asks.
-func (n *Notifier) retry(now time.Time, err error) {
-	n.pause = min(max(2*n.pause, retryFirst), retryMost)
-	wait := n.pause
-	if r, ok := errors.AsType[*refusal](err); ok {
-		wait = max(wait, r.after)
+func (n *Notifier) scheduleRetry(now time.Time, err error) {
+	n.backoff = min(max(2*n.backoff, minBackoff), maxBackoff)
+	wait := n.backoff
+	if r, ok := errors.AsType[*statusError](err); ok {
+		wait = max(wait, r.retryAfter)
 	}
-	n.next = now.Add(wait)
+	n.nextAttempt = now.Add(wait)
 }
 
 // recordResult stores the outcome of a send, and logs it if it differs from the previous one.
-func (n *Notifier) report(err error) {
-	said := ""
+func (n *Notifier) recordResult(err error) {
+	text := ""
 	if err != nil {
-		said = err.Error()
+		text = err.Error()
 	}
 	n.mu.Lock()
-	was := n.failed
-	n.failed = said
+	was := n.lastError
+	n.lastError = text
 	n.mu.Unlock()
 	switch {
-	case said == was:
+	case text == was:
 	case err != nil:
 		n.Logger.Error("notifications cannot be sent; trying again: check the file of --notify, and the receiver", "err", err)
 	default:
@@ -170,5 +170,5 @@ func (n *Notifier) Failure() string {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.failed
+	return n.lastError
 }

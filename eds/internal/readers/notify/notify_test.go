@@ -123,7 +123,7 @@ func (n *notifier) sees(services ...string) {
 
 func (n *notifier) run(t *testing.T, d time.Duration) {
 	for end := n.now.Add(d); n.now.Before(end); n.now = n.now.Add(time.Second) {
-		n.book.look(n.now, true, statesOf(n.status, n.Server))
+		n.tracker.observe(n.now, true, statesOf(n.status, n.Server))
 		n.deliver(t.Context(), n.now)
 		n.save()
 	}
@@ -172,8 +172,8 @@ func TestWhatWasSentIsKnownAfterARestart(t *testing.T) {
 	if got := r.take(); len(got) != 1 || !strings.Contains(got[0], "RESOLVED") || strings.Contains(got[0], "web") || after.unreadable != 1 {
 		t.Errorf("it is sent %q, want that pay is resolved; %d records cannot be read", got, after.unreadable)
 	}
-	if again := reopened(t, before.File, db); len(again.book.notes) != 1 {
-		t.Errorf("%d notes are on disk, want one", len(again.book.notes))
+	if again := reopened(t, before.File, db); len(again.tracker.notes) != 1 {
+		t.Errorf("%d notes are on disk, want one", len(again.tracker.notes))
 	}
 }
 
@@ -232,7 +232,7 @@ func TestMessagesArePaced(t *testing.T) {
 	}
 	n.run(t, 2*time.Minute)
 	got := r.take()
-	if len(got) > burst+7 || !strings.Contains(strings.Join(got, ""), "s59 is empty") {
+	if len(got) > sendBurst+7 || !strings.Contains(strings.Join(got, ""), "s59 is empty") {
 		t.Errorf("%d messages: %q", len(got), got)
 	}
 }
@@ -266,7 +266,7 @@ func TestAlertmanagersAreToldEachMinute(t *testing.T) {
 func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 	r := newReceiver(t)
 	first, second := newNotifier(t, "webhook: "+r.URL), newNotifier(t, "webhook: "+r.URL)
-	second.Self, second.book.self = uuid.UUID{2}, uuid.UUID{2}
+	second.Self, second.tracker.self = uuid.UUID{2}, uuid.UUID{2}
 	first.sees("web")
 	first.run(t, 2*time.Minute)
 	old := &fleet.Member{ID: uuid.UUID{3}, Role: fleet.RoleEDS}
@@ -282,14 +282,14 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 	}
 	first.exchange(t.Context(), old)
 	first.exchange(t.Context(), &fleet.Member{ID: second.Self, Role: fleet.RoleEDS})
-	if !second.book.notes[empty("web").fingerprint()].firing() || len(second.book.others) != 1 || len(first.book.others) != 1 {
-		t.Errorf("the other one knows %+v", second.book.notes)
+	if !second.tracker.notes[empty("web").fingerprint()].isFiring() || len(second.tracker.peers) != 1 || len(first.tracker.peers) != 1 {
+		t.Errorf("the other one knows %+v", second.tracker.notes)
 	}
 	first.Members = func() []*fleet.Member {
 		return []*fleet.Member{{ID: first.Self, Role: fleet.RoleEDS, Liveness: fleet.Alive}, {ID: second.Self, Role: fleet.RoleEDS, Liveness: fleet.Dead}}
 	}
-	if list := first.servers(); len(list) > 0 || len(first.book.others) > 0 {
-		t.Errorf("%v is asked, and what %v saw counts, though it is dead", list, first.book.others)
+	if list := first.livePeers(); len(list) > 0 || len(first.tracker.peers) > 0 {
+		t.Errorf("%v is asked, and what %v saw counts, though it is dead", list, first.tracker.peers)
 	}
 	for _, q := range []string{"", "{", `{"peer":"state"}`} {
 		if _, ok := second.Answer([]byte(q)); ok {

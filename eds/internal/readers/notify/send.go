@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	sendWithin = 10 * time.Second // Must be less than peerDelay.
-	resend     = time.Minute      // How often all alerts are resent to Alertmanager.
-	lastsFor   = 4 * resend       // Alertmanager resolves an alert that is not resent within this time.
-	retryFirst = 5 * time.Second
-	retryMost  = time.Minute
-	restMost   = 10 * time.Minute // Caps a receiver's Retry-After.
+	sendTimeout    = 10 * time.Second   // Must be less than peerDelay.
+	resendInterval = time.Minute        // How often all alerts are resent to Alertmanager.
+	alertTTL       = 4 * resendInterval // Alertmanager resolves an alert that is not resent within this time.
+	minBackoff     = 5 * time.Second
+	maxBackoff     = time.Minute
+	maxRetryAfter  = 10 * time.Minute // Caps a receiver's Retry-After.
 )
 
 // statusError is a response with a status other than 2xx.
-type refusal struct {
-	said  string
-	after time.Duration // From the Retry-After header.
+type statusError struct {
+	message    string
+	retryAfter time.Duration // From the Retry-After header.
 }
 
-func (r *refusal) Error() string { return r.said }
+func (r *statusError) Error() string { return r.message }
 
 // send sends notes to every receiver, and reports whether at least one accepted them. The error lists those that did
 // not. Every Alertmanager in a cluster needs all alerts, because they only replicate which notifications they have
 // sent.
-func (c *config) send(ctx context.Context, from source, notes []Note, now time.Time) (taken bool, err error) {
-	message := c.body.fill(from.values(notes, now))
+func (c *config) send(ctx context.Context, from sender, notes []Note, now time.Time) (accepted bool, err error) {
+	message := c.body.render(from.templateValues(notes, now))
 	if len(c.Alertmanagers) > 0 {
 		message = encode(from.alerts(notes, now))
 	}
@@ -44,10 +44,10 @@ func (c *config) send(ctx context.Context, from source, notes []Note, now time.T
 		if failed := post(ctx, c.client, u, c.authorization, message, now); failed != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", hostOf(u), failed))
 		} else {
-			taken = true
+			accepted = true
 		}
 	}
-	return taken, err
+	return accepted, err
 }
 
 // post sends one message. Its errors omit the URL, which may be secret.
@@ -72,34 +72,34 @@ func post(ctx context.Context, client *http.Client, to, authorization string, me
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
-	said := without(strings.TrimSpace(string(body)), req.URL.RequestURI(), authorization)
-	r := &refusal{said: fmt.Sprintf("it answers %s: %s", resp.Status, sanitize.Clean(sanitize.Shorten(said, 300)))}
+	text := redactSecrets(strings.TrimSpace(string(body)), req.URL.RequestURI(), authorization)
+	r := &statusError{message: fmt.Sprintf("it answers %s: %s", resp.Status, sanitize.Clean(sanitize.Shorten(text, 300)))}
 	if resp.StatusCode/100 == 3 {
-		r.said = fmt.Sprintf("it answers %s, and redirects are not followed: give the URL that it names", resp.Status)
+		r.message = fmt.Sprintf("it answers %s, and redirects are not followed: give the URL that it names", resp.Status)
 	}
-	r.after = restOf(resp.Header.Get("Retry-After"), now)
+	r.retryAfter = parseRetryAfter(resp.Header.Get("Retry-After"), now)
 	return r
 }
 
 // parseRetryAfter parses a Retry-After header, which is a number of seconds or a date (RFC 9110, section 10.2.3).
-func restOf(text string, now time.Time) (rest time.Duration) {
+func parseRetryAfter(text string, now time.Time) (delay time.Duration) {
 	if s, err := strconv.Atoi(text); err == nil {
-		rest = time.Duration(min(s, int(restMost/time.Second))) * time.Second
+		delay = time.Duration(min(s, int(maxRetryAfter/time.Second))) * time.Second
 	} else if at, err := http.ParseTime(text); err == nil {
-		rest = at.Sub(now)
+		delay = at.Sub(now)
 	}
-	return min(max(rest, 0), restMost)
+	return min(max(delay, 0), maxRetryAfter)
 }
 
 // redactSecrets removes the components of secrets from text, because some receivers echo an unknown path in their
 // error.
-func without(said string, secrets ...string) string {
+func redactSecrets(text string, secrets ...string) string {
 	for _, secret := range secrets {
 		for _, part := range strings.FieldsFunc(secret, func(r rune) bool { return strings.ContainsRune("/?&=: ", r) }) {
 			if len(part) >= 6 { // Shorter components are probably ordinary words.
-				said = strings.ReplaceAll(said, part, "…")
+				text = strings.ReplaceAll(text, part, "…")
 			}
 		}
 	}
-	return said
+	return text
 }

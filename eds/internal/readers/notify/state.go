@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-const maxText = 500 // In bytes. An Envoy's NACK message can have thousands.
+const maxTextLen = 500 // In bytes. An Envoy's NACK message can have thousands.
 
 // State is a condition that needs an operator's attention. Its text may change while it lasts, but the fields that
 // identify it do not.
@@ -35,14 +35,14 @@ func (s State) size() int {
 }
 
 // alertRule gives a kind of problem its alert name and severity, and how long it must last before it fires.
-type alert struct {
+type alertRule struct {
 	name, severity string
-	lasts          time.Duration
+	pendingFor     time.Duration
 }
 
 // alertRules has a rule for each kind of problem, except for the failure of notifications themselves. Alerts that also
 // appear in packaging/prometheus/rules.yaml must match their definition there.
-var alerts = map[status.Kind]alert{
+var alertRules = map[status.Kind]alertRule{
 	status.KindUnsettled:         {"RollcallServerNotSettled", "critical", time.Minute},
 	status.KindIsolated:          {"RollcallServerIsolated", "critical", time.Minute},
 	status.KindDisk:              {"RollcallDiskFails", "warning", time.Minute},
@@ -75,10 +75,10 @@ var alerts = map[status.Kind]alert{
 }
 
 // defaultPendingFor returns how long the named alert's state must last before it fires.
-func lasting(name string) time.Duration {
-	for _, a := range alerts {
+func defaultPendingFor(name string) time.Duration {
+	for _, a := range alertRules {
 		if a.name == name {
-			return a.lasts
+			return a.pendingFor
 		}
 	}
 	return time.Minute // The alert comes from a newer release.
@@ -92,8 +92,8 @@ func statesOf(s client.Status, server string) (states []State) {
 		if !s.Settled && kind != status.KindUnsettled {
 			continue
 		}
-		a, told := alerts[kind]
-		if !told {
+		a, hasRule := alertRules[kind]
+		if !hasRule {
 			continue
 		}
 		subject := p.Name
@@ -105,7 +105,7 @@ func statesOf(s client.Status, server string) (states []State) {
 		case status.KindFile, status.KindCertExpired, status.KindCertExpiring:
 			subject = server + " " + p.Name
 		}
-		states = append(states, State{Alert: a.name, Severity: a.severity, Service: p.Service, Subject: subject, Text: sanitize.Clip(p.Text, maxText), Command: p.Command, Because: p.Because})
+		states = append(states, State{Alert: a.name, Severity: a.severity, Service: p.Service, Subject: subject, Text: sanitize.Clip(p.Text, maxTextLen), Command: p.Command, Because: p.Because})
 	}
 	return states
 }

@@ -16,7 +16,7 @@ var start = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 // pool are servers in virtual time. What one sends is heard by the others at once.
 type pool struct {
 	now   time.Time
-	books []*book
+	books []*tracker
 	sees  []string // of each server: services without endpoints, such as "web pay"
 	away  int      // bits of servers that neither send nor hear
 	unfit int      // bits of servers that know nothing yet
@@ -26,7 +26,7 @@ type pool struct {
 func newPool(servers int) *pool {
 	p := &pool{now: start, sees: make([]string, servers)}
 	for i := range servers {
-		p.books = append(p.books, newBook(uuid.UUID{byte(i + 1)}, func(string) time.Duration { return time.Minute }))
+		p.books = append(p.books, newTracker(uuid.UUID{byte(i + 1)}, func(string) time.Duration { return time.Minute }))
 	}
 	return p
 }
@@ -49,8 +49,8 @@ func (p *pool) run(d time.Duration) {
 			if p.away&(1<<i) != 0 {
 				continue
 			}
-			b.look(p.now, p.unfit&(1<<i) == 0, statesNamed(strings.Fields(p.sees[i])))
-			due := b.due(p.now)
+			b.observe(p.now, p.unfit&(1<<i) == 0, statesNamed(strings.Fields(p.sees[i])))
+			due := b.dueNotes(p.now)
 			for _, n := range due {
 				what := "firing"
 				if !n.Ended.IsZero() {
@@ -58,7 +58,7 @@ func (p *pool) run(d time.Duration) {
 				}
 				p.said = append(p.said, fmt.Sprintf("%d %s %s", i, what, n.Service))
 			}
-			b.sent(p.now, due)
+			b.markSent(p.now, due)
 			if len(due) > 0 || p.now.Unix()%5 == int64(i) {
 				p.share(i)
 			}
@@ -70,7 +70,7 @@ func (p *pool) share(from int) {
 	b := p.books[from]
 	for i, o := range p.books {
 		if i != from && p.away&(1<<i) == 0 {
-			o.hear(p.now, b.self, slices.Collect(maps.Keys(b.seen)), slices.Collect(maps.Values(b.notes)))
+			o.mergePeer(p.now, b.self, slices.Collect(maps.Keys(b.observed)), slices.Collect(maps.Values(b.notes)))
 		}
 	}
 }
@@ -172,7 +172,7 @@ func TestServersThatDoNotHearEachOtherBothSend(t *testing.T) {
 func TestWhatIsRememberedIsBounded(t *testing.T) {
 	p := newPool(2)
 	for _, b := range p.books {
-		b.lasts = func(string) time.Duration { return time.Second }
+		b.pendingFor = func(string) time.Duration { return time.Second }
 	}
 	var many []string
 	for i := range 3 * maxStates {
@@ -181,38 +181,38 @@ func TestWhatIsRememberedIsBounded(t *testing.T) {
 	p.sees[0] = strings.Join(many, " ")
 	p.run(10 * time.Second)
 	for i, b := range p.books {
-		if n := len(b.seen); n > maxStates || len(b.notes) != maxStates/2 {
+		if n := len(b.observed); n > maxStates || len(b.notes) != maxStates/2 {
 			t.Errorf("server %d sees %d states and has %d notes, want %d", i, n, len(b.notes), maxStates/2)
 		}
 	}
 	other, b := State{Alert: "RollcallServerIsolated"}, newPool(1).books[0]
 	for _, states := range [][]State{statesNamed(many), append(statesNamed(many), other)} {
-		b.look(p.now, true, states)
+		b.observe(p.now, true, states)
 	}
-	if !b.isSeen(other.fingerprint()) {
+	if !b.isObserved(other.fingerprint()) {
 		t.Error("many states of one kind hide another one")
 	}
 	var forged []Note
 	for i := range 10 * maxStates {
 		forged = append(forged, Note{State: empty(fmt.Sprint("f", i)), At: 1})
 	}
-	p.books[1].hear(p.now, uuid.UUID{9}, nil, forged)
+	p.books[1].mergePeer(p.now, uuid.UUID{9}, nil, forged)
 	if n := len(p.books[1].notes); n > 2*maxStates {
 		t.Errorf("%d notes", n)
 	}
-	long := Note{State: empty(strings.Repeat("x", maxSize)), At: 1}
-	for i := range 2 * maxOthers {
-		p.books[0].hear(p.now, uuid.UUID{9, byte(i)}, []string{strings.Repeat("x", maxSize)}, []Note{long})
+	long := Note{State: empty(strings.Repeat("x", maxNoteSize)), At: 1}
+	for i := range 2 * maxPeers {
+		p.books[0].mergePeer(p.now, uuid.UUID{9, byte(i)}, []string{strings.Repeat("x", maxNoteSize)}, []Note{long})
 	}
-	if b := p.books[0]; len(b.others) > maxOthers || len(b.others[uuid.UUID{9}].sees) > 0 || len(b.notes) > maxStates {
-		t.Errorf("%d servers are heard, one of them sees %v; %d notes", len(b.others), b.others[uuid.UUID{9}].sees, len(b.notes))
+	if b := p.books[0]; len(b.peers) > maxPeers || len(b.peers[uuid.UUID{9}].observed) > 0 || len(b.notes) > maxStates {
+		t.Errorf("%d servers are heard, one of them sees %v; %d notes", len(b.peers), b.peers[uuid.UUID{9}].observed, len(b.notes))
 	}
-	clear(p.books[0].others)
+	clear(p.books[0].peers)
 	p.sees[0] = ""
 	p.run(10 * time.Second)
-	p.now = p.now.Add(endedFor)
+	p.now = p.now.Add(resolvedRetention)
 	p.run(time.Second)
-	if b := p.books[0]; len(b.seen)+len(b.quiet) > 0 || len(b.notes) > 0 {
+	if b := p.books[0]; len(b.observed)+len(b.unseenSince) > 0 || len(b.notes) > 0 {
 		t.Errorf("%d notes are left long after all states have ended", len(b.notes))
 	}
 }
@@ -223,14 +223,14 @@ func TestNotesOfAServerWhoseClockIsAhead(t *testing.T) {
 	web := Note{State: empty("web"), Began: start}
 	ahead, faraway := web, Note{State: empty("pay"), At: start.Add(48 * time.Hour).UnixMilli()}
 	ahead.At = start.Add(time.Hour).UnixMilli()
-	b.hear(start, uuid.UUID{2}, nil, []Note{ahead, faraway})
+	b.mergePeer(start, uuid.UUID{2}, nil, []Note{ahead, faraway})
 	if len(b.notes) != 1 {
 		t.Errorf("%v is known, want web alone", b.notes)
 	}
 	web.Ended = start.Add(time.Minute)
-	b.sent(start.Add(time.Minute), []Note{web})
-	b.hear(start.Add(time.Minute), uuid.UUID{2}, nil, []Note{ahead})
-	if b.notes[web.fingerprint()].firing() {
+	b.markSent(start.Add(time.Minute), []Note{web})
+	b.mergePeer(start.Add(time.Minute), uuid.UUID{2}, nil, []Note{ahead})
+	if b.notes[web.fingerprint()].isFiring() {
 		t.Error("the earlier message replaces the later one")
 	}
 }

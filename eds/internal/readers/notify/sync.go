@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	shareEvery   = 5 * time.Second
-	answerWithin = 2 * time.Second
-	askedAtOnce  = 16
+	syncInterval       = 5 * time.Second
+	syncTimeout        = 2 * time.Second
+	maxConcurrentSyncs = 16
 )
 
 // syncMessage is both the request and the response of an exchange between two EDS servers.
-type message struct {
+type syncMessage struct {
 	Peer  string    `json:"peer,omitempty"` // Set to "notes" in a request.
 	From  uuid.UUID `json:"from"`
 	Sees  []string  `json:"sees"` // The fingerprints of the states that the sender observes.
@@ -27,27 +27,27 @@ type message struct {
 }
 
 // syncLoop exchanges observations and notes with every other EDS server (push-pull anti-entropy) until ctx is done.
-func (n *Notifier) share(ctx context.Context) {
-	tick := time.NewTicker(shareEvery)
+func (n *Notifier) syncLoop(ctx context.Context) {
+	tick := time.NewTicker(syncInterval)
 	defer tick.Stop()
 	for {
-		var asking errgroup.Group
-		asking.SetLimit(askedAtOnce)
-		for _, m := range n.servers() {
-			asking.Go(func() error { n.exchange(ctx, m); return nil })
+		var group errgroup.Group
+		group.SetLimit(maxConcurrentSyncs)
+		for _, m := range n.livePeers() {
+			group.Go(func() error { n.exchange(ctx, m); return nil })
 		}
-		_ = asking.Wait() // The goroutines never return an error.
+		_ = group.Wait() // The goroutines never return an error.
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-n.told:
+		case <-n.syncNow:
 		}
 	}
 }
 
 // livePeers returns the other live EDS servers, and forgets the observations of those that are gone.
-func (n *Notifier) servers() (list []*fleet.Member) {
+func (n *Notifier) livePeers() (list []*fleet.Member) {
 	alive := make(map[uuid.UUID]bool)
 	for _, m := range n.Members() {
 		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" && m.ID != n.Self {
@@ -57,18 +57,18 @@ func (n *Notifier) servers() (list []*fleet.Member) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	maps.DeleteFunc(n.book.others, func(id uuid.UUID, _ other) bool { return !alive[id] })
+	maps.DeleteFunc(n.tracker.peers, func(id uuid.UUID, _ peerView) bool { return !alive[id] })
 	return list
 }
 
 func (n *Notifier) exchange(ctx context.Context, m *fleet.Member) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	question := n.tell()
+	question := n.localView()
 	question.Peer = "notes"
 	// After a failure, the next exchange sends everything again.
 	if b, err := n.Ask(ctx, m, encode(question)); err == nil {
-		n.hear(b)
+		n.mergeMessage(b)
 	}
 }
 
@@ -80,18 +80,18 @@ func (n *Notifier) Answer(b []byte) ([]byte, bool) {
 	if json.Unmarshal(b, &q) != nil || q.Peer != "notes" {
 		return nil, false
 	}
-	n.hear(b)
-	return encode(n.tell()), true
+	n.mergeMessage(b)
+	return encode(n.localView()), true
 }
 
-func (n *Notifier) tell() message {
+func (n *Notifier) localView() syncMessage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	m := message{From: n.Self}
-	for id := range n.book.seen {
+	m := syncMessage{From: n.Self}
+	for id := range n.tracker.observed {
 		m.Sees = append(m.Sees, id)
 	}
-	for _, note := range n.book.notes {
+	for _, note := range n.tracker.notes {
 		m.Notes = append(m.Notes, note)
 	}
 	return m
@@ -99,12 +99,12 @@ func (n *Notifier) tell() message {
 
 // mergeMessage merges a peer's syncMessage. It ignores other responses, which come from servers that have notifications
 // disabled.
-func (n *Notifier) hear(b []byte) {
-	var m message
+func (n *Notifier) mergeMessage(b []byte) {
+	var m syncMessage
 	if json.Unmarshal(b, &m) != nil || m.From == uuid.Nil || m.From == n.Self {
 		return
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.book.hear(time.Now(), m.From, m.Sees, m.Notes)
+	n.tracker.mergePeer(time.Now(), m.From, m.Sees, m.Notes)
 }
