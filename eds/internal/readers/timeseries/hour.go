@@ -8,34 +8,35 @@ import (
 )
 
 const (
-	Every  = 10 * time.Second // is between two points
-	Points = 360              // are kept: an hour of them
+	Every  = 10 * time.Second // The time between two points.
+	Points = 360              // The number of points kept, which is one hour.
 
-	inLetter  = 3  // points that a letter of a bar stands for
-	inBar     = 60 // letters
+	inLetter  = 3  // The number of points that one letter of a status bar summarizes.
+	inBar     = 60 // The length of a status bar, in letters.
 	ofLetters = Points / inLetter
 )
 
-// row is the hour of a service. Its points are in rings, those of all services at the same places.
+// serviceSeries is the last hour of one service. Its points are in ring buffers, which use the same indexes for all
+// services.
 type row struct {
-	own    loadstats.Requests // of this server's clients, since the service is known: other servers count by it
-	fresh  loadstats.Requests // of all servers' clients, since the last point
-	done   []uint32           // requests that ended; nil while there was none
-	failed []uint32           // those of them that failed, likewise
+	own    loadstats.Requests // Cumulative requests of this server's clients. Peers compute their deltas from it.
+	fresh  loadstats.Requests // Requests of all servers' clients since the last point.
+	done   []uint32           // Completed requests per point. Nil until there is one.
+	failed []uint32           // Failed requests per point, a subset of done. Nil until there is one.
 	states [Points]State
 
-	state  State // now
-	worst  State // since the last point
-	served bool  // some endpoint has
+	state  State // The current state.
+	worst  State // The worst state since the last point.
+	served bool  // Whether the service has ever had a served endpoint.
 	outage *outage
 }
 
-// see notes the state of a service.
+// setState records the service's current state.
 func (r *row) see(s State) {
 	r.state, r.worst, r.served = s, max(r.worst, s), r.served || s == Up || s == Part
 }
 
-// end ends a point, or several where this process was paused.
+// closePoints completes the current point. If this process was paused, it spreads the requests over several points.
 func (r *row) end(last, points int) {
 	for i := 1; i <= points; i++ {
 		place := (last + i) % Points
@@ -47,7 +48,7 @@ func (r *row) end(last, points int) {
 	r.worst = r.state
 }
 
-// addLate adds requests of several points, the one that has not ended among them.
+// addLate spreads requests over the given number of recent points, including the current, incomplete one.
 func (r *row) addLate(n loadstats.Requests, last, points int) {
 	for i := range points - 1 {
 		place := (last - i + Points) % Points
@@ -58,14 +59,14 @@ func (r *row) addLate(n loadstats.Requests, last, points int) {
 	r.fresh = r.fresh.Plus(n)
 }
 
-// take takes the share of one point from requests of several.
+// takeShare subtracts and returns one point's share of requests that span several points.
 func take(of *loadstats.Requests, points int) loadstats.Requests {
 	part := loadstats.Requests{Done: of.Done / uint64(points), Failed: of.Failed / uint64(points)}
 	of.Done, of.Failed = of.Done-part.Done, of.Failed-part.Failed
 	return part
 }
 
-// set sets a point of a ring, which is made once there is something to keep.
+// setPoint sets a point in a ring, which is allocated at the first non-zero value.
 func set(ring *[]uint32, place int, n uint64) {
 	if *ring == nil && n > 0 {
 		*ring = make([]uint32, Points)
@@ -75,7 +76,7 @@ func set(ring *[]uint32, place int, n uint64) {
 	}
 }
 
-// get returns a point of a ring.
+// getPoint returns a point from a ring, which may be nil.
 func get(ring []uint32, place int) uint64 {
 	if ring == nil {
 		return 0
@@ -83,7 +84,7 @@ func get(ring []uint32, place int) uint64 {
 	return uint64(ring[place])
 }
 
-// latestOf returns the latest points of a ring, the last one last; nil while it has none.
+// latestPoints returns the most recent points of a ring, oldest first, or nil if the ring is nil.
 func latestOf(ring []uint32, last, points int) []uint32 {
 	if ring == nil {
 		return nil
@@ -95,7 +96,8 @@ func latestOf(ring []uint32, last, points int) []uint32 {
 	return append(list, ring[max(0, last+1-points):last+1]...)
 }
 
-// bar returns the last half an hour, a letter for three points. The last letter has the point that has not ended.
+// statusBar returns the last half hour as a string with the worst state of every three points. The last letter includes
+// the current, incomplete point.
 func (r *row) bar(last int) string {
 	bar, open := make([]byte, inBar), (last+1)%Points
 	for i := range bar {

@@ -13,31 +13,33 @@ import (
 )
 
 const (
-	fineFor = 30 * time.Second // until an outage is over: what fails again within that is the same one
-	before  = 6                // points that say how many requests a service usually has
+	// An outage ends after this long without trouble. Earlier failures belong to the same outage.
+	fineFor = 30 * time.Second
+	// The number of points before an outage from which the normal request rate is estimated.
+	before = 6
 
-	keptFor  = 24 * time.Hour // is an outage
+	keptFor  = 24 * time.Hour // How long a finished outage is kept.
 	keptMost = 1000
 
 	unexplained = "requests fail, while the health checks of all endpoints pass"
 )
 
-// outage is one that is not over yet.
+// outage is an ongoing outage of one service.
 type outage struct {
 	service string
 	cause   string
 	begin   time.Time
-	bad     time.Time          // the last moment at which something was wrong
-	ended   loadstats.Requests // since it began
+	bad     time.Time          // The last time that something was wrong.
+	ended   loadstats.Requests // The requests completed since the outage began.
 
-	// Envoys report no request for which there is no endpoint, so those are estimated.
-	usual float64       // requests each second before it began
-	since time.Time     // when the last endpoint was gone; zero while one serves
-	empty time.Duration // how long there was none before
+	// Envoy does not report requests that found no endpoint, so they are estimated from these fields.
+	usual float64       // Requests per second before the outage.
+	since time.Time     // When the service lost its last endpoint. Zero while it has one.
+	empty time.Duration // The total time without endpoints before emptySince.
 }
 
-// notice begins an outage when a service has lost its last endpoint, and notes when it has one again. By order that is none,
-// unless there were requests.
+// trackEmpty starts an outage when a service loses its last endpoint, and records when it has one again. If the
+// endpoints were removed on purpose, it is only an outage if the service was receiving requests.
 func (r *row) notice(s registry.Service, last int, now time.Time) {
 	empty := r.state == Down || r.state == Out
 	switch o := r.outage; {
@@ -65,7 +67,8 @@ func (r *row) begin(s registry.Service, last int, at time.Time) *outage {
 	return &outage{service: s.Name, cause: causeOf(s, at), begin: at, bad: at, usual: float64(requests) / (before * Every).Seconds()}
 }
 
-// watch follows the outage of a service when a point ends that began then. It returns the outage once it is over.
+// updateOutage starts or updates the service's outage at the end of a point that started at began. It returns the
+// outage once it has ended.
 func (r *row) watch(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
 	fails := r.fresh.FailsAtLeast(maxFailed)
 	if fails && r.outage == nil {
@@ -79,7 +82,7 @@ func (r *row) watch(s registry.Service, maxFailed float64, last int, began, now 
 	if fails || !o.since.IsZero() {
 		o.bad = now
 	}
-	if o.cause == unexplained { // it may be known later which endpoint fails
+	if o.cause == unexplained { // The failing endpoint may only be identified later.
 		o.cause = causeOf(s, now)
 	}
 	if now.Sub(o.bad) < fineFor {
@@ -89,8 +92,8 @@ func (r *row) watch(s registry.Service, maxFailed float64, last int, began, now 
 	return o
 }
 
-// view returns o as answers have it, while it lasts. Whether requests are missed where all endpoints left by order is known
-// only once others have come.
+// view returns o in the API's format. If all endpoints were removed on purpose, it estimates no lost requests until new
+// endpoints appear, because the callers may have been stopped too.
 func (o *outage) view(state State, now time.Time) client.Outage {
 	v := client.Outage{Service: o.service, Begin: o.begin.UTC().Truncate(time.Millisecond), Cause: o.cause, Failed: o.ended.Failed}
 	empty := o.empty
@@ -105,7 +108,7 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 	return v
 }
 
-// causeOf says why endpoints of s do not serve as they should.
+// causeOf describes why the endpoints of s are not serving properly.
 func causeOf(s registry.Service, now time.Time) string {
 	var wrong []*registry.Endpoint
 	for _, h := range s.Endpoints {
@@ -127,7 +130,7 @@ func causeOf(s registry.Service, now time.Time) string {
 	return said
 }
 
-// keep keeps an outage that is over. The caller holds mu.
+// archiveOutage stores a finished outage. The caller must hold mu.
 func (f *Figures) keep(o *outage, end, now time.Time) {
 	v := o.view(Up, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
@@ -141,7 +144,7 @@ func (f *Figures) keep(o *outage, end, now time.Time) {
 	f.Keep(past)
 }
 
-// Outages returns those that lasted at a time or began after it, of one service, or of all with "": the latest first.
+// Outages returns the outages that were ongoing at or after since, newest first. An empty service selects all services.
 func (f *Figures) Outages(service string, since time.Time) []client.Outage {
 	f.mu.Lock()
 	defer f.mu.Unlock()

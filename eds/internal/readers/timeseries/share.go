@@ -19,27 +19,28 @@ import (
 
 const (
 	answerWithin = time.Second
-	maxNames     = 2 << 20 // bytes of them in an answer
-	hoursAtOnce  = 200     // services of which an answer has the hour: 1 MB at most
-	maxMissed    = 30      // points without an answer, after which a server begins anew
+	maxNames     = 2 << 20 // Limits the total length of the service names in a response.
+	hoursAtOnce  = 200     // Limits a page of history to about 1 MB.
+	maxMissed    = 30      // A peer is forgotten after this many points without a response.
 )
 
-// question is what one server asks another. docs/internals/wire.md has its JSON.
+// peerRequest is a request from one EDS server to another. docs/internals/wire.md documents its JSON.
 type question struct {
-	Peer  string `json:"peer"`            // figures
-	Hour  bool   `json:"hour,omitempty"`  // for the hour of services, by name
-	After string `json:"after,omitempty"` // from the one after this on
+	Peer string `json:"peer"` // Always "figures".
+	// Requests a page of history, sorted by service name, instead of counters.
+	Hour  bool   `json:"hour,omitempty"`
+	After string `json:"after,omitempty"` // The page starts after this service.
 }
 
-// answer is what the other one says.
+// peerResponse is the response to a peerRequest.
 type answer struct {
-	Points int                           `json:"points"` // that it knows
-	Counts map[string]loadstats.Requests `json:"counts"` // what its own clients have reported
+	Points int                           `json:"points"` // The number of points that the server has.
+	Counts map[string]loadstats.Requests `json:"counts"` // The cumulative requests of the server's own clients.
 	Hour   []hour                        `json:"hour,omitempty"`
-	More   bool                          `json:"more,omitempty"` // services follow
+	More   bool                          `json:"more,omitempty"` // Whether another page follows.
 }
 
-// hour is that of a service over the whole pool, the latest point last.
+// encodedSeries is the last hour of one service, summed over all servers, oldest point first.
 type hour struct {
 	Name   string `json:"name"`
 	Done   points `json:"done,omitempty"`
@@ -47,7 +48,8 @@ type hour struct {
 	States string `json:"states"`
 }
 
-// points are numbers as varints: 5,000 services have 3.6 million of them, which as JSON would take seconds.
+// varints is a packed list of numbers. 5,000 services have 3.6 million numbers, which would take seconds to encode as
+// JSON.
 type points []byte
 
 func pointsOf(list []uint32) (p points) {
@@ -57,7 +59,7 @@ func pointsOf(list []uint32) (p points) {
 	return p
 }
 
-// list returns the numbers, an hour of them at most.
+// decode returns the numbers, up to an hour of them.
 func (p points) list() (list []uint32) {
 	for len(list) < Points {
 		n, size := binary.Uvarint(p)
@@ -69,20 +71,20 @@ func (p points) list() (list []uint32) {
 	return list
 }
 
-// reply is an answer, and whose.
+// peerReply is a response with its sender.
 type reply struct {
 	answer
 	from *fleet.Member
 }
 
-// counted is what another server said last.
+// peerState is the latest data from another EDS server.
 type counted struct {
 	counts   map[string]loadstats.Requests
-	missed   int  // points since then
-	recalled bool // it has no points from before this server started, or none that this one lacks
+	missed   int  // The number of points since its last response.
+	recalled bool // Whether the peer has no history left that this server lacks.
 }
 
-// Answer answers another server, and reports whether the question was for it.
+// Answer handles a request from another EDS server. It returns false if the request is not meant for this package.
 func (f *Figures) Answer(b []byte) ([]byte, bool) {
 	var q question
 	if json.Unmarshal(b, &q) != nil || q.Peer != "figures" {
@@ -103,7 +105,7 @@ func (f *Figures) answer(q question) answer {
 	return a
 }
 
-// counts returns what this server's clients have reported until now. The caller holds mu.
+// localCounts returns the cumulative requests that this server's clients have reported. The caller must hold mu.
 func (f *Figures) counts() map[string]loadstats.Requests {
 	f.collect()
 	counts, room := make(map[string]loadstats.Requests, len(f.rows)), maxNames
@@ -115,7 +117,8 @@ func (f *Figures) counts() map[string]loadstats.Requests {
 	return counts
 }
 
-// hours returns the hour of the services after one, and whether there are more. The caller holds mu.
+// seriesPage returns the history of the services that sort after the given name, and whether more follow. The caller
+// must hold mu.
 func (f *Figures) hours(after string) (list []hour, more bool) {
 	names := slices.Sorted(maps.Keys(f.rows))
 	i, found := slices.BinarySearch(names, after)
@@ -133,7 +136,7 @@ func (f *Figures) hours(after string) (list []hour, more bool) {
 	return list, len(names) > hoursAtOnce
 }
 
-// askAll asks the other servers what their clients have reported. One of an earlier release says nothing of it.
+// queryPeers fetches the request counters of the other servers. A server of an earlier release returns none.
 func (f *Figures) askAll(ctx context.Context) []reply {
 	servers := f.Servers()
 	answers := make([]reply, len(servers))
@@ -155,7 +158,8 @@ func (f *Figures) ask(ctx context.Context, m *fleet.Member, q question) (a answe
 	return a
 }
 
-// hear adds what the clients of other servers have reported since their last answer. The caller holds mu.
+// addPeerCounts adds the requests that the other servers have counted since their previous response. The caller must
+// hold mu.
 func (f *Figures) hear(answers []reply) {
 	for _, h := range f.heard {
 		h.missed++
@@ -168,13 +172,13 @@ func (f *Figures) hear(answers []reply) {
 		if h == nil {
 			h = &counted{missed: 1, recalled: a.Points <= f.known}
 			f.heard[a.from.ID] = h
-			if a.Points > 1 || !h.recalled { // its points have these already
+			if a.Points > 1 || !h.recalled { // The peer's history already includes these requests.
 				h.counts = a.Counts
 			}
 		}
 		for name, n := range a.Counts {
 			last := h.counts[name]
-			if n.Done < last.Done || n.Failed < last.Failed { // it counts anew
+			if n.Done < last.Done || n.Failed < last.Failed { // The peer's counters were reset.
 				last = loadstats.Requests{}
 			}
 			if r := f.rows[name]; r != nil && n != last {
@@ -186,7 +190,8 @@ func (f *Figures) hear(answers []reply) {
 	maps.DeleteFunc(f.heard, func(_ uuid.UUID, h *counted) bool { return h.missed > maxMissed })
 }
 
-// ahead returns the server that has the most points from before this one started; nil if there is none. The caller holds mu.
+// backfillSource returns the peer with the most history from before this server started, or nil if there is none. The
+// caller must hold mu.
 func (f *Figures) ahead(answers []reply) (most *fleet.Member) {
 	points := 0
 	for _, a := range answers {
@@ -197,11 +202,11 @@ func (f *Figures) ahead(answers []reply) (most *fleet.Member) {
 	return most
 }
 
-// recall takes over the hour of another server. One is enough, since each has the sums over all of them.
+// backfill copies the history of another server. One server is enough, because each has the totals of all.
 func (f *Figures) recall(ctx context.Context, m *fleet.Member) {
 	for after, more := "", true; more; {
 		a := f.ask(ctx, m, question{Hour: true, After: after})
-		if len(a.Hour) == 0 { // it does not answer, and is asked again after the next point
+		if len(a.Hour) == 0 { // The peer did not respond. It is queried again after the next point.
 			return
 		}
 		last := a.Hour[len(a.Hour)-1].Name
@@ -210,7 +215,7 @@ func (f *Figures) recall(ctx context.Context, m *fleet.Member) {
 	}
 }
 
-// take takes over the hour of some services; last: no more follow.
+// mergePage merges one page of a peer's history. The caller sets last for the final page.
 func (f *Figures) take(a answer, last bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -227,7 +232,8 @@ func (f *Figures) take(a answer, last bool) {
 	}
 }
 
-// merge takes over the points from before this server started, which has made some since. It has a part of the first of these.
+// merge copies a peer's points from before this server started. This server has made some points since then. The first
+// of those is copied too, because it covers only part of its interval.
 func (r *row) merge(h hour, last, made int) {
 	done, failed := h.Done.list(), h.Failed.list()
 	for i := range max(0, len(done)-made+1) {

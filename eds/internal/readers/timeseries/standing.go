@@ -8,38 +8,38 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// missedFor is how long an endpoint is missed that died, and that no other one has replaced.
+// missingTTL is how long a dead endpoint still counts as missing, unless another replaces it.
 const missedFor = 10 * time.Minute
 
-// State is that of a service at a moment. Of several, the greatest counts.
+// State is the overall state of a service. Greater values are worse, and the worst state represents a period.
 type State uint8
 
 // The states of a service.
 const (
 	Unknown State = iota
-	Up            // all endpoints serve that should
-	Out           // none does, by order: operators took them out, or they have left as they should
-	Part          // some do not
-	Down          // none does
+	Up            // All endpoints that should serve are serving.
+	Out           // No endpoint serves, on purpose: operators took them out, or they left gracefully.
+	Part          // Some endpoints that should serve do not.
+	Down          // No endpoint serves, although some should.
 )
 
-// letters are the states, as answers have them.
+// stateLetters has the letter for each State, as used in responses.
 const letters = "-uopd"
 
-// Standing is how many endpoints of a service serve, and how many there are. An endpoint that died is one of them for
-// ten minutes, unless another one has started in its place.
+// Availability is how many endpoints of a service are serving, out of how many. A dead endpoint is included in the
+// total for missingTTL, unless another has started in its place.
 type Standing struct {
 	Place
-	Zones []Zone // sorted; those with an endpoint
+	Zones []Zone // The zones that have an endpoint, sorted.
 	State State
 }
 
-// Place counts addresses.
+// Counts contains numbers of endpoints. Each address is counted once.
 type Place struct {
-	Served   int // in service, without those that an operator keeps there although they are down
+	Served   int // In service, excluding those that an operator keeps in service although they are down.
 	Of       int
-	Out      int // out of service by order: operators took them out, or they leave
-	Unproven int // in service, though nothing checks them
+	Out      int // Out of service on purpose: taken out by an operator, or shutting down.
+	Unproven int // In service without any health check.
 }
 
 // Zone is the part of a service in one zone.
@@ -48,10 +48,10 @@ type Zone struct {
 	Place
 }
 
-// StandingOf returns that of s at now.
+// AvailabilityOf returns the availability of s at the given time.
 func StandingOf(s registry.Service, now time.Time) Standing {
 	var st Standing
-	missed, weak := 0, false // some endpoint is in service and may not serve
+	missed, weak := 0, false // hasDoubtful means that an endpoint is in service but may be failing.
 	for rest := s.Endpoints; len(rest) > 0; {
 		at := sameAddress(rest)
 		rest = rest[len(at):]
@@ -90,7 +90,7 @@ func StandingOf(s registry.Service, now time.Time) Standing {
 	return st
 }
 
-// sameAddress returns the first endpoints of list, which is sorted by address, that have the same one.
+// sameAddress returns the leading endpoints of list that share an address. The list must be sorted by address.
 func sameAddress(list []*registry.Endpoint) []*registry.Endpoint {
 	n := 1
 	for n < len(list) && list[n].Addr == list[0].Addr {
@@ -109,8 +109,8 @@ func (st *Standing) add(at fleet.Locality, one Place) {
 	}
 }
 
-// missing returns the endpoints that died a while ago, are not shown any more, and were not replaced: each endpoint
-// that has started since takes the place of one, of its own zone first.
+// unreplacedEndpoints returns the endpoints that died recently, are no longer listed, and have not been replaced. Each
+// endpoint that has started since then replaces one, preferably in its own zone.
 func missing(s registry.Service, now time.Time) (list []*registry.Endpoint) {
 	for _, h := range s.Departed {
 		if !s.IsOutOnPurpose(h) && now.Sub(h.Since) < missedFor {

@@ -1,6 +1,8 @@
-// Package timeseries keeps the last hour of each service: how many requests ended and failed, and how many of its endpoints
-// served, a point each ten seconds. Clients report to one EDS server each, so the servers tell each other what they
-// counted, and all have the figures of the whole pool. After a restart a server takes the hour from another one.
+// Package timeseries keeps the last hour of each service, with one point every ten seconds: the numbers of completed
+// and failed requests, and whether its endpoints were serving. It also detects outages from that data.
+//
+// Each client reports its load to only one EDS server, so the servers exchange their counters, and each has the totals
+// for the whole fleet. A restarted server backfills the hour from another server.
 package timeseries
 
 import (
@@ -20,34 +22,37 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// Options are the parts that Figures need.
+// Options provide the dependencies of a Store.
 type Options struct {
-	Take    func() map[string]loadstats.Requests // what this server's clients have reported since the last call, by service
-	Servers func() []*fleet.Member               // the other EDS servers that run
+	// Returns the requests that this server's clients have reported since the last call, by service.
+	Take    func() map[string]loadstats.Requests
+	Servers func() []*fleet.Member // Returns the other live EDS servers.
 	Ask     func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 
-	MaxFailed float64                        // the share of a service's requests from which there is an outage
-	Past      map[string]client.Outage       // from before a restart
-	Keep      func(map[string]client.Outage) // called with all that are over, after each; must not block
+	MaxFailed float64                  // The fraction of failed requests at which a service has an outage.
+	Past      map[string]client.Outage // The outages from before the restart.
+	// Called with all finished outages whenever one ends. It must not block.
+	Keep func(map[string]client.Outage)
 }
 
-// Figures are those of all services. Update has one caller, Run one owner; any goroutine may call the other methods.
+// Store contains the time series of all services. It is safe for concurrent use, except that Update and Run must each
+// be called from only one goroutine.
 type Figures struct {
 	Options
 	latest latest.Value[*registry.Snapshot]
 
 	mu    sync.Mutex
-	snap  *registry.Snapshot // followed last; nil until one has settled
-	rows  map[string]*row    // of its services
-	last  int                // place of the latest point
-	at    time.Time          // when that ended
-	made  int                // points that this server has made
-	known int                // these, and those that it has received
+	snap  *registry.Snapshot // The last Snapshot observed. Nil until one has settled.
+	rows  map[string]*row    // Keyed by service.
+	last  int                // The ring index of the latest point.
+	at    time.Time          // When the latest point ended.
+	made  int                // The number of points that this server has recorded itself.
+	known int                // localPoints plus the backfilled points.
 	heard map[uuid.UUID]*counted
-	past  map[string]client.Outage // that are over; never changed
+	past  map[string]client.Outage // Finished outages. The map is replaced, never modified.
 }
 
-// New returns Figures without a point.
+// New returns a Store with no points.
 func New(opts Options) *Figures {
 	past := make(map[string]client.Outage)
 	maps.Copy(past, opts.Past)
@@ -57,10 +62,11 @@ func New(opts Options) *Figures {
 	}
 }
 
-// Update hands over a Snapshot. It never blocks.
+// Update passes a new Snapshot to Run. It never blocks.
 func (f *Figures) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
 
-// Run follows Snapshots and makes points until ctx ends. Servers whose clocks are right make them at the same time.
+// Run observes Snapshots and adds points until ctx is done. Points are aligned to the wall clock, so servers with
+// synchronized clocks add them at the same time.
 func (f *Figures) Run(ctx context.Context) {
 	next := time.NewTimer(untilNext(time.Now()))
 	defer next.Stop()
@@ -81,7 +87,8 @@ func (f *Figures) Run(ctx context.Context) {
 
 func untilNext(now time.Time) time.Duration { return now.Truncate(Every).Add(Every).Sub(now.Round(0)) }
 
-// Follow notes the states of services that have changed. Run calls it, and Point; without Run they have one caller at a time.
+// Observe records the states of the services that have changed. Run calls Observe and AddPoint, and they must not be
+// called concurrently.
 func (f *Figures) Follow(snap *registry.Snapshot, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,7 +101,8 @@ func (f *Figures) Follow(snap *registry.Snapshot, now time.Time) {
 	registry.ForEachChange(was, snap.Services, func(a, b *registry.Service) {
 		switch {
 		case b == nil:
-			if r := f.rows[a.Name]; r.outage != nil && r.state == Down { // it is forgotten
+			// The service is being removed, so its outage ends.
+			if r := f.rows[a.Name]; r.outage != nil && r.state == Down {
 				f.keep(r.outage, now, now)
 			}
 			delete(f.rows, a.Name)
@@ -108,14 +116,14 @@ func (f *Figures) Follow(snap *registry.Snapshot, now time.Time) {
 	})
 }
 
-// Point ends a point, with what the clients of all servers have reported.
+// AddPoint completes the current point with the requests that the clients of all servers have reported.
 func (f *Figures) Point(ctx context.Context) {
 	if ahead := f.end(f.askAll(ctx), time.Now()); ahead != nil {
 		f.recall(ctx, ahead)
 	}
 }
 
-// end ends a point, and returns a server that may have more of them; nil if none does.
+// closePoint completes the current point. It returns a server to backfill from, or nil.
 func (f *Figures) end(answers []reply, now time.Time) *fleet.Member {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -128,7 +136,7 @@ func (f *Figures) end(answers []reply, now time.Time) *fleet.Member {
 	f.hear(answers)
 	for _, s := range f.snap.Services {
 		r := f.rows[s.Name]
-		if len(s.Departed) > 0 { // endpoints that died are missed for a while only
+		if len(s.Departed) > 0 { // Dead endpoints stop counting as missing as time passes.
 			r.state = StandingOf(s, now).State
 		}
 		if o := r.watch(s, f.MaxFailed, f.last, began, now); o != nil {
@@ -140,7 +148,7 @@ func (f *Figures) end(answers []reply, now time.Time) *fleet.Member {
 	return f.ahead(answers)
 }
 
-// collect takes what this server's clients have reported. The caller holds mu.
+// collect adds the requests that this server's clients have reported. The caller must hold mu.
 func (f *Figures) collect() {
 	for name, n := range f.Take() {
 		if r := f.rows[name]; r != nil {
@@ -149,10 +157,10 @@ func (f *Figures) collect() {
 	}
 }
 
-// Series is the last hour of a service, or a part of it, the latest point last.
+// Series is up to an hour of one service's points, oldest first.
 type Series struct {
-	Done, Failed []uint32 // requests that ended, and those of them that failed; nil without any
-	Bar          string   // half an hour: a letter for 30 s
+	Done, Failed []uint32 // Completed requests, and the failed ones among them. Nil if there were none.
+	Bar          string   // The states of the last half hour, with one letter per 30 seconds.
 }
 
 // Latest returns the requests in the latest point.
@@ -166,7 +174,7 @@ func (s Series) Latest() (n loadstats.Requests) {
 	return n
 }
 
-// Read returns so many of the latest points of each of these services, and when the last one ended.
+// Read returns the given number of recent points for each service, and when the last point ended.
 func (f *Figures) Read(points int, services []string) (at time.Time, list []Series) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
