@@ -124,7 +124,7 @@ type Options struct {
 	Probe          func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
 	Events         func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
 	History        func(history.Query) []client.StateChange    // History returns state changes, newest first.
-	TimeSeries     *timeseries.Figures                         // Each service's statistics for the last hour.
+	TimeSeries     *timeseries.Store                           // Each service's statistics for the last hour.
 	CertReports    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
 	Keys           Keyring
 	JoinServer     *joinserver.Handler // JoinServer admits new machines. It is nil if this server has no CA.

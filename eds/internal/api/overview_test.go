@@ -41,8 +41,8 @@ func TestOverviewHasRequestsZonesAndWhatOperatorsSet(t *testing.T) {
 	edge.Report([]loadstats.ServiceReport{{Name: "myservice", Targets: []loadstats.TargetCount{
 		{Target: loadstats.Target{Addr: upstream().Endpoint.Addr}, Count: loadstats.Count{Done: 160, Failed: 70}},
 	}}}, time.Now())
-	r.opts.TimeSeries.Follow(r.registry.Snapshot(), time.Now())
-	r.opts.TimeSeries.Point(t.Context())
+	r.opts.TimeSeries.Observe(r.registry.Snapshot(), time.Now())
+	r.opts.TimeSeries.AddPoint(t.Context())
 
 	got := r.overview("").Services[0]
 	zones := []client.ZoneOverview{{Region: "r1", Zone: "z1", Served: 1, Of: 1}}
@@ -85,14 +85,14 @@ func BenchmarkOverview(b *testing.B) {
 	}
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: start, Settled: true, Members: members})
 	r.registry.stale = snap
-	r.opts.TimeSeries = timeseries.New(timeseries.Options{Take: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return nil }, Keep: func(map[string]client.Outage) {}})
-	r.opts.TimeSeries.Follow(snap, time.Now())
+	r.opts.TimeSeries = timeseries.New(timeseries.Options{TakeRequests: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return nil }, SaveOutages: func(map[string]client.Outage) {}})
+	r.opts.TimeSeries.Observe(snap, time.Now())
 	chance := rand.New(rand.NewPCG(1, 2))
 	for range 60 {
 		for i, s := range snap.Services { // up to 100 requests a second, with the noise that they have
 			requests[s.Name] = loadstats.Requests{Done: uint64(max(0, float64(i%1000)+chance.NormFloat64()*math.Sqrt(float64(i%1000)))), Failed: chance.Uint64N(100) / 97}
 		}
-		r.opts.TimeSeries.Point(b.Context())
+		r.opts.TimeSeries.AddPoint(b.Context())
 	}
 	handler := middleware.New(New(r.opts), middleware.Options{Logger: r.opts.Logger})
 	for _, accepts := range []string{"", "gzip"} {

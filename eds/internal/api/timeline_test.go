@@ -21,9 +21,9 @@ func TestTimelineHasOutagesAndTheChangesOfOperators(t *testing.T) {
 		return v
 	}
 	down := registrytest.Service("myservice", "10.0.0.1:80")
-	r.opts.TimeSeries.Follow(registrytest.Settled(registrytest.Service("myservice", "10.0.0.1:80")), time.Now())
+	r.opts.TimeSeries.Observe(registrytest.Settled(registrytest.Service("myservice", "10.0.0.1:80")), time.Now())
 	down.Endpoints[0].State, down.Endpoints[0].Served = registry.StateDead, false
-	r.opts.TimeSeries.Follow(registrytest.Settled(down), time.Now())
+	r.opts.TimeSeries.Observe(registrytest.Settled(down), time.Now())
 
 	r.must(200, "PATCH", hostByID, `{"state":"drain","reason":"disk errors"}`, "X-Rollcall-Actor", "ann")
 	r.must(204, "DELETE", hostByID, "", "X-Rollcall-Actor", "bob")

@@ -13,5 +13,5 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		Marshal:   func(v any) ([]byte, error) { return encode(v), nil },
 		Unmarshal: json.Unmarshal,
 	}
-	golden.Formats(t, "testdata/structs.golden", codec, question{}, answer{}, hour{})
+	golden.Formats(t, "testdata/structs.golden", codec, peerRequest{}, peerResponse{}, encodedSeries{})
 }

@@ -37,7 +37,7 @@ func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
 	}{
 		{"all endpoints die", serving(died), loadstats.Requests{}, 62 * time.Second, "620 620 62 10.0.0.1:80: its ports refuse connections; and 1 more"},
 		{"for a moment", serving(died), loadstats.Requests{}, 2 * time.Second, "20 20 2 10.0.0.1:80: its ports refuse connections; and 1 more"},
-		{"half of the requests fail", serving(as), loadstats.Requests{Done: 10, Failed: 5}, 60 * time.Second, "300 0 60 " + unexplained},
+		{"half of the requests fail", serving(as), loadstats.Requests{Done: 10, Failed: 5}, 60 * time.Second, "300 0 60 " + unexplainedCause},
 		{"few requests fail", serving(as), loadstats.Requests{Done: 100, Failed: 9}, 60 * time.Second, ""},
 		{"one endpoint is drained", serving(func(h *registry.Endpoint) {
 			if h.Addr.Addr().As4()[3] == 2 {
@@ -57,7 +57,7 @@ func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
 			after(tt.lasts)
 			s.set(loadstats.Requests{Done: 10})
 			s.Update(serving(as))
-			after(fineFor + 2*Every)
+			after(recoveryTime + 2*Interval)
 
 			var got []string
 			for _, o := range s.Outages("web", began) {
@@ -90,10 +90,10 @@ func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 		if got := s.Outages("", time.Now().Add(-time.Hour)); len(got) != 1 || got[0].End.IsZero() {
 			t.Errorf("once the service is forgotten there are %+v", got)
 		}
-		after(keptFor)
-		f := New(Options{Past: s.kept})
-		f.Keep = func(all map[string]client.Outage) { s.kept = all }
-		f.keep(&outage{service: "api", begin: time.Now()}, time.Now(), time.Now())
+		after(outageRetention)
+		f := New(Options{PastOutages: s.kept})
+		f.SaveOutages = func(all map[string]client.Outage) { s.kept = all }
+		f.archiveOutage(&outage{service: "api", begin: time.Now()}, time.Now(), time.Now())
 		if len(s.kept) != 1 {
 			t.Errorf("a day later there are %v", s.kept)
 		}

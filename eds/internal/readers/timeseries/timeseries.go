@@ -25,49 +25,49 @@ import (
 // Options provide the dependencies of a Store.
 type Options struct {
 	// Returns the requests that this server's clients have reported since the last call, by service.
-	Take    func() map[string]loadstats.Requests
-	Servers func() []*fleet.Member // Returns the other live EDS servers.
-	Ask     func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	TakeRequests func() map[string]loadstats.Requests
+	Servers      func() []*fleet.Member // Returns the other live EDS servers.
+	Ask          func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 
-	MaxFailed float64                  // The fraction of failed requests at which a service has an outage.
-	Past      map[string]client.Outage // The outages from before the restart.
+	MaxFailed   float64                  // The fraction of failed requests at which a service has an outage.
+	PastOutages map[string]client.Outage // The outages from before the restart.
 	// Called with all finished outages whenever one ends. It must not block.
-	Keep func(map[string]client.Outage)
+	SaveOutages func(map[string]client.Outage)
 }
 
 // Store contains the time series of all services. It is safe for concurrent use, except that Update and Run must each
 // be called from only one goroutine.
-type Figures struct {
+type Store struct {
 	Options
 	latest latest.Value[*registry.Snapshot]
 
-	mu    sync.Mutex
-	snap  *registry.Snapshot // The last Snapshot observed. Nil until one has settled.
-	rows  map[string]*row    // Keyed by service.
-	last  int                // The ring index of the latest point.
-	at    time.Time          // When the latest point ended.
-	made  int                // The number of points that this server has recorded itself.
-	known int                // localPoints plus the backfilled points.
-	heard map[uuid.UUID]*counted
-	past  map[string]client.Outage // Finished outages. The map is replaced, never modified.
+	mu          sync.Mutex
+	snap        *registry.Snapshot        // The last Snapshot observed. Nil until one has settled.
+	series      map[string]*serviceSeries // Keyed by service.
+	last        int                       // The ring index of the latest point.
+	lastPointAt time.Time                 // When the latest point ended.
+	localPoints int                       // The number of points that this server has recorded itself.
+	knownPoints int                       // localPoints plus the backfilled points.
+	peers       map[uuid.UUID]*peerState
+	pastOutages map[string]client.Outage // Finished outages. The map is replaced, never modified.
 }
 
 // New returns a Store with no points.
-func New(opts Options) *Figures {
+func New(opts Options) *Store {
 	past := make(map[string]client.Outage)
-	maps.Copy(past, opts.Past)
-	return &Figures{
+	maps.Copy(past, opts.PastOutages)
+	return &Store{
 		Options: opts, latest: latest.New[*registry.Snapshot](),
-		rows: make(map[string]*row), at: time.Now(), heard: make(map[uuid.UUID]*counted), past: past,
+		series: make(map[string]*serviceSeries), lastPointAt: time.Now(), peers: make(map[uuid.UUID]*peerState), pastOutages: past,
 	}
 }
 
 // Update passes a new Snapshot to Run. It never blocks.
-func (f *Figures) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
+func (f *Store) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
 
 // Run observes Snapshots and adds points until ctx is done. Points are aligned to the wall clock, so servers with
 // synchronized clocks add them at the same time.
-func (f *Figures) Run(ctx context.Context) {
+func (f *Store) Run(ctx context.Context) {
 	next := time.NewTimer(untilNext(time.Now()))
 	defer next.Stop()
 	for {
@@ -76,20 +76,22 @@ func (f *Figures) Run(ctx context.Context) {
 			return
 		case snap := <-f.latest:
 			if snap.Settled {
-				f.Follow(snap, time.Now())
+				f.Observe(snap, time.Now())
 			}
 		case <-next.C:
-			f.Point(ctx)
+			f.AddPoint(ctx)
 			next.Reset(untilNext(time.Now()))
 		}
 	}
 }
 
-func untilNext(now time.Time) time.Duration { return now.Truncate(Every).Add(Every).Sub(now.Round(0)) }
+func untilNext(now time.Time) time.Duration {
+	return now.Truncate(Interval).Add(Interval).Sub(now.Round(0))
+}
 
 // Observe records the states of the services that have changed. Run calls Observe and AddPoint, and they must not be
 // called concurrently.
-func (f *Figures) Follow(snap *registry.Snapshot, now time.Time) {
+func (f *Store) Observe(snap *registry.Snapshot, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var was []registry.Service
@@ -102,57 +104,57 @@ func (f *Figures) Follow(snap *registry.Snapshot, now time.Time) {
 		switch {
 		case b == nil:
 			// The service is being removed, so its outage ends.
-			if r := f.rows[a.Name]; r.outage != nil && r.state == Down {
-				f.keep(r.outage, now, now)
+			if r := f.series[a.Name]; r.outage != nil && r.state == Down {
+				f.archiveOutage(r.outage, now, now)
 			}
-			delete(f.rows, a.Name)
+			delete(f.series, a.Name)
 			return
 		case a == nil:
-			f.rows[b.Name] = &row{served: first}
+			f.series[b.Name] = &serviceSeries{everServed: first}
 		}
-		r := f.rows[b.Name]
-		r.see(StandingOf(*b, now).State)
-		r.notice(*b, f.last, now)
+		r := f.series[b.Name]
+		r.setState(AvailabilityOf(*b, now).State)
+		r.trackEmpty(*b, f.last, now)
 	})
 }
 
 // AddPoint completes the current point with the requests that the clients of all servers have reported.
-func (f *Figures) Point(ctx context.Context) {
-	if ahead := f.end(f.askAll(ctx), time.Now()); ahead != nil {
-		f.recall(ctx, ahead)
+func (f *Store) AddPoint(ctx context.Context) {
+	if source := f.closePoint(f.queryPeers(ctx), time.Now()); source != nil {
+		f.backfill(ctx, source)
 	}
 }
 
 // closePoint completes the current point. It returns a server to backfill from, or nil.
-func (f *Figures) end(answers []reply, now time.Time) *fleet.Member {
+func (f *Store) closePoint(answers []peerReply, now time.Time) *fleet.Member {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	began, points := f.at, min(max(1, int((now.Sub(f.at)+Every/2)/Every)), Points)
-	f.at = now
+	began, points := f.lastPointAt, min(max(1, int((now.Sub(f.lastPointAt)+Interval/2)/Interval)), Points)
+	f.lastPointAt = now
 	if f.snap == nil {
 		return nil
 	}
 	f.collect()
-	f.hear(answers)
+	f.addPeerCounts(answers)
 	for _, s := range f.snap.Services {
-		r := f.rows[s.Name]
+		r := f.series[s.Name]
 		if len(s.Departed) > 0 { // Dead endpoints stop counting as missing as time passes.
-			r.state = StandingOf(s, now).State
+			r.state = AvailabilityOf(s, now).State
 		}
-		if o := r.watch(s, f.MaxFailed, f.last, began, now); o != nil {
-			f.keep(o, o.bad, now)
+		if o := r.updateOutage(s, f.MaxFailed, f.last, began, now); o != nil {
+			f.archiveOutage(o, o.lastBad, now)
 		}
-		r.end(f.last, points)
+		r.closePoints(f.last, points)
 	}
-	f.last, f.made, f.known = (f.last+points)%Points, min(f.made+points, Points), min(f.known+points, Points)
-	return f.ahead(answers)
+	f.last, f.localPoints, f.knownPoints = (f.last+points)%Points, min(f.localPoints+points, Points), min(f.knownPoints+points, Points)
+	return f.backfillSource(answers)
 }
 
 // collect adds the requests that this server's clients have reported. The caller must hold mu.
-func (f *Figures) collect() {
-	for name, n := range f.Take() {
-		if r := f.rows[name]; r != nil {
-			r.own, r.fresh = r.own.Plus(n), r.fresh.Plus(n)
+func (f *Store) collect() {
+	for name, n := range f.TakeRequests() {
+		if r := f.series[name]; r != nil {
+			r.localTotal, r.pending = r.localTotal.Plus(n), r.pending.Plus(n)
 		}
 	}
 }
@@ -175,17 +177,17 @@ func (s Series) Latest() (n loadstats.Requests) {
 }
 
 // Read returns the given number of recent points for each service, and when the last point ended.
-func (f *Figures) Read(points int, services []string) (at time.Time, list []Series) {
+func (f *Store) Read(points int, services []string) (at time.Time, list []Series) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	list = slices.Repeat([]Series{{Bar: strings.Repeat(letters[:1], inBar)}}, len(services))
+	list = slices.Repeat([]Series{{Bar: strings.Repeat(stateLetters[:1], barLength)}}, len(services))
 	for i, name := range services {
-		if r := f.rows[name]; r != nil {
-			list[i] = Series{latestOf(r.done, f.last, points), latestOf(r.failed, f.last, points), r.bar(f.last)}
+		if r := f.series[name]; r != nil {
+			list[i] = Series{latestPoints(r.done, f.last, points), latestPoints(r.failed, f.last, points), r.statusBar(f.last)}
 			if list[i].Done != nil && list[i].Failed == nil {
 				list[i].Failed = make([]uint32, points)
 			}
 		}
 	}
-	return f.at, list
+	return f.lastPointAt, list
 }

@@ -31,7 +31,7 @@ type pool struct {
 
 // server is one of them. Its clients report so many requests each second.
 type server struct {
-	*Figures
+	*Store
 	pool   *pool
 	each   loadstats.Requests
 	taken  time.Time
@@ -58,8 +58,8 @@ func (s *server) hush(silent bool) {
 func (p *pool) start(t *testing.T, each loadstats.Requests, snap *registry.Snapshot) *server {
 	self := &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS}
 	s := &server{pool: p, each: each, taken: time.Now()}
-	s.Figures = New(Options{
-		Take: func() map[string]loadstats.Requests {
+	s.Store = New(Options{
+		TakeRequests: func() map[string]loadstats.Requests {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			seconds := uint64(time.Since(s.taken).Seconds())
@@ -89,7 +89,7 @@ func (p *pool) start(t *testing.T, each loadstats.Requests, snap *registry.Snaps
 			return b, nil
 		},
 	})
-	s.MaxFailed, s.Keep = 0.1, func(all map[string]client.Outage) { s.kept = all }
+	s.MaxFailed, s.SaveOutages = 0.1, func(all map[string]client.Outage) { s.kept = all }
 	p.mu.Lock()
 	p.members = append(p.members, self)
 	p.servers[self.ID] = s
@@ -205,26 +205,26 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 		requests[name], counts[name] = loadstats.Requests{Done: 70_000, Failed: 7}, loadstats.Requests{Done: 1 << 40, Failed: 1 << 30}
 	}
 	snap.Settled = true
-	encoded, peers := encode(answer{Points: 1, Counts: counts}), []*fleet.Member{{ID: uuid.New()}, {ID: uuid.New()}}
+	encoded, peers := encode(peerResponse{Points: 1, Counts: counts}), []*fleet.Member{{ID: uuid.New()}, {ID: uuid.New()}}
 	before := inUse()
 	f := New(Options{
-		Take: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return peers },
+		TakeRequests: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return peers },
 		Ask: func(context.Context, *fleet.Member, []byte) ([]byte, error) { return encoded, nil },
 	})
-	f.Follow(&snap, time.Now())
-	f.Point(t.Context())
-	f.end(nil, f.at.Add(Points*Every)) // as after a pause of an hour
+	f.Observe(&snap, time.Now())
+	f.AddPoint(t.Context())
+	f.closePoint(nil, f.lastPointAt.Add(Points*Interval)) // as after a pause of an hour
 	used := inUse() - before
 	t.Logf("%d services take %.1f MB", services, float64(used)/1e6)
 	if used > most {
 		t.Errorf("want %d bytes at most", most)
 	}
 	for after, n := "", 0; ; {
-		b, _ := f.Answer(encode(question{Peer: "figures", Hour: true, After: after}))
+		b, _ := f.Answer(encode(peerRequest{Peer: "figures", Hour: true, After: after}))
 		if len(b) > 4<<20-1024 {
 			t.Errorf("an answer has %d bytes, more than can be sent", len(b))
 		}
-		var a answer
+		var a peerResponse
 		if err := json.Unmarshal(b, &a); err != nil || len(a.Hour) == 0 {
 			t.Fatalf("after %d services: %v", n, err)
 		}

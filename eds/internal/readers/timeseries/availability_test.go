@@ -31,16 +31,16 @@ func dead(addr, zone string) *registry.Endpoint {
 
 // What is planned and what nothing checks is told from the rest.
 func TestStandingCountsWhatIsOutByOrderAndWhatIsUnproven(t *testing.T) {
-	st := StandingOf(registry.Service{Endpoints: []*registry.Endpoint{
+	st := AvailabilityOf(registry.Service{Endpoints: []*registry.Endpoint{
 		up("10.0.0.1:80", "a"), with(up("10.0.0.2:80", "a"), drained), endpoint("10.0.0.3:80", "b", registry.StateUnprobed, true), dead("10.0.0.4:80", "b"),
 	}}, epoch)
-	for i, want := range []Place{{Served: 1, Of: 2, Out: 1}, {Served: 1, Of: 2, Unproven: 1}} {
-		if got := st.Zones[i].Place; got != want {
+	for i, want := range []Counts{{Served: 1, Total: 2, Out: 1}, {Served: 1, Total: 2, Unproven: 1}} {
+		if got := st.Zones[i].Counts; got != want {
 			t.Errorf("zone %s: %+v, want %+v", st.Zones[i].Zone, got, want)
 		}
 	}
-	if want := (Place{Served: 2, Of: 4, Out: 1, Unproven: 1}); st.Place != want {
-		t.Errorf("%+v, want %+v", st.Place, want)
+	if want := (Counts{Served: 2, Total: 4, Out: 1, Unproven: 1}); st.Counts != want {
+		t.Errorf("%+v, want %+v", st.Counts, want)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestStandingTellsFailuresFromOrders(t *testing.T) {
 		zones string // zone:served/of
 	}{
 		{"all serve", list(up(a, "a"), up(b, "b")), Up, "a:1/1 b:1/1"},
-		{"one is dead", list(up(a, "a"), dead(b, "b")), Part, "a:1/1 b:0/1"},
+		{"one is dead", list(up(a, "a"), dead(b, "b")), Degraded, "a:1/1 b:0/1"},
 		{"all are dead", list(dead(a, "a"), dead(b, "b")), Down, "a:0/1 b:0/1"},
 		{"one is drained", list(up(a, "a"), with(up(b, "a"), drained)), Up, "a:1/2"},
 		{"all are drained", list(with(up(a, "a"), drained)), Out, "a:0/1"},
@@ -73,26 +73,26 @@ func TestStandingTellsFailuresFromOrders(t *testing.T) {
 		{"one leaves", list(up(a, "a"), endpoint(b, "a", registry.StateDraining, false)), Up, "a:1/2"},
 		{"all have left", registry.Service{Last: endpoint(a, "a", registry.StateLeft, false)}, Out, ""},
 		{"there was never one", registry.Service{}, Unknown, ""},
-		{"one that is silent is kept", list(up(a, "a"), with(endpoint(b, "a", registry.StateSilent, true), func(h *registry.Endpoint) { h.Held = true })), Part, "a:2/2"},
+		{"one that is silent is kept", list(up(a, "a"), with(endpoint(b, "a", registry.StateSilent, true), func(h *registry.Endpoint) { h.Held = true })), Degraded, "a:2/2"},
 		{"a pinned one is dead, another one stands by", registry.Service{Mode: override.Pin, Endpoints: []*registry.Endpoint{
 			with(endpoint(a, "a", registry.StateDead, true), func(h *registry.Endpoint) { h.Source, h.ID = registry.Manual, uuid.Nil }),
 			endpoint(b, "b", registry.StateHealthy, false),
 		}}, Down, "a:0/1 b:0/1"},
-		{"one vanished after its death", registry.Service{Endpoints: list(up(a, "a"), up(b, "b")).Endpoints, Departed: list(dead(c, "c")).Endpoints}, Part, "a:1/1 b:1/1 c:0/1"},
+		{"one vanished after its death", registry.Service{Endpoints: list(up(a, "a"), up(b, "b")).Endpoints, Departed: list(dead(c, "c")).Endpoints}, Degraded, "a:1/1 b:1/1 c:0/1"},
 		{"that was long ago", registry.Service{Endpoints: list(up(a, "a")).Endpoints, Departed: list(
-			with(dead(c, "c"), func(h *registry.Endpoint) { h.Since = epoch.Add(-missedFor) })).Endpoints}, Up, "a:1/1"},
+			with(dead(c, "c"), func(h *registry.Endpoint) { h.Since = epoch.Add(-missingTTL) })).Endpoints}, Up, "a:1/1"},
 		{"one has left", registry.Service{Endpoints: list(up(a, "a")).Endpoints, Departed: list(endpoint(c, "c", registry.StateLeft, false)).Endpoints}, Up, "a:1/1"},
 		{"one of two that died was replaced in its zone", registry.Service{
 			Endpoints: list(up(a, "a"), with(up("10.0.0.9:80", "c"), new)).Endpoints, Departed: list(dead(b, "b"), dead(c, "c")).Endpoints,
-		}, Part, "a:1/1 b:0/1 c:1/1"},
+		}, Degraded, "a:1/1 b:0/1 c:1/1"},
 		{"one was replaced elsewhere", registry.Service{Endpoints: list(with(up(a, "a"), new)).Endpoints, Departed: list(dead(c, "c")).Endpoints}, Up, "a:1/1"},
 	} {
-		st, zones := StandingOf(tt.of, epoch), ""
+		st, zones := AvailabilityOf(tt.of, epoch), ""
 		for _, z := range st.Zones {
-			zones += fmt.Sprintf(" %s:%d/%d", z.Zone, z.Served, z.Of)
+			zones += fmt.Sprintf(" %s:%d/%d", z.Zone, z.Served, z.Total)
 		}
 		if st.State != tt.state || zones != "" && zones[1:] != tt.zones || zones == "" && tt.zones != "" {
-			t.Errorf("%s: %c with%s, want %c with %s", tt.name, letters[st.State], zones, letters[tt.state], tt.zones)
+			t.Errorf("%s: %c with%s, want %c with %s", tt.name, stateLetters[st.State], zones, stateLetters[tt.state], tt.zones)
 		}
 	}
 }

@@ -1,0 +1,115 @@
+package timeseries
+
+import (
+	"math"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+)
+
+const (
+	Interval = 10 * time.Second // The time between two points.
+	Points   = 360              // The number of points kept, which is one hour.
+
+	pointsPerLetter = 3  // The number of points that one letter of a status bar summarizes.
+	barLength       = 60 // The length of a status bar, in letters.
+	lettersPerHour  = Points / pointsPerLetter
+)
+
+// serviceSeries is the last hour of one service. Its points are in ring buffers, which use the same indexes for all
+// services.
+type serviceSeries struct {
+	localTotal loadstats.Requests // Cumulative requests of this server's clients. Peers compute their deltas from it.
+	pending    loadstats.Requests // Requests of all servers' clients since the last point.
+	done       []uint32           // Completed requests per point. Nil until there is one.
+	failed     []uint32           // Failed requests per point, a subset of done. Nil until there is one.
+	states     [Points]State
+
+	state      State // The current state.
+	worst      State // The worst state since the last point.
+	everServed bool  // Whether the service has ever had a served endpoint.
+	outage     *outage
+}
+
+// setState records the service's current state.
+func (r *serviceSeries) setState(s State) {
+	r.state, r.worst, r.everServed = s, max(r.worst, s), r.everServed || s == Up || s == Degraded
+}
+
+// closePoints completes the current point. If this process was paused, it spreads the requests over several points.
+func (r *serviceSeries) closePoints(last, points int) {
+	for i := 1; i <= points; i++ {
+		index := (last + i) % Points
+		part := takeShare(&r.pending, points-i+1)
+		setPoint(&r.done, index, part.Done)
+		setPoint(&r.failed, index, part.Failed)
+		r.states[index] = r.worst
+	}
+	r.worst = r.state
+}
+
+// addLate spreads requests over the given number of recent points, including the current, incomplete one.
+func (r *serviceSeries) addLate(n loadstats.Requests, last, points int) {
+	for i := range points - 1 {
+		index := (last - i + Points) % Points
+		part := takeShare(&n, points-i)
+		setPoint(&r.done, index, getPoint(r.done, index)+part.Done)
+		setPoint(&r.failed, index, getPoint(r.failed, index)+part.Failed)
+	}
+	r.pending = r.pending.Plus(n)
+}
+
+// takeShare subtracts and returns one point's share of requests that span several points.
+func takeShare(requests *loadstats.Requests, points int) loadstats.Requests {
+	part := loadstats.Requests{Done: requests.Done / uint64(points), Failed: requests.Failed / uint64(points)}
+	requests.Done, requests.Failed = requests.Done-part.Done, requests.Failed-part.Failed
+	return part
+}
+
+// setPoint sets a point in a ring, which is allocated at the first non-zero value.
+func setPoint(ring *[]uint32, index int, n uint64) {
+	if *ring == nil && n > 0 {
+		*ring = make([]uint32, Points)
+	}
+	if *ring != nil {
+		(*ring)[index] = uint32(min(n, math.MaxUint32))
+	}
+}
+
+// getPoint returns a point from a ring, which may be nil.
+func getPoint(ring []uint32, index int) uint64 {
+	if ring == nil {
+		return 0
+	}
+	return uint64(ring[index])
+}
+
+// latestPoints returns the most recent points of a ring, oldest first, or nil if the ring is nil.
+func latestPoints(ring []uint32, last, points int) []uint32 {
+	if ring == nil {
+		return nil
+	}
+	list := make([]uint32, 0, points)
+	if first := last + 1 - points; first < 0 {
+		list = append(list, ring[first+Points:]...)
+	}
+	return append(list, ring[max(0, last+1-points):last+1]...)
+}
+
+// statusBar returns the last half hour as a string with the worst state of every three points. The last letter includes
+// the current, incomplete point.
+func (r *serviceSeries) statusBar(last int) string {
+	bar, open := make([]byte, barLength), (last+1)%Points
+	for i := range bar {
+		first := (open/pointsPerLetter - (barLength - 1 - i) + lettersPerHour) % lettersPerHour * pointsPerLetter
+		states, worst := r.states[first:first+pointsPerLetter], Unknown
+		if i == barLength-1 {
+			states, worst = r.states[first:open], r.worst
+		}
+		for _, s := range states {
+			worst = max(worst, s)
+		}
+		bar[i] = stateLetters[worst]
+	}
+	return string(bar)
+}
