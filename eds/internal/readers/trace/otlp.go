@@ -19,24 +19,25 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// The JSON of OTLP over HTTP, as far as it is needed: opentelemetry-proto/docs/specification.md. Its
-// 64-bit numbers are texts, its ids hexadecimal.
+// This file implements the subset of OTLP/HTTP JSON that the Tracer needs (see
+// opentelemetry-proto/docs/specification.md). In that encoding, 64-bit numbers are strings and IDs are hexadecimal.
 
 const (
 	sendWithin   = 5 * time.Second
-	sendMost     = time.Minute // meanwhile no other trace is sent
-	maxAddresses = 10          // in an attribute
+	sendMost     = time.Minute // No other trace is sent while a request is pending.
+	maxAddresses = 10          // The most addresses listed in one attribute.
 )
 
-// Collector is an OpenTelemetry collector, as OpenTelemetry's variables for exporters describe it.
+// Collector describes an OpenTelemetry collector. Its fields correspond to OpenTelemetry's exporter environment
+// variables.
 type Collector struct {
-	URL     string            // for traces, as it is
-	Headers map[string]string // of each request
-	TLS     certs.Files       // read for each request
-	Timeout time.Duration     // of a request, at most 1 minute; 0: 5 s
+	URL     string            // The full URL for traces. No path is appended.
+	Headers map[string]string // Added to each request.
+	TLS     certs.Files       // The files are read again for each request.
+	Timeout time.Duration     // Limits each request, up to 1 minute. Zero means 5 seconds.
 }
 
-// Check returns an error that begins with the URL if that cannot be one.
+// Check returns an error, which starts with the URL, if the URL is invalid.
 func (c Collector) Check() error {
 	u, err := url.Parse(c.URL)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
@@ -45,15 +46,17 @@ func (c Collector) Check() error {
 	return nil
 }
 
-// client returns one for one request: there is at most one in a second, and a file that was replaced counts at once.
+// newClient returns an HTTP client for a single request. There is at most one request per second, and this way replaced
+// TLS files take effect immediately.
 func (c Collector) client() (*http.Client, error) {
 	tls, err := certs.Client(c.TLS)
 	if !reload.Usable(err) {
 		return nil, err
 	}
 	return &http.Client{
-		Timeout:       min(cmp.Or(c.Timeout, sendWithin), sendMost),
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // traces go nowhere else
+		Timeout: min(cmp.Or(c.Timeout, sendWithin), sendMost),
+		// Never send traces to another URL.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, DisableKeepAlives: true, ForceAttemptHTTP2: true},
 	}, nil
 }
@@ -82,7 +85,7 @@ func newSpan(trace, parent, name string, start, end time.Time) span {
 
 func newID(bytes int) string {
 	b := make([]byte, bytes)
-	rand.Read(b) // it never fails
+	rand.Read(b) // This never fails.
 	return hex.EncodeToString(b)
 }
 

@@ -1,6 +1,6 @@
-// Package trace sends a trace of each change to an OpenTelemetry collector, as OTLP over HTTP in
-// JSON: from the message of the member to the acknowledgements of the slowest clients. It follows
-// Snapshots and reads what clients have acknowledged; nothing waits for it.
+// Package trace exports a trace of each endpoint change to an OpenTelemetry collector, using OTLP/HTTP with JSON. A
+// trace runs from the member's gossip message to the acknowledgements of the slowest clients. The package only reads
+// Snapshots and acknowledgements, and never delays the EDS server.
 package trace
 
 import (
@@ -19,39 +19,40 @@ import (
 
 const (
 	sendEvery  = time.Second
-	causeMost  = 10 * time.Second // an older message of a member is not what changed its endpoint
-	rememberIt = 2 * time.Minute  // longer than a change is measured
+	causeMost  = 10 * time.Second // An older message from a member is not considered the cause of a change.
+	rememberIt = 2 * time.Minute  // Longer than it can take to measure a change.
 )
 
-// Options are the parts of a Tracer; all are required.
+// Options configure a Tracer. All are required.
 type Options struct {
 	Collector Collector
-	Self      uuid.UUID // this server
+	Self      uuid.UUID // The ID of this EDS server.
 	Version   string
-	Changes   func(now time.Time) []ledger.Removal // that clients have acknowledged since the last call
-	Logger    *slog.Logger
+	// Returns the changes that clients have acknowledged since the last call.
+	Changes func(now time.Time) []ledger.Removal
+	Logger  *slog.Logger
 }
 
-// Tracer follows Snapshots. Update has one caller, Run one owner.
+// Tracer builds and exports traces. Update and Run must each be called from only one goroutine.
 type Tracer struct {
 	Options
 	latest latest.Value[*registry.Snapshot]
 
 	// Owned by Run.
 	members []*fleet.Member
-	heard   map[uuid.UUID][]time.Time // when messages of members that changed lately have come, oldest first
+	heard   map[uuid.UUID][]time.Time // When each member's recent updates arrived, oldest first.
 	failing bool
 }
 
-// New returns a Tracer that sends nothing before Run.
+// New returns a Tracer. Call Run to start exporting.
 func New(opts Options) *Tracer {
 	return &Tracer{Options: opts, latest: latest.New[*registry.Snapshot](), heard: make(map[uuid.UUID][]time.Time)}
 }
 
-// Update hands over a Snapshot. It never blocks.
+// Update passes a new Snapshot to Run. It never blocks.
 func (t *Tracer) Update(snap *registry.Snapshot) { t.latest.Put(snap) }
 
-// Run sends traces until ctx ends. Those that the collector does not take are dropped.
+// Run exports traces until ctx is done. Traces that the collector does not accept are dropped.
 func (t *Tracer) Run(ctx context.Context) {
 	tick := time.NewTicker(sendEvery)
 	defer tick.Stop()
@@ -70,14 +71,15 @@ func (t *Tracer) Run(ctx context.Context) {
 			if len(spans) == 0 {
 				continue
 			}
-			if err := t.send(ctx, spans); ctx.Err() == nil { // else the collector may be well
+			// A cancelled request says nothing about the collector.
+			if err := t.send(ctx, spans); ctx.Err() == nil {
 				t.report(err)
 			}
 		}
 	}
 }
 
-// report logs when the collector stops taking traces, and when it takes them again.
+// logResult logs when the collector starts failing, and when it recovers.
 func (t *Tracer) report(err error) {
 	switch {
 	case err != nil && !t.failing:
@@ -88,7 +90,7 @@ func (t *Tracer) report(err error) {
 	t.failing = err != nil
 }
 
-// follow notes when members have changed.
+// recordMemberUpdates records when each changed member was updated.
 func (t *Tracer) follow(snap *registry.Snapshot) {
 	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(was, now *fleet.Member) {
 		if now != nil && (was == nil || !was.Since.Equal(now.Since)) {
@@ -109,8 +111,8 @@ func (t *Tracer) forget(now time.Time) {
 	}
 }
 
-// cause returns when the first message came that led to c; zero if it was none, but an operator or a
-// health check.
+// causeTime returns when the first member update that led to c arrived. It returns the zero time if the cause was an
+// operator or a health check.
 func (t *Tracer) cause(c ledger.Removal) (first time.Time) {
 	for _, e := range c.Endpoints {
 		var last time.Time
@@ -126,8 +128,8 @@ func (t *Tracer) cause(c ledger.Removal) (first time.Time) {
 	return first
 }
 
-// spans returns the trace of a change: a span for all of it, and as its parts the time until it was
-// sent, and that of each of the slowest clients.
+// spans returns the trace of a change. It has a root span, a child for the time until the change was pushed, and a
+// child for each of the slowest clients.
 func (t *Tracer) spans(c ledger.Removal) []span {
 	heard := t.cause(c)
 	start, end := heard, c.At
