@@ -23,9 +23,9 @@ import (
 // opentelemetry-proto/docs/specification.md). In that encoding, 64-bit numbers are strings and IDs are hexadecimal.
 
 const (
-	sendWithin   = 5 * time.Second
-	sendMost     = time.Minute // No other trace is sent while a request is pending.
-	maxAddresses = 10          // The most addresses listed in one attribute.
+	defaultSendTimeout = 5 * time.Second
+	maxSendTimeout     = time.Minute // No other trace is sent while a request is pending.
+	maxAddresses       = 10          // The most addresses listed in one attribute.
 )
 
 // Collector describes an OpenTelemetry collector. Its fields correspond to OpenTelemetry's exporter environment
@@ -48,13 +48,13 @@ func (c Collector) Check() error {
 
 // newClient returns an HTTP client for a single request. There is at most one request per second, and this way replaced
 // TLS files take effect immediately.
-func (c Collector) client() (*http.Client, error) {
+func (c Collector) newClient() (*http.Client, error) {
 	tls, err := certs.Client(c.TLS)
 	if !reload.Usable(err) {
 		return nil, err
 	}
 	return &http.Client{
-		Timeout: min(cmp.Or(c.Timeout, sendWithin), sendMost),
+		Timeout: min(cmp.Or(c.Timeout, defaultSendTimeout), maxSendTimeout),
 		// Never send traces to another URL.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, DisableKeepAlives: true, ForceAttemptHTTP2: true},
@@ -77,10 +77,10 @@ type attribute struct {
 	Value map[string]string `json:"value"`
 }
 
-const internal = 1 // SPAN_KIND_INTERNAL
+const spanKindInternal = 1 // SPAN_KIND_INTERNAL
 
 func newSpan(trace, parent, name string, start, end time.Time) span {
-	return span{Trace: trace, ID: newID(8), Parent: parent, Name: name, Kind: internal, Start: nano(start), End: nano(end)}
+	return span{Trace: trace, ID: newID(8), Parent: parent, Name: name, Kind: spanKindInternal, Start: unixNanoString(start), End: unixNanoString(end)}
 }
 
 func newID(bytes int) string {
@@ -89,17 +89,17 @@ func newID(bytes int) string {
 	return hex.EncodeToString(b)
 }
 
-func nano(t time.Time) string { return strconv.FormatInt(t.UnixNano(), 10) }
+func unixNanoString(t time.Time) string { return strconv.FormatInt(t.UnixNano(), 10) }
 
-func text(key, value string) attribute {
+func stringAttribute(key, value string) attribute {
 	return attribute{key, map[string]string{"stringValue": value}}
 }
 
-func number(key string, n int) attribute {
+func intAttribute(key string, n int) attribute {
 	return attribute{key, map[string]string{"intValue": strconv.Itoa(n)}}
 }
 
-func addresses(endpoints []ledger.Removed) string {
+func formatAddresses(endpoints []ledger.Removed) string {
 	var b strings.Builder
 	for i, e := range endpoints {
 		if i == maxAddresses {
@@ -118,13 +118,13 @@ func addresses(endpoints []ledger.Removed) string {
 func (t *Tracer) send(ctx context.Context, spans []span) error {
 	type object map[string]any
 	body, err := json.Marshal(object{"resourceSpans": []object{{
-		"resource":   object{"attributes": []attribute{text("service.name", "rollcall-eds"), text("service.instance.id", t.Self.String()), text("service.version", t.Version)}},
+		"resource":   object{"attributes": []attribute{stringAttribute("service.name", "rollcall-eds"), stringAttribute("service.instance.id", t.Self.String()), stringAttribute("service.version", t.Version)}},
 		"scopeSpans": []object{{"scope": object{"name": "rollcall"}, "spans": spans}},
 	}}})
 	if err != nil {
 		return err
 	}
-	client, err := t.Collector.client()
+	client, err := t.Collector.newClient()
 	if err != nil {
 		return err
 	}

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	sendEvery  = time.Second
-	causeMost  = 10 * time.Second // An older message from a member is not considered the cause of a change.
-	rememberIt = 2 * time.Minute  // Longer than it can take to measure a change.
+	sendInterval    = time.Second
+	maxCauseAge     = 10 * time.Second // An older message from a member is not considered the cause of a change.
+	updateRetention = 2 * time.Minute  // Longer than it can take to measure a change.
 )
 
 // Options configure a Tracer. All are required.
@@ -39,14 +39,14 @@ type Tracer struct {
 	latest latest.Value[*registry.Snapshot]
 
 	// Owned by Run.
-	members []*fleet.Member
-	heard   map[uuid.UUID][]time.Time // When each member's recent updates arrived, oldest first.
-	failing bool
+	members       []*fleet.Member
+	memberUpdates map[uuid.UUID][]time.Time // When each member's recent updates arrived, oldest first.
+	failing       bool
 }
 
 // New returns a Tracer. Call Run to start exporting.
 func New(opts Options) *Tracer {
-	return &Tracer{Options: opts, latest: latest.New[*registry.Snapshot](), heard: make(map[uuid.UUID][]time.Time)}
+	return &Tracer{Options: opts, latest: latest.New[*registry.Snapshot](), memberUpdates: make(map[uuid.UUID][]time.Time)}
 }
 
 // Update passes a new Snapshot to Run. It never blocks.
@@ -54,33 +54,33 @@ func (t *Tracer) Update(snap *registry.Snapshot) { t.latest.Put(snap) }
 
 // Run exports traces until ctx is done. Traces that the collector does not accept are dropped.
 func (t *Tracer) Run(ctx context.Context) {
-	tick := time.NewTicker(sendEvery)
+	tick := time.NewTicker(sendInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case snap := <-t.latest:
-			t.follow(snap)
+			t.recordMemberUpdates(snap)
 		case now := <-tick.C:
 			var spans []span
 			for _, c := range t.Changes(now) {
 				spans = append(spans, t.spans(c)...)
 			}
-			t.forget(now)
+			t.expireUpdates(now)
 			if len(spans) == 0 {
 				continue
 			}
 			// A cancelled request says nothing about the collector.
 			if err := t.send(ctx, spans); ctx.Err() == nil {
-				t.report(err)
+				t.logResult(err)
 			}
 		}
 	}
 }
 
 // logResult logs when the collector starts failing, and when it recovers.
-func (t *Tracer) report(err error) {
+func (t *Tracer) logResult(err error) {
 	switch {
 	case err != nil && !t.failing:
 		t.Logger.Warn("traces are dropped: check the collector and the variables OTEL_EXPORTER_OTLP_*", "err", err)
@@ -91,33 +91,33 @@ func (t *Tracer) report(err error) {
 }
 
 // recordMemberUpdates records when each changed member was updated.
-func (t *Tracer) follow(snap *registry.Snapshot) {
+func (t *Tracer) recordMemberUpdates(snap *registry.Snapshot) {
 	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(was, now *fleet.Member) {
 		if now != nil && (was == nil || !was.Since.Equal(now.Since)) {
-			t.heard[now.ID] = append(t.heard[now.ID], now.Since)
+			t.memberUpdates[now.ID] = append(t.memberUpdates[now.ID], now.Since)
 		}
 	})
 	t.members = snap.Members
 }
 
-func (t *Tracer) forget(now time.Time) {
-	for id, times := range t.heard {
-		for len(times) > 0 && now.Sub(times[0]) > rememberIt {
+func (t *Tracer) expireUpdates(now time.Time) {
+	for id, times := range t.memberUpdates {
+		for len(times) > 0 && now.Sub(times[0]) > updateRetention {
 			times = times[1:]
 		}
-		if t.heard[id] = times; len(times) == 0 {
-			delete(t.heard, id)
+		if t.memberUpdates[id] = times; len(times) == 0 {
+			delete(t.memberUpdates, id)
 		}
 	}
 }
 
 // causeTime returns when the first member update that led to c arrived. It returns the zero time if the cause was an
 // operator or a health check.
-func (t *Tracer) cause(c ledger.Removal) (first time.Time) {
+func (t *Tracer) causeTime(c ledger.Removal) (first time.Time) {
 	for _, e := range c.Endpoints {
 		var last time.Time
-		for _, at := range t.heard[e.ID] {
-			if !at.After(c.At) && c.At.Sub(at) < causeMost {
+		for _, at := range t.memberUpdates[e.ID] {
+			if !at.After(c.At) && c.At.Sub(at) < maxCauseAge {
 				last = at
 			}
 		}
@@ -131,27 +131,27 @@ func (t *Tracer) cause(c ledger.Removal) (first time.Time) {
 // spans returns the trace of a change. It has a root span, a child for the time until the change was pushed, and a
 // child for each of the slowest clients.
 func (t *Tracer) spans(c ledger.Removal) []span {
-	heard := t.cause(c)
-	start, end := heard, c.At
-	if heard.IsZero() {
+	causedAt := t.causeTime(c)
+	start, end := causedAt, c.At
+	if causedAt.IsZero() {
 		start = c.At
 	}
-	whole := newSpan(newID(16), "", "change of "+c.Service, start, end)
-	whole.Attributes = []attribute{text("rollcall.service", c.Service), text("rollcall.endpoints", addresses(c.Endpoints)),
-		number("rollcall.clients", c.Clients), number("rollcall.median_ms", int(c.Median.Milliseconds()))}
-	var parts []span
-	if !heard.IsZero() {
-		parts = append(parts, newSpan(whole.Trace, whole.ID, "decide", heard, c.At))
+	root := newSpan(newID(16), "", "change of "+c.Service, start, end)
+	root.Attributes = []attribute{stringAttribute("rollcall.service", c.Service), stringAttribute("rollcall.endpoints", formatAddresses(c.Endpoints)),
+		intAttribute("rollcall.clients", c.Clients), intAttribute("rollcall.median_ms", int(c.Median.Milliseconds()))}
+	var children []span
+	if !causedAt.IsZero() {
+		children = append(children, newSpan(root.Trace, root.ID, "decide", causedAt, c.At))
 	}
-	for _, late := range c.Worst {
-		acked := c.At.Add(late.Took)
-		part := newSpan(whole.Trace, whole.ID, "acknowledge", c.At, acked)
-		part.Attributes = []attribute{text("rollcall.client", late.Node)}
-		parts = append(parts, part)
+	for _, slow := range c.Worst {
+		acked := c.At.Add(slow.Took)
+		child := newSpan(root.Trace, root.ID, "acknowledge", c.At, acked)
+		child.Attributes = []attribute{stringAttribute("rollcall.client", slow.Node)}
+		children = append(children, child)
 		if acked.After(end) {
 			end = acked
 		}
 	}
-	whole.End = nano(end)
-	return append(parts, whole)
+	root.End = unixNanoString(end)
+	return append(children, root)
 }

@@ -38,7 +38,7 @@ func change() ledger.Removal {
 func told(opts Options, at ...time.Duration) *Tracer {
 	t := New(opts)
 	for _, d := range at {
-		t.follow(&registry.Snapshot{Members: []*fleet.Member{{ID: uuid.UUID{7}, Since: epoch.Add(d)}}})
+		t.recordMemberUpdates(&registry.Snapshot{Members: []*fleet.Member{{ID: uuid.UUID{7}, Since: epoch.Add(d)}}})
 	}
 	return t
 }
@@ -56,7 +56,7 @@ func TestTraceBeginsWithTheMessageOfTheMember(t *testing.T) {
 	} {
 		spans := told(Options{}, tt.at...).spans(change())
 		whole := spans[len(spans)-1]
-		if whole.Start != nano(epoch.Add(tt.start)) || whole.End != nano(epoch.Add(tt.start+tt.span)) || len(spans) != tt.parts+1 {
+		if whole.Start != unixNanoString(epoch.Add(tt.start)) || whole.End != unixNanoString(epoch.Add(tt.start+tt.span)) || len(spans) != tt.parts+1 {
 			t.Errorf("%s: %+v", tt.name, spans)
 		}
 		for _, part := range spans[:tt.parts] {
@@ -69,11 +69,11 @@ func TestTraceBeginsWithTheMessageOfTheMember(t *testing.T) {
 
 func TestOldMessagesAreForgotten(t *testing.T) {
 	tracer := told(Options{}, 0, time.Minute)
-	if tracer.forget(epoch.Add(rememberIt + time.Second)); len(tracer.heard[uuid.UUID{7}]) != 1 {
-		t.Errorf("%v", tracer.heard)
+	if tracer.expireUpdates(epoch.Add(updateRetention + time.Second)); len(tracer.memberUpdates[uuid.UUID{7}]) != 1 {
+		t.Errorf("%v", tracer.memberUpdates)
 	}
-	if tracer.forget(epoch.Add(time.Hour)); len(tracer.heard) != 0 {
-		t.Errorf("%v", tracer.heard)
+	if tracer.expireUpdates(epoch.Add(time.Hour)); len(tracer.memberUpdates) != 0 {
+		t.Errorf("%v", tracer.memberUpdates)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestCollectorThatFailsIsLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	tracer := told(Options{Collector: Collector{URL: collector.URL + "/v1/traces"}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for _, status = range []int{503, 503, 200, 200} {
-		tracer.report(tracer.send(t.Context(), tracer.spans(change())))
+		tracer.logResult(tracer.send(t.Context(), tracer.spans(change())))
 	}
 	if strings.Count(log.String(), "\n") != 2 || !strings.Contains(log.String(), "503") {
 		t.Errorf("%s", &log)
