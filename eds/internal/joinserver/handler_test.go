@@ -375,7 +375,7 @@ func TestOtherServerRefusesTheMachineAndGetsTheNewKey(t *testing.T) {
 	if _, err := s.Revoke(key, "alice"); err != nil {
 		t.Fatal(err)
 	}
-	b, err := Encode(s.Store.TakeMade())
+	b, err := Encode(s.Store.DrainOutbox())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -71,8 +71,8 @@ func (m Machine) hash() uint64 {
 // Length implements antientropy.Record.
 func (m Machine) Length() int { return 500 + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) }
 
-// Later implements antientropy.Record.
-func (m Machine) Later() bool { return false }
+// NeedsExtendedFormat implements antientropy.Record.
+func (m Machine) NeedsExtendedFormat() bool { return false }
 
 func (m Machine) validate() error {
 	if m.Key == "" || m.Name == "" || len(m.Key) > 64 {

@@ -289,8 +289,8 @@ func (s *Store) Digest() replica.Digest {
 	return s.digest
 }
 
-// Held returns the machines in the buckets that wanted selects, in no particular order.
-func (s *Store) Held(wanted func(bucket byte) bool) (held []Machine) {
+// Records returns the machines in the buckets that wanted selects, in no particular order.
+func (s *Store) Records(wanted func(bucket byte) bool) (held []Machine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.machines {
@@ -350,11 +350,11 @@ func (s *Store) mergeRevocation(revoked, m Machine, now time.Time) Machine {
 	return m
 }
 
-// Made returns a channel that receives a value after a machine is changed at this server.
-func (s *Store) Made() <-chan struct{} { return s.outboxReady }
+// OutboxReady returns a channel that receives a value after a machine is changed at this server.
+func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
 
-// TakeMade returns the local changes since the previous call.
-func (s *Store) TakeMade() []Machine {
+// DrainOutbox returns the local changes since the previous call.
+func (s *Store) DrainOutbox() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	made := s.outbox

@@ -72,7 +72,7 @@ func TestRevokedMachineStaysOutWhateverElseChanges(t *testing.T) {
 			if _, err := third.Merge(order(renewed, revoked, older)); err != nil || !third.IsRevoked("key") || third.machine("key").RevokedAt.IsZero() {
 				t.Errorf("the third server lets it in: %+v, %v", third.machine("key"), err)
 			}
-			if _, err := there.Merge([]Machine{revoked}); err != nil || there.machine("key").RevokedBy != "alice" || len(there.TakeMade()) == 0 {
+			if _, err := there.Merge([]Machine{revoked}); err != nil || there.machine("key").RevokedBy != "alice" || len(there.DrainOutbox()) == 0 {
 				t.Errorf("the server that has renewed it lets it in: %+v, %v", there.machine("key"), err)
 			}
 		})
@@ -92,7 +92,7 @@ func TestRevokedMachineIsOutAlthoughTheDiskIsFull(t *testing.T) {
 	if _, err := there.Merge([]Machine{revoked}); !errors.Is(err, replica.ErrUnwritten) || !there.IsRevoked("key") {
 		t.Errorf("revoked elsewhere: %t, %v", there.IsRevoked("key"), err)
 	}
-	if _, err := there.Revoke("other", "alice", nil); !errors.Is(err, replica.ErrUnwritten) || !there.IsRevoked("other") || len(there.TakeMade()) == 0 {
+	if _, err := there.Revoke("other", "alice", nil); !errors.Is(err, replica.ErrUnwritten) || !there.IsRevoked("other") || len(there.DrainOutbox()) == 0 {
 		t.Errorf("revoked here: %t, %v", there.IsRevoked("other"), err)
 	}
 	if _, err := there.Upsert(Machine{Key: "new", Name: "late"}); err == nil || there.machine("new").Key != "" {

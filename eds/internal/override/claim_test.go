@@ -36,11 +36,11 @@ func claimsAreShared(t *testing.T) {
 	} else if settle(a, "h", "web"); a.revision != revision {
 		t.Error("what is known is written again")
 	}
-	if _, err := b.Merge(a.Held(func(byte) bool { return true })); err != nil {
+	if _, err := b.Merge(a.Records(func(byte) bool { return true })); err != nil {
 		t.Fatal(err)
 	}
 	settle(b, "h", "late")
-	if _, err := a.Merge(b.Held(func(byte) bool { return true })); err != nil {
+	if _, err := a.Merge(b.Records(func(byte) bool { return true })); err != nil {
 		t.Fatal(err)
 	}
 	if err := db.Close(); err != nil {

@@ -19,7 +19,7 @@ func (s *Store) Digest() replica.Digest {
 
 // Records returns the latest override for each key in the buckets that wanted selects, including ended ones, in no
 // particular order.
-func (s *Store) Held(wanted func(bucket byte) bool) []Override {
+func (s *Store) Records(wanted func(bucket byte) bool) []Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var records []Override

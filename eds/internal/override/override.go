@@ -104,7 +104,7 @@ func (k Key) Attr() slog.Attr {
 
 // NeedsExtendedFormat implements antientropy.Record. The earliest EDS servers know only lists and endpoint overrides,
 // and reject a whole message that contains any other kind.
-func (k Key) Later() bool { return k.Kind() != KindEndpoint && k.Kind() != KindList }
+func (k Key) NeedsExtendedFormat() bool { return k.Kind() != KindEndpoint && k.Kind() != KindList }
 
 // Override is an operator's instruction that takes precedence over what rollcall observes. Its Kind determines which
 // fields are used. Do not modify Endpoints, Tags, To or Split once the override is in a Store.

@@ -21,7 +21,7 @@ func climbing() Override {
 func exchange(t *testing.T, a, b *Store) {
 	t.Helper()
 	for _, way := range [][2]*Store{{a, b}, {b, a}} {
-		sent, err := Encode(way[0].Held(func(byte) bool { return true }))
+		sent, err := Encode(way[0].Records(func(byte) bool { return true }))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -323,14 +323,14 @@ func (s *Store) Newest(k Key) Override {
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 // OutboxReady is signaled after this server has changed an override. Signals are coalesced.
-func (s *Store) Made() <-chan struct{} { return s.outboxReady }
+func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
 
 // maxOutbox limits the overrides that wait for DrainOutbox. Anti-entropy repairs any that are dropped.
 const maxOutbox = 4096
 
 // DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them. It must
 // have a single caller.
-func (s *Store) TakeMade() []Override {
+func (s *Store) DrainOutbox() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fresh, now := s.outbox, s.now()

@@ -229,7 +229,7 @@ func TestRampIsTakenBackEvenIfTheDiskFails(t *testing.T) {
 		r.after(61*time.Second, 1)
 		_ = r.db.Close()
 		r.nack = &ledger.NACK{At: time.Now()}
-		if ramp := r.after(time.Second, split.RolledBack); ramp.Rollback == nil || len(r.store.TakeMade()) == 0 {
+		if ramp := r.after(time.Second, split.RolledBack); ramp.Rollback == nil || len(r.store.DrainOutbox()) == 0 {
 			t.Errorf("the other EDS servers receive nothing of it: %+v", ramp.Rollback)
 		}
 		if list, _ := r.store.Active(); list[0].Step != split.RolledBack {

@@ -131,7 +131,7 @@ func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
 		defer b.Hold(endpoint)()
 		a.MarkRefused(endpoint) // before it hears of that
 		for _, way := range [][2]*Store{{a, b}, {b, a}} {
-			if _, err := way[1].Merge(way[0].TakeMade()); err != nil {
+			if _, err := way[1].Merge(way[0].DrainOutbox()); err != nil {
 				t.Fatal(err)
 			}
 			if m := only(t, b); m.Liveness != fleet.Alive {

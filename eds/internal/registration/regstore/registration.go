@@ -89,7 +89,7 @@ func (r Registration) Length() int {
 }
 
 // NeedsExtendedFormat implements antientropy.Record.
-func (r Registration) Later() bool { return false }
+func (r Registration) NeedsExtendedFormat() bool { return false }
 
 func addrHash(addr netip.AddrPort) uint64 {
 	b, _ := addr.MarshalBinary() // Marshaling an address never fails.

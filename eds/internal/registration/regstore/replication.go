@@ -30,7 +30,7 @@ func checksumOf(r Registration) uint64 {
 }
 
 // Records returns the registrations in the buckets that wanted selects, in no particular order.
-func (s *Store) Held(wanted func(bucket byte) bool) (held []Registration) {
+func (s *Store) Records(wanted func(bucket byte) bool) (held []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make([]*entry, 0, len(s.entries))
@@ -97,10 +97,10 @@ func (s *Store) receivesRenewals(e *entry) bool {
 }
 
 // OutboxReady is signaled after this server has changed a registration.
-func (s *Store) Made() <-chan struct{} { return s.outboxReady }
+func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
 
 // DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them.
-func (s *Store) TakeMade() []Registration {
+func (s *Store) DrainOutbox() []Registration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	made := s.outbox

@@ -33,7 +33,7 @@ func pair(t *testing.T, f func(t *testing.T, a, b *Store, send func())) {
 		f(t, a, b, func() {
 			t.Helper()
 			for _, way := range [][2]*Store{{a, b}, {b, a}, {a, b}} {
-				if _, err := way[1].Merge(way[0].TakeMade()); err != nil {
+				if _, err := way[1].Merge(way[0].DrainOutbox()); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -81,7 +81,7 @@ func only(t *testing.T, s *Store) *fleet.Member {
 func TestTheSameRequestRegistersRenewsAndChanges(t *testing.T) {
 	play(t, func(t *testing.T, s *Store) {
 		id := put(t, s, claim("shop", "alice", ""))
-		s.TakeMade()
+		s.DrainOutbox()
 		before := only(t, s)
 		if before.ID != id || before.Service != "shop" || before.Liveness != fleet.Alive || before.Registered.By != "alice" || !before.Probe.OnBehalf {
 			t.Fatalf("registered as %+v", before)
@@ -90,7 +90,7 @@ func TestTheSameRequestRegistersRenewsAndChanges(t *testing.T) {
 		if put(t, s, claim("shop", "alice", "")) != id || only(t, s) != before {
 			t.Error("a renewal changes what is known of an endpoint")
 		}
-		if made := s.TakeMade(); len(made) > 0 {
+		if made := s.DrainOutbox(); len(made) > 0 {
 			t.Errorf("other servers are sent %+v, of which they know", made)
 		}
 		c := claim("shop", "alice", "")
@@ -217,7 +217,7 @@ func TestAnotherServerTakesOverWhenTheOneThatHearsAProgramIsGone(t *testing.T) {
 		running.Go(func() { b.Run(ctx) })
 		_, terms, _ := a.Put(claim("shop", "alice", ""))
 		b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
-		if _, err := b.Merge(a.TakeMade()); err != nil {
+		if _, err := b.Merge(a.DrainOutbox()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * terms.TTL)
@@ -261,7 +261,7 @@ func TestServersAgree(t *testing.T) {
 			default:
 				_, _, _ = s.Put(c)
 			}
-			sent = append(sent, s.TakeMade()...)
+			sent = append(sent, s.DrainOutbox()...)
 			if len(sent) > 0 && r.IntN(2) == 0 {
 				if _, err := servers[r.IntN(len(servers))].Merge(sent[r.IntN(len(sent)):][:1]); err != nil {
 					t.Fatal(err)
@@ -278,7 +278,7 @@ func TestServersAgree(t *testing.T) {
 				if _, err := s.Merge(sent); err != nil {
 					t.Fatal(err)
 				}
-				sent = append(sent, s.TakeMade()...)
+				sent = append(sent, s.DrainOutbox()...)
 			}
 		}
 		for _, s := range servers[1:] {

@@ -38,7 +38,7 @@ type Record interface {
 	Version() (id string, made replica.Stamp)
 	Length() int // Returns the approximate encoded size in bytes.
 	// Reports whether the earliest EDS servers would reject a message that contains the record.
-	Later() bool
+	NeedsExtendedFormat() bool
 }
 
 // Store is a last-writer-wins map that a Replicator keeps in sync. OutboxReady is signaled when DrainOutbox has local
@@ -46,11 +46,11 @@ type Record interface {
 type Store[R Record] interface {
 	Server() uuid.UUID
 	Digest() replica.Digest
-	Held(wanted func(bucket byte) bool) []R
+	Records(wanted func(bucket byte) bool) []R
 	Restamp() // Corrects stamps from a wrong clock. Called every second.
 	Merge(others []R) ([]R, error)
-	Made() <-chan struct{}
-	TakeMade() []R
+	OutboxReady() <-chan struct{}
+	DrainOutbox() []R
 }
 
 // Options are the dependencies of a Replicator.
@@ -128,8 +128,8 @@ func (s *Replicator[R]) Run(ctx context.Context) {
 			return
 		case members := <-s.members:
 			s.updatePeers(members)
-		case <-s.Store.Made():
-			s.broadcast(s.Store.TakeMade())
+		case <-s.Store.OutboxReady():
+			s.broadcast(s.Store.DrainOutbox())
 		case <-s.arrived:
 			s.processInbox(time.Now())
 		case <-s.resync:
@@ -285,7 +285,7 @@ func (s *Replicator[R]) handleSyncMessage(now time.Time, msg message) error {
 		p.synced = p.synced || same
 		if p.shouldExchange(now, digests) {
 			in := differingBuckets(digests)
-			p.push(stampsOf(in, s.Store.Held(in.has)).encode(kindStamps))
+			p.push(stampsOf(in, s.Store.Records(in.has)).encode(kindStamps))
 		} else if same && k == kindDigestRequest {
 			p.push(encodeDigest(kindDigest, d))
 		}
@@ -304,7 +304,7 @@ func (s *Replicator[R]) handleSyncMessage(now time.Time, msg message) error {
 // sendMissing sends p the records that it lacks. If mayReply is set and p has records that we need, it also sends our
 // stamps, which prompts p to send them.
 func (s *Replicator[R]) sendMissing(p *peer[R], theirs stampList, mayReply bool) error {
-	records := s.Store.Held(theirs.buckets.has)
+	records := s.Store.Records(theirs.buckets.has)
 	toSend, needTheirs := diffStamps(records, theirs.byID, s.Store.Server())
 	if mayReply && needTheirs {
 		p.push(stampsOf(theirs.buckets, records).encode(kindStampsReply))

@@ -110,7 +110,7 @@ func (w *world) carry(from, to fleet.Member, b []byte) error {
 func (w *world) known(b []byte) bool {
 	if kind(b[0]) == kindRecords {
 		list, err := override.Decode(b[1:])
-		return err == nil && !slices.ContainsFunc(list, func(o override.Override) bool { return o.Key.Later() })
+		return err == nil && !slices.ContainsFunc(list, func(o override.Override) bool { return o.Key.NeedsExtendedFormat() })
 	}
 	return kind(b[0]) < kindExtendedRecords
 }

@@ -124,7 +124,7 @@ func encodeChunks[R Record](list []R, encode func([]R) ([]byte, error)) ([][]byt
 
 // kindOf returns the kind of message that carries r.
 func kindOf[R Record](r R) kind {
-	if r.Later() {
+	if r.NeedsExtendedFormat() {
 		return kindExtendedRecords
 	}
 	return kindRecords

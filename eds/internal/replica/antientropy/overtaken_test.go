@@ -24,7 +24,7 @@ func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 		earlier, later := w.servers[0], w.servers[1]
 		made, _ := earlier.Active()
 		in := differingBuckets([2]replica.Digest{earlier.Digest(), later.Digest()})
-		held := later.Held(in.has)
+		held := later.Records(in.has)
 		overrides, err := encodeChunks(held, override.Encode)
 		if err != nil {
 			t.Fatal(err)
