@@ -62,7 +62,7 @@ func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	serves(one, two)
 	load := h.load()
 	time.Sleep(6 * time.Second) // No registration may become overdue for twice its TTL.
-	if log := eds.Log(); strings.Contains(log, "have not renewed") {
+	if log := eds.Log(); strings.Contains(log, "were not renewed") {
 		t.Errorf("the programs are late: %s", log)
 	}
 	must(t, 0, first.Signal(syscall.SIGTERM))

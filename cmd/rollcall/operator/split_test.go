@@ -60,7 +60,7 @@ func TestAnOperatorSteersARamp(t *testing.T) {
 		step{"ramp back web", 0, "web: rolled back by ann\n"},
 		step{"ramp go web", cli.ExitConflict, "the ramp was rolled back and cannot be resumed"},
 		step{"split web version=2:5% rest: --ramp 5%/10m,100%", cli.ExitUsage, "--ramp takes one group without a share"},
-		step{"split web version=2 --ramp 5%,100%", cli.ExitUsage, "wants a duration, such as 5%/10m"},
+		step{"split web version=2 --ramp 5%,100%", cli.ExitUsage, "needs a duration, such as 5%/10m"},
 		step{"split web version=2 --ramp x/10m,100%", cli.ExitUsage, `step "x/10m" of the ramp has no share`},
 		step{"split web version=2 --ramp 5%/10m,100% --abort-on fire", cli.ExitUsage, `abort_on has "fire"`},
 	)

@@ -44,7 +44,7 @@ func TestRoutesAndSettingsAreChecked(t *testing.T) {
 		"another spelling":  {Override{Key: Key{Route: "Shop/"}, To: to}, "canonical"},
 		"a route's state":   {Override{Key: shop, To: to, State: Drain}, "for a host, not for a service as a whole, its list or a route"},
 		"a route's service": {Override{Key: Key{Service: "web", Route: "shop"}, To: to}, "canonical"},
-		"a host's services": {Override{Key: drained, State: Drain, To: to}, "a route alone"},
+		"a host's services": {Override{Key: drained, State: Drain, To: to}, "only for a route"},
 		"h2":                {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, ""},
 		"both settings":     {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP1, Policy: "ring_hash"}}, ""},
 		"no setting":        {Override{Key: settings}, "nothing is set"},
@@ -53,7 +53,7 @@ func TestRoutesAndSettingsAreChecked(t *testing.T) {
 		"a split":           {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves}, ""},
 		"an empty split":    {Override{Key: Key{Service: "web", Endpoint: SplitKey}}, "want shares"},
 		"half a split":      {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{Tag: "version", Groups: halves.Groups[:1]}}, "add up to 50 %"},
-		"a split of a list": {Override{Key: Key{Service: "web"}, Mode: Pin, Split: halves}, "for the split of a service alone"},
+		"a split of a list": {Override{Key: Key{Service: "web"}, Mode: Pin, Split: halves}, "only for the split of a service"},
 		"a settings' state": {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}, State: Drain}, "for a host, not for a service as a whole"},
 		"a host's protocol": {Override{Key: drained, State: Drain, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, "service as a whole"},
 	} {

@@ -34,7 +34,7 @@ func TestSelectionsAreChecked(t *testing.T) {
 		"no state":           {Override{Key: zone}, "state drain is all"},
 		"force":              {Override{Key: zone, State: Force}, `state is "force": want drain`},
 		"a weight":           {Override{Key: zone, State: Drain, Weight: 5}, "state drain is all"},
-		"a list":             {Override{Key: zone, Mode: Pin, State: Drain}, "mode and hosts can be set for a list alone"},
+		"a list":             {Override{Key: zone, Mode: Pin, State: Drain}, "mode and hosts can be set only for a list"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := tt.o.Check()

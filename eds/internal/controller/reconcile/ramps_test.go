@@ -188,7 +188,7 @@ func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 			r.snap = registrytest.Settled(web)
 		},
 		"20 of its last 100 requests failed": func(r *ramping) { r.failed = 20 },
-		`client "edge-1" refuses an update`:  func(r *ramping) { r.nack = &ledger.NACK{At: time.Now()} },
+		`client "edge-1" rejected an update`: func(r *ramping) { r.nack = &ledger.NACK{At: time.Now()} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

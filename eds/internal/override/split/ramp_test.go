@@ -72,10 +72,10 @@ func TestSharesFollowTheStep(t *testing.T) {
 		}
 	}
 	for want, change := range map[string]func(*Split){
-		"a ramp is for one group and the rest":                              func(s *Split) { s.Groups = []Group{{Value: "1"}, {Value: "2", Share: Whole}} },
-		"the ramp has 1 steps: want 2 to 50":                                func(s *Split) { s.Ramp.Steps = s.Ramp.Steps[3:] },
-		"each step of a ramp but the last wants a duration, such as 5%/10m": func(s *Split) { s.Ramp.Steps[1].For = 0 },
-		`abort_on has "x": want guard, endpoint, nack, errors`:              func(s *Split) { s.Ramp.AbortOn = []string{"x"} },
+		"a ramp is for one group and the rest":                                 func(s *Split) { s.Groups = []Group{{Value: "1"}, {Value: "2", Share: Whole}} },
+		"the ramp has 1 steps: want 2 to 50":                                   func(s *Split) { s.Ramp.Steps = s.Ramp.Steps[3:] },
+		"each step of a ramp except the last needs a duration, such as 5%/10m": func(s *Split) { s.Ramp.Steps[1].For = 0 },
+		`abort_on has "x": want guard, endpoint, nack, errors`:                 func(s *Split) { s.Ramp.AbortOn = []string{"x"} },
 	} {
 		s := climb()
 		if change(s); s.Check() == nil || s.Check().Error() != want {
