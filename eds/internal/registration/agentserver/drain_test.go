@@ -31,8 +31,8 @@ var (
 	home    = netip.MustParseAddr("10.0.0.5")
 )
 
-// rig is an EDS server that hears the agent of a machine.
-type rig struct {
+// fixture is an EDS server that hears the agent of a machine.
+type fixture struct {
 	*testing.T
 	*Server
 	store *regstore.Store
@@ -41,7 +41,7 @@ type rig struct {
 	sessions int64 // of all agents
 }
 
-func play(t *testing.T, f func(r *rig)) {
+func withFixture(t *testing.T, f func(r *fixture)) {
 	t.Helper()
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -50,7 +50,7 @@ func play(t *testing.T, f func(r *rig)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &rig{T: t, store: store, said: make(chan agentproto.Reply, 100)}
+		r := &fixture{T: t, store: store, said: make(chan agentproto.Reply, 100)}
 		follower := lifecycle.New(lifecycle.Options{
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), LocalAddr: home,
 			HeldSlots: connlimit.New(2, 1), PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
@@ -82,10 +82,10 @@ func play(t *testing.T, f func(r *rig)) {
 }
 
 // agent connects one. It ends with the test, or by end.
-func (r *rig) agent() (a *agent, end func()) { return r.through(nil, "docker") }
+func (r *fixture) agent() (a *agent, end func()) { return r.through(nil, "docker") }
 
 // through connects one that follows an engine, and whose connection is line.
-func (r *rig) through(line Conn, engine string) (a *agent, end func()) {
+func (r *fixture) through(line Conn, engine string) (a *agent, end func()) {
 	ctx, cancel := context.WithCancel(context.WithValue(r.Context(), connKey{}, line))
 	r.sessions++
 	a = r.newAgent(ctx, machine, engine, r.sessions, r)
@@ -94,7 +94,7 @@ func (r *rig) through(line Conn, engine string) (a *agent, end func()) {
 }
 
 // Write takes what the agent hears.
-func (r *rig) Write(line []byte) (int, error) {
+func (r *fixture) Write(line []byte) (int, error) {
 	var said agentproto.Reply
 	if err := json.Unmarshal(line, &said); err != nil {
 		r.Error(err)
@@ -103,7 +103,7 @@ func (r *rig) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (r *rig) hears(want agentproto.Reply) {
+func (r *fixture) hears(want agentproto.Reply) {
 	r.Helper()
 	want.Addr = address
 	select {
@@ -116,7 +116,7 @@ func (r *rig) hears(want agentproto.Reply) {
 	}
 }
 
-func (r *rig) entry(state agentproto.State, instance string) agentproto.Entry {
+func (r *fixture) entry(state agentproto.State, instance string) agentproto.Entry {
 	r.Helper()
 	m := fleet.Member{
 		Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion, Service: "shop",
@@ -129,7 +129,7 @@ func (r *rig) entry(state agentproto.State, instance string) agentproto.Entry {
 	return agentproto.Entry{Addr: address, State: state, Instance: instance, Meta: meta}
 }
 
-func (r *rig) hear(a *agent, e agentproto.Entry) {
+func (r *fixture) hear(a *agent, e agentproto.Entry) {
 	r.Helper()
 	if err := a.handleEntry(e); err != nil {
 		r.Error(err)
@@ -137,7 +137,7 @@ func (r *rig) hear(a *agent, e agentproto.Entry) {
 }
 
 // registration is what is known of the address.
-func (r *rig) registration() *fleet.Member {
+func (r *fixture) registration() *fleet.Member {
 	r.Helper()
 	for _, m := range r.store.Members() {
 		if m.Endpoint.Addr == address {
@@ -149,12 +149,12 @@ func (r *rig) registration() *fleet.Member {
 }
 
 // clients says how far those of this server are.
-func (r *rig) clients(state fleet.ReceiptState, behind string) {
+func (r *fixture) clients(state fleet.ReceiptState, behind string) {
 	r.Tracker.RecordReceipt(r.registration(), fleet.Receipt{State: state, Behind: behind})
 }
 
 func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		defer end()
 		r.hear(a, r.entry(agentproto.Running, "a"))
@@ -181,7 +181,7 @@ func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
 }
 
 func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		first, end := r.agent()
 		r.hear(first, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
@@ -200,7 +200,7 @@ func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
 }
 
 func TestEndpointThatLeftComesBackAsAnotherInstance(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		r.hear(a, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})

@@ -16,7 +16,7 @@ import (
 
 // A firewall may keep this server from many containers.
 func TestNewEndpointDoesNotWaitForThoseThatAreNeverReached(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.MaxEndpoints = 100
 		r.Probe = func(ctx context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr == address {
@@ -43,10 +43,10 @@ func TestNewEndpointDoesNotWaitForThoseThatAreNeverReached(t *testing.T) {
 	})
 }
 
-// never is an agent that reads nothing.
-type never struct{ ctx context.Context }
+// blockedWriter is an agent that reads nothing.
+type blockedWriter struct{ ctx context.Context }
 
-func (n never) Write([]byte) (int, error) {
+func (n blockedWriter) Write([]byte) (int, error) {
 	<-n.ctx.Done()
 	return 0, n.ctx.Err()
 }
@@ -56,9 +56,9 @@ func TestAgentThatReadsNothingCostsLittle(t *testing.T) {
 		m := New(Options{MaxEndpoints: 2, Logger: slog.New(slog.DiscardHandler), Probe: func(ctx context.Context, _ fleet.Member) error {
 			<-ctx.Done()
 			return ctx.Err()
-		}, Store: nothing{}})
+		}, Store: emptyStore{}})
 		ctx, cancel := context.WithCancel(t.Context())
-		a := m.newAgent(ctx, machine, "docker", 1, never{ctx})
+		a := m.newAgent(ctx, machine, "docker", 1, blockedWriter{ctx})
 		defer a.disconnect()
 		defer cancel()
 		e := entry(t, "10.0.0.7:9000")
@@ -87,9 +87,9 @@ func TestAgentThatReadsNothingCostsLittle(t *testing.T) {
 	})
 }
 
-// nothing is a Store without registrations.
-type nothing struct{ Store }
+// emptyStore is a Store without registrations.
+type emptyStore struct{ Store }
 
-func (nothing) IsActive(string, netip.AddrPort) bool { return false }
+func (emptyStore) IsActive(string, netip.AddrPort) bool { return false }
 
-func (nothing) LatestSession(string, json.RawMessage) int64 { return 0 }
+func (emptyStore) LatestSession(string, json.RawMessage) int64 { return 0 }

@@ -16,13 +16,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// wire is the connection of an agent, which is heard for as long as it is not cut.
-type wire struct {
+// fakeConn is the connection of an agent, which is heard for as long as it is not cut.
+type fakeConn struct {
 	mu  sync.Mutex
 	cut time.Time
 }
 
-func (w *wire) Heard() (uuid.UUID, time.Time) {
+func (w *fakeConn) Heard() (uuid.UUID, time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.cut.IsZero() {
@@ -31,13 +31,13 @@ func (w *wire) Heard() (uuid.UUID, time.Time) {
 	return uuid.UUID{7}, w.cut
 }
 
-func (w *wire) set(cut time.Time) {
+func (w *fakeConn) set(cut time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cut = cut
 }
 
-func (r *rig) becomes(what string, within time.Duration, ok func(m *fleet.Member) bool) {
+func (r *fixture) becomes(what string, within time.Duration, ok func(m *fleet.Member) bool) {
 	r.Helper()
 	for start := time.Now(); !ok(r.registration()); time.Sleep(time.Millisecond) {
 		if time.Since(start) > within {
@@ -53,7 +53,7 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 			within += extendedAgentTimeout
 		}
 		t.Run(name, func(t *testing.T) {
-			play(t, func(r *rig) {
+			withFixture(t, func(r *fixture) {
 				r.MachineReachable = func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
 					if agent != (uuid.UUID{7}) || !slices.Equal(ports, []netip.AddrPort{address}) {
 						t.Errorf("%s is looked for, at %s", agent, ports)
@@ -63,7 +63,7 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 					}
 					return there
 				}
-				line := new(wire)
+				line := new(fakeConn)
 				a, end := r.through(line, "docker")
 				defer end()
 				r.hear(a, r.entry(agentproto.Running, "a"))
@@ -88,9 +88,9 @@ func TestAMachineThatVanishesIsKnownSoon(t *testing.T) {
 
 // Its tunnel is open for a while.
 func TestMachineThatVanishesAfterAnotherOneIsKnownSoon(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
-		first, second := new(wire), new(wire)
+		first, second := new(fakeConn), new(fakeConn)
 		_, end := r.through(first, "of another machine")
 		defer end()
 		a, end := r.through(second, "docker")
@@ -106,11 +106,11 @@ func TestMachineThatVanishesAfterAnotherOneIsKnownSoon(t *testing.T) {
 
 // It is rather this server that hears nothing.
 func TestManyAgentsThatAreSilentAtOnceAreNotGoneAtOnce(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
-		var lines []*wire
+		var lines []*fakeConn
 		for range 4 {
-			line := new(wire)
+			line := new(fakeConn)
 			a, end := r.through(line, fmt.Sprintf("docker %d", len(lines)))
 			defer end()
 			if lines = append(lines, line); len(lines) == 1 {
@@ -138,8 +138,8 @@ func (l slowLog) Write(b []byte) (int, error) {
 }
 
 func TestAgentThatIsHeardWhileItIsGivenUpComesBack(t *testing.T) {
-	play(t, func(r *rig) {
-		line := new(wire)
+	withFixture(t, func(r *fixture) {
+		line := new(fakeConn)
 		r.MachineReachable = func(context.Context, uuid.UUID, []netip.AddrPort) bool { return false }
 		r.Logger = slog.New(slog.NewTextHandler(slowLog{func() { line.set(time.Time{}); time.Sleep(time.Second) }}, &slog.HandlerOptions{Level: slog.LevelWarn}))
 		a, end := r.through(line, "docker")

@@ -12,7 +12,7 @@ import (
 
 // An agent that was started again, or whose connection has broken, may be back before the end of the one before is known.
 func TestAgentThatIsBackAtOnceIsNotMissed(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		first, end := r.agent()
 		r.hear(first, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
@@ -32,7 +32,7 @@ func TestAgentThatIsBackAtOnceIsNotMissed(t *testing.T) {
 }
 
 func TestEndpointWhosePortHasRefusedForAMomentComesBack(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		defer end()
 		r.hear(a, r.entry(agentproto.Running, "a"))
@@ -44,7 +44,7 @@ func TestEndpointWhosePortHasRefusedForAMomentComesBack(t *testing.T) {
 }
 
 func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		defer end()
 		c, err := a.toRequest(r.entry(agentproto.Running, "a"))
@@ -64,7 +64,7 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 }
 
 func TestAnotherAgentEndsOnlyWhatHasEnded(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		r.hear(a, r.entry(agentproto.Running, "a"))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
@@ -94,7 +94,7 @@ func TestAnotherAgentEndsOnlyWhatHasEnded(t *testing.T) {
 
 // Docker and Podman may run on one machine, and users may have a Podman of their own.
 func TestAgentOfAnotherEngineEndsNothing(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		defer end()
 		r.hear(a, r.entry(agentproto.Running, "a"))
@@ -110,7 +110,7 @@ func TestAgentOfAnotherEngineEndsNothing(t *testing.T) {
 
 // A container in the network of its machine may say that it has the port of another program.
 func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		a, end := r.agent()
 		defer end()
 		c, err := a.toRequest(r.entry(agentproto.Running, "a"))
@@ -131,7 +131,7 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 
 // A server that was paused, or a network that was, may bring lines late.
 func TestWhatAnAgentSaidInAnEarlierSessionChangesNothing(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		first, endFirst := r.agent()
 		defer endFirst()
 		r.hear(first, r.entry(agentproto.Running, "a"))
