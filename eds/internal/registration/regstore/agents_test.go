@@ -17,35 +17,35 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// watched is what the agent of a machine claims.
-func watched() Request {
-	c := claim("shop", "10.0.0.7", "a")
+// agentRequest is what the agent of a machine claims.
+func agentRequest() Request {
+	c := newRequest("shop", "10.0.0.7", "a")
 	c.ViaAgent, c.Names = true, []string{"agent 10.0.0.7 10.0.0.7:9000"}
 	return c
 }
 
 // An agent may have chosen the EDS server of its own machine.
 func TestEndpointsOfAnAgentThatEndsWithItsServerAreLookedAtSoon(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		id := put(t, a, watched())
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		id := put(t, a, agentRequest())
 		a.Hold(probe.Key{ID: id, Addr: addr})
 		send()
 		time.Sleep(time.Minute)
 		b.SetLiveServers(map[uuid.UUID]bool{{2}: true})
 		time.Sleep(agentTTL / 2)
-		if m := only(t, b); m.Liveness != fleet.Alive {
+		if m := onlyMember(t, b); m.Liveness != fleet.Alive {
 			t.Error("its agent has no time to find another server")
 		}
 		time.Sleep(agentTTL)
-		if m := only(t, b); m.Liveness != fleet.Dead || m.Probe.Interval != 0 {
+		if m := onlyMember(t, b); m.Liveness != fleet.Dead || m.Probe.Interval != 0 {
 			t.Errorf("no server hears its agent, and it is %+v", m)
 		}
 	})
 }
 
 func TestOnlyAgentsThatAreNotBackAreExpelled(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
+	withStore(t, func(t *testing.T, s *Store) {
+		endpoint := probe.Key{ID: put(t, s, agentRequest()), Addr: addr}
 		release := s.Hold(endpoint)
 		s.MarkAgentUnreachable(endpoint, false)
 		s.ExpelUnreachableAgents()
@@ -62,8 +62,8 @@ func TestOnlyAgentsThatAreNotBackAreExpelled(t *testing.T) {
 }
 
 func TestProgramThatIsHeardElsewhereIsNotForgotten(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		endpoint := probe.Key{ID: put(t, a, watched()), Addr: addr}
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		endpoint := probe.Key{ID: put(t, a, agentRequest()), Addr: addr}
 		defer a.Hold(endpoint)()
 		send()
 		b.MarkLost(endpoint)
@@ -73,13 +73,13 @@ func TestProgramThatIsHeardElsewhereIsNotForgotten(t *testing.T) {
 		b.SetLiveServers(map[uuid.UUID]bool{{2}: true}) // b is cut off
 		time.Sleep(time.Hour)
 		b.MarkLost(endpoint)
-		if m := only(t, b); m.Liveness != fleet.Dead || !m.Registered.Refused {
+		if m := onlyMember(t, b); m.Liveness != fleet.Dead || !m.Registered.Refused {
 			t.Errorf("nothing is heard of it, and it is %+v", m)
 		}
 		b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
 		send()
 		for _, s := range []*Store{a, b} {
-			if m := only(t, s); m.ID != endpoint.ID || m.Liveness != fleet.Alive {
+			if m := onlyMember(t, s); m.ID != endpoint.ID || m.Liveness != fleet.Alive {
 				t.Errorf("its agent is heard, and it is %+v", m)
 			}
 		}
@@ -88,11 +88,11 @@ func TestProgramThatIsHeardElsewhereIsNotForgotten(t *testing.T) {
 
 // Both ask from the address of their machine.
 func TestProgramTakesNoContainerOfItsMachineOut(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
+	withStore(t, func(t *testing.T, s *Store) {
+		endpoint := probe.Key{ID: put(t, s, agentRequest()), Addr: addr}
 		defer s.Hold(endpoint)()
-		by := watched().By.By
-		if _, _, err := s.Put(claim("another", by, "")); err == nil || !strings.Contains(err.Error(), "the agent of 10.0.0.7") {
+		by := agentRequest().By.By
+		if _, _, err := s.Put(newRequest("another", by, "")); err == nil || !strings.Contains(err.Error(), "the agent of 10.0.0.7") {
 			t.Errorf("another service is registered in its place: %v", err)
 		}
 		if _, _, err := s.Deregister("shop", addr, by); err == nil {
@@ -106,8 +106,8 @@ func TestProgramTakesNoContainerOfItsMachineOut(t *testing.T) {
 
 // The only EDS server asks whether a program lives whose port refuses.
 func TestAgentDoesNotVouchForAPortThatRefuses(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		for _, c := range []Request{claim("shop", "alice", ""), watched().at(9001)} {
+	withStore(t, func(t *testing.T, s *Store) {
+		for _, c := range []Request{newRequest("shop", "alice", ""), agentRequest().at(9001)} {
 			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
 			defer s.Hold(endpoint)()
 			if _, held := s.Status(endpoint); held == c.ViaAgent {
@@ -119,8 +119,8 @@ func TestAgentDoesNotVouchForAPortThatRefuses(t *testing.T) {
 
 // One of two servers was paused while the agent went to the other one.
 func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		c := watched()
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		c := agentRequest()
 		c.Session = 1
 		endpoint := probe.Key{ID: put(t, a, c), Addr: addr}
 		send()
@@ -134,11 +134,11 @@ func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
 			if _, err := way[1].Merge(way[0].DrainOutbox()); err != nil {
 				t.Fatal(err)
 			}
-			if m := only(t, b); m.Liveness != fleet.Alive {
+			if m := onlyMember(t, b); m.Liveness != fleet.Alive {
 				t.Errorf("the server that hears its agent has %+v", m)
 			}
 		}
-		if m := only(t, a); m.Liveness != fleet.Alive || a.Digest() != b.Digest() {
+		if m := onlyMember(t, a); m.Liveness != fleet.Alive || a.Digest() != b.Digest() {
 			t.Errorf("the other one has %+v", m)
 		}
 		c.Session = 1
@@ -149,14 +149,14 @@ func TestEarlierSessionOfAnAgentIsOverruled(t *testing.T) {
 }
 
 func TestAnotherSessionOfAnAgentChangesNoEndpoint(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		c := watched()
+	withStore(t, func(t *testing.T, s *Store) {
+		c := agentRequest()
 		put(t, s, c)
-		before := only(t, s)
+		before := onlyMember(t, s)
 		time.Sleep(time.Second)
 		c.Session++
-		if put(t, s, c); only(t, s) != before {
-			t.Errorf("it was %+v, and is %+v", before, only(t, s))
+		if put(t, s, c); onlyMember(t, s) != before {
+			t.Errorf("it was %+v, and is %+v", before, onlyMember(t, s))
 		}
 		if got := s.LatestSession(c.By.By, c.Note); got != c.Session {
 			t.Errorf("its session is %d, want %d", got, c.Session)
@@ -169,7 +169,7 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		for range 200 {
-			c := watched().at(9000 + uint16(random.IntN(20)))
+			c := agentRequest().at(9000 + uint16(random.IntN(20)))
 			c.Instance = strconv.Itoa(random.IntN(3))
 			endpoint := probe.Key{ID: put(t, s, c), Addr: c.Member.Endpoint.Addr}
 			if random.IntN(2) == 0 {
@@ -194,17 +194,17 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 }
 
 func TestWhatSpeaksAgainstAnEndpointIsUrgent(t *testing.T) {
-	ill, other := watched(), watched()
+	ill, other := agentRequest(), agentRequest()
 	ill.Member.Endpoint.Health, other.Instance = fleet.Unhealthy, "another"
 	for name, happens := range map[string]func(*testing.T, *Store, probe.Key){
 		"it ends":              func(_ *testing.T, s *Store, k probe.Key) { s.MarkRefused(k) },
-		"it leaves":            func(_ *testing.T, s *Store, _ probe.Key) { s.DeregisterInstance(watched()) },
+		"it leaves":            func(_ *testing.T, s *Store, _ probe.Key) { s.DeregisterInstance(agentRequest()) },
 		"its machine vanishes": func(_ *testing.T, s *Store, k probe.Key) { s.MarkAgentUnreachable(k, true) },
 		"it is unhealthy":      func(t *testing.T, s *Store, _ probe.Key) { put(t, s, ill) },
 		"it is replaced":       func(t *testing.T, s *Store, _ probe.Key) { put(t, s, other) },
 	} {
 		s := open(t, databasetest.New(t), 1)
-		endpoint := probe.Key{ID: put(t, s, watched()), Addr: addr}
+		endpoint := probe.Key{ID: put(t, s, agentRequest()), Addr: addr}
 		if len(s.Urgent()) > 0 {
 			t.Fatal("a new endpoint is urgent")
 		}

@@ -8,10 +8,10 @@ import (
 )
 
 func TestPortsThatAreNeverUsedAgainTakeABoundedRoom(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		s.opts.MaxActive = 20
 		for port := range 1000 {
-			c := claim("shop", "alice", "")
+			c := newRequest("shop", "alice", "")
 			c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), uint16(10_000+port))
 			put(t, s, c)
 			if _, _, err := s.Deregister("shop", c.Member.Endpoint.Addr, "alice"); err != nil {
@@ -30,25 +30,25 @@ func TestPortsThatAreNeverUsedAgainTakeABoundedRoom(t *testing.T) {
 
 // Any user of a machine may register programs there.
 func TestMachineTakesNotAllPlaces(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		s.opts.MaxActive = 20
 		for port := range uint16(4) {
-			put(t, s, claim("shop", "alice", "").at(port+1))
+			put(t, s, newRequest("shop", "alice", "").at(port+1))
 		}
-		put(t, s, leased("alice").at(5))
-		if _, _, err := s.Put(claim("shop", "alice", "").at(6)); !errors.Is(err, ErrFull) {
+		put(t, s, leasedRequest("alice").at(5))
+		if _, _, err := s.Put(newRequest("shop", "alice", "").at(6)); !errors.Is(err, ErrFull) {
 			t.Errorf("one more: %v", err)
 		}
-		put(t, s, leased("alice").at(7)) // its program has moved
+		put(t, s, leasedRequest("alice").at(7)) // its program has moved
 		if _, _, err := s.Deregister("shop", netip.AddrPortFrom(addr.Addr(), 5), "alice"); err != nil {
 			t.Fatal(err)
 		}
-		other := claim("shop", "alice", "")
+		other := newRequest("shop", "alice", "")
 		other.Member.Endpoint.Addr = netip.MustParseAddrPort("10.0.0.8:9000")
 		put(t, s, other)
 		if _, _, err := s.Deregister("shop", netip.AddrPortFrom(addr.Addr(), 1), "alice"); err != nil {
 			t.Fatal(err)
 		}
-		put(t, s, claim("shop", "alice", "").at(6))
+		put(t, s, newRequest("shop", "alice", "").at(6))
 	})
 }

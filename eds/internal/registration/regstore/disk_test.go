@@ -15,14 +15,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// poorDisk takes its time for each write, and takes none while full.
-type poorDisk struct {
+// faultyDisk takes its time for each write, and takes none while full.
+type faultyDisk struct {
 	database.Transactor
 	takes time.Duration
 	full  atomic.Bool
 }
 
-func (d *poorDisk) Update(f func(*bbolt.Tx) error) error {
+func (d *faultyDisk) Update(f func(*bbolt.Tx) error) error {
 	time.Sleep(d.takes)
 	if d.full.Load() {
 		return errors.New("no space left on device")
@@ -31,14 +31,14 @@ func (d *poorDisk) Update(f func(*bbolt.Tx) error) error {
 }
 
 func TestRegistrationsAreSavedOnceThereIsRoomAgain(t *testing.T) {
-	disk := &poorDisk{Transactor: databasetest.New(t)}
-	playOn(t, disk, func(t *testing.T, s *Store) {
+	disk := &faultyDisk{Transactor: databasetest.New(t)}
+	withStoreOn(t, disk, func(t *testing.T, s *Store) {
 		disk.full.Store(true)
-		id := put(t, s, claim("shop", "alice", ""))
+		id := put(t, s, newRequest("shop", "alice", ""))
 		time.Sleep(time.Minute)
 		disk.full.Store(false)
 		time.Sleep(3 * time.Second)
-		if m := only(t, open(t, disk, 2)); m.ID != id { // it was killed
+		if m := onlyMember(t, open(t, disk, 2)); m.ID != id { // it was killed
 			t.Errorf("after a crash it is %+v", m)
 		}
 	})
@@ -55,16 +55,16 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 		"a full one":     {takes: quick, full: true, want: quick},
 		"one that hangs": {takes: time.Hour, want: saveWaitTimeout},
 	} {
-		disk := &poorDisk{Transactor: databasetest.New(t), takes: tt.takes}
+		disk := &faultyDisk{Transactor: databasetest.New(t), takes: tt.takes}
 		disk.full.Store(tt.full)
-		playOn(t, disk, func(t *testing.T, s *Store) {
+		withStoreOn(t, disk, func(t *testing.T, s *Store) {
 			waits := func(addr netip.AddrPort) time.Duration {
 				began := time.Now()
 				s.WaitSaved(t.Context(), addr)
 				return time.Since(began)
 			}
 			for _, port := range []uint16{1, 2} {
-				c := claim("shop", "alice", "")
+				c := newRequest("shop", "alice", "")
 				c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), port)
 				time.Sleep(minSaveInterval)
 				put(t, s, c)
@@ -86,11 +86,11 @@ func TestProgramsWaitForTheirOwnWriteAndNotForever(t *testing.T) {
 }
 
 func TestProgramIsLateThoughTheDiskHangs(t *testing.T) {
-	disk := &poorDisk{Transactor: databasetest.New(t), takes: time.Hour}
-	playOn(t, disk, func(t *testing.T, s *Store) {
-		put(t, s, claim("shop", "alice", ""))
-		if time.Sleep(time.Minute); only(t, s).Liveness != fleet.Dead {
-			t.Errorf("it is %+v", only(t, s))
+	disk := &faultyDisk{Transactor: databasetest.New(t), takes: time.Hour}
+	withStoreOn(t, disk, func(t *testing.T, s *Store) {
+		put(t, s, newRequest("shop", "alice", ""))
+		if time.Sleep(time.Minute); onlyMember(t, s).Liveness != fleet.Dead {
+			t.Errorf("it is %+v", onlyMember(t, s))
 		}
 	})
 }

@@ -75,7 +75,7 @@ type Registration struct {
 }
 
 // Version implements antientropy.Record.
-func (r Registration) Version() (id string, made replica.Stamp) {
+func (r Registration) Version() (id string, stamp replica.Stamp) {
 	return replica.FormatID(addrHash(r.Addr)), r.Stamp
 }
 

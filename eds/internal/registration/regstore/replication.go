@@ -30,7 +30,7 @@ func checksumOf(r Registration) uint64 {
 }
 
 // Records returns the registrations in the buckets that wanted selects, in no particular order.
-func (s *Store) Records(wanted func(bucket byte) bool) (held []Registration) {
+func (s *Store) Records(wanted func(bucket byte) bool) (records []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make([]*entry, 0, len(s.entries))
@@ -39,11 +39,11 @@ func (s *Store) Records(wanted func(bucket byte) bool) (held []Registration) {
 			all = append(all, e)
 		}
 	}
-	held = make([]Registration, len(all)) // Allocate once, because appending would use several times the memory.
+	records = make([]Registration, len(all)) // Allocate once, because appending would use several times the memory.
 	for i, e := range all {
-		held[i] = e.Registration
+		records[i] = e.Registration
 	}
-	return held
+	return records
 }
 
 // Restamp does nothing, because servers accept registrations whose stamps are in the future, and the next stamp is
@@ -103,7 +103,7 @@ func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
 func (s *Store) DrainOutbox() []Registration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	made := s.outbox
+	changes := s.outbox
 	s.outbox = nil
-	return made
+	return changes
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// pair runs f in virtual time with two servers that reach each other. send has the second one hear what was made at the
+// withTwoStores runs f in virtual time with two servers that reach each other. send has the second one hear what was made at the
 // first since, and the first one hear what that one says.
-func pair(t *testing.T, f func(t *testing.T, a, b *Store, send func())) {
+func withTwoStores(t *testing.T, f func(t *testing.T, a, b *Store, send func())) {
 	t.Helper()
 	one, two := databasetest.New(t), databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -48,10 +48,10 @@ func (c Request) at(port uint16) Request {
 }
 
 func TestServerThatIsFullOfEndedOnesHearsOfNewPrograms(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
 		a.opts.MaxActive, b.opts.MaxActive = 20, 20
 		for port := range uint16(200) {
-			c := claim("shop", "alice", "").at(10_000 + port)
+			c := newRequest("shop", "alice", "").at(10_000 + port)
 			id := put(t, a, c)
 			send()
 			if stands, _ := b.Status(probe.Key{ID: id, Addr: c.Member.Endpoint.Addr}); !stands {
@@ -69,9 +69,9 @@ func TestServerThatIsFullOfEndedOnesHearsOfNewPrograms(t *testing.T) {
 }
 
 func TestNameStaysWithTheProgramThatHasMoved(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		put(t, s, leased("alice"))
-		moved := put(t, s, leased("alice").at(9001))
+	withStore(t, func(t *testing.T, s *Store) {
+		put(t, s, leasedRequest("alice"))
+		moved := put(t, s, leasedRequest("alice").at(9001))
 		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil {
 			t.Fatal(err)
 		}
@@ -92,17 +92,17 @@ func TestProgramsComeLessOftenWhereThereAreManyAndOnceAMinuteAtLeast(t *testing.
 }
 
 func TestProgramHasTheTimeThatItWasGiven(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
+	withStore(t, func(t *testing.T, s *Store) {
 		const many = 3000
 		for port := range uint16(many) {
-			put(t, s, claim("batch", "alice", "").at(10_000+port))
+			put(t, s, newRequest("batch", "alice", "").at(10_000+port))
 		}
-		_, terms, err := s.Put(claim("shop", "alice", ""))
+		_, terms, err := s.Put(newRequest("shop", "alice", ""))
 		if err != nil || terms.TTL <= s.LeaseTerms().TTL/2 {
 			t.Fatal(terms, err)
 		}
 		for port := range uint16(many) { // they end, and those that are left may come more often
-			if _, _, err := s.Deregister("batch", claim("", "", "").at(10_000+port).Member.Endpoint.Addr, "alice"); err != nil {
+			if _, _, err := s.Deregister("batch", newRequest("", "", "").at(10_000+port).Member.Endpoint.Addr, "alice"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -128,13 +128,13 @@ func TestProgramHasTheTimeThatItWasGiven(t *testing.T) {
 // A server that does not reach the one that a program speaks to says that the program is late.
 func TestServerThatHearsAProgramContradictsOneThatDoesNot(t *testing.T) {
 	for _, held := range []bool{false, true} {
-		pair(t, func(t *testing.T, a, b *Store, send func()) {
-			id, terms, err := a.Put(claim("shop", "alice", ""))
+		withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+			id, terms, err := a.Put(newRequest("shop", "alice", ""))
 			if err != nil {
 				t.Fatal(err)
 			}
 			if send(); held {
-				put(t, b, claim("shop", "alice", "")) // another of its processes has come here, and is gone
+				put(t, b, newRequest("shop", "alice", "")) // another of its processes has come here, and is gone
 				defer a.Hold(probe.Key{ID: id, Addr: addr})()
 			}
 			send()
@@ -142,15 +142,15 @@ func TestServerThatHearsAProgramContradictsOneThatDoesNot(t *testing.T) {
 			for range 5 {
 				time.Sleep(terms.RenewEvery)
 				if !held {
-					put(t, a, claim("shop", "alice", ""))
+					put(t, a, newRequest("shop", "alice", ""))
 				}
 			}
-			if only(t, b).Liveness != fleet.Dead {
+			if onlyMember(t, b).Liveness != fleet.Dead {
 				t.Error("a server that hears nothing does not say that it is late")
 			}
 			b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
-			if send(); only(t, a).Liveness != fleet.Alive || only(t, b).Liveness != fleet.Alive {
-				t.Errorf("held %v: it is %s here and %s there, though it comes in time", held, only(t, a).Liveness, only(t, b).Liveness)
+			if send(); onlyMember(t, a).Liveness != fleet.Alive || onlyMember(t, b).Liveness != fleet.Alive {
+				t.Errorf("held %v: it is %s here and %s there, though it comes in time", held, onlyMember(t, a).Liveness, onlyMember(t, b).Liveness)
 			}
 		})
 	}
@@ -158,8 +158,8 @@ func TestServerThatHearsAProgramContradictsOneThatDoesNot(t *testing.T) {
 
 // Two processes of a program keep a request open at a server each, of which one dies.
 func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		id := put(t, a, claim("shop", "alice", ""))
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		id := put(t, a, newRequest("shop", "alice", ""))
 		defer a.Hold(probe.Key{ID: id, Addr: addr})()
 		send()
 		r := a.entries[addr].Registration
@@ -172,7 +172,7 @@ func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
 		}
 		for range 10 {
 			time.Sleep(10 * time.Second)
-			if send(); only(t, b).Liveness != fleet.Alive {
+			if send(); onlyMember(t, b).Liveness != fleet.Alive {
 				t.Fatal("it is late for the server to which it does not speak")
 			}
 		}
@@ -181,8 +181,8 @@ func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
 
 // What replaces a program whose port refuses may register at either server.
 func TestRefusedAddressYieldsAtEachServer(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		first := leased("alice")
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		first := leasedRequest("alice")
 		first.TTL = Unlimited
 		id := put(t, a, first)
 		send()
@@ -190,36 +190,36 @@ func TestRefusedAddressYieldsAtEachServer(t *testing.T) {
 			s.MarkRefused(probe.Key{ID: id, Addr: addr})
 		}
 		time.Sleep(time.Minute)
-		put(t, b, leased("bob"))
-		if send(); only(t, a).Registered.By != "bob" {
-			t.Errorf("it is registered by %s", only(t, a).Registered.By)
+		put(t, b, leasedRequest("bob"))
+		if send(); onlyMember(t, a).Registered.By != "bob" {
+			t.Errorf("it is registered by %s", onlyMember(t, a).Registered.By)
 		}
 	})
 }
 
 func TestProgramOfAnotherServerIsNotReplacedForAnOutageOfBefore(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		id := put(t, a, leased("alice"))
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		id := put(t, a, leasedRequest("alice"))
 		send()
 		b.MarkRefused(probe.Key{ID: id, Addr: addr})
 		for range 4 {
 			time.Sleep(5 * time.Second)
-			put(t, a, leased("alice"))
+			put(t, a, leasedRequest("alice"))
 		}
-		if _, _, err := b.Put(leased("bob")); err == nil {
+		if _, _, err := b.Put(leasedRequest("bob")); err == nil {
 			t.Error("another one has its address")
 		}
 	})
 }
 
 func TestEndOfARefusedProgramIsKnown(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		key := probe.Key{ID: put(t, s, claim("shop", "alice", "start-1")), Addr: addr}
+	withStore(t, func(t *testing.T, s *Store) {
+		key := probe.Key{ID: put(t, s, newRequest("shop", "alice", "start-1")), Addr: addr}
 		s.MarkRefused(key) // it has closed its port before it says that it leaves
-		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
-			t.Errorf("after its end it is %+v, %v", only(t, s), err)
+		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || onlyMember(t, s).Endpoint.Health != fleet.Draining {
+			t.Errorf("after its end it is %+v, %v", onlyMember(t, s), err)
 		}
-		if _, _, err := s.Put(claim("shop", "alice", "start-1")); err == nil {
+		if _, _, err := s.Put(newRequest("shop", "alice", "start-1")); err == nil {
 			t.Error("a renewal under way brings it back")
 		}
 	})
@@ -228,26 +228,26 @@ func TestEndOfARefusedProgramIsKnown(t *testing.T) {
 // The two requests reach a server each, before either has heard of the other one.
 func TestRenewalAtAnotherServerDoesNotUndoTheEndOfAnInstance(t *testing.T) {
 	for instance, want := range map[string]fleet.Health{"start-1": fleet.Draining, "": fleet.Healthy} { // without one it may be a restart
-		pair(t, func(t *testing.T, a, b *Store, send func()) {
-			put(t, a, claim("shop", "alice", instance))
+		withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+			put(t, a, newRequest("shop", "alice", instance))
 			send()
 			if _, _, err := a.Deregister("shop", addr, "alice"); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Millisecond)
-			put(t, b, claim("shop", "alice", instance))
-			if send(); only(t, a).Endpoint.Health != want || only(t, b).Endpoint.Health != want || a.Digest() != b.Digest() {
-				t.Errorf("instance %q is %s here and %s there, want %s", instance, only(t, a).Endpoint.Health, only(t, b).Endpoint.Health, want)
+			put(t, b, newRequest("shop", "alice", instance))
+			if send(); onlyMember(t, a).Endpoint.Health != want || onlyMember(t, b).Endpoint.Health != want || a.Digest() != b.Digest() {
+				t.Errorf("instance %q is %s here and %s there, want %s", instance, onlyMember(t, a).Endpoint.Health, onlyMember(t, b).Endpoint.Health, want)
 			}
 		})
 	}
 }
 
 func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
-	pair(t, func(t *testing.T, a, b *Store, send func()) {
-		key := probe.Key{ID: put(t, a, claim("shop", "alice", "")), Addr: addr}
+	withTwoStores(t, func(t *testing.T, a, b *Store, send func()) {
+		key := probe.Key{ID: put(t, a, newRequest("shop", "alice", "")), Addr: addr}
 		time.Sleep(10 * time.Second)
-		put(t, a, claim("shop", "alice", ""))
+		put(t, a, newRequest("shop", "alice", ""))
 		last := time.Now()
 		time.Sleep(5 * time.Minute)
 		send()
@@ -259,7 +259,7 @@ func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
 				t.Errorf("metrics have %d late ones: %v", late, longest)
 			}
 		}
-		put(t, b, claim("shop", "alice", ""))
+		put(t, b, newRequest("shop", "alice", ""))
 		send()
 		here, _ := a.Renewal(key)
 		if there, _ := b.Renewal(key); !here.At.IsZero() || !there.At.Equal(time.Now()) {
@@ -269,10 +269,10 @@ func TestAllServersKnowWhenALateProgramCameLast(t *testing.T) {
 }
 
 func TestWhoTakesARefusedAddressOwnsIt(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		s.MarkRefused(probe.Key{ID: put(t, s, leased("alice")), Addr: addr})
-		put(t, s, leased("bob"))
-		if by := only(t, s).Registered.By; by != "bob" {
+	withStore(t, func(t *testing.T, s *Store) {
+		s.MarkRefused(probe.Key{ID: put(t, s, leasedRequest("alice")), Addr: addr})
+		put(t, s, leasedRequest("bob"))
+		if by := onlyMember(t, s).Registered.By; by != "bob" {
 			t.Errorf("it is registered by %s", by)
 		}
 	})

@@ -22,8 +22,8 @@ import (
 
 var addr = netip.MustParseAddrPort("10.0.0.7:9000")
 
-// claim is what a program at addr sends.
-func claim(service, by, instance string) Request {
+// newRequest is what a program at addr sends.
+func newRequest(service, by, instance string) Request {
 	return Request{
 		Member: fleet.Member{Service: service, Endpoint: fleet.Endpoint{Addr: addr, Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},
 		By:     fleet.Registered{By: by}, Instance: instance,
@@ -39,14 +39,14 @@ func open(t *testing.T, db database.Transactor, self byte) *Store {
 	return s
 }
 
-// play runs f in virtual time with a server that has run for a moment.
-func play(t *testing.T, f func(t *testing.T, s *Store)) {
+// withStore runs f in virtual time with a server that has run for a moment.
+func withStore(t *testing.T, f func(t *testing.T, s *Store)) {
 	t.Helper()
-	playOn(t, databasetest.New(t), f)
+	withStoreOn(t, databasetest.New(t), f)
 }
 
-// playOn is play with the disk given.
-func playOn(t *testing.T, db database.Transactor, f func(t *testing.T, s *Store)) {
+// withStoreOn is play with the disk given.
+func withStoreOn(t *testing.T, db database.Transactor, f func(t *testing.T, s *Store)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := open(t, db, 1)
@@ -68,8 +68,8 @@ func put(t *testing.T, s *Store, c Request) uuid.UUID {
 	return id
 }
 
-// only is the one member that s has.
-func only(t *testing.T, s *Store) *fleet.Member {
+// onlyMember is the one member that s has.
+func onlyMember(t *testing.T, s *Store) *fleet.Member {
 	t.Helper()
 	all := s.Members()
 	if len(all) != 1 {
@@ -79,60 +79,60 @@ func only(t *testing.T, s *Store) *fleet.Member {
 }
 
 func TestTheSameRequestRegistersRenewsAndChanges(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		id := put(t, s, claim("shop", "alice", ""))
+	withStore(t, func(t *testing.T, s *Store) {
+		id := put(t, s, newRequest("shop", "alice", ""))
 		s.DrainOutbox()
-		before := only(t, s)
+		before := onlyMember(t, s)
 		if before.ID != id || before.Service != "shop" || before.Liveness != fleet.Alive || before.Registered.By != "alice" || !before.Probe.OnBehalf {
 			t.Fatalf("registered as %+v", before)
 		}
 		time.Sleep(5 * time.Second)
-		if put(t, s, claim("shop", "alice", "")) != id || only(t, s) != before {
+		if put(t, s, newRequest("shop", "alice", "")) != id || onlyMember(t, s) != before {
 			t.Error("a renewal changes what is known of an endpoint")
 		}
 		if made := s.DrainOutbox(); len(made) > 0 {
 			t.Errorf("other servers are sent %+v, of which they know", made)
 		}
-		c := claim("shop", "alice", "")
+		c := newRequest("shop", "alice", "")
 		c.Member.Endpoint.Weight = 5
-		if put(t, s, c) != id || only(t, s).Endpoint.Weight != 5 || !only(t, s).Started.Equal(before.Started) {
-			t.Errorf("after a change it is %+v", only(t, s))
+		if put(t, s, c) != id || onlyMember(t, s).Endpoint.Weight != 5 || !onlyMember(t, s).Started.Equal(before.Started) {
+			t.Errorf("after a change it is %+v", onlyMember(t, s))
 		}
 	})
 }
 
 func TestSilenceMakesARegistrationLateAndNoMore(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		id, terms, err := s.Put(claim("shop", "alice", ""))
+	withStore(t, func(t *testing.T, s *Store) {
+		id, terms, err := s.Put(newRequest("shop", "alice", ""))
 		if err != nil || terms.RenewEvery < time.Second || terms.TTL < 2*terms.RenewEvery {
 			t.Fatalf("terms are %+v, %v", terms, err)
 		}
 		time.Sleep(terms.TTL - time.Second)
-		if only(t, s).Liveness != fleet.Alive {
+		if onlyMember(t, s).Liveness != fleet.Alive {
 			t.Error("it is late before its time")
 		}
 		time.Sleep(3 * time.Second)
-		if m := only(t, s); m.Liveness != fleet.Dead || m.ID != id {
+		if m := onlyMember(t, s); m.Liveness != fleet.Dead || m.ID != id {
 			t.Errorf("after %s without a request it is %+v", terms.TTL, m)
 		}
-		if put(t, s, claim("shop", "alice", "")) != id || only(t, s).Liveness != fleet.Alive {
+		if put(t, s, newRequest("shop", "alice", "")) != id || onlyMember(t, s).Liveness != fleet.Alive {
 			t.Error("a late renewal makes another process of it")
 		}
 	})
 }
 
 func TestAnAddressBelongsToWhoRenewsIt(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		_, terms, _ := s.Put(claim("shop", "alice", ""))
+	withStore(t, func(t *testing.T, s *Store) {
+		_, terms, _ := s.Put(newRequest("shop", "alice", ""))
 		var taken TakenError
-		if _, _, err := s.Put(claim("cart", "bob", "")); !errors.As(err, &taken) || taken.By != "alice" {
+		if _, _, err := s.Put(newRequest("cart", "bob", "")); !errors.As(err, &taken) || taken.By != "alice" {
 			t.Errorf("another one may register it: %v", err)
 		}
 		if _, _, err := s.Deregister("shop", addr, "bob"); !errors.As(err, &taken) {
 			t.Errorf("another one may end it: %v", err)
 		}
 		time.Sleep(terms.TTL + 3*time.Second)
-		if put(t, s, claim("cart", "bob", "")); only(t, s).Service != "cart" {
+		if put(t, s, newRequest("cart", "bob", "")); onlyMember(t, s).Service != "cart" {
 			t.Error("what is late does not yield")
 		}
 		if _, known, err := s.Deregister("cart", addr, ""); !known || err != nil {
@@ -142,15 +142,15 @@ func TestAnAddressBelongsToWhoRenewsIt(t *testing.T) {
 }
 
 func TestARenewalUnderWayDoesNotUndoTheEnd(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		first := put(t, s, claim("shop", "alice", "start-1"))
-		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || only(t, s).Endpoint.Health != fleet.Draining {
-			t.Fatalf("after its end it is %+v, %v", only(t, s), err)
+	withStore(t, func(t *testing.T, s *Store) {
+		first := put(t, s, newRequest("shop", "alice", "start-1"))
+		if _, _, err := s.Deregister("shop", addr, "alice"); err != nil || onlyMember(t, s).Endpoint.Health != fleet.Draining {
+			t.Fatalf("after its end it is %+v, %v", onlyMember(t, s), err)
 		}
-		if _, _, err := s.Put(claim("shop", "alice", "start-1")); !errors.Is(err, ErrEnded) {
+		if _, _, err := s.Put(newRequest("shop", "alice", "start-1")); !errors.Is(err, ErrEnded) {
 			t.Errorf("the instance that has ended is back: %v", err)
 		}
-		if put(t, s, claim("shop", "alice", "start-2")) == first {
+		if put(t, s, newRequest("shop", "alice", "start-2")) == first {
 			t.Error("a restart is taken for the same process")
 		}
 	})
@@ -158,17 +158,17 @@ func TestARenewalUnderWayDoesNotUndoTheEnd(t *testing.T) {
 
 func TestAfterARefusalAnotherRequestBringsItBack(t *testing.T) {
 	for _, instance := range []string{"", "start-1"} {
-		play(t, func(t *testing.T, s *Store) {
-			id := put(t, s, claim("shop", "alice", instance))
+		withStore(t, func(t *testing.T, s *Store) {
+			id := put(t, s, newRequest("shop", "alice", instance))
 			s.MarkRefused(probe.Key{ID: uuid.New(), Addr: addr}) // of an earlier process
-			if only(t, s).Liveness != fleet.Alive {
+			if onlyMember(t, s).Liveness != fleet.Alive {
 				t.Error("the refusal of another process counts")
 			}
 			s.MarkRefused(probe.Key{ID: id, Addr: addr})
-			if only(t, s).Liveness != fleet.Dead {
+			if onlyMember(t, s).Liveness != fleet.Dead {
 				t.Error("it stands after its port has refused")
 			}
-			if put(t, s, claim("shop", "alice", instance)) == id || only(t, s).Liveness != fleet.Alive {
+			if put(t, s, newRequest("shop", "alice", instance)) == id || onlyMember(t, s).Liveness != fleet.Alive {
 				t.Error("another request does not register another process")
 			}
 		})
@@ -182,7 +182,7 @@ func TestARestartLosesNoRegistration(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { s.Run(ctx) })
-		id, terms, _ := s.Put(claim("shop", "alice", "start-1"))
+		id, terms, _ := s.Put(newRequest("shop", "alice", "start-1"))
 		cancel()
 		running.Wait()
 		time.Sleep(time.Hour) // it was away
@@ -191,15 +191,15 @@ func TestARestartLosesNoRegistration(t *testing.T) {
 		defer running.Wait()
 		defer cancel()
 		running.Go(func() { again.Run(ctx) })
-		if m := only(t, again); m.ID != id || m.Liveness != fleet.Alive {
+		if m := onlyMember(t, again); m.ID != id || m.Liveness != fleet.Alive {
 			t.Fatalf("after a restart it is %+v", m)
 		}
 		time.Sleep(terms.TTL - time.Second)
-		if only(t, again).Liveness != fleet.Alive {
+		if onlyMember(t, again).Liveness != fleet.Alive {
 			t.Error("its program has no full term to come again")
 		}
 		time.Sleep(3 * time.Second)
-		if only(t, again).Liveness != fleet.Dead {
+		if onlyMember(t, again).Liveness != fleet.Dead {
 			t.Error("nobody renews it, and it is not late")
 		}
 	})
@@ -215,22 +215,22 @@ func TestAnotherServerTakesOverWhenTheOneThatHearsAProgramIsGone(t *testing.T) {
 		defer running.Wait()
 		defer cancel()
 		running.Go(func() { b.Run(ctx) })
-		_, terms, _ := a.Put(claim("shop", "alice", ""))
+		_, terms, _ := a.Put(newRequest("shop", "alice", ""))
 		b.SetLiveServers(map[uuid.UUID]bool{{1}: true, {2}: true})
 		if _, err := b.Merge(a.DrainOutbox()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * terms.TTL)
-		if only(t, b).Liveness != fleet.Alive {
+		if onlyMember(t, b).Liveness != fleet.Alive {
 			t.Error("a server that does not hear the program says that it is late")
 		}
 		b.SetLiveServers(map[uuid.UUID]bool{{2}: true})
 		time.Sleep(terms.TTL - 2*time.Second)
-		if only(t, b).Liveness != fleet.Alive {
+		if onlyMember(t, b).Liveness != fleet.Alive {
 			t.Error("the program has no full term to find another server")
 		}
 		time.Sleep(4 * time.Second)
-		if only(t, b).Liveness != fleet.Dead {
+		if onlyMember(t, b).Liveness != fleet.Dead {
 			t.Error("nobody hears the program, and it is not late")
 		}
 	})
@@ -248,7 +248,7 @@ func TestServersAgree(t *testing.T) {
 		var sent []Registration
 		for range 2000 {
 			s := servers[r.IntN(len(servers))]
-			c := claim([]string{"shop", "cart"}[r.IntN(2)], []string{"alice", "bob"}[r.IntN(2)], []string{"", "x", "y"}[r.IntN(3)])
+			c := newRequest([]string{"shop", "cart"}[r.IntN(2)], []string{"alice", "bob"}[r.IntN(2)], []string{"", "x", "y"}[r.IntN(3)])
 			c.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), uint16(9000+r.IntN(5)))
 			switch r.IntN(5) {
 			case 0:
@@ -302,16 +302,16 @@ func TestWhatAnotherServerSendsIsChecked(t *testing.T) {
 	}
 }
 
-// leased is what a program sends that keeps its registration by a name, for ten seconds each time.
-func leased(by string) Request {
-	c := claim("shop", by, "")
+// leasedRequest is what a program sends that keeps its registration by a name, for ten seconds each time.
+func leasedRequest(by string) Request {
+	c := newRequest("shop", by, "")
 	c.Lease = Lease{Names: []string{"shop-1", "check"}, TTL: 10 * time.Second, Note: []byte(`{}`)}
 	return c
 }
 
 func TestAProgramFindsItsRegistrationByName(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		id := put(t, s, leased("alice"))
+	withStore(t, func(t *testing.T, s *Store) {
+		id := put(t, s, leasedRequest("alice"))
 		for _, name := range []string{"shop-1", "check"} {
 			if r, _, known := s.Find(name); !known || r.ID != id {
 				t.Errorf("%s is %+v", name, r)
@@ -320,7 +320,7 @@ func TestAProgramFindsItsRegistrationByName(t *testing.T) {
 		if list := s.List("shop"); len(list) != 1 || s.Name(probe.Key{ID: id, Addr: addr}) != "shop-1" {
 			t.Errorf("its machine has %+v", list)
 		}
-		moved := leased("alice") // to another port
+		moved := leasedRequest("alice") // to another port
 		moved.Member.Endpoint.Addr = netip.AddrPortFrom(addr.Addr(), 9001)
 		if next := put(t, s, moved); len(s.List("")) != 1 || s.List("")[0].ID != next {
 			t.Errorf("the later one does not have the name: %+v", s.List(""))
@@ -335,19 +335,19 @@ func TestAProgramFindsItsRegistrationByName(t *testing.T) {
 }
 
 func TestARefusalIsAnOutageForAsLongAsTheLeaseLasts(t *testing.T) {
-	play(t, func(t *testing.T, s *Store) {
-		id := put(t, s, leased("alice"))
+	withStore(t, func(t *testing.T, s *Store) {
+		id := put(t, s, leasedRequest("alice"))
 		time.Sleep(5 * time.Second)
 		s.MarkRefused(probe.Key{ID: id, Addr: addr})
-		if only(t, s).Liveness != fleet.Alive {
+		if onlyMember(t, s).Liveness != fleet.Alive {
 			t.Error("a refusal ends it at once")
 		}
-		put(t, s, leased("alice"))
+		put(t, s, leasedRequest("alice"))
 		time.Sleep(12 * time.Second)
 		if r := s.List("")[0]; r.State != Overdue {
 			t.Errorf("after a silence it is %q", r.State)
 		}
-		put(t, s, leased("alice"))
+		put(t, s, leasedRequest("alice"))
 		time.Sleep(time.Second)
 		s.MarkRefused(probe.Key{ID: id, Addr: addr})
 		refused := time.Now()
@@ -355,8 +355,8 @@ func TestARefusalIsAnOutageForAsLongAsTheLeaseLasts(t *testing.T) {
 		if r := s.List("")[0]; r.State != Refused || !r.Since.Equal(refused) { // who answers there since then may be another program
 			t.Errorf("after a refusal and a silence it is %q since %s, want %s", r.State, r.Since, refused)
 		}
-		put(t, s, leased("alice"))
-		if only(t, s).Liveness != fleet.Alive {
+		put(t, s, leasedRequest("alice"))
+		if onlyMember(t, s).Liveness != fleet.Alive {
 			t.Error("another request does not bring it back")
 		}
 	})
