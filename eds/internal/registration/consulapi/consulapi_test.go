@@ -35,8 +35,8 @@ const (
 	other = "10.0.0.8:1000"
 )
 
-// rig is an Agent over a real Store, for which a registry decides at each request.
-type rig struct {
+// fixture is an Agent over a real Store, for which a registry decides at each request.
+type fixture struct {
 	*testing.T
 	*Agent
 	store *regstore.Store
@@ -45,8 +45,8 @@ type rig struct {
 	noted []override.AuditEvent
 }
 
-// play runs a test in virtual time with an Agent that runs.
-func play(t *testing.T, f func(r *rig)) {
+// withFixture runs a test in virtual time with an Agent that runs.
+func withFixture(t *testing.T, f func(r *fixture)) {
 	t.Helper()
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func play(t *testing.T, f func(r *rig)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &rig{T: t, store: store, disk: db}
+		r := &fixture{T: t, store: store, disk: db}
 		follower := lifecycle.New(lifecycle.Options{
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1),
 			PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
@@ -89,7 +89,7 @@ func play(t *testing.T, f func(r *rig)) {
 }
 
 // decide is what becomes of the endpoints.
-func (r *rig) decide() *registry.Snapshot {
+func (r *fixture) decide() *registry.Snapshot {
 	evidence, verdict := make(map[probe.Key]probe.Evidence), probe.Good
 	if r.dead.Load() {
 		verdict = probe.Dead
@@ -102,7 +102,7 @@ func (r *rig) decide() *registry.Snapshot {
 }
 
 // ask sends a request as a program on a machine.
-func (r *rig) ask(from, method, path, body string) (status int, text string) {
+func (r *fixture) ask(from, method, path, body string) (status int, text string) {
 	req := httptest.NewRequestWithContext(r.Context(), method, "http://localhost/v1/agent/"+path, strings.NewReader(body))
 	req.RemoteAddr = from
 	w := httptest.NewRecorder()
@@ -111,7 +111,7 @@ func (r *rig) ask(from, method, path, body string) (status int, text string) {
 }
 
 // put sends a request that is to succeed.
-func (r *rig) put(from, path, body string) {
+func (r *fixture) put(from, path, body string) {
 	r.Helper()
 	if status, text := r.ask(from, http.MethodPut, path, body); status != http.StatusOK || text != "" {
 		r.Errorf("%s %s: %d %s", path, body, status, text)
@@ -119,7 +119,7 @@ func (r *rig) put(from, path, body string) {
 }
 
 // only returns the endpoint that is registered; nil: there is none.
-func (r *rig) only() *fleet.Member {
+func (r *fixture) only() *fleet.Member {
 	r.Helper()
 	all := slices.DeleteFunc(slices.Clone(r.store.Members()), func(m *fleet.Member) bool { return m.Endpoint.Health == fleet.Draining })
 	if len(all) > 1 {
@@ -131,7 +131,7 @@ func (r *rig) only() *fleet.Member {
 	return all[0]
 }
 
-func (r *rig) serves(address string, weight uint32) {
+func (r *fixture) serves(address string, weight uint32) {
 	r.Helper()
 	s, _ := r.decide().Find("web")
 	if served := s.Served(); len(served) != 1 || served[0].Addr.String() != address || served[0].Weight != weight {
@@ -139,7 +139,7 @@ func (r *rig) serves(address string, weight uint32) {
 	}
 }
 
-func (r *rig) servesNone() {
+func (r *fixture) servesNone() {
 	r.Helper()
 	if s, _ := r.decide().Find("web"); len(s.Served()) > 0 {
 		r.Errorf("served are %+v", s.Served())
@@ -147,7 +147,7 @@ func (r *rig) servesNone() {
 }
 
 func TestWhatAProgramReportsDecidesWhetherItServes(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","ID":"web-1","Port":80,"Weights":{"Passing":10,"Warning":2},"Checks":[{"TTL":"10s"},{"TTL":"20s"}]}`)
 		r.servesNone() // it has not said yet that it can
 		r.put(one, "check/pass/service:web-1:1", "")
@@ -169,7 +169,7 @@ func TestWhatAProgramReportsDecidesWhetherItServes(t *testing.T) {
 }
 
 func TestSilentProgramIsServedForAsLongAsItAnswers(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"TTL":"10s","Status":"passing"}}`)
 		time.Sleep(9 * time.Second)
 		if m := r.only(); m.Liveness != fleet.Alive {
@@ -189,7 +189,7 @@ func TestSilentProgramIsServedForAsLongAsItAnswers(t *testing.T) {
 
 // Its program does not come again.
 func TestServiceWithoutATTLComesBackAfterAnOutage(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"HTTP":"http://elsewhere.test:80/ok?a=b","Interval":"10s"}}`)
 		if p := r.only().Probe; p.Kind != fleet.ProbeHTTP || p.Path != "/ok?a=b" || p.Port != 0 || p.Interval != 10*time.Second {
 			t.Errorf("it is checked by %+v", p)
@@ -208,7 +208,7 @@ func TestServiceThatStaysOutOfServiceIsDeregistered(t *testing.T) {
 	for check, after := range map[string]time.Duration{
 		`,"DeregisterCriticalServiceAfter":"5m"`: 5 * time.Minute, `,"deregister_critical_service_after":"1s"`: time.Minute, "": 72 * time.Hour,
 	} {
-		play(t, func(r *rig) {
+		withFixture(t, func(r *fixture) {
 			r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"TCP":"localhost:80","Interval":"10s"`+check+`}}`)
 			r.dead.Store(true)
 			time.Sleep(after - 15*time.Second)
@@ -225,7 +225,7 @@ func TestServiceThatStaysOutOfServiceIsDeregistered(t *testing.T) {
 
 // Its program died long before, so that its port may be of another one.
 func TestServiceThatWentSilentAfterARefusalIsDeregistered(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"TTL":"10s","Status":"passing","DeregisterCriticalServiceAfter":"1m"}}`)
 		r.dead.Store(true)
 		r.store.MarkRefused(probe.KeyOf(r.only()))
@@ -241,7 +241,7 @@ func TestServiceThatWentSilentAfterARefusalIsDeregistered(t *testing.T) {
 }
 
 func TestChecksStayWhenAServiceIsRegisteredAgain(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"HTTP":"http://a:80/old","Interval":"10s"}}`)
 		r.put(one, "check/register", `{"Name":"alive","ServiceID":"web","TTL":"10s","Status":"passing"}`)
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"CheckID":"page","HTTP":"http://a:80/new","Interval":"10s"}}`)
@@ -256,7 +256,7 @@ func TestChecksStayWhenAServiceIsRegisteredAgain(t *testing.T) {
 }
 
 func TestMaintenanceIsNoReasonToDeregister(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"TCP":"localhost:80","Interval":"10s","DeregisterCriticalServiceAfter":"1m"}}`)
 		r.put(one, "service/maintenance/web?enable=true", "")
 		time.Sleep(time.Hour)
@@ -266,7 +266,7 @@ func TestMaintenanceIsNoReasonToDeregister(t *testing.T) {
 }
 
 func TestIDsAreThoseOfAMachine(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		for _, from := range []string{one, other} {
 			r.put(from, "service/register", `{"Name":"web","ID":"web-80","Port":80}`)
 		}
@@ -289,7 +289,7 @@ func TestIDsAreThoseOfAMachine(t *testing.T) {
 
 // Each request is about an id, or an address, that has a service in use.
 func TestRefusedRegistrationChangesNothing(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","ID":"web-1","Port":80,"Check":{"CheckID":"page","HTTP":"http://a:80/","Interval":"10s"}}`)
 		r.put(one, "check/register", `{"Name":"alive","ServiceID":"web-1","TTL":"10s","Status":"passing"}`)
 		r.put(other, "service/register", `{"Name":"shop","Address":"10.1.0.1","Port":81}`)
@@ -317,7 +317,7 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 }
 
 func TestALoopbackAddressIsThatOfTheProgramsMachine(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(other, "service/register", `{"Name":"web","Address":"127.0.0.1","Port":80,"Check":{"TCP":"localhost:80","Interval":"10s"}}`)
 		r.serves("10.0.0.8:80", 1)
 		r.dead.Store(true)
@@ -335,7 +335,7 @@ func TestDefinitionIsTheSameHoweverItsFileIsSaved(t *testing.T) {
 }
 
 func TestTagsAndMetaDataAreTags(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"name":"web","port":80,"tags":["v1","a=b","a=c","az=eu-a","canary"],"meta":{"long":"`+strings.Repeat("x", 200)+`","text":"`+strings.Repeat("y", 200)+`","more":"`+strings.Repeat("z", 200)+`"}}`)
 		e := r.only().Endpoint
 		if e.Locality.Zone != "eu-a" || !e.Canary || len(e.Tags) != 6 || e.Tags["a"] != "b" || e.Tags["a=c"] != "" || len(e.Tags["more"]) != 200 {
@@ -345,7 +345,7 @@ func TestTagsAndMetaDataAreTags(t *testing.T) {
 }
 
 func TestARegistrationBelongsToItsToken(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		as := func(id auth.Identity, path, body string) int {
 			req := httptest.NewRequestWithContext(auth.WithIdentity(r.Context(), id), http.MethodPut, "http://localhost/v1/agent/"+path, strings.NewReader(body))
 			req.RemoteAddr = one

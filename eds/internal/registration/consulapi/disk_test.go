@@ -11,7 +11,7 @@ import (
 
 // Consul's clients say each of these once.
 func TestWhatIsAnsweredSurvivesACrash(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		for _, ask := range [][2]string{
 			{"service/register", `{"Name":"web","ID":"web-1","Port":80}`},
 			{"service/register", `{"Name":"web","ID":"web-1","Port":81}`},

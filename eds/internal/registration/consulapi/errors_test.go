@@ -8,7 +8,7 @@ import (
 
 // The texts without a comment are those of Consul 1.22; a real one of 1.7 has the same but for ids that are unknown.
 func TestErrorsHaveConsulsStatusAndText(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		const service, check = "service/register", "check/register"
 		r.put(one, service, `{"Name":"web","ID":"web-1","Port":80,"Check":{"TTL":"10s"},"Checks":[null,{}]}`)
 		r.put(one, check, `{"Name":"port","ServiceID":"web-1","TCP":"localhost:80","Interval":"1s"}`)
