@@ -12,7 +12,7 @@ import (
 )
 
 func TestAnOperatorEndsARegistrationWhileTheDiskHangs(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		disk, noted := make(chan struct{}), make(chan override.AuditEvent, 3)
 		r.Logger = slog.New(slog.DiscardHandler)
 		r.Audit = func(d override.AuditEvent) error {

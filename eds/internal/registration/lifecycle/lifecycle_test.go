@@ -21,8 +21,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
 
-// rig is a registration with a registry that decides when a test asks for it.
-type rig struct {
+// fixture is a registration with a registry that decides when a test asks for it.
+type fixture struct {
 	t *testing.T
 	*Tracker
 	store    *regstore.Store
@@ -33,7 +33,7 @@ type rig struct {
 	checked  int
 }
 
-func play(t *testing.T, f func(r *rig)) {
+func withFixture(t *testing.T, f func(r *fixture)) {
 	t.Helper()
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -41,7 +41,7 @@ func play(t *testing.T, f func(r *rig)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := &rig{t: t, store: store, registry: registry.New(registry.Options{}), evidence: map[probe.Key]probe.Evidence{}}
+		r := &fixture{t: t, store: store, registry: registry.New(registry.Options{}), evidence: map[probe.Key]probe.Evidence{}}
 		r.others.Store(&DrainStatus{Drained: true})
 		r.Tracker = New(Options{
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}),
@@ -59,7 +59,7 @@ func play(t *testing.T, f func(r *rig)) {
 	})
 }
 
-func (r *rig) put() uuid.UUID {
+func (r *fixture) put() uuid.UUID {
 	r.t.Helper()
 	id, _, err := r.store.Put(regstore.Request{
 		Member: fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.7:9000"), Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},
@@ -72,7 +72,7 @@ func (r *rig) put() uuid.UUID {
 }
 
 // decide hands over the next Snapshot, and waits until it was followed.
-func (r *rig) decide() {
+func (r *fixture) decide() {
 	snap, _ := r.registry.Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: r.evidence})
 	r.Update(snap)
 	time.Sleep(2 * debounceDelay)
@@ -80,7 +80,7 @@ func (r *rig) decide() {
 }
 
 func TestAProgramHearsWhatBecomesOfItsEndpoint(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		w := r.Watch("shop", r.key)
 		defer w.Close()
 		if said := <-w.Value; !said.Decided || !said.Served {
@@ -101,7 +101,7 @@ func TestAProgramHearsWhatBecomesOfItsEndpoint(t *testing.T) {
 }
 
 func TestARefusalEndsTheRegistration(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.evidence[r.key] = probe.Evidence{Verdict: probe.Dead, Probed: true, Since: time.Now()}
 		r.decide()
 		if stands, _ := r.store.Status(r.key); stands {
@@ -122,7 +122,7 @@ func TestARefusalEndsTheRegistration(t *testing.T) {
 }
 
 func TestAProgramMayEndOnceNoClientOfAnyServerHasARequestForIt(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
@@ -157,7 +157,7 @@ func TestAProgramMayEndOnceNoClientOfAnyServerHasARequestForIt(t *testing.T) {
 }
 
 func TestAProgramThatLeavesHearsWhoHoldsItUp(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.others.Store(&DrainStatus{Behind: "envoy-2"})
 		m, _ := r.snap.Member(r.key.ID)
 		r.RecordReceipt(m, fleet.Receipt{State: fleet.ReceiptGone})
@@ -170,7 +170,7 @@ func TestAProgramThatLeavesHearsWhoHoldsItUp(t *testing.T) {
 }
 
 // leave ends the registration, and returns what the program hears within so long.
-func (r *rig) leave(within time.Duration) <-chan DrainStatus {
+func (r *fixture) leave(within time.Duration) <-chan DrainStatus {
 	r.t.Helper()
 	if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 		r.t.Fatal(err)
@@ -186,7 +186,7 @@ func (r *rig) leave(within time.Duration) <-chan DrainStatus {
 }
 
 func TestReceiptIsKeptHoweverManyOthersLeave(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		r.others.Store(&DrainStatus{Behind: "envoy-2"})
 		done := r.leave(time.Minute)
 		m, _ := r.snap.Member(r.key.ID)
@@ -207,7 +207,7 @@ func TestReceiptIsKeptHoweverManyOthersLeave(t *testing.T) {
 
 // Its connections are those of another machine.
 func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		left := time.Now()
 		done := r.leave(time.Minute)
 		m, _ := r.snap.Member(r.key.ID)
@@ -220,7 +220,7 @@ func TestRequestsThatNobodySeesHaveABoundedTime(t *testing.T) {
 }
 
 func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
@@ -239,7 +239,7 @@ func TestProgramThatLeavesBeforeTheRegistryKnowsItIsNotGoneYet(t *testing.T) {
 }
 
 func TestProgramThatHasLeftLongAgoIsAnsweredSoon(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		if _, _, err := r.store.Deregister("shop", r.key.Addr, "alice"); err != nil {
 			r.t.Fatal(err)
 		}
@@ -252,7 +252,7 @@ func TestProgramThatHasLeftLongAgoIsAnsweredSoon(t *testing.T) {
 }
 
 func TestTheEndOfAHeldRequestHasThePortLookedAt(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		party := netip.MustParseAddr("10.0.0.7")
 		release, ok := r.Hold(party, r.key)
 		if _, second := r.Hold(party, r.key); !ok || second {
@@ -270,7 +270,7 @@ func TestTheEndOfAHeldRequestHasThePortLookedAt(t *testing.T) {
 
 // A machine may never be back.
 func TestEndpointThatIsSilentForLongIsForgotten(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		running, cancel := context.WithCancel(r.t.Context())
 		done := make(chan struct{})
 		go func() { r.store.Run(running); close(done) }()

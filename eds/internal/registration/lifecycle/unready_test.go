@@ -10,7 +10,7 @@ import (
 var errCheck = errors.New("it answers 503")
 
 func TestAProgramThatFailsItsFirstCheckIsKnownForAsLongAsItAsks(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		addr, began := netip.MustParseAddrPort("10.0.0.8:9000"), time.Now()
 		for range 3 {
 			r.RecordFirstCheck("shop", addr, errCheck)
@@ -33,7 +33,7 @@ func TestAProgramThatFailsItsFirstCheckIsKnownForAsLongAsItAsks(t *testing.T) {
 }
 
 func TestProgramsThatFailTheirFirstCheckTakeBoundedMemory(t *testing.T) {
-	play(t, func(r *rig) {
+	withFixture(t, func(r *fixture) {
 		for port := range uint16(2 * maxUnready) {
 			r.RecordFirstCheck("shop", netip.AddrPortFrom(r.key.Addr.Addr(), port), errCheck)
 		}
