@@ -23,8 +23,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// world has some EDS servers in virtual time, with a network between them.
-type world struct {
+// cluster has some EDS servers in virtual time, with a network between them.
+type cluster struct {
 	t       *testing.T
 	servers []*server
 
@@ -54,13 +54,13 @@ func databases(t *testing.T, n int) (dbs []*bbolt.DB) {
 	return dbs
 }
 
-// play runs f with n servers that do not know each other yet.
-func play(t *testing.T, n int, f func(*world)) {
+// withCluster runs f with n servers that do not know each other yet.
+func withCluster(t *testing.T, n int, f func(*cluster)) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	dbs := databases(t, n)
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t}
+		w := &cluster{t: t}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -73,7 +73,7 @@ func play(t *testing.T, n int, f func(*world)) {
 	})
 }
 
-func (w *world) add(db *bbolt.DB) *server {
+func (w *cluster) add(db *bbolt.DB) *server {
 	s := &server{member: fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Liveness: fleet.Alive}}
 	store, err := override.NewStore(db, override.Options{Now: s.now, ClocksAgree: func(within time.Duration) bool { return w.sameTime(s, within) }})
 	if err != nil {
@@ -87,7 +87,7 @@ func (w *world) add(db *bbolt.DB) *server {
 	return s
 }
 
-func (w *world) carry(from, to fleet.Member, b []byte) error {
+func (w *cluster) carry(from, to fleet.Member, b []byte) error {
 	w.mu.Lock()
 	w.sent++
 	w.size += len(b)
@@ -107,7 +107,7 @@ func (w *world) carry(from, to fleet.Member, b []byte) error {
 }
 
 // known reports whether an earlier server does anything with a message.
-func (w *world) known(b []byte) bool {
+func (w *cluster) known(b []byte) bool {
 	if kind(b[0]) == kindRecords {
 		list, err := override.Decode(b[1:])
 		return err == nil && !slices.ContainsFunc(list, func(o override.Override) bool { return o.Key.NeedsExtendedFormat() })
@@ -116,14 +116,14 @@ func (w *world) known(b []byte) bool {
 }
 
 // traffic returns the number of messages sent, and their bytes.
-func (w *world) traffic() (sent, size int) {
+func (w *cluster) traffic() (sent, size int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.sent, w.size
 }
 
 // meet connects all servers, or separates them.
-func (w *world) meet(see bool) {
+func (w *cluster) meet(see bool) {
 	w.mu.Lock()
 	w.cut = !see
 	w.mu.Unlock()
@@ -157,7 +157,7 @@ func (s *server) override(t *testing.T, name string, n int) {
 
 // agree waits until all servers have the same n overrides in force, and returns how long that
 // took.
-func (w *world) agree(n int, limit time.Duration) time.Duration {
+func (w *cluster) agree(n int, limit time.Duration) time.Duration {
 	w.t.Helper()
 	start := time.Now()
 	for {
@@ -178,7 +178,7 @@ func (w *world) agree(n int, limit time.Duration) time.Duration {
 }
 
 func TestOverrideReachesEveryServerAtOnce(t *testing.T) {
-	play(t, 3, func(w *world) {
+	withCluster(t, 3, func(w *cluster) {
 		w.meet(true)
 		time.Sleep(100 * time.Millisecond)
 		w.servers[1].override(t, "s", 1)
@@ -218,7 +218,7 @@ func (s *server) set(t *testing.T) {
 }
 
 func TestRoutesAndSettingsReachEveryServer(t *testing.T) {
-	play(t, 2, func(w *world) {
+	withCluster(t, 2, func(w *cluster) {
 		w.meet(true)
 		time.Sleep(100 * time.Millisecond)
 		w.servers[1].set(t)
@@ -229,7 +229,7 @@ func TestRoutesAndSettingsReachEveryServer(t *testing.T) {
 // Two operators who set one route at two servers at once are both told that it is set. The later one
 // is in force at both servers, and the audit of both says what became of the other.
 func TestLaterOfTwoRoutesIsInForceEverywhere(t *testing.T) {
-	play(t, 2, func(w *world) {
+	withCluster(t, 2, func(w *cluster) {
 		w.meet(true)
 		time.Sleep(time.Second)
 		for i, s := range w.servers {
@@ -263,7 +263,7 @@ func TestLaterOfTwoRoutesIsInForceEverywhere(t *testing.T) {
 // A server of an earlier version refuses a message in which one override is of a kind that it does
 // not know, with all others in it. It ignores kinds of messages that it does not know.
 func TestEarlierServersReceiveAllOverridesThatTheyKnow(t *testing.T) {
-	play(t, 2, func(w *world) {
+	withCluster(t, 2, func(w *cluster) {
 		w.earlier = w.servers[1].member.ID
 		w.meet(false)
 		w.servers[0].set(t)
@@ -283,7 +283,7 @@ func TestEarlierServersReceiveAllOverridesThatTheyKnow(t *testing.T) {
 }
 
 func TestPartitionedServersAgreeAfterReconnecting(t *testing.T) {
-	play(t, 2, func(w *world) {
+	withCluster(t, 2, func(w *cluster) {
 		w.meet(false)
 		a, b := w.servers[0], w.servers[1]
 		a.override(t, "both", 2)
@@ -307,7 +307,7 @@ func TestPartitionedServersAgreeAfterReconnecting(t *testing.T) {
 }
 
 func TestServerThatSeesTheOtherFirstWaitsForIt(t *testing.T) {
-	play(t, 2, func(w *world) {
+	withCluster(t, 2, func(w *cluster) {
 		a, b := w.servers[0], w.servers[1]
 		a.override(t, "a", 1)
 		members := []*fleet.Member{new(a.member), new(b.member)}
@@ -330,7 +330,7 @@ func TestServerThatSeesTheOtherFirstWaitsForIt(t *testing.T) {
 
 func TestNewServerLearnsAllOverridesThoughMessagesAreLost(t *testing.T) {
 	const many = 2000
-	play(t, 2, func(w *world) {
+	withCluster(t, 2, func(w *cluster) {
 		s := w.servers[0]
 		var list []override.Override
 		for i := range many {
@@ -362,7 +362,7 @@ func TestNewServerLearnsAllOverridesThoughMessagesAreLost(t *testing.T) {
 }
 
 func TestUnresponsiveServerDelaysNoOther(t *testing.T) {
-	play(t, 3, func(w *world) {
+	withCluster(t, 3, func(w *cluster) {
 		w.meet(true)
 		time.Sleep(100 * time.Millisecond)
 		w.mu.Lock()

@@ -14,7 +14,7 @@ const year = 365 * 24 * time.Hour
 func (s *server) now() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }
 
 // sameTime reports whether the clocks of all servers are that close to the clock of s.
-func (w *world) sameTime(s *server, within time.Duration) bool {
+func (w *cluster) sameTime(s *server, within time.Duration) bool {
 	return !slices.ContainsFunc(w.servers, func(other *server) bool { return other.now().Sub(s.now()).Abs() > within })
 }
 
@@ -30,7 +30,7 @@ func (s *server) drain(t *testing.T, host, reason string) {
 }
 
 // has fails the test unless all servers have these overrides in force: reasons by endpoint.
-func (w *world) has(when string, want map[string]string) {
+func (w *cluster) has(when string, want map[string]string) {
 	w.t.Helper()
 	for i, s := range w.servers {
 		got := make(map[string]string)
@@ -51,7 +51,7 @@ func TestWrongClockLosesNoOverride(t *testing.T) {
 	for _, servers := range []int{2, 3} {
 		for _, ahead := range []time.Duration{25 * time.Hour, 10 * year, -25 * time.Hour, -10 * year} {
 			t.Run(fmt.Sprint(servers, " servers, ", ahead), func(t *testing.T) {
-				play(t, servers, func(w *world) {
+				withCluster(t, servers, func(w *cluster) {
 					wrong, right := w.servers[0], w.servers[1]
 					w.meet(true)
 					right.drain(t, known, "before")

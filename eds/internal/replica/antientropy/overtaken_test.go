@@ -16,7 +16,7 @@ import (
 func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 	dbs := databases(t, 2)
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t}
+		w := &cluster{t: t}
 		for _, db := range dbs {
 			w.add(db).override(t, "web", 1)
 			time.Sleep(time.Second)
@@ -51,7 +51,7 @@ func TestOverrideOvertakenInTheSameMessageIsSent(t *testing.T) {
 // Of two servers that meet, one asks the other, by their ids.
 func TestOvertakenOverrideIsReportedWhicheverServerAsks(t *testing.T) {
 	for _, first := range []int{0, 1} {
-		play(t, 2, func(w *world) {
+		withCluster(t, 2, func(w *cluster) {
 			byID := slices.SortedFunc(slices.Values(w.servers), func(a, b *server) int { return fleet.CompareIDs(&a.member, &b.member) })
 			earlier, later := byID[first], byID[1-first]
 			earlier.override(t, "web", 1)

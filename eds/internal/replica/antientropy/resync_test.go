@@ -14,7 +14,7 @@ import (
 // A server that was paused has missed overrides, and the other one may be the one that compares.
 func TestServerThatComparesAgainIsBehindUntilItHasWhatItMissed(t *testing.T) {
 	for _, missed := range []int{0, 1} {
-		play(t, 2, func(w *world) {
+		withCluster(t, 2, func(w *cluster) {
 			w.meet(true)
 			w.agree(0, time.Second)
 			time.Sleep(3 * time.Second)
@@ -42,7 +42,7 @@ func TestServerThatComparesAgainIsBehindUntilItHasWhatItMissed(t *testing.T) {
 // A server that crashed is in the pool for some seconds while another process runs at its address.
 func TestServerDoesNotWaitForTheOneThatItReplaces(t *testing.T) {
 	for address, behind := range map[string]bool{"10.0.0.1:7946": false, "10.0.0.2:7946": true} {
-		play(t, 1, func(w *world) {
+		withCluster(t, 1, func(w *cluster) {
 			s := w.servers[0]
 			self, crashed := s.member, s.member
 			crashed.ID = uuid.New()
