@@ -15,8 +15,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// journal is the audit of a store, written to without storing overrides.
-type journal struct {
+// auditFixture is the audit of a store, written to without storing overrides.
+type auditFixture struct {
 	t     *testing.T
 	path  string
 	store *Store
@@ -25,14 +25,14 @@ type journal struct {
 	count int // entries ever written
 }
 
-func newJournal(t *testing.T) *journal {
-	j := &journal{t: t, path: filepath.Join(t.TempDir(), "db"), now: epoch}
+func newJournal(t *testing.T) *auditFixture {
+	j := &auditFixture{t: t, path: filepath.Join(t.TempDir(), "db"), now: epoch}
 	j.open()
 	t.Cleanup(func() { _ = j.db.Close() })
 	return j
 }
 
-func (j *journal) open() {
+func (j *auditFixture) open() {
 	j.t.Helper()
 	var err error
 	if j.db, err = bbolt.Open(j.path, 0o600, &bbolt.Options{NoSync: true}); err != nil {
@@ -45,7 +45,7 @@ func (j *journal) open() {
 
 // write adds n entries in one transaction. The reason of each is its number, followed by
 // padding.
-func (j *journal) write(n int, more string) {
+func (j *auditFixture) write(n int, more string) {
 	j.t.Helper()
 	var entries []AuditEntry
 	for range n {
@@ -60,7 +60,7 @@ func (j *journal) write(n int, more string) {
 }
 
 // again reopens the file, as a new process would.
-func (j *journal) again() {
+func (j *auditFixture) again() {
 	j.t.Helper()
 	_ = j.db.Close()
 	j.open()
@@ -68,7 +68,7 @@ func (j *journal) again() {
 
 // holds fails the test unless the audit has exactly the newest n entries and its counters
 // agree. others are bytes of entries that were deleted.
-func (j *journal) holds(n int, others int64) {
+func (j *auditFixture) holds(n int, others int64) {
 	j.t.Helper()
 	entries, err := j.store.Audit(time.Time{}, n+1, "")
 	if err != nil || len(entries) != n {

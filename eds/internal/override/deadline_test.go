@@ -65,7 +65,7 @@ func TestDurationEndsOnTimeWhateverTheWallClockDoes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMachine(tt.before)
-				s := running(t, m)
+				s := runningStore(t, m)
 				made := drainFor(t, s, time.Minute)
 				m.set(tt.after)
 				time.Sleep(59 * time.Second)
@@ -88,7 +88,7 @@ func TestDurationEndsOnTimeWhateverTheWallClockDoes(t *testing.T) {
 func TestMomentIsKeptByTheWallClockWithin30Seconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(0)
-		s := running(t, m)
+		s := runningStore(t, m)
 		drain(t, s, drained, 50*time.Minute)
 		time.Sleep(time.Second)
 		m.set(time.Hour)
@@ -110,7 +110,7 @@ func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				one, other := running(t, newMachine(tt.theirs)), running(t, newMachine(tt.ours))
+				one, other := runningStore(t, newMachine(tt.theirs)), runningStore(t, newMachine(tt.ours))
 				drainFor(t, one, time.Minute)
 				time.Sleep(tt.heardAfter)
 				if _, err := other.Merge(overTheWire(t, one)); err != nil {
@@ -129,7 +129,7 @@ func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
 						t.Error("it is still in force")
 					}
 				}
-				late := running(t, newMachine(-time.Hour))
+				late := runningStore(t, newMachine(-time.Hour))
 				if _, err := late.Merge(overTheWire(t, one)); err != nil {
 					t.Fatal(err)
 				}
@@ -144,14 +144,14 @@ func TestOtherServersMeasureADurationByTheirOwnClocks(t *testing.T) {
 // A server of an earlier version reads and writes only Until.
 func TestDurationIsReadableByOlderServersAndTheirEndsHere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := running(t, newMachine(0))
+		s := runningStore(t, newMachine(0))
 		made := drainFor(t, s, time.Minute)
 		sent := overTheWire(t, s)
 		if !sent[0].Until.Equal(made.Until) {
 			t.Errorf("an older server is told %s", sent[0].Until)
 		}
 		sent[0].For, sent[0].Remaining = 0, 0 // as it sends it on
-		other := running(t, newMachine(0))
+		other := runningStore(t, newMachine(0))
 		if _, err := other.Merge(sent); err != nil {
 			t.Fatal(err)
 		}
@@ -267,8 +267,8 @@ func storeAt(t *testing.T, m *machine) *Store {
 	return s
 }
 
-// running returns a store whose Run runs until the test ends.
-func running(t *testing.T, m *machine) *Store {
+// runningStore returns a store whose Run runs until the test ends.
+func runningStore(t *testing.T, m *machine) *Store {
 	t.Helper()
 	s := storeAt(t, m)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -30,11 +30,11 @@ var ErrUnchanged = errors.New("the override is unchanged")
 // includes it, which is 0 if nothing changed. An error from Change is returned unwrapped. ErrStale means that IfMatch
 // returned false.
 func (s *Store) Edit(e Edit) (Override, uint64, error) {
-	result, revision, err := s.EditAll([]Edit{e}, nil)
+	edited, revision, err := s.EditAll([]Edit{e}, nil)
 	if err != nil {
 		return Override{}, revision, err
 	}
-	return result[0], revision, nil
+	return edited[0], revision, nil
 }
 
 // EditAll applies all edits in one transaction, or none of them if one fails. Its results are like those of Edit, with
@@ -44,7 +44,7 @@ func (s *Store) Edit(e Edit) (Override, uint64, error) {
 // by Active. An error from check aborts the edits and is returned unwrapped. check may be called from another
 // goroutine, and blocks other writers.
 func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Override, uint64, error) {
-	result, changed := make([]Override, len(edits)), false
+	edited, changed := make([]Override, len(edits)), false
 	revision, err := s.write(func(b *batch) error {
 		return b.atomically(func() error {
 			for i, e := range edits {
@@ -52,7 +52,7 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 				if err != nil && !errors.Is(err, ErrUnchanged) {
 					return err
 				}
-				result[i], changed = o, changed || err == nil
+				edited[i], changed = o, changed || err == nil
 			}
 			if check == nil {
 				return nil
@@ -63,7 +63,7 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 	if err == nil && !changed {
 		revision = 0
 	}
-	return result, revision, err
+	return edited, revision, err
 }
 
 // edit applies one Edit. It returns ErrUnchanged if there is nothing to do.

@@ -34,8 +34,8 @@ func TestEditsAreMadeTogetherOrNotAtAll(t *testing.T) {
 			t.Errorf("after %s revision %d is in force: %+v", name, at, now)
 		}
 	}
-	if want := "created 10.0.0.1:80"; story(t, s) != want {
-		t.Errorf("the audit says\n%s", story(t, s))
+	if want := "created 10.0.0.1:80"; auditSummary(t, s) != want {
+		t.Errorf("the audit says\n%s", auditSummary(t, s))
 	}
 }
 
@@ -50,14 +50,14 @@ func TestRefusedCheckLeavesEverythingAsItWas(t *testing.T) {
 			}
 		}
 	}
-	told, digest := story(t, s), s.Digest()
+	told, digest := auditSummary(t, s), s.Digest()
 	refused := errors.New("refused")
 	edits := []Edit{edit(endpointKey(2), Override{Revoked: true}), edit(endpointKey(9), Override{State: Drain})}
 	if _, _, err := s.EditAll(edits, func([]Override) error { return refused }); err != refused {
 		t.Errorf("the error is %v", err)
 	}
-	if s.Digest() != digest || story(t, s) != told {
-		t.Errorf("the audit says\n%s\nwant\n%s", story(t, s), told)
+	if s.Digest() != digest || auditSummary(t, s) != told {
+		t.Errorf("the audit says\n%s\nwant\n%s", auditSummary(t, s), told)
 	}
 }
 

@@ -34,8 +34,8 @@ func drain(t *testing.T, s *Store, k Key, last time.Duration) Override {
 	return o
 }
 
-// story returns the audit, oldest first.
-func story(t *testing.T, s *Store) string {
+// auditSummary returns the audit, oldest first.
+func auditSummary(t *testing.T, s *Store) string {
 	t.Helper()
 	entries, err := s.Audit(time.Time{}, 1000, "")
 	if err != nil {
@@ -73,8 +73,8 @@ func TestEditSeesWhatWasAndFillsInTheRest(t *testing.T) {
 	if _, _, err := s.Edit(Edit{Key: drained, Change: func(Override, bool) (Override, error) { return Override{}, mine }}); !errors.Is(err, mine) {
 		t.Errorf("the error of a change comes back as %v", err)
 	}
-	if want := "created 10.0.0.1:80\nchanged 10.0.0.1:80 after 00000000"; story(t, s) != want {
-		t.Errorf("the audit says\n%s", story(t, s))
+	if want := "created 10.0.0.1:80\nchanged 10.0.0.1:80 after 00000000"; auditSummary(t, s) != want {
+		t.Errorf("the audit says\n%s", auditSummary(t, s))
 	}
 }
 
@@ -138,8 +138,8 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		want := "created 10.0.0.1:80\ncreated 10.0.0.2:80\nexpired 10.0.0.2:80 after 00000001\nexpired 10.0.0.1:80 after 00000000"
-		if in() != 0 || story(t, s) != want || s.ServiceETag("s") != "" {
-			t.Errorf("%d in force, the audit says\n%s", in(), story(t, s))
+		if in() != 0 || auditSummary(t, s) != want || s.ServiceETag("s") != "" {
+			t.Errorf("%d in force, the audit says\n%s", in(), auditSummary(t, s))
 		}
 
 		drain(t, again, drained, time.Minute)
@@ -150,8 +150,8 @@ func TestOverrideEndsOnTimeOnceAndAfterARestart(t *testing.T) {
 			if err := again.Expire(); err != nil {
 				t.Fatal(err)
 			}
-			if list, _ := again.Active(); len(list) > 0 || story(t, again) != "created 10.0.0.1:80\nexpired 10.0.0.1:80 after 00000000" {
-				t.Errorf("after a restart %+v are in force, the audit says\n%s", list, story(t, again))
+			if list, _ := again.Active(); len(list) > 0 || auditSummary(t, again) != "created 10.0.0.1:80\nexpired 10.0.0.1:80 after 00000000" {
+				t.Errorf("after a restart %+v are in force, the audit says\n%s", list, auditSummary(t, again))
 			}
 			_ = db.Close()
 		}
@@ -182,7 +182,7 @@ func TestOverrideOfAnotherServerHoldsEvenIfTheDiskFails(t *testing.T) {
 
 func TestOverrideEndsOnTimeEvenIfTheDiskFails(t *testing.T) {
 	s, db := open(t, filepath.Join(t.TempDir(), "db"))
-	clock := &fake{epoch}
+	clock := &fakeClock{epoch}
 	s.now = clock.now
 	drain(t, s, drained, time.Minute)
 	_ = db.Close()
@@ -205,8 +205,8 @@ func TestOvertakenOverrideIsInTheAuditOnce(t *testing.T) {
 			t.Fatalf("news %+v, %v", news, err)
 		}
 	}
-	if want := "created 10.0.0.1:80\novertaken 10.0.0.1:80 after " + won.Stamp.String()[13:21]; story(t, s) != want {
-		t.Errorf("the audit says\n%s", story(t, s))
+	if want := "created 10.0.0.1:80\novertaken 10.0.0.1:80 after " + won.Stamp.String()[13:21]; auditSummary(t, s) != want {
+		t.Errorf("the audit says\n%s", auditSummary(t, s))
 	}
 	if news, err := other.Merge([]Override{won}); err != nil || len(news) != 1 {
 		t.Fatalf("news %+v, %v", news, err)
@@ -214,13 +214,13 @@ func TestOvertakenOverrideIsInTheAuditOnce(t *testing.T) {
 	if _, err := other.Merge([]Override{lost}); err != nil {
 		t.Fatal(err)
 	}
-	if want := "created 10.0.0.1:80\nchanged 10.0.0.1:80 after " + lost.Stamp.String()[13:21]; story(t, other) != want {
-		t.Errorf("what it knew already is in its audit:\n%s", story(t, other))
+	if want := "created 10.0.0.1:80\nchanged 10.0.0.1:80 after " + lost.Stamp.String()[13:21]; auditSummary(t, other) != want {
+		t.Errorf("what it knew already is in its audit:\n%s", auditSummary(t, other))
 	}
 }
 
 func TestOneBadClockDoesNotSpoilTheOthers(t *testing.T) {
-	clock, fast := &fake{epoch}, &fake{epoch.Add(replica.MaxAhead + time.Second)}
+	clock, fast := &fakeClock{epoch}, &fakeClock{epoch.Add(replica.MaxAhead + time.Second)}
 	s, other := newStore(t), newStore(t)
 	s.now, other.now = clock.now, fast.now
 	bad := drain(t, other, drained, 0)
@@ -244,7 +244,7 @@ func TestOneBadClockDoesNotSpoilTheOthers(t *testing.T) {
 
 func TestOverridesAreBoundedWhereverTheyComeFrom(t *testing.T) {
 	const most = 1000
-	s, _ := few(t, most)
+	s, _ := smallStore(t, most)
 	many := func(host int, revoked bool, n int) []Override {
 		var list []Override
 		for i := range n {
@@ -261,8 +261,8 @@ func TestOverridesAreBoundedWhereverTheyComeFrom(t *testing.T) {
 	if _, _, err := s.Edit(full); !errors.Is(err, ErrFull) {
 		t.Errorf("one too many: %v", err)
 	}
-	if _, err := s.Merge(many(2, true, 2*most)); err != nil || len(held(s)) > 2*most {
-		t.Errorf("%d are kept, %v", len(held(s)), err)
+	if _, err := s.Merge(many(2, true, 2*most)); err != nil || len(recordsByKey(s)) > 2*most {
+		t.Errorf("%d are kept, %v", len(recordsByKey(s)), err)
 	}
 	full.Key.Endpoint = "10.1.0.0:80"
 	if _, _, err := s.Edit(full); err != nil {
@@ -271,7 +271,7 @@ func TestOverridesAreBoundedWhereverTheyComeFrom(t *testing.T) {
 }
 
 func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
-	clock := &fake{epoch}
+	clock := &fakeClock{epoch}
 	s := newStore(t)
 	s.now = clock.now
 	process := Key{Service: "s", Endpoint: uuid.NewString()}
@@ -289,7 +289,7 @@ func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
 		if _, err := s.Merge(old); err != nil {
 			t.Fatal(err)
 		}
-		if n := len(held(s)); n != tt.kept {
+		if n := len(recordsByKey(s)); n != tt.kept {
 			t.Errorf("after %s %d are kept, want %d", tt.after, n, tt.kept)
 		}
 	}
@@ -299,7 +299,7 @@ func TestOldTombstonesAreForgottenAndNotAcceptedAgain(t *testing.T) {
 }
 
 func TestAuditIsReadInPagesAndKeptForNinetyDays(t *testing.T) {
-	clock := &fake{epoch}
+	clock := &fakeClock{epoch}
 	path := filepath.Join(t.TempDir(), "db")
 	s, db := open(t, path)
 	s.now = clock.now

@@ -13,8 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// few returns a store with room for n overrides in force and n ended ones.
-func few(t *testing.T, most int) (*Store, *bbolt.DB) {
+// smallStore returns a store with room for n overrides in force and n ended ones.
+func smallStore(t *testing.T, most int) (*Store, *bbolt.DB) {
 	t.Helper()
 	db := databasetest.New(t)
 	s, err := NewStore(db, Options{MaxActive: most})
@@ -36,7 +36,7 @@ func pin(t *testing.T, s *Store, k Key) Override {
 }
 
 func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
-	s, db := few(t, 20)
+	s, db := smallStore(t, 20)
 	for i := range 100 {
 		pin(t, s, pinned(i))
 		if _, _, err := s.Revoke(pinned(i), "ann", "", nil); err != nil {
@@ -46,10 +46,10 @@ func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
 	for i := range 20 {
 		pin(t, s, Key{Service: fmt.Sprint("new", i)})
 	}
-	if n := len(held(s)); n > 40 {
+	if n := len(recordsByKey(s)); n > 40 {
 		t.Errorf("%d are kept", n)
 	}
-	_, kept := held(s)[pinned(99)]
+	_, kept := recordsByKey(s)[pinned(99)]
 	if evicted := s.evicted; !kept || evicted.IsZero() {
 		t.Errorf("the newest is kept %v, evicted is %v", kept, evicted)
 	}
@@ -61,8 +61,8 @@ func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
 
 // A server was offline while an override was revoked and dropped.
 func TestForgottenOverridesDoNotReturn(t *testing.T) {
-	s, _ := few(t, 5)
-	away, _ := few(t, 5)
+	s, _ := smallStore(t, 5)
+	away, _ := smallStore(t, 5)
 	old := pin(t, away, pinned(0))
 	if _, err := s.Merge([]Override{old}); err != nil {
 		t.Fatal(err)
@@ -105,8 +105,8 @@ func TestServersThatHoldTheSameForgetTheSame(t *testing.T) {
 	}
 	var want replica.Digest
 	for round := range 10 {
-		s, _ := few(t, 10)
-		clock := &fake{epoch}
+		s, _ := smallStore(t, 10)
+		clock := &fakeClock{epoch}
 		s.now = clock.now
 		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for part := range slices.Chunk(all, 1+rand.IntN(20)) {

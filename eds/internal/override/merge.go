@@ -91,7 +91,7 @@ func joinLimited(errs []error) error {
 }
 
 // Version implements antientropy.Record.
-func (o Override) Version() (id string, result replica.Stamp) { return o.ID, o.Stamp }
+func (o Override) Version() (id string, stamp replica.Stamp) { return o.ID, o.Stamp }
 
 // Length implements antientropy.Record.
 func (o Override) Length() int {

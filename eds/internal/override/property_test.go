@@ -20,10 +20,10 @@ import (
 
 var epoch = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
-// fake is a clock that a test sets.
-type fake struct{ at time.Time }
+// fakeClock is a clock that a test sets.
+type fakeClock struct{ at time.Time }
 
-func (f *fake) now() time.Time { return f.at }
+func (f *fakeClock) now() time.Time { return f.at }
 
 // files are databases that are reused, since creating one takes a sync.
 type files []*bbolt.DB
@@ -42,7 +42,7 @@ func newFiles(t *testing.T, n int) files {
 }
 
 // store returns a new store of server n.
-func (f files) store(t *rapid.T, n byte, clock *fake) *Store {
+func (f files) store(t *rapid.T, n byte, clock *fakeClock) *Store {
 	err := f[n].Update(func(tx *bbolt.Tx) error {
 		for _, name := range [][]byte{bucket, metaBucket, auditBucket, stampsBucket} {
 			if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, berrors.ErrBucketNotFound) {
@@ -61,8 +61,8 @@ func (f files) store(t *rapid.T, n byte, clock *fake) *Store {
 	return s
 }
 
-// held returns everything that s has, by key.
-func held(s *Store) map[Key]Override {
+// recordsByKey returns everything that s has, by key.
+func recordsByKey(s *Store) map[Key]Override {
 	all := make(map[Key]Override)
 	for _, o := range s.Records(func(byte) bool { return true }) {
 		all[o.Key] = o
@@ -109,7 +109,7 @@ func byStamp(list []Override) []Override {
 func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
 	dbs := newFiles(t, 2)
 	rapid.Check(t, func(rt *rapid.T) {
-		clock := &fake{epoch.Add(time.Duration(rapid.IntRange(0, 4).Draw(rt, "seconds")) * time.Second)}
+		clock := &fakeClock{epoch.Add(time.Duration(rapid.IntRange(0, 4).Draw(rt, "seconds")) * time.Second)}
 		all := byStamp(rapid.SliceOfN(rapid.Custom(drawOverride), 1, 8).Draw(rt, "overrides"))
 		want := make(map[Key]Override)
 		for _, o := range all {
@@ -128,7 +128,7 @@ func TestReplicasAgreeInAnyOrderOfMessages(t *testing.T) {
 				}
 				rest = rest[n:]
 			}
-			got := held(s)
+			got := recordsByKey(s)
 			for k, o := range want {
 				o.ID = k.ID()
 				if !reflect.DeepEqual(got[k], o) {
@@ -174,7 +174,7 @@ func checkSums(t *rapid.T, s *Store, now time.Time) {
 func TestServersThatShareOverridesConverge(t *testing.T) {
 	dbs := newFiles(t, 3)
 	rapid.Check(t, func(rt *rapid.T) {
-		clock := &fake{epoch}
+		clock := &fakeClock{epoch}
 		var stores []*Store
 		for n := range byte(3) {
 			stores = append(stores, dbs.store(rt, n, clock))
@@ -188,7 +188,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 				s, k := pick(), rapid.SampledFrom(someKeys).Draw(rt, "key")
 				before := s.clock.Last
 				o, _, err := s.Edit(Edit{Key: k, Change: func(was Override, exists bool) (Override, error) {
-					if known := held(s)[k]; exists != (!known.Stamp.IsZero() && known.IsActive(clock.at)) {
+					if known := recordsByKey(s)[k]; exists != (!known.Stamp.IsZero() && known.IsActive(clock.at)) {
 						rt.Fatalf("%+v is there: %t", known, exists)
 					}
 					was.Mode, was.State, was.Since = Pin, "", time.Time{}
@@ -206,7 +206,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 			},
 			"revoke": func(rt *rapid.T) {
 				s, k := pick(), rapid.SampledFrom(someKeys).Draw(rt, "key")
-				known := held(s)[k]
+				known := recordsByKey(s)[k]
 				there := !known.Stamp.IsZero() && known.IsActive(clock.at)
 				if _, _, err := s.Revoke(k, "", "", nil); (err == nil) != there {
 					rt.Fatalf("revoked %+v: %v", known, err)
@@ -214,7 +214,7 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 			},
 			"tell": func(rt *rapid.T) {
 				from, to := pick(), pick()
-				if _, err := to.Merge(slices.Collect(maps.Values(held(from)))); err != nil {
+				if _, err := to.Merge(slices.Collect(maps.Values(recordsByKey(from)))); err != nil {
 					rt.Fatal(err)
 				}
 			},
@@ -230,15 +230,15 @@ func TestServersThatShareOverridesConverge(t *testing.T) {
 		for range 2 {
 			for _, from := range stores {
 				for _, to := range stores {
-					if _, err := to.Merge(slices.Collect(maps.Values(held(from)))); err != nil {
+					if _, err := to.Merge(slices.Collect(maps.Values(recordsByKey(from)))); err != nil {
 						rt.Fatal(err)
 					}
 				}
 			}
 		}
 		for _, s := range stores[1:] {
-			if !reflect.DeepEqual(held(s), held(stores[0])) || s.Digest() != stores[0].Digest() {
-				rt.Fatalf("one holds %+v\nthe other %+v", held(s), held(stores[0]))
+			if !reflect.DeepEqual(recordsByKey(s), recordsByKey(stores[0])) || s.Digest() != stores[0].Digest() {
+				rt.Fatalf("one holds %+v\nthe other %+v", recordsByKey(s), recordsByKey(stores[0]))
 			}
 		}
 	})

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 )
 
-// climbing is a ramp of 5 % for a minute, 25 % for a minute, and then all.
-func climbing() Override {
+// rampOverride is a ramp of 5 % for a minute, 25 % for a minute, and then all.
+func rampOverride() Override {
 	return Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: &split.Split{
 		Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}},
 		Ramp: &split.Ramp{Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}},
@@ -48,7 +48,7 @@ func rampOf(t *testing.T, s *Store) Ramp {
 }
 
 func TestARampHasNoEnd(t *testing.T) {
-	o := climbing()
+	o := rampOverride()
 	o.Since, o.Until = epoch, epoch.Add(time.Hour)
 	if err := o.Check(); err == nil || err.Error() != "a ramp has no end: leave out expires_in and until" {
 		t.Error(err)
@@ -58,7 +58,7 @@ func TestARampHasNoEnd(t *testing.T) {
 func TestAServerThatReceivesARampBeginsWhereItIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
-		set(t, a, climbing())
+		set(t, a, rampOverride())
 		time.Sleep(90 * time.Second)
 		exchange(t, a, b)
 		r := rampOf(t, b)
@@ -75,7 +75,7 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		s, db := open(t, path)
-		set(t, s, climbing())
+		set(t, s, rampOverride())
 		_, before := s.Active()
 		if err := s.SavePosition(rampOf(t, s), split.Position{Step: 1}); err != nil {
 			t.Fatal(err)
@@ -107,7 +107,7 @@ func TestAStepAndARollbackOutliveARestart(t *testing.T) {
 func TestAllServersFollowAnotherCourseAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
-		set(t, a, climbing())
+		set(t, a, rampOverride())
 		exchange(t, a, b)
 		late := rampOf(t, a)
 		for _, tt := range []struct {
@@ -135,7 +135,7 @@ func TestAllServersFollowAnotherCourseAtOnce(t *testing.T) {
 func TestARollbackComesBeforeALaterPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := newStore(t), newStore(t)
-		set(t, a, climbing())
+		set(t, a, rampOverride())
 		exchange(t, a, b)
 		if err := a.ControlRamp(rampOf(t, a), true, split.Course{}, "ann", ""); err != nil {
 			t.Fatal(err)
@@ -150,7 +150,7 @@ func TestARollbackComesBeforeALaterPause(t *testing.T) {
 				t.Errorf("%+v", r)
 			}
 		}
-		set(t, b, climbing()) // another ramp is not concerned
+		set(t, b, rampOverride()) // another ramp is not concerned
 		exchange(t, a, b)
 		if r := rampOf(t, a); r.Rollback != nil || r.CourseChange != nil || r.Position.Step != 0 {
 			t.Errorf("the next ramp begins with %+v", r)

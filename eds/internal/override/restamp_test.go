@@ -33,7 +33,7 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 				time.Sleep(time.Second)
 				m.set(ahead)
 				drainFor(t, s, time.Hour)
-				set(t, s, climbing())
+				set(t, s, rampOverride())
 				if err := s.ControlRamp(rampOf(t, s), false, split.Course{Paused: true}, "ann", ""); err != nil {
 					t.Fatal(err)
 				}
@@ -75,7 +75,7 @@ func TestStoredStampsComeBackOnceTheClocksAgree(t *testing.T) {
 func TestOverridesThatEndedByAWrongClockAreInForceAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(0)
-		s := running(t, m)
+		s := runningStore(t, m)
 		drain(t, s, drained, 50*time.Minute)
 		inForce := func(when string, want int) {
 			t.Helper()

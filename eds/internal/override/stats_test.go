@@ -7,7 +7,7 @@ import (
 
 func TestOverridesWithoutEffectAreCounted(t *testing.T) {
 	s, other := newStore(t), newStore(t)
-	clock := &fake{epoch}
+	clock := &fakeClock{epoch}
 	s.now, other.now = clock.now, clock.now
 	lost := drain(t, other, drained, 0)
 	clock.at = clock.at.Add(time.Second)
@@ -29,7 +29,7 @@ func TestOverridesWithoutEffectAreCounted(t *testing.T) {
 
 func TestAgeOfOverridesThatNeedAnEnd(t *testing.T) {
 	s := newStore(t)
-	clock := &fake{epoch}
+	clock := &fakeClock{epoch}
 	s.now = clock.now
 	set := func(k Key, o Override) {
 		t.Helper()

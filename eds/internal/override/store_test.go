@@ -37,8 +37,8 @@ func newStore(t *testing.T) *Store {
 	return s
 }
 
-// plain returns what is in force without the fields that the store sets.
-func plain(s *Store) ([]Override, uint64) {
+// activeWithoutStamps returns what is in force without the fields that the store sets.
+func activeWithoutStamps(s *Store) ([]Override, uint64) {
 	list, revision := s.Active()
 	list = slices.Clone(list)
 	for i := range list {
@@ -49,7 +49,7 @@ func plain(s *Store) ([]Override, uint64) {
 
 func wantList(t *testing.T, s *Store, revision uint64, want ...Override) {
 	t.Helper()
-	got, rev := plain(s)
+	got, rev := activeWithoutStamps(s)
 	if rev != revision || len(got) != len(want) || len(want) > 0 && !reflect.DeepEqual(got, want) {
 		t.Fatalf("revision %d has %+v\nwant %d with %+v", rev, got, revision, want)
 	}
@@ -136,12 +136,12 @@ func TestOverridesSurviveReopening(t *testing.T) {
 	if _, err := s.Delete("c"); err != nil {
 		t.Fatal(err)
 	}
-	before, _ := plain(s)
+	before, _ := activeWithoutStamps(s)
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
 	s, _ = open(t, path)
-	after, revision := plain(s)
+	after, revision := activeWithoutStamps(s)
 	if revision != 0 || len(after) != 2 || !reflect.DeepEqual(after[0], full) || after[1].Mode != Pin || len(after[1].Endpoints) != 0 {
 		t.Errorf("reopened: revision %d with %+v\nbefore: %+v", revision, after, before)
 	}
