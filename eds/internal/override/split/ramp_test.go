@@ -7,15 +7,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-// climb is a ramp of 5 %, 25 %, 50 % and 100 %, a minute each.
-func climb() *Split {
+// rampSplit is a ramp of 5 %, 25 %, 50 % and 100 %, a minute each.
+func rampSplit() *Split {
 	return &Split{Tag: "version", Groups: []Group{{Value: "2", Share: Whole}, {Rest: true}}, Ramp: &Ramp{
 		Steps: []Step{{5_000, time.Minute}, {25_000, time.Minute}, {50_000, time.Minute}, {Share: Whole}}, AbortOn: []string{AbortEndpoint},
 	}}
 }
 
 func TestStepsAreDueAtTheirTime(t *testing.T) {
-	r := climb().Ramp
+	r := rampSplit().Ramp
 	for _, tt := range []struct {
 		course  Course
 		elapsed time.Duration
@@ -62,7 +62,7 @@ func TestAGroupFailsOnlyWhereTheOthersDoNot(t *testing.T) {
 }
 
 func TestSharesFollowTheStep(t *testing.T) {
-	s := climb()
+	s := rampSplit()
 	if err := s.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestSharesFollowTheStep(t *testing.T) {
 		"each step of a ramp except the last needs a duration, such as 5%/10m": func(s *Split) { s.Ramp.Steps[1].For = 0 },
 		`abort_on has "x": want guard, endpoint, nack, errors`:                 func(s *Split) { s.Ramp.AbortOn = []string{"x"} },
 	} {
-		s := climb()
+		s := rampSplit()
 		if change(s); s.Check() == nil || s.Check().Error() != want {
 			t.Errorf("%v, want %s", s.Check(), want)
 		}
@@ -98,7 +98,7 @@ type server struct {
 // and none goes back without a pause, an operator or a rollback.
 func TestNoServerIsAheadOfTimeOrGoesBackWithoutACause(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		r, stamp := climb().Ramp, 0
+		r, stamp := rampSplit().Ramp, 0
 		servers := make([]server, 3)
 		order := func(s *server, c Course) { // reaches the others later, if at all
 			stamp++
@@ -160,7 +160,7 @@ func TestNoServerIsAheadOfTimeOrGoesBackWithoutACause(t *testing.T) {
 }
 
 func TestARampWaitsForItsClientsAndThenPauses(t *testing.T) {
-	r, behind := climb().Ramp, true
+	r, behind := rampSplit().Ramp, true
 	at := func(p Position, elapsed time.Duration) (Position, Command) {
 		next, order, _ := p.Next(r, Observation{Elapsed: elapsed, Acked: func() bool { return !behind }, PeersReachable: func() bool { return true }})
 		return next, order
@@ -182,7 +182,7 @@ func TestARampWaitsForItsClientsAndThenPauses(t *testing.T) {
 }
 
 func TestTroubleTakesARampBackForGood(t *testing.T) {
-	r := climb().Ramp
+	r := rampSplit().Ramp
 	p, order, why := Position{Step: 2}.Next(r, Observation{Elapsed: 2 * time.Minute, AbortReason: "an endpoint is dead"})
 	if p.Step != RolledBack || order != RollBack || why != "an endpoint is dead" {
 		t.Fatalf("%+v, %d, %s", p, order, why)

@@ -188,7 +188,7 @@ func TestTheShareOfAnEmptyGroupIsDroppedUnlessItOverflows(t *testing.T) {
 }
 
 func TestTheRestTakesTheRequestsOfARampWithoutEndpoints(t *testing.T) {
-	s := climb().AtStep(1)
+	s := rampSplit().AtStep(1)
 	if r := s.Weigh([]Endpoint{{Group: 1, Weight: 1}}); r.Dropped != 0 || r.Shares[1] != Whole {
 		t.Errorf("%+v", r)
 	}
