@@ -31,7 +31,7 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"apply": func(t *rapid.T) {
-				owner, wanted := actors.Draw(t, "owner"), file(t)
+				owner, wanted := actors.Draw(t, "owner"), drawFile(t)
 				mode := rapid.SampledFrom([]Mode{Apply, Force, Import}).Draw(t, "mode")
 				before, _ := store.Active()
 				p := apply(owner, mode, wanted)
@@ -61,7 +61,7 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 				}
 			},
 			"change by hand": func(t *rapid.T) {
-				o := one(t)
+				o := drawOverride(t)
 				o.Revoked = rapid.Bool().Draw(t, "revoked")
 				if _, _, err := store.Edit(override.Edit{Key: o.Key, Actor: actors.Draw(t, "actor"), Change: func(override.Override, bool) (override.Override, error) { return o, nil }}); err != nil {
 					t.Fatal(err)
@@ -73,15 +73,15 @@ func TestApplyingTwiceIsApplyingOnceAndOthersKeepWhatTheyHave(t *testing.T) {
 
 var actors = rapid.SampledFrom([]string{"ci", "ops", "ann"})
 
-func one(t *rapid.T) override.Override {
+func drawOverride(t *rapid.T) override.Override {
 	return override.Override{
 		Key:   override.Key{Service: "web", Endpoint: rapid.SampledFrom([]string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"}).Draw(t, "endpoint")},
 		State: rapid.SampledFrom([]override.State{override.Drain, override.Force}).Draw(t, "state"),
 	}
 }
 
-func file(t *rapid.T) []override.Override {
-	list := rapid.SliceOfNDistinct(rapid.Custom(one), 0, 3, func(o override.Override) override.Key { return o.Key }).Draw(t, "file")
+func drawFile(t *rapid.T) []override.Override {
+	list := rapid.SliceOfNDistinct(rapid.Custom(drawOverride), 0, 3, func(o override.Override) override.Key { return o.Key }).Draw(t, "file")
 	slices.SortFunc(list, func(a, b override.Override) int { return a.Compare(b.Key) })
 	return list
 }
