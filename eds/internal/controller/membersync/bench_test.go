@@ -14,8 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// crowd is a settled fleet with n endpoints in service.
-func crowd(n int) *registry.Snapshot {
+// largeSnapshot is a settled fleet with n endpoints in service.
+func largeSnapshot(n int) *registry.Snapshot {
 	snap, web := &registry.Snapshot{Settled: true}, registry.Service{Name: "web"}
 	for i := range n {
 		m := &fleet.Member{ID: uuid.New(), Role: fleet.RoleUpstream, Service: web.Name, Revision: 1, Liveness: fleet.Alive}
@@ -31,7 +31,7 @@ func crowd(n int) *registry.Snapshot {
 // BenchmarkAcknowledgement is what follows an acknowledgement when all 10,000 members have their
 // receipts.
 func BenchmarkAcknowledgement(b *testing.B) {
-	l, snap := ledger.New(10, 10), crowd(10_000)
+	l, snap := ledger.New(10, 10), largeSnapshot(10_000)
 	r := NewReceipts(l.ServiceAcks, nil, func(*fleet.Member, fleet.Receipt) error { return nil }, nothingInFlight, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
 	r.processAll(context.Background(), snap, time.Now())
 	for _, c := range r.states {

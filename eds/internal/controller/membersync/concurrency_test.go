@@ -16,7 +16,7 @@ import (
 func TestManyThatLeaveAtOnceDoNotWaitForTheirReceipts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const members = 30 * maxConcurrentSends
-		snap := crowd(members)
+		snap := largeSnapshot(members)
 		for _, m := range snap.Members {
 			m.Endpoint.Health = fleet.Draining
 		}

@@ -18,27 +18,27 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// desk is receipts in virtual time, without Envoys.
-type desk struct {
+// denialFixture is receipts in virtual time, without Envoys.
+type denialFixture struct {
 	*Receipts
 	acks chan struct{}
 }
 
-func newDesk(t *testing.T, send func(*fleet.Member, fleet.Receipt) error) desk {
-	return newDeskWith(t, send, nothingInFlight)
+func newDenialFixture(t *testing.T, send func(*fleet.Member, fleet.Receipt) error) denialFixture {
+	return newDenialFixtureWith(t, send, nothingInFlight)
 }
 
-func newDeskWith(t *testing.T, send func(*fleet.Member, fleet.Receipt) error, requests Requests) desk {
+func newDenialFixtureWith(t *testing.T, send func(*fleet.Member, fleet.Receipt) error, requests Requests) denialFixture {
 	acks := make(chan struct{}, 1)
 	r := NewReceipts(ledger.New(1, 1).ServiceAcks, acks, send, requests, func(string, time.Duration) {}, slog.New(slog.DiscardHandler))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { r.Run(ctx); close(done) }()
 	t.Cleanup(func() { cancel(); <-done })
-	return desk{r, acks}
+	return denialFixture{r, acks}
 }
 
-func (d desk) members(ms ...*fleet.Member) {
+func (d denialFixture) members(ms ...*fleet.Member) {
 	fleet.SortMembers(ms)
 	d.Update(&registry.Snapshot{Settled: true, Members: ms})
 }
@@ -55,7 +55,7 @@ func TestUnreachableRefusedMembersDelayNoOther(t *testing.T) {
 		leaving := drained(backend(9000))
 		leaving.ID = uuid.Max // its turn is last
 		told := make(chan fleet.Receipt, 10)
-		d := newDesk(t, func(m *fleet.Member, r fleet.Receipt) error {
+		d := newDenialFixture(t, func(m *fleet.Member, r fleet.Receipt) error {
 			if m.ID == leaving.ID {
 				told <- r
 				return nil
@@ -89,7 +89,7 @@ func TestUnreachableRefusedMembersDelayNoOther(t *testing.T) {
 func TestRefusedMemberThatRejectsMessagesIsRetriedSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sends atomic.Int64
-		d := newDesk(t, func(*fleet.Member, fleet.Receipt) error { sends.Add(1); return errors.New("refused") })
+		d := newDenialFixture(t, func(*fleet.Member, fleet.Receipt) error { sends.Add(1); return errors.New("refused") })
 		d.members(new(refused(1000)))
 		for range 10_000 { // Envoys that acknowledge something
 			select {
@@ -111,7 +111,7 @@ func TestRefusedMemberThatRejectsMessagesIsRetriedSeldom(t *testing.T) {
 func TestRefusalIsSentOnceTheMemberIsReachableAndAgainAfterItWasLifted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		told := make(chan string, 10)
-		d := newDesk(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r.Behind; return nil })
+		d := newDenialFixture(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r.Behind; return nil })
 		m := refused(1000)
 		is := func(liveness fleet.Liveness, quarantine string, health fleet.Health, want int) {
 			t.Helper()
@@ -153,7 +153,7 @@ func TestDrainOfAnotherProgramEndsOnceNoRequestIsInFlight(t *testing.T) {
 		var requests inFlight
 		requests.reported.Store(true)
 		told := make(chan fleet.Receipt, 10)
-		d := newDeskWith(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r; return nil }, &requests)
+		d := newDenialFixtureWith(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r; return nil }, &requests)
 		m := drained(backend(9000))
 		m.Probe.OnBehalf = true
 		d.members(&m)
@@ -175,7 +175,7 @@ func TestDrainOfAnotherProgramNamesMachinesWithRequestsThatNoReportHas(t *testin
 		let := false
 		requests := inFlight{unsure: []netip.Addr{netip.MustParseAddr("10.0.0.7"), netip.MustParseAddr("fd00::")}, letGo: func() { let = true }}
 		told := make(chan fleet.Receipt, 10)
-		d := newDeskWith(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r; return nil }, &requests)
+		d := newDenialFixtureWith(t, func(_ *fleet.Member, r fleet.Receipt) error { told <- r; return nil }, &requests)
 		m := drained(backend(9000))
 		m.Probe.OnBehalf = true
 		d.members(&m)

@@ -20,8 +20,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
-// linkStage counts the links that are open to each member.
-type linkStage struct {
+// linkFixture counts the links that are open to each member.
+type linkFixture struct {
 	mu    sync.Mutex
 	open  map[uuid.UUID][]*fakeStream
 	tries map[uuid.UUID]int
@@ -44,7 +44,7 @@ func (s *fakeStream) Close() error {
 	return nil
 }
 
-func (s *linkStage) link(_ context.Context, m *fleet.Member) (Stream, error) {
+func (s *linkFixture) link(_ context.Context, m *fleet.Member) (Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.tries[m.ID]++
@@ -56,7 +56,7 @@ func (s *linkStage) link(_ context.Context, m *fleet.Member) (Stream, error) {
 	return f, nil
 }
 
-func (s *linkStage) standing(id uuid.UUID) (n int) {
+func (s *linkFixture) standing(id uuid.UUID) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range s.open[id] {
@@ -71,7 +71,7 @@ func (s *linkStage) standing(id uuid.UUID) (n int) {
 
 func TestLinksAreHeldToLiveUpstreamsThatAreProbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		stage := &linkStage{open: make(map[uuid.UUID][]*fakeStream), tries: make(map[uuid.UUID]int), deny: make(map[uuid.UUID]bool)}
+		stage := &linkFixture{open: make(map[uuid.UUID][]*fakeStream), tries: make(map[uuid.UUID]int), deny: make(map[uuid.UUID]bool)}
 		l := NewLinks(stage.link, func(*fleet.Member, bool) {}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup

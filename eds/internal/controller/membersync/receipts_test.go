@@ -26,35 +26,35 @@ import (
 
 const typeV3 = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"
 
-type mail struct {
+type sentReceipt struct {
 	to uuid.UUID
 	fleet.Receipt
 }
 
-// office is an xDS server with the receipts that come of it.
-type office struct {
+// receiptFixture is an xDS server with the receipts that come of it.
+type receiptFixture struct {
 	t        *testing.T
 	server   *xds.Server
 	clients  *ledger.Ledger
 	reports  *loadstats.Table
 	receipts *Receipts
 	conn     *grpc.ClientConn
-	sent     chan mail
+	sent     chan sentReceipt
 	fail     chan error // taken by the next sends
 	observed chan string
 }
 
-func newOffice(t *testing.T) *office {
+func newReceiptFixture(t *testing.T) *receiptFixture {
 	t.Helper()
 	clients, reports := ledger.New(100, 100), loadstats.New(time.Now())
-	o := &office{t: t, server: xds.New(xds.Options{Ledger: clients, Loads: reports}), clients: clients, reports: reports, sent: make(chan mail, 100), fail: make(chan error, 100), observed: make(chan string, 100)}
+	o := &receiptFixture{t: t, server: xds.New(xds.Options{Ledger: clients, Loads: reports}), clients: clients, reports: reports, sent: make(chan sentReceipt, 100), fail: make(chan error, 100), observed: make(chan string, 100)}
 	send := func(m *fleet.Member, r fleet.Receipt) error {
 		select {
 		case err := <-o.fail:
 			return err
 		default:
 		}
-		o.sent <- mail{m.ID, r}
+		o.sent <- sentReceipt{m.ID, r}
 		return nil
 	}
 	o.receipts = NewReceipts(clients.ServiceAcks, clients.Acked(), send, nothingInFlight, func(kind string, _ time.Duration) { o.observed <- kind }, slog.New(slog.DiscardHandler))
@@ -87,7 +87,7 @@ func backend(port uint16) fleet.Member {
 }
 
 // Update makes these the members. The healthy ones that are not refused are served, and the draining ones known.
-func (o *office) update(of ...fleet.Member) {
+func (o *receiptFixture) update(of ...fleet.Member) {
 	s := registry.Service{Name: "myservice"}
 	var members []*fleet.Member
 	for _, m := range of {
@@ -104,11 +104,11 @@ func (o *office) update(of ...fleet.Member) {
 
 // envoy is a client that acknowledges on request.
 type envoy struct {
-	o      *office
+	o      *receiptFixture
 	stream grpc.BidiStreamingClient[discoveryv3.DeltaDiscoveryRequest, discoveryv3.DeltaDiscoveryResponse]
 }
 
-func (o *office) envoy(id string) envoy {
+func (o *receiptFixture) envoy(id string) envoy {
 	o.t.Helper()
 	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(o.conn).DeltaAggregatedResources(o.t.Context())
 	if err != nil {
@@ -147,7 +147,7 @@ func (e envoy) next() (nonce string) {
 
 func (e envoy) accept(nonce string) { e.send(&discoveryv3.DeltaDiscoveryRequest{ResponseNonce: nonce}) }
 
-func (o *office) want(m fleet.Member, state fleet.ReceiptState, clients int) fleet.Receipt {
+func (o *receiptFixture) want(m fleet.Member, state fleet.ReceiptState, clients int) fleet.Receipt {
 	o.t.Helper()
 	select {
 	case got := <-o.sent:
@@ -161,7 +161,7 @@ func (o *office) want(m fleet.Member, state fleet.ReceiptState, clients int) fle
 	}
 }
 
-func (o *office) silence(why string) {
+func (o *receiptFixture) silence(why string) {
 	o.t.Helper()
 	select {
 	case got := <-o.sent:
@@ -171,7 +171,7 @@ func (o *office) silence(why string) {
 }
 
 // observes takes the changes that were measured.
-func (o *office) observes(kinds ...string) {
+func (o *receiptFixture) observes(kinds ...string) {
 	o.t.Helper()
 	for _, want := range kinds {
 		if got := <-o.observed; got != want {
@@ -181,7 +181,7 @@ func (o *office) observes(kinds ...string) {
 }
 
 // twoEnvoys have a, which gets a receipt.
-func (o *office) twoEnvoys(a fleet.Member) (quick, slow envoy) {
+func (o *receiptFixture) twoEnvoys(a fleet.Member) (quick, slow envoy) {
 	o.t.Helper()
 	o.update(a)
 	quick, slow = o.envoy("quick"), o.envoy("slow")
@@ -200,7 +200,7 @@ func drained(m fleet.Member) fleet.Member {
 
 func TestMemberGetsReceiptsWhenEveryEnvoyHasItAndWhenNoneHas(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a, b := backend(1), backend(2)
 	o.update(b)
 	o.silence("no envoy is there")
@@ -241,7 +241,7 @@ func TestMemberGetsReceiptsWhenEveryEnvoyHasItAndWhenNoneHas(t *testing.T) {
 }
 
 func TestAnotherWeightIsAChangeOnceEveryEnvoyHasIt(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := backend(1)
 	quick, slow := o.twoEnvoys(a)
 	a.Endpoint.Weight, a.Revision = 5, a.Revision+1
@@ -255,7 +255,7 @@ func TestAnotherWeightIsAChangeOnceEveryEnvoyHasIt(t *testing.T) {
 
 func TestReceiptThatWasNotSentIsSentAgainAndCountsOnce(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := backend(1)
 	o.fail <- errors.New("lost")
 	o.fail <- errors.New("lost again")
@@ -272,7 +272,7 @@ func TestReceiptThatWasNotSentIsSentAgainAndCountsOnce(t *testing.T) {
 
 // No client gets a member that this server refuses; it waits for a receipt as long.
 func TestRefusedMemberThatLeavesGetsAReceipt(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := drained(backend(1))
 	a.Quarantine = "it has not answered"
 	o.update(a)
@@ -281,7 +281,7 @@ func TestRefusedMemberThatLeavesGetsAReceipt(t *testing.T) {
 
 func TestRefusedMemberLearnsTheReasonOnceAndIsServedWhenItIsFixed(t *testing.T) {
 	t.Parallel()
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := backend(1)
 	refuse := func(why string) {
 		a.Quarantine = why
@@ -301,7 +301,7 @@ func TestRefusedMemberLearnsTheReasonOnceAndIsServedWhenItIsFixed(t *testing.T) 
 }
 
 func TestMemberThatNoEnvoyReceivedGetsItsReceiptAtOnce(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := drained(backend(1))
 	o.update(a)
 	o.want(a, fleet.ReceiptGone, 0)
@@ -312,7 +312,7 @@ func TestMemberThatNoEnvoyReceivedGetsItsReceiptAtOnce(t *testing.T) {
 }
 
 func TestMemberThatIsLostIsMeasuredUntilNoEnvoyHasIt(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := backend(1)
 	quick, slow := o.twoEnvoys(a)
 	if kind := <-o.observed; kind != "serve" {
@@ -339,7 +339,7 @@ func TestMemberThatIsLostIsMeasuredUntilNoEnvoyHasIt(t *testing.T) {
 
 // A program whose port refuses is lost. It may say that it leaves after that.
 func TestMemberThatWasLostGetsItsReceiptWhenItLeaves(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := backend(1)
 	o.update(a)
 	o.envoy("envoy").takeAll()
@@ -367,7 +367,7 @@ func (e envoy) takeAll() {
 
 // A member may wait for the Envoys of an EDS server that was lost.
 func TestLaterEnvoysAreCountedForALeavingMember(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	a := backend(1)
 	o.update(a)
 	o.envoy("first").takeAll()

@@ -15,13 +15,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// asking keeps since when an endpoint is in service, by what was asked last.
-type asking struct {
+// fakeRequests keeps since when an endpoint is in service, by what was asked last.
+type fakeRequests struct {
 	inFlight
 	served atomic.Pointer[time.Time]
 }
 
-func (a *asking) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
+func (a *fakeRequests) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
 	a.served.Store(&e.ServedSince)
 	return nil
 }
@@ -30,8 +30,8 @@ func (a *asking) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr 
 func TestDrainKnowsSinceWhenClientsCountRequests(t *testing.T) {
 	for name, health := range map[string]fleet.Health{"its weight changed": fleet.Healthy, "it was out": fleet.Unhealthy} {
 		t.Run(name, func(t *testing.T) {
-			o := newOffice(t)
-			var requests asking
+			o := newReceiptFixture(t)
+			var requests fakeRequests
 			o.receipts.requests = &requests
 			a := backend(1)
 			a.Probe.OnBehalf = true
@@ -59,8 +59,8 @@ func TestDrainKnowsSinceWhenClientsCountRequests(t *testing.T) {
 
 // Nobody sees the connections of a program on another machine that has registered by a request: only short requests are waited for.
 func TestOnlyTheLastRequestsCountOfAProgramWhoseConnectionsNobodySees(t *testing.T) {
-	o := newOffice(t)
-	var requests asking
+	o := newReceiptFixture(t)
+	var requests fakeRequests
 	o.receipts.requests = &requests
 	a := backend(1)
 	a.Probe.OnBehalf, a.Registered.By = true, "alice"
@@ -81,7 +81,7 @@ func TestOnlyTheLastRequestsCountOfAProgramWhoseConnectionsNobodySees(t *testing
 // Members of earlier versions know nothing of connections. The reports of an Envoy that came after an endpoint do not have
 // all of its requests, but what they have is waited for.
 func TestDrainWaitsForReportedRequestsOfAnEnvoyWhoseReportsMayLackSome(t *testing.T) {
-	o := newOffice(t)
+	o := newReceiptFixture(t)
 	o.receipts.requests = o.server
 	a := backend(1)
 	a.Probe.OnBehalf = true
