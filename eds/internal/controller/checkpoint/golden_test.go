@@ -22,17 +22,17 @@ import (
 // A database outlives its server, and the next one may be of another version.
 func TestWhatIsKeptKeepsItsFormOnDisk(t *testing.T) {
 	db, at := databasetest.New(t), time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC)
-	m := remembered(1)
+	m := testMember(1)
 	m.Started, m.Since, m.Revision, m.Signature, m.Unknown = at, at.Add(time.Hour), 3, "signature", `"z":1`
 	m.Endpoint = fleet.Endpoint{
 		Addr: netip.MustParseAddrPort("10.0.0.1:80"), Locality: fleet.Locality{Region: "eu", Zone: "eu-a"}, Weight: 5, Canary: true,
 		Tags: map[string]string{"version": "2"}, Health: fleet.Unhealthy,
 	}
 	m.Probe = fleet.Probe{Kind: fleet.ProbeHTTP, Path: "/ready", OnBehalf: true, Interval: 2 * time.Second, Timeout: time.Second}
-	if !NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).write([]*fleet.Member{m, remembered(2)}, nil) {
+	if !NewMembers(db, uuid.Nil, func(string) {}, slog.New(slog.DiscardHandler)).write([]*fleet.Member{m, testMember(2)}, nil) {
 		t.Fatal("the members were not written")
 	}
-	dead := *remembered(3)
+	dead := *testMember(3)
 	dead.Liveness, dead.Since = fleet.Dead, at
 	NewStates(db, func(string) {}, slog.New(slog.DiscardHandler)).write(map[uuid.UUID]storedState{
 		m.ID: {State: registry.StateHealthy, Since: at}, dead.ID: {State: registry.StateDead, Since: at, Member: &dead},

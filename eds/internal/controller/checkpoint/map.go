@@ -58,53 +58,53 @@ func newMap[V comparable](db database.Transactor, table database.Table[V], kind 
 }
 
 // Load returns the map that was saved before the restart, skipping unreadable records.
-func (k *Map[V]) Load() (map[string]V, error) {
-	err := k.db.View(func(tx *bbolt.Tx) error {
-		return k.table.Read(tx, func(key string, v V) error {
-			k.stored[key] = v
+func (m *Map[V]) Load() (map[string]V, error) {
+	err := m.db.View(func(tx *bbolt.Tx) error {
+		return m.table.Read(tx, func(key string, v V) error {
+			m.stored[key] = v
 			return nil
 		}, func(err error) {
-			k.logger.Warn("ignoring a record that cannot be read from disk", "kind", k.kind, "err", err)
-			k.unreadable(k.kind)
+			m.logger.Warn("ignoring a record that cannot be read from disk", "kind", m.kind, "err", err)
+			m.unreadable(m.kind)
 		})
 	})
 	if err != nil {
-		return nil, fmt.Errorf("read the %s from disk: %w", k.table.Bucket, err)
+		return nil, fmt.Errorf("read the %s from disk: %w", m.table.Bucket, err)
 	}
-	return maps.Clone(k.stored), nil
+	return maps.Clone(m.stored), nil
 }
 
 // Update passes the current map to Run. It never blocks, and the map must not be modified afterwards.
-func (k *Map[V]) Update(all map[string]V) { k.latest.Put(all) }
+func (m *Map[V]) Update(all map[string]V) { m.latest.Put(all) }
 
 // Run saves each update until ctx is done.
-func (k *Map[V]) Run(ctx context.Context) {
+func (m *Map[V]) Run(ctx context.Context) {
 	var current map[string]V
 	var retry <-chan time.Time // Set after a failed write.
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case current = <-k.latest:
+		case current = <-m.latest:
 		case <-retry:
 		}
 		retry = nil
-		if err := k.write(current); err != nil {
-			k.logger.Warn("records could not be saved for the next start: check the disk of --data-dir", "kind", k.kind, "err", err)
+		if err := m.write(current); err != nil {
+			m.logger.Warn("records could not be saved for the next start: check the disk of --data-dir", "kind", m.kind, "err", err)
 			retry = time.After(saveInterval)
 		}
 	}
 }
 
 // write stores the differences between current and what is on disk.
-func (k *Map[V]) write(current map[string]V) error {
+func (m *Map[V]) write(current map[string]V) error {
 	put, remove := make(map[string]V), []string(nil)
 	for key, v := range current {
-		if prev, known := k.stored[key]; !known || prev != v {
+		if prev, known := m.stored[key]; !known || prev != v {
 			put[key] = v
 		}
 	}
-	for key := range k.stored {
+	for key := range m.stored {
 		if _, known := current[key]; !known {
 			remove = append(remove, key)
 		}
@@ -112,9 +112,9 @@ func (k *Map[V]) write(current map[string]V) error {
 	if len(put)+len(remove) == 0 {
 		return nil
 	}
-	if err := k.db.Update(func(tx *bbolt.Tx) error { return k.table.Write(tx, put, remove) }); err != nil {
+	if err := m.db.Update(func(tx *bbolt.Tx) error { return m.table.Write(tx, put, remove) }); err != nil {
 		return err
 	}
-	k.stored = current
+	m.stored = current
 	return nil
 }

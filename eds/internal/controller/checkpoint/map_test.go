@@ -13,7 +13,7 @@ import (
 )
 
 func TestNamesOutliveARestartAlsoAfterAFullDisk(t *testing.T) {
-	db := &full{databasetest.New(t), 3}
+	db := &fullDisk{databasetest.New(t), 3}
 	synctest.Test(t, func(t *testing.T) {
 		for _, want := range []map[string]string{{"web": "web", "api": "Api"}, {"web": "Web"}} {
 			n := NewNames(db, func(string) {}, slog.New(slog.DiscardHandler))

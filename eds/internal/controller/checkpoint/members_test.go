@@ -21,8 +21,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// remembered is a member worth remembering.
-func remembered(n byte) *fleet.Member {
+// testMember is a member worth remembering.
+func testMember(n byte) *fleet.Member {
 	return &fleet.Member{
 		ID: uuid.UUID{15: n}, Role: fleet.RoleUpstream, Version: fleet.FormatVersion, Service: "myservice", Liveness: fleet.Alive,
 		Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, n}), 7946),
@@ -46,8 +46,8 @@ func onDisk(t *testing.T, db *bbolt.DB) (ids []byte) {
 	return ids
 }
 
-// recalling plays with the memory of a server that has just started, in a bubble.
-func recalling(t *testing.T, db *bbolt.DB, f func(m *Members, log *bytes.Buffer)) {
+// withMembers plays with the memory of a server that has just started, in a bubble.
+func withMembers(t *testing.T, db *bbolt.DB, f func(m *Members, log *bytes.Buffer)) {
 	var log bytes.Buffer
 	m := NewMembers(db, uuid.UUID{15: 99}, func(string) {}, slog.New(slog.NewTextHandler(&log, nil)))
 	if _, err := m.Load(); err != nil {
@@ -64,18 +64,18 @@ func recalling(t *testing.T, db *bbolt.DB, f func(m *Members, log *bytes.Buffer)
 func TestNewMembersAreWrittenBeforeTheyAreServed(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		recalling(t, db, func(m *Members, _ *bytes.Buffer) {
-			quarantined := remembered(3)
+		withMembers(t, db, func(m *Members, _ *bytes.Buffer) {
+			quarantined := testMember(3)
 			quarantined.Quarantine = "not challenged yet"
-			<-m.Update(poolOf(false, remembered(1), remembered(2), quarantined))
+			<-m.Update(poolOf(false, testMember(1), testMember(2), quarantined))
 			if got := onDisk(t, db); !slices.Equal(got, []byte{1, 2}) {
 				t.Errorf("%v are on disk, want 1 and 2", got)
 			}
-			<-m.Update(poolOf(true, remembered(1), remembered(2), remembered(3)))
+			<-m.Update(poolOf(true, testMember(1), testMember(2), testMember(3)))
 			if got := onDisk(t, db); !slices.Equal(got, []byte{1, 2, 3}) {
 				t.Errorf("%v are on disk, want all", got)
 			}
-			if m.Update(poolOf(true, remembered(1), remembered(2), remembered(3))) != nil {
+			if m.Update(poolOf(true, testMember(1), testMember(2), testMember(3))) != nil {
 				t.Error("it is to be waited for although no member is new")
 			}
 		})
@@ -85,15 +85,15 @@ func TestNewMembersAreWrittenBeforeTheyAreServed(t *testing.T) {
 func TestMembersAreForgottenOnceGossipHasSettled(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		recalling(t, db, func(m *Members, _ *bytes.Buffer) { <-m.Update(poolOf(true, remembered(1), remembered(2))) })
-		recalling(t, db, func(m *Members, _ *bytes.Buffer) {
-			m.Update(poolOf(false, remembered(2)))
+		withMembers(t, db, func(m *Members, _ *bytes.Buffer) { <-m.Update(poolOf(true, testMember(1), testMember(2))) })
+		withMembers(t, db, func(m *Members, _ *bytes.Buffer) {
+			m.Update(poolOf(false, testMember(2)))
 			time.Sleep(2 * saveInterval)
 			synctest.Wait()
 			if got := onDisk(t, db); !slices.Equal(got, []byte{1, 2}) {
 				t.Errorf("%v are on disk before gossip has settled, want both", got)
 			}
-			m.Update(poolOf(true, remembered(2)))
+			m.Update(poolOf(true, testMember(2)))
 			time.Sleep(2 * saveInterval)
 			synctest.Wait()
 			if got := onDisk(t, db); !slices.Equal(got, []byte{2}) {
@@ -117,23 +117,23 @@ func TestOnlyWhatChangedIsWritten(t *testing.T) {
 		}
 		return pages() - before
 	}
-	written(remembered(1), remembered(2))
-	if n := written(remembered(1), remembered(2)); n != 0 {
+	written(testMember(1), testMember(2))
+	if n := written(testMember(1), testMember(2)); n != 0 {
 		t.Errorf("%d pages for nothing", n)
 	}
-	heavier := remembered(2)
+	heavier := testMember(2)
 	heavier.Endpoint.Weight = 7
-	if n := written(remembered(1), heavier); n == 0 || m.stored[heavier.ID] != heavier {
+	if n := written(testMember(1), heavier); n == 0 || m.stored[heavier.ID] != heavier {
 		t.Error("a change was not written")
 	}
 }
 
 func TestMembersOfAnOlderVersionAreRecalledAndMoved(t *testing.T) {
 	db := databasetest.New(t)
-	server := remembered(2)
+	server := testMember(2)
 	server.Role = fleet.RoleEDS
 	old, err := json.Marshal([]any{
-		remembered(1), server, map[string]string{"ID": "what"}, map[string]any{"ID": remembered(4).ID, "Service": 4},
+		testMember(1), server, map[string]string{"ID": "what"}, map[string]any{"ID": testMember(4).ID, "Service": 4},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestMembersOfAnOlderVersionAreRecalledAndMoved(t *testing.T) {
 		t.Fatalf("recalled %v, want the server first", got)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		recalling(t, db, func(m *Members, _ *bytes.Buffer) { <-m.Update(poolOf(false, remembered(3))) })
+		withMembers(t, db, func(m *Members, _ *bytes.Buffer) { <-m.Update(poolOf(false, testMember(3))) })
 	})
 	if got := onDisk(t, db); !slices.Equal(got, []byte{2, 1, 3}) {
 		t.Errorf("recalled %v after a new member, want all", got)
@@ -168,12 +168,12 @@ func TestMembersOfAnOlderVersionAreRecalledAndMoved(t *testing.T) {
 func TestFailingDiskDelaysNoSnapshot(t *testing.T) {
 	db := databasetest.New(t)
 	synctest.Test(t, func(t *testing.T) {
-		recalling(t, db, func(m *Members, log *bytes.Buffer) {
+		withMembers(t, db, func(m *Members, log *bytes.Buffer) {
 			if err := db.Close(); err != nil {
 				t.Fatal(err)
 			}
-			<-m.Update(poolOf(true, remembered(1)))
-			<-m.Update(poolOf(true, remembered(1), remembered(2)))
+			<-m.Update(poolOf(true, testMember(1)))
+			<-m.Update(poolOf(true, testMember(1), testMember(2)))
 			synctest.Wait()
 			if n := strings.Count(log.String(), "level=WARN"); n != 1 {
 				t.Errorf("%d warnings, want one:\n%s", n, log)

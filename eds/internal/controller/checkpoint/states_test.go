@@ -19,13 +19,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// full is a database that cannot write for a while.
-type full struct {
+// fullDisk is a database that cannot write for a while.
+type fullDisk struct {
 	*bbolt.DB
 	writes int // that fail
 }
 
-func (f *full) Update(change func(*bbolt.Tx) error) error {
+func (f *fullDisk) Update(change func(*bbolt.Tx) error) error {
 	if f.writes--; f.writes >= 0 {
 		return errors.New("no space left on device")
 	}
@@ -33,7 +33,7 @@ func (f *full) Update(change func(*bbolt.Tx) error) error {
 }
 
 func TestStatesAreWrittenOnceTheDiskHasRoomAgain(t *testing.T) {
-	db := &full{databasetest.New(t), 5}
+	db := &fullDisk{databasetest.New(t), 5}
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		s := NewStates(db, func(string) {}, slog.New(slog.NewTextHandler(&log, nil)))
@@ -57,7 +57,7 @@ func TestStatesAreWrittenOnceTheDiskHasRoomAgain(t *testing.T) {
 
 // An endpoint that died is still named after a restart, beside others that serve; one that has left is not.
 func TestEndpointsThatDiedOutliveARestart(t *testing.T) {
-	dead, left := remembered(1), remembered(2)
+	dead, left := testMember(1), testMember(2)
 	dead.Liveness, left.Liveness = fleet.Dead, fleet.Left
 	snap := &registry.Snapshot{Members: []*fleet.Member{dead, left}, Services: []registry.Service{{Name: "web", Departed: []*registry.Endpoint{
 		{ID: dead.ID, State: registry.StateDead}, {ID: left.ID, State: registry.StateLeft},
