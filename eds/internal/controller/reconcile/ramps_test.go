@@ -21,8 +21,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
 
-// ramping is an EDS server with a ramp of "web": version 2 gets 5 %, 25 % and all, a minute each.
-type ramping struct {
+// rampFixture is an EDS server with a ramp of "web": version 2 gets 5 %, 25 % and all, a minute each.
+type rampFixture struct {
 	*testing.T
 	db     *bbolt.DB
 	ramps  *Ramps
@@ -37,7 +37,7 @@ type ramping struct {
 	log    strings.Builder
 }
 
-func startRamp(t *testing.T) *ramping {
+func startRamp(t *testing.T) *rampFixture {
 	db := databasetest.New(t)
 	store, err := override.NewStore(db, override.Options{})
 	if err != nil {
@@ -45,7 +45,7 @@ func startRamp(t *testing.T) *ramping {
 	}
 	web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
 	web.Endpoints[1].Tags = map[string]string{"version": "2"}
-	r := &ramping{T: t, client: "edge-1", db: db, store: store, snap: registrytest.Settled(web)}
+	r := &rampFixture{T: t, client: "edge-1", db: db, store: store, snap: registrytest.Settled(web)}
 	_, _, err = store.Edit(override.Edit{Key: override.Key{Service: "web", Endpoint: override.SplitKey}, Change: func(o override.Override, _ bool) (override.Override, error) {
 		o.Split = &split.Split{Tag: "version", Groups: []split.Group{{Value: "2", Share: split.Whole}, {Rest: true}}, Ramp: &split.Ramp{
 			Steps: []split.Step{{Share: 5_000, For: time.Minute}, {Share: 25_000, For: time.Minute}, {Share: split.Whole}}, AbortOn: split.AbortConditions(), MaxErrors: split.DefaultMaxErrors,
@@ -80,14 +80,14 @@ func startRamp(t *testing.T) *ramping {
 }
 
 // withDead is "web" after the endpoint of version 2 has died.
-func (r *ramping) withDead() registry.Service {
+func (r *rampFixture) withDead() registry.Service {
 	web := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
 	web.Endpoints[1].Tags, web.Endpoints[1].State, web.Endpoints[1].Since, web.Endpoints[1].Served = map[string]string{"version": "2"}, registry.StateDead, time.Now(), false
 	return web
 }
 
 // after lets time pass, and fails the test unless the ramp is at this step then.
-func (r *ramping) after(d time.Duration, step int) override.Ramp {
+func (r *rampFixture) after(d time.Duration, step int) override.Ramp {
 	r.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); r.ramps.advanceAll(r.snap) {
 		time.Sleep(rampInterval)
@@ -111,11 +111,11 @@ func TestRampTakesItsStepsOnTime(t *testing.T) {
 
 func TestRampPausesForAllWhereClientsOrServersAreMissing(t *testing.T) {
 	for name, tt := range map[string]struct {
-		missing  func(*ramping)
+		missing  func(*rampFixture)
 		patience time.Duration
 	}{
-		"clients": {func(r *ramping) { r.behind = true }, split.ClientAckTimeout},
-		"servers": {func(r *ramping) { r.alone = true }, split.PeerTimeout},
+		"clients": {func(r *rampFixture) { r.behind = true }, split.ClientAckTimeout},
+		"servers": {func(r *rampFixture) { r.alone = true }, split.PeerTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -178,17 +178,17 @@ func TestOnlyRequestsSinceTheLastStepCount(t *testing.T) {
 }
 
 func TestRampIsTakenBackForWhatItNames(t *testing.T) {
-	for name, trouble := range map[string]func(*ramping){
-		"endpoint 10.0.0.2:80 is dead": func(r *ramping) {
+	for name, trouble := range map[string]func(*rampFixture){
+		"endpoint 10.0.0.2:80 is dead": func(r *rampFixture) {
 			r.snap = registrytest.Settled(r.withDead())
 		},
-		"the guard keeps endpoints in service": func(r *ramping) {
+		"the guard keeps endpoints in service": func(r *rampFixture) {
 			web := registrytest.Service("web", "10.0.0.1:80")
 			web.Guard = &registry.Guard{Held: 1}
 			r.snap = registrytest.Settled(web)
 		},
-		"20 of its last 100 requests failed": func(r *ramping) { r.failed = 20 },
-		`client "edge-1" rejected an update`: func(r *ramping) { r.nack = &ledger.NACK{At: time.Now()} },
+		"20 of its last 100 requests failed": func(r *rampFixture) { r.failed = 20 },
+		`client "edge-1" rejected an update`: func(r *rampFixture) { r.nack = &ledger.NACK{At: time.Now()} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
