@@ -86,7 +86,7 @@ func backend(port uint16) fleet.Member {
 	}
 }
 
-// Update makes these the members. The healthy ones that are not refused are served, and the draining ones known.
+// update makes these the members. The healthy ones that are not refused are served, and the draining ones known.
 func (o *receiptFixture) update(of ...fleet.Member) {
 	s := registry.Service{Name: "myservice"}
 	var members []*fleet.Member
