@@ -122,7 +122,7 @@ func Read[T any](r io.Reader, each func(T) error) error {
 	for lines.Scan() {
 		var v T
 		if err := json.Unmarshal(lines.Bytes(), &v); err != nil {
-			return fmt.Errorf("line of a table: %w", err)
+			return fmt.Errorf("decode a line of the agent stream: %w", err)
 		}
 		if err := each(v); err != nil {
 			return err
