@@ -68,15 +68,15 @@ func TestBadTokenFilesAreRefusedWithoutTellingWhatIsInThem(t *testing.T) {
 		"registrar ci " + hash + ` ""`:                       "the list of a registrar's services is empty",
 		"registrar ci " + hash + " ,":                        "the list of a registrar's services is empty",
 		"root alice " + hash:                                 `role "root"`,
-		"viewer alice " + token:                              "it has a token itself",
-		token + " alice viewer":                              "it has a token itself",
-		"viewer " + token + " alice":                         "it has a token itself",
+		"viewer alice " + token:                              "it contains a secret token",
+		token + " alice viewer":                              "it contains a secret token",
+		"viewer " + token + " alice":                         "it contains a secret token",
 		"viewer alice " + hash[:62]:                          "not a SHA-256",
 		"viewer alice " + hash + "00":                        "not a SHA-256",
 		"viewer al\x01ice " + hash:                           "unprintable",
 		"viewer " + strings.Repeat("a", 201) + " " + hash:    "201 bytes",
 		line + "\n" + line:                                   "twice",
-		line + "\noperator alice " + strings.Repeat("0", 64): "as viewer already",
+		line + "\noperator alice " + strings.Repeat("0", 64): "already listed as viewer",
 	} {
 		_, err := ParseTokens([]byte(file))
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -197,7 +197,7 @@ func TestEmptyPolicyChangesNothingAndARightThatWasRemovedEndsSoon(t *testing.T) 
 		if err := os.WriteFile(path, []byte(empty), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := WatchPolicy(path, &reload.Watcher{Strict: true}); err == nil || !strings.Contains(err.Error(), path+": it has no entry") {
+		if _, err := WatchPolicy(path, &reload.Watcher{Strict: true}); err == nil || !strings.Contains(err.Error(), path+": it has no entries") {
 			t.Errorf("a check of %q says %v", empty, err)
 		}
 	}
@@ -245,7 +245,7 @@ func TestNamesInAPolicyStayAsTheyAreWritten(t *testing.T) {
 
 func TestMistakesInAPolicyAreNamedWithTheirLines(t *testing.T) {
 	for file, want := range map[string]string{
-		"envoy-1: payments":                  `line 1: "envoy-1" wants a list of services, such as envoy-1: [payments, users]`,
+		"envoy-1: payments":                  `line 1: "envoy-1" must be a list of services, such as envoy-1: [payments, users]`,
 		"envoy-1:\n- users\n- pay ments":     `line 3: "envoy-1": service name "pay ments" contains a space`,
 		"envoy-1: [users]\nenvoy-1: [users]": `line 2: "envoy-1" is given twice`,
 	} {

@@ -69,7 +69,7 @@ func readTokens(path string) (Tokens, error) {
 	}
 	t, err := ParseTokens(file)
 	if err == nil && len(t.list) == 0 {
-		err = &reload.Incomplete{Err: errors.New("it holds no token: `rollcall keygen token` makes one")}
+		err = &reload.Incomplete{Err: errors.New("it contains no tokens: create one with `rollcall keygen token`")}
 	}
 	if err != nil {
 		err = fmt.Errorf("--http-tokens %s: %w", path, err)

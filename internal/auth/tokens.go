@@ -44,7 +44,7 @@ func ParseRole(s string) (Role, error) {
 	case Viewer, Operator, Registrar:
 		return r, nil
 	default:
-		return "", fmt.Errorf("role %q is none of viewer, operator and registrar", s)
+		return "", fmt.Errorf("role %q is invalid: want viewer, operator or registrar", s)
 	}
 }
 
@@ -130,16 +130,17 @@ func ParseTokens(file []byte) (Tokens, error) {
 		e, err := parseEntry(line)
 		// The original error might quote the token.
 		if err != nil && slices.ContainsFunc(strings.Fields(line), looksLikeToken) {
-			return errors.New("it has a token itself: want the line that `rollcall keygen token` prints to standard error")
+			return errors.New("it contains a secret token: " +
+				"want the line that `rollcall keygen token` prints to standard error")
 		}
 		if err != nil {
 			return err
 		}
 		switch role, known := roles[e.id.Name]; {
 		case hashes[e.hash]:
-			return errors.New("the same token is there twice")
+			return errors.New("the same token is listed twice")
 		case known && role != e.id.Role:
-			return fmt.Errorf("%s is there as %s already", e.id.Name, role)
+			return fmt.Errorf("%s is already listed as %s", e.id.Name, role)
 		case len(t.list) == maxTokens:
 			return fmt.Errorf("more than %d tokens", maxTokens)
 		}
@@ -163,11 +164,13 @@ func parseEntry(line string) (e tokenEntry, err error) {
 			return e, errors.New("want commas between the services of a registrar, such as payments, users")
 		}
 		if e.id.Services, fields = strings.Join(services, ","), fields[:3]; e.id.Services == "" {
-			return e, errors.New("the list of a registrar's services is empty: name them, or end the line after the SHA-256 if it may register any")
+			return e, errors.New("the list of a registrar's services is empty: " +
+				"list them, or end the line after the SHA-256 to allow any service")
 		}
 	}
 	if len(fields) != 3 {
-		return e, errors.New("want a role, a name and a SHA-256, as `rollcall keygen token` writes them to standard error; to standard output it writes the token, for its owner")
+		return e, errors.New("want a role, a name and a SHA-256, as `rollcall keygen token` writes them to standard error; " +
+			"its standard output is the secret token, which belongs to the client")
 	}
 	if e.id.Role, err = ParseRole(fields[0]); err != nil {
 		return e, err
@@ -177,7 +180,7 @@ func parseEntry(line string) (e tokenEntry, err error) {
 	}
 	hash, err := hex.DecodeString(fields[2])
 	if err != nil || copy(e.hash[:], hash) != sha256.Size || len(hash) != sha256.Size {
-		return e, fmt.Errorf("what follows %s is not a SHA-256 in hex (rollcall keygen token makes such lines)", e.id.Name)
+		return e, fmt.Errorf("the value after %s is not a SHA-256 in hex (rollcall keygen token generates these lines)", e.id.Name)
 	}
 	return e, nil
 }
