@@ -173,7 +173,7 @@ func readPrivate(flag, path, kind string) (string, ed25519.PrivateKey, error) {
 func parsePrivate(text []byte, kind string) (name string, key ed25519.PrivateKey, err error) {
 	err = eachLine(text, func(line string) error {
 		if key != nil {
-			return errors.New("it is a second key: give one")
+			return errors.New("found a second key: the file must contain only one")
 		}
 		fields := strings.Fields(line)
 		if len(fields) < 2 || fields[0] != kind {
