@@ -37,7 +37,7 @@ func (f Files) Check(port string) error {
 	case !f.Given(), f.Cert != "" && f.Key != "":
 		return nil
 	case f.Cert == "" && f.Key == "":
-		return fmt.Errorf("--%s-client-ca means nothing without TLS: pass --%s-cert and --%s-key too", port, port, port)
+		return fmt.Errorf("--%s-client-ca has no effect without TLS: pass --%s-cert and --%s-key too", port, port, port)
 	default:
 		return fmt.Errorf("--%s-cert and --%s-key belong together: pass both", port, port)
 	}
@@ -162,9 +162,11 @@ func Client(f Files) (*tls.Config, error) {
 
 var (
 	// ErrNoName means that a client certificate has no identity. Callers that need none can ignore it.
-	ErrNoName        = errors.New("the client certificate has no identity: it needs a SPIFFE id or a common name")
-	errMultipleURIs  = errors.New("the client certificate has a SPIFFE id and another URI: it may have one URI alone (SPIFFE X509-SVID, section 2)")
-	errURICommonName = errors.New("the common name of the client certificate is a URI: an id with :// counts as a URI SAN alone")
+	ErrNoName       = errors.New("the client certificate has no identity: it needs a SPIFFE id or a common name")
+	errMultipleURIs = errors.New("the client certificate has a SPIFFE id and another URI: " +
+		"it may only have one URI (SPIFFE X509-SVID, section 2)")
+	errURICommonName = errors.New("the common name of the client certificate is a URI: " +
+		"an id that contains :// is only accepted as a URI SAN")
 )
 
 // Expired returns an error if the client certificate of a verified connection has expired. TLS itself only checks this

@@ -247,7 +247,7 @@ func TestFilesThatCannotBeServedAreNamed(t *testing.T) {
 		}
 	}
 	for files, want := range map[Files]string{
-		{}: "", {"c", "k", ""}: "", {"c", "k", "a"}: "", {"c", "", ""}: "--xds-key", {"", "k", "a"}: "--xds-cert", {"", "", "a"}: "means nothing without TLS",
+		{}: "", {"c", "k", ""}: "", {"c", "k", "a"}: "", {"c", "", ""}: "--xds-key", {"", "k", "a"}: "--xds-cert", {"", "", "a"}: "has no effect without TLS",
 	} {
 		if err := files.Check("xds"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: error %v, want %q", files, err, want)

@@ -41,7 +41,7 @@ type InitOptions struct {
 // for trying out TLS, because the CA's key is stored unprotected in the same directory.
 func Init(o InitOptions) error {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
-		return fmt.Errorf("make the folder: %w", err)
+		return fmt.Errorf("create the directory: %w", err)
 	}
 	ca, err := NewCA("rollcall trial CA", o.Validity)
 	if err != nil {
@@ -83,7 +83,8 @@ func (w *fileWriter) writeFile(name string, content []byte, mode os.FileMode) {
 	path := filepath.Join(w.dir, name)
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		w.err = fmt.Errorf("%s already exists: to add an EDS server, remove the folder, name all servers with --host, and copy the new files to every machine", path)
+		w.err = fmt.Errorf("%s already exists: to add an EDS server, remove the directory, "+
+			"list all servers with --host, and copy the new files to every machine", path)
 		return
 	}
 	if err == nil {

@@ -101,11 +101,11 @@ func parseBlock(block []byte) (*x509.Certificate, error) {
 	b, _ := pem.Decode(block)
 	switch {
 	case strings.IndexByte(quotes, block[0]) >= 0:
-		return nil, errors.New("it is in quotes, as JSON and YAML have it: write the text alone, as `jq -r` does")
+		return nil, errors.New("it is in quotes, like a JSON or YAML string: write the raw text, as `jq -r` does")
 	case b == nil:
 		return nil, errors.New("a line of it is missing or damaged")
 	case b.Type != "CERTIFICATE" || len(b.Headers) > 0:
-		return nil, fmt.Errorf("it is a %s with more than a certificate: `openssl x509` writes that alone", b.Type)
+		return nil, fmt.Errorf("it is a %s block with additional data: extract the certificate with `openssl x509`", b.Type)
 	}
 	return x509.ParseCertificate(b.Bytes)
 }
