@@ -128,7 +128,7 @@ func TestProblemsOfCertificatesAreInStatusAndOnThePage(t *testing.T) {
 	h.eds()
 	h.upstream("--service", "cart", "--route", "cart.example.test")
 	edge := h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live(), "--server", h.Addresses.HTTP)
-	const ended, broken, lacking = "old.crt: it ended on", "broken.crt: it cannot be used", "cart.example.test: the host has a route but no certificate"
+	const ended, broken, lacking = "old.crt: it expired on", "broken.crt: it cannot be used", "cart.example.test: the host has a route but no certificate"
 	h.problemsOfEnvoys(ended, broken, lacking)
 
 	prereq.Browser(t)

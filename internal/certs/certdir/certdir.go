@@ -221,13 +221,13 @@ func (e *entry) check(now time.Time) error {
 	switch {
 	case e.err == nil && e.current == nil: // The pair is new and has not been read yet.
 	case e.err != nil && e.current != nil:
-		return fmt.Errorf("it cannot be used, and the one before stays: %w", e.err)
+		return fmt.Errorf("it cannot be used, so the previous certificate stays active: %w", e.err)
 	case e.err != nil:
 		return fmt.Errorf("it cannot be used: %w", e.err)
 	case now.After(e.current.NotAfter):
-		return fmt.Errorf("it ended on %s, and clients refuse it: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
+		return fmt.Errorf("it expired on %s, and clients reject it: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
 	case e.current.NotAfter.Sub(now) < expiryWarning:
-		return fmt.Errorf("it ends on %s: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
+		return fmt.Errorf("it expires on %s: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
 	}
 	return nil
 }
@@ -246,7 +246,8 @@ func (p pair) read() (*Certificate, error) {
 		return nil, errors.Join(err, fmt.Errorf("%s is indented, or has a byte order mark, UTF-16 or non-breaking spaces: Envoy skips such a key, so save the file as plain ASCII", p.key))
 	}
 	if !envoySupportsKey(read.Leaf.PublicKey) {
-		return nil, errors.New("its key is of a kind that Envoy refuses: want RSA with 2048 bits or more, or ECDSA with P-256, P-384 or P-521")
+		return nil, errors.New("Envoy does not support its key type: " +
+			"want RSA with 2048 bits or more, or ECDSA with P-256, P-384 or P-521")
 	}
 	return p.certificate(key, read)
 }
@@ -275,7 +276,7 @@ func (p pair) certificate(key string, read tls.Certificate) (*Certificate, error
 		}
 	}
 	if len(c.Names) == 0 && !c.IP {
-		return nil, errors.New("it is for no host: clients want the names as subject alternative names, not as common name")
+		return nil, errors.New("it covers no host: clients require subject alternative names, and ignore the common name")
 	}
 	return c, nil
 }

@@ -203,8 +203,8 @@ func TestWhatCannotBeUsedIsNamedWithItsCause(t *testing.T) {
 	write(t, at("text.key"), []byte("text"))
 	f := follow(dir)
 	for file, want := range map[string]string{
-		"ended.crt": "it ended on ", "soon.crt": "it ends on ", "lone.crt": "its key is missing: want lone.key beside it",
-		"client.crt": "it is for no host", "other.crt": "private key does not match public key", "text.crt": "failed to find any PEM data",
+		"ended.crt": "it expired on ", "soon.crt": "it expires on ", "lone.crt": "its key is missing: want lone.key in the same directory",
+		"client.crt": "it covers no host", "other.crt": "private key does not match public key", "text.crt": "failed to find any PEM data",
 	} {
 		line := ""
 		for l := range strings.Lines(f.log.String()) {
@@ -275,7 +275,7 @@ func TestKeyThatEnvoyRefusesIsLeftOut(t *testing.T) {
 	write(t, filepath.Join(dir, "odd.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))
 	write(t, filepath.Join(dir, "odd.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
 	f := follow(dir)
-	if all, wrong := f.Certificates(), f.LoggedProblems(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "Envoy refuses") {
+	if all, wrong := f.Certificates(), f.LoggedProblems(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "Envoy does not support") {
 		t.Errorf("%d certificates, and wrong is %q", len(all), wrong)
 	}
 }

@@ -46,7 +46,7 @@ func findPairs(dir string) (pairs []pair, problems map[string]error) {
 	}
 	if len(pairs) == 0 && len(problems) == 0 {
 		problems[dir] = errors.New("it has no certificate: want fullchain.pem with privkey.pem (certbot), NAME.crt with NAME.key (lego), or tls.crt with tls.key (Kubernetes), " +
-			"in this folder or in one below it")
+			"in this directory or one of its subdirectories")
 	}
 	return pairs, problems
 }
@@ -76,7 +76,7 @@ func findPairsIn(dir string, problems map[string]error) (pairs []pair, subdirs [
 		case key != "" && has[key] && !strings.HasPrefix(name, "ca."):
 			pairs = append(pairs, pair{path, filepath.Join(dir, key)})
 		case needed && !isCAFile(name, path):
-			problems[path] = fmt.Errorf("its key is missing: want %s beside it", key)
+			problems[path] = fmt.Errorf("its key is missing: want %s in the same directory", key)
 		}
 	}
 	return pairs, subdirs
