@@ -89,7 +89,7 @@ func TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 
 	line := commandsStarting(t, httpsPage, "rollcall envoy run")[0]
 	h.sh("systemctl stop rollcall-envoy")
-	if said := h.sh("! runuser -u rollcall-envoy -G rollcall -g rollcall-envoy -- env PATH=/usr/local/bin:$PATH " + line + " 2>&1"); !strings.Contains(said, "needs the right to ports below 1024") {
+	if said := h.sh("! runuser -u rollcall-envoy -G rollcall -g rollcall-envoy -- env PATH=/usr/local/bin:$PATH " + line + " 2>&1"); !strings.Contains(said, "needs permission to use ports below 1024") {
 		t.Errorf("without the unit it says %s", said)
 	}
 	h.sh("systemd-run --quiet " + line + "; until curl -sf https://shop.example.org; do sleep 0.1; done")

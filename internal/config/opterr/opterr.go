@@ -99,7 +99,9 @@ func Listen(name any, addr netip.AddrPort, err error) error {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return hiddenCauseError{newError("%s %s is not an address of this machine: choose one that it has", []any{name, addr}), err}
 	case errors.Is(err, syscall.EACCES) && addr.Port() < 1024:
-		return hiddenCauseError{newError("%s %s needs the right to ports below 1024: AmbientCapabilities=CAP_NET_BIND_SERVICE in a unit of systemd, --sysctl net.ipv4.ip_unprivileged_port_start=0 for a container, the user root, or another port", []any{name, addr}), err}
+		return hiddenCauseError{newError("%s %s needs permission to use ports below 1024: "+
+			"set AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit, "+
+			"pass --sysctl net.ipv4.ip_unprivileged_port_start=0 to a container, run as root, or choose another port", []any{name, addr}), err}
 	default:
 		return Errorf("listen at %s %s: %w", name, addr, err)
 	}

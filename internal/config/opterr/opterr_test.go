@@ -41,7 +41,7 @@ func TestAnAddressThatCannotBeListenedAtComesWithAWayOut(t *testing.T) {
 			t.Errorf("the error is %q, want %q", got, want)
 		}
 	}
-	for port, want := range map[uint16]string{443: "needs the right to ports below 1024", 8080: "permission denied"} {
+	for port, want := range map[uint16]string{443: "needs permission to use ports below 1024", 8080: "permission denied"} {
 		at := netip.AddrPortFrom(netip.IPv4Unspecified(), port)
 		if got := Listen("--http", at, syscall.EACCES); !errors.Is(got, syscall.EACCES) || !strings.Contains(got.Error(), want) {
 			t.Errorf("at port %d the error is %q, want %q", port, got, want)
