@@ -197,7 +197,7 @@ func (v *Value[T]) announceChange(err error) {
 }
 
 func (v *Value[T]) warnIncomplete(err error) {
-	v.logger.Warn("files seem to lack something; using them as they are", "files", strings.Join(v.source.Paths, " "), "err", err)
+	v.logger.Warn("files appear to be incomplete; using them as they are", "files", strings.Join(v.source.Paths, " "), "err", err)
 }
 
 func (v *Value[T]) reportProblem(p Problem) {

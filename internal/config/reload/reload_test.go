@@ -190,7 +190,7 @@ func TestFileThatCannotBeUsedChangesNothingAndIsAProblemUntilItCan(t *testing.T)
 func TestIncompleteFileIsUsedFromTheStart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	synctest.Test(t, func(t *testing.T) {
-		const warning = `level=WARN msg="files seem to lack something; using them as they are"`
+		const warning = `level=WARN msg="files appear to be incomplete; using them as they are"`
 		write(t, path, "alice dubious")
 		r := newRig(t, 0, path)
 		r.has(0, "alice dubious", warning)
