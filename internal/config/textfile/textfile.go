@@ -62,7 +62,8 @@ func Check(text []byte) error {
 	return nil
 }
 
-var errNUL = errors.New("it has zero bytes: a part of the file is UTF-16, as Windows PowerShell appends it, or no text; save the file as UTF-8")
+var errNUL = errors.New("it has zero bytes: a part of the file is UTF-16, " +
+	"as Windows PowerShell appends it, or is binary; save the file as UTF-8")
 
 func checkLine(line []byte) error {
 	if bytes.IndexByte(line, 0) >= 0 {
