@@ -35,7 +35,7 @@ func HostPort(text string, defaultPort uint16) (host string, port uint16, err er
 	}
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil || n == 0 {
-		return "", 0, errors.New("want a port from 1 to 65535 behind the last colon")
+		return "", 0, errors.New("want a port from 1 to 65535 after the last colon")
 	}
 	return host, uint16(n), nil
 }
