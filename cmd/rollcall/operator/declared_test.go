@@ -122,7 +122,7 @@ func TestApplyNamesTheLinesOfMistakes(t *testing.T) {
 		"services: &s\n  web: {hosts: *s}":                              ": ",
 		"routes: [":                                                     ":1: a value is missing, or the closing bracket",
 		"a: 1\n---\nb: 2":                                               "fleet.yaml:3: a second document",
-		"? [a]\n: b":                                                    ":1: a name is no text",
+		"? [a]\n: b":                                                    ":1: a key must be a string",
 		"services:\n  web:\n    pin:\n      hosts:\n      - 127.0.0.1:8083\n      - 127.0.0.1:8084\n      - 127.0.0.1:8083": ":7: hosts[2]: address 127.0.0.1:8083 is already hosts[0]",
 		"- a": ":1: want services, routes or hosts, such as services: {web: {near: zone}}",
 	} {

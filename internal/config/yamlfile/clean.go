@@ -78,7 +78,7 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 func checkName(n *yaml.Node) error {
 	switch {
 	case n.Kind != yaml.ScalarNode:
-		return ErrorAt(n, "a name is no text: a template that is not filled in has {{ }}, and other brackets want quotes")
+		return ErrorAt(n, "a key must be a string: {{ }} suggests an unrendered template, and other brackets need quotes")
 	case n.Value == "" && n.Style == 0:
 		return ErrorAt(n, "there is no name before the colon")
 	}
@@ -102,7 +102,7 @@ func (c cleaner) merge(n *yaml.Node) error {
 	seen := make(map[*yaml.Node]bool, len(sources))
 	for _, other := range sources {
 		if other = Resolve(other); other.Kind != yaml.MappingNode {
-			return ErrorAt(other, "<< wants a mapping, such as *common")
+			return ErrorAt(other, "<< requires a mapping, such as *common")
 		}
 		if seen[other] {
 			continue

@@ -26,19 +26,20 @@ var explanations = map[string]struct {
 	text   string
 	begins bool
 }{
-	"did not find expected ',' or ']'":               {"the list that begins with [ wants a comma between its values, and ] at its end", true},
-	"did not find expected ',' or '}'":               {"what begins with { wants a comma between its fields, and } at its end", true},
-	"did not find expected node content":             {"a value is missing, or the closing bracket", false},
-	"found unexpected end of stream":                 {"the text that begins with a quotation mark wants another one at its end", true},
+	"did not find expected ',' or ']'":               {"the list that begins with [ needs a comma between its values, and ] at its end", true},
+	"did not find expected ',' or '}'":               {"the mapping that begins with { needs a comma between its fields, and } at its end", true},
+	"did not find expected node content":             {"a value or a closing bracket is missing", false},
+	"found unexpected end of stream":                 {"the string that begins with a quotation mark is not closed", true},
 	"could not find expected ':'":                    {"want a colon and a space after a name, such as name: value", true},
-	"mapping values are not allowed in this context": {"a colon is not expected here: indent the line as the one above it, or put quotes around a text that has one", false},
-	badStartMessage:                                  {"a text that begins with @, ` or % wants quotes around it", false},
+	"mapping values are not allowed in this context": {"a colon is not expected here: indent the line like the one above it, or quote the string that contains it", false},
+	badStartMessage:                                  {"a string that begins with @, ` or % must be quoted", false},
 	badAliasMessage:                                  {quoteStarHint, false},
-	"did not find expected key":                      {"the line is not indented as those above it, or has more than one value", false},
-	"did not find expected '-' indicator":            {"want another value of the list above, after a -, or a line that is indented as its name", false},
+	"did not find expected key":                      {"the line is not indented like the lines above it, or has more than one value", false},
+	"did not find expected '-' indicator":            {"want another list item starting with -, or a line that is indented like the list's key", false},
 }
 
-const quoteStarHint = `a text that begins with * wants quotes around it, such as "*" or "*.example.org": without them it stands for a value marked with &`
+const quoteStarHint = `a string that begins with * must be quoted, such as "*" or "*.example.org": ` +
+	`otherwise YAML reads it as an alias`
 
 // explain converts a go-yaml error into one with a line number and a clear cause.
 func explain(text []byte, err error) *textfile.LineError {
@@ -58,7 +59,7 @@ func explain(text []byte, err error) *textfile.LineError {
 	case hint != "":
 		line, message = at, hint
 	case strings.Contains(message, " tab ") || message == badStartMessage && isTabIndented(text, line):
-		message = "the line is indented with a tab: YAML wants spaces"
+		message = "the line is indented with a tab: YAML requires spaces"
 	case known:
 		if message = p.text; p.begins && e.ContextMark.Line > 0 {
 			line = e.ContextMark.Line
@@ -81,7 +82,7 @@ func findNonYAMLLine(text []byte, line int) (at int, hint string) {
 	for _, at := range []int{1, line} {
 		switch begin := bytes.TrimSpace(lineAt(text, at)); {
 		case bytes.HasPrefix(begin, []byte("```")):
-			return at, "the line with ``` is of the page from which the text was copied: leave it out"
+			return at, "the line with ``` is a Markdown code fence: remove it"
 		case bytes.HasPrefix(begin, []byte("//")):
 			return at, "a comment begins with #, and not with //"
 		}

@@ -174,10 +174,10 @@ func Lists(file []byte, description string) ([]List, error) {
 	for name, value := range Fields(root) {
 		texts, invalid, ok := listItems(value)
 		if !ok && !IsNull(value) {
-			return nil, ErrorAt(name, "%q wants a list of %s", name.Value, description)
+			return nil, ErrorAt(name, "%q must be a list of %s", name.Value, description)
 		}
 		if invalid != nil && err == nil {
-			err = &reload.Incomplete{Err: ErrorAt(invalid, "%q has a value with a ! before it or a colon behind it, which stands for nothing: want %s", name.Value, description)}
+			err = &reload.Incomplete{Err: ErrorAt(invalid, "%q has a value with a ! before it or a colon after it, which is ignored: want %s", name.Value, description)}
 		}
 		if line := lines[name.Value]; line > 0 {
 			return nil, ErrorAt(name, "%q is given twice, first in line %d", name.Value, line)

@@ -237,11 +237,11 @@ func TestPolicyIsTheSameHoweverItsFileIsSaved(t *testing.T) {
 
 func TestPolicyNamesTheLineOfAMistake(t *testing.T) {
 	for file, want := range map[string]string{
-		"# a: b\nshop: [shop.example.org]\na: b": `line 3: "a" wants a list of hosts, such as shop: [shop.example.org]`,
+		"# a: b\nshop: [shop.example.org]\na: b": `line 3: "a" must be a list of hosts, such as shop: [shop.example.org]`,
 		"shop:\n- x\n- '*.*.x' # no":             `line 3: service "shop": "*.*.x" is not a host`,
 		"shop:\n- x:80":                          `line 2: service "shop": "x:80" is not a host`,
 		"shop: [a]\nshop: [b]":                   `line 2: "shop" is given twice, first in line 1`,
-		"shop: [a":                               "line 1: the list that begins with [ wants",
+		"shop: [a":                               "line 1: the list that begins with [ needs",
 		"a/b: [c]":                               `line 1: service name "a/b" contains a slash`,
 		"[a]":                                    "line 1: want names with lists of hosts, such as shop: [shop.example.org]",
 	} {
