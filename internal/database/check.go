@@ -260,7 +260,7 @@ func (c *checker) checkBucket(value []byte) error {
 	}
 	page := value[bucketSize:]
 	if len(page) < headerSize || byteOrder.Uint16(page[8:]) != leafPage {
-		return errors.New("its page is no leaf")
+		return errors.New("its inline page is not a leaf")
 	}
 	return c.checkLeaf(page, subtree{})
 }

@@ -41,7 +41,7 @@ type Options struct {
 // Open opens the database in opts.Dir. It returns a *DamagedError if the contents of the file cannot be used.
 func Open(opts Options) (*DB, error) {
 	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create the data folder: %w", err)
+		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	path := filepath.Join(opts.Dir, File)
 	db, err := opts.open(path)
