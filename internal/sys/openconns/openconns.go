@@ -195,7 +195,7 @@ func parseKernelAddr(s string) (netip.AddrPort, error) {
 	ip, port, _ := strings.Cut(s, ":")
 	words, err := hex.DecodeString(ip)
 	if err != nil || len(words)%4 != 0 {
-		return netip.AddrPort{}, fmt.Errorf("%q is no address", s)
+		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", s)
 	}
 	for i := 0; i < len(words); i += 4 {
 		binary.NativeEndian.PutUint32(words[i:], binary.BigEndian.Uint32(words[i:]))
@@ -203,7 +203,7 @@ func parseKernelAddr(s string) (netip.AddrPort, error) {
 	addr, _ := netip.AddrFromSlice(words)
 	number, err := hex.DecodeString(port)
 	if err != nil || len(number) != 2 || !addr.IsValid() {
-		return netip.AddrPort{}, fmt.Errorf("%q is no address", s)
+		return netip.AddrPort{}, fmt.Errorf("%q is not a socket address", s)
 	}
 	return netip.AddrPortFrom(addr.Unmap(), binary.BigEndian.Uint16(number)), nil
 }
