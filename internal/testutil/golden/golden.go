@@ -27,7 +27,7 @@ func Check(t testing.TB, path, got string) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("%s differs: if that is intended, run go test with -update in this folder\n%s", path, diff(string(want), got))
+		t.Errorf("%s differs: if that is intended, run go test with -update in this directory\n%s", path, diff(string(want), got))
 	}
 }
 

@@ -25,8 +25,8 @@ func TestWhatDiffersFromTheFileIsShown(t *testing.T) {
 	}
 	for got, want := range map[string]string{
 		"a\nb\n": "",
-		"a\nc\n": path + " differs: if that is intended, run go test with -update in this folder\n- b\n+ c\n",
-		"b\na\n": path + " differs: if that is intended, run go test with -update in this folder\n",
+		"a\nc\n": path + " differs: if that is intended, run go test with -update in this directory\n- b\n+ c\n",
+		"b\na\n": path + " differs: if that is intended, run go test with -update in this directory\n",
 	} {
 		r := &recorder{TB: t}
 		if Check(r, path, got); r.said != want {
