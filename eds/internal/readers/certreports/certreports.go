@@ -26,7 +26,7 @@ const (
 )
 
 // ErrFull is returned when there is no room for the report of another Envoy.
-var ErrFull = errors.New("too many Envoys report problems of certificates")
+var ErrFull = errors.New("too many Envoys are reporting certificate problems")
 
 // Problem is a certificate problem of one Envoy.
 type Problem struct {
