@@ -23,7 +23,7 @@ var (
 	errDenied            = &apiError{http.StatusForbidden, "Permission denied"}
 	errNoService         = &apiError{http.StatusBadRequest, "Missing service name"}
 	errTooManyBlocking   = &apiError{http.StatusTooManyRequests, "Too many blocking queries: see --max-blocking"}
-	errTooManyTagQueries = &apiError{http.StatusTooManyRequests, "Too many queries with tags wait for their answers"}
+	errTooManyTagQueries = &apiError{http.StatusTooManyRequests, "Too many queries with tag filters are waiting"}
 )
 
 // routes returns the handler for the supported Consul paths.
