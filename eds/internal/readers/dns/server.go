@@ -145,7 +145,7 @@ func (s *Server) rebuildZone(snap *registry.Snapshot) {
 	}
 	for _, t := range next.Conflicts {
 		if !slices.Contains(last.Conflicts, t) {
-			s.Logger.Warn("service is not in DNS, since the name of another one differs in upper and lower case alone: rename one of them", "service", t.Service, "other", t.Owner)
+			s.Logger.Warn("service is not in DNS, because its name differs from another only in case: rename one of them", "service", t.Service, "other", t.Owner)
 		}
 	}
 }

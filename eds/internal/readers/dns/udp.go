@@ -22,7 +22,8 @@ func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	socket, err := newSocket(conn)
 	if err != nil {
-		s.Logger.Warn("answers to DNS queries may come from another address than the one that was asked: give an address with --dns", "err", err)
+		s.Logger.Warn("DNS responses may be sent from a different address than was queried: "+
+			"pass a specific address to --dns", "err", err)
 	}
 	var readers sync.WaitGroup
 	for range min(runtime.GOMAXPROCS(0), maxReaders) {

@@ -68,7 +68,7 @@ func newDomain(text, zone string) (domain, error) {
 	d := domain{name: strings.ToLower(dns.Fqdn(text)), zone: zone}
 	labels := dns.SplitDomainName(d.name)
 	if len(labels) == 0 || len(d.name) > maxDomainLen {
-		return d, fmt.Errorf("%q is no domain name of 1 to %d bytes: want one such as rollcall.internal", text, maxDomainLen)
+		return d, fmt.Errorf("%q is not a domain name of 1 to %d bytes: want one such as rollcall.internal", text, maxDomainLen)
 	}
 	for _, l := range labels {
 		if !isLabel(l) {
