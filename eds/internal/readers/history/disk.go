@@ -67,7 +67,7 @@ func decodeEntry(k, v []byte) (*client.StateChange, error) {
 		return nil, errors.New("kind or time is missing")
 	}
 	if _, err := uuid.Parse(e.ID); e.ID != "" && err != nil {
-		return nil, fmt.Errorf("its id is no uuid: %w", err)
+		return nil, fmt.Errorf("its id is not a UUID: %w", err)
 	}
 	return e, nil
 }

@@ -154,7 +154,7 @@ func (h *History) finishWrite(err error) {
 	case err != nil && h.retryAt.IsZero():
 		h.Logger.Warn("the history could not be saved for the next start: check the disk of --data-dir", "err", err)
 	case err == nil && !h.retryAt.IsZero():
-		h.Logger.Info("the history is saved again")
+		h.Logger.Info("saving the history has recovered")
 	}
 	if h.retryAt = (time.Time{}); err != nil {
 		h.retryAt = time.Now().Add(writeRetryDelay)

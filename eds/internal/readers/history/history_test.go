@@ -303,7 +303,7 @@ func TestFullDiskStopsNothingAndIsCaughtUpWith(t *testing.T) {
 		}
 		db.full.Store(false)
 		wait(time.Minute)
-		if got := len(open(t, db).List(Query{})); got != 12 || !strings.Contains(log.String(), "saved again") {
+		if got := len(open(t, db).List(Query{})); got != 12 || !strings.Contains(log.String(), "saving the history has recovered") {
 			t.Errorf("%d entries are on disk, want 12:\n%s", got, &log)
 		}
 		stop()
