@@ -33,7 +33,7 @@ func parseBody(s string) (bodyTemplate, error) {
 		}
 	}
 	if !json.Valid(b.render(values)) {
-		return "", fmt.Errorf(`it is no JSON: want something like %s`, slackBody)
+		return "", fmt.Errorf(`it is not valid JSON: want something like %s`, slackBody)
 	}
 	return b, nil
 }

@@ -141,7 +141,7 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 			*into = urls
 		case *string:
 			if value.Kind != yaml.ScalarNode {
-				return yamlfile.ErrorAt(name, "%s wants one text: put it in quotes if it begins with a bracket", key)
+				return yamlfile.ErrorAt(name, "%s must be a string: put it in quotes if it begins with a bracket", key)
 			}
 			*into = value.Value
 		}
@@ -164,7 +164,7 @@ func unknownKey(name *yaml.Node, known []string) error {
 func readURLs(name, value *yaml.Node) (urls []string, err error) {
 	list, ok := yamlfile.Scalars(value)
 	if !ok {
-		return nil, yamlfile.ErrorAt(name, "%s wants a list of URLs, such as [https://alerts-1.example.org:9093]", name.Value)
+		return nil, yamlfile.ErrorAt(name, "%s must be a list of URLs, such as [https://alerts-1.example.org:9093]", name.Value)
 	}
 	for _, u := range list {
 		if err := checkURL(u.Value); err != nil {
@@ -187,7 +187,7 @@ func (c *config) check() (err error) {
 		return errors.New("want one of webhook, webhook_file and alertmanagers, such as webhook_file: slack-url")
 	}
 	if len(c.Alertmanagers) > 0 && c.Body != "" {
-		return c.keyError("body", errors.New("it is that of a webhook: leave it out with alertmanagers"))
+		return c.keyError("body", errors.New("it only applies to webhooks: leave it out with alertmanagers"))
 	}
 	if c.For != "" {
 		if c.pendingFor, err = userinput.Duration(c.For); err != nil || c.pendingFor < time.Second || c.pendingFor > time.Hour {

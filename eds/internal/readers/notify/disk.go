@@ -23,17 +23,17 @@ func (n *Notifier) load() error {
 	err := n.DB.View(func(tx *bbolt.Tx) error {
 		return notesTable.Read(tx, func(key string, note Note) error {
 			if note.fingerprint() != key || note.At <= 0 {
-				return errors.New("it is not about what its key says")
+				return errors.New("the record does not match its key")
 			}
 			n.tracker.notes[key] = note
 			return nil
 		}, func(err error) {
-			n.Logger.Warn("ignoring what was sent of a notification: it cannot be read from disk", "err", err)
+			n.Logger.Warn("ignoring a stored notification that cannot be read from disk", "err", err)
 			n.Unreadable(Unreadable)
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("read what was sent of notifications: %w", err)
+		return fmt.Errorf("read the sent notifications: %w", err)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (n *Notifier) save() {
 		return notesTable.Write(tx, all, nil)
 	})
 	if err != nil {
-		n.Logger.Warn("what was sent of notifications could not be saved for the next start: check the disk of --data-dir", "err", err)
+		n.Logger.Warn("sent notifications could not be saved for the next start: check the disk of --data-dir", "err", err)
 	}
 }
 

@@ -159,7 +159,7 @@ func (n *Notifier) recordResult(err error) {
 	case err != nil:
 		n.Logger.Error("notifications cannot be sent; trying again: check the file of --notify, and the receiver", "err", err)
 	default:
-		n.Logger.Info("notifications are sent again")
+		n.Logger.Info("sending notifications has recovered")
 	}
 }
 

@@ -141,7 +141,7 @@ func TestWhatCouldNotBeSentIsSentAgainUnlessItHasEnded(t *testing.T) {
 	if log := n.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, "404 Not Found: no such channel") || strings.Contains(log, "/hook") {
 		t.Errorf("the log has %s", log)
 	}
-	if !strings.HasSuffix(n.Failure(), ": it answers 404 Not Found: no such channel") {
+	if !strings.HasSuffix(n.Failure(), ": the receiver returned 404 Not Found: no such channel") {
 		t.Errorf("the failure is %q", n.Failure())
 	}
 	n.sees("web")
