@@ -142,7 +142,7 @@ func (t *Tracer) send(ctx context.Context, spans []span) error {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("the collector answers %s", resp.Status)
+		return fmt.Errorf("the collector returned %s", resp.Status)
 	}
 	return nil
 }

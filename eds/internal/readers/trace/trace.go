@@ -85,7 +85,7 @@ func (t *Tracer) logResult(err error) {
 	case err != nil && !t.failing:
 		t.Logger.Warn("traces are dropped: check the collector and the variables OTEL_EXPORTER_OTLP_*", "err", err)
 	case err == nil && t.failing:
-		t.Logger.Info("the collector takes traces again")
+		t.Logger.Info("the collector is accepting traces again")
 	}
 	t.failing = err != nil
 }
