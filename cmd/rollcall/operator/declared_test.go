@@ -120,7 +120,7 @@ func TestApplyNamesTheLinesOfMistakes(t *testing.T) {
 		"services:\n  web:\n    near: zone\n    near: off":              ":4: it is given twice",
 		"hosts:\n- selector: {zone: a}\n  state: drain\n- state: drain": ":4: nothing is selected",
 		"services: &s\n  web: {hosts: *s}":                              ": ",
-		"routes: [":                                                     ":1: a value is missing, or the closing bracket",
+		"routes: [":                                                     ":1: a value or a closing bracket is missing",
 		"a: 1\n---\nb: 2":                                               "fleet.yaml:3: a second document",
 		"? [a]\n: b":                                                    ":1: a key must be a string",
 		"services:\n  web:\n    pin:\n      hosts:\n      - 127.0.0.1:8083\n      - 127.0.0.1:8084\n      - 127.0.0.1:8083": ":7: hosts[2]: address 127.0.0.1:8083 is already hosts[0]",
