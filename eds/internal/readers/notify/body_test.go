@@ -68,7 +68,7 @@ func TestManyStatesAreOneMessageOfReadableLength(t *testing.T) {
 }
 
 func TestBodiesThatWouldNotWorkAreRefused(t *testing.T) {
-	for template, want := range map[string]string{`{"text":"{{summary}}"}`: "{{summary}}", `{"text":{{text}}}`: "no JSON", "{{text}}": "no JSON", `{"text":"{{}}"}`: "{{}}"} {
+	for template, want := range map[string]string{`{"text":"{{summary}}"}`: "{{summary}}", `{"text":{{text}}}`: "not valid JSON", "{{text}}": "not valid JSON", `{"text":"{{}}"}`: "{{}}"} {
 		if _, err := parseBody(template); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", template, err, want)
 		}
