@@ -93,7 +93,7 @@ func (r *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last
 }
 
 // view returns o in the API's format. If all endpoints were removed on purpose, it estimates no lost requests until new
-// endpoints appear, because the callers may have been stopped too.
+// endpoints appear.
 func (o *outage) view(state State, now time.Time) client.Outage {
 	v := client.Outage{Service: o.service, Begin: o.begin.UTC().Truncate(time.Millisecond), Cause: o.cause, Failed: o.requests.Failed}
 	empty := o.emptyDuration
