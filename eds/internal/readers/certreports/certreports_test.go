@@ -17,7 +17,7 @@ var (
 	from  = netip.MustParseAddr("10.0.0.8")
 )
 
-func about(node string, names ...string) client.CertificateReport {
+func reportWithProblems(node string, names ...string) client.CertificateReport {
 	r := client.CertificateReport{Node: node, Listener: "0.0.0.0:443"}
 	for _, name := range names {
 		r.Problems = append(r.Problems, client.CertificateProblem{Name: name, Text: "it has ended"})
@@ -28,8 +28,8 @@ func about(node string, names ...string) client.CertificateReport {
 func TestProblemLastsAsLongAsItIsReported(t *testing.T) {
 	var table certreports.Table
 	later := start.Add(client.CertificatesEvery)
-	if err := errors.Join(table.Put(start, from, about("a", "x", "y")), table.Put(start, from, about("b", "x")),
-		table.Put(later, from, about("a", "y", "z")), table.Put(later, from, about("b"))); err != nil {
+	if err := errors.Join(table.Put(start, from, reportWithProblems("a", "x", "y")), table.Put(start, from, reportWithProblems("b", "x")),
+		table.Put(later, from, reportWithProblems("a", "y", "z")), table.Put(later, from, reportWithProblems("b"))); err != nil {
 		t.Fatal(err)
 	}
 	got := table.Problems(later.Add(3 * client.CertificatesEvery))
@@ -43,17 +43,17 @@ func TestProblemLastsAsLongAsItIsReported(t *testing.T) {
 
 func TestReportsAreBounded(t *testing.T) {
 	var table certreports.Table
-	if err := table.Put(start, from, about("a", make([]string, client.MaxCertificateProblems+1)...)); err == nil {
+	if err := table.Put(start, from, reportWithProblems("a", make([]string, client.MaxCertificateProblems+1)...)); err == nil {
 		t.Error("any number of problems is taken")
 	}
 	var err error
 	for i := 0; err == nil && i < 100; i++ {
-		err = table.Put(start, from, about(fmt.Sprint(i), strings.Repeat("x", 1<<20)))
+		err = table.Put(start, from, reportWithProblems(fmt.Sprint(i), strings.Repeat("x", 1<<20)))
 	}
 	if !errors.Is(err, certreports.ErrFull) || len(table.Problems(start)[0].Name) > 1<<10 {
 		t.Errorf("one address takes any room: %v", err)
 	}
-	if err := errors.Join(table.Put(start, from, about("0", "y")), table.Put(start, from.Next(), about("a", "y"))); err != nil {
+	if err := errors.Join(table.Put(start, from, reportWithProblems("0", "y")), table.Put(start, from.Next(), reportWithProblems("a", "y"))); err != nil {
 		t.Errorf("an Envoy that is known, or another machine: %v", err)
 	}
 }
