@@ -15,12 +15,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
-// nobody registers.
+// noAgent is an Agent with no registrations.
 type nobody struct{ http.Handler }
 
 func (nobody) ServiceID(probe.Key) string { return "" }
 
-// rig is a Server over Snapshots that a test publishes.
+// fixture is a Server whose Snapshots the test publishes.
 type rig struct {
 	*Server
 	snap    atomic.Pointer[registry.Snapshot]
@@ -57,7 +57,7 @@ func (r *rig) publish(services ...registry.Service) {
 	r.Update(snap)
 }
 
-// answer is what a reader received.
+// response is what a reader received.
 type answer struct {
 	status int
 	index  uint64
@@ -83,5 +83,5 @@ func (r *rig) begin(ctx context.Context, from, path string) <-chan answer {
 	return answered
 }
 
-// after is the path with an index that the reader has.
+// withIndex appends the index that the reader already has to path.
 func after(path string, index uint64) string { return path + "index=" + strconv.FormatUint(index, 10) }

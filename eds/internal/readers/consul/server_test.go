@@ -21,7 +21,7 @@ const (
 	web     = "/v1/health/service/web?"
 )
 
-// variety is a service with endpoints in every state that matters here, and one of another.
+// mixedServices returns a service with endpoints in every relevant state, and a second service.
 func variety() []registry.Service {
 	varied := registrytest.Varied()
 	out := func(addr, state string) *registry.Endpoint {
