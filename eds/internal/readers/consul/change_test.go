@@ -17,17 +17,17 @@ func TestReaderThatChangesServersMissesNoChange(t *testing.T) {
 	addrs := []string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"}
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
-			var servers [2]*rig
+			var servers [2]*fixture
 			for i := range servers {
-				s, stop := newRig(t, 0)
+				s, stop := newFixture(t, 0)
 				defer stop()
 				servers[i] = s
 				s.publish(registrytest.Service("web", addrs...))
 				s.get(t.Context(), someone, web) // its index starts now
 				time.Sleep(rand.N(50 * time.Millisecond))
 			}
-			var has atomic.Pointer[answer]
-			has.Store(&answer{})
+			var has atomic.Pointer[response]
+			has.Store(&response{})
 			end := make(chan struct{})
 			reader := make(chan struct{})
 			go func() {
@@ -37,7 +37,7 @@ func TestReaderThatChangesServersMissesNoChange(t *testing.T) {
 					case <-end:
 						return
 					default:
-						got := servers[rand.IntN(2)].get(t.Context(), someone, after(web+"wait=1s&", has.Load().index))
+						got := servers[rand.IntN(2)].get(t.Context(), someone, withIndex(web+"wait=1s&", has.Load().index))
 						has.Store(&got)
 					}
 				}

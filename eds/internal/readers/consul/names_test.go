@@ -19,7 +19,7 @@ func withTag(name, addr, key, value string) registry.Service {
 
 // As in Consul; but what is written alike comes first.
 func TestNamesAndTagsCountWhateverTheirCase(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		two := withTag("web", "10.0.0.1:80", "version", "Two")
 		two.Endpoints = append(two.Endpoints, withTag("web", "10.0.0.2:80", "Version", "Two").Endpoints...)
 		r.publish(registrytest.Service("API", "10.0.1.1:80"), registrytest.Service("Api", "10.0.1.2:80"), two)
@@ -47,11 +47,11 @@ func TestNamesAndTagsCountWhateverTheirCase(t *testing.T) {
 }
 
 func TestReaderOfANameInAnotherCaseHearsOfTheServiceThatHasIt(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		const path = "/v1/health/service/Web?"
 		r.publish(registrytest.Service("web", "10.0.0.1:80"))
 		first := r.get(t.Context(), someone, path)
-		changes := r.begin(t.Context(), someone, after(path, first.index))
+		changes := r.begin(t.Context(), someone, withIndex(path, first.index))
 		r.publish(registrytest.Service("web", "10.0.0.2:80"))
 		second := <-changes
 		if !strings.Contains(second.body, "10.0.0.2") || second.index <= first.index {
@@ -60,7 +60,7 @@ func TestReaderOfANameInAnotherCaseHearsOfTheServiceThatHasIt(t *testing.T) {
 		if list := r.Clients(); len(list) != 1 || len(list[0].Services) != 1 || list[0].Services[0].Name != "web" {
 			t.Errorf("the readers are %+v", list)
 		}
-		changes = r.begin(t.Context(), someone, after(path, second.index))
+		changes = r.begin(t.Context(), someone, withIndex(path, second.index))
 		r.publish(registrytest.Service("Web", "10.0.1.1:80"), registrytest.Service("web", "10.0.0.2:80"))
 		if third := <-changes; !strings.Contains(third.body, "10.0.1.1") || strings.Contains(third.body, "10.0.0.2") || third.after != 0 {
 			t.Errorf("once there is a service with this name: %+v", third)
@@ -70,17 +70,17 @@ func TestReaderOfANameInAnotherCaseHearsOfTheServiceThatHasIt(t *testing.T) {
 
 // A template of consul-template waits for an index above 0 for each key that it names.
 func TestEachKeyIsMissingAsInConsul(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, r *rig) {
+	inBubble(t, 1, func(t *testing.T, r *fixture) {
 		const key = "/v1/kv/app/log?recurse=&"
 		first := r.get(t.Context(), someone, key)
 		if first.status != 404 || first.index == 0 || first.body != "" || first.after != 0 {
 			t.Errorf("the answer is %+v", first)
 		}
-		if got := r.get(t.Context(), someone, after(key, first.index+1)); got.after != 0 || got.index != first.index {
+		if got := r.get(t.Context(), someone, withIndex(key, first.index+1)); got.after != 0 || got.index != first.index {
 			t.Errorf("with the index of another server: %+v", got)
 		}
-		held := r.begin(t.Context(), someone, after(key+"wait=60000ms&", first.index))
-		if got := r.get(t.Context(), someone, after(key, first.index)); got.status != 429 {
+		held := r.begin(t.Context(), someone, withIndex(key+"wait=60000ms&", first.index))
+		if got := r.get(t.Context(), someone, withIndex(key, first.index)); got.status != 429 {
 			t.Errorf("with too many held: %+v", got)
 		}
 		r.publish(registrytest.Service("web", "10.0.0.1:80"))

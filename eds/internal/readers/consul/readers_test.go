@@ -17,14 +17,14 @@ import (
 )
 
 func TestReadersAreListedWithTheirServices(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		r.publish(registrytest.Service("users", "10.0.1.1:80"), registrytest.Service("web", "10.0.0.1:80"))
 		own := r.get(t.Context(), "10.0.0.1:1", web).index
 		r.get(t.Context(), "10.0.0.1:2", "/v1/health/service/users")
 		r.get(t.Context(), "10.0.0.1:2", "/v1/catalog/services")
 		r.get(t.Context(), "10.0.0.2:1", web)
 		time.Sleep(time.Minute)
-		r.begin(t.Context(), "10.0.0.1:3", after(web, own))
+		r.begin(t.Context(), "10.0.0.1:3", withIndex(web, own))
 		list := r.Clients()
 		if len(list) != 2 || list[0].Peer != "10.0.0.1:3" || len(list[0].Services) != 2 || list[0].Services[1].Acked != list[0].Services[1].Sent || len(list[1].Services) != 1 {
 			t.Errorf("the readers are %+v", list)
@@ -39,13 +39,13 @@ func TestReadersAreListedWithTheirServices(t *testing.T) {
 
 func TestDrainWaitsForReadersThatAskForIt(t *testing.T) {
 	left, stays := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		both, one := registrytest.Service("web", left.String(), stays.String()), registrytest.Service("web", stays.String())
 		r.publish(both)
 		own := r.get(t.Context(), someone, web).index
 		const asks = web + "rollcall-ack=1&"
 		r.get(t.Context(), someone, asks)
-		held, other := r.begin(t.Context(), someone, after(asks, own)), r.begin(t.Context(), "10.0.0.2:1", after(web, own))
+		held, other := r.begin(t.Context(), someone, withIndex(asks, own)), r.begin(t.Context(), "10.0.0.2:1", withIndex(web, own))
 		if r.DrainProgress("web") != nil {
 			t.Error("a drain waits though no endpoint has left")
 		}
@@ -68,7 +68,7 @@ func TestDrainWaitsForReadersThatAskForIt(t *testing.T) {
 		wants("once it is answered", 0, " at "+someone)
 		moved := r.moved.Load()
 		ctx, leave := context.WithCancel(t.Context())
-		held = r.begin(ctx, someone, after(asks, next))
+		held = r.begin(ctx, someone, withIndex(asks, next))
 		wants("once it asks again", 1)
 		if r.moved.Load() == moved {
 			t.Error("no drain is notified")
@@ -86,7 +86,7 @@ func TestDrainWaitsForReadersThatAskForIt(t *testing.T) {
 }
 
 func TestDrainWaitsForAReaderOnlyForAWhile(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		r.publish(registrytest.Service("web", "10.0.0.1:80"))
 		r.get(t.Context(), someone, web+"rollcall-ack=1")
 		r.publish(registrytest.Service("web"))

@@ -11,8 +11,8 @@ import (
 )
 
 func TestReadersWithAndWithoutGzipReceiveTheSame(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
-		r.publish(variety()...)
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
+		r.publish(mixedServices()...)
 		for _, path := range []string{"/v1/health/service/web", "/v1/health/service/web?passing", "/v1/catalog/service/web", "/v1/health/service/web?tag=version%3D2", "/v1/catalog/services"} {
 			plain := r.get(t.Context(), someone, path).body
 			req, w := httptest.NewRequest("GET", path, nil), httptest.NewRecorder()
@@ -48,7 +48,7 @@ func TestAnswerIsMadeOnceForAllWhoWait(t *testing.T) {
 
 // One that asks for tags all the time had all others wait for their answers.
 func TestReadersWithTagsTakeTurnsByAddress(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		making, finish := make(chan string, 20), make(chan struct{})
 		ask := func(from string, q query) {
 			req := httptest.NewRequest("GET", web, nil)

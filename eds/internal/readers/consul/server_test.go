@@ -22,7 +22,7 @@ const (
 )
 
 // mixedServices returns a service with endpoints in every relevant state, and a second service.
-func variety() []registry.Service {
+func mixedServices() []registry.Service {
 	varied := registrytest.Varied()
 	out := func(addr, state string) *registry.Endpoint {
 		h := registrytest.Endpoint(addr)
@@ -36,8 +36,8 @@ func variety() []registry.Service {
 
 func TestAnswersAreWrittenAsConsulDoes(t *testing.T) {
 	var got strings.Builder
-	inBubble(t, 0, func(t *testing.T, r *rig) {
-		r.publish(variety()...)
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
+		r.publish(mixedServices()...)
 		for _, path := range []string{
 			"/v1/agent/self", "/v1/status/leader", "/v1/catalog/services", "/v1/catalog/service/web", "/v1/health/service/web",
 			"/v1/health/service/web?passing", "/v1/health/service/web?passing=0&tag=version%3D2&tag=stage%3Dprod&near=_agent&stale&dc=rollcall",
@@ -54,14 +54,14 @@ func TestAnswersAreWrittenAsConsulDoes(t *testing.T) {
 }
 
 func TestErrorsAreTextThatReadersKnow(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		if got := r.get(t.Context(), someone, web); got.status != 500 || got.body != "No cluster leader\n" {
 			t.Errorf("before gossip has settled: %+v", got)
 		}
 		if got := r.get(t.Context(), someone, "/v1/status/leader"); got.status != 200 || got.body != "\"\"\n" {
 			t.Errorf("its leader is %+v", got)
 		}
-		r.publish(variety()...)
+		r.publish(mixedServices()...)
 		for query, want := range map[string]string{
 			"filter=x": "filter is not supported", "ns=x": "ns is not supported", "node-meta=a:b": "node-meta is not supported",
 			"dc=other": `dc is "other": want "rollcall"`, "index=-1": `index is "-1"`, "wait=5": `wait is "5": want a duration`, "passing=x": `passing is "x"`,
@@ -81,7 +81,7 @@ func TestErrorsAreTextThatReadersKnow(t *testing.T) {
 }
 
 func TestWritingWhatIsNotKeptIsRefused(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		for path, want := range map[string]string{
 			"/v1/kv/a": "writing keys", "/v1/session/create": "sessions", "/v1/connect/intentions/exact": "intentions", "/v1/txn": "transactions",
 		} {
@@ -95,16 +95,16 @@ func TestWritingWhatIsNotKeptIsRefused(t *testing.T) {
 }
 
 func TestQueryIsHeldUntilItsListChanges(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		r.publish(registrytest.Service("users", "10.0.1.1:80"), registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80"))
 		first := r.get(t.Context(), someone, web)
 		if start := uint64(time.Now().UnixMilli()); first.index != start {
 			t.Errorf("the first index is %d, want the time in ms, %d", first.index, start)
 		}
 		names := r.get(t.Context(), someone, "/v1/catalog/services").index
-		ofWeb := r.begin(t.Context(), someone, after(web, first.index))
-		ofNames := r.begin(t.Context(), someone, after("/v1/catalog/services?", names))
-		ofNone := r.begin(t.Context(), someone, after("/v1/health/service/new?", names))
+		ofWeb := r.begin(t.Context(), someone, withIndex(web, first.index))
+		ofNames := r.begin(t.Context(), someone, withIndex("/v1/catalog/services?", names))
+		ofNone := r.begin(t.Context(), someone, withIndex("/v1/health/service/new?", names))
 		if n := r.BlockingQueries(); n != 3 {
 			t.Fatalf("%d queries are held, want 3", n)
 		}
@@ -135,11 +135,11 @@ func TestQueryIsHeldUntilItsListChanges(t *testing.T) {
 }
 
 func TestIndexOfAnotherServerIsAnsweredAtOnce(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		r.publish(registrytest.Service("web", "10.0.0.1:80"))
 		own := r.get(t.Context(), someone, web).index
 		for _, index := range []uint64{1, own - 1, own + 1, own + 1e9} {
-			if got := r.get(t.Context(), someone, after(web, index)); got.after != 0 || got.index != own {
+			if got := r.get(t.Context(), someone, withIndex(web, index)); got.after != 0 || got.index != own {
 				t.Errorf("index %d: %+v, want %d at once", index, got, own)
 			}
 		}
@@ -147,11 +147,11 @@ func TestIndexOfAnotherServerIsAnsweredAtOnce(t *testing.T) {
 }
 
 func TestQueryIsHeldForItsTimeAndASixteenth(t *testing.T) {
-	inBubble(t, 0, func(t *testing.T, r *rig) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		r.publish(registrytest.Service("web", "10.0.0.1:80"))
 		own := r.get(t.Context(), someone, web).index
 		for wait, want := range map[string]time.Duration{"": 5 * time.Minute, "wait=10s": 10 * time.Second, "wait=0s": 5 * time.Minute, "wait=-1s": 5 * time.Minute, "wait=99h": 10 * time.Minute} {
-			got := r.get(t.Context(), someone, after(web+wait+"&", own))
+			got := r.get(t.Context(), someone, withIndex(web+wait+"&", own))
 			if got.after < want || got.after > want+want/16 || got.index != own || got.status != 200 {
 				t.Errorf("%s: %v with %d, want %v with %d", wait, got.after, got.index, want, own)
 			}
@@ -160,25 +160,25 @@ func TestQueryIsHeldForItsTimeAndASixteenth(t *testing.T) {
 }
 
 func TestHeldQueriesAreBounded(t *testing.T) {
-	inBubble(t, 4, func(t *testing.T, r *rig) {
+	inBubble(t, 4, func(t *testing.T, r *fixture) {
 		r.publish(registrytest.Service("web", "10.0.0.1:80"))
 		own := r.get(t.Context(), someone, web).index
-		held := []<-chan answer{r.begin(t.Context(), someone, after(web, own)), r.begin(t.Context(), someone, after(web, own))}
-		if got := r.get(t.Context(), someone, after(web, own)); got.status != 429 || r.refused.Load() != 1 {
+		held := []<-chan response{r.begin(t.Context(), someone, withIndex(web, own)), r.begin(t.Context(), someone, withIndex(web, own))}
+		if got := r.get(t.Context(), someone, withIndex(web, own)); got.status != 429 || r.refused.Load() != 1 {
 			t.Errorf("a third one of an address: %+v, %d refused", got, r.refused.Load())
 		}
 		if got := r.get(t.Context(), someone, web); got.status != 200 {
 			t.Errorf("one that does not wait: %+v", got)
 		}
 		ctx, leave := context.WithCancel(t.Context())
-		gone := r.begin(ctx, "10.0.0.2:1", after(web, own))
-		held = append(held, r.begin(t.Context(), "10.0.0.2:1", after(web, own)))
-		if got := r.get(t.Context(), "10.0.0.3:1", after(web, own)); got.status != 429 {
+		gone := r.begin(ctx, "10.0.0.2:1", withIndex(web, own))
+		held = append(held, r.begin(t.Context(), "10.0.0.2:1", withIndex(web, own)))
+		if got := r.get(t.Context(), "10.0.0.3:1", withIndex(web, own)); got.status != 429 {
 			t.Errorf("a fifth one: %+v", got)
 		}
 		leave()
 		<-gone
-		held = append(held, r.begin(t.Context(), "10.0.0.3:1", after(web, own)))
+		held = append(held, r.begin(t.Context(), "10.0.0.3:1", withIndex(web, own)))
 		if n := r.BlockingQueries(); n != 4 {
 			t.Errorf("%d are held once one has left, want 4", n)
 		}
