@@ -25,7 +25,7 @@ func serviceOf(name string, addrs ...string) registry.Service {
 	return s
 }
 
-// crowd is a service of n endpoints.
+// largeService returns a service with n endpoints.
 func crowd(n int) registry.Service {
 	s := registrytest.LargeService(n, 1)
 	for i, e := range s.Endpoints {

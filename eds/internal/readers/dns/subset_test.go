@@ -46,7 +46,7 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 	}
 }
 
-// sees returns what a client receives over UDP, sorted.
+// receivedRecords returns the sorted records that a client receives over UDP.
 func sees(t *testing.T, z *zone, name string, kind uint16, client uint64, turn int) []string {
 	t.Helper()
 	return records(ask(t, z, question(name, kind).SetEdns0(1232, false), requester{position: client, rotation: turn}).Answer)

@@ -50,5 +50,5 @@ func TestClientsThatDoNotAskOverTCPAreBounded(t *testing.T) {
 	}
 }
 
-// address is that of the ith client.
+// clientAddr returns the address of the ith client.
 func address(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 2, byte(i >> 8), byte(i)}) }
