@@ -26,7 +26,7 @@ func serviceOf(name string, addrs ...string) registry.Service {
 }
 
 // largeService returns a service with n endpoints.
-func crowd(n int) registry.Service {
+func largeService(n int) registry.Service {
 	s := registrytest.LargeService(n, 1)
 	for i, e := range s.Endpoints {
 		e.ID = id(i + 1)
@@ -194,7 +194,7 @@ func TestNothingIsKnownUntilGossipHasSettled(t *testing.T) {
 
 // A resolver that keeps the order sends the same share to each.
 func TestAddressesRotate(t *testing.T) {
-	z, seen := zoneOf(t, registrytest.Settled(crowd(20))), make(map[string]int)
+	z, seen := zoneOf(t, registrytest.Settled(largeService(20))), make(map[string]int)
 	for turn := range 20 {
 		a := ask(t, z, question("crowd.rollcall.internal.", dns.TypeA), requester{rotation: turn})
 		if len(a.Answer) != 20 || a.Truncated {
@@ -208,7 +208,7 @@ func TestAddressesRotate(t *testing.T) {
 }
 
 func TestAnswersFitTheirTransport(t *testing.T) {
-	z := zoneOf(t, registrytest.Settled(crowd(1000)))
+	z := zoneOf(t, registrytest.Settled(largeService(1000)))
 	for _, tt := range []struct {
 		edns  uint16 // 0: without
 		tcp   bool

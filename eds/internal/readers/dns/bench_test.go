@@ -16,7 +16,7 @@ func BenchmarkAnswer(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	s.rebuildZone(registrytest.Settled(crowd(1000)))
+	s.rebuildZone(registrytest.Settled(largeService(1000)))
 	for name, kind := range map[string]uint16{"crowd.rollcall.": dns.TypeA, "_crowd._tcp.rollcall.": dns.TypeSRV} {
 		b.Run(dns.TypeToString[kind], func(b *testing.B) {
 			msg, _ := question(name, kind).SetEdns0(1232, false).Pack()
@@ -37,7 +37,7 @@ func BenchmarkFollow(b *testing.B) {
 	}
 	for b.Loop() {
 		b.StopTimer()
-		snap := registrytest.Settled(crowd(10_000))
+		snap := registrytest.Settled(largeService(10_000))
 		b.StartTimer()
 		s.rebuildZone(snap)
 	}

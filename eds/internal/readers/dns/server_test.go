@@ -27,7 +27,7 @@ func newServer(t *testing.T, opts Options) (s *Server, refused map[string]int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.rebuildZone(registrytest.Settled(payments(), crowd(100)))
+	s.rebuildZone(registrytest.Settled(payments(), largeService(100)))
 	return s, refused
 }
 

@@ -35,7 +35,7 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 		if tt.edns > 0 {
 			q.SetEdns0(tt.edns, false)
 		}
-		z := zoneOf(t, registrytest.Settled(crowd(tt.endpoints)))
+		z := zoneOf(t, registrytest.Settled(largeService(tt.endpoints)))
 		a := ask(t, z, q, requester{tcp: tt.tcp, position: 1 << 63, rotation: 5})
 		if len(slices.Compact(records(a.Answer))) != tt.want || a.Truncated != tt.truncated {
 			t.Errorf("%+v: %d records, truncated %t", tt, len(a.Answer), a.Truncated)
@@ -47,15 +47,15 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 }
 
 // receivedRecords returns the sorted records that a client receives over UDP.
-func sees(t *testing.T, z *zone, name string, kind uint16, client uint64, turn int) []string {
+func receivedRecords(t *testing.T, z *zone, name string, kind uint16, client uint64, turn int) []string {
 	t.Helper()
 	return records(ask(t, z, question(name, kind).SetEdns0(1232, false), requester{position: client, rotation: turn}).Answer)
 }
 
 func TestClientGetsTheSameAddressesWhileNothingChanges(t *testing.T) {
-	one, other := zoneOf(t, registrytest.Settled(crowd(200))), zoneOf(t, registrytest.Settled(crowd(200)))
+	one, other := zoneOf(t, registrytest.Settled(largeService(200))), zoneOf(t, registrytest.Settled(largeService(200)))
 	for turn := range 50 {
-		if a, b := sees(t, one, "crowd.rollcall.internal.", dns.TypeA, 1<<62, 0), sees(t, other, "crowd.rollcall.internal.", dns.TypeA, 1<<62, turn); !slices.Equal(a, b) {
+		if a, b := receivedRecords(t, one, "crowd.rollcall.internal.", dns.TypeA, 1<<62, 0), receivedRecords(t, other, "crowd.rollcall.internal.", dns.TypeA, 1<<62, turn); !slices.Equal(a, b) {
 			t.Fatalf("another server answers %v, and not %v", b, a)
 		}
 	}
@@ -63,9 +63,9 @@ func TestClientGetsTheSameAddressesWhileNothingChanges(t *testing.T) {
 
 func TestClientsShareTheEndpointsThatDoNotFit(t *testing.T) {
 	const endpoints, clients = 200, 2000
-	z, seen := zoneOf(t, registrytest.Settled(crowd(endpoints))), make(map[string]int)
+	z, seen := zoneOf(t, registrytest.Settled(largeService(endpoints))), make(map[string]int)
 	for i := range clients { // neighbours, as in one network
-		list := sees(t, z, "crowd.rollcall.internal.", dns.TypeA, hashAddr(address(i)), 0)
+		list := receivedRecords(t, z, "crowd.rollcall.internal.", dns.TypeA, hashAddr(clientAddr(i)), 0)
 		for _, a := range list {
 			seen[a]++
 		}
@@ -84,12 +84,12 @@ func TestClientsShareTheEndpointsThatDoNotFit(t *testing.T) {
 func TestChangeOfOneEndpointChangesTwoRecordsAtMost(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
-		full := crowd(100 + random.IntN(100))
+		full := largeService(100 + random.IntN(100))
 		less := registry.Service{Name: full.Name, Endpoints: slices.Clone(full.Endpoints)}
 		less.Endpoints = slices.Delete(less.Endpoints, 7, 8)
 		client := random.Uint64()
-		before := sees(t, zoneOf(t, registrytest.Settled(full)), "crowd.rollcall.internal.", dns.TypeA, client, 0)
-		after := sees(t, zoneOf(t, registrytest.Settled(less)), "crowd.rollcall.internal.", dns.TypeA, client, 0)
+		before := receivedRecords(t, zoneOf(t, registrytest.Settled(full)), "crowd.rollcall.internal.", dns.TypeA, client, 0)
+		after := receivedRecords(t, zoneOf(t, registrytest.Settled(less)), "crowd.rollcall.internal.", dns.TypeA, client, 0)
 		if fresh := slices.DeleteFunc(after, func(a string) bool { return slices.Contains(before, a) }); len(fresh) > 2 {
 			t.Fatalf("of %d endpoints one has left, and a client gets %d others", len(full.Endpoints), len(fresh))
 		}
@@ -97,7 +97,7 @@ func TestChangeOfOneEndpointChangesTwoRecordsAtMost(t *testing.T) {
 }
 
 func TestClientGetsEndpointsWithPriorityFirst(t *testing.T) {
-	s := crowd(100)
+	s := largeService(100)
 	for _, e := range s.Endpoints[:10] {
 		e.Locality.Zone = "a"
 	}

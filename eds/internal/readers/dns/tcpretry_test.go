@@ -41,14 +41,14 @@ func TestClientThatDoesNotAskOverTCPGetsAnswersWithoutTheMark(t *testing.T) {
 func TestClientsThatDoNotAskOverTCPAreBounded(t *testing.T) {
 	r, now := tcpRetryTracker{truncatedAt: make(map[netip.Addr]time.Time)}, time.Now()
 	for i := range 2 * maxTrackedClients {
-		if got := r.shouldSetTruncated(address(i), now); got != (i < maxTrackedClients) {
+		if got := r.shouldSetTruncated(clientAddr(i), now); got != (i < maxTrackedClients) {
 			t.Fatalf("client %d is told: %t", i, got)
 		}
 	}
-	if !r.shouldSetTruncated(address(0), now.Add(time.Hour)) || !r.shouldSetTruncated(address(2*maxTrackedClients), now.Add(time.Hour)) || len(r.truncatedAt) > 2 {
+	if !r.shouldSetTruncated(clientAddr(0), now.Add(time.Hour)) || !r.shouldSetTruncated(clientAddr(2*maxTrackedClients), now.Add(time.Hour)) || len(r.truncatedAt) > 2 {
 		t.Errorf("%d clients are known after an hour", len(r.truncatedAt))
 	}
 }
 
 // clientAddr returns the address of the ith client.
-func address(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 2, byte(i >> 8), byte(i)}) }
+func clientAddr(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 2, byte(i >> 8), byte(i)}) }
