@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// fleetOf is a source of Rollouts.
+// fakeRollouts implements Rollouts.
 type fleetOf struct {
 	mu    sync.Mutex
 	all   []ledger.Rollout
@@ -58,7 +58,7 @@ func (f *fleetOf) Rollout(service string) ledger.Rollout {
 	return f.all[slices.IndexFunc(f.all, func(r ledger.Rollout) bool { return r.Service == service })]
 }
 
-// follow runs a Hub on f in a bubble.
+// runHub runs a Hub on f in a synctest bubble.
 func follow(t *testing.T, f *fleetOf, do func(h *Hub)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHub(new([]override.Override))
@@ -81,7 +81,7 @@ func subscribe(t *testing.T, h *Hub) *Reader {
 	return r
 }
 
-// shows waits until the Hub has looked, and compares what a reader gets: "service have/of".
+// wantProgress waits for the Hub's next poll, and compares what a reader gets as "service have/of".
 func shows(t *testing.T, r *Reader, want ...string) {
 	t.Helper()
 	time.Sleep(progressInterval + progressTimeBudget)
