@@ -49,7 +49,7 @@ func describe(t *testing.T, facts []pendingEvent) []string {
 	return lines
 }
 
-func wantFacts(t *testing.T, facts []pendingEvent, want ...string) {
+func wantEvents(t *testing.T, facts []pendingEvent, want ...string) {
 	t.Helper()
 	got := describe(t, facts)
 	ok := len(got) == len(want)
@@ -99,7 +99,7 @@ func TestSnapshotsAreCompared(t *testing.T) {
 		"a forgotten one":             {alive, &registry.Snapshot{}, []string{`member "removed"`}},
 		"one seen again":              {alive, member(func(m *fleet.Member) { m.Since = epoch }), nil},
 	} {
-		t.Run(name, func(t *testing.T) { wantFacts(t, diffSnapshots(tt.was, tt.now), tt.want...) })
+		t.Run(name, func(t *testing.T) { wantEvents(t, diffSnapshots(tt.was, tt.now), tt.want...) })
 	}
 }
 
@@ -109,7 +109,7 @@ func TestOverridesAreCompared(t *testing.T) {
 	}
 	was := []override.Override{made("10.0.0.1:80", 1, time.Time{}), made("10.0.0.2:80", 1, epoch), made("10.0.0.3:80", 1, epoch.Add(time.Hour)), made("10.0.0.4:80", 1, time.Time{})}
 	now := []override.Override{made("10.0.0.1:80", 2, time.Time{}), made("10.0.0.4:80", 1, time.Time{}), made("10.0.0.5:80", 1, time.Time{})}
-	wantFacts(t, diffOverrides(was, now, epoch),
+	wantEvents(t, diffOverrides(was, now, epoch),
 		`override "changed" "10.0.0.1:80"`, `override "expired" "10.0.0.2:80"`, `override "removed" "10.0.0.3:80"`, `override "added" "10.0.0.5:80" "drain"`)
 }
 
@@ -119,7 +119,7 @@ func TestClientsAreCompared(t *testing.T) {
 	}
 	was := []ledger.Client{client(1, "a:1", nil), client(2, "a:1", nil), client(3, "a:1", nil)}
 	now := []ledger.Client{client(2, "a:2", nil), client(3, "a:1", &ledger.NACK{Detail: "bad"}), client(4, "a:1", nil)}
-	wantFacts(t, diffClients(was, now), `client "removed"`, `client "changed" "refused":"bad"`, `client "added" "node":"n"`)
+	wantEvents(t, diffClients(was, now), `client "removed"`, `client "changed" "refused":"bad"`, `client "added" "node":"n"`)
 }
 
 func newHub(list *[]override.Override) *Hub {
@@ -129,7 +129,7 @@ func newHub(list *[]override.Override) *Hub {
 	})
 }
 
-func many(n int) []pendingEvent {
+func manyEvents(n int) []pendingEvent {
 	facts := make([]pendingEvent, n)
 	for i := range facts {
 		facts[i] = pendingEvent{KindMember, i}
@@ -156,7 +156,7 @@ func numbers(t *testing.T, r *Reader) (numbers []string, last string) {
 
 func TestReaderContinuesWhereItWas(t *testing.T) {
 	h := newHub(new([]override.Override))
-	h.add(many(3))
+	h.add(manyEvents(3))
 	r, err := h.Subscribe("")
 	if err != nil {
 		t.Fatal(err)
@@ -164,13 +164,13 @@ func TestReaderContinuesWhereItWas(t *testing.T) {
 	if got, _ := numbers(t, r); len(got) != 0 {
 		t.Errorf("a new reader gets %v", got)
 	}
-	h.add(many(2))
+	h.add(manyEvents(2))
 	got, id := numbers(t, r)
 	if want := []string{"member0", "member1"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	r.Close()
-	h.add(many(maxBatch + 1))
+	h.add(manyEvents(maxBatch + 1))
 	if r, err = h.Subscribe(id); err != nil {
 		t.Fatal(err)
 	}
@@ -186,9 +186,9 @@ func TestReaderContinuesWhereItWas(t *testing.T) {
 
 func TestReaderThatCannotContinueGetsAReset(t *testing.T) {
 	h, other := newHub(new([]override.Override)), newHub(new([]override.Override))
-	h.add(many(1))
+	h.add(manyEvents(1))
 	old := h.id(h.last)
-	h.add(many(RingSize + 1))
+	h.add(manyEvents(RingSize + 1))
 	for name, id := range map[string]string{"too old": old, "of another server": other.id(1), "not one": "x", "of the future": h.id(h.last + 1)} {
 		r, err := h.Subscribe(id)
 		if err != nil {
@@ -209,11 +209,11 @@ func TestOnlyTheSlowReaderIsDisconnected(t *testing.T) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	h.add(many(RingSize))
+	h.add(manyEvents(RingSize))
 	if got, _ := numbers(t, quick); len(got) != RingSize {
 		t.Errorf("the quick one has %d", len(got))
 	}
-	h.add(many(1))
+	h.add(manyEvents(1))
 	if _, err := slow.Take(); !errors.Is(err, ErrSlow) {
 		t.Errorf("the slow one has %v", err)
 	}
@@ -306,12 +306,12 @@ func TestHubReportsSnapshotsAndClients(t *testing.T) {
 
 func TestResetHidesNoLaterEvent(t *testing.T) {
 	h := newHub(new([]override.Override))
-	h.add(many(1))
+	h.add(manyEvents(1))
 	r, err := h.Subscribe("of another server")
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.add(many(1))
+	h.add(manyEvents(1))
 	<-r.More()
 	if got, err := r.Take(); err != nil || len(got) != 1 || got[0].Kind != Reset {
 		t.Fatalf("got %v, %v", got, err)

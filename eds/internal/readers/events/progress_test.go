@@ -16,7 +16,7 @@ import (
 )
 
 // fakeRollouts implements Rollouts.
-type fleetOf struct {
+type fakeRollouts struct {
 	mu    sync.Mutex
 	all   []ledger.Rollout
 	last  uint64
@@ -25,7 +25,7 @@ type fleetOf struct {
 }
 
 // set notes how far the clients of a service are with the last push, a new one if changed.
-func (f *fleetOf) set(service string, changed bool, have, of int) {
+func (f *fakeRollouts) set(service string, changed bool, have, of int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	i := slices.IndexFunc(f.all, func(r ledger.Rollout) bool { return r.Service == service })
@@ -39,7 +39,7 @@ func (f *fleetOf) set(service string, changed bool, have, of int) {
 	f.all[i].Have, f.all[i].Of = have, of
 }
 
-func (f *fleetOf) ChangedSince(after uint64) (services []string, last uint64) {
+func (f *fakeRollouts) ChangedSince(after uint64) (services []string, last uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, r := range f.all {
@@ -50,7 +50,7 @@ func (f *fleetOf) ChangedSince(after uint64) (services []string, last uint64) {
 	return services, f.last
 }
 
-func (f *fleetOf) Rollout(service string) ledger.Rollout {
+func (f *fakeRollouts) Rollout(service string) ledger.Rollout {
 	time.Sleep(f.takes)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -59,7 +59,7 @@ func (f *fleetOf) Rollout(service string) ledger.Rollout {
 }
 
 // runHub runs a Hub on f in a synctest bubble.
-func follow(t *testing.T, f *fleetOf, do func(h *Hub)) {
+func runHub(t *testing.T, f *fakeRollouts, do func(h *Hub)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHub(new([]override.Override))
 		h.Rollouts = f
@@ -82,7 +82,7 @@ func subscribe(t *testing.T, h *Hub) *Reader {
 }
 
 // wantProgress waits for the Hub's next poll, and compares what a reader gets as "service have/of".
-func shows(t *testing.T, r *Reader, want ...string) {
+func wantProgress(t *testing.T, r *Reader, want ...string) {
 	t.Helper()
 	time.Sleep(progressInterval + progressTimeBudget)
 	synctest.Wait()
@@ -104,30 +104,30 @@ func shows(t *testing.T, r *Reader, want ...string) {
 }
 
 func TestProgressIsReportedUntilAllClientsHaveAcknowledged(t *testing.T) {
-	f := &fleetOf{}
+	f := &fakeRollouts{}
 	f.set("old", true, 3, 3)
 	f.set("stuck", true, 2, 3)
-	follow(t, f, func(h *Hub) {
+	runHub(t, f, func(h *Hub) {
 		time.Sleep(time.Second)
 		if f.looks > 0 {
 			t.Errorf("without a reader %d services are looked at", f.looks)
 		}
 		r := subscribe(t, h)
-		shows(t, r, "stuck 2/3")
-		shows(t, r)
+		wantProgress(t, r, "stuck 2/3")
+		wantProgress(t, r)
 		f.set("no client", true, 0, 0)
 		f.set("web", true, 0, 3)
-		shows(t, r, "web 0/3")
+		wantProgress(t, r, "web 0/3")
 		f.set("web", false, 1, 3)
 		f.set("old", true, 3, 3)
-		shows(t, r, "old 3/3", "web 1/3")
+		wantProgress(t, r, "old 3/3", "web 1/3")
 		f.set("web", false, 3, 3)
-		shows(t, r, "web 3/3")
+		wantProgress(t, r, "web 3/3")
 		f.set("web", true, 3, 3) // between two looks
-		shows(t, r, "web 3/3")
-		shows(t, subscribe(t, h), "stuck 2/3", "old 3/3", "web 3/3")
+		wantProgress(t, r, "web 3/3")
+		wantProgress(t, subscribe(t, h), "stuck 2/3", "old 3/3", "web 3/3")
 		time.Sleep(completedProgressTTL)
-		shows(t, subscribe(t, h), "stuck 2/3")
+		wantProgress(t, subscribe(t, h), "stuck 2/3")
 		if h.last > 0 {
 			t.Errorf("progress takes %d places in the ring", h.last)
 		}
@@ -135,26 +135,26 @@ func TestProgressIsReportedUntilAllClientsHaveAcknowledged(t *testing.T) {
 }
 
 func TestSlowReaderGetsTheLatestProgress(t *testing.T) {
-	f := &fleetOf{}
-	follow(t, f, func(h *Hub) {
+	f := &fakeRollouts{}
+	runHub(t, f, func(h *Hub) {
 		r := subscribe(t, h)
 		for have := range 10 {
 			f.set("web", have == 0, have, 10)
 			time.Sleep(progressInterval)
 		}
-		shows(t, r, "web 9/10")
+		wantProgress(t, r, "web 9/10")
 	})
 }
 
 func TestLatestChangesComeFirstWhenThereIsTooMuchToLookAt(t *testing.T) {
-	f := &fleetOf{takes: progressTimeBudget / 5}
+	f := &fakeRollouts{takes: progressTimeBudget / 5}
 	for i := range 100 {
 		f.set(fmt.Sprintf("s%02d", i), true, 0, 1)
 	}
-	follow(t, f, func(h *Hub) {
+	runHub(t, f, func(h *Hub) {
 		r := subscribe(t, h)
-		shows(t, r, "s00 0/1", "s01 0/1", "s02 0/1", "s03 0/1", "s04 0/1")
+		wantProgress(t, r, "s00 0/1", "s01 0/1", "s02 0/1", "s03 0/1", "s04 0/1")
 		f.set("web", true, 0, 1)
-		shows(t, r, "web 0/1", "s05 0/1", "s06 0/1", "s07 0/1", "s08 0/1")
+		wantProgress(t, r, "web 0/1", "s05 0/1", "s06 0/1", "s07 0/1", "s08 0/1")
 	})
 }
