@@ -262,7 +262,7 @@ func TestRemovalHasItsExposure(t *testing.T) {
 	}
 }
 
-// faulty is a DB that is full at times, or hangs.
+// faultyDB is a database that can be full or hang.
 type faulty struct {
 	*bbolt.DB
 	full   atomic.Bool

@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// numbered is the n-th of many entries, about one of so many endpoints.
+// numberedEntry returns the nth of a series of entries that cycle through the given number of endpoints.
 func numbered(n, endpoints int, service string) *client.StateChange {
 	addr := netip.AddrFrom4([4]byte{10, byte(n % endpoints >> 16), byte(n % endpoints >> 8), byte(n % endpoints)})
 	return &client.StateChange{
