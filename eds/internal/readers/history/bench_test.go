@@ -43,16 +43,16 @@ func BenchmarkFlapping(b *testing.B) {
 			}
 			list[i] = &e
 		}
-		snap, before := web(list...), processorTime(b)
+		snap, before := web(list...), cpuTime(b)
 		h.Record(snap, time.Now())
-		spent += processorTime(b) - before
+		spent += cpuTime(b) - before
 	}
 	write := func() {
-		before := processorTime(b)
+		before := cpuTime(b)
 		if h.startWrite(); h.writeDone != nil {
 			h.finishWrite(<-h.writeDone)
 		}
-		spent += processorTime(b) - before
+		spent += cpuTime(b) - before
 	}
 	publish(0, 0)
 	write()
@@ -66,7 +66,7 @@ func BenchmarkFlapping(b *testing.B) {
 	b.ReportMetric(float64(spent.Microseconds())/1000/float64(b.N), "cpu-ms/op")
 }
 
-func processorTime(t testing.TB) time.Duration {
+func cpuTime(t testing.TB) time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
 		t.Fatal(err)

@@ -263,14 +263,14 @@ func TestRemovalHasItsExposure(t *testing.T) {
 }
 
 // faultyDB is a database that can be full or hang.
-type faulty struct {
+type faultyDB struct {
 	*bbolt.DB
 	full   atomic.Bool
 	writes atomic.Int32
 	hangs  chan struct{} // until it is closed; nil: not at all
 }
 
-func (f *faulty) Update(fn func(*bbolt.Tx) error) error {
+func (f *faultyDB) Update(fn func(*bbolt.Tx) error) error {
 	f.writes.Add(1)
 	if f.hangs != nil {
 		<-f.hangs
@@ -282,7 +282,7 @@ func (f *faulty) Update(fn func(*bbolt.Tx) error) error {
 }
 
 func TestFullDiskStopsNothingAndIsCaughtUpWith(t *testing.T) {
-	db := &faulty{DB: openDB(t, filepath.Join(t.TempDir(), "db"))}
+	db := &faultyDB{DB: openDB(t, filepath.Join(t.TempDir(), "db"))}
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		h := open(t, db)
@@ -311,7 +311,7 @@ func TestFullDiskStopsNothingAndIsCaughtUpWith(t *testing.T) {
 }
 
 func TestHistoryIsFollowedWhileTheDiskHangs(t *testing.T) {
-	db := &faulty{DB: openDB(t, filepath.Join(t.TempDir(), "db"))}
+	db := &faultyDB{DB: openDB(t, filepath.Join(t.TempDir(), "db"))}
 	synctest.Test(t, func(t *testing.T) {
 		db.hangs = make(chan struct{})
 		h := open(t, db)

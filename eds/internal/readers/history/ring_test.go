@@ -16,7 +16,7 @@ import (
 )
 
 // numberedEntry returns the nth of a series of entries that cycle through the given number of endpoints.
-func numbered(n, endpoints int, service string) *client.StateChange {
+func numberedEntry(n, endpoints int, service string) *client.StateChange {
 	addr := netip.AddrFrom4([4]byte{10, byte(n % endpoints >> 16), byte(n % endpoints >> 8), byte(n % endpoints)})
 	return &client.StateChange{
 		At: epoch.Add(time.Duration(n) * time.Second), Service: service, Host: netip.AddrPortFrom(addr, 8080), ID: uuid.NewString(),
@@ -37,7 +37,7 @@ func TestHistoryTakesFourMegabytes(t *testing.T) {
 			before := heapBytes()
 			r := newRing()
 			for n := range 12_000 {
-				r.add(numbered(n, tt.endpoints, tt.service(n)))
+				r.add(numberedEntry(n, tt.endpoints, tt.service(n)))
 				if n%100 == 0 {
 					r.takeUnsaved()
 				}
@@ -64,7 +64,7 @@ func TestOldestEntriesGoFirst(t *testing.T) {
 	r := newRing()
 	const all = 12_000
 	for n := range all {
-		r.add(numbered(n, 1000, "web"))
+		r.add(numberedEntry(n, 1000, "web"))
 	}
 	kept := r.find(Query{})
 	if len(kept) < 5000 {
@@ -79,9 +79,9 @@ func TestOldestEntriesGoFirst(t *testing.T) {
 
 func TestAnEndpointHasAHundredEntries(t *testing.T) {
 	r := newRing()
-	r.add(numbered(1, 2, "web"))
+	r.add(numberedEntry(1, 2, "web"))
 	for n := range 300 {
-		r.add(numbered(2*n, 2, "web"))
+		r.add(numberedEntry(2*n, 2, "web"))
 	}
 	kept := r.find(Query{})
 	if len(kept) != 101 || kept[0].seq != 301 || kept[99].seq != 202 || kept[100].seq != 1 {
@@ -94,7 +94,7 @@ func TestDiskHoldsWhatTheRingHolds(t *testing.T) {
 	db := openDB(t, filepath.Join(t.TempDir(), "db"))
 	r := newRing()
 	for n := range 12_000 {
-		r.add(numbered(n, 100, "web"))
+		r.add(numberedEntry(n, 100, "web"))
 		if n%1000 == 0 {
 			if n == 6000 {
 				r.markAllUnsaved()
