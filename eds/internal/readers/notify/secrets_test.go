@@ -42,7 +42,7 @@ func TestSecretsAreReadAgain(t *testing.T) {
 	}
 }
 
-// authority is the PEM file of what signed a server's certificate.
+// caPEM returns the PEM certificate of the CA that signed a server's certificate.
 func authority(srv *httptest.Server) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw}))
 }
