@@ -19,7 +19,7 @@ import (
 
 func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
 	odd := State{Alert: "RollcallMembersRefused", Severity: "warning", Service: "a\"b\\", Text: "<!channel> @all \"a\"\n\x1b[1m & }} {{alerts}}", Command: "rollcall members"}
-	notes := []Note{{State: odd, Began: start}, {State: empty("web"), Began: start, Ended: start.Add(90 * time.Second)}}
+	notes := []Note{{State: odd, Began: start}, {State: emptyServiceState("web"), Began: start, Ended: start.Add(90 * time.Second)}}
 	from := sender{fleet: "shop", server: "10.0.0.5:7946"}
 	for template, want := range map[string]string{
 		"": `{"text":"FIRING RollcallMembersRefused: &lt;!channel&gt; @` + "\u200b" + `all \"a\" �[1m &amp; }} {{alerts}} (rollcall members)\n` +
@@ -50,7 +50,7 @@ func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
 
 // Alertmanager refuses alerts that end before they start.
 func TestAlertsOfAServerWhoseClockIsAheadStartNow(t *testing.T) {
-	a := sender{}.alerts([]Note{{State: empty("web"), Began: start.Add(time.Hour)}}, start)[0]
+	a := sender{}.alerts([]Note{{State: emptyServiceState("web"), Began: start.Add(time.Hour)}}, start)[0]
 	if !a.StartsAt.Equal(start) || !a.EndsAt.After(start) {
 		t.Errorf("it lasts from %s to %s", a.StartsAt, a.EndsAt)
 	}
@@ -59,7 +59,7 @@ func TestAlertsOfAServerWhoseClockIsAheadStartNow(t *testing.T) {
 func TestManyStatesAreOneMessageOfReadableLength(t *testing.T) {
 	var notes []Note
 	for i := range 50 {
-		notes = append(notes, Note{State: empty(fmt.Sprint("s", i)), Began: start})
+		notes = append(notes, Note{State: emptyServiceState(fmt.Sprint("s", i)), Began: start})
 	}
 	said := sender{}.text(notes)
 	if strings.Count(said, "\n") != maxLines+1 || !strings.Contains(said, "and 30 more") {

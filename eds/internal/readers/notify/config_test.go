@@ -87,7 +87,7 @@ func TestFilesOfTheDocumentationCanBeUsed(t *testing.T) {
 	write(t, filepath.Join(dir, "authorization"), "Bearer a")
 	srv := httptest.NewTLSServer(nil)
 	defer srv.Close()
-	write(t, filepath.Join(dir, "ca.pem"), authority(srv))
+	write(t, filepath.Join(dir, "ca.pem"), caPEM(srv))
 	for _, block := range blocks {
 		yaml, _, _ := strings.Cut(block, "```")
 		write(t, filepath.Join(dir, "notify.yaml"), yaml)

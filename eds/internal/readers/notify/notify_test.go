@@ -84,10 +84,10 @@ func newNotifier(t *testing.T, yaml string) *notifier {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "notify.yaml")
 	write(t, path, yaml)
-	return reopened(t, path, disk(t, filepath.Join(t.TempDir(), "db")))
+	return reopened(t, path, openDB(t, filepath.Join(t.TempDir(), "db")))
 }
 
-func disk(t *testing.T, path string) *bbolt.DB {
+func openDB(t *testing.T, path string) *bbolt.DB {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
@@ -282,7 +282,7 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 	}
 	first.exchange(t.Context(), old)
 	first.exchange(t.Context(), &fleet.Member{ID: second.Self, Role: fleet.RoleEDS})
-	if !second.tracker.notes[empty("web").fingerprint()].isFiring() || len(second.tracker.peers) != 1 || len(first.tracker.peers) != 1 {
+	if !second.tracker.notes[emptyServiceState("web").fingerprint()].isFiring() || len(second.tracker.peers) != 1 || len(first.tracker.peers) != 1 {
 		t.Errorf("the other one knows %+v", second.tracker.notes)
 	}
 	first.Members = func() []*fleet.Member {

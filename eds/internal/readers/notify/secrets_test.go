@@ -43,7 +43,7 @@ func TestSecretsAreReadAgain(t *testing.T) {
 }
 
 // caPEM returns the PEM certificate of the CA that signed a server's certificate.
-func authority(srv *httptest.Server) string {
+func caPEM(srv *httptest.Server) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw}))
 }
 
@@ -54,7 +54,7 @@ func TestReceiverNeedsACertificateOfItsAuthority(t *testing.T) {
 	srv.StartTLS()
 	defer srv.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	write(t, ca, authority(srv))
+	write(t, ca, caPEM(srv))
 	for yaml, want := range map[string]int32{"webhook: " + srv.URL: 0, "webhook: " + srv.URL + "\nca_file: " + ca: 1} {
 		n := newNotifier(t, yaml)
 		n.sees("web")

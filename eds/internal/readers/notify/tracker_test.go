@@ -31,13 +31,13 @@ func newPool(servers int) *pool {
 	return p
 }
 
-func empty(service string) State {
+func emptyServiceState(service string) State {
 	return State{Alert: "RollcallServiceHasNoEndpoint", Severity: "critical", Service: service, Text: service + " is empty"}
 }
 
 func statesNamed(services []string) (states []State) {
 	for _, service := range services {
-		states = append(states, empty(service))
+		states = append(states, emptyServiceState(service))
 	}
 	return states
 }
@@ -194,13 +194,13 @@ func TestWhatIsRememberedIsBounded(t *testing.T) {
 	}
 	var forged []Note
 	for i := range 10 * maxStates {
-		forged = append(forged, Note{State: empty(fmt.Sprint("f", i)), At: 1})
+		forged = append(forged, Note{State: emptyServiceState(fmt.Sprint("f", i)), At: 1})
 	}
 	p.books[1].mergePeer(p.now, uuid.UUID{9}, nil, forged)
 	if n := len(p.books[1].notes); n > 2*maxStates {
 		t.Errorf("%d notes", n)
 	}
-	long := Note{State: empty(strings.Repeat("x", maxNoteSize)), At: 1}
+	long := Note{State: emptyServiceState(strings.Repeat("x", maxNoteSize)), At: 1}
 	for i := range 2 * maxPeers {
 		p.books[0].mergePeer(p.now, uuid.UUID{9, byte(i)}, []string{strings.Repeat("x", maxNoteSize)}, []Note{long})
 	}
@@ -220,8 +220,8 @@ func TestWhatIsRememberedIsBounded(t *testing.T) {
 // A clock that is ahead must not keep later messages from being known.
 func TestNotesOfAServerWhoseClockIsAhead(t *testing.T) {
 	b := newPool(1).books[0]
-	web := Note{State: empty("web"), Began: start}
-	ahead, faraway := web, Note{State: empty("pay"), At: start.Add(48 * time.Hour).UnixMilli()}
+	web := Note{State: emptyServiceState("web"), Began: start}
+	ahead, faraway := web, Note{State: emptyServiceState("pay"), At: start.Add(48 * time.Hour).UnixMilli()}
 	ahead.At = start.Add(time.Hour).UnixMilli()
 	b.mergePeer(start, uuid.UUID{2}, nil, []Note{ahead, faraway})
 	if len(b.notes) != 1 {
