@@ -118,7 +118,7 @@ func (s *server) tail(points int) string {
 	return strings.Join(said, " ")
 }
 
-// after lets a while pass, and a moment more, since servers make a point every ten seconds.
+// advance lets d pass and waits until the servers are idle.
 func after(d time.Duration) { time.Sleep(d); synctest.Wait() }
 
 func TestAllServersHaveTheRequestsOfTheWholePool(t *testing.T) {
