@@ -50,14 +50,14 @@ func TestOutagesHaveTheirCauseAndTheRequestsThatFailed(t *testing.T) {
 			p := &pool{servers: make(map[uuid.UUID]*server)}
 			s := p.start(t, loadstats.Requests{Done: 10}, serving(as))
 			defer s.stop()
-			after(2 * time.Minute)
+			advance(2 * time.Minute)
 			began := time.Now()
 			s.set(tt.each)
 			s.Update(tt.snap)
-			after(tt.lasts)
+			advance(tt.lasts)
 			s.set(loadstats.Requests{Done: 10})
 			s.Update(serving(as))
-			after(recoveryTime + 2*Interval)
+			advance(recoveryTime + 2*Interval)
 
 			var got []string
 			for _, o := range s.Outages("web", began) {
@@ -81,16 +81,16 @@ func TestOutageIsShownWhileItLastsAndForgottenAfterADay(t *testing.T) {
 		p := &pool{servers: make(map[uuid.UUID]*server)}
 		s := p.start(t, loadstats.Requests{}, registrytest.Settled(broken)) // a server that starts in the middle of it
 		defer s.stop()
-		after(time.Minute)
+		advance(time.Minute)
 		if got := s.Outages("", time.Now()); len(got) != 1 || !got[0].End.IsZero() || !got[0].Begin.Equal(broken.OutSince) {
 			t.Errorf("there are %+v", got)
 		}
 		s.Update(registrytest.Settled()) // gossip has forgotten it
-		after(time.Second)
+		advance(time.Second)
 		if got := s.Outages("", time.Now().Add(-time.Hour)); len(got) != 1 || got[0].End.IsZero() {
 			t.Errorf("once the service is forgotten there are %+v", got)
 		}
-		after(outageRetention)
+		advance(outageRetention)
 		f := New(Options{PastOutages: s.kept})
 		f.SaveOutages = func(all map[string]client.Outage) { s.kept = all }
 		f.archiveOutage(&outage{service: "api", begin: time.Now()}, time.Now(), time.Now())

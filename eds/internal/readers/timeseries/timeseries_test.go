@@ -119,7 +119,7 @@ func (s *server) tail(points int) string {
 }
 
 // advance lets d pass and waits until the servers are idle.
-func after(d time.Duration) { time.Sleep(d); synctest.Wait() }
+func advance(d time.Duration) { time.Sleep(d); synctest.Wait() }
 
 func TestAllServersHaveTheRequestsOfTheWholePool(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -127,7 +127,7 @@ func TestAllServersHaveTheRequestsOfTheWholePool(t *testing.T) {
 		p.members = append(p.members, &fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS}) // of an earlier release
 		a, b := p.start(t, loadstats.Requests{Done: 3, Failed: 1}, snap), p.start(t, loadstats.Requests{Done: 5}, snap)
 		defer func() { a.stop(); b.stop() }()
-		after(30*time.Second + time.Millisecond)
+		advance(30*time.Second + time.Millisecond)
 		for name, s := range map[string]*server{"one": a, "the other": b} {
 			if got := s.tail(4); got != "0/0 80/10 80/10 80/10" {
 				t.Errorf("%s has %s", name, got)
@@ -135,12 +135,12 @@ func TestAllServersHaveTheRequestsOfTheWholePool(t *testing.T) {
 		}
 
 		b.hush(true) // for three points: what its clients report meanwhile is shared among these later
-		after(20 * time.Second)
+		advance(20 * time.Second)
 		if got := a.tail(3); got != "80/10 30/10 30/10" {
 			t.Errorf("without the other: %s", got)
 		}
 		b.hush(false)
-		after(10 * time.Second)
+		advance(10 * time.Second)
 		if got := a.tail(4); got != "80/10 80/10 80/10 80/10" {
 			t.Errorf("once the other answers again: %s", got)
 		}
@@ -155,15 +155,15 @@ func TestServerThatStartsAgainHasTheHourOfTheOthers(t *testing.T) {
 		defer func() { b.stop() }()
 		broken := registrytest.Service("web", "10.0.0.1:80", "10.0.0.2:80")
 		broken.Endpoints[1].State, broken.Endpoints[1].Served = registry.StateDead, false
-		after(10 * time.Minute)
+		advance(10 * time.Minute)
 		b.Update(registrytest.Settled(broken))
-		after(time.Second)
+		advance(time.Second)
 		b.Update(snap)
-		after(10 * time.Minute)
+		advance(10 * time.Minute)
 		a.stop()
 		a = p.start(t, loadstats.Requests{Done: 3, Failed: 1}, snap)
 		defer func() { a.stop() }()
-		after(20 * time.Second)
+		advance(20 * time.Second)
 		// The other one may have been about to end its point when it was asked, and lost the last second of the one that stopped.
 		points := strings.Fields(a.tail(122))
 		if i := slices.IndexFunc(points[1:120], func(p string) bool { return p != "80/10" }); i >= 0 {
@@ -183,11 +183,11 @@ func TestHourIsTakenFromAServerThatHasStartedAMomentBefore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, snap := &pool{servers: make(map[uuid.UUID]*server)}, registrytest.Settled(registrytest.Service("web", "10.0.0.1:80"))
 		a := p.start(t, loadstats.Requests{Done: 5}, snap)
-		after(21 * time.Second)
+		advance(21 * time.Second)
 		a.set(loadstats.Requests{})
 		b := p.start(t, loadstats.Requests{}, snap)
 		defer func() { a.stop(); b.stop() }()
-		after(20 * time.Second)
+		advance(20 * time.Second)
 		if got := strings.Join(strings.Fields(b.tail(6)), ""); strings.Count(got, "50/0") != 2 {
 			t.Errorf("it has %s, and the other %s", b.tail(6), a.tail(6))
 		}
@@ -206,7 +206,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 	}
 	snap.Settled = true
 	encoded, peers := encode(peerResponse{Points: 1, Counts: counts}), []*fleet.Member{{ID: uuid.New()}, {ID: uuid.New()}}
-	before := inUse()
+	before := heapInUse()
 	f := New(Options{
 		TakeRequests: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return peers },
 		Ask: func(context.Context, *fleet.Member, []byte) ([]byte, error) { return encoded, nil },
@@ -214,7 +214,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 	f.Observe(&snap, time.Now())
 	f.AddPoint(t.Context())
 	f.closePoint(nil, f.lastPointAt.Add(Points*Interval)) // as after a pause of an hour
-	used := inUse() - before
+	used := heapInUse() - before
 	t.Logf("%d services take %.1f MB", services, float64(used)/1e6)
 	if used > most {
 		t.Errorf("want %d bytes at most", most)
@@ -239,7 +239,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 	runtime.KeepAlive(f)
 }
 
-func inUse() int64 {
+func heapInUse() int64 {
 	runtime.GC()
 	runtime.GC()
 	var m runtime.MemStats
