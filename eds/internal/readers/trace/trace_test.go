@@ -34,7 +34,7 @@ func change() ledger.Removal {
 	}
 }
 
-// told returns a Tracer that has seen a member change at these times after epoch.
+// tracerWithUpdates returns a Tracer that has seen a member change at the given times after epoch.
 func told(opts Options, at ...time.Duration) *Tracer {
 	t := New(opts)
 	for _, d := range at {
