@@ -35,7 +35,7 @@ func change() ledger.Removal {
 }
 
 // tracerWithUpdates returns a Tracer that has seen a member change at the given times after epoch.
-func told(opts Options, at ...time.Duration) *Tracer {
+func tracerWithUpdates(opts Options, at ...time.Duration) *Tracer {
 	t := New(opts)
 	for _, d := range at {
 		t.recordMemberUpdates(&registry.Snapshot{Members: []*fleet.Member{{ID: uuid.UUID{7}, Since: epoch.Add(d)}}})
@@ -54,7 +54,7 @@ func TestTraceBeginsWithTheMessageOfTheMember(t *testing.T) {
 		{"no message", nil, 40 * time.Millisecond, 50 * time.Millisecond, 2},
 		{"a message long ago", []time.Duration{-time.Hour}, 40 * time.Millisecond, 50 * time.Millisecond, 2},
 	} {
-		spans := told(Options{}, tt.at...).spans(change())
+		spans := tracerWithUpdates(Options{}, tt.at...).spans(change())
 		whole := spans[len(spans)-1]
 		if whole.Start != unixNanoString(epoch.Add(tt.start)) || whole.End != unixNanoString(epoch.Add(tt.start+tt.span)) || len(spans) != tt.parts+1 {
 			t.Errorf("%s: %+v", tt.name, spans)
@@ -68,7 +68,7 @@ func TestTraceBeginsWithTheMessageOfTheMember(t *testing.T) {
 }
 
 func TestOldMessagesAreForgotten(t *testing.T) {
-	tracer := told(Options{}, 0, time.Minute)
+	tracer := tracerWithUpdates(Options{}, 0, time.Minute)
 	if tracer.expireUpdates(epoch.Add(updateRetention + time.Second)); len(tracer.memberUpdates[uuid.UUID{7}]) != 1 {
 		t.Errorf("%v", tracer.memberUpdates)
 	}
@@ -88,7 +88,7 @@ func TestCollectorThatFailsIsLoggedOnce(t *testing.T) {
 	}))
 	defer collector.Close()
 	var log bytes.Buffer
-	tracer := told(Options{Collector: Collector{URL: collector.URL + "/v1/traces"}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	tracer := tracerWithUpdates(Options{Collector: Collector{URL: collector.URL + "/v1/traces"}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for _, status = range []int{503, 503, 200, 200} {
 		tracer.logResult(tracer.send(t.Context(), tracer.spans(change())))
 	}
@@ -103,7 +103,7 @@ func TestTracesAreSentWithHeadersToACollectorWithACAOfItsOwn(t *testing.T) {
 	defer collector.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
 	to := Collector{URL: collector.URL + "/own", Headers: map[string]string{"x-team": "edge"}, TLS: certs.Files{PeerCA: ca}}
-	tracer := told(Options{Collector: to})
+	tracer := tracerWithUpdates(Options{Collector: to})
 	if err := tracer.send(t.Context(), tracer.spans(change())); err == nil || !strings.Contains(err.Error(), ca) {
 		t.Errorf("without the file: %v", err)
 	}
@@ -121,7 +121,7 @@ func TestRedirectsOfTheCollectorAreNotFollowed(t *testing.T) {
 	defer other.Close()
 	collector := httptest.NewServer(http.RedirectHandler(other.URL, http.StatusTemporaryRedirect))
 	defer collector.Close()
-	tracer := told(Options{Collector: Collector{URL: collector.URL}})
+	tracer := tracerWithUpdates(Options{Collector: Collector{URL: collector.URL}})
 	if err := tracer.send(t.Context(), tracer.spans(change())); err == nil || !strings.Contains(err.Error(), "307") {
 		t.Error(err)
 	}
