@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// failed is what a server says of the handshake with a client that does this.
+// handshakeError returns the server's error for a handshake with the given client.
 func failed(t *testing.T, server *tls.Config, client func(net.Conn)) string {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -46,7 +46,7 @@ func failed(t *testing.T, server *tls.Config, client func(net.Conn)) string {
 	return log.String()
 }
 
-// refusing returns a server that refuses a client, as one does that was revoked.
+// revokingServer returns a server that rejects the named client as revoked.
 func refusing(server *tls.Config, name string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		config, err := server.GetConfigForClient(hello)

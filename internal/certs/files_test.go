@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// place is a folder with a CA and the files of a server.
+// tlsFixture is a directory with a CA and a server's files.
 type place struct {
 	*testing.T
 	ca       *CA
@@ -34,7 +34,7 @@ type place struct {
 	log      *logged
 }
 
-// logged is what a server logs.
+// logBuffer collects a server's log.
 type logged struct {
 	mu   sync.Mutex
 	text strings.Builder
