@@ -14,7 +14,7 @@ import (
 )
 
 // handshakeError returns the server's error for a handshake with the given client.
-func failed(t *testing.T, server *tls.Config, client func(net.Conn)) string {
+func handshakeError(t *testing.T, server *tls.Config, client func(net.Conn)) string {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -47,7 +47,7 @@ func failed(t *testing.T, server *tls.Config, client func(net.Conn)) string {
 }
 
 // revokingServer returns a server that rejects the named client as revoked.
-func refusing(server *tls.Config, name string) *tls.Config {
+func revokingServer(server *tls.Config, name string) *tls.Config {
 	return &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		config, err := server.GetConfigForClient(hello)
 		config.VerifyConnection = func(state tls.ConnectionState) error {
@@ -61,7 +61,7 @@ func refusing(server *tls.Config, name string) *tls.Config {
 }
 
 func TestFailedHandshakeSaysWhatToCheck(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	server := p.server(tls.RequireAndVerifyClientCert)
 	good := Leaf{Name: "envoy"}
 	shakes := func(config *tls.Config) func(net.Conn) {
@@ -87,7 +87,7 @@ func TestFailedHandshakeSaysWhatToCheck(t *testing.T) {
 		"revoked machine":        {shakes(p.client(p.ca, Leaf{Name: "revoked"})), "an operator has revoked the machine"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := failed(t, refusing(server, "revoked"), tt.client); !strings.Contains(got, "level=WARN") || !strings.Contains(got, tt.want) {
+			if got := handshakeError(t, revokingServer(server, "revoked"), tt.client); !strings.Contains(got, "level=WARN") || !strings.Contains(got, tt.want) {
 				t.Errorf("logged %q, want a warning with %q", got, tt.want)
 			}
 		})

@@ -26,37 +26,37 @@ import (
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 // tlsFixture is a directory with a CA and a server's files.
-type place struct {
+type tlsFixture struct {
 	*testing.T
 	ca       *CA
 	files    Files
 	follower *reload.Watcher
-	log      *logged
+	log      *logBuffer
 }
 
 // logBuffer collects a server's log.
-type logged struct {
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (l *logged) Write(line []byte) (int, error) {
+func (l *logBuffer) Write(line []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(line)
 }
 
 // take returns what was logged since the last call.
-func (l *logged) take() string {
+func (l *logBuffer) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.text.Reset()
 	return l.text.String()
 }
 
-func newPlace(t *testing.T) *place {
+func newTLSFixture(t *testing.T) *tlsFixture {
 	dir := t.TempDir()
-	p := &place{T: t, ca: newCA(t), log: new(logged), files: Files{
+	p := &tlsFixture{T: t, ca: newCA(t), log: new(logBuffer), files: Files{
 		Cert: filepath.Join(dir, "s.pem"), Key: filepath.Join(dir, "s-key.pem"), PeerCA: filepath.Join(dir, "ca.pem"),
 	}}
 	p.follower = &reload.Watcher{Logger: slog.New(slog.NewTextHandler(p.log, nil))}
@@ -74,7 +74,7 @@ func newCA(t *testing.T) *CA {
 	return ca
 }
 
-func (p *place) write(path string, content []byte) {
+func (p *tlsFixture) write(path string, content []byte) {
 	p.Helper()
 	if err := os.WriteFile(path+".new", content, 0o600); err != nil {
 		p.Fatal(err)
@@ -84,7 +84,7 @@ func (p *place) write(path string, content []byte) {
 	}
 }
 
-func (p *place) serverCert(name string) {
+func (p *tlsFixture) serverCert(name string) {
 	p.Helper()
 	cert, key, err := p.ca.Issue(Leaf{Name: name, Hosts: []string{"eds.test"}})
 	if err != nil {
@@ -94,7 +94,7 @@ func (p *place) serverCert(name string) {
 	p.write(p.files.Key, key)
 }
 
-func (p *place) server(auth tls.ClientAuthType) *tls.Config {
+func (p *tlsFixture) server(auth tls.ClientAuthType) *tls.Config {
 	p.Helper()
 	config, err := Server(p.files, auth, p.follower, "h2")
 	if err != nil {
@@ -104,7 +104,7 @@ func (p *place) server(auth tls.ClientAuthType) *tls.Config {
 }
 
 // client is the configuration of one that trusts p's CA and shows a leaf of ca's.
-func (p *place) client(ca *CA, leaf Leaf) *tls.Config {
+func (p *tlsFixture) client(ca *CA, leaf Leaf) *tls.Config {
 	p.Helper()
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(p.ca.PEM)
@@ -159,7 +159,7 @@ func connect(server, client *tls.Config) (connection, error) {
 }
 
 func TestOnlyClientsOfTheCAGetIn(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	stranger := newCA(t)
 	server := p.server(tls.RequireAndVerifyClientCert)
 	for _, tt := range []struct {
@@ -185,7 +185,7 @@ func TestOnlyClientsOfTheCAGetIn(t *testing.T) {
 
 func TestARotationIsForNewConnectionsAndDropsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
+		p := newTLSFixture(t)
 		server, client := p.server(tls.RequireAndVerifyClientCert), p.client(p.ca, Leaf{Name: "envoy"})
 		client.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 		dial := func(want string) connection {
@@ -229,7 +229,7 @@ func TestARotationIsForNewConnectionsAndDropsNone(t *testing.T) {
 }
 
 func TestFilesThatCannotBeServedAreNamed(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	empty := filepath.Join(t.TempDir(), "empty")
 	p.write(empty, nil)
 	for _, tt := range []struct {
@@ -256,7 +256,7 @@ func TestFilesThatCannotBeServedAreNamed(t *testing.T) {
 }
 
 func TestAClientIsWhoItsCertificateSays(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	server := p.server(tls.VerifyClientCertIfGiven)
 	for _, tt := range []struct {
 		client *tls.Config
@@ -379,7 +379,7 @@ func TestInitMakesWhatTheServerTakesAndOverwritesNothing(t *testing.T) {
 }
 
 func TestLifeOfAServersChainEndsWithTheFirstToEnd(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	short, err := NewCA("short", time.Minute)
 	if err != nil {
 		t.Fatal(err)

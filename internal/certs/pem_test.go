@@ -16,7 +16,7 @@ import (
 
 // A bundle of two CAs, of which the first is saved in many ways.
 func TestBundlesAreReadAsTheyAreSaved(t *testing.T) {
-	p, other := newPlace(t), newCA(t)
+	p, other := newTLSFixture(t), newCA(t)
 	lines := strings.SplitAfter(strings.TrimSpace(string(p.ca.PEM)), "\n")
 	last := len(lines) - 1
 	lines[last] += "\n"
@@ -64,7 +64,7 @@ func TestBundlesAreReadAsTheyAreSaved(t *testing.T) {
 }
 
 func TestChainsAndKeysAreReadAsTheyAreSaved(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	cert, key, err := p.ca.Issue(Leaf{Name: "eds", Hosts: []string{"eds.test"}})
 	if err != nil {
 		t.Fatal(err)

@@ -12,11 +12,11 @@ import (
 
 // renewal is a server whose certificate is renewed while a client connects all the time.
 type renewal struct {
-	*place
+	*tlsFixture
 	server, client *tls.Config
 }
 
-func newRenewal(p *place) *renewal {
+func newRenewal(p *tlsFixture) *renewal {
 	r := &renewal{p, p.server(tls.RequireAndVerifyClientCert), p.client(p.ca, Leaf{Name: "envoy"})}
 	go p.follower.Run(p.Context())
 	return r
@@ -49,7 +49,7 @@ func (r *renewal) quiet() {
 
 func TestCertificateThatIsRenewedBeforeItsKeyCountsOnceBothFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
+		p := newTLSFixture(t)
 		r := newRenewal(p)
 		cert, key, err := p.ca.Issue(Leaf{Name: "second", Hosts: []string{"eds.test"}})
 		if err != nil {
@@ -73,7 +73,7 @@ func TestCertificateThatIsRenewedBeforeItsKeyCountsOnceBothFit(t *testing.T) {
 // Kubernetes swaps a link to a folder, others remove the link for a moment.
 func TestFilesThatAreSwappedByALinkCountAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPlace(t)
+		p := newTLSFixture(t)
 		dir := t.TempDir()
 		link := filepath.Join(dir, "..data")
 		place := func(name string) {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCertificatesAreTheSameHoweverTheirFilesAreSaved(t *testing.T) {
-	p := newPlace(t)
+	p := newTLSFixture(t)
 	files := make(map[string]string)
 	for _, path := range []string{p.files.Cert, p.files.Key, p.files.PeerCA} {
 		b, err := os.ReadFile(path)
