@@ -67,7 +67,7 @@ func link(t *testing.T, to, path string) {
 	}
 }
 
-// followed is a Folder whose log is kept.
+// watchedDir is a Dir whose log is captured.
 type followed struct {
 	*Dir
 	log bytes.Buffer
