@@ -68,28 +68,28 @@ func link(t *testing.T, to, path string) {
 }
 
 // watchedDir is a Dir whose log is captured.
-type followed struct {
+type watchedDir struct {
 	*Dir
 	log bytes.Buffer
 	now time.Time
 }
 
-func follow(dir string) *followed {
-	f := &followed{now: time.Now()}
+func watchDir(dir string) *watchedDir {
+	f := &watchedDir{now: time.Now()}
 	f.Dir = New(dir, slog.New(slog.NewTextHandler(&f.log, nil)))
 	f.Scan(f.now)
 	return f
 }
 
 // after looks twice, some time later, and reports whether the certificates have changed.
-func (f *followed) after(d time.Duration) bool {
+func (f *watchedDir) after(d time.Duration) bool {
 	f.now = f.now.Add(d)
 	first := f.Scan(f.now)
 	return f.Scan(f.now) || first
 }
 
 // has returns who has which names, as "FILE: NAME NAME".
-func (f *followed) has() string {
+func (f *watchedDir) has() string {
 	var lines []string
 	for _, c := range f.Certificates() {
 		file, _ := filepath.Rel(f.path, c.File)
@@ -134,7 +134,7 @@ func TestCertificatesAreFoundInEachLayout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			test.make(dir)
-			f := follow(filepath.Join(dir, "live"))
+			f := watchDir(filepath.Join(dir, "live"))
 			if got := f.has(); got != test.want || f.Err() != nil || f.log.Len() > 0 {
 				t.Errorf("found %q, want %q; wrong: %v; log: %s", got, test.want, f.Err(), f.log.String())
 			}
@@ -148,7 +148,7 @@ func TestNameBelongsToTheCertificateThatLastsLongest(t *testing.T) {
 	ca.issue(at("a.crt"), at("a.key"), 100*time.Hour, "a.test", "b.test")
 	ca.issue(at("b.crt"), at("b.key"), 200*time.Hour, "b.test")
 	ca.issue(at("c.crt"), at("c.key"), 100*time.Hour, "b.test")
-	if got, want := follow(dir).has(), "a.crt: a.test; b.crt: b.test"; got != want {
+	if got, want := watchDir(dir).has(), "a.crt: a.test; b.crt: b.test"; got != want {
 		t.Errorf("found %q, want %q", got, want)
 	}
 }
@@ -157,7 +157,7 @@ func TestRenewedCertificateWaitsForItsKey(t *testing.T) {
 	ca, dir := newAuthority(t), t.TempDir()
 	cert, key := filepath.Join(dir, "a.crt"), filepath.Join(dir, "a.key")
 	ca.issue(cert, key, 0, "a.test")
-	f := follow(dir)
+	f := watchDir(dir)
 	before := f.Certificates()[0]
 	chain, private, err := ca.Issue(certs.Leaf{Hosts: []string{"a.test"}})
 	if err != nil {
@@ -179,7 +179,7 @@ func TestChainThatIsBeingWrittenIsNotUsed(t *testing.T) {
 	ca.issue(cert, key, 0, "a.test")
 	leaf, _ := os.ReadFile(cert)
 	write(t, cert, append(leaf, ca.PEM...))
-	f := follow(dir)
+	f := watchDir(dir)
 	write(t, cert, leaf)
 	if f.Scan(f.now) {
 		t.Error("half a chain is used")
@@ -201,7 +201,7 @@ func TestWhatCannotBeUsedIsNamedWithItsCause(t *testing.T) {
 	ca.issue(at("x.txt"), at("other.key"), 0, "other.test")
 	write(t, at("text.crt"), []byte("text"))
 	write(t, at("text.key"), []byte("text"))
-	f := follow(dir)
+	f := watchDir(dir)
 	for file, want := range map[string]string{
 		"ended.crt": "it expired on ", "soon.crt": "it expires on ", "lone.crt": "its key is missing: want lone.key in the same directory",
 		"client.crt": "it covers no host", "other.crt": "private key does not match public key", "text.crt": "failed to find any PEM data",
@@ -229,10 +229,10 @@ func TestWhatCannotBeUsedIsNamedWithItsCause(t *testing.T) {
 
 func TestFolderWithoutCertificatesSaysWhatItWants(t *testing.T) {
 	dir := t.TempDir()
-	if err := follow(dir).Err(); err == nil || !strings.Contains(err.Error(), "want fullchain.pem with privkey.pem (certbot)") {
+	if err := watchDir(dir).Err(); err == nil || !strings.Contains(err.Error(), "want fullchain.pem with privkey.pem (certbot)") {
 		t.Errorf("error %v", err)
 	}
-	if err := follow(filepath.Join(dir, "none")).Err(); err == nil || !strings.Contains(err.Error(), "no such file") {
+	if err := watchDir(filepath.Join(dir, "none")).Err(); err == nil || !strings.Contains(err.Error(), "no such file") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -242,7 +242,7 @@ func TestRemovedCertificateLeavesAfterAWhile(t *testing.T) {
 	at := func(file string) string { return filepath.Join(dir, file) }
 	ca.issue(at("a.crt"), at("a.key"), 0, "a.test")
 	ca.issue(at("b.crt"), at("b.key"), 0, "b.test")
-	f := follow(dir)
+	f := watchDir(dir)
 	remove := func(name string) {
 		if err := os.Remove(at(name)); err != nil {
 			t.Fatal(err)
@@ -274,7 +274,7 @@ func TestKeyThatEnvoyRefusesIsLeftOut(t *testing.T) {
 	}
 	write(t, filepath.Join(dir, "odd.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))
 	write(t, filepath.Join(dir, "odd.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
-	f := follow(dir)
+	f := watchDir(dir)
 	if all, wrong := f.Certificates(), f.LoggedProblems(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "Envoy does not support") {
 		t.Errorf("%d certificates, and wrong is %q", len(all), wrong)
 	}
