@@ -24,7 +24,7 @@ func write(t *testing.T, path, content string) {
 	}
 }
 
-// rig follows files whose words are the entries.
+// fixture watches files in which each word is an entry.
 type rig struct {
 	*testing.T
 	follower Watcher
