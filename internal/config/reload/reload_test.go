@@ -25,7 +25,7 @@ func write(t *testing.T, path, content string) {
 }
 
 // fixture watches files in which each word is an entry.
-type rig struct {
+type fixture struct {
 	*testing.T
 	follower Watcher
 	words    *Value[[]string]
@@ -34,22 +34,22 @@ type rig struct {
 	log strings.Builder
 }
 
-func (r *rig) Write(line []byte) (int, error) {
+func (r *fixture) Write(line []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.log.Write(line)
 }
 
 // logged returns the log since the last call.
-func (r *rig) logged() string {
+func (r *fixture) logged() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	defer r.log.Reset()
 	return r.log.String()
 }
 
-func newRig(t *testing.T, patience time.Duration, paths ...string) *rig {
-	r := &rig{T: t}
+func newFixture(t *testing.T, patience time.Duration, paths ...string) *fixture {
+	r := &fixture{T: t}
 	r.follower.Logger = slog.New(slog.NewTextHandler(r, nil))
 	read := func() (words []string, err error) {
 		for _, path := range paths {
@@ -75,7 +75,7 @@ func newRig(t *testing.T, patience time.Duration, paths ...string) *rig {
 }
 
 // has checks what is in force after a while, and what the log has of it.
-func (r *rig) has(after time.Duration, want, logged string) {
+func (r *fixture) has(after time.Duration, want, logged string) {
 	r.Helper()
 	time.Sleep(after)
 	synctest.Wait()
@@ -87,7 +87,7 @@ func (r *rig) has(after time.Duration, want, logged string) {
 	}
 }
 
-func (r *rig) problems(want int) {
+func (r *fixture) problems(want int) {
 	r.Helper()
 	if got := r.follower.Problems(); len(got) != want {
 		r.Errorf("problems: %v, want %d", got, want)
@@ -104,7 +104,7 @@ func TestWhatIsAddedCountsAtOnceAndWhatIsTakenAwayASecondLater(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	synctest.Test(t, func(t *testing.T) {
 		write(t, path, "alice bob")
-		r := newRig(t, 0, path)
+		r := newFixture(t, 0, path)
 		write(t, path, "alice bob carol")
 		r.has(atOnce, "alice bob carol", loaded)
 		write(t, path, "alice")
@@ -121,7 +121,7 @@ func TestFileThatIsWrittenLineByLineCountsAsAWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const all = "alice bob carol dave erin frank grace heidi ivan judy"
 		write(t, path, all)
-		r := newRig(t, 0, path)
+		r := newFixture(t, 0, path)
 		for end, letter := range all {
 			if letter == ' ' {
 				write(t, path, all[:end])
@@ -146,7 +146,7 @@ func TestRestlessFileCountsWithinSeconds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	synctest.Test(t, func(t *testing.T) {
 		write(t, path, "alice bob")
-		r := newRig(t, 0, path)
+		r := newFixture(t, 0, path)
 		time.Sleep(pollInterval / 2) // between two looks: one at the moment of a write may see half of it
 		for i := 0; len(r.words.Get()) == 2; i++ {
 			if time.Sleep(pollInterval); i > 24 {
@@ -172,7 +172,7 @@ func TestFileThatCannotBeUsedChangesNothingAndIsAProblemUntilItCan(t *testing.T)
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				write(t, path, "alice")
-				r := newRig(t, 0, path)
+				r := newFixture(t, 0, path)
 				spoil(t)
 				r.has(atOnce, "alice", "")
 				r.problems(0)
@@ -192,7 +192,7 @@ func TestIncompleteFileIsUsedFromTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const warning = `level=WARN msg="files appear to be incomplete; using them as they are"`
 		write(t, path, "alice dubious")
-		r := newRig(t, 0, path)
+		r := newFixture(t, 0, path)
 		r.has(0, "alice dubious", warning)
 		r.has(time.Minute, "alice dubious", "")
 		write(t, path, "alice bob dubious")
@@ -216,7 +216,7 @@ func TestFilesThatBelongTogetherMayChangeOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		write(t, one, "alice")
 		write(t, two, "bob")
-		r := newRig(t, 30*time.Second, one, two)
+		r := newFixture(t, 30*time.Second, one, two)
 		write(t, one, "bad")
 		r.has(20*time.Second, "alice bob", "")
 		write(t, one, "alice carol")
