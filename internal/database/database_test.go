@@ -18,7 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// opened opens the database in dir, whose log goes to the returned buffer.
+// openWithLog opens the database in dir, and returns a buffer with its log.
 func opened(t *testing.T, dir string, recovers bool) (*DB, *bytes.Buffer, error) {
 	t.Helper()
 	log := new(bytes.Buffer)
@@ -29,8 +29,7 @@ func opened(t *testing.T, dir string, recovers bool) (*DB, *bytes.Buffer, error)
 	return db, log, err
 }
 
-// filled writes a database with several levels of pages, a long value, small
-// buckets that are kept in their parent's page, and free pages.
+// writeSampleDB writes a database with several levels of pages, a long value, inline buckets and free pages.
 func filled(t *testing.T, dir string) []byte {
 	t.Helper()
 	db, _, err := opened(t, dir, false)
@@ -140,7 +139,7 @@ func damage(b *[]byte, seed uint64) {
 	}
 }
 
-// use reads everything and writes something.
+// readAndWrite reads everything and writes something.
 func use(t *testing.T, db *DB, seed uint64) {
 	t.Helper()
 	err := db.View(func(tx *bbolt.Tx) error {
