@@ -19,7 +19,7 @@ import (
 )
 
 // openWithLog opens the database in dir, and returns a buffer with its log.
-func opened(t *testing.T, dir string, recovers bool) (*DB, *bytes.Buffer, error) {
+func openWithLog(t *testing.T, dir string, recovers bool) (*DB, *bytes.Buffer, error) {
 	t.Helper()
 	log := new(bytes.Buffer)
 	db, err := Open(Options{
@@ -30,9 +30,9 @@ func opened(t *testing.T, dir string, recovers bool) (*DB, *bytes.Buffer, error)
 }
 
 // writeSampleDB writes a database with several levels of pages, a long value, inline buckets and free pages.
-func filled(t *testing.T, dir string) []byte {
+func writeSampleDB(t *testing.T, dir string) []byte {
 	t.Helper()
-	db, _, err := opened(t, dir, false)
+	db, _, err := openWithLog(t, dir, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,8 +74,8 @@ func filled(t *testing.T, dir string) []byte {
 
 func TestSoundDatabaseOpens(t *testing.T) {
 	dir := t.TempDir()
-	filled(t, dir)
-	db, log, err := opened(t, dir, true)
+	writeSampleDB(t, dir)
+	db, log, err := openWithLog(t, dir, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestSoundDatabaseOpens(t *testing.T) {
 // Whatever is done to the file, to open it, to read all of it and to write to it
 // neither panics nor faults nor loops; bbolt alone does all of these.
 func TestDamageNeitherPanicsNorHangs(t *testing.T) {
-	whole := filled(t, t.TempDir())
+	whole := writeSampleDB(t, t.TempDir())
 	refused := 0
 	for seed := range uint64(150) {
 		b := bytes.Clone(whole)
@@ -97,7 +97,7 @@ func TestDamageNeitherPanicsNorHangs(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, File), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		db, log, err := opened(t, dir, false)
+		db, log, err := openWithLog(t, dir, false)
 		if err != nil {
 			if _, damaged := errors.AsType[*DamagedError](err); !damaged || strings.Contains(err.Error(), "\n") || !strings.Contains(err.Error(), dir) {
 				t.Errorf("seed %d: the error is %v", seed, err)
@@ -105,7 +105,7 @@ func TestDamageNeitherPanicsNorHangs(t *testing.T) {
 			refused++
 			continue
 		}
-		use(t, db, seed)
+		readAndWrite(t, db, seed)
 		if err := db.Close(); err != nil {
 			t.Errorf("seed %d: close: %v", seed, err)
 		}
@@ -140,7 +140,7 @@ func damage(b *[]byte, seed uint64) {
 }
 
 // readAndWrite reads everything and writes something.
-func use(t *testing.T, db *DB, seed uint64) {
+func readAndWrite(t *testing.T, db *DB, seed uint64) {
 	t.Helper()
 	err := db.View(func(tx *bbolt.Tx) error {
 		if b := tx.Bucket([]byte("fruit")); b != nil {
@@ -167,12 +167,12 @@ func use(t *testing.T, db *DB, seed uint64) {
 
 func TestRecoverMovesADamagedFileAside(t *testing.T) {
 	dir := t.TempDir()
-	filled(t, dir)
+	writeSampleDB(t, dir)
 	path := filepath.Join(dir, File)
 	if err := os.WriteFile(path, []byte("no database at all"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	db, log, err := opened(t, dir, true)
+	db, log, err := openWithLog(t, dir, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,12 +198,12 @@ func TestUnusableFilesAreRefusedAndKept(t *testing.T) {
 		"text": {func(t *testing.T, path string) {
 			must(t, os.WriteFile(path, []byte(strings.Repeat("text ", 4000)), 0o600))
 		}, "invalid database"},
-		"another program's": {anotherPrograms, "another program"},
+		"another program's": {writeForeignDB, "another program"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			tt.make(t, filepath.Join(dir, File))
-			_, _, err := opened(t, dir, false)
+			_, _, err := openWithLog(t, dir, false)
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("the error is %v", err)
 			}
@@ -214,7 +214,7 @@ func TestUnusableFilesAreRefusedAndKept(t *testing.T) {
 	}
 }
 
-func anotherPrograms(t *testing.T, path string) {
+func writeForeignDB(t *testing.T, path string) {
 	db, err := bbolt.Open(path, 0o600, nil)
 	must(t, err)
 	must(t, db.Update(func(tx *bbolt.Tx) error { _, err := tx.CreateBucket([]byte("raft")); return err }))
@@ -231,13 +231,13 @@ func must(t *testing.T, err error) {
 func TestEmptyFileBecomesADatabase(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, File), nil, 0o600))
-	db, _, err := opened(t, dir, false)
+	db, _, err := openWithLog(t, dir, false)
 	must(t, err)
 	must(t, db.Close())
 }
 
 func TestDatabaseFailsUntilAWriteSucceeds(t *testing.T) {
-	db, _, err := opened(t, t.TempDir(), false)
+	db, _, err := openWithLog(t, t.TempDir(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,11 +253,11 @@ func TestDatabaseFailsUntilAWriteSucceeds(t *testing.T) {
 
 func TestSecondOpenFailsWhileTheDatabaseIsInUse(t *testing.T) {
 	dir := t.TempDir()
-	filled(t, dir)
-	db, _, err := opened(t, dir, false)
+	writeSampleDB(t, dir)
+	db, _, err := openWithLog(t, dir, false)
 	must(t, err)
 	defer db.Close()
-	if _, _, err := opened(t, dir, true); !errors.Is(err, ErrInUse) {
+	if _, _, err := openWithLog(t, dir, true); !errors.Is(err, ErrInUse) {
 		t.Errorf("the error is %v", err)
 	}
 	if aside, _ := fs.Glob(os.DirFS(dir), "*damaged*"); len(aside) > 0 {
@@ -286,8 +286,8 @@ func TestPanicInATransactionIsAnErrorAndLocksNothing(t *testing.T) {
 // A fault is what the kernel answers with when the disk cannot deliver a mapped page.
 func TestFaultInATransactionIsAnError(t *testing.T) {
 	dir := t.TempDir()
-	filled(t, dir)
-	db, log, err := opened(t, dir, false)
+	writeSampleDB(t, dir)
+	db, log, err := openWithLog(t, dir, false)
 	must(t, err)
 	defer db.Close()
 	must(t, os.Truncate(filepath.Join(dir, File), 8192))
@@ -306,8 +306,8 @@ func TestFaultInATransactionIsAnError(t *testing.T) {
 
 func TestPanicInsideBboltBreaksWritesButNothingWaits(t *testing.T) {
 	dir := t.TempDir()
-	filled(t, dir)
-	db, _, err := opened(t, dir, false)
+	writeSampleDB(t, dir)
+	db, _, err := openWithLog(t, dir, false)
 	must(t, err)
 	must(t, os.Truncate(filepath.Join(dir, File), 8192)) // neither the commit nor its rollback can read the list of free pages
 	write := func(*bbolt.Tx) error { return nil }
@@ -336,7 +336,7 @@ func TestWriteToAFileThatIsNoLongerInItsPlaceFails(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			db, _, err := opened(t, dir, false)
+			db, _, err := openWithLog(t, dir, false)
 			if err != nil {
 				t.Fatal(err)
 			}
