@@ -17,7 +17,7 @@ func party(n byte) netip.Addr {
 	return fleet.Party(netip.AddrFrom4([4]byte{10, 0, 0, n}))
 }
 
-// taker asks a budget from goroutines, and notes who was given something.
+// acquirer acquires from a Semaphore in goroutines, and records which requests were granted.
 type taker struct {
 	*Semaphore
 	t  *testing.T
