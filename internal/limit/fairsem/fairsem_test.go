@@ -18,7 +18,7 @@ func party(n byte) netip.Addr {
 }
 
 // acquirer acquires from a Semaphore in goroutines, and records which requests were granted.
-type taker struct {
+type acquirer struct {
 	*Semaphore
 	t  *testing.T
 	wg sync.WaitGroup
@@ -28,7 +28,7 @@ type taker struct {
 	errs  []error
 }
 
-func (tk *taker) wants(who netip.Addr, n int64) {
+func (tk *acquirer) wants(who netip.Addr, n int64) {
 	tk.wg.Go(func() {
 		err := tk.Acquire(tk.t.Context(), who, n)
 		tk.mu.Lock()
@@ -42,7 +42,7 @@ func (tk *taker) wants(who netip.Addr, n int64) {
 	synctest.Wait()
 }
 
-func (tk *taker) want(why string, given ...string) {
+func (tk *acquirer) want(why string, given ...string) {
 	tk.t.Helper()
 	synctest.Wait()
 	tk.mu.Lock()
@@ -53,16 +53,16 @@ func (tk *taker) want(why string, given ...string) {
 	tk.given = nil
 }
 
-func withBudget(t *testing.T, total int64, waiting, each int, story func(*taker)) {
+func withSemaphore(t *testing.T, total int64, waiting, each int, story func(*acquirer)) {
 	synctest.Test(t, func(t *testing.T) {
-		tk := &taker{Semaphore: New(Options{total, waiting, each, 10 * time.Second}), t: t}
+		tk := &acquirer{Semaphore: New(Options{total, waiting, each, 10 * time.Second}), t: t}
 		story(tk)
 		tk.wg.Wait()
 	})
 }
 
 func TestOneAddressHasAQuarterAndTheOthersTheRest(t *testing.T) {
-	withBudget(t, 100, 100, 100, func(b *taker) {
+	withSemaphore(t, 100, 100, 100, func(b *acquirer) {
 		for range 5 {
 			b.wants(party(1), 10)
 		}
@@ -82,7 +82,7 @@ func TestOneAddressHasAQuarterAndTheOthersTheRest(t *testing.T) {
 }
 
 func TestAddressesTakeTurns(t *testing.T) {
-	withBudget(t, 40, 100, 100, func(b *taker) {
+	withSemaphore(t, 40, 100, 100, func(b *acquirer) {
 		b.wants(party(9), 40)
 		b.want("all", "9:40")
 		for _, who := range []byte{1, 1, 1, 2, 3} {
@@ -99,7 +99,7 @@ func TestAddressesTakeTurns(t *testing.T) {
 }
 
 func TestSmallSharesDoNotStarveALargeOne(t *testing.T) {
-	withBudget(t, 40, 100, 100, func(b *taker) {
+	withSemaphore(t, 40, 100, 100, func(b *acquirer) {
 		b.wants(party(1), 10)
 		b.wants(party(2), 10)
 		b.wants(party(3), 30)
@@ -113,7 +113,7 @@ func TestSmallSharesDoNotStarveALargeOne(t *testing.T) {
 }
 
 func TestEveryWaitEnds(t *testing.T) {
-	withBudget(t, 10, 2, 2, func(b *taker) {
+	withSemaphore(t, 10, 2, 2, func(b *acquirer) {
 		b.wants(party(1), 10)
 		b.want("all", "1:10")
 		b.wants(party(2), 11)
@@ -135,7 +135,7 @@ func TestEveryWaitEnds(t *testing.T) {
 }
 
 func TestOneAddressLeavesOthersPlacesToWait(t *testing.T) {
-	withBudget(t, 10, 100, 2, func(b *taker) {
+	withSemaphore(t, 10, 100, 2, func(b *acquirer) {
 		b.wants(party(9), 10)
 		b.want("all", "9:10")
 		for range 4 {
