@@ -8,7 +8,8 @@ from pathlib import Path
 
 from .run import HERE, Run, last
 
-FLAGS = ["-trimpath", "-tags", "grpcnotrace"]  # those of make build, to share its cache
+# The flags of `make build`, so that both share the build cache. Linking is faster without debug information.
+FLAGS = ["-trimpath", "-tags", "grpcnotrace", "-ldflags=-s -w"]
 
 
 def build(run: Run, checkout: Path) -> bool:
@@ -16,6 +17,16 @@ def build(run: Run, checkout: Path) -> bool:
     commands = [f"./cmd/{d.name}" for d in sorted((checkout / "cmd").iterdir()) if d.is_dir()]
     r = go_build(run, checkout, "-o", f"{run.bin}/", *commands)
     return run.holds(r.returncode == 0, f"build: the checkout does not build: {last(r.stderr)}")
+
+
+def install(run: Run, binaries: Path) -> bool:
+    """Uses existing binaries in place of a build, and returns whether both are there."""
+    run.bin.mkdir()
+    for name in ("rollcall", "rollcall-eds"):
+        if not run.holds((binaries / name).is_file(), f"build: {binaries / name} does not exist"):
+            return False
+        shutil.copy(binaries / name, run.bin)
+    return True
 
 
 def build_programs(run: Run, checkout: Path) -> None:
@@ -39,15 +50,25 @@ def build_programs(run: Run, checkout: Path) -> None:
     for _ in range(uses - len(errors)):
         run.holds(True, "")
 
-    r = go_build(run, api, "-gcflags=-e", "-o", f"{run.bin}/", ".", "./yamljson", "./xds")
+    r = go_build(run, api, "-gcflags=-e", "-o", f"{run.bin}/", ".", "./yamljson", "./xds", "./peer", "./redate")
     errors = re.findall(r"(?m)^\S*main\.go:\d+:\d+: (.*)", r.stderr)
     for error in errors or ([last(r.stderr)] if r.returncode else []):
         run.holds(False, f"go: a program of a user does not build: {error}")
 
 
+def record_exports(run: Run, release: str) -> None:
+    """Adds the checkout's new exported names to api/every. It needs the module that build_programs sets up."""
+    r = go(run, run.folder / "api", "run", *FLAGS, "./exports", str(HERE / "api" / "every"), release)
+    run.holds(r.returncode == 0, f"go: the exported names were not recorded: {last(r.stderr)}")
+
+
 def go_build(run: Run, folder: Path, *args: str) -> subprocess.CompletedProcess[str]:
+    return go(run, folder, "build", *FLAGS, *args)
+
+
+def go(run: Run, folder: Path, *args: str) -> subprocess.CompletedProcess[str]:
     env = {**run.env, "HOME": os.environ.get("HOME", "/"), "CGO_ENABLED": "0"}
-    return subprocess.run(["go", "build", *FLAGS, *args], cwd=folder, env=env, capture_output=True, text=True)
+    return subprocess.run(["go", *args], cwd=folder, env=env, capture_output=True, text=True)
 
 
 def run_program(run: Run) -> None:

@@ -5,19 +5,11 @@ import time
 from pathlib import Path
 from typing import Any
 
-from . import flags
-from .lists import Found, read, shown, write
+from . import flags, routes, variables
+from .lists import Found, extend, read, shown
 from .run import Run, last
 from .server import Server
 
-# The commands that have --check, with the flags that they need for it.
-CHECKED = {
-    "eds": ["--data-dir", "new"],
-    "run": ["--service", "x", "--port", "9", "--program", "true"],
-    "register": ["--service", "x", "--address", "127.0.0.1:9"],
-    "upstream": [],
-    "envoy run": ["--envoy", "/bin/true"],
-}
 OPERATE = """
 ping
 status
@@ -105,16 +97,11 @@ LOCAL = {
 def check(run: Run, folder: Path) -> None:
     """Tries commands and variables in a folder that has the files of their flags."""
     if run.record:
-        write("commands", flags.commands(run))
+        extend("commands", flags.commands(run))
     was = read("commands")
     for command, its in was.items():
         check_command(run, folder, command, its)
-    if run.record:
-        write("variables", find_variables(run, folder, was))
-    for name, v in read("variables").items():
-        r = run.rollcall(*v["command"].split(), *CHECKED[v["command"]], "--check", cwd=folder, env={name: v["wrong"]})
-        refused = r.returncode == 2 or (r.returncode != 0 and name in r.stderr + r.stdout)
-        run.holds(refused, f"variables: rollcall {v['command']} does not read {name}")
+    variables.check(run, folder, was)
 
 
 def check_command(run: Run, folder: Path, command: str, its: dict[str, Any]) -> None:
@@ -138,20 +125,6 @@ def check_command(run: Run, folder: Path, command: str, its: dict[str, Any]) -> 
             run.holds(r.returncode == 0, f"commands: rollcall {command} -{f['short']}: {last(r.stderr)}")
 
 
-def find_variables(run: Run, folder: Path, commands: dict[str, Any]) -> dict[str, Any]:
-    """The variables for which a wrong value is refused, which shows that they are read."""
-    found: dict[str, Any] = {}
-    for command, needed in CHECKED.items():
-        for flag in commands[command]:
-            name, wrong = "ROLLCALL_" + flag.upper().replace("-", "_"), "no!such/value"
-            if name in found or flag in ("check", "config") or f"--{flag}" in needed:
-                continue
-            r = run.rollcall(*command.split(), *needed, "--check", cwd=folder, env={name: wrong})
-            if r.returncode == 2:
-                found[name] = {"command": command, "wrong": wrong}
-    return found
-
-
 def operate(run: Run, s: Server) -> Found:
     """Runs commands against the server, for their exit codes and the fields of their JSON."""
     env = {"ROLLCALL_SERVER": f"https://127.0.0.1:{s.http}", "ROLLCALL_CA": "certs/ca.pem"}
@@ -161,6 +134,7 @@ def operate(run: Run, s: Server) -> Found:
         words, key = line.replace("HOST", f"127.0.0.1:{s.endpoint}").split(), f"rollcall {line}"
         while key in got:
             key += " (again)"
+        routes.keep_polling(s)
         asks = words[0] not in LOCAL and "--none" not in words
         command = [*words, "-o", "json"] if asks else words
         for _ in range(5):  # on a busy machine a member may not answer in time

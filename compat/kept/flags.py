@@ -34,6 +34,7 @@ VALUES = {  # those of files are in state/
     "http-tokens": "tokens",
     "if-match": "auto",
     "join": "127.0.0.1:7946",
+    "joined": "none",
     "key": "certs/operator-key.pem",
     "log-format": "json",
     "log-level": "debug",
@@ -71,12 +72,15 @@ VALUES = {  # those of files are in state/
     "xds-policy": "xds-policy.yaml",
     "zone": "eu-1a",
 }
+HIDDEN = ["healthcheck"]  # The help does not list it, but the container image runs it.
 BY_KIND = {
     "ip:port": "127.0.0.1:10001",
     "ip": "127.0.0.1",
     "duration": "10s",
     "timeout": "10s",
     "int": "100",
+    "seconds": "10",
+    "float": "0.2",
     "uint16": "8081",
     "uint32": "5",
     "cidr": "127.0.0.0/8",
@@ -93,7 +97,7 @@ def value(flag: str, kind: str) -> str | None:
 def commands(run: Run) -> dict[str, dict[str, Any]]:
     """All commands with their flags, from --help."""
     got: dict[str, dict[str, Any]] = {}
-    todo: list[tuple[str, ...]] = [()]
+    todo: list[tuple[str, ...]] = [(), *((command,) for command in HIDDEN)]
     while todo:
         path = todo.pop()
         command = " ".join(path)
@@ -105,7 +109,8 @@ def commands(run: Run) -> dict[str, dict[str, Any]]:
             for short, name, kind in re.findall(r"(?m)^\s+(?:-(\w), )?--([a-z0-9-]+)(?: (\S+))?\s\s+", text)
             if name not in ("help", "version")
         }
-        listed = re.split(r"(?m)^(?:Global )?Flags:$", text)[0]
+        # The help of the root command lists only the most common commands.
+        listed = re.split(r"(?m)^(?:Global )?Flags:$", text)[0] if path else run.rollcall("help", "all").stdout
         listed = re.sub(r"(?s)Examples:.*?\n\n", "", listed)
         found = re.findall(r"(?m)^  ([a-z][a-z-]*) +[A-Z]", listed)
         todo += [(*path, c) for c in found if c not in ("help", "rollcall")]

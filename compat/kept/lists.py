@@ -20,26 +20,36 @@ KINDS = {
     type(None): "null",
 }
 
+# Whether an answer has these fields depends on timing, so --record leaves them out. The OpenAPI list covers them.
+TRANSIENT = re.compile(
+    r"^field .*\.(notes\[\]|problems\[\]|unheard\[\]|behind\[\]|behind:string|warnings|loads?\b|late:|failed:"
+    r"|servers\[\]\.(agrees|api|clock_offset_ms))"
+)
+
 Found = dict[str, set[str]]  # what is relied on, by request, command or metric
 
 
-def fields(value: Any, at: str = "") -> set[str]:
-    """The paths of all fields of JSON, with their types; the entry of a map is *."""
+def fields(value: Any, at: str = "", consul: bool = False) -> set[str]:
+    """Returns the path and the type of every JSON field, with * for the keys of a map.
+
+    Consul's field names start with a capital letter, and rollcall's own are in snake case.
+    """
+    name = r"[A-Z][A-Za-z0-9]*" if consul else r"[a-z][a-z0-9_]*"
     found = set()
     if isinstance(value, dict):
         for k, v in value.items():
-            entry = MAPS.search(at) or (at == "" and k in SERVICES) or not re.fullmatch(r"[a-z][a-z0-9_]*", k)
+            entry = MAPS.search(at) or (at == "" and k in SERVICES) or not re.fullmatch(name, k)
             path = f"{at}.*" if entry else f"{at}.{k}"
-            found |= {f"{path}:{KINDS[type(v)]}"} | fields(v, path)
+            found |= {f"{path}:{KINDS[type(v)]}"} | fields(v, path, consul)
     elif isinstance(value, list):
         for v in value:
-            found |= {f"{at}[]:{KINDS[type(v)]}"} | fields(v, f"{at}[]")
+            found |= {f"{at}[]:{KINDS[type(v)]}"} | fields(v, f"{at}[]", consul)
     return found
 
 
-def shown(value: Any) -> set[str]:
+def shown(value: Any, consul: bool = False) -> set[str]:
     """The fields of JSON as the lists have them."""
-    return {f"field {f}" for f in fields(value)}
+    return {f"field {f}" for f in fields(value, consul=consul)}
 
 
 def within(want: Any, got: Any, at: str = "") -> Iterator[str]:
@@ -57,9 +67,17 @@ def within(want: Any, got: Any, at: str = "") -> Iterator[str]:
         yield f"{at} is {json.dumps(got)[:120]}, was {json.dumps(want)[:120]}"
 
 
-def write(name: str, value: object) -> None:
-    """Writes a list with one entry on each line, so that a diff shows what changed."""
-    (LISTS / f"{name}.json").write_text(json.dumps(value, indent=0, sort_keys=True, separators=(",", ":")) + "\n")
+def extend(name: str, found: Mapping[str, Any]) -> None:
+    """Adds to a list and never removes from it. Each entry gets its own line, so that a diff shows what was added."""
+    path = LISTS / f"{name}.json"
+    value = merged(read(name) if path.exists() else {}, found)
+    path.write_text(json.dumps(value, indent=0, sort_keys=True, separators=(",", ":")) + "\n")
+
+
+def merged(old: Any, new: Any) -> Any:
+    if isinstance(old, dict):
+        return {**new, **{key: merged(value, new[key]) if key in new else value for key, value in old.items()}}
+    return sorted({*old, *new}) if isinstance(old, list) else old
 
 
 def read(name: str) -> Any:
@@ -69,7 +87,7 @@ def read(name: str) -> Any:
 def compare(run: Run, name: str, got: Mapping[str, set[str]]) -> None:
     """All that the list of this name has must be in got."""
     if run.record:
-        write(name, {k: sorted(v) for k, v in got.items()})
+        extend(name, {k: sorted(one for one in v if not TRANSIENT.search(one)) for k, v in got.items()})
     gone: dict[str, list[str]] = {}  # by field: one that is missing in many answers is reported once
     for key, was in read(name).items():
         if not run.holds(key in got, f"{name}: {key} is gone"):

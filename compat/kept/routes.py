@@ -10,6 +10,11 @@ from .server import Server
 
 HEADERS = {"etag", "location", "retry-after", "www-authenticate", "x-rollcall-unsettled"}
 HOST = "/edsservice/users/hosts/127.0.0.1:PORT"
+POLL = {
+    "node": {"id": "envoy-1", "cluster": "c"},
+    "resource_names": ["users"],
+    "type_url": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
+}
 READ = """
     /healthz /readyz /status /edsservice /edsservice?limit=2 /edsservice/users /edsservice/payments /edsservice/lost
     /edsservice/none /members /clients /clients?node=envoy-1 /clients?service=users /guards /overrides
@@ -40,12 +45,16 @@ class Requests:
         """Sends a request, and returns the headers of its answer."""
         sent = re.sub(r"[A-Z]{2,}", lambda word: self.values[word[0]], path)
         status, h, text = self.s.ask(method, sent, body, headers, token)
-        content = h.get("content-type", "none").split(";")[0]
-        found = {f"status {status}", f"type {content}"} | {f"header {k}" for k in h.keys() & HEADERS}
-        if "json" in content:
-            found |= shown(json.loads(text))
-        self.got[name or f"{method} {path}"] = found
+        self.got[name or f"{method} {path}"] = describe(status, h, text)
         return h
+
+
+def describe(status: int, headers: Mapping[str, str], body: str, consul: bool = False) -> set[str]:
+    """Returns the parts of an answer that users rely on, in the form of list entries."""
+    content = headers.get("content-type", "none").split(";")[0]
+    found = {f"status {status}", f"type {content}"}
+    found |= {f"header {name}" for name in headers if name in HEADERS or name.startswith("x-consul-")}
+    return found | shown(json.loads(body), consul) if "json" in content else found
 
 
 def requests(s: Server) -> Found:
@@ -68,17 +77,20 @@ def requests(s: Server) -> Found:
     return r.got
 
 
+def keep_polling(s: Server) -> None:
+    """Polls again as the first Envoy of discovery(), because the EDS server forgets a poller after a minute."""
+    s.ask("POST", "/v3/discovery:endpoints", POLL)
+
+
 def discovery(r: Requests) -> None:
     """Asks as Envoys do that poll over HTTP."""
     s = r.s
-    v3 = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"
     v2 = "type.googleapis.com/envoy.api.v2.ClusterLoadAssignment"
-    asked = {"node": {"id": "envoy-1", "cluster": "c"}, "resource_names": ["users"], "type_url": v3}
     policy = s.folder / "xds-policy.yaml"
     policy.write_text(policy.read_text() + "envoy-1: [users]\nenvoy-2: [users]\n")  # the server follows this file
-    until(lambda: s.ask("POST", "/v3/discovery:endpoints", asked)[0] == 200)
-    r.ask("POST", "/v3/discovery:endpoints", asked)
-    r.ask("POST", "/v2/discovery:endpoints", {**asked, "node": {"id": "envoy-2"}, "type_url": v2})
+    until(lambda: s.ask("POST", "/v3/discovery:endpoints", POLL)[0] == 200)
+    r.ask("POST", "/v3/discovery:endpoints", POLL)
+    r.ask("POST", "/v2/discovery:endpoints", {**POLL, "node": {"id": "envoy-2"}, "type_url": v2})
     r.ask("GET", "/v1/registration/users", name="GET /v1/registration without a certificate")
     s.tls.load_cert_chain(s.folder / "certs" / "envoy.pem", s.folder / "certs" / "envoy-key.pem")
     r.ask("GET", "/v1/registration/users")

@@ -2,12 +2,14 @@
 
 import http.client
 import os
+import random
 import shutil
 import socket
 import subprocess
 import tempfile
 import threading
 import time
+import traceback
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
@@ -17,11 +19,12 @@ LISTS = HERE / "lists"
 
 class Run:
     def __init__(self, record: bool) -> None:
-        self.record = record  # write the lists before they are compared
+        self.record = record  # Whether to add what this run finds to the lists.
         self.folder = Path(tempfile.mkdtemp(prefix="rollcall-compat-"))
         self.bin = self.folder / "bin"
         self.env = {k: v for k, v in os.environ.items() if not k.startswith("ROLLCALL")}
         self.env.update(HOME=str(self.folder / "home"), USER="ann", NO_COLOR="1", TZ="UTC")
+        self.env["ROLLCALL_JOINED"] = "none"  # This machine may have joined a real fleet.
         (self.folder / "home").mkdir()
         self.kept = 0
         self.broken: list[str] = []
@@ -38,6 +41,20 @@ class Run:
                 self.broken.append(what)
                 print(what, flush=True)
         return bool(ok)
+
+    def background(self, name: str, job: Callable[[], object]) -> threading.Thread:
+        """Runs a part of the check in a thread. An exception in it fails the check."""
+
+        def guarded() -> None:
+            try:
+                job()
+            except Exception as error:
+                traceback.print_exc()
+                self.holds(False, f"{name}: stopped early: {error!r}")
+
+        thread = threading.Thread(target=guarded, daemon=True)
+        thread.start()
+        return thread
 
     def start(self, *args: object, log: str, cwd: Path) -> subprocess.Popen[str]:
         """Starts a program that writes to a log in the temporary folder."""
@@ -91,18 +108,22 @@ class Run:
             return subprocess.CompletedProcess(command, -1, "", "not done within 60 s")
 
     def port(self) -> int:
-        """A port of 127.0.0.1 with five digits that is free for TCP and UDP."""
+        """Returns a five-digit port of 127.0.0.1 that is free for TCP and UDP.
+
+        It is below Linux's ephemeral range, so that no outgoing connection takes it before its process starts.
+        """
         while True:
+            port = random.randrange(20000, 32768)
             with socket.socket() as t, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as u:
-                t.bind(("127.0.0.1", 0))
-                port: int = t.getsockname()[1]
                 try:
+                    t.bind(("127.0.0.1", port))
                     u.bind(("127.0.0.1", port))
                 except OSError:
                     continue
-            if port > 9999 and port not in self.ports:
-                self.ports.add(port)
-                return port
+            with self.lock:
+                if port not in self.ports:
+                    self.ports.add(port)
+                    return port
 
     def end(self) -> None:
         """Stops what was started, and removes the temporary folder."""
@@ -124,7 +145,7 @@ def last(text: str) -> str:
     return (text.strip().splitlines() or [""])[-1][:300]
 
 
-def until(ok: Callable[[], object], seconds: float = 60) -> bool:
+def until(ok: Callable[[], object], seconds: float = 120) -> bool:
     """Waits until ok returns something true; what cannot be read yet is not."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:

@@ -26,9 +26,6 @@ class Shift:
     def __init__(self, by: int, ports: Mapping[int, int]) -> None:
         self.by, self.ports = by, ports
 
-    def back(self) -> "Shift":
-        return Shift(-self.by, {now: was for was, now in self.ports.items()})
-
     def text(self, s: str) -> str:
         s = re.sub(r"(20\d\d-\d\d-\d\d)([T ])(\d\d:\d\d:\d\d)", self._moment, s)
         # The stamp of an override begins with its time in milliseconds.

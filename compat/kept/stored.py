@@ -7,7 +7,7 @@ import time
 from functools import partial
 from typing import Any
 
-from .lists import SERVICES, read, within, write
+from .lists import SERVICES, read, within
 from .run import Run, last, until
 from .server import WRITTEN, Server
 
@@ -20,8 +20,6 @@ def check(run: Run, s: Server) -> bool:
     if not start(run, s):
         return False
     now = records(s)
-    if run.record:
-        write("records", json.loads(s.shift.back().text(compact(now))))
     was: Records = json.loads(s.shift.text(compact(read("records"))))
     for name, entries in was.items():
         gone = [k for k in entries if k not in now[name]]

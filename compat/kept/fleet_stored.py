@@ -1,0 +1,181 @@
+"""Starts the checkout on a copy of each recorded fleet, and checks that everything in it is present and usable."""
+
+import base64
+import json
+import time
+from pathlib import Path
+from typing import Any
+
+from . import expiry, fleet_api, fleet_records
+from .fleet import SHOP, Fleet
+from .lists import within
+from .prepare import RELEASES, prepare
+from .run import Run, last, until
+
+POINTS_PER_HOUR = 360
+IDLE_POINTS = 120  # How long ago the recorded requests appear to be. It exceeds the time limit of the whole check.
+
+
+def check_all(run: Run) -> None:
+    releases = sorted(directory for directory in RELEASES.iterdir() if directory.is_dir())
+    run.holds(releases, "releases: no fleet is recorded")
+    for recorded in releases:
+        ReopenedFleet(run, recorded).check()
+        expiry.check(run, recorded)
+
+
+class ReopenedFleet:
+    def __init__(self, run: Run, recorded: Path) -> None:
+        self.run, self.release = run, recorded.name
+        copy = run.folder / recorded.name
+        self.manifest = prepare(run, recorded, copy, int(time.time()) - 5)
+        self.fleet = Fleet(run, copy, self.manifest["ports"])
+        self.envoy_files = {file: json.loads(file.read_text()) for file in self.fleet.machine("edge-1").glob("*.json")}
+
+    def holds(self, ok: object, what: str) -> bool:
+        return self.run.holds(ok, f"{self.release}: {what}")
+
+    def check(self) -> None:
+        fleet = self.fleet
+        fleet.start_applications()
+        started = fleet.start_server()
+        if not self.holds(started, f"the EDS server does not start: {last(self.run.log(fleet.log_name))}"):
+            return
+        self.check_records()
+        first_metrics = fleet.ask("eds-1", "GET", "/metrics")[2]
+        self.check_readable(first_metrics)
+        self.check_hour()
+        self.check_machines()
+        self.check_revoked_machine()
+        self.check_invitations()
+        self.check_registrations()
+        self.check_upstream()
+        second = self.check_second_server()
+        fleet_api.check(fleet, second, first_metrics)
+        fleet.server.terminate()
+
+    def check_records(self) -> None:
+        fleet = self.fleet
+        for service in fleet_records.REGISTERED:
+            self.holds(fleet.wait_until_served(service), f"the registered endpoint of {service} is not served")
+        now = fleet_records.records(fleet)
+        for kind, entries in self.manifest["records"].items():
+            for key, entry in entries.items():
+                differences = list(within(entry, now[kind][key])) if key in now[kind] else ["it is gone"]
+                self.holds(not differences, f"{kind}: {key}: {'; '.join(differences)}")
+
+    def check_readable(self, metrics: str) -> None:
+        counts = [line for line in metrics.splitlines() if line.startswith("rollcall_database_unreadable")]
+        unreadable = [line for line in counts if not line.endswith(" 0")]
+        self.holds(not unreadable, f"the EDS server cannot read some records: {unreadable}")
+
+    def check_hour(self) -> None:
+        """The release keeps the hour in memory, so the check replays what its EDS server sent to a restarted one."""
+        recording = self.fleet.directory / "figures.json"
+        recording.write_text(json.dumps(after_idle_time(self.manifest["figures"])))
+        peer = self.fleet.start_peer("-replay", recording)
+        taken = until(lambda: fleet_records.requests(self.fleet) == self.manifest["requests"])
+        self.holds(taken, "the EDS server does not take over the hour of request figures")
+        output = peer.communicate()[0]
+        self.holds(peer.returncode == 0, f"the EDS server with the request figures failed: {last(output)}")
+
+    def check_machines(self) -> None:
+        fleet = self.fleet
+        for name in ("eds-1", "eds-2", "web-1", "web-offline", "edge-1", "desk"):
+            for command in ("services", "join"):  # Without arguments, `rollcall join` renews.
+                r = fleet.rollcall(name, command)
+                self.holds(r.returncode == 0, f"rollcall {command} fails on the machine {name}: {last(r.stderr)}")
+        for client, status in ((None, 401), ("edge-1", 403), ("web-1", 403), ("desk", 200), ("eds-2", 200)):
+            got = fleet.ask(client, "PATCH", "/edsservice/shop?dry_run=true", {"near": "zone"})[0]
+            self.holds(got == status, f"a change by {client or 'an anonymous client'} gets status {got}, not {status}")
+        renewed = gossip_keys(fleet.machine("web-offline")) == gossip_keys(fleet.machine("web-1"))
+        self.holds(renewed, "a machine that was offline during a revocation does not get the new gossip key")
+        for file, content in self.envoy_files.items():
+            differences = list(within(content, json.loads(file.read_text())))
+            self.holds(not differences, f"renewing changes {file.name} of a running Envoy: {'; '.join(differences)}")
+
+    def check_revoked_machine(self) -> None:
+        # Its certificate is as valid as those that check_machines used, so only the revocation can explain a failure.
+        for command in ("services", "join"):
+            code = self.fleet.rollcall("web-revoked", command).returncode
+            self.holds(code == 1, f"rollcall {command} exits with {code} on the revoked machine, not 1")
+        shared = gossip_keys(self.fleet.machine("web-revoked")) & gossip_keys(self.fleet.directory / "data")
+        self.holds(not shared, "the revoked machine has a gossip key that the EDS server uses")
+
+    def check_invitations(self) -> None:
+        fleet, tokens = self.fleet, self.manifest["invitations"]
+        r = fleet.rollcall("web-new", "join", fleet.address("http"), tokens["unused"], "--name", "web-new")
+        if self.holds(r.returncode == 0, f"the unused invitation is rejected: {last(r.stderr)}"):
+            roles = {machine["name"]: machine["role"] for machine in fleet.get("/machines")["machines"]}
+            self.holds(roles.get("web-new") == "upstream", "the invited machine does not get the invitation's role")
+            r = fleet.rollcall("web-new", "services")
+            self.holds(r.returncode == 0, f"the invited machine cannot use the API: {last(r.stderr)}")
+        for name, token in tokens.items():
+            code = fleet.rollcall(f"late-{name}", "join", fleet.address("http"), token).returncode
+            self.holds(code == 1, f"a second join with the {name} invitation exits with {code}, not 1")
+
+    def check_registrations(self) -> None:
+        """Applications and agents that kept running must be able to renew, and keep the ids of their endpoints."""
+        fleet = self.fleet
+        status = fleet.ask("web-1", "PUT", f"/register/shop/{fleet.address('shop')}", SHOP)[0]
+        self.holds(status == 200, f"renewing with PUT /register gets status {status}")
+        status = fleet.ask_plain("consul", "PUT", "/v1/agent/check/pass/service:cart-1")[0]
+        self.holds(status == 200, f"passing a stored Consul check gets status {status}")
+        status = fleet.ask("web-1", "PUT", f"/register/retired/{fleet.address('retired')}", {"instance": "last"})[0]
+        self.holds(status == 409, f"renewing a deregistered instance gets status {status}, not 409")
+
+        fleet.start_agent(self.manifest["started"])
+        connected = until(lambda: "\nrollcall_agents 1\n" in fleet.ask("eds-1", "GET", "/metrics")[2])
+        self.holds(connected, f"the agent of a joined machine does not connect: {last(self.run.log('agent.log'))}")
+        renewed = until(lambda: not fleet.get("/edsservice/billing")["hosts"][0]["registered"].get("late"))
+        self.holds(renewed, "the agent does not renew the registration of its container")
+        self.holds(fleet.register_through_agent(), "an application cannot renew its registration through the agent")
+        same = fleet_records.records(fleet)["registrations"].keys() == self.manifest["records"]["registrations"].keys()
+        self.holds(same, "renewing changes the ids of registered endpoints")
+
+    def check_upstream(self) -> None:
+        flags = ["--service", "fresh", "--port", self.run.port(), "--gossip", f"127.0.0.1:{self.run.port()}"]
+        self.fleet.start("web-1", "upstream", *flags, log="joined-upstream.log")
+        served = self.fleet.wait_until_served("fresh")
+        self.holds(served, f"a joined machine's upstream is not served: {last(self.run.log('joined-upstream.log'))}")
+
+    def check_second_server(self) -> int:
+        """Starts eds-2 with an empty database, so that it needs the CA in its directory. Returns its HTTP port."""
+        port = self.run.port()
+        flags = ["--data-dir", "data-2", "--http", f"127.0.0.1:{port}"]
+        flags += ["--xds", f"127.0.0.1:{self.run.port()}", "--gossip", f"127.0.0.1:{self.run.port()}"]
+        self.fleet.start("eds-2", "eds", *flags, log="eds-2.log")
+
+        def replicated() -> bool:
+            machines = {machine["key"] for machine in self.fleet.get("/machines", port)["machines"]}
+            overrides = {override["id"] for override in self.fleet.get("/overrides", port)["overrides"]}
+            records = self.manifest["records"]
+            return (
+                machines >= set(records["machines"])
+                and overrides >= set(records["overrides"])
+                and self.fleet.get("/edsservice", port).keys() >= set(fleet_records.REGISTERED)
+            )
+
+        self.holds(until(replicated), f"a second EDS server does not get the state: {last(self.run.log('eds-2.log'))}")
+        return port
+
+
+def gossip_keys(directory: Path) -> set[str]:
+    lines = (line.partition("#")[0].strip() for line in (directory / "gossip.key").read_text().splitlines())
+    return {line for line in lines if line}
+
+
+def after_idle_time(figures: Any) -> Any:
+    """Returns the recorded answers as their server would give them after IDLE_POINTS more points without requests.
+
+    An EDS server only takes over points from before its own start, and only from a server that has run for longer.
+    """
+    counts, hour = figures["counts"], figures["hour"]
+    counts["points"] = hour["points"] = min(hour["points"] + IDLE_POINTS, POINTS_PER_HOUR)
+    for service in hour["hour"]:
+        service["states"] = service["states"][IDLE_POINTS:] + service["states"][-1] * IDLE_POINTS
+        for series in service.keys() & {"done", "failed"}:
+            # The points are varints, and the oldest ones are zero, which takes one byte.
+            points = base64.b64decode(service[series])[IDLE_POINTS:] + bytes(IDLE_POINTS)
+            service[series] = base64.b64encode(points).decode()
+    return figures

@@ -1,0 +1,139 @@
+"""Sets up a fleet with the binaries of a release, and saves the files that they wrote in releases/."""
+
+import json
+import shutil
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from . import fleet_records
+from .fleet import PORTS, SHOP, Answer, Fleet
+from .prepare import DIRECTORY_PLACEHOLDER, RELEASES
+from .run import Run, last, until
+
+# The role and the address of each machine that joins. The first EDS server, eds-1, joins its own fleet. eds-2 shares
+# its address, because at another address its directory would list the default ports, which the check does not own.
+MACHINES = {
+    "eds-2": ("eds", "127.0.0.1"),
+    "web-1": ("upstream", "127.0.0.1"),
+    "web-offline": ("upstream", "127.0.0.2"),
+    "web-revoked": ("upstream", "127.0.0.3"),
+    "edge-1": ("envoy", "127.0.0.4"),
+    "desk": ("operator", "127.0.0.5"),
+}
+
+
+class RecordingError(Exception):
+    """The release did not do something that the recording needs."""
+
+
+def record(run: Run, release: str) -> None:
+    started = int(time.time())
+    directory = run.folder / "fleet"
+    (directory / "machines").mkdir(parents=True)
+    (directory / "route-policy.yaml").write_text("shop: [shop.example.org]\n")
+    fleet = Fleet(run, directory, {name: run.port() for name in PORTS})
+    fleet.start_applications()
+    if not fleet.start_server():
+        raise RecordingError(f"the EDS server did not start: {last(run.log(fleet.log_name))}")
+    invitations = join_machines(fleet)
+    agent = fleet.start_agent(started)
+    register(fleet)
+    succeed(fleet.rollcall("desk", "aperture", "shop", 100, "--reason", "large service"))
+    succeed(fleet.rollcall("desk", "aperture", "cart", "off", "--for", "12h"))
+    cause_outage(fleet)
+    peer = fleet.start_peer()
+    hour = peer.communicate()[0]
+    if peer.returncode != 0:
+        raise RecordingError(f"the hour of request figures was not recorded: {last(hour)}")
+    manifest = {
+        "ports": fleet.ports,
+        "invitations": invitations,
+        "records": fleet_records.records(fleet),
+        "requests": fleet_records.requests(fleet),
+        "figures": json.loads(hour),
+    }
+    for process in (fleet.server, agent):
+        process.terminate()
+        process.wait(60)
+    save(directory, RELEASES / release, {**manifest, "started": started, "stopped": int(time.time())})
+
+
+def join_machines(fleet: Fleet) -> dict[str, str]:
+    """Lets the machines join and revokes one. Returns the tokens of a used and an unused invitation."""
+
+    def invite(*flags: str) -> str:
+        return str(json.loads(succeed(fleet.rollcall("eds-1", "invite", *flags, "--yes", "-o", "json")))["token"])
+
+    tokens = {}
+    for name, (role, address) in MACHINES.items():
+        tokens[name] = invite("--role", role, *(["--from", address] if role == "eds" else []))
+        succeed(fleet.rollcall(name, "join", fleet.address("http"), tokens[name], "--name", name, "--address", address))
+    succeed(fleet.rollcall("desk", "machines", "revoke", "web-revoked"))
+    # The revocation replaced the gossip key. web-offline does not renew, so its directory keeps the old key.
+    for name in ("eds-1", "eds-2", "web-1"):
+        succeed(fleet.rollcall(name, "join"))
+    return {"used": tokens["edge-1"], "unused": invite("--role", "upstream")}
+
+
+def register(fleet: Fleet) -> None:
+    """Registers one application in each way, and registers and deregisters one more."""
+    accepted(fleet.ask("web-1", "PUT", f"/register/shop/{fleet.address('shop')}", SHOP))
+
+    cart = {"Name": "cart", "ID": "cart-1", "Port": fleet.ports["cart"], "Tags": ["blue"], "Meta": {"version": "3"}}
+    cart |= {"Weights": {"Passing": 4, "Warning": 1}, "Check": {"TTL": "30m", "DeregisterCriticalServiceAfter": "2h"}}
+    accepted(fleet.ask_plain("consul", "PUT", "/v1/agent/service/register", cart))
+    accepted(fleet.ask_plain("consul", "PUT", "/v1/agent/check/pass/service:cart-1"))
+    check = {"HTTP": f"http://{fleet.address('mail')}/healthz", "Interval": "2s"}
+    mail = {"Name": "mail", "ID": "mail-1", "Port": fleet.ports["mail"], "Check": check}
+    accepted(fleet.ask_plain("consul", "PUT", "/v1/agent/service/register", mail))
+
+    if not fleet.register_through_agent():
+        raise RecordingError(f"the agent accepts no registration: {last(fleet.run.log('agent.log'))}")
+
+    retired = f"/register/retired/{fleet.address('retired')}"
+    accepted(fleet.ask("web-1", "PUT", retired, {"instance": "last"}))
+    accepted(fleet.ask("web-1", "DELETE", f"{retired}?wait=acked"))
+    for service in fleet_records.REGISTERED:
+        if not fleet.wait_until_served(service):
+            raise RecordingError(f"the endpoint of {service} is not served: {last(fleet.run.log('agent.log'))}")
+
+
+def cause_outage(fleet: Fleet) -> None:
+    """Reports failing requests for a while, which fills the request figures, and waits until the outage is over."""
+    client = fleet.start_xds_client()
+    wait(lambda: len(fleet_records.requests(fleet)) >= 3, "request figures")
+    client.communicate()
+
+    def outage_is_over() -> bool:
+        outages = fleet.get("/timeline")["outages"]
+        return bool(outages) and all("end" in outage for outage in outages)
+
+    wait(outage_is_over, "the end of the outage")
+
+
+def save(directory: Path, target: Path, manifest: object) -> None:
+    shutil.copytree(directory, target, ignore=shutil.ignore_patterns(".lock", "*.sock"))
+    for file in (f for f in target.rglob("*") if f.is_file()):
+        if file.suffix == ".json":  # The files for Envoy contain absolute paths.
+            file.write_text(file.read_text().replace(str(directory), DIRECTORY_PLACEHOLDER))
+        if str(directory.parent).encode() in file.read_bytes():
+            raise RecordingError(f"{file} contains the path of the temporary directory: replace it in save()")
+    (target / "manifest.json").write_text(json.dumps(manifest, indent=1, sort_keys=True) + "\n")
+
+
+def succeed(result: subprocess.CompletedProcess[str]) -> str:
+    if result.returncode != 0:
+        raise RecordingError(f"rollcall {result.args[1]} failed: {last(result.stderr)}")
+    return result.stdout
+
+
+def accepted(answer: Answer) -> None:
+    if answer[0] >= 300:
+        raise RecordingError(f"a request was rejected with status {answer[0]}: {answer[2]}")
+
+
+def wait(condition: Callable[[], object], what: str) -> None:
+    if not until(condition):
+        raise RecordingError(f"timed out waiting for {what}")
