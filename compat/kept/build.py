@@ -8,21 +8,22 @@ from pathlib import Path
 
 from .run import HERE, Run, last
 
+BINARIES = ["rollcall", "rollcall-eds"]
+
 # The flags of `make build`, so that both share the build cache. Linking is faster without debug information.
 FLAGS = ["-trimpath", "-tags", "grpcnotrace", "-ldflags=-s -w"]
 
 
 def build(run: Run, checkout: Path) -> bool:
     """Builds the commands of the checkout, and returns whether that succeeded."""
-    commands = [f"./cmd/{d.name}" for d in sorted((checkout / "cmd").iterdir()) if d.is_dir()]
-    r = go_build(run, checkout, "-o", f"{run.bin}/", *commands)
+    r = go_build(run, checkout, "-o", f"{run.bin}/", *(f"./cmd/{name}" for name in BINARIES))
     return run.holds(r.returncode == 0, f"build: the checkout does not build: {last(r.stderr)}")
 
 
 def install(run: Run, binaries: Path) -> bool:
     """Uses existing binaries in place of a build, and returns whether both are there."""
     run.bin.mkdir()
-    for name in ("rollcall", "rollcall-eds"):
+    for name in BINARIES:
         if not run.holds((binaries / name).is_file(), f"build: {binaries / name} does not exist"):
             return False
         shutil.copy(binaries / name, run.bin)

@@ -101,6 +101,9 @@ def check(run: Run, folder: Path) -> None:
     was = read("commands")
     for command, its in was.items():
         check_command(run, folder, command, its)
+    # The help does not list this command, but the container image runs it.
+    output = run.talk(run.bin / "rollcall-eds", "healthcheck", "--help", cwd=folder).communicate()[0]
+    run.holds("rollcall healthcheck" in output, f"commands: rollcall-eds healthcheck is gone: {last(output)}")
     variables.check(run, folder, was)
 
 

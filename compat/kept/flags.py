@@ -72,7 +72,6 @@ VALUES = {  # those of files are in state/
     "xds-policy": "xds-policy.yaml",
     "zone": "eu-1a",
 }
-HIDDEN = ["healthcheck"]  # The help does not list it, but the container image runs it.
 BY_KIND = {
     "ip:port": "127.0.0.1:10001",
     "ip": "127.0.0.1",
@@ -97,7 +96,7 @@ def value(flag: str, kind: str) -> str | None:
 def commands(run: Run) -> dict[str, dict[str, Any]]:
     """All commands with their flags, from --help."""
     got: dict[str, dict[str, Any]] = {}
-    todo: list[tuple[str, ...]] = [(), *((command,) for command in HIDDEN)]
+    todo: list[tuple[str, ...]] = [()]
     while todo:
         path = todo.pop()
         command = " ".join(path)

@@ -50,9 +50,9 @@ class Fleet:
         return self.directory / "machines" / name
 
     def start(self, machine: str, *args: object, log: str) -> subprocess.Popen[str]:
-        """Starts a long-running command on a machine."""
+        """Starts a long-running command on a machine. The variable is used so that the check covers it too."""
         command = [self.run.bin / "rollcall", *args, "--joined", self.machine(machine)]
-        return self.run.start(*command, log=log, cwd=self.directory)
+        return self.run.start(*command, log=log, cwd=self.directory, env={"ROLLCALL_DATA_DIR": "data"})
 
     def rollcall(self, machine: str, *args: object) -> subprocess.CompletedProcess[str]:
         """Runs a command on a machine. The machine's directory supplies the EDS server and the credentials."""
@@ -65,7 +65,7 @@ class Fleet:
 
     def start_server(self) -> bool:
         """Starts the first EDS server, and returns whether it became ready."""
-        flags = ["--ip", "127.0.0.1", "--data-dir", "data", "--route-policy", "route-policy.yaml"]
+        flags = ["--ip", "127.0.0.1", "--route-policy", "route-policy.yaml"]
         flags += ["--max-failed", "0.05", "--consul-http", self.address("consul")]
         for name in ("http", "xds", "gossip"):
             flags += [f"--{name}", self.address(name)]

@@ -56,7 +56,7 @@ class Run:
         thread.start()
         return thread
 
-    def start(self, *args: object, log: str, cwd: Path) -> subprocess.Popen[str]:
+    def start(self, *args: object, log: str, cwd: Path, env: Mapping[str, str] | None = None) -> subprocess.Popen[str]:
         """Starts a program that writes to a log in the temporary folder."""
         with open(self.folder / log, "a") as out:
             p = subprocess.Popen(
@@ -65,7 +65,7 @@ class Run:
                 stdout=out,
                 stderr=out,
                 text=True,
-                env=self.env,
+                env={**self.env, **(env or {})},
                 cwd=cwd,
             )
         self.started.append(p)

@@ -45,7 +45,8 @@ def events(s: Server, during: Callable[[], None]) -> Found:
 def discover(run: Run, s: Server) -> tuple[Found, str]:
     """Has a client of each gRPC transport ask for a service; returns what the API says of them, and the metrics."""
     port, got, metrics = run.port(), Found(), ""
-    one = s.upstream(port, run.port(), s.pool, "--service", "payments", "--service-key", "payments.key")
+    # This upstream keeps running, because later commands expect to see the override on its endpoint.
+    s.upstream(port, run.port(), s.pool, "--service", "payments", "--service-key", "payments.key")
 
     def served() -> bool:
         return any(h["port"] == port and h["served"] for h in s.get("/edsservice/payments")["hosts"])
@@ -64,5 +65,4 @@ def discover(run: Run, s: Server) -> tuple[Found, str]:
         metrics = s.ask("GET", "/metrics")[2]
         p.stdin.close()
         p.wait(60)
-    one.terminate()
     return got, metrics

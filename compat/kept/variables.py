@@ -40,6 +40,8 @@ def check(run: Run, folder: Path, commands: dict[str, Any]) -> None:
     for name, wrong in TRACING.items():
         r = run_with(run, folder, "eds", {"OTEL_EXPORTER_OTLP_ENDPOINT": f"http://127.0.0.1:{run.port()}", name: wrong})
         run.holds(name in r.stderr, f"variables: rollcall eds does not read {name}")
+    r = run.rollcall("envoy", "run", "--check", env={"ROLLCALL_CACHE": "relative", "PATH": "", "ENVOY": ""})
+    run.holds("ROLLCALL_CACHE" in r.stderr, "variables: rollcall envoy run does not read ROLLCALL_CACHE")
 
 
 def run_with(run: Run, folder: Path, command: str, env: dict[str, str]) -> subprocess.CompletedProcess[str]:
