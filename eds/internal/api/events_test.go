@@ -74,8 +74,10 @@ func (r *rig) expect(lines <-chan string, prefix string) string {
 }
 
 func TestEventsOutliveTheLimitsOfARequestAndEndWithTheServer(t *testing.T) {
+	// The rig starts some of its goroutines asynchronously, so the check begins before it and ends after its cleanup.
+	existing := goleak.IgnoreCurrent()
+	t.Cleanup(func() { goleak.VerifyNone(t, existing) })
 	r := newRig(t)
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	server := httptest.NewUnstartedServer(New(r.opts))
 	const limit = time.Second // enough for what the readers ask, on a busy machine too
 	server.Config.ReadTimeout, server.Config.WriteTimeout = limit, limit
