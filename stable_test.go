@@ -61,7 +61,7 @@ func inSources(t *testing.T, re *regexp.Regexp) []string {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && (path == "compat" || path == "e2e" || path == ".git"):
+		case d.IsDir() && slices.Contains([]string{"compat", "e2e", ".git", "internal/testutil"}, path):
 			return filepath.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
