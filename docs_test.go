@@ -68,8 +68,13 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 	named := regexp.MustCompile(`[^/\w](docs/[\w/]+\.md)#?([\w-]*)`)
 	for from, text := range texts(t, ".go", ".yaml", ".js", ".py", ".sh", ".service", ".cfg") {
-		for _, found := range named.FindAllStringSubmatch(text, -1) {
-			check(from, found[1], found[2])
+		for line := range strings.Lines(text) {
+			if !strings.Contains(line, "docs/") { // This is much faster than the regular expression.
+				continue
+			}
+			for _, found := range named.FindAllStringSubmatch(" "+line, -1) {
+				check(from, found[1], found[2])
+			}
 		}
 	}
 }

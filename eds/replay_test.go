@@ -9,11 +9,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/memnet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // An attacker who recorded all messages of a member cannot bring it back into service with them,
 // however it left and however long ago.
 func TestReplayPutsNoEndpointBackIntoService(t *testing.T) {
+	prereq.LongSimulation(t)
 	for name, end := range map[string]func(*world, *gossip.Pool){
 		"who left": func(w *world, p *gossip.Pool) {
 			if err := p.Leave(w.t.Context()); err != nil {

@@ -49,18 +49,18 @@ func typedInManual(t *testing.T) []string {
 }
 
 // commandOf returns the command of a line, and its arguments up to the first redirection or pipe.
-func commandOf(line string) (*cobra.Command, []string, error) {
+func commandOf(root *cobra.Command, line string) (*cobra.Command, []string, error) {
 	words := regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(line, -1)
 	if end := slices.IndexFunc(words, regexp.MustCompile(`^(2?>|&|\|)`).MatchString); end >= 0 {
 		words = words[:end]
 	}
-	return newRoot().Find(words[1:])
+	return root.Find(words[1:])
 }
 
 // People copy these commands during an incident, so each must parse exactly as printed.
 func TestCommandsOfTheManualExist(t *testing.T) {
 	for _, line := range typedInManual(t) {
-		c, args, err := commandOf(line)
+		c, args, err := commandOf(newRoot(), line) // Parsing flags changes the command tree.
 		if err == nil {
 			err = c.ParseFlags(args)
 		}
@@ -75,12 +75,13 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 
 // A sentence may name a command without its arguments.
 func TestCommandsInSentencesOfTheManualHaveTheirFlags(t *testing.T) {
+	root := newRoot()
 	flag := regexp.MustCompile(`^--([a-z-]+)`)
 	for _, found := range regexp.MustCompile("`(rollcall [a-z][^`]*)`").FindAllStringSubmatch(manual(t), -1) {
 		if strings.HasPrefix(found[1], "rollcall help") || strings.HasPrefix(found[1], "rollcall completion") { // Cobra adds these later.
 			continue
 		}
-		c, args, err := commandOf(found[1])
+		c, args, err := commandOf(root, found[1])
 		if err != nil || !c.HasParent() {
 			t.Errorf("%s is no command: %v", found[1], err)
 			continue
@@ -95,9 +96,10 @@ func TestCommandsInSentencesOfTheManualHaveTheirFlags(t *testing.T) {
 }
 
 func TestHelpAndManualShareAnExample(t *testing.T) {
+	root := newRoot()
 	shown, examples := make(map[string][]string), make(map[string][]string)
 	for _, line := range typedInManual(t) {
-		if c, _, err := commandOf(line); err == nil {
+		if c, _, err := commandOf(root, line); err == nil {
 			shown[c.CommandPath()], examples[c.CommandPath()] = append(shown[c.CommandPath()], line), typedIn(c.Example)
 		}
 	}

@@ -10,10 +10,12 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
 // A program that serves one connection at a time must find none of ours in its way.
 func TestForeignProgramHasOneConnectionAtATimeAndNoneIdle(t *testing.T) {
+	prereq.LongSimulation(t)
 	for _, kind := range []fleet.ProbeKind{fleet.ProbeHTTP, fleet.ProbeTCP} {
 		for _, script := range []string{"10m", "slow/300ms 10m", "slow/2s 10m", "hang 1m", "hangup 1m", "status/503 1m", "raw/junk 1m"} {
 			inVirtualTime(t, 1, func(t *testing.T, s *stage) {
