@@ -47,9 +47,10 @@ LDFLAGS = -s -w -X $(VARIABLES).version=$(VERSION) -X $(VARIABLES).commit=$(call
 BIN = bin
 
 # gRPC's tracing is left out because it needs html/template, which makes the linker keep every exported method and adds a
-# sixth to rollcall-eds. Cgo is off because it would add libc to the memory of every process.
+# sixth to rollcall-eds. Cgo is off because it would add libc to the memory of every process. GOGC applies only to the
+# compiler and the linker, which it makes faster.
 build:
-	CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
+	GOGC=400 GOMEMLIMIT=1GiB CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
 
 # Archives, packages, images, an SBOM and checksums, in dist/.
 release:
