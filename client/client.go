@@ -82,7 +82,13 @@ type Client struct {
 // New returns a Client. It fails if a server is invalid, or if the token would be sent to one unencrypted. Call Close
 // to release idle connections.
 func New(opts Options) (*Client, error) {
-	c := &Client{actor: opts.Actor, timeout: cmp.Or(opts.Timeout, DefaultTimeout), token: opts.Token, onUnsettled: opts.Unsettled, proxy: http.ProxyFromEnvironment}
+	c := &Client{
+		actor:       opts.Actor,
+		timeout:     cmp.Or(opts.Timeout, DefaultTimeout),
+		token:       opts.Token,
+		onUnsettled: opts.Unsettled,
+		proxy:       http.ProxyFromEnvironment,
+	}
 	if opts.At != "" {
 		c.pathPrefix = "/servers/" + url.PathEscape(opts.At)
 	}
@@ -101,7 +107,12 @@ func New(opts Options) (*Client, error) {
 		c.servers = append(c.servers, server)
 	}
 	c.http = &http.Client{
-		Transport:     &http.Transport{Proxy: func(r *http.Request) (*url.URL, error) { return c.proxy(r) }, DialContext: dial, ForceAttemptHTTP2: true, TLSClientConfig: opts.TLS},
+		Transport: &http.Transport{
+			Proxy:             func(r *http.Request) (*url.URL, error) { return c.proxy(r) },
+			DialContext:       dial,
+			ForceAttemptHTTP2: true,
+			TLSClientConfig:   opts.TLS,
+		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c, nil
@@ -121,8 +132,10 @@ func (o Options) parseServer(s string) (string, error) {
 		rawURL = "http://" + rawURL
 	}
 	u, err := url.Parse(rawURL)
-	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") || u.RawQuery != "" || u.Fragment != "" {
-		return "", fmt.Errorf("%q is neither the address nor the URL of an EDS server, such as %s or https://10.0.0.5:8080", s, DefaultServer)
+	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") ||
+		u.RawQuery != "" || u.Fragment != "" {
+		return "", fmt.Errorf("%q is neither the address nor the URL of an EDS server, "+
+			"such as %s or https://10.0.0.5:8080", s, DefaultServer)
 	}
 	if noScheme && u.Port() == "" {
 		u.Host = strings.TrimSuffix(u.Host, ":") + ":" + defaultPort

@@ -57,17 +57,29 @@ func (c *Client) Declared(ctx context.Context, owner string) (Answer[json.RawMes
 
 // Declare makes the owner's overrides match state. The owner must be the caller. The fields For, Until, Reason and
 // Ahead of terms do not apply.
-func (c *Client) Declare(ctx context.Context, owner string, state json.RawMessage, others Others, terms Terms) (Answer[Applied], error) {
+func (c *Client) Declare(
+	ctx context.Context,
+	owner string,
+	state json.RawMessage,
+	others Others,
+	terms Terms,
+) (Answer[Applied], error) {
 	query := url.Values{}
 	if others != RefuseOthers {
 		query.Set(string(others), "true")
 	}
-	return write[Applied](ctx, c, request{method: http.MethodPut, path: declaredPath(owner), query: query, body: state}, terms)
+	return write[Applied](ctx, c, request{
+		method: http.MethodPut,
+		path:   declaredPath(owner),
+		query:  query,
+		body:   state,
+	}, terms)
 }
 
 // Diff returns what Declare would do for an owner. It changes nothing, so the viewer role is enough.
 func (c *Client) Diff(ctx context.Context, owner string, state json.RawMessage) (Answer[Preview], error) {
-	return fetch[Preview](ctx, c, request{method: http.MethodPost, path: "/diff/" + url.PathEscape(owner), body: state}, "")
+	return fetch[Preview](ctx,
+		c, request{method: http.MethodPost, path: "/diff/" + url.PathEscape(owner), body: state}, "")
 }
 
 func declaredPath(owner string) string { return "/declared/" + url.PathEscape(owner) }

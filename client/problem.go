@@ -50,7 +50,10 @@ func responseError(server string, resp *http.Response, body []byte) error {
 	}
 	p := &Problem{}
 	if media != mediaProblem || json.Unmarshal(body, p) != nil || p.Detail == "" {
-		*p = Problem{Title: http.StatusText(resp.StatusCode), Detail: fmt.Sprintf("%s answered %s and did not say why", server, resp.Status)}
+		*p = Problem{
+			Title:  http.StatusText(resp.StatusCode),
+			Detail: fmt.Sprintf("%s answered %s and did not say why", server, resp.Status),
+		}
 	}
 	p.Status, p.Server, p.Detail = resp.StatusCode, server, Printable(p.Detail)
 	for i := range p.Errors {

@@ -162,13 +162,15 @@ func (c *Client) Keys(ctx context.Context) (Answer[Keys], error) {
 // UseKey makes every member encrypt with the key that has this fingerprint or fingerprint prefix. It fails if a member
 // lacks the key or does not respond. Members whose ids are in without are exempt, and may be locked out.
 func (c *Client) UseKey(ctx context.Context, fingerprint string, without ...string) (Answer[Keys], error) {
-	return fetch[Keys](ctx, c, request{method: http.MethodPut, path: keyPath(fingerprint), query: withoutQuery(without)}, "")
+	return fetch[Keys](ctx, c,
+		request{method: http.MethodPut, path: keyPath(fingerprint), query: withoutQuery(without)}, "")
 }
 
 // RemoveKey removes the key that has this fingerprint or fingerprint prefix from every member. It fails if a member
 // still encrypts with the key, with the same exemptions as UseKey.
 func (c *Client) RemoveKey(ctx context.Context, fingerprint string, without ...string) (Answer[Keys], error) {
-	return fetch[Keys](ctx, c, request{method: http.MethodDelete, path: keyPath(fingerprint), query: withoutQuery(without)}, "")
+	return fetch[Keys](ctx,
+		c, request{method: http.MethodDelete, path: keyPath(fingerprint), query: withoutQuery(without)}, "")
 }
 
 func keyPath(fingerprint string) string {

@@ -58,7 +58,12 @@ func (c *Client) Routes(ctx context.Context) (Answer[Routes], error) {
 
 // SetRoute routes r to one service, or to several by weight, whatever the members claim. It replaces any existing
 // override for the route, including its expiry and reason.
-func (c *Client) SetRoute(ctx context.Context, r fleet.Route, services map[string]uint32, terms Terms) (Answer[Route], error) {
+func (c *Client) SetRoute(
+	ctx context.Context,
+	r fleet.Route,
+	services map[string]uint32,
+	terms Terms,
+) (Answer[Route], error) {
 	return write[Route](ctx, c, routeRequest(http.MethodPut, r, map[string]any{"services": services}), terms)
 }
 
@@ -68,7 +73,12 @@ func (c *Client) DeleteRoute(ctx context.Context, r fleet.Route, terms Terms) (A
 }
 
 func routeRequest(method string, r fleet.Route, body any) request {
-	return request{method: method, path: "/routes/" + url.PathEscape(r.Host), query: url.Values{"prefix": {r.Prefix}}, body: body}
+	return request{
+		method: method,
+		path:   "/routes/" + url.PathEscape(r.Host),
+		query:  url.Values{"prefix": {r.Prefix}},
+		body:   body,
+	}
 }
 
 // PatchService changes the settings of a service. change uses the JSON names and values of Override, for example

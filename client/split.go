@@ -77,5 +77,10 @@ func (c *Client) SteerRamp(ctx context.Context, service, to, reason string) (Ans
 	if reason != "" {
 		query.Set("reason", reason)
 	}
-	return fetch[Ramp](ctx, c, request{method: http.MethodPatch, path: servicePath(service) + "/split", query: query, body: map[string]string{"ramp": to}}, "")
+	return fetch[Ramp](ctx, c, request{
+		method: http.MethodPatch,
+		path:   servicePath(service) + "/split",
+		query:  query,
+		body:   map[string]string{"ramp": to},
+	}, "")
 }

@@ -78,7 +78,8 @@ func (c *Client) withProxyHint(req *http.Request, err error) error {
 	if proxy == nil {
 		return err
 	}
-	return fmt.Errorf("%w; the request went to the proxy %s from the environment: to bypass it, add %s to no_proxy", err, proxy.Redacted(), req.URL.Hostname())
+	return fmt.Errorf("%w; the request went to the proxy %s from the environment: to bypass it, add %s to no_proxy",
+		err, proxy.Redacted(), req.URL.Hostname())
 }
 
 // streamEndedError returns the error for an event stream that was working and then ended.

@@ -60,7 +60,12 @@ type Done struct{}
 type Change map[string]any
 
 // PatchHost changes the override for a host, which is given by its UUID or ip:port.
-func (c *Client) PatchHost(ctx context.Context, service, host string, change Change, terms Terms) (Answer[HostOverride], error) {
+func (c *Client) PatchHost(
+	ctx context.Context,
+	service, host string,
+	change Change,
+	terms Terms,
+) (Answer[HostOverride], error) {
 	return write[HostOverride](ctx, c, patchRequest(hostPath(service, host), change, &terms), terms)
 }
 
@@ -89,7 +94,8 @@ func (c *Client) Undo(ctx context.Context, service, host string, terms Terms) (A
 
 // UndoAll revokes all overrides of a service, including its manual list.
 func (c *Client) UndoAll(ctx context.Context, service string, terms Terms) (Answer[Done], error) {
-	return write[Done](ctx, c, request{method: http.MethodDelete, path: "/overrides", query: url.Values{"service": {service}}}, terms)
+	return write[Done](ctx, c,
+		request{method: http.MethodDelete, path: "/overrides", query: url.Values{"service": {service}}}, terms)
 }
 
 // Revoke revokes the override with this id.
@@ -99,13 +105,15 @@ func (c *Client) Revoke(ctx context.Context, id string, terms Terms) (Answer[Don
 
 // Pin makes a service serve only these hosts. It replaces any existing manual list, including its expiry and reason.
 func (c *Client) Pin(ctx context.Context, service string, hosts []ListedHost, terms Terms) (Answer[Service], error) {
-	return write[Service](ctx, c, request{method: http.MethodPut, path: servicePath(service), body: map[string]any{"hosts": hosts}}, terms)
+	return write[Service](ctx, c,
+		request{method: http.MethodPut, path: servicePath(service), body: map[string]any{"hosts": hosts}}, terms)
 }
 
 // Merge makes a service serve these hosts in addition to the self-registered ones. It fails if the service already has
 // a manual list.
 func (c *Client) Merge(ctx context.Context, service string, hosts []ListedHost, terms Terms) (Answer[Service], error) {
-	return write[Service](ctx, c, request{method: http.MethodPost, path: servicePath(service), body: map[string]any{"hosts": hosts}}, terms)
+	return write[Service](ctx, c,
+		request{method: http.MethodPost, path: servicePath(service), body: map[string]any{"hosts": hosts}}, terms)
 }
 
 // Unpin revokes the manual list of a service.

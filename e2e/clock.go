@@ -78,7 +78,8 @@ func BuildWithClock(ctx context.Context, dir string) (string, error) {
 	if bytes.Count(original, now) != 1 {
 		return "", fmt.Errorf("time.Now of %s is not as expected", src)
 	}
-	patched := bytes.Replace(original, now, []byte("sec, nsec, mono := runtimeNow()\n\tsec += ahead.Load()\n\tif mono == 0 {"), 1)
+	patched := bytes.Replace(original, now,
+		[]byte("sec, nsec, mono := runtimeNow()\n\tsec += ahead.Load()\n\tif mono == 0 {"), 1)
 	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{
 		filepath.Join(src, "time.go"):       filepath.Join(dir, "time.go"),
 		filepath.Join(src, "time_ahead.go"): filepath.Join(dir, "time_ahead.go"),
@@ -86,7 +87,11 @@ func BuildWithClock(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for name, content := range map[string][]byte{"time.go": patched, "time_ahead.go": []byte(clockSource), "overlay.json": overlay} {
+	for name, content := range map[string][]byte{
+		"time.go":       patched,
+		"time_ahead.go": []byte(clockSource),
+		"overlay.json":  overlay,
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 			return "", err
 		}

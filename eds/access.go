@@ -47,12 +47,15 @@ func (m Mistake) Unwrap() error { return m.error }
 // roles.
 func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (ac accessControl, err error) {
 	ac.files, ac.verifier, ac.edgeCerts = a, verifier, new(certreports.Table)
-	ac.refused = metric.NewCounts("rollcall_refused_total", "Requests, streams and subscriptions that were refused, by reason.", "reason",
-		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals, middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
+	ac.refused = metric.NewCounts("rollcall_refused_total",
+		"Requests, streams and subscriptions that were refused, by reason.", "reason",
+		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals,
+			middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
 	var httpErr, xdsErr, policyErr, authErr error
 	var machine func(id string) (auth.Identity, bool)
 	if verifier != nil {
-		ac.httpTLS, ac.xdsTLS, machine = verifier.TLS(tls.VerifyClientCertIfGiven, "h2", "http/1.1"), verifier.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
+		ac.httpTLS, ac.xdsTLS, machine = verifier.TLS(tls.VerifyClientCertIfGiven, "h2",
+			"http/1.1"), verifier.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
 	}
 	if a.HTTP.Given() {
 		// The client certificate is optional, because readiness probes and browsers have none.
@@ -67,7 +70,13 @@ func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (
 		ac.policy = func() xds.Policy { return policy() }
 	}
 	ac.auth, authErr = auth.New(auth.Options{
-		TokenFile: a.Tokens, ClientCA: a.HTTP.PeerCA != "" || verifier != nil, Machine: machine, Viewers: a.Viewers, Operators: a.Operators, Registrars: a.Registrars, Files: files,
+		TokenFile:  a.Tokens,
+		ClientCA:   a.HTTP.PeerCA != "" || verifier != nil,
+		Machine:    machine,
+		Viewers:    a.Viewers,
+		Operators:  a.Operators,
+		Registrars: a.Registrars,
+		Files:      files,
 	})
 	if err := errors.Join(httpErr, xdsErr, policyErr, authErr); err != nil {
 		return ac, Mistake{err}
@@ -83,7 +92,12 @@ func (ac accessControl) certificates() (list []status.Certificate) {
 	}{{"--xds-cert", ac.files.XDS.Cert, ac.xdsTLS}, {"--http-cert", ac.files.HTTP.Cert, ac.httpTLS}} {
 		if port.tls != nil && port.file != "" {
 			from, until := certs.Validity(port.tls)
-			list = append(list, status.Certificate{Flag: port.flag, File: port.file, From: from, Until: until})
+			list = append(list, status.Certificate{
+				Flag:  port.flag,
+				File:  port.file,
+				From:  from,
+				Until: until,
+			})
 		}
 	}
 	return list
@@ -110,9 +124,23 @@ func (ac accessControl) limitListener(lis net.Listener, a Access, reason string)
 
 // withMiddleware puts authentication, rate limits and size limits in front of next. Request bodies are charged to
 // bodyBudget.
-func (ac accessControl) withMiddleware(next http.Handler, a Access, listen netip.Addr, bodyBudget *fairsem.Semaphore, catcher panics.Catcher) http.Handler {
+func (ac accessControl) withMiddleware(
+	next http.Handler,
+	a Access,
+	listen netip.Addr,
+	bodyBudget *fairsem.Semaphore,
+	catcher panics.Catcher,
+) http.Handler {
 	return middleware.New(next, middleware.Options{
-		Auth: ac.auth, Listen: listen, Hosts: a.Hosts, Rate: a.Rate, DiscoveryRate: a.DiscoveryRate,
-		MaxBody: middleware.DefaultMaxBody, BodyBudget: bodyBudget, Refused: ac.countRefusal, Logger: catcher.Logger, Panics: catcher,
+		Auth:          ac.auth,
+		Listen:        listen,
+		Hosts:         a.Hosts,
+		Rate:          a.Rate,
+		DiscoveryRate: a.DiscoveryRate,
+		MaxBody:       middleware.DefaultMaxBody,
+		BodyBudget:    bodyBudget,
+		Refused:       ac.countRefusal,
+		Logger:        catcher.Logger,
+		Panics:        catcher,
 	})
 }

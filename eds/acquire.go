@@ -66,11 +66,17 @@ func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a exclusiveR
 
 func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database.DB, error) {
 	db, err := database.Open(database.Options{
-		Dir: opts.DataDir, LockTimeout: wait, Recover: opts.Recover, Logger: opts.Logger, Panics: catcher,
-		Buckets: append(slices.Concat(override.BucketNames(), joinserver.BucketNames()), regstore.Bucket, string(checkpoint.LegacyBucket), history.Bucket, notify.Bucket),
+		Dir:         opts.DataDir,
+		LockTimeout: wait,
+		Recover:     opts.Recover,
+		Logger:      opts.Logger,
+		Panics:      catcher,
+		Buckets: append(slices.Concat(override.BucketNames(), joinserver.BucketNames()),
+			regstore.Bucket, string(checkpoint.LegacyBucket), history.Bucket, notify.Bucket),
 	})
 	if errors.Is(err, database.ErrInUse) {
-		return nil, opterr.Errorf("%s %s is in use by another EDS server: give each server its own", opterr.Name("DataDir"), opts.DataDir)
+		return nil, opterr.Errorf("%s %s is in use by another EDS server: give each server its own",
+			opterr.Name("DataDir"), opts.DataDir)
 	}
 	return db, err
 }

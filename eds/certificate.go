@@ -34,7 +34,8 @@ func warnAboutCertificates(ctx context.Context, certificates func() []status.Cer
 			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.Until.UTC().Format(time.RFC3339))
 			switch next.kind {
 			case status.KindCertExpired:
-				logger.Warn("certificate of this server has expired, and clients cannot connect: replace the certificate file")
+				logger.Warn(
+					"certificate of this server has expired, and clients cannot connect: replace the certificate file")
 			case status.KindCertExpiring:
 				logger.Warn("certificate of this server expires soon: replace the certificate file")
 			}

@@ -35,7 +35,11 @@ func (k keyring) List(ctx context.Context) (client.Keys, error) {
 
 // Use implements api.Keyring. Every member must already have the key, because a member without it could not decrypt any
 // messages.
-func (k keyring) Use(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error) {
+func (k keyring) Use(
+	ctx context.Context,
+	fingerprint string,
+	without []string,
+) (changed string, keys client.Keys, err error) {
 	found, current, err := k.findKey(ctx, fingerprint, without)
 	if err != nil {
 		return "", current, err
@@ -43,21 +47,28 @@ func (k keyring) Use(ctx context.Context, fingerprint string, without []string) 
 	for _, h := range current.Holders {
 		if !slices.Contains(h.Keys, found) {
 			return "", current, api.KeyRejectedError(fmt.Sprintf("%d of %d members have key %s, but %s does not: "+
-				"add the key to its --gossip-key-file, or continue without that member", findOrAddKey(&current, found).Members, current.Members, found, h.Member))
+				"add the key to its --gossip-key-file, or continue without that member",
+				findOrAddKey(&current, found).Members, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.UseKey, found)
 }
 
 // Remove implements api.Keyring. It fails if any member still encrypts with the key.
-func (k keyring) Remove(ctx context.Context, fingerprint string, without []string) (changed string, keys client.Keys, err error) {
+func (k keyring) Remove(
+	ctx context.Context,
+	fingerprint string,
+	without []string,
+) (changed string, keys client.Keys, err error) {
 	found, current, err := k.findKey(ctx, fingerprint, without)
 	if err != nil {
 		return "", current, err
 	}
 	for _, h := range current.Holders {
 		if len(h.Keys) > 0 && h.Keys[0] == found {
-			return "", current, api.KeyRejectedError(fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: switch them to another key first", findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
+			return "", current, api.KeyRejectedError(
+				fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: switch them to another key first",
+					findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
 		}
 	}
 	return k.change(ctx, gossip.RemoveKey, found)
@@ -92,13 +103,15 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 	case 0:
 		if len(keys.Keys) == 0 && len(keys.Problems) > 0 {
 			p := keys.Problems[0]
-			return "", keys, api.KeyRejectedError(fmt.Sprintf("%d of %d members have no key, such as %s: %s", len(keys.Problems), keys.Members, p.Member, p.Problem))
+			return "", keys, api.KeyRejectedError(fmt.Sprintf("%d of %d members have no key, such as %s: %s",
+				len(keys.Problems), keys.Members, p.Member, p.Problem))
 		}
 		return "", keys, api.KeyNotFoundError(fmt.Sprintf("no key has a fingerprint that begins with %q", prefix))
 	case 1:
 		return found[0], keys, nil
 	default:
-		return "", keys, api.KeyAmbiguousError(fmt.Sprintf("%d keys have a fingerprint that begins with %q: use a longer prefix", len(found), prefix))
+		return "", keys, api.KeyAmbiguousError(
+			fmt.Sprintf("%d keys have a fingerprint that begins with %q: use a longer prefix", len(found), prefix))
 	}
 }
 
@@ -115,7 +128,8 @@ func (k keyring) excludeMembers(keys *client.Keys, without []string) error {
 		case i < 0:
 			keys.Silent = slices.DeleteFunc(keys.Silent, func(s string) bool { return s == id })
 		case m.Role == fleet.RoleEDS:
-			return api.KeyRejectedError(fmt.Sprintf("member %s is a running EDS server: Envoys may be connected to it, so stop it first", id))
+			return api.KeyRejectedError(
+				fmt.Sprintf("member %s is a running EDS server: Envoys may be connected to it, so stop it first", id))
 		default:
 			keys.Holders = slices.Delete(keys.Holders, i, i+1)
 		}

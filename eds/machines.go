@@ -55,13 +55,19 @@ const keyFileName = "gossip.key"
 
 // openCertVerifier opens the fleet's CA and the store of joined machines. It generates any missing keys and adds them
 // to opts. It returns nil if machines do not join by invitation.
-func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onUnreadable func(kind string)) (*joinserver.CertVerifier, error) {
+func openCertVerifier(
+	opts *Options,
+	db database.Transactor,
+	self uuid.UUID,
+	onUnreadable func(kind string),
+) (*joinserver.CertVerifier, error) {
 	if !opts.Machines.Join {
 		return nil, nil
 	}
 	authority, err := joinserver.OpenAuthority(db, opts.Machines.Authority, certificateHosts(*opts))
 	if errors.Is(err, joinserver.ErrOtherFleet) {
-		err = fmt.Errorf("%s belongs to an earlier fleet: %w: use another directory, or move this one away", opterr.Name("DataDir"), err)
+		err = fmt.Errorf("%s belongs to an earlier fleet: %w: use another directory, or move this one away",
+			opterr.Name("DataDir"), err)
 	}
 	if err != nil {
 		return nil, err
@@ -84,7 +90,9 @@ func openCertVerifier(opts *Options, db database.Transactor, self uuid.UUID, onU
 
 // certificateHosts returns the addresses and host names that an EDS server's certificate must cover.
 func certificateHosts(o Options) []string {
-	hosts := slices.DeleteFunc(slices.Concat(o.Machines.Hosts, o.Access.Hosts), func(name string) bool { return name == "*" })
+	hosts := slices.DeleteFunc(slices.Concat(o.Machines.Hosts, o.Access.Hosts), func(name string) bool {
+		return name == "*"
+	})
 	for _, addr := range []netip.AddrPort{o.HTTP, o.XDS, o.Gossip, o.Advertise} {
 		ip := addr.Addr().Unmap().WithZone("")
 		if !ip.IsValid() {
@@ -130,7 +138,13 @@ func makeKeyFile(path string, given []byte) error {
 
 // openJoinHandler returns the handler through which machines join, its background components, and the receiver for
 // other servers' messages about machines. If verifier is nil, the handler is nil and the receiver does nothing.
-func openJoinHandler(opts Options, verifier *joinserver.CertVerifier, selfAddrs joinclient.Server, otherServers *peers.Peers, pool *gossip.Pool) (*joinserver.Handler, []component, func(from *fleet.Member, b []byte)) {
+func openJoinHandler(
+	opts Options,
+	verifier *joinserver.CertVerifier,
+	selfAddrs joinclient.Server,
+	otherServers *peers.Peers,
+	pool *gossip.Pool,
+) (*joinserver.Handler, []component, func(from *fleet.Member, b []byte)) {
 	if verifier == nil {
 		return nil, nil, func(*fleet.Member, []byte) {}
 	}
@@ -139,18 +153,33 @@ func openJoinHandler(opts Options, verifier *joinserver.CertVerifier, selfAddrs 
 		public = append(public, keyfile.EDSPublicLine(key))
 	}
 	joinHandler := joinserver.NewHandler(joinserver.Options{
-		CertVerifier: verifier, Fleet: opts.Fleet, Keys: gossipKeys{opts.KeyFile}, EDSPublic: public, RememberedServers: opts.Machines.Known, Logger: opts.Logger,
-		Servers: func() []joinclient.Server { return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...) },
+		CertVerifier:      verifier,
+		Fleet:             opts.Fleet,
+		Keys:              gossipKeys{opts.KeyFile},
+		EDSPublic:         public,
+		RememberedServers: opts.Machines.Known,
+		Logger:            opts.Logger,
+		Servers: func() []joinclient.Server {
+			return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...)
+		},
 	})
 	replicator := antientropy.New(antientropy.Options[joinserver.Machine]{
-		RecordName: "machines", Self: verifier.Store.Server(), Store: verifier.Store, Encode: joinserver.Encode, Decode: joinserver.Decode, Send: antientropy.Wrap(antientropy.Wrap(pool.Share)), Logger: opts.Logger,
+		RecordName: "machines",
+		Self:       verifier.Store.Server(),
+		Store:      verifier.Store,
+		Encode:     joinserver.Encode,
+		Decode:     joinserver.Decode,
+		Send:       antientropy.Wrap(antientropy.Wrap(pool.Share)),
+		Logger:     opts.Logger,
 	})
 	return joinHandler, []component{
 		// It waits until the HTTP port is serving.
 		{name: "this machine", run: func(ctx context.Context) { inviteOwnMachine(ctx, opts, joinHandler) }},
 		{name: "machines", run: joinHandler.Run},
 		{name: "revoked machines", run: verifier.Run},
-		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) { replicator.SetMembers(snap.Members) }},
+		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) {
+			replicator.SetMembers(snap.Members)
+		}},
 	}, replicator.Receive
 }
 
@@ -162,9 +191,15 @@ func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver
 	server := joinHandler.Servers()[0].HTTP
 	// If there is no address, other machines cannot reach this server, which Invite reports.
 	addr, _ := netip.ParseAddrPort(server)
-	token, _, err := joinHandler.Invite(joinserver.Invitation{Role: joinclient.EDS, CreatedBy: override.SystemActor, MaxUses: 1, From: addr.Addr()}, joinserver.MaxEDSInvitationTTL)
+	token, _, err := joinHandler.Invite(joinserver.Invitation{
+		Role:      joinclient.EDS,
+		CreatedBy: override.SystemActor,
+		MaxUses:   1,
+		From:      addr.Addr(),
+	}, joinserver.MaxEDSInvitationTTL)
 	if err != nil {
-		opts.Logger.Warn("this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
+		opts.Logger.Warn(
+			"this machine has not joined its own fleet: its commands need --server, --ca and a certificate", "err", err)
 		return
 	}
 	opts.Machines.Here(ctx, server, token)
@@ -178,7 +213,10 @@ func (k gossipKeys) List() ([]joinserver.Key, error) {
 	keys, err := gossip.ReadKeyFile(k.file)
 	list := make([]joinserver.Key, len(keys))
 	for i, key := range keys {
-		list[i] = joinserver.Key{Fingerprint: gossip.FingerprintOf(key).String(), Text: base64.StdEncoding.EncodeToString(key)}
+		list[i] = joinserver.Key{
+			Fingerprint: gossip.FingerprintOf(key).String(),
+			Text:        base64.StdEncoding.EncodeToString(key),
+		}
 	}
 	return list, err
 }

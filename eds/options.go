@@ -227,7 +227,8 @@ func (o Options) Check() error {
 		errs = append(errs, opterr.Errorf("%s is empty: specify a directory", opterr.Name("DataDir")))
 	}
 	if o.Debug.IsValid() && !o.Debug.Addr().Unmap().IsLoopback() {
-		errs = append(errs, opterr.Errorf("%s %s can be reached from other machines, and profiles hold secrets: give a loopback address", opterr.Name("Debug"), o.Debug))
+		errs = append(errs, opterr.Errorf("%s %s can be reached from other machines, and profiles hold secrets: "+
+			"give a loopback address", opterr.Name("Debug"), o.Debug))
 	}
 	if o.Guard > 1 {
 		errs = append(errs, opterr.Errorf("%s is %v: want 0 to 1", opterr.Name("Guard"), o.Guard))
@@ -240,16 +241,19 @@ func (o Options) Check() error {
 	}
 	// Their CA could sign a certificate that passes for a machine's.
 	if o.Machines.Join && (o.Access.HTTP.Given() || o.Access.XDS.Given()) {
-		errs = append(errs, opterr.Errorf("%s provides its own certificates for all ports: remove those of %s", opterr.Name("Machines"), opterr.Name("Access")))
+		errs = append(errs, opterr.Errorf("%s provides its own certificates for all ports: remove those of %s",
+			opterr.Name("Machines"), opterr.Name("Access")))
 	}
 	if o.Forget < time.Second {
 		errs = append(errs, opterr.Errorf("%s is %s: want 1s or more", opterr.Name("Forget"), o.Forget))
 	}
 	if o.Aperture != 0 && (o.Aperture < override.MinAperture || o.Aperture > override.MaxAperture) {
-		errs = append(errs, opterr.Errorf("%s is %d: want %d to %d, or 0 for all endpoints", opterr.Name("Aperture"), o.Aperture, override.MinAperture, override.MaxAperture))
+		errs = append(errs, opterr.Errorf("%s is %d: want %d to %d, or 0 for all endpoints",
+			opterr.Name("Aperture"), o.Aperture, override.MinAperture, override.MaxAperture))
 	}
 	if slices.Contains(o.Trust.Reserved, "") {
-		errs = append(errs, opterr.Errorf("%s has an empty name: want the names of static clusters, such as collector", opterr.Name("Reserved")))
+		errs = append(errs, opterr.Errorf("%s has an empty name: want the names of static clusters, such as collector",
+			opterr.Name("Reserved")))
 	}
 	return errors.Join(append(errs, checkSubsets(o.Subsets), checkNear(o.Near), checkTraces(o), o.DNS.check())...)
 }
@@ -261,7 +265,9 @@ func (o Options) CheckFiles() error {
 	access, err := o.Access.load(&reload.Watcher{Strict: true}, nil)
 	for _, c := range access.certificates() {
 		if c.Kind(time.Now()) == status.KindCertExpired {
-			err = errors.Join(err, fmt.Errorf("%s %s expired on %s, and clients cannot connect: replace the certificate", c.Flag, c.File, c.Until.UTC().Format(time.RFC3339)))
+			err = errors.Join(err,
+				fmt.Errorf("%s %s expired on %s, and clients cannot connect: replace the certificate",
+					c.Flag, c.File, c.Until.UTC().Format(time.RFC3339)))
 		}
 	}
 	err = errors.Join(err, admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))
@@ -296,7 +302,8 @@ const maxSubsets = 16
 
 func checkSubsets(sets [][]string) error {
 	if len(sets) > maxSubsets {
-		return opterr.Errorf("%s has %d sets of tags, at most %d are allowed", opterr.Name("Subsets"), len(sets), maxSubsets)
+		return opterr.Errorf("%s has %d sets of tags, at most %d are allowed",
+			opterr.Name("Subsets"), len(sets), maxSubsets)
 	}
 	for _, set := range sets {
 		if len(set) == 0 || slices.Contains(set, "") {

@@ -71,7 +71,12 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target) b
 // connections from this server. The refusal may come from a firewall, unless the endpoint is on this machine. The
 // application counts as alive if another EDS server reaches it or, if no other server has tried, if it still keeps its
 // registration request open.
-func isRegisteredAlive(ctx context.Context, endpoint probe.Key, registered *regstore.Store, otherServers *peers.Peers) bool {
+func isRegisteredAlive(
+	ctx context.Context,
+	endpoint probe.Key,
+	registered *regstore.Store,
+	otherServers *peers.Peers,
+) bool {
 	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
 	}
@@ -234,7 +239,13 @@ const maxHealthResponseSize = 128 << 10
 // checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
 // contains neither text from the application nor the query string, which may hold a secret.
 func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
-	request := &http.Request{Method: http.MethodGet, URL: &url.URL{Opaque: path}, Host: addr, Header: http.Header{"User-Agent": {"rollcall-probe"}}, Close: true}
+	request := &http.Request{
+		Method: http.MethodGet,
+		URL:    &url.URL{Opaque: path},
+		Host:   addr,
+		Header: http.Header{"User-Agent": {"rollcall-probe"}},
+		Close:  true,
+	}
 	if err := request.Write(conn); err != nil {
 		return fmt.Errorf("cannot send a request to %s", addr)
 	}
@@ -245,7 +256,8 @@ func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
 	}
 	defer healthcheck.DrainBody(resp)
 	if !healthcheck.Healthy(resp) {
-		return fmt.Errorf("GET http://%s%s answers %s", addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
+		return fmt.Errorf("GET http://%s%s answers %s",
+			addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
 	}
 	return nil
 }

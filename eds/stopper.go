@@ -86,7 +86,8 @@ func (s *stopper) stopComponent(p stopStep, timeout time.Duration) error {
 		return err
 	case <-timer.C:
 		if s.logger != nil {
-			s.logger.Warn("part of the server did not stop in time; continuing without it", "part", p.name, "after", timeout)
+			s.logger.Warn("part of the server did not stop in time; continuing without it",
+				"part", p.name, "after", timeout)
 		}
 		return fmt.Errorf("%s did not stop within %s", p.name, timeout.Round(time.Millisecond))
 	}

@@ -13,17 +13,34 @@ import (
 
 // openTimeSeries creates the component that keeps the last hour of statistics for each service, and the one that writes
 // outages to disk.
-func openTimeSeries(opts Options, db database.Transactor, onUnreadable func(kind string), reports *loadstats.Table, otherServers *peers.Peers, pool *gossip.Pool) (*timeseries.Store, []component, error) {
+func openTimeSeries(
+	opts Options,
+	db database.Transactor,
+	onUnreadable func(kind string),
+	reports *loadstats.Table,
+	otherServers *peers.Peers,
+	pool *gossip.Pool,
+) (*timeseries.Store, []component, error) {
 	outages := checkpoint.NewOutages(db, onUnreadable, opts.Logger)
 	priorOutages, err := outages.Load()
 	if err != nil {
 		return nil, nil, err
 	}
 	f := timeseries.New(timeseries.Options{
-		TakeRequests: reports.DrainCounts, Servers: otherServers.Alive, Ask: pool.Ask, MaxFailed: opts.MaxFailed, PastOutages: priorOutages, SaveOutages: outages.Update,
+		TakeRequests: reports.DrainCounts,
+		Servers:      otherServers.Alive,
+		Ask:          pool.Ask,
+		MaxFailed:    opts.MaxFailed,
+		PastOutages:  priorOutages,
+		SaveOutages:  outages.Update,
 	})
 	return f, []component{
 		{name: "outages", run: outages.Run},
-		{name: "figures", run: f.Run, onSnapshot: f.Update, onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return f.Answer(query) }},
+		{
+			name:        "figures",
+			run:         f.Run,
+			onSnapshot:  f.Update,
+			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return f.Answer(query) },
+		},
 	}, nil
 }

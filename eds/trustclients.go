@@ -14,7 +14,11 @@ const trustClientsWithPeer = 10 * time.Second
 // endpoints is right, and so holds back its own shorter list. Without an older peer, the server only knows all HTTP
 // registrations once every application has had time to renew its lease. The length of the lease depends on the number
 // of registrations, so it is evaluated on each call.
-func trustClientsUntil(start time.Time, terms func() regstore.LeaseTerms, ranBefore func(time.Time) bool) func() time.Time {
+func trustClientsUntil(
+	start time.Time,
+	terms func() regstore.LeaseTerms,
+	ranBefore func(time.Time) bool,
+) func() time.Time {
 	return func() time.Time {
 		ttl := terms().TTL
 		if ranBefore(start.Add(-ttl)) {

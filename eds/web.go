@@ -26,7 +26,13 @@ type httpPort struct {
 // newConsulServer creates the server for the separate port of Consul's API. On loopback it has no TLS, so that
 // unconfigured Consul clients can use it. Machine certificates cannot be checked then, so the port requires no
 // authentication unless a token file is configured.
-func newConsulServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Semaphore, catcher panics.Catcher) *http.Server {
+func newConsulServer(
+	opts Options,
+	access accessControl,
+	handler http.Handler,
+	bodyBudget *fairsem.Semaphore,
+	catcher panics.Catcher,
+) *http.Server {
 	opts.HTTP = opts.ConsulHTTP
 	if opts.ConsulHTTP.Addr().Unmap().IsLoopback() {
 		access.httpTLS = nil
@@ -38,12 +44,21 @@ func newConsulServer(opts Options, access accessControl, handler http.Handler, b
 }
 
 // newHTTPServer creates the server for the HTTP port.
-func newHTTPServer(opts Options, access accessControl, handler http.Handler, bodyBudget *fairsem.Semaphore, catcher panics.Catcher) *http.Server {
+func newHTTPServer(
+	opts Options,
+	access accessControl,
+	handler http.Handler,
+	bodyBudget *fairsem.Semaphore,
+	catcher panics.Catcher,
+) *http.Server {
 	srv := &http.Server{
 		Handler:           access.withMiddleware(handler, opts.Access, opts.HTTP.Addr(), bodyBudget, catcher),
 		TLSConfig:         access.httpTLS,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: 30 * time.Second,
-		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       15 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    64 << 10,
 		// This limits what is buffered before a body is charged to the budget.
 		HTTP2:    &http.HTTP2Config{MaxReceiveBufferPerConnection: 64 << 10, MaxReceiveBufferPerStream: 64 << 10},
 		ErrorLog: newHTTPErrorLog(opts.Logger, access.countRefusal),
@@ -54,12 +69,22 @@ func newHTTPServer(opts Options, access accessControl, handler http.Handler, bod
 
 // newTunnelServer creates the server for the requests that agents send through gossip tunnels. An agent is a member of
 // the gossip pool and acts for its machine, so the registrations that it forwards need no token, as on loopback.
-func newTunnelServer(opts Options, access accessControl, agents, apiHandler http.Handler, catcher panics.Catcher) *http.Server {
+func newTunnelServer(
+	opts Options,
+	access accessControl,
+	agents, apiHandler http.Handler,
+	catcher panics.Catcher,
+) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+agentproto.Path, agents)
 	apiHandler = middleware.New(apiHandler, middleware.Options{
-		Hosts: []string{"*"}, Rate: opts.Access.Rate, DiscoveryRate: opts.Access.DiscoveryRate, MaxBody: middleware.DefaultMaxBody,
-		Refused: access.countRefusal, Logger: opts.Logger, Panics: catcher,
+		Hosts:         []string{"*"},
+		Rate:          opts.Access.Rate,
+		DiscoveryRate: opts.Access.DiscoveryRate,
+		MaxBody:       middleware.DefaultMaxBody,
+		Refused:       access.countRefusal,
+		Logger:        opts.Logger,
+		Panics:        catcher,
 	})
 	forwarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if access.auth != nil {
@@ -72,8 +97,16 @@ func newTunnelServer(opts Options, access accessControl, agents, apiHandler http
 		mux.Handle(path, forwarded)
 	}
 	srv := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols), ErrorLog: newHTTPErrorLog(opts.Logger, access.countRefusal),
-		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxTunnelRequests, SendPingTimeout: agentPingInterval, PingTimeout: agentPingTimeout},
+		Handler:           mux,
+		ReadHeaderTimeout: 5 * time.Second,
+		MaxHeaderBytes:    64 << 10,
+		Protocols:         new(http.Protocols),
+		ErrorLog:          newHTTPErrorLog(opts.Logger, access.countRefusal),
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxTunnelRequests,
+			SendPingTimeout:      agentPingInterval,
+			PingTimeout:          agentPingTimeout,
+		},
 	}
 	srv.Protocols.SetUnencryptedHTTP2(true)
 	srv.ConnContext = agentserver.WithConn

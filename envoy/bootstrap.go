@@ -82,7 +82,8 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 		return boot
 	}
 	for i, service := range b.Services {
-		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, b.serviceCluster(clusterName(i, service), service))
+		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters,
+			b.serviceCluster(clusterName(i, service), service))
 	}
 	return boot
 }

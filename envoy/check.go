@@ -77,7 +77,8 @@ func splitServer(s string) (host string, port uint16, err error) {
 			return "", 0, fmt.Errorf("eds server %q: %w", s, err)
 		}
 		host = ip.String()
-	} else if name := strings.TrimSuffix(host, "."); !fleet.IsHostName(name) || isNumber(name[strings.LastIndex(name, ".")+1:]) {
+	} else if name := strings.TrimSuffix(host, "."); !fleet.IsHostName(name) ||
+		isNumber(name[strings.LastIndex(name, ".")+1:]) {
 		return "", 0, fmt.Errorf("eds server %q: %q is neither an IP address nor a DNS name", s, host)
 	}
 	return host, port, nil
@@ -92,7 +93,8 @@ func checkServices(services []string) error {
 			return err
 		}
 		if i > 0 && !fleet.IsHostName(s) {
-			return fmt.Errorf("service %q cannot be a Host header: only the first service may have other characters than letters, digits, dots, hyphens and underscores", s)
+			return fmt.Errorf("service %q cannot be a Host header: only the first service may have other characters "+
+				"than letters, digits, dots, hyphens and underscores", s)
 		}
 		if i > 0 && s == backendCluster {
 			return fmt.Errorf("service %q has the name of a cluster in every bootstrap: list it first", s)
@@ -117,7 +119,8 @@ func (o Options) checkDynamic() error {
 	case o.API != ADS && o.API != DeltaADS:
 		return fmt.Errorf("api is %q: a dynamic bootstrap needs %s or %s", o.API, ADS, DeltaADS)
 	case len(o.Services) > 0 || o.NoRetries || o.AccessLog && o.HTTPS == nil:
-		return errors.New("services, retries and the access log cannot be set in a dynamic bootstrap: the EDS servers send the routes")
+		return errors.New("services, retries and the access log cannot be set in a dynamic bootstrap: " +
+			"the EDS servers send the routes")
 	}
 	return nil
 }
@@ -131,8 +134,10 @@ func (o Options) checkListeners() error {
 	if o.Listener == o.Admin && o.Admin.Port() != 0 {
 		return fmt.Errorf("listener and admin are both %s: want two addresses", o.Admin)
 	}
-	if o.HTTPS != nil && o.HTTPS.Redirect.IsValid() && (o.HTTPS.Redirect == o.Listener || o.HTTPS.Redirect == o.Admin) && o.HTTPS.Redirect.Port() != 0 {
-		return fmt.Errorf("the redirect to https has the address %s of another listener: want one of its own", o.HTTPS.Redirect)
+	if o.HTTPS != nil && o.HTTPS.Redirect.IsValid() &&
+		(o.HTTPS.Redirect == o.Listener || o.HTTPS.Redirect == o.Admin) && o.HTTPS.Redirect.Port() != 0 {
+		return fmt.Errorf("the redirect to https has the address %s of another listener: want one of its own",
+			o.HTTPS.Redirect)
 	}
 	return nil
 }

@@ -77,7 +77,11 @@ func (b *builder) apiConfig() *corev3.ApiConfigSource {
 
 // loadReportConfig tells Envoy to send its load reports to the EDS servers.
 func loadReportConfig() *corev3.ApiConfigSource {
-	return &corev3.ApiConfigSource{ApiType: corev3.ApiConfigSource_GRPC, TransportApiVersion: corev3.ApiVersion_V3, GrpcServices: edsGRPCServices()}
+	return &corev3.ApiConfigSource{
+		ApiType:             corev3.ApiConfigSource_GRPC,
+		TransportApiVersion: corev3.ApiVersion_V3,
+		GrpcServices:        edsGRPCServices(),
+	}
 }
 
 func edsGRPCServices() []*corev3.GrpcService {
@@ -135,9 +139,14 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 // pollTimeout. If no server is ready, Envoy polls all of them.
 func pollOnlyReadyServers(c *clusterv3.Cluster) {
 	c.HealthChecks = []*corev3.HealthCheck{{
-		Interval: durationpb.New(pingInterval), NoTrafficInterval: durationpb.New(pingInterval), Timeout: durationpb.New(pingTimeout),
-		UnhealthyThreshold: wrapperspb.UInt32(1), HealthyThreshold: wrapperspb.UInt32(1),
-		HealthChecker: &corev3.HealthCheck_HttpHealthCheck_{HttpHealthCheck: &corev3.HealthCheck_HttpHealthCheck{Path: "/readyz"}},
+		Interval:           durationpb.New(pingInterval),
+		NoTrafficInterval:  durationpb.New(pingInterval),
+		Timeout:            durationpb.New(pingTimeout),
+		UnhealthyThreshold: wrapperspb.UInt32(1),
+		HealthyThreshold:   wrapperspb.UInt32(1),
+		HealthChecker: &corev3.HealthCheck_HttpHealthCheck_{
+			HttpHealthCheck: &corev3.HealthCheck_HttpHealthCheck{Path: "/readyz"},
+		},
 	}}
 	// One ready server is enough to avoid panic mode.
 	c.CommonLbConfig = &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{Value: 1}}

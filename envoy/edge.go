@@ -36,7 +36,8 @@ const (
 
 // accessLogFormat records the caller, the request and the endpoint that handled it. Envoy's default format has neither
 // the scheme nor the caller's TCP address.
-const accessLogFormat = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% %REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% " +
+const accessLogFormat = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% " +
+	"%REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% " +
 	"%PROTOCOL% %RESPONSE_CODE% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%\n"
 
 // edgeConnectionManager returns a connection manager, without routes, for untrusted callers. A caller's address is
@@ -73,12 +74,16 @@ func (b *builder) edgeConnectionManager() *hcmv3.HttpConnectionManager {
 func (b *builder) addOptionalFilters(manager *hcmv3.HttpConnectionManager) {
 	var filters []*hcmv3.HttpFilter
 	add := func(name string, config proto.Message) {
-		filters = append(filters, &hcmv3.HttpFilter{Name: name, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)}})
+		filters = append(filters,
+			&hcmv3.HttpFilter{Name: name, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)}})
 	}
 	if b.HTTPS.HSTS > 0 {
 		add("envoy.filters.http.header_mutation", &headersv3.HeaderMutation{Mutations: &headersv3.Mutations{
 			ResponseMutations: []*mutationv3.HeaderMutation{{Action: &mutationv3.HeaderMutation_Append{Append: &corev3.HeaderValueOption{
-				Header: &corev3.HeaderValue{Key: "strict-transport-security", Value: fmt.Sprintf("max-age=%d", b.HTTPS.HSTS/time.Second)},
+				Header: &corev3.HeaderValue{
+					Key:   "strict-transport-security",
+					Value: fmt.Sprintf("max-age=%d", b.HTTPS.HSTS/time.Second),
+				},
 				// A service may set a stricter policy of its own.
 				AppendAction: corev3.HeaderValueOption_ADD_IF_ABSENT,
 			}}}},
@@ -95,7 +100,9 @@ func (b *builder) proxyProtocolFilters() []*listenerv3.ListenerFilter {
 	if !b.HTTPS.ProxyProtocol {
 		return nil
 	}
-	return []*listenerv3.ListenerFilter{b.listenerFilter("envoy.filters.listener.proxy_protocol", &proxyprotocolv3.ProxyProtocol{})}
+	return []*listenerv3.ListenerFilter{
+		b.listenerFilter("envoy.filters.listener.proxy_protocol", &proxyprotocolv3.ProxyProtocol{}),
+	}
 }
 
 // tlsInspector returns the listener filter that reads the server name (SNI) from the TLS handshake.
@@ -104,5 +111,8 @@ func (b *builder) tlsInspector() *listenerv3.ListenerFilter {
 }
 
 func (b *builder) listenerFilter(name string, config proto.Message) *listenerv3.ListenerFilter {
-	return &listenerv3.ListenerFilter{Name: name, ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: b.Any(config)}}
+	return &listenerv3.ListenerFilter{
+		Name:       name,
+		ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: b.Any(config)},
+	}
 }

@@ -28,7 +28,8 @@ func Find(explicit string) (string, error) {
 		_, err = exec.LookPath(cached)
 	}
 	if err != nil {
-		return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one (%w): install Envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
+		return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one "+
+			"(%w): install Envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
 	}
 	return cached, nil
 }
@@ -36,7 +37,8 @@ func Find(explicit string) (string, error) {
 func lookUpBinary(origin any, path string) (string, error) {
 	found, err := exec.LookPath(path)
 	if err != nil {
-		return "", opterr.Errorf("%s=%s is not a program (%w): set it to an Envoy binary, or unset %s and $ENVOY to use the one on PATH or in the cache of make envoy", origin, path, err, opterr.Name("Path"))
+		return "", opterr.Errorf("%s=%s is not a program (%w): set it to an Envoy binary, or unset %s and $ENVOY to "+
+			"use the one on PATH or in the cache of make envoy", origin, path, err, opterr.Name("Path"))
 	}
 	return found, nil
 }

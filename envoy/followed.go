@@ -48,11 +48,12 @@ func Listeners(o Options) ([]byte, error) {
 // The content makes Envoy watch the directory of path, which should contain nothing else. By default Envoy would watch
 // the key, and would load a renewed key before the matching chain has been written.
 func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
-	return new(builder).encodeDiscoveryResponse(&tlsv3.Secret{Name: certificateSecret, Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
-		CertificateChain: &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: chain}},
-		PrivateKey:       fileSource(key),
-		WatchedDirectory: &corev3.WatchedDirectory{Path: filepath.Dir(path)},
-	}}})
+	return new(builder).encodeDiscoveryResponse(&tlsv3.Secret{Name: certificateSecret,
+		Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
+			CertificateChain: &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: chain}},
+			PrivateKey:       fileSource(key),
+			WatchedDirectory: &corev3.WatchedDirectory{Path: filepath.Dir(path)},
+		}}})
 }
 
 // encodeDiscoveryResponse encodes resources in the format of the files that Envoy watches.
@@ -76,8 +77,10 @@ const (
 
 func watchedFileSource(path string) *corev3.ConfigSource {
 	return &corev3.ConfigSource{
-		ResourceApiVersion:    corev3.ApiVersion_V3,
-		ConfigSourceSpecifier: &corev3.ConfigSource_PathConfigSource{PathConfigSource: &corev3.PathConfigSource{Path: path}},
+		ResourceApiVersion: corev3.ApiVersion_V3,
+		ConfigSourceSpecifier: &corev3.ConfigSource_PathConfigSource{
+			PathConfigSource: &corev3.PathConfigSource{Path: path},
+		},
 	}
 }
 
@@ -92,7 +95,9 @@ func watchServersFile(c *clusterv3.Cluster, path string) {
 func (f Followed) watchSecrets(c *tlsv3.CommonTlsContext) {
 	if f.Certificate != "" {
 		c.TlsCertificates = nil
-		c.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{{Name: certificateSecret, SdsConfig: watchedFileSource(f.Certificate)}}
+		c.TlsCertificateSdsSecretConfigs = []*tlsv3.SdsSecretConfig{
+			{Name: certificateSecret, SdsConfig: watchedFileSource(f.Certificate)},
+		}
 	}
 	if f.CA != "" {
 		c.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContextSdsSecretConfig{

@@ -26,15 +26,17 @@ const (
 func (b *builder) restrictHosts(manager *hcmv3.HttpConnectionManager, names []string) {
 	allowed := []*rulesv3.Permission{authorityPermission(regexMatcher(ipAuthority))}
 	if len(names) > 0 {
-		allowed = append(allowed, &rulesv3.Permission{Rule: &rulesv3.Permission_AndRules{AndRules: &rulesv3.Permission_Set{
-			Rules: []*rulesv3.Permission{authorityPermission(regexMatcher(nameAuthority)), anyHostPermission(names)},
-		}}})
+		allowed = append(allowed,
+			&rulesv3.Permission{Rule: &rulesv3.Permission_AndRules{AndRules: &rulesv3.Permission_Set{
+				Rules: []*rulesv3.Permission{authorityPermission(regexMatcher(nameAuthority)), anyHostPermission(names)},
+			}}})
 	}
-	filter := &hcmv3.HttpFilter{Name: "envoy.filters.http.rbac", ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(&rbacv3.RBAC{
-		Rules: &rulesv3.RBAC{Policies: map[string]*rulesv3.Policy{"hosts": {
-			Permissions: allowed, Principals: []*rulesv3.Principal{{Identifier: &rulesv3.Principal_Any{Any: true}}},
-		}}},
-	})}}
+	filter := &hcmv3.HttpFilter{Name: "envoy.filters.http.rbac",
+		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(&rbacv3.RBAC{
+			Rules: &rulesv3.RBAC{Policies: map[string]*rulesv3.Policy{"hosts": {
+				Permissions: allowed, Principals: []*rulesv3.Principal{{Identifier: &rulesv3.Principal_Any{Any: true}}},
+			}}},
+		})}}
 	manager.HttpFilters = append([]*hcmv3.HttpFilter{filter}, manager.HttpFilters...)
 	manager.LocalReplyConfig = misdirectedReplyConfig()
 }
@@ -45,9 +47,14 @@ func anyHostPermission(names []string) *rulesv3.Permission {
 	var rules []*rulesv3.Permission
 	for _, name := range names {
 		bare := &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name}}
-		port := &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: name + ":"}}
+		port := &matcherv3.StringMatcher{
+			IgnoreCase:   true,
+			MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: name + ":"},
+		}
 		if below, wildcard := strings.CutPrefix(name, "*"); wildcard {
-			bare.MatchPattern, port.MatchPattern = &matcherv3.StringMatcher_Suffix{Suffix: below}, &matcherv3.StringMatcher_Contains{Contains: below + ":"}
+			bare.MatchPattern, port.MatchPattern = &matcherv3.StringMatcher_Suffix{
+				Suffix: below,
+			}, &matcherv3.StringMatcher_Contains{Contains: below + ":"}
 		}
 		rules = append(rules, authorityPermission(bare), authorityPermission(port))
 	}
@@ -55,11 +62,16 @@ func anyHostPermission(names []string) *rulesv3.Permission {
 }
 
 func regexMatcher(text string) *matcherv3.StringMatcher {
-	return &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: text}}}
+	return &matcherv3.StringMatcher{
+		MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: text}},
+	}
 }
 
 func authorityMatcher(m *matcherv3.StringMatcher) *routev3.HeaderMatcher {
-	return &routev3.HeaderMatcher{Name: ":authority", HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: m}}
+	return &routev3.HeaderMatcher{
+		Name:                 ":authority",
+		HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: m},
+	}
 }
 
 func authorityPermission(m *matcherv3.StringMatcher) *rulesv3.Permission {
@@ -71,9 +83,15 @@ func authorityPermission(m *matcherv3.StringMatcher) *rulesv3.Permission {
 func misdirectedReplyConfig() *hcmv3.LocalReplyConfig {
 	return &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{{
 		Filter: &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_StatusCodeFilter{StatusCodeFilter: &accesslogv3.StatusCodeFilter{
-			Comparison: &accesslogv3.ComparisonFilter{Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusForbidden, RuntimeKey: "rollcall.refused"}},
+			Comparison: &accesslogv3.ComparisonFilter{
+				Value: &corev3.RuntimeUInt32{DefaultValue: http.StatusForbidden, RuntimeKey: "rollcall.refused"},
+			},
 		}}},
 		StatusCode: wrapperspb.UInt32(http.StatusMisdirectedRequest),
-		Body:       &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: "this connection has no certificate for the host, or no such upgrade\n"}},
+		Body: &corev3.DataSource{
+			Specifier: &corev3.DataSource_InlineString{
+				InlineString: "this connection has no certificate for the host, or no such upgrade\n",
+			},
+		},
 	}}}
 }

@@ -122,19 +122,26 @@ func (b *builder) tlsListener() *listenerv3.Listener {
 
 func (b *builder) tlsFilterChain(c Certificate, filters []*listenerv3.Filter) *listenerv3.FilterChain {
 	common := &tlsv3.CommonTlsContext{
-		TlsParams:     &tlsv3.TlsParameters{TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
+		TlsParams: &tlsv3.TlsParameters{
+			TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2,
+			TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3,
+		},
 		AlpnProtocols: []string{"h2", "http/1.1"},
 	}
 	if c.Followed == "" {
-		common.TlsCertificates = []*tlsv3.TlsCertificate{{CertificateChain: fileSource(c.Chain), PrivateKey: fileSource(c.Key)}}
+		common.TlsCertificates = []*tlsv3.TlsCertificate{
+			{CertificateChain: fileSource(c.Chain), PrivateKey: fileSource(c.Key)},
+		}
 	}
 	Followed{Certificate: c.Followed}.watchSecrets(common)
 	return &listenerv3.FilterChain{
 		Filters:                       filters,
 		TransportSocketConnectTimeout: durationpb.New(handshakeTimeout),
 		TransportSocket: &corev3.TransportSocket{
-			Name:       "envoy.transport_sockets.tls",
-			ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: b.Any(&tlsv3.DownstreamTlsContext{CommonTlsContext: common})},
+			Name: "envoy.transport_sockets.tls",
+			ConfigType: &corev3.TransportSocket_TypedConfig{
+				TypedConfig: b.Any(&tlsv3.DownstreamTlsContext{CommonTlsContext: common}),
+			},
 		},
 	}
 }

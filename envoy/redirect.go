@@ -65,8 +65,15 @@ func acmeCluster(at netip.AddrPort) *clusterv3.Cluster {
 		Name:                 challengeCluster,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
 		ConnectTimeout:       durationpb.New(challengeTimeout),
-		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: challengeCluster, Endpoints: []*endpointv3.LocalityLbEndpoints{{
-			LbEndpoints: []*endpointv3.LbEndpoint{{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: socketAddress(at)}}}},
-		}}},
+		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: challengeCluster,
+			Endpoints: []*endpointv3.LocalityLbEndpoints{{
+				LbEndpoints: []*endpointv3.LbEndpoint{
+					{
+						HostIdentifier: &endpointv3.LbEndpoint_Endpoint{
+							Endpoint: &endpointv3.Endpoint{Address: socketAddress(at)},
+						},
+					},
+				},
+			}}},
 	}
 }

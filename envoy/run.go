@@ -100,7 +100,8 @@ func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	defer runtime.UnlockOSThread()
 
 	// Hot restart is disabled because it would link all Envoys that have the same base ID.
-	cmd := exec.CommandContext(ctx, o.Path, "--config-path", file, "--admin-address-path", admin, "--log-level", o.LogLevel, "--disable-hot-restart")
+	cmd := exec.CommandContext(ctx, o.Path, "--config-path", file,
+		"--admin-address-path", admin, "--log-level", o.LogLevel, "--disable-hot-restart")
 	cmd.Stdout, cmd.Stderr = o.Stdout, o.Stderr
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

@@ -53,7 +53,10 @@ func (b *builder) transportSocket() *corev3.TransportSocket {
 	}
 	common := &tlsv3.CommonTlsContext{
 		// By default, Envoy negotiates at most TLS 1.2 as a client.
-		TlsParams:     &tlsv3.TlsParameters{TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
+		TlsParams: &tlsv3.TlsParameters{
+			TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2,
+			TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3,
+		},
 		AlpnProtocols: []string{protocol},
 		ValidationContextType: &tlsv3.CommonTlsContext_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
 			TrustedCa:                 fileSource(b.TLS.CA),
@@ -61,7 +64,9 @@ func (b *builder) transportSocket() *corev3.TransportSocket {
 		}},
 	}
 	if b.TLS.Cert != "" {
-		common.TlsCertificates = []*tlsv3.TlsCertificate{{CertificateChain: fileSource(b.TLS.Cert), PrivateKey: fileSource(b.TLS.Key)}}
+		common.TlsCertificates = []*tlsv3.TlsCertificate{
+			{CertificateChain: fileSource(b.TLS.Cert), PrivateKey: fileSource(b.TLS.Key)},
+		}
 	}
 	b.Followed.watchSecrets(common)
 	return &corev3.TransportSocket{

@@ -70,7 +70,12 @@ func Encode(m Member) ([]byte, error) {
 
 // encode encodes m without validating it or limiting its size.
 func (m Member) encode() ([]byte, error) {
-	w := wireMember{Version: FormatVersion, Role: m.Role, Started: m.Started.UnixMilli(), Revision: m.Revision}
+	w := wireMember{
+		Version:  FormatVersion,
+		Role:     m.Role,
+		Started:  m.Started.UnixMilli(),
+		Revision: m.Revision,
+	}
 	if m.Role == RoleUpstream {
 		e := m.Endpoint
 		w.Service, w.Addr, w.Region, w.Zone = m.Service, e.Addr.String(), e.Locality.Region, e.Locality.Zone
@@ -137,7 +142,13 @@ func Decode(b []byte) (Member, error) {
 }
 
 func (w wireMember) toMember() (Member, error) {
-	m := Member{Version: w.Version, Role: w.Role, Started: time.UnixMilli(w.Started).UTC(), Revision: w.Revision, Signature: w.Signed}
+	m := Member{
+		Version:   w.Version,
+		Role:      w.Role,
+		Started:   time.UnixMilli(w.Started).UTC(),
+		Revision:  w.Revision,
+		Signature: w.Signed,
+	}
 	if m.Role == RoleUpstream {
 		addr, err := netip.ParseAddrPort(w.Addr)
 		if err != nil {
@@ -148,8 +159,11 @@ func (w wireMember) toMember() (Member, error) {
 		}
 		m.Service = w.Service
 		m.Endpoint = Endpoint{
-			Addr: addr, Weight: orDefault(w.Weight, DefaultWeight), Locality: Locality{Region: w.Region, Zone: w.Zone},
-			Canary: w.Canary, Health: orDefault(w.Health, Healthy),
+			Addr:     addr,
+			Weight:   orDefault(w.Weight, DefaultWeight),
+			Locality: Locality{Region: w.Region, Zone: w.Zone},
+			Canary:   w.Canary,
+			Health:   orDefault(w.Health, Healthy),
 		}
 		if len(w.Tags) > 0 {
 			m.Endpoint.Tags = w.Tags
@@ -162,7 +176,12 @@ func (w wireMember) toMember() (Member, error) {
 		if err != nil {
 			return m, err
 		}
-		m.Probe = Probe{Kind: orDefault(w.Probe, ProbeHTTP), OnBehalf: w.OnBehalf, Interval: interval, Timeout: timeout}
+		m.Probe = Probe{
+			Kind:     orDefault(w.Probe, ProbeHTTP),
+			OnBehalf: w.OnBehalf,
+			Interval: interval,
+			Timeout:  timeout,
+		}
 		if m.Probe.Kind == ProbeHTTP {
 			m.Probe.Path = orDefault(w.Path, DefaultHealthPath)
 		}
@@ -194,7 +213,8 @@ func (m Member) validate() error {
 	default:
 		return fmt.Errorf("role %q: want upstream, eds or agent", m.Role)
 	}
-	return errors.Join(CheckService(m.Service), m.Endpoint.Check(), m.Probe.validate(), checkRoutes(m.Routes), CheckProtocol(m.Protocol))
+	return errors.Join(CheckService(m.Service), m.Endpoint.Check(),
+		m.Probe.validate(), checkRoutes(m.Routes), CheckProtocol(m.Protocol))
 }
 
 // MinInterval is the shortest allowed health check interval. MaxCheck is the longest allowed interval or timeout.
@@ -227,7 +247,8 @@ func (p Probe) validate() error {
 	case ProbeTCP, ProbeNone:
 		return nil
 	case ProbeHTTP:
-		if !strings.HasPrefix(p.Path, "/") || strings.ContainsFunc(p.Path, func(r rune) bool { return r <= 0x20 || r >= 0x7f }) {
+		if !strings.HasPrefix(p.Path, "/") ||
+			strings.ContainsFunc(p.Path, func(r rune) bool { return r <= 0x20 || r >= 0x7f }) {
 			return fmt.Errorf("health path %q must begin with a slash and contain no spaces", p.Path)
 		}
 		if _, err := url.ParseRequestURI(p.Path); err != nil {

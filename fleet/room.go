@@ -25,7 +25,8 @@ func CheckRoom(m Member, signed bool) error {
 		reserved += fmt.Sprintf(" and %d for the signature", signatureFieldSize)
 	}
 	if size > available {
-		return fmt.Errorf("metadata takes %d bytes, %d more than are left (of %d, %s): shorten the service name, the locality, the health path, the tags or the routes", size, size-available, MaxMeta, reserved)
+		return fmt.Errorf("metadata takes %d bytes, %d more than are left (of %d, %s): shorten the service name, "+
+			"the locality, the health path, the tags or the routes", size, size-available, MaxMeta, reserved)
 	}
 	return nil
 }

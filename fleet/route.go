@@ -25,11 +25,13 @@ func ParseRoute(s string) (Route, error) {
 	}
 	host, path, _ := strings.Cut(s, "/")
 	if !IsHostName(host) {
-		return Route{}, fmt.Errorf("route %q: %q is not a host name: want letters, digits, '-', '_' and single dots, and no port", s, host)
+		return Route{}, fmt.Errorf(
+			"route %q: %q is not a host name: want letters, digits, '-', '_' and single dots, and no port", s, host)
 	}
 	prefix := strings.TrimSuffix(path, "/")
 	for segment := range strings.SplitSeq(prefix, "/") {
-		if path != "" && (segment == "" || segment == "." || segment == ".." || strings.ContainsFunc(segment, isInvalidPathChar)) {
+		if path != "" &&
+			(segment == "" || segment == "." || segment == ".." || strings.ContainsFunc(segment, isInvalidPathChar)) {
 			return Route{}, fmt.Errorf("route %q: path %q: want segments like /api/v1, without escapes", s, "/"+path)
 		}
 	}

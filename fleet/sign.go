@@ -34,7 +34,9 @@ func Verify(fleetName string, m Member, keys []ed25519.PublicKey) bool {
 		return false
 	}
 	b, err := m.signedBytes(fleetName)
-	return err == nil && slices.ContainsFunc(keys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, b, signature) })
+	return err == nil && slices.ContainsFunc(keys, func(k ed25519.PublicKey) bool {
+		return ed25519.Verify(k, b, signature)
+	})
 }
 
 // SignEndpoint returns the signature with which an agent proves that the endpoint at addr is authorised to serve a
@@ -55,7 +57,8 @@ func VerifyEndpoint(fleetName string, m Member, keys []ed25519.PublicKey) bool {
 }
 
 func endpointSignedBytes(fleetName, service string, addr netip.AddrPort) []byte {
-	return fmt.Appendf(nil, "rollcall endpoint 1\x00%d\x00%s%d\x00%s%s", len(fleetName), fleetName, len(service), service, addr)
+	return fmt.Appendf(nil, "rollcall endpoint 1\x00%d\x00%s%d\x00%s%s",
+		len(fleetName), fleetName, len(service), service, addr)
 }
 
 // signedBytes returns the bytes that m's signature covers. They include the ID, so that another member cannot reuse the

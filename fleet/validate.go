@@ -78,7 +78,10 @@ func CheckWeight(w uint32) error {
 
 // Check validates the endpoint, and returns all problems joined into one error.
 func (e Endpoint) Check() error {
-	errs := []error{CheckAddr(e.Addr), CheckWeight(e.Weight), CheckText("region", e.Locality.Region), CheckText("az", e.Locality.Zone)}
+	errs := []error{
+		CheckAddr(e.Addr), CheckWeight(e.Weight),
+		CheckText("region", e.Locality.Region), CheckText("az", e.Locality.Zone),
+	}
 	switch e.Health {
 	case Healthy, Unhealthy, Hanging, Draining:
 	default:

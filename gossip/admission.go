@@ -51,7 +51,8 @@ func (b *Bounds) prepare() error {
 	}
 	*b = b.WithDefaults()
 	if b.MaxBytes < maxStreamSize {
-		return fmt.Errorf("the limit on gossip being read at once is %d bytes: set it to at least %d, the size of the largest message", b.MaxBytes, maxStreamSize)
+		return fmt.Errorf("the limit on gossip being read at once is %d bytes: set it to at least %d, "+
+			"the size of the largest message", b.MaxBytes, maxStreamSize)
 	}
 	for _, p := range b.AllowCIDRs {
 		if !p.IsValid() {
@@ -94,7 +95,10 @@ type Refused struct {
 // Refused returns the current rejection counts. It is safe for concurrent use.
 func (p *Pool) Refused() Refused {
 	c := p.rejections
-	return Refused{c.conflicts.Load(), c.forged.Load(), c.outsideCIDRs.Load(), c.overMaxMembers.Load(), c.overMaxPerAddr.Load(), c.overJoinRate.Load(), c.connections.Load()}
+	return Refused{
+		c.conflicts.Load(), c.forged.Load(), c.outsideCIDRs.Load(), c.overMaxMembers.Load(),
+		c.overMaxPerAddr.Load(), c.overJoinRate.Load(), c.connections.Load(),
+	}
 }
 
 // admission holds the limits and keys that decide which members the memberTable accepts.
@@ -110,21 +114,30 @@ type admission struct {
 }
 
 func (o *Options) admission(c *rejectionCounters) admission {
-	return admission{Bounds: o.Bounds, fleet: o.Fleet, edsKeys: o.EDSKeys, rejections: c, joinTokens: float64(o.MaxMembers), refilledAt: time.Now()}
+	return admission{
+		Bounds:     o.Bounds,
+		fleet:      o.Fleet,
+		edsKeys:    o.EDSKeys,
+		rejections: c,
+		joinTokens: float64(o.MaxMembers),
+		refilledAt: time.Now(),
+	}
 }
 
 // verifyRole returns an error if m claims to be an EDS server but lacks the required signature.
 func (a *admission) verifyRole(m fleet.Member) error {
 	if m.Role == fleet.RoleEDS && len(a.edsKeys) > 0 && !fleet.Verify(a.fleet, m, a.edsKeys) {
 		a.rejections.forged.Add(1)
-		return errors.New("it claims to be an EDS server but is not signed with the EDS servers' key: see --eds-key and --eds-pub")
+		return errors.New(
+			"it claims to be an EDS server but is not signed with the EDS servers' key: see --eds-key and --eds-pub")
 	}
 	return nil
 }
 
 // allowsAddr reports whether members may gossip from addr.
 func (b *Bounds) allowsAddr(addr netip.Addr) bool {
-	return len(b.AllowCIDRs) == 0 || slices.ContainsFunc(b.AllowCIDRs, func(p netip.Prefix) bool { return p.Contains(addr) })
+	return len(b.AllowCIDRs) == 0 ||
+		slices.ContainsFunc(b.AllowCIDRs, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
 var (

@@ -102,7 +102,12 @@ func (p *Pool) announceLoop() {
 // hold announceMu and have checked that the pool is open. That makes it safe to add to p.wg, because shutdown acquires
 // announceMu before it waits for p.wg.
 func (p *Pool) sendUpdateToServers(meta []byte) {
-	update := message.Message{Kind: message.DirectUpdate, Member: p.id, Sender: p.id, Body: meta}
+	update := message.Message{
+		Kind:   message.DirectUpdate,
+		Member: p.id,
+		Sender: p.id,
+		Body:   meta,
+	}
 	for _, m := range p.members.list() {
 		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.ID == p.id {
 			continue

@@ -53,7 +53,12 @@ func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, ques
 	answer := p.pendingQueries.add(nonce, m.ID, kind+1)
 	defer p.pendingQueries.remove(nonce)
 	sent := make(chan error, 1)
-	msg := message.Message{Kind: kind, Member: m.ID, Sender: p.id, Body: slices.Concat(nonce[:], question)}
+	msg := message.Message{
+		Kind:   kind,
+		Member: m.ID,
+		Sender: p.id,
+		Body:   slices.Concat(nonce[:], question),
+	}
 	if !p.inBackground(func() { sent <- p.send(m, msg) }) {
 		return nil, ErrClosed
 	}
@@ -99,7 +104,12 @@ func (p *Pool) onServerQuery(m message.Message) error {
 	if !p.inBackground(func() {
 		defer p.answerSlots.Release(1)
 		answer := p.answer(p.ctx, question)
-		msg := message.Message{Kind: message.ServerAnswer, Member: from.ID, Sender: p.id, Body: append(nonce, answer...)}
+		msg := message.Message{
+			Kind:   message.ServerAnswer,
+			Member: from.ID,
+			Sender: p.id,
+			Body:   append(nonce, answer...),
+		}
 		if err := p.send(from, msg); err != nil && p.ctx.Err() == nil {
 			p.log.Debug("could not answer an EDS server", "server", from.ID, "err", err)
 		}

@@ -64,7 +64,12 @@ func (p *Pool) sendAndAwaitEcho(ctx context.Context, m *fleet.Member, kind messa
 		if ctx.Err() != nil {
 			return false
 		}
-		p.sendPacket(m, message.Message{Kind: kind, Member: m.ID, Sender: p.id, Body: append(nonce[:], payload...)})
+		p.sendPacket(m, message.Message{
+			Kind:   kind,
+			Member: m.ID,
+			Sender: p.id,
+			Body:   append(nonce[:], payload...),
+		})
 	}
 	select {
 	case <-answered:
@@ -99,7 +104,12 @@ func (p *Pool) sendPacket(to *fleet.Member, msg message.Message) {
 func (p *Pool) answerChallenge(m message.Message, answer message.Kind) {
 	asker, ok := p.members.find(m.Sender)
 	if ok && asker.Liveness != fleet.Left && len(m.Body) == nonceSize {
-		p.sendPacket(asker, message.Message{Kind: answer, Member: m.Sender, Sender: p.id, Body: m.Body})
+		p.sendPacket(asker, message.Message{
+			Kind:   answer,
+			Member: m.Sender,
+			Sender: p.id,
+			Body:   m.Body,
+		})
 	}
 }
 

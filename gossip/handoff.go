@@ -86,7 +86,12 @@ func decodeFinalMeta(from *fleet.Member, meta []byte) (last fleet.Member, err er
 
 func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 	p.inBackground(func() {
-		if err := p.send(to, message.Message{Kind: message.LeaveAnswer, Member: to.ID, Sender: p.id, Body: body}); err != nil && p.ctx.Err() == nil {
+		if err := p.send(to, message.Message{
+			Kind:   message.LeaveAnswer,
+			Member: to.ID,
+			Sender: p.id,
+			Body:   body,
+		}); err != nil && p.ctx.Err() == nil {
 			p.log.Debug("could not answer a leaving member", "id", to.ID, "err", err)
 		}
 	})
@@ -95,7 +100,8 @@ func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 // finishLeave gossips that m is draining and then, once that has had time to reach every member, that m has left.
 func (p *Pool) finishLeave(injector packetInjector, m *fleet.Member, meta []byte) {
 	label, name := p.envelopes.Fleet, m.ID.String()
-	drains, left := swimwire.Alive(label, name, m.Gossip, drainingIncarnation, meta), swimwire.Death(label, name, name, leftIncarnation)
+	drains, left := swimwire.Alive(label, name, m.Gossip, drainingIncarnation,
+		meta), swimwire.Death(label, name, name, leftIncarnation)
 	for _, step := range []struct {
 		after  time.Duration
 		packet []byte

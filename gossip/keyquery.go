@@ -118,7 +118,8 @@ func decodeKeyAnswer(b []byte) (a KeyAnswer, nonce uuid.UUID, err error) {
 	copy(nonce[:], b)
 	a.Saved = Saved(b[16])
 	n, rest := int(b[17]), b[keyAnswerHeaderSize:]
-	if n > maxKeyringSize || len(rest) < n*len(Fingerprint{}) || len(rest) > n*len(Fingerprint{})+maxProblemLen || a.Saved > NotSaved {
+	if n > maxKeyringSize || len(rest) < n*len(Fingerprint{}) ||
+		len(rest) > n*len(Fingerprint{})+maxProblemLen || a.Saved > NotSaved {
 		return a, nonce, errors.New("key answer cannot be read")
 	}
 	for range n {

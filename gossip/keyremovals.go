@@ -85,7 +85,12 @@ func (p *Pool) sendKeyRemovals(m *fleet.Member, keys []Fingerprint) error {
 		if i == len(keys)-1 {
 			q.nonce = p.keyRemovals.lastNonce
 		}
-		if err := p.send(m, message.Message{Kind: message.KeyQuery, Member: m.ID, Sender: p.id, Body: q.encode()}); err != nil {
+		if err := p.send(m, message.Message{
+			Kind:   message.KeyQuery,
+			Member: m.ID,
+			Sender: p.id,
+			Body:   q.encode(),
+		}); err != nil {
 			return err
 		}
 	}

@@ -89,7 +89,8 @@ func keysAsStrings(keys [][]byte) (all []string) {
 // keyReloadInterval is how often the key file is checked for changes.
 const keyReloadInterval = time.Second
 
-var errAddKeyUnsupported = errors.New("keys are not sent over the network: add the key to its --gossip-key-file, which it reloads")
+var errAddKeyUnsupported = errors.New(
+	"keys are not sent over the network: add the key to its --gossip-key-file, which it reloads")
 
 var errNotEncrypted = errors.New("its gossip is not encrypted: start it with --gossip-key-file")
 
@@ -121,7 +122,8 @@ func (k *keyring) apply(q KeyQuery) (Saved, error) {
 		return NoFile, err
 	}
 	if err := k.save(); err != nil {
-		return NotSaved, fmt.Errorf("the change is applied but a restart will undo it, because the key file cannot be written: %w", err)
+		return NotSaved, fmt.Errorf(
+			"the change is applied but a restart will undo it, because the key file cannot be written: %w", err)
 	}
 	return SavedToFile, nil
 }
@@ -265,7 +267,8 @@ func (p *Pool) reloadKeys() {
 func (p *Pool) answerKeyQuery(m message.Message) {
 	asker, ok := p.members.find(m.Sender)
 	if !ok || asker.Role != fleet.RoleEDS || asker.Liveness != fleet.Alive {
-		p.log.Log(noContext, p.throttle.level("keys", slog.LevelWarn), "ignored a key query from a member that is not a live EDS server", "member", m.Sender)
+		p.log.Log(noContext, p.throttle.level("keys", slog.LevelWarn),
+			"ignored a key query from a member that is not a live EDS server", "member", m.Sender)
 		return
 	}
 	q, err := decodeKeyQuery(m.Body)
@@ -273,7 +276,12 @@ func (p *Pool) answerKeyQuery(m message.Message) {
 		return
 	}
 	a := p.applyKeyQuery(q)
-	if err := p.send(asker, message.Message{Kind: message.KeyAnswer, Member: m.Sender, Sender: p.id, Body: a.encode(q.nonce)}); err != nil && p.ctx.Err() == nil {
+	if err := p.send(asker, message.Message{
+		Kind:   message.KeyAnswer,
+		Member: m.Sender,
+		Sender: p.id,
+		Body:   a.encode(q.nonce),
+	}); err != nil && p.ctx.Err() == nil {
 		p.log.Warn("could not send this member's keys to an EDS server", "server", m.Sender, "err", err)
 	}
 }
@@ -376,7 +384,12 @@ func (p *Pool) sendKeyQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]boo
 			case <-ctx.Done():
 				return
 			}
-			if err := p.send(m, message.Message{Kind: message.KeyQuery, Member: m.ID, Sender: p.id, Body: q.encode()}); err != nil && p.ctx.Err() == nil {
+			if err := p.send(m, message.Message{
+				Kind:   message.KeyQuery,
+				Member: m.ID,
+				Sender: p.id,
+				Body:   q.encode(),
+			}); err != nil && p.ctx.Err() == nil {
 				p.log.Debug("could not send a key query to a member", "id", m.ID, "err", err)
 			}
 		})

@@ -101,7 +101,12 @@ func (p *Pool) propagateLeave(ctx context.Context) error {
 // broadcastDraining sends this process's final metadata to every member over UDP. Gossip alone misses a member about
 // once in a few thousand leaves, and that member would then consider this process dead.
 func (p *Pool) broadcastDraining(ctx context.Context) {
-	update := message.Message{Kind: message.DirectUpdate, Member: p.id, Sender: p.id, Body: p.delegate.NodeMeta(0)}
+	update := message.Message{
+		Kind:   message.DirectUpdate,
+		Member: p.id,
+		Sender: p.id,
+		Body:   p.delegate.NodeMeta(0),
+	}
 	for _, m := range p.members.list() {
 		if m.ID != p.id && m.Liveness == fleet.Alive && m.Quarantine == "" && ctx.Err() == nil {
 			p.sendPacket(m, update)

@@ -122,7 +122,12 @@ func (l *Link) Read() (Report, error) {
 		case b[0] == frameReport:
 			return decodeReport(b)
 		case b[0] == frameUpdate:
-			update := message.Message{Kind: message.DirectUpdate, Member: l.conn.Peer, Sender: l.conn.Peer, Body: b[1:]}
+			update := message.Message{
+				Kind:   message.DirectUpdate,
+				Member: l.conn.Peer,
+				Sender: l.conn.Peer,
+				Body:   b[1:],
+			}
 			if err := l.pool.dispatch(update); err != nil {
 				return Report{}, err
 			}

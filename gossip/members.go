@@ -71,8 +71,18 @@ var (
 
 func newMemberTable(name string, log *slog.Logger, limiter *logThrottle, admission admission) *memberTable {
 	return &memberTable{
-		selfName: name, log: log, throttle: limiter, admission: admission, byName: make(map[string]*memberRecord), perAddr: make(map[netip.Addr]int),
-		changed: latest.NewSignal(), urgent: latest.NewSignal(), joined: make(chan struct{}), serverLost: latest.NewSignal(), lostServers: make(chan lostServer, maxLostServers), retention: DefaultForget,
+		selfName:    name,
+		log:         log,
+		throttle:    limiter,
+		admission:   admission,
+		byName:      make(map[string]*memberRecord),
+		perAddr:     make(map[netip.Addr]int),
+		changed:     latest.NewSignal(),
+		urgent:      latest.NewSignal(),
+		joined:      make(chan struct{}),
+		serverLost:  latest.NewSignal(),
+		lostServers: make(chan lostServer, maxLostServers),
+		retention:   DefaultForget,
 	}
 }
 
@@ -109,7 +119,8 @@ func (ms *memberTable) NotifyConflict(existing, other *memberlist.Node) {
 // put stores m as the latest gossip about the named member, and logs a new quarantine.
 func (ms *memberTable) put(name string, m fleet.Member) {
 	if ms.store(name, m) {
-		ms.log.Log(noContext, ms.throttle.level("quarantine "+name, slog.LevelWarn), "member is quarantined", "id", m.ID, "gossip", m.Gossip, "reason", m.Quarantine)
+		ms.log.Log(noContext, ms.throttle.level("quarantine "+name, slog.LevelWarn),
+			"member is quarantined", "id", m.ID, "gossip", m.Gossip, "reason", m.Quarantine)
 	}
 }
 
@@ -183,7 +194,8 @@ func (ms *memberTable) adjustCounts(m *fleet.Member, n int) {
 
 // mergeObserved returns the announced metadata combined with the address and liveness that gossip observed.
 func mergeObserved(announced, observed fleet.Member) fleet.Member {
-	announced.Gossip, announced.Liveness, announced.Since, announced.Quarantine = observed.Gossip, observed.Liveness, observed.Since, ""
+	announced.Gossip, announced.Liveness, announced.Since, announced.Quarantine = observed.Gossip,
+		observed.Liveness, observed.Since, ""
 	return announced
 }
 
@@ -192,7 +204,8 @@ func (ms *memberTable) applyDirectUpdate(update fleet.Member) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	old := ms.byName[update.ID.String()]
-	if ms.closed || old == nil || old.Liveness != fleet.Alive || update.Revision <= old.Revision || update.Role != old.Role {
+	if ms.closed || old == nil || old.Liveness != fleet.Alive ||
+		update.Revision <= old.Revision || update.Role != old.Role {
 		return
 	}
 	update.Gossip, update.Liveness, update.Since = old.Gossip, fleet.Alive, time.Now()

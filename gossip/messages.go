@@ -68,7 +68,12 @@ func (p *Pool) TellMissing(m *fleet.Member) error {
 // SendReceipt tells m how far its announcement has propagated to this EDS server's clients. Delivery and errors are as
 // for [Pool.TellMissing].
 func (p *Pool) SendReceipt(m *fleet.Member, r fleet.Receipt) error {
-	if err := p.send(m, message.Message{Kind: message.Receipt, Member: m.ID, Sender: p.id, Body: fleet.EncodeReceipt(r)}); err != nil {
+	if err := p.send(m, message.Message{
+		Kind:   message.Receipt,
+		Member: m.ID,
+		Sender: p.id,
+		Body:   fleet.EncodeReceipt(r),
+	}); err != nil {
 		return fmt.Errorf("send a receipt to %s: %w", m.ID, err)
 	}
 	return nil
@@ -133,7 +138,8 @@ func (p *Pool) receive(b []byte) {
 	case errors.Is(err, errUnknownSender):
 		p.log.Debug("ignored a message from an unknown member", "reason", err)
 	default:
-		p.log.Log(noContext, p.throttle.level("message", slog.LevelWarn), "ignored a message that cannot be read", "reason", err)
+		p.log.Log(noContext, p.throttle.level("message", slog.LevelWarn),
+			"ignored a message that cannot be read", "reason", err)
 	}
 }
 
@@ -149,9 +155,11 @@ func (p *Pool) newHandlers() map[message.Kind]messageHandler {
 		return func(m message.Message) error { f(m); return nil }
 	}
 	return map[message.Kind]messageHandler{
-		message.DirectUpdate:   {forAny: p.onDirectUpdate},
-		message.StillAlive:     {forAny: p.onStillAlive},
-		message.Challenge:      {forSelf: noError(func(m message.Message) { p.answerChallenge(m, message.ChallengeReply) })},
+		message.DirectUpdate: {forAny: p.onDirectUpdate},
+		message.StillAlive:   {forAny: p.onStillAlive},
+		message.Challenge: {
+			forSelf: noError(func(m message.Message) { p.answerChallenge(m, message.ChallengeReply) }),
+		},
 		message.LinkOffer:      {forSelf: noError(func(m message.Message) { p.answerChallenge(m, message.LinkAccept) })},
 		message.RelayRequest:   {forSelf: noError(p.onRelayRequest)},
 		message.ChallengeReply: {forSelf: noError(p.challenges.deliver)},
@@ -223,7 +231,8 @@ func (p *Pool) onMissing(m message.Message) {
 	if from, ok := p.members.find(m.Sender); ok {
 		p.missingReporter.Store(from)
 	}
-	p.log.Log(noContext, p.throttle.level("missing", slog.LevelInfo), "another member considers this one dead", "member", m.Sender)
+	p.log.Log(noContext, p.throttle.level("missing", slog.LevelInfo),
+		"another member considers this one dead", "member", m.Sender)
 	p.missing.Set()
 }
 

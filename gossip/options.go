@@ -93,7 +93,12 @@ type Options struct {
 
 // Check validates the options, ignoring Member, and returns an error if [Start] would reject them.
 func (o Options) Check() error {
-	o.Member = fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now(), Version: fleet.FormatVersion}
+	o.Member = fleet.Member{
+		ID:      uuid.New(),
+		Role:    fleet.RoleEDS,
+		Started: time.Now(),
+		Version: fleet.FormatVersion,
+	}
 	if _, err := o.prepare(); err != nil {
 		return err
 	}
@@ -115,7 +120,8 @@ func (o *Options) prepare() ([]byte, error) {
 	}
 	o.Member.Revision = max(o.Member.Revision, 1)
 	if len(o.Fleet) > memberlist.LabelMaxSize {
-		return nil, fmt.Errorf("fleet name is %d bytes long, at most %d are allowed", len(o.Fleet), memberlist.LabelMaxSize)
+		return nil, fmt.Errorf("fleet name is %d bytes long, at most %d are allowed",
+			len(o.Fleet), memberlist.LabelMaxSize)
 	}
 	var err error
 	if len(o.Keys) == 0 && o.KeyFile != "" {
@@ -147,7 +153,9 @@ func (o *Options) checkAddresses() error {
 	}
 	name, addr := o.publicAddr()
 	if addr.Addr().IsUnspecified() {
-		return opterr.Errorf("%s %s means every interface, which other members cannot reach: set %s to the address that they can reach, or %s to listen only on that address", name, addr, opterr.Name("Advertise"), opterr.Name("Bind"))
+		return opterr.Errorf("%s %s means every interface, which other members cannot reach: "+
+			"set %s to the address that they can reach, or %s to listen only on that address",
+			name, addr, opterr.Name("Advertise"), opterr.Name("Bind"))
 	}
 	port := addr.Port()
 	if port == 0 {
@@ -186,7 +194,12 @@ func (o *Options) createMemberlist(p *Pool, logger *log.Logger) (*memberlist.Mem
 	p.keyring = newKeyring(conf.Keyring, o.KeyFile, o.Logger)
 	p.links = newLinkTable(o.linkIdentity(conf.Keyring))
 	p.mux = newStreamMux(transport, streamMuxOptions{
-		onLink: p.acceptLink, onTunnel: p.acceptTunnel, onReject: func() { p.rejections.connections.Add(1) }, log: o.Logger, maxConns: o.MaxConnections, maxBytes: o.MaxBytes,
+		onLink:   p.acceptLink,
+		onTunnel: p.acceptTunnel,
+		onReject: func() { p.rejections.connections.Add(1) },
+		log:      o.Logger,
+		maxConns: o.MaxConnections,
+		maxBytes: o.MaxBytes,
 	})
 	conf.Transport = p.mux
 	var list *memberlist.Memberlist
@@ -201,12 +214,17 @@ func (o *Options) createMemberlist(p *Pool, logger *log.Logger) (*memberlist.Mem
 
 // linkIdentity returns the identity that this process uses in link and tunnel handshakes.
 func (o *Options) linkIdentity(ring *memberlist.Keyring) link.Identity {
-	i := link.Identity{Fleet: o.Fleet, ID: o.Member.ID, TrustedKeys: o.EDSKeys, Keys: func() [][]byte {
-		if ring == nil {
-			return nil
-		}
-		return ring.GetKeys()
-	}}
+	i := link.Identity{
+		Fleet:       o.Fleet,
+		ID:          o.Member.ID,
+		TrustedKeys: o.EDSKeys,
+		Keys: func() [][]byte {
+			if ring == nil {
+				return nil
+			}
+			return ring.GetKeys()
+		},
+	}
 	if o.Member.Role == fleet.RoleEDS {
 		i.SigningKey = o.SigningKey
 	}

@@ -142,12 +142,28 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 	}
 	limiter, rejections := newLogThrottle(), &rejectionCounters{}
 	p := &Pool{
-		id: opts.Member.ID, log: opts.Logger, throttle: limiter, answerSlots: semaphore.NewWeighted(maxConcurrentAnswers), handoffSlots: semaphore.NewWeighted(maxConcurrentHandoffs), rejections: rejections, encode: opts.encode, envelopes: opts.envelopes(),
-		keyQueries: make(chan message.Message, keyQueryQueueSize), joinQueue: make(chan netip.AddrPort, joinQueueSize),
-		members:    newMemberTable(opts.Member.ID.String(), opts.Logger, limiter, opts.admission(rejections)),
-		keyRemoved: latest.NewSignal(), missing: latest.NewSignal(), receipts: make(chan fleet.Receipt, receiptQueueSize), announceSignal: latest.NewSignal(), refreshSignal: latest.NewSignal(),
-		joinCalled: make(chan struct{}), rejoinDone: make(chan struct{}),
-		revision: opts.Member.Revision, announcedAt: time.Now(), failed: make(chan error, 1), wedged: make(chan struct{}),
+		id:             opts.Member.ID,
+		log:            opts.Logger,
+		throttle:       limiter,
+		answerSlots:    semaphore.NewWeighted(maxConcurrentAnswers),
+		handoffSlots:   semaphore.NewWeighted(maxConcurrentHandoffs),
+		rejections:     rejections,
+		encode:         opts.encode,
+		envelopes:      opts.envelopes(),
+		keyQueries:     make(chan message.Message, keyQueryQueueSize),
+		joinQueue:      make(chan netip.AddrPort, joinQueueSize),
+		members:        newMemberTable(opts.Member.ID.String(), opts.Logger, limiter, opts.admission(rejections)),
+		keyRemoved:     latest.NewSignal(),
+		missing:        latest.NewSignal(),
+		receipts:       make(chan fleet.Receipt, receiptQueueSize),
+		announceSignal: latest.NewSignal(),
+		refreshSignal:  latest.NewSignal(),
+		joinCalled:     make(chan struct{}),
+		rejoinDone:     make(chan struct{}),
+		revision:       opts.Member.Revision,
+		announcedAt:    time.Now(),
+		failed:         make(chan error, 1),
+		wedged:         make(chan struct{}),
 	}
 	p.members.retention = opts.Forget
 	if opts.Member.Role == fleet.RoleEDS {
@@ -161,16 +177,26 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 	p.currentReport.Store(&Report{Revision: opts.Member.Revision, Health: opts.Member.Endpoint.Health})
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.tunnels = newTunnelListener(p.ctx, opts.Bind)
-	if p.memberlist, err = opts.createMemberlist(p, newMemberlistLogger(opts.Logger, limiter, p.members.isDraining)); err != nil {
+	if p.memberlist, err = opts.createMemberlist(p,
+		newMemberlistLogger(opts.Logger, limiter, p.members.isDraining)); err != nil {
 		p.cancel()
 		return nil, err
 	}
-	p.startWatchdog(watchdog{check: func() { p.memberlist.NumMembers() }, interval: watchdogInterval, maxTicks: watchdogMaxTicks})
+	p.startWatchdog(watchdog{check: func() {
+		p.memberlist.NumMembers()
+	}, interval: watchdogInterval, maxTicks: watchdogMaxTicks})
 	ctx, stop := context.WithCancel(p.ctx)
 	p.stopRejoin = stop
 	r := &rejoiner{
-		seeds: seeds, remembered: opts.Remembered, fleet: opts.Fleet, loopbackOnly: opts.isLoopbackOnly(),
-		members: p.members, join: p.join, resolver: newSeedResolver(lookup), backoffs: make(seedBackoffs), log: opts.Logger,
+		seeds:        seeds,
+		remembered:   opts.Remembered,
+		fleet:        opts.Fleet,
+		loopbackOnly: opts.isLoopbackOnly(),
+		members:      p.members,
+		join:         p.join,
+		resolver:     newSeedResolver(lookup),
+		backoffs:     make(seedBackoffs),
+		log:          opts.Logger,
 	}
 	p.wg.Go(func() {
 		defer close(p.rejoinDone)

@@ -161,7 +161,9 @@ func (r *rejoiner) targets(outcome map[string]string) []joinTarget {
 		r.backoffs.expedite(lost, r.scaledInterval())
 	}
 	now := time.Now()
-	targets := slices.DeleteFunc(r.seedTargets(outcome), func(t joinTarget) bool { return !r.backoffs.isDue(t.addr, now) })
+	targets := slices.DeleteFunc(r.seedTargets(outcome), func(t joinTarget) bool {
+		return !r.backoffs.isDue(t.addr, now)
+	})
 	alive, dead := r.members.addresses()
 	for _, a := range sample(dead, deadPerRound) {
 		targets = append(targets, joinTarget{addr: a})
@@ -204,14 +206,17 @@ func (r *rejoiner) seedTargets(outcome map[string]string) []joinTarget {
 		known := r.resolver.result(s.host)
 		switch {
 		case known.err != nil:
-			r.logSeedOutcome(s.text, slog.LevelWarn, "its name cannot be resolved: "+rootCause(known.err.Error()), outcome)
+			r.logSeedOutcome(s.text, slog.LevelWarn,
+				"its name cannot be resolved: "+rootCause(known.err.Error()), outcome)
 		case !known.completed && time.Since(known.startedAt) > slowLookupThreshold:
 			r.logSeedOutcome(s.text, slog.LevelWarn, "no nameserver has answered yet", outcome)
 		}
 		for _, addr := range known.addrs {
 			t := joinTarget{addr: netip.AddrPortFrom(addr.Unmap(), s.addr.Port()), seed: s.text}
 			if r.loopbackOnly && isRemoteAddr(t.addr) {
-				r.logSeedOutcome(t.String(), slog.LevelWarn, "it is on another machine, which cannot reach this member's loopback address: start this process with an address that the seed can reach", outcome)
+				r.logSeedOutcome(t.String(), slog.LevelWarn,
+					"it is on another machine, which cannot reach this member's loopback address: "+
+						"start this process with an address that the seed can reach", outcome)
 				continue
 			}
 			targets = append(targets, t)

@@ -55,9 +55,18 @@ func (r *rejoiner) logSeedOutcome(seed string, level slog.Level, why string, out
 
 // joinRejections maps the error texts that memberlist 0.7.0 uses for a rejected join to explanations for an operator.
 var joinRejections = []struct{ text, meaning string }{
-	{"no installed keys could decrypt the message", "it has a different gossip key than this process: check --gossip-key-file on both"},
-	{"remote state is encrypted and encryption is not configured", "it has a gossip key and this process has none: pass --gossip-key-file"},
-	{"encryption is configured but remote state is not encrypted", "it has no gossip key and this process has one: check --gossip-key-file on both"},
+	{
+		"no installed keys could decrypt the message",
+		"it has a different gossip key than this process: check --gossip-key-file on both",
+	},
+	{
+		"remote state is encrypted and encryption is not configured",
+		"it has a gossip key and this process has none: pass --gossip-key-file",
+	},
+	{
+		"encryption is configured but remote state is not encrypted",
+		"it has no gossip key and this process has one: check --gossip-key-file on both",
+	},
 	{"received invalid msgType", "the process listening there does not speak gossip: check the address"},
 }
 
@@ -81,7 +90,8 @@ func explainJoinError(err error, fleetName string) (why string, denied bool) {
 	}
 	for _, h := range hangupSuffixes {
 		if strings.HasSuffix(text, h) {
-			return fmt.Sprintf("it hung up without an answer, most likely because it belongs to another fleet: this process has --fleet %s", fleetName), true
+			return fmt.Sprintf("it hung up without an answer, most likely because it belongs to another fleet: "+
+				"this process has --fleet %s", fleetName), true
 		}
 	}
 	if why = rootCause(text); why == connRefusedText {

@@ -66,13 +66,19 @@ func (p *Pool) onRelayRequest(m message.Message) {
 	asker, known := p.members.find(m.Sender)
 	subject, inPool := p.members.find(uuid.UUID(m.Body[nonceSize:]))
 	nonce := [nonceSize]byte(m.Body)
-	if !known || asker.Role != fleet.RoleEDS || asker.Liveness == fleet.Left || !inPool || subject.Liveness == fleet.Left || !p.relays.begin(nonce, asker.Gossip.Addr()) {
+	if !known || asker.Role != fleet.RoleEDS || asker.Liveness == fleet.Left || !inPool ||
+		subject.Liveness == fleet.Left || !p.relays.begin(nonce, asker.Gossip.Addr()) {
 		return
 	}
 	p.wg.Go(func() {
 		defer p.relays.end(nonce)
 		if p.Vouch(p.ctx, subject) {
-			p.sendPacket(asker, message.Message{Kind: message.RelayAck, Member: asker.ID, Sender: p.id, Body: nonce[:]})
+			p.sendPacket(asker, message.Message{
+				Kind:   message.RelayAck,
+				Member: asker.ID,
+				Sender: p.id,
+				Body:   nonce[:],
+			})
 		}
 	})
 }

@@ -50,7 +50,8 @@ func (o *Options) checkSeeds() ([]seed, error) {
 	name, addr := o.publicAddr()
 	for _, s := range seeds {
 		if s.host == "" && o.isLoopbackOnly() && isRemoteAddr(s.addr) {
-			return nil, opterr.Errorf("seed %q is on another machine, which cannot reach this member at %s: set %s to an address of this machine that the seed can reach", s.text, addr.Addr(), name)
+			return nil, opterr.Errorf("seed %q is on another machine, which cannot reach this member at %s: "+
+				"set %s to an address of this machine that the seed can reach", s.text, addr.Addr(), name)
 		}
 	}
 	return seeds, nil

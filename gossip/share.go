@@ -26,7 +26,12 @@ func (p *Pool) Share(m *fleet.Member, b []byte) error {
 	if len(b) > MaxShare {
 		return fmt.Errorf("share with %s: %d bytes, at most %d can be sent", m.ID, len(b), MaxShare)
 	}
-	if err := p.send(m, message.Message{Kind: message.Share, Member: m.ID, Sender: p.id, Body: b}); err != nil {
+	if err := p.send(m, message.Message{
+		Kind:   message.Share,
+		Member: m.ID,
+		Sender: p.id,
+		Body:   b,
+	}); err != nil {
 		return fmt.Errorf("share with %s: %w", m.ID, err)
 	}
 	return nil

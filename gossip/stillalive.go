@@ -95,7 +95,8 @@ func (p *Pool) notifyLostServer(s lostServer) {
 	ctx, cancel := context.WithTimeout(p.ctx, stillAliveTimeout)
 	defer cancel()
 	jitter := min(stillAliveMaxJitter, time.Duration(p.members.countOthers()+1)*stillAliveJitterPerMember)
-	for pause, wait := stillAliveMinBackoff, rand.N(jitter); ; pause, wait = min(2*pause, stillAliveMaxBackoff), pause+rand.N(pause) {
+	for pause, wait := stillAliveMinBackoff, rand.N(jitter); ; pause, wait = min(2*pause,
+		stillAliveMaxBackoff), pause+rand.N(pause) {
 		select {
 		case <-ctx.Done():
 			return
@@ -121,7 +122,12 @@ func (p *Pool) sendStillAlive(addr netip.AddrPort) error {
 		return err
 	}
 	to := &memberlist.Node{Addr: addr.Addr().AsSlice(), Port: addr.Port()}
-	return p.memberlist.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{Kind: message.StillAlive, Member: p.id, Sender: p.id, Body: self}))
+	return p.memberlist.SendReliable(to, p.envelopes.Seal(uuid.Nil, message.Message{
+		Kind:   message.StillAlive,
+		Member: p.id,
+		Sender: p.id,
+		Body:   self,
+	}))
 }
 
 // markServerCrashed marks a lost server as dead, seconds before gossip would. The caller has evidence of the crash: the
@@ -193,7 +199,8 @@ func (p *Pool) joinWorker() {
 				p.log.Debug("could not join a member that reported being alive", "gossip", addr, "reason", err)
 				break
 			}
-			p.log.Log(noContext, p.throttle.level("called", slog.LevelInfo), "joined a member that reported being alive", "gossip", addr, "others", p.members.countOthers())
+			p.log.Log(noContext, p.throttle.level("called", slog.LevelInfo),
+				"joined a member that reported being alive", "gossip", addr, "others", p.members.countOthers())
 		}
 		select {
 		case <-p.ctx.Done():

@@ -89,8 +89,16 @@ type streamMuxOptions struct {
 
 func newStreamMux(t memberlist.Transport, o streamMuxOptions) *streamMux {
 	s := &streamMux{
-		Transport: t, streamMuxOptions: o, streams: make(chan net.Conn), slots: make(chan struct{}, o.maxConns+maxQueued),
-		connBudget: fairsem.New(fairsem.Options{Total: int64(o.maxConns), MaxWaiters: o.maxConns + maxQueued, MaxWaitersPerParty: maxQueued / 4, MaxWait: maxQueueWait}),
+		Transport:        t,
+		streamMuxOptions: o,
+		streams:          make(chan net.Conn),
+		slots:            make(chan struct{}, o.maxConns+maxQueued),
+		connBudget: fairsem.New(fairsem.Options{
+			Total:              int64(o.maxConns),
+			MaxWaiters:         o.maxConns + maxQueued,
+			MaxWaitersPerParty: maxQueued / 4,
+			MaxWait:            maxQueueWait,
+		}),
 		byteBudget: fairsem.New(fairsem.Options{Total: o.maxBytes, MaxWaiters: o.maxConns, MaxWait: maxQueueWait}),
 		unrouted:   make(map[net.Conn]bool),
 	}

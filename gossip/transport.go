@@ -29,7 +29,12 @@ const (
 
 // keepAlive detects within 30 seconds that the peer's machine is down. It is needed because links can be idle for a
 // long time.
-var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
+var keepAlive = net.KeepAliveConfig{
+	Enable:   true,
+	Idle:     15 * time.Second,
+	Interval: 5 * time.Second,
+	Count:    3,
+}
 
 // socketTransport is a memberlist transport over UDP and TCP. It differs from memberlist's own in two ways. It reads
 // packets into one reusable buffer and copies only the bytes received, because allocating 64 KiB per packet caused most
@@ -58,7 +63,13 @@ func listen(ctx context.Context, bind netip.AddrPort, logger *log.Logger) (*sock
 	}
 	var err error
 	for range tries {
-		s := &socketTransport{ctx: ctx, log: logger, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{})}
+		s := &socketTransport{
+			ctx:     ctx,
+			log:     logger,
+			packets: make(chan *memberlist.Packet),
+			streams: make(chan net.Conn),
+			closed:  make(chan struct{}),
+		}
 		if err = s.bind(bind); err == nil {
 			s.readers.Go(s.acceptLoop)
 			s.readers.Go(s.readLoop)
@@ -122,7 +133,11 @@ func (s *socketTransport) readLoop() {
 		}
 		from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
 		select {
-		case s.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: net.UDPAddrFromAddrPort(from), Timestamp: now}:
+		case s.packets <- &memberlist.Packet{
+			Buf:       bytes.Clone(buf[:n]),
+			From:      net.UDPAddrFromAddrPort(from),
+			Timestamp: now,
+		}:
 		case <-s.closed:
 			return
 		}
@@ -205,7 +220,8 @@ func (s *socketTransport) DialContext(ctx context.Context, addr string) (net.Con
 // or belongs to the other IP family.
 func (s *socketTransport) dialFromBindAddr(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
-	if local := s.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(); !local.IsUnspecified() && local.Is4() == to.Addr().Unmap().Is4() {
+	if local := s.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap(); !local.IsUnspecified() &&
+		local.Is4() == to.Addr().Unmap().Is4() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(local, 0))
 	}
 	return d.DialContext(ctx, "tcp", to.String())

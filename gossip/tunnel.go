@@ -83,7 +83,13 @@ type tunnelListener struct {
 
 func newTunnelListener(ctx context.Context, bind netip.AddrPort) *tunnelListener {
 	done, end := context.WithCancel(ctx)
-	return &tunnelListener{incoming: make(chan net.Conn), ctx: done, cancel: end, address: net.TCPAddrFromAddrPort(bind), open: make(map[uuid.UUID]*link.Tunnel)}
+	return &tunnelListener{
+		incoming: make(chan net.Conn),
+		ctx:      done,
+		cancel:   end,
+		address:  net.TCPAddrFromAddrPort(bind),
+		open:     make(map[uuid.UUID]*link.Tunnel),
+	}
 }
 
 // Tunnels returns the listener on which an EDS server accepts the connections that agents open with [Pool.Tunnel]. The

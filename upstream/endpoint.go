@@ -83,7 +83,8 @@ func sourceAddrFor(ctx context.Context, addr netip.AddrPort) (netip.AddrPort, er
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "udp", addr.String())
 	if err != nil {
-		return netip.AddrPort{}, opterr.Errorf("no gossip address found, since this machine has no route to %s: set %s: %w", addr.Addr(), opterr.Name("WithGossip"), err)
+		return netip.AddrPort{}, opterr.Errorf("no gossip address found, since this machine has no route "+
+			"to %s: set %s: %w", addr.Addr(), opterr.Name("WithGossip"), err)
 	}
 	defer conn.Close()
 	source, err := listenAddr(conn.LocalAddr())

@@ -118,7 +118,8 @@ func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Tim
 	first, at := l.samples[lost.id], lost.since
 	for _, id := range s.active {
 		next := l.samples[id]
-		if len(first) == 0 || len(next) == 0 || next[0].at.Before(lost.since.Add(-maxDetectionDelay)) || next[0].at.Sub(first[0].at) < time.Second {
+		if len(first) == 0 || len(next) == 0 || next[0].at.Before(lost.since.Add(-maxDetectionDelay)) ||
+			next[0].at.Sub(first[0].at) < time.Second {
 			// Servers that already had clients report a new endpoint at about the same time, so this is no sign of a
 			// failover.
 			continue

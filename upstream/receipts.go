@@ -54,7 +54,11 @@ type receiptLedger struct {
 }
 
 func newReceiptLedger() *receiptLedger {
-	return &receiptLedger{receipts: make(map[uuid.UUID]fleet.Receipt), samples: make(map[uuid.UUID][]clientSample), changed: make(chan struct{})}
+	return &receiptLedger{
+		receipts: make(map[uuid.UUID]fleet.Receipt),
+		samples:  make(map[uuid.UUID][]clientSample),
+		changed:  make(chan struct{}),
+	}
 }
 
 // record stores r, unless the ledger already has a receipt from that server for a later revision, or for a later state
@@ -104,7 +108,10 @@ func (l *receiptLedger) clear() {
 // unconfirmed returns a description of each server that has not yet confirmed that all of its clients removed the
 // endpoint. It also returns the number of clients at the servers that have confirmed, and a channel that is closed when
 // the next receipt arrives.
-func (l *receiptLedger) unconfirmed(servers []uuid.UUID, revision uint64) (waitingFor []string, clients int, changed <-chan struct{}) {
+func (l *receiptLedger) unconfirmed(
+	servers []uuid.UUID,
+	revision uint64,
+) (waitingFor []string, clients int, changed <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, id := range servers {
@@ -147,8 +154,10 @@ func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began
 	}
 	// Do not wait for these. A gRPC client that has not failed over by now is not going to (see gRFC A71).
 	if n := l.missingClients(s, countGRPCClients); n > 0 {
-		st.unaccounted = errors.Join(st.unaccounted, fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may still call this endpoint "+
-			"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.lostGRPCClients(s)))
+		st.unaccounted = errors.Join(st.unaccounted,
+			fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may "+
+				"still call this endpoint "+
+				"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.lostGRPCClients(s)))
 	}
 	return st
 }
@@ -165,7 +174,12 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 		}
 	}
 	began := time.Now()
-	d := drainTracker{receiptLedger: r.ledger, began: began, revision: revision, announcedAt: began}
+	d := drainTracker{
+		receiptLedger: r.ledger,
+		began:         began,
+		revision:      revision,
+		announcedAt:   began,
+	}
 	if r.Member().Probe.OnBehalf {
 		d.reannounce = r.reannounce
 	}
@@ -198,7 +212,8 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 		case <-st.changed:
 		case <-poll.C:
 		case <-timeout.C:
-			return 0, fmt.Errorf("drained for %s: %w: %s", r.opts.drainTimeout, ErrNotDrained, strings.Join(st.waitingFor, "; "))
+			return 0, fmt.Errorf("drained for %s: %w: %s",
+				r.opts.drainTimeout, ErrNotDrained, strings.Join(st.waitingFor, "; "))
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case <-r.done:
@@ -236,7 +251,8 @@ func (r *Registration) onReceipt(receipt fleet.Receipt) {
 	}
 	r.denialReason.Store(nil)
 	r.readyOnce.Do(func() {
-		r.opts.log.Info("endpoint in service", "envoys", receipt.Clients, "after", time.Since(r.registeredAt).Round(time.Millisecond),
+		r.opts.log.Info("endpoint in service",
+			"envoys", receipt.Clients, "after", time.Since(r.registeredAt).Round(time.Millisecond),
 			"service", r.Member().Service, "eds_server", receipt.Server)
 		close(r.ready)
 	})
@@ -247,7 +263,8 @@ func (r *Registration) onDenied(receipt fleet.Receipt) {
 	r.denialReason.Store(&receipt.Behind)
 	if now := time.Now(); now.Sub(r.denialLoggedAt) >= denialLogInterval {
 		r.denialLoggedAt = now
-		r.opts.log.Warn("an EDS server refuses to serve this endpoint", "service", r.Member().Service, "reason", receipt.Behind, "eds_server", receipt.Server)
+		r.opts.log.Warn("an EDS server refuses to serve this endpoint",
+			"service", r.Member().Service, "reason", receipt.Behind, "eds_server", receipt.Server)
 	}
 }
 

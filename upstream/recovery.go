@@ -76,7 +76,8 @@ func (r *Registration) eventLoop() {
 		case <-joined:
 			joined = nil
 			m := r.Member()
-			r.opts.log.Info("registered", "service", m.Service, "address", m.Endpoint.Addr, "id", m.ID, "gossip", m.Gossip)
+			r.opts.log.Info("registered",
+				"service", m.Service, "address", m.Endpoint.Addr, "id", m.ID, "gossip", m.Gossip)
 		case receipt := <-pool.Receipts():
 			r.onReceipt(receipt)
 		case <-pool.Missing():

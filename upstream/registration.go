@@ -90,7 +90,8 @@ func register(ctx context.Context, addr net.Addr, svc Service, opts options) (*R
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 	}
 	if len(opts.seeds) == 0 {
-		opts.log.Warn("no seeds are configured: this member is alone in the pool until another member joins", "gossip", r.Member().Gossip)
+		opts.log.Warn("no seeds are configured: this member is alone in the pool until another member joins",
+			"gossip", r.Member().Gossip)
 	}
 	return r, nil
 }
@@ -112,7 +113,15 @@ func startRegistration(addr net.Addr, svc Service, opts options) (*Registration,
 	if err != nil {
 		return nil, opterr.Rename(err, names)
 	}
-	r := &Registration{opts: opts, ownHealth: opts.initialHealth(), ledger: newReceiptLedger(), registeredAt: began, ready: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1)}
+	r := &Registration{
+		opts:         opts,
+		ownHealth:    opts.initialHealth(),
+		ledger:       newReceiptLedger(),
+		registeredAt: began,
+		ready:        make(chan struct{}),
+		done:         make(chan struct{}),
+		failed:       make(chan error, 1),
+	}
 	r.member.Store(&m)
 	r.pool.Store(pool)
 	r.wg.Go(r.eventLoop)
@@ -122,12 +131,26 @@ func startRegistration(addr net.Addr, svc Service, opts options) (*Registration,
 // startPool starts a gossip pool that announces m, and sets m.Gossip.
 func (o *options) startPool(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Pool, error) {
 	pool, err := gossip.Start(gossip.Options{
-		Member: *m, Fleet: o.fleet, Bind: o.gossip, Advertise: o.gossipAdvertise, Seeds: o.seeds,
-		Remembered: remembered, Keys: o.keys, Profile: o.profile, Logger: o.log,
-		KeyFile: o.trust.keyFile, SigningKey: o.trust.serviceKey, EDSKeys: o.trust.edsKeys, Bounds: o.trust.bounds,
+		Member:     *m,
+		Fleet:      o.fleet,
+		Bind:       o.gossip,
+		Advertise:  o.gossipAdvertise,
+		Seeds:      o.seeds,
+		Remembered: remembered,
+		Keys:       o.keys,
+		Profile:    o.profile,
+		Logger:     o.log,
+		KeyFile:    o.trust.keyFile,
+		SigningKey: o.trust.serviceKey,
+		EDSKeys:    o.trust.edsKeys,
+		Bounds:     o.trust.bounds,
 	})
 	if err != nil {
-		return nil, opterr.Rename(err, map[string]string{"Bind": "option WithGossip", "Advertise": "option WithGossipAdvertise", "Seeds": "option WithSeeds"})
+		return nil, opterr.Rename(err, map[string]string{
+			"Bind":      "option WithGossip",
+			"Advertise": "option WithGossipAdvertise",
+			"Seeds":     "option WithSeeds",
+		})
 	}
 	m.Gossip = pool.Self().Gossip
 	return pool, nil

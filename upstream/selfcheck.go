@@ -68,7 +68,8 @@ func (r *Registration) announceHTTP2() {
 			"set WithProbe(fleet.ProbeNone) and WithProtocol(fleet.ProtocolH2)", "err", err)
 		return
 	}
-	r.opts.log.Info("the listener speaks only HTTP/2, as gRPC does: EDS servers will use its announced health", "service", r.Member().Service)
+	r.opts.log.Info("the listener speaks only HTTP/2, as gRPC does: EDS servers will use its announced health",
+		"service", r.Member().Service)
 }
 
 var errHTTP2Only = errors.New("the server speaks only HTTP/2")
@@ -85,7 +86,8 @@ func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", path, r.Member().Endpoint.Addr); err != nil {
+	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n",
+		path, r.Member().Endpoint.Addr); err != nil {
 		return err
 	}
 	response := bufio.NewReader(conn)

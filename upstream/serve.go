@@ -44,7 +44,8 @@ func ListenAndServe(ctx context.Context, srv *http.Server, svc Service, opts ...
 // registration fails, or if connections had to be closed forcibly.
 func (r *Registration) Serve(ctx context.Context, srv *http.Server) error {
 	if r.ln == nil {
-		return errors.Join(errors.New("registration has no listener to serve: another process serves its endpoint"), r.Close())
+		return errors.Join(errors.New("registration has no listener to serve: another process serves its endpoint"),
+			r.Close())
 	}
 	r.servesHealth.Store(true)
 	next := srv.Handler
@@ -78,7 +79,8 @@ func (r *Registration) stopGracefully(ctx context.Context, srv *http.Server, con
 		drainErr = nil
 	case drainErr != nil:
 		// This can happen while the pool is being replaced. Health checks still report that the endpoint is draining.
-		r.opts.log.Warn("could not announce draining: serving until the drain timeout", "err", drainErr, "timeout", r.opts.drainTimeout)
+		r.opts.log.Warn("could not announce draining: serving until the drain timeout",
+			"err", drainErr, "timeout", r.opts.drainTimeout)
 		sleep(ctx, r.opts.drainTimeout)
 	default:
 		r.opts.log.Info("drained", "service", r.Member().Service)
@@ -121,8 +123,10 @@ func (r *Registration) shutdown(ctx context.Context, srv *http.Server, conns *co
 		requests, err = conns.count(), nil
 	}
 	conns.upgraded.close()
-	return errors.Join(err, srv.Close(), fmt.Errorf("still open %s after the drain, and cut off: %s, %s: %w", r.opts.shutdownTimeout,
-		pluralize(requests, "connection with requests", "connections with requests"), pluralize(upgraded, "upgraded connection", "upgraded connections"), context.DeadlineExceeded))
+	return errors.Join(err, srv.Close(),
+		fmt.Errorf("still open %s after the drain, and cut off: %s, %s: %w", r.opts.shutdownTimeout,
+			pluralize(requests, "connection with requests", "connections with requests"),
+			pluralize(upgraded, "upgraded connection", "upgraded connections"), context.DeadlineExceeded))
 }
 
 func pluralize(n int, one, many string) string {

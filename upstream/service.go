@@ -44,15 +44,22 @@ func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 		id = uuid.New()
 	}
 	m := fleet.Member{
-		ID: id, Role: fleet.RoleUpstream, Version: fleet.FormatVersion,
+		ID:      id,
+		Role:    fleet.RoleUpstream,
+		Version: fleet.FormatVersion,
 		Started: now(),
 		Service: svc.Name,
 		Endpoint: fleet.Endpoint{
-			Addr: addr, Weight: cmp.Or(svc.Weight, fleet.DefaultWeight),
+			Addr:     addr,
+			Weight:   cmp.Or(svc.Weight, fleet.DefaultWeight),
 			Locality: fleet.Locality{Region: svc.Region, Zone: svc.Zone},
-			Canary:   svc.Canary, Tags: maps.Clone(svc.Tags), Health: opts.initialHealth(),
+			Canary:   svc.Canary,
+			Tags:     maps.Clone(svc.Tags),
+			Health:   opts.initialHealth(),
 		},
-		Probe: opts.probe, Routes: routes, Protocol: opts.protocol,
+		Probe:    opts.probe,
+		Routes:   routes,
+		Protocol: opts.protocol,
 	}
 	return m, opts.checkMember(m)
 }
@@ -86,7 +93,8 @@ func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error)
 		return netip.AddrPortFrom(advertise.Addr().Unmap(), cmp.Or(advertise.Port(), bound.Port())), nil
 	}
 	if bound.Addr().IsUnspecified() {
-		return netip.AddrPort{}, opterr.Errorf("listener on %s is on every interface: set %s to the address at which clients reach it", bound, opterr.Name("WithAdvertise"))
+		return netip.AddrPort{}, opterr.Errorf("listener on %s is on every interface: set %s to the address at "+
+			"which clients reach it", bound, opterr.Name("WithAdvertise"))
 	}
 	return bound, nil
 }

@@ -29,8 +29,14 @@ type Status struct {
 func (r *Registration) Status() Status {
 	m := r.Member()
 	s := Status{
-		Service: m.Service, Address: m.Endpoint.Addr, Gossip: m.Gossip, Health: m.Endpoint.Health,
-		Encrypted: len(r.opts.keys) > 0 || r.opts.trust.keyFile != "", Signed: r.opts.trust.serviceKey != nil, Seeds: r.opts.seeds, EDSServers: r.EDSServers(),
+		Service:    m.Service,
+		Address:    m.Endpoint.Addr,
+		Gossip:     m.Gossip,
+		Health:     m.Endpoint.Health,
+		Encrypted:  len(r.opts.keys) > 0 || r.opts.trust.keyFile != "",
+		Signed:     r.opts.trust.serviceKey != nil,
+		Seeds:      r.opts.seeds,
+		EDSServers: r.EDSServers(),
 	}
 	for _, other := range r.pool.Load().Members() {
 		if other.Liveness == fleet.Alive {
@@ -65,7 +71,8 @@ func (s Status) Problem() string {
 	case !s.Joined && len(s.Seeds) == 0:
 		return "it has no seed, so it is alone until another member joins it"
 	case !s.Joined:
-		return "no seed has answered: its address is wrong, TCP or UDP to it is blocked, or it has a different gossip key or fleet name"
+		return "no seed has answered: its address is wrong, TCP or UDP to it is blocked, " +
+			"or it has a different gossip key or fleet name"
 	case s.EDSServers == 0:
 		return "the pool has no EDS server"
 	case s.Health != fleet.Healthy:

@@ -43,7 +43,8 @@ func main() {
 			panic(err)
 		}
 		call := func() string {
-			if err := c.Invoke(context.Background(), "/any.Service/Call", &emptypb.Empty{}, &emptypb.Empty{}); err != nil {
+			if err := c.Invoke(context.Background(), "/any.Service/Call",
+				&emptypb.Empty{}, &emptypb.Empty{}); err != nil {
 				return status.Convert(err).Message()
 			}
 			return "OK"

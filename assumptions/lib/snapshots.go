@@ -51,7 +51,8 @@ func main() {
 		panic(err)
 	}
 	s := grpc.NewServer()
-	eds.RegisterEndpointDiscoveryServiceServer(s, service{sotw: sotw.NewServer(ctx, snapshots, nil), delta: delta.NewServer(ctx, snapshots, nil)})
+	eds.RegisterEndpointDiscoveryServiceServer(s,
+		service{sotw: sotw.NewServer(ctx, snapshots, nil), delta: delta.NewServer(ctx, snapshots, nil)})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		panic(err)

@@ -35,7 +35,8 @@ func main() {
 	mute := l.Addr().String()
 	n, err := m.Join([]string{m.LocalNode().Address(), mute})
 	alone, refused := m.Join([]string{mute})
-	fmt.Printf("Join(itself, mute) returned %d, %v; Join(mute) %d, %v; members: %d\n", n, err, alone, refused, m.NumMembers())
+	fmt.Printf("Join(itself, mute) returned %d, %v; Join(mute) %d, %v; members: %d\n",
+		n, err, alone, refused, m.NumMembers())
 	if n != 1 || err != nil || alone != 0 || refused == nil || m.NumMembers() != 1 {
 		os.Exit(1)
 	}

@@ -48,7 +48,8 @@ func until(d time.Duration, good func() bool) bool {
 
 func main() {
 	a, b := node("a"), node("b")
-	if _, err := b.Join([]string{a.LocalNode().Address()}); err != nil || !until(10*time.Second, func() bool { return address(a, "b") != "" }) {
+	if _, err := b.Join([]string{a.LocalNode().Address()}); err != nil ||
+		!until(10*time.Second, func() bool { return address(a, "b") != "" }) {
 		panic("the first b did not join")
 	}
 	old := b.LocalNode().Address()
@@ -57,7 +58,8 @@ func main() {
 	joined, err := again.Join([]string{a.LocalNode().Address()})
 	dead := until(30*time.Second, func() bool { return address(a, "b") != old })
 	visible := until(12*time.Second, func() bool { return address(a, "b") == again.LocalNode().Address() })
-	fmt.Printf("Join returned %d, %v; the other node gave up the old one: %v, and lists the new one 12 s later: %v\n", joined, err, dead, visible)
+	fmt.Printf("Join returned %d, %v; the other node gave up the old one: %v, and lists the new one 12 s later: %v\n",
+		joined, err, dead, visible)
 	if joined != 1 || err != nil || !dead || visible {
 		os.Exit(1)
 	}

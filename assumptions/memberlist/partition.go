@@ -55,7 +55,10 @@ func start() *pool {
 	p, half := &pool{}, map[string]int{}
 	quiet := log.New(io.Discard, "", 0)
 	for i := range 4 {
-		t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{"127.0.0.1"}, Logger: quiet})
+		t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
+			BindAddrs: []string{"127.0.0.1"},
+			Logger:    quiet,
+		})
 		if err != nil {
 			panic(err)
 		}

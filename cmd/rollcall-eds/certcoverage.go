@@ -40,14 +40,19 @@ func (u *certCoverage) report(ctx context.Context, admin string, certificates []
 		return u.reported
 	}
 	if u.reported = hosts; len(hosts) > 0 {
-		u.logger.Warn("hosts have a route but no certificate; browsers will reject them", "hosts", sanitize.ShortList(hosts))
+		u.logger.Warn("hosts have a route but no certificate; browsers will reject them",
+			"hosts", sanitize.ShortList(hosts))
 	}
 	return hosts
 }
 
 // uncoveredHosts returns the sorted hosts that have a route but no certificate. admin is the address of Envoy's admin
 // interface.
-func (u *certCoverage) uncoveredHosts(ctx context.Context, admin string, certificates []certdir.Certificate) ([]string, error) {
+func (u *certCoverage) uncoveredHosts(
+	ctx context.Context,
+	admin string,
+	certificates []certdir.Certificate,
+) ([]string, error) {
 	stat := "http.http.rds." + envoyconfig.RoutesName + ".version_text"
 	version, err := httpGet(ctx, "http://"+admin+"/stats?filter="+stat)
 	if err != nil {

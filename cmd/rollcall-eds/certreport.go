@@ -45,7 +45,8 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 		}
 		err := r.send(ctx, problems)
 		if err != nil && !r.failing && len(problems) > 0 && ctx.Err() == nil {
-			r.logger.Warn("cannot report certificate problems, so rollcall status does not show them yet", "err", err, "do", "set --server to the API address of an EDS server")
+			r.logger.Warn("cannot report certificate problems, so rollcall status does not show them yet",
+				"err", err, "do", "set --server to the API address of an EDS server")
 		}
 		r.failing = err != nil
 	}
@@ -70,7 +71,11 @@ func (r *certProblemReporter) send(ctx context.Context, problems []client.Certif
 	}
 	defer api.Close()
 	if last := client.MaxCertificateProblems - 1; len(problems) > last+1 {
-		problems = append(problems[:last:last], client.CertificateProblem{Name: "--tls-dir", Text: fmt.Sprintf("%d more problems are in the log", len(problems)-last)})
+		problems = append(problems[:last:last], client.CertificateProblem{
+			Name: "--tls-dir",
+			Text: fmt.Sprintf("%d more problems are in the log", len(problems)-last),
+		})
 	}
-	return api.ReportCertificates(ctx, client.CertificateReport{Node: r.envoy.NodeID, Listener: r.envoy.Listener.String(), Problems: problems})
+	return api.ReportCertificates(ctx,
+		client.CertificateReport{Node: r.envoy.NodeID, Listener: r.envoy.Listener.String(), Problems: problems})
 }

@@ -40,7 +40,14 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for Envoy's listeners: %w", err)
 	}
-	e := &certWatcher{logger: new(cli.LogFlags).Logger(), dir: files, dirLock: dirLock, written: make(map[string]string), secretPaths: make(map[string]string), stop: func() {}}
+	e := &certWatcher{
+		logger:      new(cli.LogFlags).Logger(),
+		dir:         files,
+		dirLock:     dirLock,
+		written:     make(map[string]string),
+		secretPaths: make(map[string]string),
+		stop:        func() {},
+	}
 	e.certificates = certdir.New(string(h.dir), e.logger)
 	o.HTTPS, o.Followed.Listeners = &h.https, e.listenersPath()
 	return e, nil
@@ -212,7 +219,8 @@ func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		}
 		if admin, ready := e.admin.Load().(string); ready {
 			if pollsUntilCheck--; pollsUntilCheck < 0 {
-				pollsUntilCheck, envoyProblems = pollsPerCheck, e.findEnvoyProblems(ctx, admin, o, &coverage, envoyProblems)
+				pollsUntilCheck, envoyProblems = pollsPerCheck, e.findEnvoyProblems(ctx,
+					admin, o, &coverage, envoyProblems)
 			}
 		}
 		maps.Copy(problems, envoyProblems)
@@ -225,12 +233,20 @@ func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 
 // findEnvoyProblems compares Envoy's listeners and routes with the certificates. It returns the problems by flag or
 // host name, and logs only new ones.
-func (e *certWatcher) findEnvoyProblems(ctx context.Context, admin string, o envoy.Options, coverage *certCoverage, before map[string]string) map[string]string {
+func (e *certWatcher) findEnvoyProblems(
+	ctx context.Context,
+	admin string,
+	o envoy.Options,
+	coverage *certCoverage,
+	before map[string]string,
+) map[string]string {
 	problems, certificates := make(map[string]string), e.certificates.Certificates()
 	// The listener opens only once it has a certificate, and by then another process may have taken its port.
-	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil && len(certificates) > 0 && !strings.Contains(list, "https::") {
+	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil &&
+		len(certificates) > 0 && !strings.Contains(list, "https::") {
 		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); before["--listen"] == "" {
-			e.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it", "err", problems["--listen"])
+			e.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it",
+				"err", problems["--listen"])
 		}
 	}
 	if !o.Dynamic {

@@ -37,7 +37,8 @@ for the upstreams, and 10000 and 9901 for Envoy.`,
 	}
 	c.Flags().BoolVar(&opts.Once, "once", false, "run every step, verify each one, and exit")
 	c.Flags().StringVar(&opts.API, "api", "grpc", "discovery transport: rest, grpc, delta, ads or delta-ads")
-	c.Flags().StringVar(&opts.Envoy, "envoy", "", "path to the Envoy binary (default: the one that rollcall envoy run finds)")
+	c.Flags().StringVar(&opts.Envoy, "envoy", "",
+		"path to the Envoy binary (default: the one that rollcall envoy run finds)")
 	cli.MarkPathFlag(c.Flags(), "envoy")
 	return c
 }

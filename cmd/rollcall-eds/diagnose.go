@@ -74,7 +74,8 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 		return err.Error() + " (--tls-ca must contain its CA, and --tls-name must match its name)"
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return "it does not use TLS (leave out --tls-ca)"
-	case errors.As(err, new(tls.AlertError)), errors.As(err, new(*net.OpError)) && len(answer) == 0 && speaksTLS(ctx, server):
+	case errors.As(err, new(tls.AlertError)),
+		errors.As(err, new(*net.OpError)) && len(answer) == 0 && speaksTLS(ctx, server):
 		return fmt.Sprintf("it rejects this Envoy's certificate: %v (check --tls-cert and --tls-key)", err)
 	case err != nil && len(answer) == 0:
 		return err.Error() + " (--eds may have the wrong address)"
@@ -82,7 +83,8 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 	return noEndpointsYetMessage
 }
 
-const noEndpointsYetMessage = "it responds but has sent no endpoints yet (check that it is ready with rollcall status, and " +
+const noEndpointsYetMessage = "it responds but has sent no endpoints yet (check that it is ready with " +
+	"rollcall status, and " +
 	"check the names in --service)"
 
 // sendHTTP2Preface opens an HTTP/2 connection and returns the first bytes of the response.

@@ -92,12 +92,15 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 	cli.AddrPortVar(fs, &opts.Debug, "debug", "", "loopback address for Go profiling (pprof) and gRPC channelz")
 	cli.DirVar(fs, &opts.DataDir, "data-dir", defaultDataDir(),
 		"directory for the database, which stores overrides, the audit trail, history and known members", database.File)
-	fs.BoolVar(&opts.Recover, "recover", false, "if the database in --data-dir is damaged, move it aside and start with a new one")
-	fs.DurationVar(&opts.ProbeInterval, "probe-interval", defaults.ProbeInterval, "interval between health checks of each endpoint")
+	fs.BoolVar(&opts.Recover, "recover", false,
+		"if the database in --data-dir is damaged, move it aside and start with a new one")
+	fs.DurationVar(&opts.ProbeInterval, "probe-interval",
+		defaults.ProbeInterval, "interval between health checks of each endpoint")
 	fs.Float64Var(&opts.Guard, "guard", defaults.Guard,
 		"if more than this fraction of a service's endpoints time out at once, keep them all in service; 0 "+
 			"disables the guard")
-	fs.DurationVar(&opts.GuardHold, "guard-hold", defaults.GuardHold, "maximum time that the guard keeps endpoints in service")
+	fs.DurationVar(&opts.GuardHold, "guard-hold", defaults.GuardHold,
+		"maximum time that the guard keeps endpoints in service")
 	fs.Float64Var(&opts.MaxFailed, "max-failed", defaults.MaxFailed,
 		"fraction of failed requests at which rollcall status reports a service, given at least 50 requests "+
 			"in 10 s; 0 disables this")
@@ -165,7 +168,11 @@ func (e *edsFlags) applyIPFlag(fs *pflag.FlagSet) {
 	if !e.ip.IsValid() {
 		return
 	}
-	for name, addr := range map[string]*netip.AddrPort{"http": &e.opts.HTTP, "xds": &e.opts.XDS, "gossip": &e.pool.Gossip} {
+	for name, addr := range map[string]*netip.AddrPort{
+		"http":   &e.opts.HTTP,
+		"xds":    &e.opts.XDS,
+		"gossip": &e.pool.Gossip,
+	} {
 		if !fs.Changed(name) {
 			*addr = netip.AddrPortFrom(e.ip, addr.Port())
 		}
@@ -198,7 +205,9 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 				<-ctx.Done()
 				stop()
 			} else if ctx.Err() == nil {
-				opts.Logger.Warn("commands on this machine cannot use this server yet", "err", err, "do", "as the user who runs the commands: rollcall join "+server+" TOKEN, with a token from `rollcall invite` on another machine")
+				opts.Logger.Warn("commands on this machine cannot use this server yet",
+					"err", err, "do", "as the user who runs the commands: rollcall join "+server+
+						" TOKEN, with a token from `rollcall invite` on another machine")
 			}
 		}
 	}
@@ -234,9 +243,11 @@ func (n notifyFile) ReferencedFiles() (files []cli.File) {
 
 // edsFlagByOption maps the fields of eds.Options to their flags, so that errors can mention the flag.
 var edsFlagByOption = map[string]string{
-	"HTTP": "--http", "XDS": "--xds", "Gossip": "--gossip", "Advertise": "--advertise", "Seeds": "--join", "Debug": "--debug", "ConsulHTTP": "--consul-http", "DataDir": "--data-dir",
+	"HTTP": "--http", "XDS": "--xds", "Gossip": "--gossip", "Advertise": "--advertise",
+	"Seeds": "--join", "Debug": "--debug", "ConsulHTTP": "--consul-http", "DataDir": "--data-dir",
 	"ProbeInterval": "--probe-interval", "Guard": "--guard", "GuardHold": "--guard-hold", "MaxFailed": "--max-failed",
-	"Forget": "--forget", "Subsets": "--subset-keys", "Near": "--near", "Aperture": "--aperture", "Reserved": "--reserved-names",
+	"Forget": "--forget", "Subsets": "--subset-keys", "Near": "--near",
+	"Aperture": "--aperture", "Reserved": "--reserved-names",
 	"DNS": "--dns", "Domain": "--dns-domain",
 }
 
@@ -249,7 +260,8 @@ func checkEDSOptions(opts *eds.Options) error {
 	case opts.MaxFailed < 0:
 		return cli.Usage(fmt.Errorf("--max-failed is %v: want 0 (off) to 1", opts.MaxFailed))
 	case opts.GuardHold <= 0:
-		return cli.Usage(fmt.Errorf("--guard-hold is %s: want more than 0; --guard 0 turns the guard off", opts.GuardHold))
+		return cli.Usage(fmt.Errorf("--guard-hold is %s: want more than 0; --guard 0 turns the guard off",
+			opts.GuardHold))
 	case opts.ProbeInterval == 0:
 		return cli.Usage(errors.New("--probe-interval is 0s: want 100ms to 1m"))
 	case opts.Forget == 0:
@@ -257,7 +269,8 @@ func checkEDSOptions(opts *eds.Options) error {
 	case opts.DNS.Rate < 0:
 		return cli.Usage(fmt.Errorf("--dns-rate is %d: want 0 (no limit) or more", opts.DNS.Rate))
 	}
-	opts.Guard, opts.MaxFailed, opts.DNS.Rate = zeroAsDisabled(opts.Guard), zeroAsDisabled(opts.MaxFailed), zeroAsDisabled(opts.DNS.Rate)
+	opts.Guard, opts.MaxFailed, opts.DNS.Rate = zeroAsDisabled(opts.Guard),
+		zeroAsDisabled(opts.MaxFailed), zeroAsDisabled(opts.DNS.Rate)
 	if err := opts.Check(); err != nil {
 		return cli.Usage(opterr.Rename(err, edsFlagByOption))
 	}

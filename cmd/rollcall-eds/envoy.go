@@ -113,9 +113,12 @@ envoy fills.`,
 		"EDS server APIs to report --tls-dir problems to, for rollcall status (default: those of the joined "+
 			"fleet or, without --eds, "+client.DefaultServer+")")
 	cli.CheckVar(c.Flags(), &r.check)
-	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.StopTimeout, envoy.DefaultStopTimeout, "how long Envoy has to exit between SIGTERM and SIGKILL")
-	cli.FileVar(c.Flags(), &r.opts.BootstrapFile, "bootstrap", "use this bootstrap file instead of generating one from the flags", cli.Plain)
-	cli.ChoiceVar(c.Flags(), &r.opts.LogLevel, "log-level", envoy.DefaultLogLevel, "Envoy's own log level: trace, debug, info, warning, error, critical or off", envoy.LogLevels()...)
+	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.StopTimeout, envoy.DefaultStopTimeout,
+		"how long Envoy has to exit between SIGTERM and SIGKILL")
+	cli.FileVar(c.Flags(), &r.opts.BootstrapFile, "bootstrap",
+		"use this bootstrap file instead of generating one from the flags", cli.Plain)
+	cli.ChoiceVar(c.Flags(), &r.opts.LogLevel, "log-level", envoy.DefaultLogLevel,
+		"Envoy's own log level: trace, debug, info, warning, error, critical or off", envoy.LogLevels()...)
 	return c
 }
 
@@ -132,7 +135,8 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 		}
 		return r.start(c, nil)
 	}
-	if _, err := exposure.Check(r.insecure, exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), AuthHint: adminAuthHint}); err != nil {
+	if _, err := exposure.Check(r.insecure,
+		exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), AuthHint: adminAuthHint}); err != nil {
 		return cli.Usage(err)
 	}
 	remove, err := flags.normalizePEMFiles(r.check, warn)
@@ -153,7 +157,9 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 	if r.opts.Bootstrap, err = flags.bootstrap(c.Flags()); err != nil {
 		return err
 	}
-	if err := watcher.start(c.Context(), flags.opts, func() []string { return apiAddresses(flags.opts, r.apis, c.Flags().Changed("server")) }); err != nil {
+	if err := watcher.start(c.Context(), flags.opts, func() []string {
+		return apiAddresses(flags.opts, r.apis, c.Flags().Changed("server"))
+	}); err != nil {
 		return err
 	}
 	return r.start(c, watcher)
@@ -194,7 +200,13 @@ func validateBootstrap(ctx context.Context, opts envoy.RunOptions) error {
 
 // runGeneratedBootstrap runs Envoy with a bootstrap generated from o. It prints where Envoy accepts requests, or what
 // Envoy is waiting for, because Envoy itself only logs that with --log-level info.
-func runGeneratedBootstrap(ctx context.Context, opts envoy.RunOptions, o envoy.Options, watcher *certWatcher, out io.Writer) error {
+func runGeneratedBootstrap(
+	ctx context.Context,
+	opts envoy.RunOptions,
+	o envoy.Options,
+	watcher *certWatcher,
+	out io.Writer,
+) error {
 	watched, ready := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -272,11 +284,14 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 			"defaults to delta-ads)")
 	fs.BoolVar(&b.opts.Dynamic, "dynamic", false,
 		"get the listener, and clusters and routes for every service, from the EDS servers")
-	fs.StringSliceVar(&b.opts.EDS, "eds", nil, fmt.Sprintf("EDS servers, as host:port (default %s, with --api rest %s)", envoy.DefaultGRPCServer, envoy.DefaultRESTServer))
+	fs.StringSliceVar(&b.opts.EDS, "eds", nil, fmt.Sprintf("EDS servers, as host:port (default %s, with --api rest %s)",
+		envoy.DefaultGRPCServer, envoy.DefaultRESTServer))
 	fs.StringSliceVar(&b.opts.Services, "service", []string{envoy.DefaultService},
 		"services to route to by Host header; the first one also gets requests for any other host")
-	fs.StringVar(&b.opts.NodeID, "node-id", envoy.DefaultNodeID, "ID with which this Envoy identifies itself to the EDS servers")
-	fs.StringVar(&b.opts.NodeCluster, "node-cluster", envoy.DefaultNodeCluster, "name of the group that this Envoy belongs to")
+	fs.StringVar(&b.opts.NodeID, "node-id", envoy.DefaultNodeID,
+		"ID with which this Envoy identifies itself to the EDS servers")
+	fs.StringVar(&b.opts.NodeCluster, "node-cluster",
+		envoy.DefaultNodeCluster, "name of the group that this Envoy belongs to")
 	fs.StringSliceVar(&b.subsets, "subset-keys", nil,
 		"tags that requests can select endpoints by, with a header such as x-rollcall-tag-version; write "+
 			"stage+version to select on both")
@@ -285,9 +300,12 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 	cli.ListenerVar(fs, &b.opts.Listener, "listen", envoy.DefaultListener, "address on which Envoy accepts requests")
 	cli.AddrPortVar(fs, &b.opts.Admin, "admin", envoy.DefaultAdmin, "address of Envoy's admin interface")
 	fs.DurationVar(&b.opts.RefreshDelay, "refresh-delay", envoy.DefaultRefreshDelay, "polling interval for --api rest")
-	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout", envoy.DefaultConnectTimeout, "timeout for connecting to an endpoint or an EDS server")
-	cli.FileVar(fs, &b.opts.TLS.CA, "tls-ca", "PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
-	cli.FileVar(fs, &b.opts.TLS.Cert, "tls-cert", "PEM client certificate chain to present to the EDS servers", cli.Certificate)
+	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout",
+		envoy.DefaultConnectTimeout, "timeout for connecting to an endpoint or an EDS server")
+	cli.FileVar(fs, &b.opts.TLS.CA, "tls-ca",
+		"PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
+	cli.FileVar(fs, &b.opts.TLS.Cert, "tls-cert",
+		"PEM client certificate chain to present to the EDS servers", cli.Certificate)
 	cli.FileVar(fs, &b.opts.TLS.Key, "tls-key", "PEM private key for --tls-cert", cli.Secret)
 	fs.StringVar(&b.opts.TLS.Name, "tls-name", "",
 		"name to expect in the EDS servers' certificates (default: the host in --eds)")
@@ -307,7 +325,8 @@ func (b *bootstrapFlags) rejectIfSet(fs *pflag.FlagSet) error {
 		}
 	})
 	if len(conflicting) > 0 {
-		return cli.Usage(fmt.Errorf("%s has no effect with --bootstrap: set it in the file", strings.Join(conflicting, ", ")))
+		return cli.Usage(fmt.Errorf("%s has no effect with --bootstrap: set it in the file",
+			strings.Join(conflicting, ", ")))
 	}
 	return nil
 }
@@ -363,7 +382,8 @@ func (b *bootstrapFlags) warnAboutSubsets(out io.Writer) {
 		}
 	}
 	if len(fields) > 0 {
-		fmt.Fprintf(out, "rollcall: requests can select by %s only if the EDS servers also run with --subset-keys %[1]s\n", strings.Join(fields, ","))
+		fmt.Fprintf(out, "rollcall: requests can select by %s only if the EDS servers also run with "+
+			"--subset-keys %[1]s\n", strings.Join(fields, ","))
 	}
 }
 
@@ -375,7 +395,8 @@ func (b *bootstrapFlags) applyDynamic(fs *pflag.FlagSet) error {
 	}
 	for _, name := range serverControlled {
 		if fs.Changed(name) {
-			return cli.Usage(fmt.Errorf("--%s has no effect with --dynamic: the EDS servers send the routes to all services", name))
+			return cli.Usage(
+				fmt.Errorf("--%s has no effect with --dynamic: the EDS servers send the routes to all services", name))
 		}
 	}
 	b.opts.Services = nil

@@ -75,7 +75,8 @@ func newGRPCEnv() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.OutOrStdout(), "export GRPC_XDS_BOOTSTRAP='%s'\n", strings.ReplaceAll(file, "'", `'\''`))
+			_, err = fmt.Fprintf(c.OutOrStdout(), "export GRPC_XDS_BOOTSTRAP='%s'\n",
+				strings.ReplaceAll(file, "'", `'\''`))
 			return err
 		},
 	}
@@ -113,10 +114,13 @@ func (g *grpcFlags) add(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&g.eds, "eds", []string{envoy.DefaultGRPCServer},
 		"EDS servers, as host:port; for failover, use one DNS name that resolves to all of them")
 	fs.StringVar(&g.nodeID, "node-id", "grpc", "ID with which the application identifies itself to the EDS servers")
-	fs.StringVar(&g.locality.Region, "region", "", "region that the application runs in, matching the upstreams' --region")
+	fs.StringVar(&g.locality.Region, "region", "",
+		"region that the application runs in, matching the upstreams' --region")
 	fs.StringVar(&g.locality.Zone, "zone", "", "zone that the application runs in, matching the upstreams' --az")
-	cli.FileVar(fs, &g.tls.CA, "tls-ca", "PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
-	cli.FileVar(fs, &g.tls.Cert, "tls-cert", "PEM client certificate chain to present to the EDS servers", cli.Certificate)
+	cli.FileVar(fs, &g.tls.CA, "tls-ca",
+		"PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
+	cli.FileVar(fs, &g.tls.Cert, "tls-cert",
+		"PEM client certificate chain to present to the EDS servers", cli.Certificate)
 	cli.FileVar(fs, &g.tls.Key, "tls-key", "PEM private key for --tls-cert", cli.Secret)
 }
 

@@ -55,7 +55,8 @@ func (h *httpsFlags) requireTLSDir(fs *pflag.FlagSet) error {
 		}
 	})
 	if len(ignored) > 0 {
-		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: set it to the certificate directory", strings.Join(ignored, ", ")))
+		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: set it to the certificate directory",
+			strings.Join(ignored, ", ")))
 	}
 	return nil
 }

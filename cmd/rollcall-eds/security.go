@@ -67,7 +67,12 @@ The exit code is 1 if there are any findings.`,
 			if err != nil {
 				return err
 			}
-			s := &securityScan{flags: command.Flags(), command: command.Name(), machine: cli.MachineDir(command), now: time.Now()}
+			s := &securityScan{
+				flags:   command.Flags(),
+				command: command.Name(),
+				machine: cli.MachineDir(command),
+				now:     time.Now(),
+			}
 			s.run()
 			for _, line := range s.findings {
 				fmt.Fprintln(c.OutOrStdout(), line)
@@ -75,7 +80,8 @@ The exit code is 1 if there are any findings.`,
 			if n := len(s.findings); n > 0 {
 				return fmt.Errorf("rollcall %s: %s", s.command, plural(n, "finding"))
 			}
-			fmt.Fprintf(c.OutOrStdout(), "rollcall %s: no finding in %s, %s and %s\n", s.command, plural(s.addresses, "address"), plural(s.files, "file"), plural(s.certs, "certificate"))
+			fmt.Fprintf(c.OutOrStdout(), "rollcall %s: no finding in %s, %s and %s\n", s.command,
+				plural(s.addresses, "address"), plural(s.files, "file"), plural(s.certs, "certificate"))
 			return nil
 		},
 	}
@@ -111,7 +117,8 @@ func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Comm
 	root := newRoot()
 	command, rest, err := root.Find(args)
 	if err != nil || command == root || command.Annotations == nil {
-		return nil, cli.Usage(errors.New("want a command that runs as a service, such as eds, upstream, run, register or envoy run, and its flags"))
+		return nil, cli.Usage(errors.New(
+			"want a command that runs as a service, such as eds, upstream, run, register or envoy run, and its flags"))
 	}
 	if err := command.ParseFlags(rest); err != nil {
 		return nil, cli.FlagError(command, err)
@@ -161,13 +168,15 @@ func (s *securityScan) run() {
 // with --ip.
 func (s *securityScan) usesFleetCA() bool {
 	_, err := netip.ParseAddr(s.flagValue("ip"))
-	return err == nil && !slices.ContainsFunc([]string{"http-cert", "http-client-ca", "xds-cert", "xds-client-ca"}, func(flag string) bool { return s.flagValue(flag) != "" })
+	return err == nil && !slices.ContainsFunc([]string{"http-cert", "http-client-ca", "xds-cert", "xds-client-ca"},
+		func(flag string) bool { return s.flagValue(flag) != "" })
 }
 
 // address returns the effective address of a flag, taking --ip into account.
 func (s *securityScan) address(flag string) (netip.AddrPort, error) {
 	addr, err := netip.ParseAddrPort(s.flagValue(flag))
-	if ip, none := netip.ParseAddr(s.flagValue("ip")); err == nil && none == nil && slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
+	if ip, none := netip.ParseAddr(s.flagValue("ip")); err == nil && none == nil &&
+		slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
 		addr = netip.AddrPortFrom(ip, addr.Port())
 	}
 	return addr, err
@@ -182,7 +191,10 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		flag, lock string
 		locked     bool
 	}{
-		{"http", httpAuthHint, fleetCA || isHTTPSecured(s.flagValue("http-cert"), s.flagValue("http-tokens"), s.flagValue("http-client-ca"))},
+		{
+			"http", httpAuthHint, fleetCA ||
+				isHTTPSecured(s.flagValue("http-cert"), s.flagValue("http-tokens"), s.flagValue("http-client-ca")),
+		},
 		{"xds", xdsAuthHint, fleetCA || s.flagValue("xds-client-ca") != ""},
 		{"dns", dnsAuthHint, s.flagValue("dns-allow-cidr") != "[]"},
 		{"gossip", member.GossipAuthHint, gossip}, {"advertise", member.GossipAuthHint, gossip},
@@ -194,9 +206,15 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		}
 		s.addresses++
 		reachable = reachable || !addr.Addr().Unmap().IsLoopback()
-		open, _ := exposure.Check(true, exposure.Address{Flag: "--" + a.flag, Addr: addr.Addr(), Secured: a.locked, AuthHint: a.lock})
+		open, _ := exposure.Check(true, exposure.Address{
+			Flag:     "--" + a.flag,
+			Addr:     addr.Addr(),
+			Secured:  a.locked,
+			AuthHint: a.lock,
+		})
 		for _, o := range open {
-			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s", o.Flag, o.Addr, o.AuthHint)
+			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s",
+				o.Flag, o.Addr, o.AuthHint)
 		}
 	}
 	ip, err := netip.ParseAddr(s.flagValue("address"))
@@ -212,7 +230,8 @@ func (s *securityScan) checkOptionalProtections() {
 		{"eds-pub", "any member can claim to be an EDS server: rollcall keygen eds"},
 		{"allow-cidr", "members may gossip from anywhere"},
 	} {
-		if l.flag == "allow-cidr" && s.machine != "" && filepath.Dir(s.flagValue("gossip-key-file")) == string(s.machine) {
+		if l.flag == "allow-cidr" && s.machine != "" &&
+			filepath.Dir(s.flagValue("gossip-key-file")) == string(s.machine) {
 			continue // Only invited machines have this key.
 		}
 		if s.hasFlag(l.flag) && (s.flagValue(l.flag) == "" || s.flagValue(l.flag) == "[]") {
@@ -257,7 +276,8 @@ func (s *securityScan) checkFile(f cli.File) {
 		case o.can.Write:
 			s.addFinding("file: %s %s (mode %04o) can be written by %s", f.Flag, f.Path, info.Mode().Perm(), o.who)
 		case o.can.Read:
-			s.addFinding("file: %s %s (mode %04o) is a secret and can be read by %s", f.Flag, f.Path, info.Mode().Perm(), o.who)
+			s.addFinding("file: %s %s (mode %04o) is a secret and can be read by %s",
+				f.Flag, f.Path, info.Mode().Perm(), o.who)
 		}
 	}
 }
@@ -275,9 +295,11 @@ func (s *securityScan) checkCertificates(f cli.File) {
 		s.certs++
 		switch left := cert.NotAfter.Sub(s.now); {
 		case left < 0:
-			s.addFinding("certificate: %q in %s %s expired on %s", cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly))
+			s.addFinding("certificate: %q in %s %s expired on %s",
+				cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly))
 		case left < expiryWarningPeriod:
-			s.addFinding("certificate: %q in %s %s expires on %s, in %s", cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly), plural(int(left.Hours()/24), "day"))
+			s.addFinding("certificate: %q in %s %s expires on %s, in %s", cert.Subject.CommonName,
+				f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly), plural(int(left.Hours()/24), "day"))
 		}
 	}
 }

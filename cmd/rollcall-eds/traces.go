@@ -39,7 +39,8 @@ func (o otelEnv) apply(opts *eds.Options) {
 	_, to.TLS.Cert = o.lookup("CLIENT_CERTIFICATE")
 	_, to.TLS.Key = o.lookup("CLIENT_KEY")
 	if (to.TLS.Cert == "") != (to.TLS.Key == "") {
-		o.warn("traces are sent without a client certificate: set both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and OTEL_EXPORTER_OTLP_CLIENT_KEY")
+		o.warn("traces are sent without a client certificate: set both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and " +
+			"OTEL_EXPORTER_OTLP_CLIENT_KEY")
 		to.TLS.Cert, to.TLS.Key = "", ""
 	}
 	to.Headers, to.Timeout = o.headers(), o.timeout()
@@ -49,7 +50,8 @@ func (o otelEnv) apply(opts *eds.Options) {
 // variable for traces, in which case it is used as is, without appending a path.
 func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
 	exporters := strings.FieldsFunc(o.getenv("OTEL_TRACES_EXPORTER"), func(r rune) bool { return r == ',' || r == ' ' })
-	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") || len(exporters) > 0 && !slices.Contains(exporters, "otlp") {
+	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") ||
+		len(exporters) > 0 && !slices.Contains(exporters, "otlp") {
 		return false, "", nil
 	}
 	name, endpointURL := o.lookup("ENDPOINT")
@@ -57,7 +59,8 @@ func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
 		return false, "", nil
 	}
 	if by, protocol := o.lookup("PROTOCOL"); protocol == "grpc" {
-		return false, "", fmt.Errorf("%s is %q: want http/json, and the collector's port for HTTP, usually 4318", by, protocol)
+		return false, "", fmt.Errorf("%s is %q: want http/json, and the collector's port for HTTP, usually 4318",
+			by, protocol)
 	}
 	if err := (eds.Collector{URL: endpointURL}).Check(); err != nil {
 		return false, "", fmt.Errorf("%s is %w", name, err)
@@ -93,7 +96,8 @@ func (o otelEnv) headers() map[string]string {
 		key, value, found := strings.Cut(pair, "=")
 		value, err := url.PathUnescape(strings.TrimSpace(value))
 		if key = strings.TrimSpace(key); !found || key == "" || err != nil {
-			o.warn("ignoring a malformed trace header: want name=value, separated by commas, and % written as %25", "variable", name)
+			o.warn("ignoring a malformed trace header: want name=value, separated by commas, and % written as %25",
+				"variable", name)
 			continue
 		}
 		headers[key] = value
@@ -109,7 +113,8 @@ func (o otelEnv) timeout() time.Duration {
 	}
 	ms, err := strconv.Atoi(text)
 	if err != nil || ms <= 0 {
-		o.warn("using the default timeout for traces", "err", errors.New(name+" is "+strconv.Quote(text)+": want milliseconds, such as 10000"))
+		o.warn("using the default timeout for traces",
+			"err", errors.New(name+" is "+strconv.Quote(text)+": want milliseconds, such as 10000"))
 		return 0
 	}
 	return time.Duration(min(ms, 1<<30)) * time.Millisecond

@@ -20,7 +20,8 @@ type edsTrustFlags struct {
 func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 	defaults := eds.DefaultOptions().Trust
 	member.AddBoundsFlags(fs, &e.t.Bounds)
-	cli.NetworksVar(fs, &e.t.AllowAddresses, "allow-address", "network whose endpoints may be registered from another machine; repeatable")
+	cli.NetworksVar(fs, &e.t.AllowAddresses, "allow-address",
+		"network whose endpoints may be registered from another machine; repeatable")
 	cli.FileVar(fs, &e.t.ServiceKeys, "service-keys",
 		"file with the public keys of reserved services (see rollcall keygen service NAME); reloaded when it "+
 			"changes", cli.Plain)
@@ -30,9 +31,11 @@ func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&e.t.Reserved, "reserved-names", nil,
 		"comma-separated names that services may not use, because your Envoys have static clusters with "+
 			"those names; xds_cluster is always reserved")
-	cli.FileVar(fs, &e.keyFile, "eds-key", "file with the private key shared by all EDS servers (see rollcall keygen eds)", cli.Secret)
+	cli.FileVar(fs, &e.keyFile, "eds-key",
+		"file with the private key shared by all EDS servers (see rollcall keygen eds)", cli.Secret)
 	member.AddEDSPublicFlag(fs, &e.pubFile)
-	fs.IntVar(&e.t.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints, "maximum number of endpoints that one agent may register")
+	fs.IntVar(&e.t.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints,
+		"maximum number of endpoints that one agent may register")
 	fs.IntVar(&e.t.MaxServices, "max-services", defaults.MaxServices, "maximum number of services across all members")
 	fs.IntVar(&e.t.MaxEndpoints, "max-endpoints", defaults.MaxEndpoints, "maximum number of live endpoints per service")
 }
@@ -40,8 +43,9 @@ func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 func (e *edsTrustFlags) trust() (eds.Trust, error) {
 	t := e.t
 	for name, n := range map[string]int{
-		"max-members": t.Bounds.MaxMembers, "max-members-per-address": t.Bounds.MaxMembersPerAddr, "max-gossip-connections": t.Bounds.MaxConnections,
-		"max-agent-endpoints": t.AgentEndpoints, "max-services": t.MaxServices, "max-endpoints": t.MaxEndpoints,
+		"max-members": t.Bounds.MaxMembers, "max-members-per-address": t.Bounds.MaxMembersPerAddr,
+		"max-gossip-connections": t.Bounds.MaxConnections,
+		"max-agent-endpoints":    t.AgentEndpoints, "max-services": t.MaxServices, "max-endpoints": t.MaxEndpoints,
 	} {
 		if n < 1 {
 			return t, cli.Usage(fmt.Errorf("--%s is %d: want 1 or more", name, n))
@@ -59,7 +63,8 @@ func (e *edsTrustFlags) trust() (eds.Trust, error) {
 		}
 	}
 	if t.EDSKey == nil && len(t.EDSPublic) > 0 {
-		return t, cli.Usage(fmt.Errorf("--eds-pub without --eds-key: members would not treat this server as an EDS server: pass --eds-key too"))
+		return t, cli.Usage(fmt.Errorf(
+			"--eds-pub without --eds-key: members would not treat this server as an EDS server: pass --eds-key too"))
 	}
 	return t, nil
 }

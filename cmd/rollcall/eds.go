@@ -18,7 +18,8 @@ const edsBinary = "rollcall-eds"
 // edsCommandName returns the name of the rollcall-eds command that args run, complete or request help for. It returns
 // "" if this binary implements the command itself.
 func edsCommandName(root *cobra.Command, args []string) string {
-	if len(args) > 0 && (args[0] == "help" || args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
+	if len(args) > 0 &&
+		(args[0] == "help" || args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
 		args = args[1:]
 	}
 	c, _, err := root.Find(args)
@@ -33,7 +34,8 @@ func execEDSBinary(command string) error {
 	path, err := findEDSBinary()
 	if err != nil {
 		return fmt.Errorf("the %s command needs the binary %s, which is neither next to this one nor on the PATH: "+
-			"install both with make build or go install github.com/rollcall-fleet/rollcall/cmd/...@latest", command, edsBinary)
+			"install both with make build or go install github.com/rollcall-fleet/rollcall/cmd/...@latest",
+			command, edsBinary)
 	}
 	if err = syscall.Exec(path, os.Args, os.Environ()); err != nil { // #nosec G204 G702 -- it is installed with this binary
 		err = fmt.Errorf("execute %s: %w", path, err)

@@ -16,8 +16,18 @@ func callerRows() []row {
 	var rows []row
 	for _, language := range []string{callers.Go, callers.Python, callers.Node, callers.Java} {
 		rows = append(rows,
-			row{name: "gRPC client in " + language + ": kill -9 of a server → last failed call", maxTrials: 10, setup: callerSetup(language, killBackend)},
-			row{name: "gRPC client in " + language + ": SIGTERM to a server → failed calls", want: wantZero, unit: count, maxTrials: 10, setup: callerSetup(language, drainBackend)})
+			row{
+				name:      "gRPC client in " + language + ": kill -9 of a server → last failed call",
+				maxTrials: 10,
+				setup:     callerSetup(language, killBackend),
+			},
+			row{
+				name:      "gRPC client in " + language + ": SIGTERM to a server → failed calls",
+				want:      wantZero,
+				unit:      count,
+				maxTrials: 10,
+				setup:     callerSetup(language, drainBackend),
+			})
 	}
 	return rows
 }
@@ -54,7 +64,10 @@ func drainBackend(ctx context.Context, b callers.Backend, l *callers.Load) (time
 
 // callerSetup starts the bystander servers. Each trial then starts a caller and one more server, and calls end to stop
 // that server and measure the effect.
-func callerSetup(language string, end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error)) setup {
+func callerSetup(
+	language string,
+	end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error),
+) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
 			return nil, err
@@ -75,13 +88,20 @@ func callerSetup(language string, end func(context.Context, callers.Backend, *ca
 			}
 			defer b.Kill()
 			c, err := callers.Start(ctx, callers.Options{
-				Command: programs.Callers[language], Target: "xds:///" + f.Service, Rollcall: f.Binary, Flags: []string{"--eds", f.Addresses.XDS}, Dir: f.Dir, Log: io.Discard,
+				Command:  programs.Callers[language],
+				Target:   "xds:///" + f.Service,
+				Rollcall: f.Binary,
+				Flags:    []string{"--eds", f.Addresses.XDS},
+				Dir:      f.Dir,
+				Log:      io.Discard,
 			})
 			if err != nil {
 				return 0, err
 			}
 			defer c.Stop()
-			if err := localfleet.Eventually(ctx, func(context.Context) error { return checkReaches(c, b.Addr) }); err != nil {
+			if err := localfleet.Eventually(ctx, func(context.Context) error {
+				return checkReaches(c, b.Addr)
+			}); err != nil {
 				return 0, err
 			}
 			return end(ctx, b, c.StartLoad())

@@ -75,7 +75,8 @@ func (c *comparison) measure(ctx context.Context, base, now bench) error {
 			}
 			*t.took = append(*t.took, took)
 		}
-		fmt.Fprintf(os.Stderr, "%s: round %d, %s → %s\n", c.name, i+1, c.unit.format(c.base[i]), c.unit.format(c.current[i]))
+		fmt.Fprintf(os.Stderr, "%s: round %d, %s → %s\n", c.name,
+			i+1, c.unit.format(c.base[i]), c.unit.format(c.current[i]))
 	}
 	return nil
 }

@@ -20,10 +20,29 @@ const manyQueries = 1000
 // consulRows returns the rows for blocking queries to the Consul-compatible API.
 func consulRows() []row {
 	return []row{
-		{name: "kill -9 → waiting query of Consul's API answered", want: wantMax(250 * time.Millisecond), maxTrials: 30, setup: queryAfterKill},
-		{name: "override answered → waiting query of Consul's API answered", want: wantP99(5 * time.Millisecond), setup: queryAfterOverride(0)},
-		{name: "the same in a service of 1,000 endpoints: waiting query of Consul's API answered", want: wantP99(5 * time.Millisecond), setup: queryAfterOverride(999)},
-		{name: fmt.Sprintf("%d waiting queries of Consul's API → RSS of the EDS server", manyQueries), want: wantMax(encodeCount(40_000)), unit: kilobytes, maxTrials: 3, setup: queryMemory},
+		{
+			name:      "kill -9 → waiting query of Consul's API answered",
+			want:      wantMax(250 * time.Millisecond),
+			maxTrials: 30,
+			setup:     queryAfterKill,
+		},
+		{
+			name:  "override answered → waiting query of Consul's API answered",
+			want:  wantP99(5 * time.Millisecond),
+			setup: queryAfterOverride(0),
+		},
+		{
+			name:  "the same in a service of 1,000 endpoints: waiting query of Consul's API answered",
+			want:  wantP99(5 * time.Millisecond),
+			setup: queryAfterOverride(999),
+		},
+		{
+			name:      fmt.Sprintf("%d waiting queries of Consul's API → RSS of the EDS server", manyQueries),
+			want:      wantMax(encodeCount(40_000)),
+			unit:      kilobytes,
+			maxTrials: 3,
+			setup:     queryMemory,
+		},
 	}
 }
 
@@ -134,7 +153,8 @@ func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
 	for n := range hosts {
 		hosts[n] = fmt.Sprintf(`{"ip_address":"10.0.%d.%d","port":80}`, n>>8, n&255)
 	}
-	_, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
+	_, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost,
+		"/edsservice/"+f.Service, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
 	return err
 }
 

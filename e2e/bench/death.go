@@ -31,7 +31,11 @@ func deathRow(name string, end func(context.Context, *localfleet.Upstream) error
 	}}
 }
 
-func measureRemoval(ctx context.Context, f *localfleet.Fleet, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+func measureRemoval(
+	ctx context.Context,
+	f *localfleet.Fleet,
+	end func(context.Context, *localfleet.Upstream) error,
+) (time.Duration, error) {
 	u, err := startUpstream(ctx, f)
 	if err != nil {
 		return 0, err
@@ -40,13 +44,25 @@ func measureRemoval(ctx context.Context, f *localfleet.Fleet, end func(context.C
 }
 
 // measureRemovalOf stops u by calling end, and returns the time until the last request was sent to u.
-func measureRemovalOf(ctx context.Context, f *localfleet.Fleet, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+func measureRemovalOf(
+	ctx context.Context,
+	f *localfleet.Fleet,
+	u *localfleet.Upstream,
+	end func(context.Context, *localfleet.Upstream) error,
+) (time.Duration, error) {
 	return measureRemovalUnderLoad(ctx, f, startLoad(ctx, f), localfleet.Backend, u, end)
 }
 
 // measureRemovalUnderLoad is like measureRemovalOf, but uses an existing load that reaches u through the given cluster.
 // It stops the load.
-func measureRemovalUnderLoad(ctx context.Context, f *localfleet.Fleet, load *localfleet.Load, cluster string, u *localfleet.Upstream, end func(context.Context, *localfleet.Upstream) error) (time.Duration, error) {
+func measureRemovalUnderLoad(
+	ctx context.Context,
+	f *localfleet.Fleet,
+	load *localfleet.Load,
+	cluster string,
+	u *localfleet.Upstream,
+	end func(context.Context, *localfleet.Upstream) error,
+) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, answeredBy(u.ID)); err != nil {
 		return 0, err

@@ -12,8 +12,10 @@ import (
 // dynamicRow measures the time from starting a service's first upstream to its first response through an Envoy that had
 // no cluster or route for the service.
 var dynamicRow = row{
-	name: "first upstream of a new service started → first 200 through an Envoy that did not know it",
-	want: target{median: 60 * time.Millisecond, max: 150 * time.Millisecond}, maxTrials: 30, setup: newServiceSetup,
+	name:      "first upstream of a new service started → first 200 through an Envoy that did not know it",
+	want:      target{median: 60 * time.Millisecond, max: 150 * time.Millisecond},
+	maxTrials: 30,
+	setup:     newServiceSetup,
 }
 
 // routeRow measures the time from setting a route through the API until Envoy uses it for all requests.
@@ -71,7 +73,8 @@ func rerouteSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}
 	return func(ctx context.Context) (time.Duration, error) {
 			took, err := measureSwitch(ctx, startLoadForHost(ctx, f, "shop"), now, next, func() error {
-				_, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, "/routes/shop", fmt.Sprintf(`{"service":%q}`, services[1]))
+				_, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut,
+					"/routes/shop", fmt.Sprintf(`{"service":%q}`, services[1]))
 				return err
 			})
 			now, next = next, now

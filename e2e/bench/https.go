@@ -21,8 +21,11 @@ import (
 // handshakeRow compares the CPU cost of a TLS handshake under --tls-dir with the cost under a minimal hand-written
 // listener.
 var handshakeRow = row{
-	name: "Envoy's processor time for a TLS handshake with --tls-dir, of that with a listener written by hand",
-	want: target{median: encodeCount(105)}, unit: percent, maxTrials: 20, setup: handshakes,
+	name:      "Envoy's processor time for a TLS handshake with --tls-dir, of that with a listener written by hand",
+	want:      target{median: encodeCount(105)},
+	unit:      percent,
+	maxTrials: 20,
+	setup:     handshakes,
 }
 
 // referenceBootstrap has a listener that selects its certificate by SNI, as shown in Envoy's documentation. Compared
@@ -89,7 +92,9 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 					*localfleet.Process
 					at string
 				}{{own, f.Addresses.Listener}, {other, at}} {
-					used, err := envoyCPUDuring(ctx, e.Process, func(ctx context.Context) error { return runHandshakes(ctx, e.at, config) })
+					used, err := envoyCPUDuring(ctx, e.Process, func(ctx context.Context) error {
+						return runHandshakes(ctx, e.at, config)
+					})
 					if err != nil {
 						return 0, err
 					}
@@ -108,8 +113,18 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // edgeRows returns rows that kill an upstream behind a dynamic Envoy, with and without HTTPS.
 func edgeRows() []row {
 	return []row{
-		{name: "kill -9 behind HTTPS → last failed request", want: wantMax(10 * time.Millisecond), maxTrials: 30, setup: killBehindDynamicEnvoy(true)},
-		{name: "kill -9 behind HTTP, the same Envoy → last failed request", want: wantMax(10 * time.Millisecond), maxTrials: 30, setup: killBehindDynamicEnvoy(false)},
+		{
+			name:      "kill -9 behind HTTPS → last failed request",
+			want:      wantMax(10 * time.Millisecond),
+			maxTrials: 30,
+			setup:     killBehindDynamicEnvoy(true),
+		},
+		{
+			name:      "kill -9 behind HTTP, the same Envoy → last failed request",
+			want:      wantMax(10 * time.Millisecond),
+			maxTrials: 30,
+			setup:     killBehindDynamicEnvoy(false),
+		},
 	}
 }
 
@@ -126,9 +141,10 @@ func killBehindDynamicEnvoy(secure bool) func(context.Context, *localfleet.Fleet
 				return nil, err
 			}
 			trusted.AddCert(ca.Certificate())
-			args, client = []string{"--tls-dir", dir}, localfleet.NewSecureClient(f.Service, true, trusted, func(ctx context.Context, network, _ string) (net.Conn, error) {
-				return new(net.Dialer).DialContext(ctx, network, f.Addresses.Listener)
-			})
+			args, client = []string{"--tls-dir", dir}, localfleet.NewSecureClient(f.Service,
+				true, trusted, func(ctx context.Context, network, _ string) (net.Conn, error) {
+					return new(net.Dialer).DialContext(ctx, network, f.Addresses.Listener)
+				})
 		}
 		if err := startDynamic(ctx, f, args...); err != nil {
 			return nil, err
@@ -143,7 +159,8 @@ func killBehindDynamicEnvoy(secure bool) func(context.Context, *localfleet.Fleet
 			if err != nil {
 				return 0, err
 			}
-			return measureRemovalUnderLoad(ctx, f, localfleet.StartLoad(ctx, client, loadRate), f.Service, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
+			return measureRemovalUnderLoad(ctx, f, localfleet.StartLoad(ctx, client, loadRate), f.Service,
+				u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
 		}, nil
 	}
 }

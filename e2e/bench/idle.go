@@ -18,9 +18,29 @@ const idleDuration = 5 * time.Second
 // idleRows returns the rows for the memory and CPU use of an idle upstream in a gossip pool of ten.
 func idleRows() []row {
 	return []row{
-		{name: "idle upstream, one of ten → RSS", want: wantMax(encodeCount(14_000)), unit: kilobytes, maxTrials: 5, comparedByDefault: true, setup: idleSetup(memoryOf("Rss"))},
-		{name: "idle upstream, one of ten → private memory", want: wantMax(encodeCount(5_000)), unit: kilobytes, maxTrials: 5, comparedByDefault: true, setup: idleSetup(memoryOf("Private_Clean", "Private_Dirty"))},
-		{name: "idle upstream, one of ten → processor time a second", want: wantMax(700 * time.Microsecond), maxTrials: 5, comparedByDefault: true, setup: idleSetup(cpuPerSecond)},
+		{
+			name:              "idle upstream, one of ten → RSS",
+			want:              wantMax(encodeCount(14_000)),
+			unit:              kilobytes,
+			maxTrials:         5,
+			comparedByDefault: true,
+			setup:             idleSetup(memoryOf("Rss")),
+		},
+		{
+			name:              "idle upstream, one of ten → private memory",
+			want:              wantMax(encodeCount(5_000)),
+			unit:              kilobytes,
+			maxTrials:         5,
+			comparedByDefault: true,
+			setup:             idleSetup(memoryOf("Private_Clean", "Private_Dirty")),
+		},
+		{
+			name:              "idle upstream, one of ten → processor time a second",
+			want:              wantMax(700 * time.Microsecond),
+			maxTrials:         5,
+			comparedByDefault: true,
+			setup:             idleSetup(cpuPerSecond),
+		},
 	}
 }
 

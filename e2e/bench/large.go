@@ -24,7 +24,12 @@ const (
 	largeWeight           = "10000"
 )
 
-var largeRow = row{name: "kill -9 of one of 10,000 endpoints → last failed request", want: wantMax(100 * time.Millisecond), maxTrials: 10, setup: killOneOfMany}
+var largeRow = row{
+	name:      "kill -9 of one of 10,000 endpoints → last failed request",
+	want:      wantMax(100 * time.Millisecond),
+	maxTrials: 10,
+	setup:     killOneOfMany,
+}
 
 func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
@@ -39,7 +44,8 @@ func killOneOfMany(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, loopbackHostList(largeServiceSize-largeServiceUpstreams, port)); err != nil {
+	if _, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service,
+		loopbackHostList(largeServiceSize-largeServiceUpstreams, port)); err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
@@ -96,7 +102,10 @@ func answerOnLoopback(ctx context.Context, port int) (*http.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, uuid.Nil) })}
+	s := &http.Server{
+		ReadHeaderTimeout: time.Minute,
+		Handler:           http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, uuid.Nil) }),
+	}
 	go func() { _ = s.Serve(lis) }() // Serve returns when the server is closed.
 	return s, nil
 }

@@ -21,7 +21,11 @@ import (
 )
 
 // rows lists the rows of the table in order.
-var rows = append([]row{startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99(20*time.Millisecond)), putRow("rest", wantMax(250*time.Millisecond)), routeRow, handshakeRow, largeRow}, slices.Concat(edgeRows(), overrideRows(), rollingRows(), restartRows(), singleRows(), zoneRows(), rampRows(), callerRows(), consulRows(), registeredRows(), faultRows(), idleRows(), memoryRows())...)
+var rows = append([]row{
+	startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99(20*time.Millisecond)),
+	putRow("rest", wantMax(250*time.Millisecond)), routeRow, handshakeRow, largeRow,
+}, slices.Concat(edgeRows(), overrideRows(), rollingRows(), restartRows(), singleRows(), zoneRows(),
+	rampRows(), callerRows(), consulRows(), registeredRows(), faultRows(), idleRows(), memoryRows())...)
 
 func main() {
 	trials := flag.Int("trials", 100, "trials for each row, 1 or more; the long rows have fewer")
@@ -61,7 +65,9 @@ func run(ctx context.Context, trials int, only, against string) error {
 		return err
 	}
 	if against != "" {
-		return b.compareWithCommit(ctx, against, slices.DeleteFunc(rows, func(r row) bool { return !wanted.MatchString(r.name) || only == "" && !r.comparedByDefault }))
+		return b.compareWithCommit(ctx, against, slices.DeleteFunc(rows, func(r row) bool {
+			return !wanted.MatchString(r.name) || only == "" && !r.comparedByDefault
+		}))
 	}
 	if b.binary, err = e2e.Build(ctx, dir); err != nil {
 		return err

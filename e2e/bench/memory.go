@@ -33,14 +33,22 @@ func memoryRows() []row {
 	var rows []row
 	for _, api := range []string{"grpc", "delta"} {
 		rows = append(rows, row{
-			name: fmt.Sprintf("one Envoy, %d clusters over %s → RSS of the EDS server for each stream", manyClusters, api),
-			want: target{max: encodeCount(50)}, unit: kilobytes, maxTrials: 3, setup: streamMemory(api),
+			name: fmt.Sprintf("one Envoy, %d clusters over %s → RSS of the EDS server for each stream",
+				manyClusters, api),
+			want:      target{max: encodeCount(50)},
+			unit:      kilobytes,
+			maxTrials: 3,
+			setup:     streamMemory(api),
 		})
 	}
 	for _, api := range []string{"ads", "delta-ads"} {
 		rows = append(rows, row{
-			name: fmt.Sprintf("%d Envoys, %d clusters over %s → RSS of the EDS server for each stream", manyEnvoys, manyClusters, api),
-			want: target{max: encodeCount(maxKBPerStream + maxKBPerName*manyClusters)}, unit: kilobytes, maxTrials: 2, setup: aggregatedMemory(api),
+			name: fmt.Sprintf("%d Envoys, %d clusters over %s → RSS of the EDS server for each stream",
+				manyEnvoys, manyClusters, api),
+			want:      target{max: encodeCount(maxKBPerStream + maxKBPerName*manyClusters)},
+			unit:      kilobytes,
+			maxTrials: 2,
+			setup:     aggregatedMemory(api),
 		})
 	}
 	return rows
@@ -57,7 +65,8 @@ func aggregatedMemory(api string) setup {
 			defer eds.Kill()
 			var before int
 			for i := range 2 * manyEnvoys {
-				proxy, err := f.StartEnvoy(api, "--service", strings.Join(manyServices(), ","), "--admin", "127.0.0.1:0", "--listen", "127.0.0.1:0")
+				proxy, err := f.StartEnvoy(api, "--service", strings.Join(manyServices(), ","),
+					"--admin", "127.0.0.1:0", "--listen", "127.0.0.1:0")
 				if err != nil {
 					return 0, err
 				}

@@ -16,10 +16,29 @@ import (
 func overrideRows() []row {
 	return []row{
 		{name: "PATCH → Envoy follows, over grpc", want: wantP99(20 * time.Millisecond), setup: patchToEnvoy},
-		{name: "override at one EDS server → in force at the other", want: wantMax(500 * time.Millisecond), setup: patchReplicates},
-		{name: "EDS server started with 10,000 overrides → ready", want: wantMax(time.Second), maxTrials: 10, setup: startWithOverrides},
-		{name: "with 10,000 overrides: upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), maxTrials: 30, setup: startWhileOverridden},
-		{name: "2,500 overrides by 16 clients, each on disk when answered", want: wantMax(5 * time.Second), maxTrials: 3, setup: manyWrites},
+		{
+			name:  "override at one EDS server → in force at the other",
+			want:  wantMax(500 * time.Millisecond),
+			setup: patchReplicates,
+		},
+		{
+			name:      "EDS server started with 10,000 overrides → ready",
+			want:      wantMax(time.Second),
+			maxTrials: 10,
+			setup:     startWithOverrides,
+		},
+		{
+			name:      "with 10,000 overrides: upstream started → first 200 from it",
+			want:      wantMax(100 * time.Millisecond),
+			maxTrials: 30,
+			setup:     startWhileOverridden,
+		},
+		{
+			name:      "2,500 overrides by 16 clients, each on disk when answered",
+			want:      wantMax(5 * time.Second),
+			maxTrials: 3,
+			setup:     manyWrites,
+		},
 	}
 }
 
@@ -132,7 +151,8 @@ func seedOverrides(ctx context.Context, f *localfleet.Fleet) error {
 	g.SetLimit(16)
 	for n := range manyOverrides {
 		g.Go(func() error {
-			_, err := patch(ctx, f, serviceOf(n), fakeHostAddr(n), `{"state":"drain","load_balancing_weight":5,"reason":"ten thousand"}`)
+			_, err := patch(ctx, f, serviceOf(n), fakeHostAddr(n),
+				`{"state":"drain","load_balancing_weight":5,"reason":"ten thousand"}`)
 			return err
 		})
 	}
@@ -192,7 +212,8 @@ func manyWrites(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		g.SetLimit(16)
 		for n := range 2500 {
 			g.Go(func() error {
-				_, err := patch(ctx, f, f.Service, fakeHostAddr(n), fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+time.Now().UnixNano()%1000))
+				_, err := patch(ctx, f, f.Service, fakeHostAddr(n),
+					fmt.Sprintf(`{"load_balancing_weight":%d}`, 1+time.Now().UnixNano()%1000))
 				return err
 			})
 		}

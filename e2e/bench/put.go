@@ -16,24 +16,31 @@ func putRow(api string, want target) row {
 	if api == "rest" {
 		name += " (refresh_delay 0.1 s)"
 	}
-	return row{name: name, want: want, maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		if err := startFleet(ctx, f, api); err != nil {
-			return nil, err
-		}
-		now, next, err := startPair(ctx, f, "other", "other")
-		if err != nil {
-			return nil, err
-		}
-		if err := putHosts(ctx, f, http.MethodPost, now, http.StatusCreated); err != nil {
-			return nil, err
-		}
-		err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, now.ID) })
-		return func(ctx context.Context) (time.Duration, error) {
-			took, err := measureSwitch(ctx, startLoad(ctx, f), now, next, func() error { return putHosts(ctx, f, http.MethodPut, next, http.StatusOK) })
-			now, next = next, now
-			return took, err
-		}, err
-	}}
+	return row{
+		name:      name,
+		want:      want,
+		maxTrials: 30,
+		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+			if err := startFleet(ctx, f, api); err != nil {
+				return nil, err
+			}
+			now, next, err := startPair(ctx, f, "other", "other")
+			if err != nil {
+				return nil, err
+			}
+			if err := putHosts(ctx, f, http.MethodPost, now, http.StatusCreated); err != nil {
+				return nil, err
+			}
+			err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, now.ID) })
+			return func(ctx context.Context) (time.Duration, error) {
+				took, err := measureSwitch(ctx, startLoad(ctx, f), now, next, func() error {
+					return putHosts(ctx, f, http.MethodPut, next, http.StatusOK)
+				})
+				now, next = next, now
+				return took, err
+			}, err
+		},
+	}
 }
 
 // startPair starts an upstream for each of two services, which may be the same service.
@@ -46,7 +53,12 @@ func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, se
 
 // measureSwitch calls change and measures the time until all requests of the load go to next instead of now. It returns
 // an error if any request fails. It stops the load.
-func measureSwitch(ctx context.Context, load *localfleet.Load, now, next *localfleet.Upstream, change func() error) (time.Duration, error) {
+func measureSwitch(
+	ctx context.Context,
+	load *localfleet.Load,
+	now, next *localfleet.Upstream,
+	change func() error,
+) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, answeredBy(now.ID)); err != nil {
 		return 0, err

@@ -15,15 +15,29 @@ import (
 // rampRows returns the rows for ramps (gradual traffic shifts) to a version that fails.
 func rampRows() []row {
 	return []row{
-		{name: "ramp to a version that answers 500 → last request to it", want: wantMax(5 * time.Second), maxTrials: 20,
+		{
+			name:      "ramp to a version that answers 500 → last request to it",
+			want:      wantMax(5 * time.Second),
+			maxTrials: 20,
 			setup: badVersion(6*time.Second, func(answers localfleet.Answers, made time.Time) time.Duration {
 				return timeOfLast(answers, made, func(a localfleet.Answer) bool { return a.Failure() != nil })
-			})},
-		{name: "the same → requests of 30 s that fail, of 1,000", want: wantCount(9), unit: count, maxTrials: 3,
+			}),
+		},
+		{
+			name:      "the same → requests of 30 s that fail, of 1,000",
+			want:      wantCount(9),
+			unit:      count,
+			maxTrials: 3,
 			setup: badVersion(30*time.Second, func(answers localfleet.Answers, _ time.Time) time.Duration {
 				return encodeCount((1000*len(answers.Failed()) + len(answers) - 1) / len(answers))
-			})},
-		{name: "kill -9 of the last endpoint of a ramp's group → last failed request", want: wantMax(25 * time.Millisecond), maxTrials: 30, setup: killLastOfRamp},
+			}),
+		},
+		{
+			name:      "kill -9 of the last endpoint of a ramp's group → last failed request",
+			want:      wantMax(25 * time.Millisecond),
+			maxTrials: 30,
+			setup:     killLastOfRamp,
+		},
 	}
 }
 
@@ -38,13 +52,17 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 			return nil, err
 		}
 		split := "/edsservice/" + f.Service + "/split?wait=acked"
-		if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, split, `{"tag":"version","shares":{"2":0},"rest":100}`); err != nil {
+		if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut,
+			split, `{"tag":"version","shares":{"2":0},"rest":100}`); err != nil {
 			return nil, err
 		}
 		// This server runs until the benchmark exits.
-		bad := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }))
+		bad := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusInternalServerError)
+		}))
 		ip, port, _ := strings.Cut(bad.Listener.Addr().String(), ":")
-		_, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service, fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s,"tags":{"version":"2"}}]}`, ip, port))
+		_, err := f.API.Expect(ctx, http.StatusCreated, http.MethodPost, "/edsservice/"+f.Service,
+			fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s,"tags":{"version":"2"}}]}`, ip, port))
 		return func(ctx context.Context) (time.Duration, error) {
 			load := startLoad(ctx, f)
 			defer load.Stop()
@@ -52,7 +70,8 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 				return 0, err
 			}
 			made := time.Now()
-			if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, split, `{"tag":"version","shares":{"2":100},"rest":0,"ramp":[{"share":5,"for":"1h"},{"share":100}],"abort_on":["errors"]}`); err != nil {
+			if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, split,
+				`{"tag":"version","shares":{"2":100},"rest":0,"ramp":[{"share":5,"for":"1h"},{"share":100}],"abort_on":["errors"]}`); err != nil {
 				return 0, err
 			}
 			time.Sleep(time.Until(made.Add(length)))
@@ -79,6 +98,8 @@ func killLastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		return measureRemovalOf(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
+		return measureRemovalOf(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error {
+			return u.Signal(syscall.SIGKILL)
+		})
 	}, err
 }

@@ -13,15 +13,66 @@ import (
 func registeredRows() []row {
 	const many = 10_000
 	return []row{
-		{name: "PUT /register → first request", want: target{median: 20 * time.Millisecond}, maxTrials: 30, setup: registerSetup},
-		{name: "kill -9 of a program that holds its registration → last failed request", want: wantMax(50 * time.Millisecond), maxTrials: 30, setup: killRegistered(faults.Held)},
-		{name: "kill -9 of a program that renews its registration → last failed request", want: wantMax(1050 * time.Millisecond), maxTrials: 30, setup: killRegistered(faults.Renewed)},
-		{name: "rolling restart of 10 registered programs, 500 requests/s, no retries → failed", want: wantZero, unit: count, maxTrials: 1, setup: rollRegistered},
-		{name: "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy", want: wantZero, unit: count, maxTrials: 1, setup: recoverySetup(faults.RegistrationRecovery{})},
-		{name: "the same beside another server: data lost → changes in Envoy", want: wantZero, unit: count, maxTrials: 1, setup: recoverySetup(faults.RegistrationRecovery{LoseData: true, Pair: true})},
-		{name: fmt.Sprintf("%d registrations, each renewed once a minute → processor time", many), want: wantMax(encodeCount(5)), unit: percent, maxTrials: 1, setup: renewals(many)},
-		{name: "the requests of these registrations to a server that only answers → processor time", want: wantMax(encodeCount(5)), unit: percent, maxTrials: 1, setup: baselineRenewals(many)},
-		{name: "100,000 requests to register of 200 strangers → heap of the EDS server", want: wantMax(encodeCount(2048)), unit: kilobytes, maxTrials: 1, setup: unauthorizedSetup},
+		{
+			name:      "PUT /register → first request",
+			want:      target{median: 20 * time.Millisecond},
+			maxTrials: 30,
+			setup:     registerSetup,
+		},
+		{
+			name:      "kill -9 of a program that holds its registration → last failed request",
+			want:      wantMax(50 * time.Millisecond),
+			maxTrials: 30,
+			setup:     killRegistered(faults.Held),
+		},
+		{
+			name:      "kill -9 of a program that renews its registration → last failed request",
+			want:      wantMax(1050 * time.Millisecond),
+			maxTrials: 30,
+			setup:     killRegistered(faults.Renewed),
+		},
+		{
+			name:      "rolling restart of 10 registered programs, 500 requests/s, no retries → failed",
+			want:      wantZero,
+			unit:      count,
+			maxTrials: 1,
+			setup:     rollRegistered,
+		},
+		{
+			name:      "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy",
+			want:      wantZero,
+			unit:      count,
+			maxTrials: 1,
+			setup:     recoverySetup(faults.RegistrationRecovery{}),
+		},
+		{
+			name:      "the same beside another server: data lost → changes in Envoy",
+			want:      wantZero,
+			unit:      count,
+			maxTrials: 1,
+			setup:     recoverySetup(faults.RegistrationRecovery{LoseData: true, Pair: true}),
+		},
+		{
+			name:      fmt.Sprintf("%d registrations, each renewed once a minute → processor time", many),
+			want:      wantMax(encodeCount(5)),
+			unit:      percent,
+			maxTrials: 1,
+			setup:     renewals(many),
+		},
+		{
+			name:      "the requests of these registrations to a server that only answers → processor time",
+			want:      wantMax(encodeCount(5)),
+			unit:      percent,
+			maxTrials: 1,
+			setup:     baselineRenewals(many),
+		},
+		{
+			name:      "100,000 requests to register of 200 strangers → heap of the EDS server",
+			want:      wantMax(encodeCount(2048)),
+			unit:      kilobytes,
+			maxTrials: 1,
+			setup:     unauthorizedSetup,
+		},
 	}
 }
 
@@ -113,7 +164,12 @@ func baselineRenewals(n int) setup {
 
 func renewalTrial(n int, api *localfleet.API, server *localfleet.Process) trial {
 	return func(ctx context.Context) (time.Duration, error) {
-		used, took, err := faults.Renewals{Service: "renewed", Programs: n, Requests: n / 2, Rate: n / 60}.Run(ctx, api, server)
+		used, took, err := faults.Renewals{
+			Service:  "renewed",
+			Programs: n,
+			Requests: n / 2,
+			Rate:     n / 60,
+		}.Run(ctx, api, server)
 		if err != nil {
 			return 0, err
 		}

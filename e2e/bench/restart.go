@@ -17,8 +17,20 @@ func restartRows() (all []row) {
 	for _, upstreams := range []int{5, 50} {
 		for _, r := range faults.RestartCases(upstreams) {
 			all = append(all,
-				row{name: r.String() + " → failed", want: wantZero, unit: count, maxTrials: 1, setup: serverRestartSetup(r, failedRequests)},
-				row{name: r.String() + " → endpoints missing in Envoy", want: wantZero, unit: count, maxTrials: 1, setup: serverRestartSetup(r, missingEndpoints)},
+				row{
+					name:      r.String() + " → failed",
+					want:      wantZero,
+					unit:      count,
+					maxTrials: 1,
+					setup:     serverRestartSetup(r, failedRequests),
+				},
+				row{
+					name:      r.String() + " → endpoints missing in Envoy",
+					want:      wantZero,
+					unit:      count,
+					maxTrials: 1,
+					setup:     serverRestartSetup(r, missingEndpoints),
+				},
 			)
 		}
 	}
@@ -35,8 +47,10 @@ func serverRestartSetup(r faults.Restart, figure func(faults.Restart, faults.Res
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			outcome, err := r.Run(ctx, f)
-			fmt.Fprintf(os.Stderr, "%d requests, %d failed %v, at least %d endpoints in Envoy, all served again after %s\n",
-				outcome.Requests, len(outcome.Failed), errors.Join(outcome.Failed[:min(len(outcome.Failed), 3)]...), outcome.MinEndpoints, outcome.Took.Round(time.Millisecond))
+			fmt.Fprintf(os.Stderr,
+				"%d requests, %d failed %v, at least %d endpoints in Envoy, all served again after %s\n",
+				outcome.Requests, len(outcome.Failed), errors.Join(outcome.Failed[:min(len(outcome.Failed), 3)]...),
+				outcome.MinEndpoints, outcome.Took.Round(time.Millisecond))
 			return encodeCount(figure(r, outcome)), err
 		}, nil
 	}

@@ -14,15 +14,67 @@ import (
 // rollingRows returns the rows for rolling restarts and graceful shutdown.
 func rollingRows() []row {
 	return []row{
-		{name: "rolling restart of 10, three rounds, 500 requests/s, no retries → failed", want: wantZero, unit: count, maxTrials: 1, setup: rollingRestartSetup},
-		{name: "the same, two EDS servers and Envoys, one server restarted → failed", want: wantZero, unit: count, maxTrials: 1, setup: rollPair},
-		{name: "SIGTERM, idle → port closed, delta-ads", want: wantMax(100 * time.Millisecond), maxTrials: 30, setup: drain(false)},
-		{name: "SIGTERM, idle → process gone", want: target{median: 200 * time.Millisecond}, maxTrials: 10, comparedByDefault: true, setup: drain(true)},
-		{name: "rolling restart of 10, one after the other → all restarted", want: wantMax(4 * time.Second), maxTrials: 3, comparedByDefault: true, setup: timeRollingRestart(false)},
-		{name: "the same with programs under run → all restarted", want: wantMax(4 * time.Second), maxTrials: 3, comparedByDefault: true, setup: timeRollingRestart(true)},
-		{name: "SIGTERM with a 2 s request in flight, answered → process gone", want: wantMax(4 * time.Second), maxTrials: 5, setup: inFlight},
-		{name: "100 upstreams started together → all have answered through Envoy", want: wantMax(900 * time.Millisecond), maxTrials: 3, comparedByDefault: true, setup: burstSetup(false)},
-		{name: "100 upstreams started together → updates of Envoy", want: wantCount(100), unit: count, maxTrials: 3, setup: burstSetup(true)},
+		{
+			name:      "rolling restart of 10, three rounds, 500 requests/s, no retries → failed",
+			want:      wantZero,
+			unit:      count,
+			maxTrials: 1,
+			setup:     rollingRestartSetup,
+		},
+		{
+			name:      "the same, two EDS servers and Envoys, one server restarted → failed",
+			want:      wantZero,
+			unit:      count,
+			maxTrials: 1,
+			setup:     rollPair,
+		},
+		{
+			name:      "SIGTERM, idle → port closed, delta-ads",
+			want:      wantMax(100 * time.Millisecond),
+			maxTrials: 30,
+			setup:     drain(false),
+		},
+		{
+			name:              "SIGTERM, idle → process gone",
+			want:              target{median: 200 * time.Millisecond},
+			maxTrials:         10,
+			comparedByDefault: true,
+			setup:             drain(true),
+		},
+		{
+			name:              "rolling restart of 10, one after the other → all restarted",
+			want:              wantMax(4 * time.Second),
+			maxTrials:         3,
+			comparedByDefault: true,
+			setup:             timeRollingRestart(false),
+		},
+		{
+			name:              "the same with programs under run → all restarted",
+			want:              wantMax(4 * time.Second),
+			maxTrials:         3,
+			comparedByDefault: true,
+			setup:             timeRollingRestart(true),
+		},
+		{
+			name:      "SIGTERM with a 2 s request in flight, answered → process gone",
+			want:      wantMax(4 * time.Second),
+			maxTrials: 5,
+			setup:     inFlight,
+		},
+		{
+			name:              "100 upstreams started together → all have answered through Envoy",
+			want:              wantMax(900 * time.Millisecond),
+			maxTrials:         3,
+			comparedByDefault: true,
+			setup:             burstSetup(false),
+		},
+		{
+			name:      "100 upstreams started together → updates of Envoy",
+			want:      wantCount(100),
+			unit:      count,
+			maxTrials: 3,
+			setup:     burstSetup(true),
+		},
 	}
 }
 
@@ -73,7 +125,13 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	second := localfleet.NewFleet(localfleet.Options{Binary: f.Binary, Envoy: f.Options.Envoy, Dir: f.Dir, Addresses: addrs, Pool: f.Pool})
+	second := localfleet.NewFleet(localfleet.Options{
+		Binary:    f.Binary,
+		Envoy:     f.Options.Envoy,
+		Dir:       f.Dir,
+		Addresses: addrs,
+		Pool:      f.Pool,
+	})
 	pair, err := faults.NewPair(ctx, f, second, 10)
 	if err != nil {
 		second.Kill()

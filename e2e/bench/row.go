@@ -95,7 +95,14 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	f := localfleet.NewFleet(localfleet.Options{Binary: b.binary, Envoy: b.envoy, EnvoyRunner: b.runner, Dir: dir, Addresses: addrs, Pool: localfleet.UniquePoolName()})
+	f := localfleet.NewFleet(localfleet.Options{
+		Binary:      b.binary,
+		Envoy:       b.envoy,
+		EnvoyRunner: b.runner,
+		Dir:         dir,
+		Addresses:   addrs,
+		Pool:        localfleet.UniquePoolName(),
+	})
 	once, err := r.setup(ctx, f)
 	if err != nil {
 		f.Kill()
@@ -152,7 +159,8 @@ func finishLoad(ctx context.Context, l *localfleet.Load) (localfleet.Answers, er
 	}
 	answers := l.Stop()
 	if n := l.Skipped(); n > len(answers)/10 {
-		return nil, fmt.Errorf("%d of %d requests were not sent in time: this machine is too busy to measure on", n, n+len(answers))
+		return nil, fmt.Errorf("%d of %d requests were not sent in time: this machine is too busy to measure on",
+			n, n+len(answers))
 	}
 	return answers, nil
 }

@@ -25,30 +25,39 @@ func singleRows() []row {
 	}
 	slices.SortFunc(rows, func(a, b row) int { return len(a.name) - len(b.name) })
 	return append(rows,
-		singleDeathRow("kill -9 of a program under run → last request to it", func(_ *localfleet.Process, program int) error {
-			return syscall.Kill(program, syscall.SIGKILL)
-		}),
-		singleDeathRow("kill -9 of wrapper and program together → last request to it", func(wrapper *localfleet.Process, program int) error {
-			if err := wrapper.Signal(syscall.SIGKILL); err != nil {
-				return err
-			}
-			// The application dies with its wrapper, so it may be gone already.
-			_ = syscall.Kill(program, syscall.SIGKILL)
-			return nil
-		}))
+		singleDeathRow("kill -9 of a program under run → last request to it",
+			func(_ *localfleet.Process, program int) error {
+				return syscall.Kill(program, syscall.SIGKILL)
+			}),
+		singleDeathRow("kill -9 of wrapper and program together → last request to it",
+			func(wrapper *localfleet.Process, program int) error {
+				if err := wrapper.Signal(syscall.SIGKILL); err != nil {
+					return err
+				}
+				// The application dies with its wrapper, so it may be gone already.
+				_ = syscall.Kill(program, syscall.SIGKILL)
+				return nil
+			}))
 }
 
 // latencyRow compares the application's latency with and without `rollcall run`, at percentile p. It alternates between
 // the two, with a new connection for each request.
 func latencyRow(servers, p, limit int) row {
-	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone", map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
-	return row{name: name, unit: percent, want: target{median: encodeCount(limit)}, maxTrials: 5, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		alone, under, err := startBoth(ctx, f, servers)
-		if err != nil {
-			return nil, err
-		}
-		return func(ctx context.Context) (time.Duration, error) { return compareLatency(ctx, alone, under, p) }, nil
-	}}
+	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone",
+		map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
+	return row{
+		name:      name,
+		unit:      percent,
+		want:      target{median: encodeCount(limit)},
+		maxTrials: 5,
+		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+			alone, under, err := startBoth(ctx, f, servers)
+			if err != nil {
+				return nil, err
+			}
+			return func(ctx context.Context) (time.Duration, error) { return compareLatency(ctx, alone, under, p) }, nil
+		},
+	}
 }
 
 // startBoth starts the given number of EDS servers and two copies of the application, one directly and one under
@@ -115,37 +124,38 @@ func compareLatency(ctx context.Context, alone, under faults.SerialApp, p int) (
 }
 
 func singleDeathRow(name string, kill func(wrapper *localfleet.Process, program int) error) row {
-	return row{name: name, want: wantMax(25 * time.Millisecond), setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		if err := startFleet(ctx, f, "grpc"); err != nil {
-			return nil, err
-		}
-		for range bystanders {
-			if _, err := startUpstream(ctx, f); err != nil {
+	return row{name: name, want: wantMax(25 * time.Millisecond),
+		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+			if err := startFleet(ctx, f, "grpc"); err != nil {
 				return nil, err
 			}
-		}
-		return func(ctx context.Context) (time.Duration, error) {
-			dir, err := os.MkdirTemp(f.Dir, "program-")
-			if err != nil {
-				return 0, err
-			}
-			s, err := faults.NewSerialApp(dir, uuid.NewString(), 0)
-			if err != nil {
-				return 0, err
-			}
-			wrapper, err := s.Run(f)
-			if err != nil {
-				return 0, err
-			}
-			defer wrapper.Kill()
-			u := &localfleet.Upstream{Process: wrapper, Port: s.Port, ID: s.Args[3]}
-			return measureRemovalOf(ctx, f, u, func(context.Context, *localfleet.Upstream) error {
-				pid, err := s.PID()
-				if err != nil {
-					return err
+			for range bystanders {
+				if _, err := startUpstream(ctx, f); err != nil {
+					return nil, err
 				}
-				return kill(wrapper, pid)
-			})
-		}, nil
-	}}
+			}
+			return func(ctx context.Context) (time.Duration, error) {
+				dir, err := os.MkdirTemp(f.Dir, "program-")
+				if err != nil {
+					return 0, err
+				}
+				s, err := faults.NewSerialApp(dir, uuid.NewString(), 0)
+				if err != nil {
+					return 0, err
+				}
+				wrapper, err := s.Run(f)
+				if err != nil {
+					return 0, err
+				}
+				defer wrapper.Kill()
+				u := &localfleet.Upstream{Process: wrapper, Port: s.Port, ID: s.Args[3]}
+				return measureRemovalOf(ctx, f, u, func(context.Context, *localfleet.Upstream) error {
+					pid, err := s.PID()
+					if err != nil {
+						return err
+					}
+					return kill(wrapper, pid)
+				})
+			}, nil
+		}}
 }

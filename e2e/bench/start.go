@@ -9,9 +9,14 @@ import (
 )
 
 // startRow measures the time from starting an upstream to its first response through Envoy.
-var startRow = row{name: "upstream started → first 200 from it", want: wantMax(100 * time.Millisecond), maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	return startUntilServed(f), startFleet(ctx, f, "grpc")
-}}
+var startRow = row{
+	name:      "upstream started → first 200 from it",
+	want:      wantMax(100 * time.Millisecond),
+	maxTrials: 30,
+	setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+		return startUntilServed(f), startFleet(ctx, f, "grpc")
+	},
+}
 
 // startUntilServed returns a trial that starts the service's only upstream, times its first response, and stops it
 // again.
@@ -35,7 +40,8 @@ func startUntilServed(f *localfleet.Fleet) trial {
 			return 0, err
 		}
 		_, err = load.First(ctx, func(a localfleet.Answer) bool {
-			return a.Sent.After(first.Received) && a.Status == http.StatusServiceUnavailable && a.Body == "no healthy upstream"
+			return a.Sent.After(first.Received) &&
+				a.Status == http.StatusServiceUnavailable && a.Body == "no healthy upstream"
 		})
 		return first.Received.Sub(p.Started), err
 	}

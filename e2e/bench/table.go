@@ -20,7 +20,8 @@ func printTable(w io.Writer, results []result) error {
 	for _, r := range results {
 		sorted := slices.Sorted(slices.Values(r.took))
 		median, p99, longest := percentile(sorted, 50), percentile(sorted, 99), sorted[len(sorted)-1]
-		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t  %s\t  %s\n", len(sorted), r.unit.format(median), r.unit.format(p99), r.unit.format(longest),
+		fmt.Fprintf(t, "%d\t%s\t%s\t%s\t  %s\t  %s\n", len(sorted),
+			r.unit.format(median), r.unit.format(p99), r.unit.format(longest),
 			r.name, r.want.verdict(median, p99, longest, r.unit))
 	}
 	return t.Flush()

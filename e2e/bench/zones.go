@@ -12,8 +12,19 @@ import (
 // zoneRows returns the rows for zone-aware routing, in which an Envoy prefers the endpoints in its own zone.
 func zoneRows() []row {
 	return []row{
-		{name: "kill -9 of the last endpoint of a zone, near ones first → last failed request", want: wantMax(25 * time.Millisecond), maxTrials: 30, setup: killLastOfZone},
-		{name: "kill -9 of 9 of 10 endpoints of a zone → load of its last one, of what all would have alike", want: target{max: encodeCount(200)}, unit: percent, maxTrials: 3, setup: killMostOfZone},
+		{
+			name:      "kill -9 of the last endpoint of a zone, near ones first → last failed request",
+			want:      wantMax(25 * time.Millisecond),
+			maxTrials: 30,
+			setup:     killLastOfZone,
+		},
+		{
+			name:      "kill -9 of 9 of 10 endpoints of a zone → load of its last one, of what all would have alike",
+			want:      target{max: encodeCount(200)},
+			unit:      percent,
+			maxTrials: 3,
+			setup:     killMostOfZone,
+		},
 	}
 }
 
@@ -40,7 +51,9 @@ func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err != nil {
 			return 0, err
 		}
-		return measureRemovalOf(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error { return u.Signal(syscall.SIGKILL) })
+		return measureRemovalOf(ctx, f, u, func(_ context.Context, u *localfleet.Upstream) error {
+			return u.Signal(syscall.SIGKILL)
+		})
 	}, startZones(ctx, f, bystanders)
 }
 

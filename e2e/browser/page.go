@@ -28,7 +28,8 @@ const (
 // first two are repeated from chromedp's defaults.
 var disabledFeatures = []string{
 	"Translate", "BlinkGenPropertyTrees",
-	"PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxFullPopup", "WebUIOmniboxAimPopup", "SpareRendererForSitePerProcess",
+	"PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxFullPopup",
+	"WebUIOmniboxAimPopup", "SpareRendererForSitePerProcess",
 }
 
 // Page is a browser tab. It is not safe for concurrent use.
@@ -157,7 +158,8 @@ func (p *Page) Until(ctx context.Context, js string) error {
 		select { // Other errors are retried, because they can occur during navigation.
 		case <-ctx.Done():
 			text, _ := Eval[string](p, "document.body.innerText")
-			return fmt.Errorf("%s is not true in time (%v); the page says:\n%s\nand complained of %q", js, err, text, p.TakeProblems(""))
+			return fmt.Errorf("%s is not true in time (%v); the page says:\n%s\nand complained of %q",
+				js, err, text, p.TakeProblems(""))
 		case <-time.After(pollInterval):
 		}
 	}

@@ -21,8 +21,14 @@ func (p *Programs) StartBackend(f *localfleet.Fleet, service string, port int, f
 	addr := localfleet.LoopbackAddr(port)
 	name := fmt.Sprintf("backend-%d", port)
 	process, err := localfleet.Start(localfleet.Command{
-		Name: name, Path: f.Binary, Dir: f.Dir, LogFile: filepath.Join(f.Dir, name+".log"),
-		Args: slices.Concat([]string{"run", "--service", service, "--port", fmt.Sprint(port), "--health", "grpc", "--join", f.Addresses.Gossip, "--fleet", f.Pool},
+		Name:    name,
+		Path:    f.Binary,
+		Dir:     f.Dir,
+		LogFile: filepath.Join(f.Dir, name+".log"),
+		Args: slices.Concat([]string{
+			"run", "--service", service, "--port", fmt.Sprint(port), "--health",
+			"grpc", "--join", f.Addresses.Gossip, "--fleet", f.Pool,
+		},
 			flags, []string{"--", p.Backend, addr}),
 	})
 	return Backend{process, port, addr}, err

@@ -40,8 +40,10 @@ func Build(ctx context.Context, dir string, languages ...string) (*Programs, err
 		return nil, fmt.Errorf("find the module's directory: %w", err)
 	}
 	p := &Programs{
-		Backend: filepath.Join(dir, "backend"), Callers: make(map[string][]string),
-		dir: dir, source: filepath.Join(strings.TrimSpace(string(root)), "e2e", "callers", "testdata"),
+		Backend: filepath.Join(dir, "backend"),
+		Callers: make(map[string][]string),
+		dir:     dir,
+		source:  filepath.Join(strings.TrimSpace(string(root)), "e2e", "callers", "testdata"),
 	}
 	if err := p.run(ctx, "go", "build", "-o", dir, "./..."); err != nil {
 		return nil, err
@@ -78,7 +80,8 @@ func (p *Programs) run(ctx context.Context, name string, args ...string) error {
 func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, error) {
 	switch language {
 	case Python:
-		folder, err := exec.CommandContext(ctx, filepath.Join(p.source, "..", "..", "..", "scripts", "fetch-python.sh"), filepath.Join(p.source, "requirements.txt")).Output()
+		folder, err := exec.CommandContext(ctx, filepath.Join(p.source, "..", "..", "..", "scripts", "fetch-python.sh"),
+			filepath.Join(p.source, "requirements.txt")).Output()
 		if err != nil {
 			return nil, fmt.Errorf("fetch Python dependencies with scripts/fetch-python.sh: %w", err)
 		}
@@ -95,9 +98,11 @@ func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, 
 			}
 		}
 		return p.interpreterCommand(Node, filepath.Join(p.source, "caller.js")),
-			p.run(ctx, "npm", "ci", "--prefix", p.dir, "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
+			p.run(ctx, "npm", "ci", "--prefix", p.dir, "--ignore-scripts",
+				"--no-audit", "--no-fund", "--prefer-offline", "--fetch-retries", "5")
 	case Java:
-		if err := p.run(ctx, "mvn", "--quiet", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:"+mavenDependencyPluginVersion+":copy-dependencies",
+		if err := p.run(ctx, "mvn", "--quiet", "--batch-mode",
+			"org.apache.maven.plugins:maven-dependency-plugin:"+mavenDependencyPluginVersion+":copy-dependencies",
 			"-DoutputDirectory="+filepath.Join(p.dir, "jars")); err != nil {
 			return nil, err
 		}

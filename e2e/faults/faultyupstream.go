@@ -50,7 +50,8 @@ func RunIfChild() (isChild bool, err error) {
 	if err != nil {
 		return true, err
 	}
-	reg, err := upstream.Register(ctx, lis, upstream.Service{Name: "myservice"}, upstream.WithSeeds(seed), upstream.WithFleet(pool), upstream.WithHealth(o.health),
+	reg, err := upstream.Register(ctx, lis, upstream.Service{Name: "myservice"},
+		upstream.WithSeeds(seed), upstream.WithFleet(pool), upstream.WithHealth(o.health),
 		upstream.WithGossip(netip.AddrPortFrom(netip.MustParseAddrPort(listen).Addr(), 0)))
 	if err != nil {
 		return true, err

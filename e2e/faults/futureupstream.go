@@ -31,14 +31,20 @@ func NewFutureUpstream(pool, seed, service string) (*FutureUpstream, error) {
 		return nil, err
 	}
 	l := &FutureUpstream{ID: uuid.New(), done: make(chan struct{})}
-	l.srv = &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set(fleet.IDHeader, l.ID.String())
-		_, _ = io.WriteString(w, l.ID.String())
-	})}
+	l.srv = &http.Server{ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set(fleet.IDHeader, l.ID.String())
+			_, _ = io.WriteString(w, l.ID.String())
+		})}
 	l.pool, err = gossip.Start(gossip.Options{
-		Fleet: pool, Bind: netip.MustParseAddrPort("127.0.0.1:0"), Seeds: []string{seed},
+		Fleet: pool,
+		Bind:  netip.MustParseAddrPort("127.0.0.1:0"),
+		Seeds: []string{seed},
 		Member: fleet.Member{
-			ID: l.ID, Role: fleet.RoleUpstream, Started: time.Now(), Service: service,
+			ID:       l.ID,
+			Role:     fleet.RoleUpstream,
+			Started:  time.Now(),
+			Service:  service,
 			Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort(ln.Addr().String()), Weight: 1, Health: fleet.Healthy},
 			Probe:    fleet.Probe{Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath},
 			Unknown:  `"y":250,"later":{"than":["this",1]}`,

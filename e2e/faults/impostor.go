@@ -16,7 +16,8 @@ const victimPort = "5432"
 // both.
 func (m *Machines) StartImpostors(ctx context.Context, host, victim int) error {
 	target := m.Net.Addr(victim)
-	common := []string{"register", "--service", "myservice", "--address", target + ":" + victimPort, "--health", "exec:true",
+	common := []string{"register", "--service", "myservice",
+		"--address", target + ":" + victimPort, "--health", "exec:true",
 		"--join", m.Net.Addr(0) + ":7946", "--insecure"}
 	for name, more := range map[string][]string{
 		"declares":   {"--gossip", m.Net.Addr(host) + ":17946"},

@@ -123,7 +123,9 @@ func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 		return nil, err
 	}
 	p, err := localfleet.Start(localfleet.Command{
-		Name: "odd", Path: self, Env: []string{faultyEnvironment(localfleet.LoopbackAddr(port), f.Addresses.Gossip, f.Pool)},
+		Name:    "odd",
+		Path:    self,
+		Env:     []string{faultyEnvironment(localfleet.LoopbackAddr(port), f.Addresses.Gossip, f.Pool)},
 		LogFile: filepath.Join(f.Dir, "odd-"+strconv.Itoa(port)+".log"),
 	})
 	if err != nil {
@@ -138,7 +140,11 @@ func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 
 // BreakAndHeal sends the signal harm to p and measures how long Envoy takes to stop using it (out). It then sends the
 // signal heal and measures how long Envoy takes to use it again (back). The upstream p must not be in f.Upstreams.
-func (f *Fleet) BreakAndHeal(ctx context.Context, p *localfleet.Process, harm, heal syscall.Signal) (out, back time.Duration, err error) {
+func (f *Fleet) BreakAndHeal(
+	ctx context.Context,
+	p *localfleet.Process,
+	harm, heal syscall.Signal,
+) (out, back time.Duration, err error) {
 	since := time.Now()
 	if err := p.Signal(harm); err != nil {
 		return 0, 0, err
@@ -214,7 +220,9 @@ func (f *Fleet) StartBusyLoops(n int) (stop func(), err error) {
 	}
 	for range n {
 		p, err := localfleet.Start(localfleet.Command{
-			Name: "busy loop", Path: "/bin/sh", Args: []string{"-c", "while :; do :; done"},
+			Name:    "busy loop",
+			Path:    "/bin/sh",
+			Args:    []string{"-c", "while :; do :; done"},
 			LogFile: filepath.Join(f.Dir, "busy.log"),
 		})
 		if err != nil {

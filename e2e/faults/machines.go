@@ -67,8 +67,11 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 	}
 	defaults := localfleet.DefaultAddresses() // The default ports are free in a new namespace.
 	m := &Machines{
-		Net: network, opts: opts, upstreams: n,
-		API: localfleet.NewAPIVia(defaults.HTTP, network.Dialer(0)), Admin: localfleet.NewAdminVia(defaults.Admin, network.Dialer(0)),
+		Net:       network,
+		opts:      opts,
+		upstreams: n,
+		API:       localfleet.NewAPIVia(defaults.HTTP, network.Dialer(0)),
+		Admin:     localfleet.NewAdminVia(defaults.Admin, network.Dialer(0)),
 	}
 	if err := m.start(ctx); err != nil {
 		return nil, errors.Join(err, m.Close())
@@ -78,7 +81,8 @@ func NewMachines(ctx context.Context, opts Options, n int) (*Machines, error) {
 
 func (m *Machines) start(ctx context.Context) (err error) {
 	args := []string{"eds", "--gossip", m.gossipAddr(0), "--data-dir", filepath.Join(m.opts.Dir, "data")}
-	if m.EDS, err = m.startRollcall(0, "eds", slices.Concat(args, m.opts.MemberFlags, m.opts.ServerFlags)...); err != nil {
+	if m.EDS, err = m.startRollcall(0,
+		"eds", slices.Concat(args, m.opts.MemberFlags, m.opts.ServerFlags)...); err != nil {
 		return err
 	}
 	if err := m.EDS.Await(ctx, m.API.Ready); err != nil {
@@ -93,7 +97,8 @@ func (m *Machines) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	envoy, err := m.startRollcall(0, "envoy", "envoy", "run", "--envoy", m.opts.Envoy, "--api", "delta-ads", "--log-level", "warning")
+	envoy, err := m.startRollcall(0,
+		"envoy", "envoy", "run", "--envoy", m.opts.Envoy, "--api", "delta-ads", "--log-level", "warning")
 	if err != nil {
 		return err
 	}
@@ -105,7 +110,10 @@ func (m *Machines) start(ctx context.Context) (err error) {
 
 // Upstream starts an upstream on a host, without waiting for it.
 func (m *Machines) Upstream(host int, args ...string) error {
-	flags := []string{"upstream", "-p", strconv.Itoa(upstreamPort), "--address", m.Net.Addr(host), "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0)}
+	flags := []string{
+		"upstream", "-p", strconv.Itoa(upstreamPort), "--address",
+		m.Net.Addr(host), "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0),
+	}
 	_, err := m.startRollcall(host, upstreamName(host), slices.Concat(flags, m.opts.MemberFlags, args)...)
 	return err
 }
@@ -116,8 +124,12 @@ func (m *Machines) startUnderRun(host int) error {
 	if err != nil {
 		return err
 	}
-	flags := []string{"run", "--service", "myservice", "-p", strconv.Itoa(upstreamPort), "--address", m.Net.Addr(host), "--health", "/", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0)}
-	_, err = m.startRollcall(host, upstreamName(host), slices.Concat(flags, m.opts.MemberFlags, []string{"--"}, program)...)
+	flags := []string{
+		"run", "--service", "myservice", "-p", strconv.Itoa(upstreamPort), "--address",
+		m.Net.Addr(host), "--health", "/", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0),
+	}
+	_, err = m.startRollcall(host, upstreamName(host),
+		slices.Concat(flags, m.opts.MemberFlags, []string{"--"}, program)...)
 	return err
 }
 
@@ -130,7 +142,10 @@ func (m *Machines) startWithRegister(host int) error {
 	if _, err := m.startCommand(host, "program-"+strconv.Itoa(host), program...); err != nil {
 		return err
 	}
-	flags := []string{"register", "--service", "myservice", "--address", m.endpointAddr(host), "--health", "/", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0)}
+	flags := []string{
+		"register", "--service", "myservice", "--address", m.endpointAddr(host),
+		"--health", "/", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0),
+	}
 	_, err = m.startRollcall(host, upstreamName(host), slices.Concat(flags, m.opts.MemberFlags)...)
 	return err
 }
@@ -146,7 +161,9 @@ func (m *Machines) gossipAddr(host int) string {
 // Server starts another EDS server on a host and waits until it is ready.
 func (m *Machines) Server(ctx context.Context, host int) error {
 	name := "eds-" + strconv.Itoa(host)
-	args := []string{"eds", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0), "--data-dir", filepath.Join(m.opts.Dir, name)}
+	args := []string{
+		"eds", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0), "--data-dir", filepath.Join(m.opts.Dir, name),
+	}
 	p, err := m.startRollcall(host, name, slices.Concat(args, m.opts.MemberFlags, m.opts.ServerFlags)...)
 	if err != nil {
 		return err
@@ -176,7 +193,10 @@ func (m *Machines) startRollcall(host int, name string, args ...string) (*localf
 func (m *Machines) startCommand(host int, name string, line ...string) (*localfleet.Process, error) {
 	program, all := m.Net.Command(host, line[0], line[1:]...)
 	p, err := localfleet.Start(localfleet.Command{
-		Name: name, Path: program, Args: all, Env: []string{"TMPDIR=" + m.opts.Dir},
+		Name:    name,
+		Path:    program,
+		Args:    all,
+		Env:     []string{"TMPDIR=" + m.opts.Dir},
 		LogFile: filepath.Join(m.opts.Dir, name+".log"),
 	})
 	if err == nil {

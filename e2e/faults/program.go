@@ -40,9 +40,10 @@ func serveProgram(addr string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	id := uuid.NewString()
-	srv := &http.Server{Addr: addr, ReadHeaderTimeout: time.Second, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
-	})}
+	srv := &http.Server{Addr: addr, ReadHeaderTimeout: time.Second,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
+		})}
 	served := make(chan error, 1)
 	go func() { served <- srv.ListenAndServe() }()
 	deregister := func(context.Context) error { return nil }

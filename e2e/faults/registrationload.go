@@ -41,9 +41,10 @@ func NewAppGroup(n int) (*AppGroup, error) {
 			c.Close()
 			return nil, err
 		}
-		server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
-		})}
+		server := &http.Server{ReadHeaderTimeout: time.Minute,
+			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
+			})}
 		c.Addrs, c.servers = append(c.Addrs, addr), append(c.servers, server)
 		c.serving.Go(func() { _ = server.Serve(lis) }) // Serve returns when Close is called.
 	}
@@ -81,7 +82,11 @@ type Renewals struct {
 
 // Run registers the applications and then sends the renewals. It returns the CPU time that the server used during the
 // renewals, and how long they took to send.
-func (r Renewals) Run(ctx context.Context, api *localfleet.API, server *localfleet.Process) (used, took time.Duration, err error) {
+func (r Renewals) Run(
+	ctx context.Context,
+	api *localfleet.API,
+	server *localfleet.Process,
+) (used, took time.Duration, err error) {
 	send := func(i int) error {
 		i %= r.Programs
 		target := RegistrationPath(r.Service, fmt.Sprintf("127.0.%d.%d:9", 1+i/250, 1+i%250))
@@ -168,7 +173,9 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 	if err := programs.Register(ctx, f.API, f.Service); err != nil {
 		return 0, 0, err
 	}
-	if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHealthyCount(ctx, f, r.Programs) }); err != nil {
+	if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
+		return checkHealthyCount(ctx, f, r.Programs)
+	}); err != nil {
 		return 0, 0, err
 	}
 	before, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
@@ -189,7 +196,12 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 
 // restartServer restarts the EDS server, waits until it serves all the applications, and then allows time for late
 // pushes to arrive.
-func (r RegistrationRecovery) restartServer(ctx context.Context, f *localfleet.Fleet, programs *AppGroup, args []string) error {
+func (r RegistrationRecovery) restartServer(
+	ctx context.Context,
+	f *localfleet.Fleet,
+	programs *AppGroup,
+	args []string,
+) error {
 	if r.LoseData {
 		_, port, _ := net.SplitHostPort(f.Addresses.HTTP)
 		if err := os.RemoveAll(filepath.Join(f.Dir, "eds-"+port)); err != nil {

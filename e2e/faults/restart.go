@@ -84,7 +84,9 @@ func (f *restartRun) start(ctx context.Context) error {
 	if err := f.startServers(); err != nil {
 		return err
 	}
-	if err := f.awaitEachServer(ctx, func(ctx context.Context, api *localfleet.API) error { return api.Ready(ctx) }); err != nil {
+	if err := f.awaitEachServer(ctx, func(ctx context.Context, api *localfleet.API) error {
+		return api.Ready(ctx)
+	}); err != nil {
 		return err
 	}
 	args := []string{"--no-retries", "--refresh-delay", "100ms"}

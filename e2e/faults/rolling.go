@@ -26,7 +26,8 @@ func NewPair(ctx context.Context, first, second *localfleet.Fleet, n int) (*Pair
 		}
 	}
 	for _, f := range []*localfleet.Fleet{first, second} {
-		if _, err := f.Envoy(ctx, "delta-ads", "--no-retries", "--node-id", "envoy-at-"+f.Addresses.HTTP, "--eds", otherFleet(f, first, second).Addresses.XDS); err != nil {
+		if _, err := f.Envoy(ctx, "delta-ads", "--no-retries", "--node-id",
+			"envoy-at-"+f.Addresses.HTTP, "--eds", otherFleet(f, first, second).Addresses.XDS); err != nil {
 			return nil, err
 		}
 	}
@@ -60,7 +61,9 @@ func (f *Fleet) RollingRestart(ctx context.Context, also ...*localfleet.Admin) (
 		}
 		f.Upstreams[i] = restarted
 		for _, admin := range append(also, f.Admin) {
-			if err := localfleet.Eventually(ctx, func(ctx context.Context) error { return checkHostCount(ctx, admin, len(f.Upstreams)) }); err != nil {
+			if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
+				return checkHostCount(ctx, admin, len(f.Upstreams))
+			}); err != nil {
 				return exitTimes, err
 			}
 		}

@@ -49,7 +49,13 @@ func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...str
 		return nil, err
 	}
 	name := "program-" + strconv.Itoa(port)
-	p, err := localfleet.Start(localfleet.Command{Name: name, Path: line[0], Args: line[1:], Env: env, LogFile: filepath.Join(f.Dir, name+".log")})
+	p, err := localfleet.Start(localfleet.Command{
+		Name:    name,
+		Path:    line[0],
+		Args:    line[1:],
+		Env:     env,
+		LogFile: filepath.Join(f.Dir, name+".log"),
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -51,15 +51,26 @@ func NewSerialApp(dir, body string, pause float64) (SerialApp, error) {
 
 // Start runs the application without rollcall.
 func (s SerialApp) Start() (*localfleet.Process, error) {
-	return localfleet.Start(localfleet.Command{Name: "program", Path: "python3", Dir: s.Dir, Args: s.Args, LogFile: filepath.Join(s.Dir, "program.log")})
+	return localfleet.Start(localfleet.Command{
+		Name:    "program",
+		Path:    "python3",
+		Dir:     s.Dir,
+		Args:    s.Args,
+		LogFile: filepath.Join(s.Dir, "program.log"),
+	})
 }
 
 // Run runs the application under `rollcall run` in f's gossip pool, with additional flags.
 func (s SerialApp) Run(f *localfleet.Fleet, flags ...string) (*localfleet.Process, error) {
 	args := append([]string{"run", "--service", f.Service, "--port", strconv.Itoa(s.Port), "--health", "/health",
 		"--join", f.Addresses.Gossip, "--fleet", f.Pool}, flags...)
-	return localfleet.Start(localfleet.Command{Name: "run", Path: f.Binary, Dir: s.Dir, Args: append(append(args, "--", "python3"), s.Args...),
-		LogFile: filepath.Join(s.Dir, "run.log")})
+	return localfleet.Start(localfleet.Command{
+		Name:    "run",
+		Path:    f.Binary,
+		Dir:     s.Dir,
+		Args:    append(append(args, "--", "python3"), s.Args...),
+		LogFile: filepath.Join(s.Dir, "run.log"),
+	})
 }
 
 // PID returns the application's process ID. It fails until the application is listening.

@@ -46,12 +46,19 @@ func SendUnauthorized(ctx context.Context, server string, addresses, requests in
 const pipelineDepth = 50
 
 // sendUnauthorizedBatch pipelines the given number of requests on conn and then reads the responses.
-func sendUnauthorizedBatch(conn net.Conn, answers *bufio.Reader, server string, counter *atomic.Int64, requests int) error {
+func sendUnauthorizedBatch(
+	conn net.Conn,
+	answers *bufio.Reader,
+	server string,
+	counter *atomic.Int64,
+	requests int,
+) error {
 	var text strings.Builder
 	for range requests {
 		n := counter.Add(1)
 		body := fmt.Sprintf(`{"instance":"instance-%d"}`, n)
-		fmt.Fprintf(&text, "PUT /register/service-%d/10.%d.%d.%d:9000 HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer token-%d\r\nX-Rollcall-Actor: stranger-%d\r\nContent-Length: %d\r\n\r\n%s",
+		fmt.Fprintf(&text, "PUT /register/service-%d/10.%d.%d.%d:9000 HTTP/1.1\r\nHost: %s\r\nAuthorization: "+
+			"Bearer token-%d\r\nX-Rollcall-Actor: stranger-%d\r\nContent-Length: %d\r\n\r\n%s",
 			n, n>>16&255, n>>8&255, n&255, server, n, n, len(body), body)
 	}
 	if _, err := io.WriteString(conn, text.String()); err != nil {
@@ -77,7 +84,8 @@ func sendUnauthorizedBatch(conn net.Conn, answers *bufio.Reader, server string, 
 // HeapBytes returns the size of an EDS server's heap after a garbage collection. The argument debug is the address
 // given to the server's --debug flag.
 func HeapBytes(ctx context.Context, debug string) (int, error) {
-	profile, err := localfleet.NewAPI(debug).Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
+	profile, err := localfleet.NewAPI(debug).Expect(ctx, http.StatusOK,
+		http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
 	if err != nil {
 		return 0, err
 	}

@@ -65,7 +65,9 @@ func checkPrerequisites() error {
 
 func (n *Net) build(ctx context.Context) error {
 	bridge := n.bridge()
-	steps := []string{"netns add " + bridge, "-n " + bridge + " link add br0 type bridge", "-n " + bridge + " link set br0 up"}
+	steps := []string{
+		"netns add " + bridge, "-n " + bridge + " link add br0 type bridge", "-n " + bridge + " link set br0 up",
+	}
 	for i := range n.hosts {
 		ns, port := n.Namespace(i), fmt.Sprintf("port%d", i)
 		steps = append(steps, "netns add "+ns,
@@ -122,7 +124,8 @@ func (n *Net) Cut(ctx context.Context, i int, cut bool) error {
 func (n *Net) SetPacketLoss(ctx context.Context, i, percent int) error {
 	rules := "table inet loss\ndelete table inet loss\n"
 	if percent > 0 {
-		rules += fmt.Sprintf("table inet loss { chain in { type filter hook input priority 0; iifname \"eth0\" numgen random mod 100 < %d drop; }; }\n", percent)
+		rules += fmt.Sprintf("table inet loss { chain in { type filter hook input priority 0; "+
+			"iifname \"eth0\" numgen random mod 100 < %d drop; }; }\n", percent)
 	}
 	return n.nft(ctx, i, rules)
 }
@@ -149,7 +152,8 @@ func (n *Net) filterPorts(ctx context.Context, i int, verdict string, ports []in
 		if strings.Contains(verdict, "icmp") {
 			family = "meta nfproto ipv4 "
 		}
-		rules += fmt.Sprintf("table inet refuse { chain out { type filter hook output priority 0; oifname \"eth0\" %stcp dport { %s } %s; }; }\n", family, list, verdict)
+		rules += fmt.Sprintf("table inet refuse { chain out { type filter hook output priority 0; "+
+			"oifname \"eth0\" %stcp dport { %s } %s; }; }\n", family, list, verdict)
 	}
 	return n.nft(ctx, i, rules)
 }
@@ -158,7 +162,8 @@ func (n *Net) filterPorts(ctx context.Context, i int, verdict string, ports []in
 func (n *Net) DropUDP(ctx context.Context, i int, drop bool) error {
 	rules := "table inet mute\ndelete table inet mute\n"
 	if drop {
-		rules += "table inet mute { chain out { type filter hook output priority 0; oifname \"eth0\" meta l4proto udp drop; }; }\n"
+		rules += "table inet mute { chain out { type filter hook output priority 0; oifname \"eth0\" meta l4proto " +
+			"udp drop; }; }\n"
 	}
 	return n.nft(ctx, i, rules)
 }
@@ -187,7 +192,8 @@ func (n *Net) filterHosts(ctx context.Context, i int, verdict string, chains []s
 		family := map[bool]string{false: "ip", true: "ip6"}[n.ipv6]
 		for _, chain := range chains {
 			side := map[string]string{"input": "saddr", "output": "daddr"}[chain]
-			rules.WriteString(fmt.Sprintf("table inet wall { chain %s { type filter hook %[1]s priority 0; %s %s { %s } %s; }; }\n", chain, family, side, strings.Join(addrs, ", "), verdict))
+			rules.WriteString(fmt.Sprintf("table inet wall { chain %s { type filter hook %[1]s priority 0; "+
+				"%s %s { %s } %s; }; }\n", chain, family, side, strings.Join(addrs, ", "), verdict))
 		}
 	}
 	return n.nft(ctx, i, rules.String())

@@ -51,7 +51,12 @@ func newShopFleet(ctx context.Context, dir string) (*shopFleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := localfleet.Options{Binary: binary, Dir: dir, Addresses: addresses, Pool: localfleet.UniquePoolName()}
+	options := localfleet.Options{
+		Binary:    binary,
+		Dir:       dir,
+		Addresses: addresses,
+		Pool:      localfleet.UniquePoolName(),
+	}
 	return &shopFleet{Fleet: localfleet.NewFleet(options), endpoints: make(map[string][]*endpoint)}, nil
 }
 
@@ -118,7 +123,9 @@ func (f *shopFleet) addEndpoints(ctx context.Context, service, version string, z
 		running, crash := context.WithCancel(ctx)
 		e := &endpoint{zone: zone, address: server.Listener.Addr().String(), crash: func() { server.Close(); crash() }}
 		f.endpoints[service] = append(f.endpoints[service], e)
-		err := localfleet.Eventually(running, func(ctx context.Context) error { return f.register(ctx, service, version, e) })
+		err := localfleet.Eventually(running, func(ctx context.Context) error {
+			return f.register(ctx, service, version, e)
+		})
 		if err != nil {
 			return fmt.Errorf("register %s of %s: %w", e.address, service, err)
 		}

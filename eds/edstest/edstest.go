@@ -79,8 +79,16 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	s.registry.members.Store(&members)
 	s.clients.Store(1)
 	handler := api.New(api.Options{
-		Registry: s.registry, Overrides: store, Registrations: registrations, Discovery: discovery, Loads: reports, Clients: clients.Clients, ServiceAcks: discovery.ServiceAcks, RouteAcks: discovery.RouteAckStatus,
-		RefusesConnections: func(context.Context, netip.AddrPort) bool { return false }, PreviewAssignment: discovery.Preview,
+		Registry:           s.registry,
+		Overrides:          store,
+		Registrations:      registrations,
+		Discovery:          discovery,
+		Loads:              reports,
+		Clients:            clients.Clients,
+		ServiceAcks:        discovery.ServiceAcks,
+		RouteAcks:          discovery.RouteAckStatus,
+		RefusesConnections: func(context.Context, netip.AddrPort) bool { return false },
+		PreviewAssignment:  discovery.Preview,
 		WaitForAcks: func(context.Context, await.Question, time.Duration) (bool, int, []string) {
 			if behind := s.behind.Load(); behind != nil {
 				return false, 0, *behind
@@ -88,16 +96,29 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 			return true, int(s.clients.Load()), nil
 		},
 		Losses:      func() status.Losses { return status.Losses{} },
-		CertReports: new(certreports.Table), Lifecycle: lifecycle.New(lifecycle.Options{Store: registrations}),
+		CertReports: new(certreports.Table),
+		Lifecycle:   lifecycle.New(lifecycle.Options{Store: registrations}),
 		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.Active()
-			return status.Input{Now: now, Server: client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"}, Version: "test", Snapshot: s.registry.Snapshot(), Overrides: active, Envoys: ledger.Envoys(clients.Clients()), FailingClients: reports.FailingClients}
+			return status.Input{
+				Now:            now,
+				Server:         client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"},
+				Version:        "test",
+				Snapshot:       s.registry.Snapshot(),
+				Overrides:      active,
+				Envoys:         ledger.Envoys(clients.Clients()),
+				FailingClients: reports.FailingClients,
+			}
 		},
-		Address: "127.0.0.1:8080", Peers: peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
+		Address: "127.0.0.1:8080",
+		Peers:   peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
 		Probe: func(context.Context, probe.Key) (probe.Evidence, probe.Answer, bool) {
 			return probe.Evidence{}, probe.Answer{}, false
 		},
-		Events: hub.Subscribe, Keys: fakeKeyring{}, Metrics: http.NotFoundHandler(), Logger: logger,
+		Events:  hub.Subscribe,
+		Keys:    fakeKeyring{},
+		Metrics: http.NotFoundHandler(),
+		Logger:  logger,
 		History: s.registry.history,
 	})
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -171,7 +192,11 @@ type fakeLoop struct {
 func (f *fakeLoop) Snapshot() *registry.Snapshot {
 	overrides, revision := f.store.Active()
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{
-		Now: time.Now(), Settled: !f.unsettled.Load(), Revision: revision, Members: *f.members.Load(), Overrides: overrides,
+		Now:       time.Now(),
+		Settled:   !f.unsettled.Load(),
+		Revision:  revision,
+		Members:   *f.members.Load(),
+		Overrides: overrides,
 	})
 	return snap
 }
@@ -186,7 +211,12 @@ func (f *fakeLoop) Wait(context.Context, uint64) error {
 // Preview returns the current Snapshot, and the one that the given overrides would produce.
 func (f *fakeLoop) Preview(_ context.Context, active []override.Override) (before, after *registry.Snapshot, err error) {
 	before = f.Snapshot()
-	after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: before.Settled, Members: *f.members.Load(), Overrides: active})
+	after, _ = registry.New(registry.Options{}).Decide(registry.Input{
+		Now:       time.Now(),
+		Settled:   before.Settled,
+		Members:   *f.members.Load(),
+		Overrides: active,
+	})
 	return before, after, nil
 }
 

@@ -30,5 +30,7 @@ func (p *Policy) checkNotEmpty() error {
 	if len(p.services) > 0 {
 		return nil
 	}
-	return &reload.Incomplete{Err: errors.New(`it has no entries: to deny every Envoy access to all services, write "*": []`)}
+	return &reload.Incomplete{
+		Err: errors.New(`it has no entries: to deny every Envoy access to all services, write "*": []`),
+	}
 }

@@ -69,7 +69,11 @@ func readPolicy(path string) (*Policy, error) {
 // WatchPolicy loads a policy file and reloads it when it changes. The returned function gives the current policy.
 // Callers can compare the pointers to detect a reload.
 func WatchPolicy(path string, files *reload.Watcher) (current func() *Policy, err error) {
-	watched, err := reload.Watch(files, reload.Source[*Policy]{Paths: []string{path}, Entries: (*Policy).entries, Read: func() (*Policy, error) { return readPolicy(path) }})
+	watched, err := reload.Watch(files, reload.Source[*Policy]{
+		Paths:   []string{path},
+		Entries: (*Policy).entries,
+		Read:    func() (*Policy, error) { return readPolicy(path) },
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -105,7 +105,8 @@ func NewToken(id Identity) (token, line string, err error) {
 	}
 	token = tokenPrefix + base64.RawURLEncoding.EncodeToString(secret)
 	hash := sha256.Sum256([]byte(token))
-	return token, strings.TrimSpace(fmt.Sprintf("%s %s %s %s", id.Role, id.Name, hex.EncodeToString(hash[:]), id.Services)), nil
+	return token, strings.TrimSpace(fmt.Sprintf("%s %s %s %s",
+		id.Role, id.Name, hex.EncodeToString(hash[:]), id.Services)), nil
 }
 
 // looksLikeToken reports whether word has the form of a token from NewToken.
@@ -169,8 +170,9 @@ func parseEntry(line string) (e tokenEntry, err error) {
 		}
 	}
 	if len(fields) != 3 {
-		return e, errors.New("want a role, a name and a SHA-256, as `rollcall keygen token` writes them to standard error; " +
-			"its standard output is the secret token, which belongs to the client")
+		return e, errors.New(
+			"want a role, a name and a SHA-256, as `rollcall keygen token` writes them to standard error; " +
+				"its standard output is the secret token, which belongs to the client")
 	}
 	if e.id.Role, err = ParseRole(fields[0]); err != nil {
 		return e, err
@@ -180,7 +182,8 @@ func parseEntry(line string) (e tokenEntry, err error) {
 	}
 	hash, err := hex.DecodeString(fields[2])
 	if err != nil || copy(e.hash[:], hash) != sha256.Size || len(hash) != sha256.Size {
-		return e, fmt.Errorf("the value after %s is not a SHA-256 in hex (rollcall keygen token generates these lines)", e.id.Name)
+		return e, fmt.Errorf("the value after %s is not a SHA-256 in hex (rollcall keygen token generates these lines)",
+			e.id.Name)
 	}
 	return e, nil
 }
@@ -191,7 +194,8 @@ func checkName(name string) error {
 		return fmt.Errorf("the name is empty")
 	case len(name) > maxNameLen:
 		return fmt.Errorf("the name is %d bytes long, at most %d are allowed", len(name), maxNameLen)
-	case !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }):
+	case !utf8.ValidString(name) ||
+		strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }):
 		return fmt.Errorf("name %q has spaces or unprintable characters", name)
 	}
 	return nil

@@ -25,7 +25,12 @@ type Failures struct {
 // NewFailures returns a Failures that uses port as the port's name in the log. It calls onFailure for each failed
 // handshake.
 func NewFailures(port string, logger *slog.Logger, onFailure func()) *Failures {
-	f := &Failures{port: port, logger: logger, onFailure: onFailure, logLimits: map[string]*ratelimit.Table{defaultHint: ratelimit.Every(failureLogInterval)}}
+	f := &Failures{
+		port:      port,
+		logger:    logger,
+		onFailure: onFailure,
+		logLimits: map[string]*ratelimit.Table{defaultHint: ratelimit.Every(failureLogInterval)},
+	}
 	for _, a := range handshakeHints {
 		f.logLimits[a.check] = ratelimit.Every(failureLogInterval)
 	}
@@ -65,18 +70,36 @@ func isEmptyConnection(err string) bool {
 // handshakeHints maps fragments of error messages to troubleshooting hints. It matches on text because crypto/tls and
 // net/http have no distinct types for these errors. A test triggers each of them with a real handshake.
 var handshakeHints = []struct{ err, check string }{
-	{"first record does not look like a TLS handshake", "the client does not use TLS, and this port does: add a TLS transport socket to its cluster"},
+	{
+		"first record does not look like a TLS handshake",
+		"the client does not use TLS, and this port does: add a TLS transport socket to its cluster",
+	},
 	{"HTTP request to an HTTPS server", "the client does not use TLS, and this port does: use an https URL"},
-	{"client didn't provide a certificate", "the client sent no certificate: give it one, signed by the CA for clients of this port"},
+	{
+		"client didn't provide a certificate",
+		"the client sent no certificate: give it one, signed by the CA for clients of this port",
+	},
 	{"remote error: tls", "the client does not accept the certificate of this server: " +
 		"check its expiry date, its CA, and the name that the client expects"},
-	{"certificate has expired", "the certificate of the client has expired, or is not valid yet: renew it, and check both clocks"},
-	{"signed by unknown authority", "the certificate of the client is signed by another CA than the one for clients of this port"},
+	{
+		"certificate has expired",
+		"the certificate of the client has expired, or is not valid yet: renew it, and check both clocks",
+	},
+	{
+		"signed by unknown authority",
+		"the certificate of the client is signed by another CA than the one for clients of this port",
+	},
 	{"incompatible key usage", "the certificate of the client is not valid for client authentication"},
-	{"machine was revoked", "an operator has revoked the machine (rollcall machines): stop what runs there, or make it leave and join again"},
+	{
+		"machine was revoked", "an operator has revoked the machine (rollcall machines): stop what runs there, " +
+			"or make it leave and join again",
+	},
 	{"missing selected ALPN", "the client does not speak HTTP/2: check whether it is meant for another port"},
 	{"unsupported versions", "the client's version of TLS is too old: 1.2 or later is needed"},
-	{"TLS at a port without", "the client uses TLS, and this port does not: give the port a certificate, or remove the transport socket from the client's cluster"},
+	{
+		"TLS at a port without", "the client uses TLS, and this port does not: give the port a certificate, " +
+			"or remove the transport socket from the client's cluster",
+	},
 	{"HTTP/1 at", "the client does not speak HTTP/2: check whether it is meant for the HTTP port"},
 }
 

@@ -64,7 +64,8 @@ func (a caBundle) entries() (all []string) {
 // existing connections are unaffected. If f has a PeerCA, auth determines whether a client must present a certificate.
 // A certificate that is presented must always be valid. The protos are the ALPN protocols.
 func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...string) (*tls.Config, error) {
-	pair, err := reload.Watch(files, reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: keyMismatchGrace})
+	pair, err := reload.Watch(files,
+		reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: keyMismatchGrace})
 	if err != nil {
 		return nil, err
 	}
@@ -76,13 +77,17 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...s
 	}); err != nil {
 		return nil, err
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		return &tls.Config{
-			MinVersion: tls.VersionTLS12, NextProtos: protos, Certificates: []tls.Certificate{pair.Get()},
-			ClientAuth: auth, ClientCAs: peers.Get().pool,
-			SessionTicketsDisabled: true, // A ticket would let a client connect for days after its CA was removed.
-		}, nil
-	}}, nil
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos,
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			return &tls.Config{
+				MinVersion:             tls.VersionTLS12,
+				NextProtos:             protos,
+				Certificates:           []tls.Certificate{pair.Get()},
+				ClientAuth:             auth,
+				ClientCAs:              peers.Get().pool,
+				SessionTicketsDisabled: true, // A ticket would let a client connect for days after its CA was removed.
+			}, nil
+		}}, nil
 }
 
 // Validity returns the validity period of the current certificate of a configuration from Server. It uses the
@@ -176,7 +181,8 @@ func Expired(state *tls.ConnectionState, now time.Time) error {
 	if end.IsZero() || now.Before(end) {
 		return nil
 	}
-	return fmt.Errorf("the client certificate expired at %s: connect again with another one", end.UTC().Format(time.RFC3339))
+	return fmt.Errorf("the client certificate expired at %s: connect again with another one",
+		end.UTC().Format(time.RFC3339))
 }
 
 // ClientExpiry returns when the client certificate of a verified connection stops being valid. A chain is valid until

@@ -54,7 +54,8 @@ func Init(o InitOptions) error {
 		server.Hosts = append(server.Hosts, userinput.Host(host))
 	}
 	for name, leaf := range map[string]Leaf{
-		ServerLeaf: server, EnvoyLeaf: {Name: "envoy", ID: EnvoyID, Validity: o.Validity}, OperatorLeaf: {Name: OperatorID, Validity: o.Validity},
+		ServerLeaf: server, EnvoyLeaf: {Name: "envoy", ID: EnvoyID, Validity: o.Validity},
+		OperatorLeaf: {Name: OperatorID, Validity: o.Validity},
 	} {
 		cert, key, err := ca.Issue(leaf)
 		if err != nil {
@@ -147,7 +148,12 @@ func ParseCA(cert, key []byte) (*CA, error) {
 	if !ok || !pair.Leaf.IsCA {
 		return nil, errors.New("read a CA: its certificate or its key is of another kind")
 	}
-	return &CA{PEM: cert, KeyPEM: key, cert: pair.Leaf, key: private}, nil
+	return &CA{
+		PEM:    cert,
+		KeyPEM: key,
+		cert:   pair.Leaf,
+		key:    private,
+	}, nil
 }
 
 // Certificate returns the CA's own certificate. The caller must not modify it.
@@ -197,7 +203,11 @@ func newTemplate(name string, validity time.Duration) *x509.Certificate {
 		validity = defaultValidity
 	}
 	now := time.Now()
-	t := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Minute), NotAfter: now.Add(validity)}
+	t := &x509.Certificate{
+		Subject:   pkix.Name{CommonName: name},
+		NotBefore: now.Add(-time.Minute),
+		NotAfter:  now.Add(validity),
+	}
 	if validity < 0 {
 		t.NotBefore = t.NotAfter.Add(-time.Hour)
 	}

@@ -72,7 +72,8 @@ func parseCertificates(text []byte) (certs []*x509.Certificate, err error) {
 	}
 	for line := range bytes.Lines(text) {
 		lineNumber++
-		first, last := bytes.HasPrefix(bytes.TrimLeft(line, quotes), []byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
+		first, last := bytes.HasPrefix(bytes.TrimLeft(line, quotes),
+			[]byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
 		if first {
 			finish() // The previous block may have had no END line.
 		}
@@ -105,7 +106,8 @@ func parseBlock(block []byte) (*x509.Certificate, error) {
 	case b == nil:
 		return nil, errors.New("a line of it is missing or damaged")
 	case b.Type != "CERTIFICATE" || len(b.Headers) > 0:
-		return nil, fmt.Errorf("it is a %s block with additional data: extract the certificate with `openssl x509`", b.Type)
+		return nil, fmt.Errorf("it is a %s block with additional data: extract the certificate with `openssl x509`",
+			b.Type)
 	}
 	return x509.ParseCertificate(b.Bytes)
 }

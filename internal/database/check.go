@@ -63,7 +63,12 @@ func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	if m.high < firstPage || m.high > uint64(size)/m.pageSize {
 		return oneHeader, fmt.Errorf("%d bytes are missing at its end", int64(m.high*m.pageSize)-size)
 	}
-	c := &checker{file: file, meta: m, seen: make([]bool, m.high), todo: []subtree{{page: m.root}}}
+	c := &checker{
+		file: file,
+		meta: m,
+		seen: make([]bool, m.high),
+		todo: []subtree{{page: m.root}},
+	}
 	for len(c.todo) > 0 {
 		next := c.todo[len(c.todo)-1]
 		c.todo = c.todo[:len(c.todo)-1]
@@ -113,8 +118,11 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 	sum := fnv.New64a()
 	sum.Write(b[:metaSize-8])
 	m := meta{
-		pageSize: uint64(byteOrder.Uint32(b[8:])), root: byteOrder.Uint64(b[16:]), freelist: byteOrder.Uint64(b[32:]),
-		high: byteOrder.Uint64(b[40:]), transaction: byteOrder.Uint64(b[48:]),
+		pageSize:    uint64(byteOrder.Uint32(b[8:])),
+		root:        byteOrder.Uint64(b[16:]),
+		freelist:    byteOrder.Uint64(b[32:]),
+		high:        byteOrder.Uint64(b[40:]),
+		transaction: byteOrder.Uint64(b[48:]),
 	}
 	switch {
 	case byteOrder.Uint32(b) != magic:
@@ -223,7 +231,8 @@ func (c *checker) checkLeaf(b []byte, at subtree) error {
 	var before []byte
 	for i := range count {
 		e := b[headerSize+i*elementSize:]
-		flags, pos, keySize, valueSize := byteOrder.Uint32(e), uint64(byteOrder.Uint32(e[4:])), byteOrder.Uint32(e[8:]), byteOrder.Uint32(e[12:])
+		flags, pos, keySize, valueSize := byteOrder.Uint32(e),
+			uint64(byteOrder.Uint32(e[4:])), byteOrder.Uint32(e[8:]), byteOrder.Uint32(e[12:])
 		key, err := entryData(e, pos, keySize)
 		if err != nil {
 			return err

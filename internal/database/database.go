@@ -124,7 +124,8 @@ var errFault = errors.New("a page of the database could not be read from disk")
 // reportFault returns errFault, and logs it the first time.
 func (d *DB) reportFault() error {
 	if !d.faulted.Swap(true) {
-		d.logger.Error("a page of the database could not be read from disk, so overrides cannot be changed: check the disk, then restart this server", "path", d.bolt.Path())
+		d.logger.Error("a page of the database could not be read from disk, so overrides cannot be changed: "+
+			"check the disk, then restart this server", "path", d.bolt.Path())
 	}
 	return errFault
 }

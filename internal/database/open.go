@@ -50,7 +50,8 @@ func Open(opts Options) (*DB, error) {
 		if e := os.Rename(path, aside); e != nil {
 			return nil, fmt.Errorf("move the damaged database aside: %w", e)
 		}
-		opts.Logger.Warn("damaged database moved aside; starting with a new one, overrides come from the other EDS servers",
+		opts.Logger.Warn(
+			"damaged database moved aside; starting with a new one, overrides come from the other EDS servers",
 			"moved_to", aside, "err", err)
 		db, err = opts.open(path)
 	}
@@ -107,7 +108,8 @@ func (o Options) inspect(path string) error {
 		return &DamagedError{path, err}
 	}
 	if oneHeader {
-		o.Logger.Warn("one of the two headers of the database is damaged: the last change before the stop may be missing", "path", path)
+		o.Logger.Warn("one of the two headers of the database is damaged: the last change before the "+
+			"stop may be missing", "path", path)
 	}
 	return nil
 }
@@ -122,7 +124,12 @@ func (o Options) openBolt(path string) (*DB, error) {
 	if err != nil {
 		return nil, errors.Join(err, bolt.Close())
 	}
-	db := &DB{bolt: bolt, file: file, logger: o.Logger, panics: o.Panics}
+	db := &DB{
+		bolt:   bolt,
+		file:   file,
+		logger: o.Logger,
+		panics: o.Panics,
+	}
 	if err := db.View(o.checkOwnership); err != nil {
 		return nil, errors.Join(&DamagedError{path, err}, db.Close())
 	}

@@ -24,11 +24,17 @@ const routesTimeout = 15 * time.Second
 
 // UseRDS makes a connection manager fetch its routes from the EDS servers.
 func UseRDS(m *hcmv3.HttpConnectionManager) {
-	m.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)}}
+	m.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{
+		Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)},
+	}
 }
 
 // Listener returns an HTTP listener with a single connection manager.
-func (p *Packer) Listener(name string, address *corev3.Address, manager *hcmv3.HttpConnectionManager) *listenerv3.Listener {
+func (p *Packer) Listener(
+	name string,
+	address *corev3.Address,
+	manager *hcmv3.HttpConnectionManager,
+) *listenerv3.Listener {
 	return &listenerv3.Listener{
 		Name:         name,
 		Address:      address,

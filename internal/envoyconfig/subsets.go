@@ -30,7 +30,8 @@ func EnableSubsets(c *clusterv3.Cluster, sets [][]string) {
 	}
 	c.LbSubsetConfig = &clusterv3.Cluster_LbSubsetConfig{FallbackPolicy: clusterv3.Cluster_LbSubsetConfig_ANY_ENDPOINT}
 	for _, keys := range selectors(sets) {
-		c.LbSubsetConfig.SubsetSelectors = append(c.LbSubsetConfig.SubsetSelectors, &clusterv3.Cluster_LbSubsetConfig_LbSubsetSelector{Keys: keys})
+		c.LbSubsetConfig.SubsetSelectors = append(c.LbSubsetConfig.SubsetSelectors,
+			&clusterv3.Cluster_LbSubsetConfig_LbSubsetSelector{Keys: keys})
 	}
 	// Envoy rejects these settings without locality weighting.
 	if c.GetCommonLbConfig().GetLocalityWeightedLbConfig() != nil {
@@ -104,11 +105,13 @@ func (p *Packer) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string)
 		return
 	}
 	m.HttpFilters = slices.Insert(m.HttpFilters, 0, &hcmv3.HttpFilter{
-		Name: "envoy.filters.http.header_to_metadata", ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: p.Any(config)},
+		Name:       "envoy.filters.http.header_to_metadata",
+		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: p.Any(config)},
 	})
 }
 
 // isInvalidInHeaderName reports whether r is not allowed in a header name (RFC 9110, section 5.6.2).
 func isInvalidInHeaderName(r rune) bool {
-	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", r))
+	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' ||
+		r >= '0' && r <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", r))
 }

@@ -214,7 +214,10 @@ func (f Dir) Leave() error {
 
 // isManagedFile reports whether name is one of a Dir's files, or a temporary file left by an interrupted write.
 func isManagedFile(name string) bool {
-	for _, file := range []string{caFile, certFile, keyFile, gossipKeyFile, edsPublicKeyFile, authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile} {
+	for _, file := range []string{
+		caFile, certFile, keyFile, gossipKeyFile, edsPublicKeyFile,
+		authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile,
+	} {
 		if name == file || strings.HasPrefix(name, "."+file+"-") {
 			return true
 		}

@@ -17,16 +17,25 @@ func (f Dir) envoyFiles(s Settings) map[string][]byte {
 	var endpoints, hosts []object
 	for _, server := range s[edsSetting] {
 		addr, _ := netip.ParseAddrPort(server) // The address was validated by Server.isValid.
-		endpoints = append(endpoints, object{"endpoint": object{"address": object{"socket_address": object{"address": addr.Addr().String(), "port_value": addr.Port()}}}})
+		endpoints = append(endpoints, object{
+			"endpoint": object{
+				"address": object{"socket_address": object{"address": addr.Addr().String(), "port_value": addr.Port()}},
+			},
+		})
 		hosts = append(hosts, object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
 	}
-	servers := object{"@type": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment", "cluster_name": "xds_cluster",
-		"endpoints": []object{{"lb_endpoints": endpoints}}}
+	servers := object{"@type": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
+		"cluster_name": "xds_cluster",
+		"endpoints":    []object{{"lb_endpoints": endpoints}}}
 	certificate, ca := secret("certificate"), secret("ca")
 	certificate["tls_certificate"] = object{"certificate_chain": file(certFile), "private_key": file(keyFile)}
 	ca["validation_context"] = object{"trusted_ca": file(caFile), "match_typed_subject_alt_names": hosts}
 	written := make(map[string][]byte)
-	for name, resource := range map[string]object{envoyServersFile: servers, envoyCertFile: certificate, envoyCAFile: ca} {
+	for name, resource := range map[string]object{
+		envoyServersFile: servers,
+		envoyCertFile:    certificate,
+		envoyCAFile:      ca,
+	} {
 		// Marshalling strings and numbers cannot fail.
 		b, _ := json.MarshalIndent(object{"resources": []object{resource}}, "", "  ")
 		written[name] = append(b, '\n')

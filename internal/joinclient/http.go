@@ -47,7 +47,8 @@ func readResponse(server string, resp *http.Response) (a Response, err error) {
 	}
 	p := &client.Problem{}
 	if json.Unmarshal(b, p) != nil || p.Detail == "" {
-		p.Detail = fmt.Sprintf("the EDS server at %s responded with %s and no details: it may be running an older version", server, resp.Status)
+		p.Detail = fmt.Sprintf("the EDS server at %s responded with %s and no details: "+
+			"it may be running an older version", server, resp.Status)
 	}
 	p.Status, p.Server, p.Detail = resp.StatusCode, server, client.Printable(p.Detail)
 	return a, p

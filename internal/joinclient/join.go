@@ -146,7 +146,8 @@ func newKey() ([]byte, error) {
 // newCSR returns a certificate signing request in PEM. Its subject is a placeholder, because the server decides the
 // contents of the certificate.
 func newCSR(key *ecdsa.PrivateKey) (string, error) {
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "rollcall machine"}}, key)
+	der, err := x509.CreateCertificateRequest(rand.Reader,
+		&x509.CertificateRequest{Subject: pkix.Name{CommonName: "rollcall machine"}}, key)
 	if err != nil {
 		return "", fmt.Errorf("make a certificate request: %w", err)
 	}
@@ -197,18 +198,24 @@ func (j joiner) send(ctx context.Context, r Request) (a Response, from netip.Add
 func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	d := tls.Dialer{NetDialer: &net.Dialer{}, Config: &tls.Config{
-		MinVersion: tls.VersionTLS12, ServerName: j.host, InsecureSkipVerify: true, // #nosec G402 -- VerifyConnection does that, by the CA of the token
-		VerifyConnection: func(state tls.ConnectionState) error {
-			return j.invitation.verifyServer(state.PeerCertificates, j.host, time.Now())
+	d := tls.Dialer{
+		NetDialer: &net.Dialer{},
+		Config: &tls.Config{
+			MinVersion:         tls.VersionTLS12,
+			ServerName:         j.host,
+			InsecureSkipVerify: true, // #nosec G402 -- VerifyConnection does that, by the CA of the token
+			VerifyConnection: func(state tls.ConnectionState) error {
+				return j.invitation.verifyServer(state.PeerCertificates, j.host, time.Now())
+			},
 		},
-	}}
+	}
 	if j.address.IsValid() {
 		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.address, 0))
 	}
 	conn, err := d.DialContext(ctx, "tcp", j.server)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
-		err = errors.New("that port does not use TLS: start the server with --ip, and use its --http port, 8080 by default")
+		err = errors.New(
+			"that port does not use TLS: start the server with --ip, and use its --http port, 8080 by default")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("join at the EDS server %s: %w", j.server, err)
@@ -220,7 +227,12 @@ func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 // must lead to the CA that the invitation pins, and must be valid for host. The host check matters if a company uses
 // its own CA, which also signs many unrelated servers.
 func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now time.Time) error {
-	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), DNSName: host, CurrentTime: now}
+	o := x509.VerifyOptions{
+		Roots:         x509.NewCertPool(),
+		Intermediates: x509.NewCertPool(),
+		DNSName:       host,
+		CurrentTime:   now,
+	}
 	known := false
 	for _, c := range chain[1:] { // The TLS handshake has already rejected an empty chain.
 		if i.Trusts(c.Raw) {
@@ -248,8 +260,15 @@ func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now tim
 
 // report builds the Report for a response from server to the machine at address.
 func (a Response) report(server, address string) Report {
-	r := Report{Name: client.Printable(a.Name), Fleet: client.Printable(a.Fleet), Role: a.Role, Server: server, Address: address,
-		SeenAddress: client.Printable(a.Address), UnreachableReason: client.Printable(a.UnreachableReason)}
+	r := Report{
+		Name:              client.Printable(a.Name),
+		Fleet:             client.Printable(a.Fleet),
+		Role:              a.Role,
+		Server:            server,
+		Address:           address,
+		SeenAddress:       client.Printable(a.Address),
+		UnreachableReason: client.Printable(a.UnreachableReason),
+	}
 	if !a.Now.IsZero() {
 		r.ClockSkew = time.Since(a.Now)
 	}

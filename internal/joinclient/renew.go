@@ -25,7 +25,8 @@ import (
 const staleAfter = 24 * time.Hour
 
 // ErrNotJoined means that the machine has not joined a fleet, so there is nothing to renew.
-var ErrNotJoined = errors.New("this machine has not joined a fleet: run `rollcall invite` on an EDS server to get the join command")
+var ErrNotJoined = errors.New(
+	"this machine has not joined a fleet: run `rollcall invite` on an EDS server to get the join command")
 
 // Renew fetches the current certificates, gossip keys and EDS server addresses, and stores whatever has changed.
 func (f Dir) Renew(ctx context.Context) (Report, error) {
@@ -87,7 +88,8 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 	}
 	var errs []error
 	if len(settings.APIs()) == 0 {
-		errs = append(errs, fmt.Errorf("%s lists no EDS server: run `rollcall leave`, and join again", r.dir.path(settingsFile)))
+		errs = append(errs,
+			fmt.Errorf("%s lists no EDS server: run `rollcall leave`, and join again", r.dir.path(settingsFile)))
 	}
 	for _, server := range settings.APIs() {
 		response, err := r.send(ctx, server, request)
@@ -231,7 +233,8 @@ func (f Dir) saveGossipKeys(a Response, since int64) (int64, error) {
 	if slices.Equal(parseKeyLines(current), a.Keys.Keys) {
 		return a.Keys.Version, nil
 	}
-	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" + string(joinLines(a.Keys.Keys))
+	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" +
+		string(joinLines(a.Keys.Keys))
 	return a.Keys.Version, f.write(gossipKeyFile, []byte(text))
 }
 

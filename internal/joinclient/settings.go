@@ -86,7 +86,8 @@ func parseSettings(text []byte) (Settings, error) {
 				return nil, yamlfile.ErrorAt(t, "%s is empty", name.Value)
 			}
 			if file := fileSettings[name.Value]; file != "" && t.Value != file {
-				return nil, yamlfile.ErrorAt(t, "%s is %q: want %s, which is in this directory", name.Value, t.Value, file)
+				return nil, yamlfile.ErrorAt(t,
+					"%s is %q: want %s, which is in this directory", name.Value, t.Value, file)
 			}
 			s[name.Value] = append(s[name.Value], t.Value)
 		}
@@ -123,7 +124,8 @@ func (s Settings) keysVersion() int64 {
 
 // marshal returns the contents of the settings file. Each list is on one line.
 func (s Settings) marshal() []byte {
-	b := bytes.NewBufferString("# Written by `rollcall join`, and read by all commands of this machine: flags, variables and --config come first.\n")
+	b := bytes.NewBufferString("# Written by `rollcall join`, and read by all commands of this machine: " +
+		"flags, variables and --config come first.\n")
 	for _, name := range allowedSettings {
 		values, value := s[name], any(s[name])
 		if len(values) == 0 {
@@ -144,7 +146,12 @@ func (s Settings) marshal() []byte {
 // newSettings returns the settings that result from a server's response. before holds the previous settings, and since
 // is the version of the machine's gossip keys.
 func newSettings(a Response, before Settings, address string, since int64) Settings {
-	s := Settings{nameSetting: {a.Name}, roleSetting: {string(a.Role)}, fleetSetting: {a.Fleet}, addrSetting: {address}}
+	s := Settings{
+		nameSetting:  {a.Name},
+		roleSetting:  {string(a.Role)},
+		fleetSetting: {a.Fleet},
+		addrSetting:  {address},
+	}
 	for name, file := range fileSettings {
 		s[name] = []string{file}
 	}

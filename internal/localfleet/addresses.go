@@ -97,7 +97,8 @@ func FreePort() (int, error) {
 	defer reservedPorts.Unlock()
 	for range 1000 {
 		port := firstPort + rand.IntN(lastPort-firstPort+1)
-		if reservedPorts.ports[port] != nil || withoutForks(func() error { return CheckFree(LoopbackAddr(port)) }) != nil {
+		if reservedPorts.ports[port] != nil ||
+			withoutForks(func() error { return CheckFree(LoopbackAddr(port)) }) != nil {
 			continue
 		}
 		reservation, err := reservePort(port)

@@ -71,8 +71,11 @@ func NewClientVia(addr string, keepAlive bool, dial Dial) *Client {
 // to an Envoy.
 func NewSecureClient(host string, keepAlive bool, authorities *x509.CertPool, dial Dial) *Client {
 	transport := &http.Transport{
-		DisableKeepAlives: !keepAlive, MaxIdleConnsPerHost: 64, DialContext: dial,
-		ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12},
+		DisableKeepAlives:   !keepAlive,
+		MaxIdleConnsPerHost: 64,
+		DialContext:         dial,
+		ForceAttemptHTTP2:   true,
+		TLSClientConfig:     &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12},
 	}
 	return &Client{url: "https://" + host + "/", http: &http.Client{Transport: transport, Timeout: requestTimeout}}
 }
@@ -137,7 +140,8 @@ func (c *Client) ExpectIDs(ctx context.Context, want ...string) error {
 		}
 		seen[a.ID()] = true
 		if i+1 >= 3*len(want) && len(seen) < len(want) {
-			return fmt.Errorf("%d requests were answered only by %q, not by all of %q", i+1, slices.Sorted(maps.Keys(seen)), want)
+			return fmt.Errorf("%d requests were answered only by %q, not by all of %q",
+				i+1, slices.Sorted(maps.Keys(seen)), want)
 		}
 	}
 	return nil

@@ -122,8 +122,11 @@ func (f *Fleet) Upstream(ctx context.Context, port int, args ...string) (*Upstre
 
 // Run starts an application under `rollcall run` and waits until it answers on port.
 func (f *Fleet) Run(ctx context.Context, port int, program ...string) (*Upstream, error) {
-	flags := []string{"run", "--service", f.Service, "--port", strconv.Itoa(port), "--health", "/", "--join", f.Addresses.Gossip}
-	p, err := f.start(&f.upstreams, "run-"+strconv.Itoa(port), slices.Concat(flags, f.poolFlags(), []string{"--"}, program))
+	flags := []string{
+		"run", "--service", f.Service, "--port", strconv.Itoa(port), "--health", "/", "--join", f.Addresses.Gossip,
+	}
+	p, err := f.start(&f.upstreams, "run-"+strconv.Itoa(port),
+		slices.Concat(flags, f.poolFlags(), []string{"--"}, program))
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +150,10 @@ func (f *Fleet) StartEnvoy(api string, args ...string) (*Process, error) {
 	if api == "rest" {
 		eds = f.Addresses.HTTP
 	}
-	flags := []string{"--api", api, "--eds", eds, "--service", f.Service, "--listen", f.Addresses.Listener, "--admin", f.Addresses.Admin}
+	flags := []string{
+		"--api", api, "--eds", eds, "--service", f.Service, "--listen",
+		f.Addresses.Listener, "--admin", f.Addresses.Admin,
+	}
 	return f.runEnvoy("envoy-"+api, append(flags, args...))
 }
 
@@ -155,7 +161,8 @@ func (f *Fleet) StartEnvoy(api string, args ...string) (*Process, error) {
 // for it.
 func (f *Fleet) StartDynamicEnvoy(api string, args ...string) (*Process, error) {
 	return f.runEnvoy("envoy-dynamic", append([]string{
-		"--dynamic", "--api", api, "--eds", f.Addresses.XDS, "--listen", f.Addresses.Listener, "--admin", f.Addresses.Admin,
+		"--dynamic", "--api", api, "--eds", f.Addresses.XDS, "--listen",
+		f.Addresses.Listener, "--admin", f.Addresses.Admin,
 	}, args...))
 }
 
@@ -191,7 +198,9 @@ func (f *Fleet) startWith(binary string, list *[]*Process, name string, args []s
 	defer f.mu.Unlock()
 	f.startCount++
 	p, err := Start(Command{
-		Name: name, Path: binary, Args: args,
+		Name: name,
+		Path: binary,
+		Args: args,
 		// TMPDIR ensures that a killed process's temporary files are removed along with f.Dir. ROLLCALL_JOINED makes
 		// the process ignore any real fleet that this machine has joined.
 		Env:     []string{"TMPDIR=" + f.Dir, "ROLLCALL_JOINED=none"},

@@ -49,7 +49,13 @@ func Start(c Command) (*Process, error) {
 	cmd.Dir, cmd.Env = c.Dir, append(os.Environ(), c.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = childAttr()
-	p := &Process{Name: c.Name, LogFile: c.LogFile, Started: time.Now(), cmd: cmd, done: make(chan struct{})}
+	p := &Process{
+		Name:    c.Name,
+		LogFile: c.LogFile,
+		Started: time.Now(),
+		cmd:     cmd,
+		done:    make(chan struct{}),
+	}
 	started := make(chan error, 1)
 	go p.run(log, started)
 	if err := <-started; err != nil {

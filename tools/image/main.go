@@ -61,11 +61,15 @@ func run(build, out, version string) error {
 		if err := tarball.WriteToFile(archive, tag, img); err != nil {
 			return err
 		}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{
+			Add:        img,
+			Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}},
+		})
 	}
 	// Podman and skopeo expect a single named entry, from which they choose the architecture.
 	named := v1.Descriptor{Annotations: map[string]string{"org.opencontainers.image.ref.name": version}}
-	_, err = layout.Write(filepath.Join(out, "oci"), mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Descriptor: named}))
+	_, err = layout.Write(filepath.Join(out, "oci"),
+		mutate.AppendManifests(empty.Index, mutate.IndexAddendum{Add: index, Descriptor: named}))
 	return err
 }
 
@@ -74,11 +78,16 @@ func image(program []byte, arch, version string, date time.Time) (v1.Image, erro
 	if err != nil {
 		return nil, err
 	}
-	compressed, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil })
+	compressed, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
+		return io.NopCloser(bytes.NewReader(files)), nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	img, err := mutate.Append(empty.Image, mutate.Addendum{Layer: compressed, History: v1.History{Created: v1.Time{Time: date}, CreatedBy: "make release"}})
+	img, err := mutate.Append(empty.Image, mutate.Addendum{
+		Layer:   compressed,
+		History: v1.History{Created: v1.Time{Time: date}, CreatedBy: "make release"},
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +104,16 @@ func image(program []byte, arch, version string, date time.Time) (v1.Image, erro
 		Env:          []string{"ROLLCALL_DATA_DIR=/data", "ROLLCALL_JOINED=/data/machine"},
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"7946/tcp": {}, "7946/udp": {}, "8080/tcp": {}, "18000/tcp": {}},
-		Healthcheck:  &v1.HealthConfig{Test: []string{"CMD", "/rollcall", "healthcheck"}, Interval: 10 * time.Second, Timeout: 5 * time.Second, Retries: 3},
-		Labels:       map[string]string{"org.opencontainers.image.title": "rollcall", "org.opencontainers.image.version": version},
+		Healthcheck: &v1.HealthConfig{
+			Test:     []string{"CMD", "/rollcall", "healthcheck"},
+			Interval: 10 * time.Second,
+			Timeout:  5 * time.Second,
+			Retries:  3,
+		},
+		Labels: map[string]string{
+			"org.opencontainers.image.title":   "rollcall",
+			"org.opencontainers.image.version": version,
+		},
 	}
 	return mutate.ConfigFile(img, config)
 }
@@ -124,9 +141,25 @@ func layer(program []byte, date time.Time) ([]byte, error) {
 		{tar.Header{Name: "etc/", Typeflag: tar.TypeDir, Mode: 0o755}, nil},
 		{tar.Header{Name: "etc/ssl/", Typeflag: tar.TypeDir, Mode: 0o755}, nil},
 		{tar.Header{Name: "etc/ssl/certs/", Typeflag: tar.TypeDir, Mode: 0o755}, nil},
-		{tar.Header{Name: "etc/ssl/certs/ca-certificates.crt", Typeflag: tar.TypeReg, Mode: 0o644, Size: int64(len(cas))}, cas},
-		{tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o700, Uid: user, Gid: user}, nil},
-		{tar.Header{Name: "rollcall", Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(program))}, program},
+		{tar.Header{
+			Name:     "etc/ssl/certs/ca-certificates.crt",
+			Typeflag: tar.TypeReg,
+			Mode:     0o644,
+			Size:     int64(len(cas)),
+		}, cas},
+		{tar.Header{
+			Name:     "data/",
+			Typeflag: tar.TypeDir,
+			Mode:     0o700,
+			Uid:      user,
+			Gid:      user,
+		}, nil},
+		{tar.Header{
+			Name:     "rollcall",
+			Typeflag: tar.TypeReg,
+			Mode:     0o755,
+			Size:     int64(len(program)),
+		}, program},
 	} {
 		f.ModTime = date
 		if err := w.WriteHeader(&f.Header); err != nil {

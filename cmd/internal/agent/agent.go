@@ -43,7 +43,12 @@ type Options struct {
 
 // Run runs the agent until ctx is done. The endpoints that it registered stay in service afterwards.
 func Run(ctx context.Context, o Options) error {
-	o.Pool.Member = fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion}
+	o.Pool.Member = fleet.Member{
+		ID:      uuid.New(),
+		Role:    fleet.RoleAgent,
+		Started: time.Now(),
+		Version: fleet.FormatVersion,
+	}
 	o.Pool.Logger = o.Logger
 	control, err := listenControl(o.Control, o.Socket, o.Logger)
 	if err != nil {
@@ -64,7 +69,13 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	t, r := newTable(o), newRelay(ctx, o.Logger)
-	s := &reporter{pool: pool, table: t, relay: r, logger: o.Logger, compat: compatChecker{pool: pool, logger: o.Logger}}
+	s := &reporter{
+		pool:   pool,
+		table:  t,
+		relay:  r,
+		logger: o.Logger,
+		compat: compatChecker{pool: pool, logger: o.Logger},
+	}
 	var parts sync.WaitGroup
 	for _, p := range ports {
 		parts.Go(func() { p.serve(ctx, r) })
@@ -78,10 +89,16 @@ func Run(ctx context.Context, o Options) error {
 		t.setContainers(nil, nil)
 	} else {
 		parts.Go(func() {
-			containers.Watch(ctx, containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger, Refresh: t.refresh}, t.setContainers)
+			containers.Watch(ctx, containers.Options{
+				Socket:  o.Socket,
+				Address: o.Address,
+				Logger:  o.Logger,
+				Refresh: t.refresh,
+			}, t.setContainers)
 		})
 	}
-	o.Logger.Info("agent started", "machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)
+	o.Logger.Info("agent started",
+		"machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)
 	<-ctx.Done()
 	parts.Wait()
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)

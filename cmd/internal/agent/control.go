@@ -51,8 +51,11 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 	mux.HandleFunc("POST /drain/{container}", c.handleDrain)
 	mux.HandleFunc("DELETE /drain/{container}", c.handleUndrain)
 	server := &http.Server{
-		Handler: mux, ReadHeaderTimeout: controlIOTimeout, IdleTimeout: controlIOTimeout, MaxHeaderBytes: 4 << 10,
-		BaseContext: func(net.Listener) context.Context { return ctx },
+		Handler:           mux,
+		ReadHeaderTimeout: controlIOTimeout,
+		IdleTimeout:       controlIOTimeout,
+		MaxHeaderBytes:    4 << 10,
+		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
 	var closing sync.WaitGroup
 	defer closing.Wait()
@@ -62,7 +65,8 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 		defer cancel()
 		_ = server.Shutdown(ending) // Requests are cancelled together with ctx.
 	})
-	if err := server.Serve(netutil.LimitListener(listener, maxControlConnections)); !errors.Is(err, http.ErrServerClosed) {
+	if err := server.Serve(netutil.LimitListener(listener, maxControlConnections)); !errors.Is(err,
+		http.ErrServerClosed) {
 		t.opts.Logger.Warn("control socket failed; rollcall stop can no longer reach this agent", "err", err)
 	}
 }
@@ -115,7 +119,12 @@ func (c controlHandler) awaitReplacement(ctx context.Context, id string, deadlin
 
 // streamProgress writes the progress of d until no client has a request in flight or the deadline passes. It reports
 // whether it wrote the final Done line successfully.
-func (c controlHandler) streamProgress(ctx context.Context, d *containerDrain, deadline time.Time, out progressWriter) bool {
+func (c controlHandler) streamProgress(
+	ctx context.Context,
+	d *containerDrain,
+	deadline time.Time,
+	out progressWriter,
+) bool {
 	if out.write(nil) != nil {
 		return false
 	}

@@ -32,7 +32,11 @@ func (t *endpointTable) startDrain(id string) *containerDrain {
 	for _, r := range t.endpoints {
 		if r.ID() == id {
 			t.drains[r.Instance].cancelUndo() // An earlier drain's timer must not undo this one.
-			d := &containerDrain{name: r.Container, instance: r.Instance, openConns: make(map[netip.AddrPort]*openconns.Connections)}
+			d := &containerDrain{
+				name:      r.Container,
+				instance:  r.Instance,
+				openConns: make(map[netip.AddrPort]*openconns.Connections),
+			}
 			t.drains[r.Instance] = d
 			t.applyDrains()
 			return d
@@ -125,8 +129,10 @@ func (t *endpointTable) checkReplacementReady(id string) error {
 		}
 	}
 	for _, r := range t.endpoints {
-		if r.ID() != id && serves[r.Member.Service] && !r.served && !r.draining && time.Since(r.firstSeen) < replacementTimeout {
-			return fmt.Errorf("container %s has just started, and does not serve %s yet: see the log of the agent, or stop that one first", r.Container, r.Member.Service)
+		if r.ID() != id && serves[r.Member.Service] && !r.served &&
+			!r.draining && time.Since(r.firstSeen) < replacementTimeout {
+			return fmt.Errorf("container %s has just started, and does not serve %s yet: see the log of the agent, "+
+				"or stop that one first", r.Container, r.Member.Service)
 		}
 	}
 	return nil
@@ -148,7 +154,9 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 			list = append(list, drainingEndpoint{r.Endpoint, r.drainStatus})
 		}
 	}
-	sort.Slice(list, func(i, j int) bool { return list[i].Member.Endpoint.Addr.Compare(list[j].Member.Endpoint.Addr) < 0 })
+	sort.Slice(list, func(i, j int) bool {
+		return list[i].Member.Endpoint.Addr.Compare(list[j].Member.Endpoint.Addr) < 0
+	})
 	return list, t.drains[d.instance] != nil
 }
 
@@ -199,7 +207,8 @@ func (t *endpointTable) scheduleUndo(d *containerDrain, stopTimeout time.Duratio
 	}
 	d.undoTimer = time.AfterFunc(stopTimeout+undoDrainDelay, func() {
 		if t.cancelDrain(d) {
-			t.opts.Logger.Warn("drained container was not stopped; its endpoints are back in service", "container", d.name)
+			t.opts.Logger.Warn("drained container was not stopped; its endpoints are back in service",
+				"container", d.name)
 		}
 	})
 }

@@ -53,8 +53,11 @@ type relayTarget struct {
 
 func newRelay(ctx context.Context, logger *slog.Logger) *relay {
 	r := &relay{
-		ctx: ctx, logger: logger, browserGuard: regapi.NewBrowserFilter(netip.Addr{}, nil),
-		writeSlots: semaphore.NewWeighted(maxConcurrentWrites), readSlots: semaphore.NewWeighted(maxConcurrentReads),
+		ctx:          ctx,
+		logger:       logger,
+		browserGuard: regapi.NewBrowserFilter(netip.Addr{}, nil),
+		writeSlots:   semaphore.NewWeighted(maxConcurrentWrites),
+		readSlots:    semaphore.NewWeighted(maxConcurrentReads),
 	}
 	r.setDisconnected(errNoServer)
 	return r
@@ -71,36 +74,43 @@ func (r *relay) setTarget(s *relayTarget) {
 // setDisconnected makes the relay respond with 503, which tells applications to retry.
 func (r *relay) setDisconnected(why error) {
 	r.setTarget(&relayTarget{Handler: http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		writeError(w, req, http.StatusServiceUnavailable, "this machine's agent is not connected to an EDS server: %v", why)
+		writeError(w, req, http.StatusServiceUnavailable,
+			"this machine's agent is not connected to an EDS server: %v", why)
 	})})
 }
 
 // setConnected makes the relay forward requests through transport to the EDS server at host.
 func (r *relay) setConnected(host string, transport *http.Transport) {
-	r.setTarget(&relayTarget{transport: transport, Handler: &httputil.ReverseProxy{
-		Transport: transport, FlushInterval: -1, BufferPool: smallBufferPool{}, ErrorLog: slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug),
-		Rewrite: func(p *httputil.ProxyRequest) {
-			p.Out.URL.Scheme, p.Out.URL.Host = "http", host
-			localAddr, _ := p.In.Context().Value(http.LocalAddrContextKey).(net.Addr)
-			// The application must send later requests to this address.
-			p.Out.Host = cmp.Or(p.In.Host, fmt.Sprint(localAddr))
-			for _, header := range []string{"Connection", "Upgrade", "Expect"} {
-				// These apply only to the application's own connection. For example, Java's client requests an upgrade
-				// to HTTP/2.
-				p.Out.Header.Del(header)
-			}
+	r.setTarget(&relayTarget{
+		transport: transport,
+		Handler: &httputil.ReverseProxy{
+			Transport:     transport,
+			FlushInterval: -1,
+			BufferPool:    smallBufferPool{},
+			ErrorLog:      slog.NewLogLogger(r.logger.Handler(), slog.LevelDebug),
+			Rewrite: func(p *httputil.ProxyRequest) {
+				p.Out.URL.Scheme, p.Out.URL.Host = "http", host
+				localAddr, _ := p.In.Context().Value(http.LocalAddrContextKey).(net.Addr)
+				// The application must send later requests to this address.
+				p.Out.Host = cmp.Or(p.In.Host, fmt.Sprint(localAddr))
+				for _, header := range []string{"Connection", "Upgrade", "Expect"} {
+					// These apply only to the application's own connection. For example, Java's client requests an upgrade
+					// to HTTP/2.
+					p.Out.Header.Del(header)
+				}
+			},
+			ModifyResponse: func(answer *http.Response) error {
+				if strings.HasPrefix(answer.Request.URL.Path, regapi.RegisterPath) {
+					answer.Body = eofOnErrorBody{answer.Body}
+				}
+				return nil
+			},
+			ErrorHandler: func(w http.ResponseWriter, req *http.Request, err error) {
+				writeError(w, req, http.StatusServiceUnavailable,
+					"the EDS server that this machine's agent is connected to does not answer: %v", err)
+			},
 		},
-		ModifyResponse: func(answer *http.Response) error {
-			if strings.HasPrefix(answer.Request.URL.Path, regapi.RegisterPath) {
-				answer.Body = eofOnErrorBody{answer.Body}
-			}
-			return nil
-		},
-		ErrorHandler: func(w http.ResponseWriter, req *http.Request, err error) {
-			writeError(w, req, http.StatusServiceUnavailable,
-				"the EDS server that this machine's agent is connected to does not answer: %v", err)
-		},
-	}})
+	})
 }
 
 // ServeHTTP implements http.Handler.
@@ -119,7 +129,8 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	if !slots.TryAcquire(1) {
-		writeError(w, req, http.StatusTooManyRequests, "too many concurrent requests from this machine: retry in a second")
+		writeError(w, req, http.StatusTooManyRequests,
+			"too many concurrent requests from this machine: retry in a second")
 		return
 	}
 	defer slots.Release(1)

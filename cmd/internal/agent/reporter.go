@@ -65,7 +65,8 @@ func (s *reporter) run(ctx context.Context) {
 			}
 			s.failed = append(s.failed, server.ID)
 		}
-		if now := time.Now(); ctx.Err() == nil && now.Sub(lastConnected) > disconnectedWarnDelay && now.Sub(warned) > time.Minute {
+		if now := time.Now(); ctx.Err() == nil &&
+			now.Sub(lastConnected) > disconnectedWarnDelay && now.Sub(warned) > time.Minute {
 			s.logger.Warn("cannot reach any EDS server; existing endpoints keep receiving traffic, but new "+
 				"containers will not be registered", "err", err)
 			warned = now
@@ -86,7 +87,9 @@ var errNoServer = errors.New("the gossip pool has no EDS server: check --join")
 // agents always looks usable.
 func (s *reporter) chooseServer(members []*fleet.Member) *fleet.Member {
 	servers := liveServers(members)
-	if fresh := slices.DeleteFunc(slices.Clone(servers), func(m *fleet.Member) bool { return slices.Contains(s.failed, m.ID) }); len(fresh) > 0 {
+	if fresh := slices.DeleteFunc(slices.Clone(servers), func(m *fleet.Member) bool {
+		return slices.Contains(s.failed, m.ID)
+	}); len(fresh) > 0 {
 		servers = fresh
 	} else {
 		s.failed = nil
@@ -99,7 +102,8 @@ func (s *reporter) chooseServer(members []*fleet.Member) *fleet.Member {
 
 func liveServers(members []*fleet.Member) (servers []*fleet.Member) {
 	for _, m := range members {
-		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" && m.Endpoint.Health != fleet.Draining {
+		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive &&
+			m.Quarantine == "" && m.Endpoint.Health != fleet.Draining {
 			servers = append(servers, m)
 		}
 	}
@@ -119,8 +123,10 @@ func newTunnelTransport(pool *gossip.Pool, server *fleet.Member) *http.Transport
 		},
 		DisableCompression: true, // Applications send their own Accept-Encoding.
 		HTTP2: &http.HTTP2Config{
-			SendPingTimeout: pingInterval, PingTimeout: pingTimeout, StrictMaxConcurrentRequests: true,
-			MaxReceiveBufferPerStream: 64 << 10, // Limits the memory that a slow reader can tie up.
+			SendPingTimeout:             pingInterval,
+			PingTimeout:                 pingTimeout,
+			StrictMaxConcurrentRequests: true,
+			MaxReceiveBufferPerStream:   64 << 10, // Limits the memory that a slow reader can tie up.
 		},
 	}
 	t.Protocols.SetUnencryptedHTTP2(true)
@@ -139,7 +145,10 @@ func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	host := server.Gossip.String()
 	// Using the clock keeps the number above that of any previous agent process.
 	s.session = max(s.session+1, time.Now().UnixNano())
-	query := url.Values{agentproto.ParamEngine: {containers.ResolveSocket(s.table.opts.Socket)}, agentproto.ParamSession: {strconv.FormatInt(s.session, 10)}}
+	query := url.Values{
+		agentproto.ParamEngine:  {containers.ResolveSocket(s.table.opts.Socket)},
+		agentproto.ParamSession: {strconv.FormatInt(s.session, 10)},
+	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+query.Encode(), body)
 	if err != nil {
 		return err

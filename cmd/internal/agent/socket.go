@@ -22,7 +22,8 @@ const controlSocketPrefix = "@rollcall-agent-"
 // ControlSocket returns the control socket of the agent for a container engine. Deriving the name from the engine
 // prevents a second agent for the same engine, which would undo the first one's work.
 func ControlSocket(engine string) string {
-	return fmt.Sprintf("%s%x", controlSocketPrefix, sha256.Sum256([]byte(containers.ResolveSocket(engine))))[:len(controlSocketPrefix)+16]
+	return fmt.Sprintf("%s%x",
+		controlSocketPrefix, sha256.Sum256([]byte(containers.ResolveSocket(engine))))[:len(controlSocketPrefix)+16]
 }
 
 // ControlSockets returns the control sockets of all agents on this machine. Callers cannot just use ControlSocket,
@@ -34,7 +35,8 @@ func ControlSockets() ([]string, error) {
 	}
 	var sockets []string
 	for line := range strings.Lines(string(b)) { // The last field is the socket's name, if it has one.
-		if fields := strings.Fields(line); len(fields) > 0 && strings.HasPrefix(fields[len(fields)-1], controlSocketPrefix) {
+		if fields := strings.Fields(line); len(fields) > 0 &&
+			strings.HasPrefix(fields[len(fields)-1], controlSocketPrefix) {
 			sockets = append(sockets, fields[len(fields)-1])
 		}
 	}
@@ -56,7 +58,8 @@ func listenControl(socket, engine string, logger *slog.Logger) (net.Listener, er
 		return nil, fmt.Errorf("another agent on this machine already watches the container engine at %s: stop it "+
 			"first, or set --containers to another engine's socket", containers.ResolveSocket(engine))
 	case err != nil:
-		logger.Warn("cannot open the control socket; rollcall stop will not reach this agent", "socket", socket, "err", err)
+		logger.Warn("cannot open the control socket; rollcall stop will not reach this agent",
+			"socket", socket, "err", err)
 		return nil, nil
 	}
 	return listener, nil

@@ -71,7 +71,16 @@ func (r *localEndpoint) instance() string {
 }
 
 func newTable(o Options) *endpointTable {
-	return &endpointTable{opts: o, started: time.Now(), changed: latest.NewSignal(), ctxReady: make(chan struct{}), refresh: make(chan chan<- struct{}), endpoints: make(map[netip.AddrPort]*localEndpoint), loggedRefusals: make(map[containers.Refusal]bool), drains: make(map[string]*containerDrain)}
+	return &endpointTable{
+		opts:           o,
+		started:        time.Now(),
+		changed:        latest.NewSignal(),
+		ctxReady:       make(chan struct{}),
+		refresh:        make(chan chan<- struct{}),
+		endpoints:      make(map[netip.AddrPort]*localEndpoint),
+		loggedRefusals: make(map[containers.Refusal]bool),
+		drains:         make(map[string]*containerDrain),
+	}
 }
 
 // run enables health checks, and waits for them to stop once ctx is done.
@@ -95,7 +104,8 @@ func (t *endpointTable) setContainers(now []containers.Endpoint, refused []conta
 		present[addr] = true
 		t.addMachineMetadata(&e)
 		old := t.endpoints[addr]
-		if old != nil && old.Instance == e.Instance && old.Health == e.Health && old.DirectAddr == e.DirectAddr && old.Member.Service == e.Member.Service {
+		if old != nil && old.Instance == e.Instance && old.Health == e.Health &&
+			old.DirectAddr == e.DirectAddr && old.Member.Service == e.Member.Service {
 			old.Endpoint = e
 			old.setDraining(t.shouldDrain(e))
 			continue
@@ -120,7 +130,8 @@ func (t *endpointTable) setContainers(now []containers.Endpoint, refused []conta
 func (r *localEndpoint) inheritState(old *localEndpoint) {
 	if r.Instance == old.Instance && r.Member.Service == old.Member.Service {
 		draining := r.draining
-		r.firstSeen, r.served, r.drainStatus, r.generation, r.draining = old.firstSeen, old.served, old.drainStatus, old.generation, old.draining
+		r.firstSeen, r.served, r.drainStatus, r.generation, r.draining = old.firstSeen,
+			old.served, old.drainStatus, old.generation, old.draining
 		r.setDraining(draining)
 	}
 }
@@ -145,7 +156,8 @@ func (t *endpointTable) logRefusals(refused []containers.Refusal) {
 	now := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
 		if now[r] = true; !t.loggedRefusals[r] && !r.Unread { // Unread containers have already been logged in more detail.
-			t.opts.Logger.Warn("container is not served", "container", r.Container, "service", r.Service, "reason", r.Reason)
+			t.opts.Logger.Warn("container is not served",
+				"container", r.Container, "service", r.Service, "reason", r.Reason)
 		}
 	}
 	t.loggedRefusals = now
@@ -198,7 +210,8 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 			}
 			r.health = health
 			t.changed.Set()
-			if log := logger.With("service", e.Member.Service, "address", e.Member.Endpoint.Addr); health == fleet.Healthy {
+			if log := logger.With("service",
+				e.Member.Service, "address", e.Member.Endpoint.Addr); health == fleet.Healthy {
 				log.Info("healthy")
 			} else {
 				log.Warn(string(health), "err", why)
@@ -213,7 +226,8 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 func (t *endpointTable) nextCheckDelay() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now, every := time.Now(), min(max(minCheckInterval, time.Duration(len(t.endpoints))*intervalPerEndpoint), maxCheckInterval)
+	now, every := time.Now(), min(max(minCheckInterval, time.Duration(len(t.endpoints))*intervalPerEndpoint),
+		maxCheckInterval)
 	return now.Add(every).Round(checkAlignment).Sub(now)
 }
 
@@ -232,7 +246,8 @@ func (t *endpointTable) entries() (now map[netip.AddrPort]agentproto.Entry, comp
 		if err != nil {
 			if reason := err.Error(); r.loggedError != reason {
 				r.loggedError = reason
-				t.opts.Logger.Warn("container is not served", "container", r.Container, "service", r.Member.Service, "reason", reason)
+				t.opts.Logger.Warn("container is not served",
+					"container", r.Container, "service", r.Member.Service, "reason", reason)
 			}
 			continue
 		}
@@ -262,7 +277,8 @@ func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 	if err != nil { // The labels may have left no room for the agent's own tags, so retry without them.
 		m.Endpoint.Tags = maps.Clone(m.Endpoint.Tags)
 		maps.DeleteFunc(m.Endpoint.Tags, func(tag, value string) bool {
-			return tag == agentproto.TagMachine && value == t.opts.Name || tag == agentproto.TagContainer && value == r.Container
+			return tag == agentproto.TagMachine && value == t.opts.Name ||
+				tag == agentproto.TagContainer && value == r.Container
 		})
 		if meta, err = fleet.Encode(m); err != nil {
 			return agentproto.Entry{}, err

@@ -41,9 +41,19 @@ func Run(ctx context.Context, o Options) error {
 		return fmt.Errorf("directory for the demo's data: %w", err)
 	}
 	defer os.RemoveAll(dir)
-	d := &demo{out: o.Out, started: time.Now(), ports: o.Upstreams, api: o.API, service: "myservice"}
+	d := &demo{
+		out:     o.Out,
+		started: time.Now(),
+		ports:   o.Upstreams,
+		api:     o.API,
+		service: "myservice",
+	}
 	d.fleet = localfleet.NewFleet(localfleet.Options{
-		Binary: o.Binary, Envoy: o.Envoy, Dir: dir, Addresses: o.Addresses, Service: d.service,
+		Binary:    o.Binary,
+		Envoy:     o.Envoy,
+		Dir:       dir,
+		Addresses: o.Addresses,
+		Service:   d.service,
 	})
 	defer d.fleet.Kill() // Kill anything that Stop left running.
 	err = d.run(ctx, o.Once)

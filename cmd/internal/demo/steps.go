@@ -69,7 +69,8 @@ func (d *demo) firstUpstream(ctx context.Context) error {
 		return fmt.Errorf("header server is %q, not envoy", server)
 	}
 	d.logf("an upstream started on port %d and registered itself", u.Port)
-	d.logf("  curl %s → 200 %s (server: envoy), %s after it was started", d.fleet.Addresses.Listener, a.ID(), formatMillis(a.Received.Sub(u.Started)))
+	d.logf("  curl %s → 200 %s (server: envoy), %s after it was started",
+		d.fleet.Addresses.Listener, a.ID(), formatMillis(a.Received.Sub(u.Started)))
 	return nil
 }
 
@@ -102,7 +103,9 @@ func (d *demo) kill(ctx context.Context) error {
 		return err
 	}
 	took := time.Since(killed)
-	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Sent.Sub(killed) > loadAfterKill }); err != nil {
+	if _, err := load.First(ctx, func(a localfleet.Answer) bool {
+		return a.Sent.Sub(killed) > loadAfterKill
+	}); err != nil {
 		return err
 	}
 	answers := load.Stop()
@@ -200,7 +203,8 @@ func (d *demo) expect(ctx context.Context, us ...*localfleet.Upstream) error {
 	if err != nil {
 		return err
 	}
-	d.logf("  curl %s → 200 from %s, after %s", d.fleet.Addresses.Listener, formatPorts(us), formatMillis(time.Since(since)))
+	d.logf("  curl %s → 200 from %s, after %s",
+		d.fleet.Addresses.Listener, formatPorts(us), formatMillis(time.Since(since)))
 	return nil
 }
 

@@ -40,7 +40,8 @@ func Check(insecure bool, addrs ...Address) (open []Address, err error) {
 			continue
 		}
 		open = append(open, a)
-		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without authentication: pass %s", a.Flag, a.Addr, a.AuthHint))
+		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without authentication: pass %s",
+			a.Flag, a.Addr, a.AuthHint))
 	}
 	if insecure || len(errs) == 0 {
 		return open, nil

@@ -46,7 +46,8 @@ func Run(ctx context.Context, opts Options) error {
 	if err != nil {
 		return opterr.Listen(opterr.Name("Listen"), opts.Listen, err)
 	}
-	reg, err := upstream.Register(ctx, ln, opts.Service, append(slices.Clone(opts.Pool), upstream.WithLogger(opts.Logger))...)
+	reg, err := upstream.Register(ctx, ln, opts.Service,
+		append(slices.Clone(opts.Pool), upstream.WithLogger(opts.Logger))...)
 	if err != nil {
 		return errors.Join(err, ln.Close())
 	}

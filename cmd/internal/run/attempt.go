@@ -140,7 +140,8 @@ func (l *attempt) observe(ctx context.Context, result error) {
 }
 
 func (l *attempt) startTimedOut() {
-	err := fmt.Errorf("the health check has not passed within %s of the program's start: %w", l.opts.StartTimeout, l.lastResult)
+	err := fmt.Errorf("the health check has not passed within %s of the program's start: %w",
+		l.opts.StartTimeout, l.lastResult)
 	if l.opts.RestartOnFailure && l.member != nil {
 		l.opts.Logger.Warn("program did not become healthy in time: restarting it", "err", err)
 		l.startHung = true
@@ -164,13 +165,15 @@ const daemonizeWindow = time.Second
 // accepts connections.
 func (l *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
 	exitedEarly := l.healthyFor() < daemonizeWindow
-	return l.phase == phaseServing && status.code == 0 && l.leftoverPID() != 0 && (exitedEarly || l.checkAddressFree(ctx) != nil)
+	return l.phase == phaseServing && status.code == 0 &&
+		l.leftoverPID() != 0 && (exitedEarly || l.checkAddressFree(ctx) != nil)
 }
 
 // daemonizedError tells the user to run the program in the foreground. It mentions any leftover process, because that
 // may still hold the port.
 func (l *attempt) daemonizedError() error {
-	err := errors.New(`the program went to the background, where rollcall run cannot supervise it: run it in the foreground, as with nginx -g "daemon off;"`)
+	err := errors.New(
+		`the program went to the background, where rollcall run cannot supervise it: run it in the foreground, as with nginx -g "daemon off;"`)
 	if pid := l.leftoverPID(); pid != 0 {
 		err = fmt.Errorf("%w; process %d still runs: stop it first", err, pid)
 	}

@@ -30,7 +30,8 @@ func checkGRPC(addr netip.AddrPort) func(context.Context) error {
 	client := &http.Client{Transport: &http.Transport{Protocols: protocols, DisableKeepAlives: true}}
 	return func(ctx context.Context) error {
 		const emptyRequest = "\x00\x00\x00\x00\x00" // Uncompressed, with a length of 0.
-		req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr.String()+healthMethod, bytes.NewReader([]byte(emptyRequest)))
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost,
+			"http://"+addr.String()+healthMethod, bytes.NewReader([]byte(emptyRequest)))
 		if err != nil {
 			return err
 		}

@@ -50,9 +50,16 @@ func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 	case isExec && strings.TrimSpace(command) == "":
 		return Health{}, errors.New(`health check "exec:" names no command: want exec:COMMAND`)
 	case isExec:
-		return Health{Check: withoutBody(checkExec(command, withoutRollcallEnv(os.Environ()))), Probe: noProbe, command: command}, nil
+		return Health{
+			Check:   withoutBody(checkExec(command, withoutRollcallEnv(os.Environ()))),
+			Probe:   noProbe,
+			command: command,
+		}, nil
 	case strings.HasPrefix(s, "/"):
-		return Health{Check: checkHTTP("http://" + addr.String() + s), Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: s}}, nil
+		return Health{
+			Check: checkHTTP("http://" + addr.String() + s),
+			Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: s},
+		}, nil
 	}
 	if u, err := url.Parse(s); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return Health{}, fmt.Errorf("health check %q: want /path, a URL, tcp, grpc or exec:COMMAND", s)
@@ -154,7 +161,8 @@ func (e *Endpoint) logWaiting(err error, first bool) {
 	if first {
 		level = slog.LevelInfo
 	}
-	e.Logger.Log(context.Background(), level, "waiting for the health check to pass", "service", e.Service.Name, "address", e.Address, "err", err)
+	e.Logger.Log(context.Background(), level, "waiting for the health check to pass",
+		"service", e.Service.Name, "address", e.Address, "err", err)
 }
 
 // nextCheckDelay returns the time from the end of a check, whose result was err, to the next one. This process and the
@@ -182,7 +190,8 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 	case err == nil:
 	case e.isLocal && !localaddr.Has(e.Address.Addr()):
 		// Checks of a lost address are sometimes refused and sometimes time out.
-		err = fmt.Errorf("this machine no longer has the address %s: restart rollcall with the current address: %w", e.Address.Addr(), err)
+		err = fmt.Errorf("this machine no longer has the address %s: restart rollcall with the current address: %w",
+			e.Address.Addr(), err)
 	case !time.Now().Before(end): // The connection can time out just before ctx does.
 		err = fmt.Errorf("%w within %s: %w", errCheckTimeout, e.HealthTimeout, err)
 	}

@@ -34,7 +34,8 @@ func startErrorCode(err error) int {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, exec.ErrNotFound):
 		return exitNotFound
-	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM),
+		errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return exitFailed // The machine is out of resources. The program itself may be fine.
 	default:
 		return exitCannotExecute
@@ -100,7 +101,12 @@ func startProgram(o *Options, nested *nestedRegistrations) (process, error) {
 	}
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Env = append(o.environment(), nested.env()...)
-	p := &program{cmd: cmd, ended: make(chan exitStatus, 1), orphans: subprocess.Orphans(), nested: nested}
+	p := &program{
+		cmd:     cmd,
+		ended:   make(chan exitStatus, 1),
+		orphans: subprocess.Orphans(),
+		nested:  nested,
+	}
 	started := make(chan error, 1)
 	go p.run(started)
 	err := <-started

@@ -148,7 +148,9 @@ func (o *Options) checkPublished(ctx context.Context) error {
 	if err != nil {
 		return nil
 	}
-	return opterr.Errorf("the health check passes before the program has started, since %s is an address of another machine: set %s to a URL at which the program itself answers, such as http://127.0.0.1:8080/, or see rollcall register", o.Address, opterr.Name("Health"))
+	return opterr.Errorf("the health check passes before the program has started, since %s is an address of another "+
+		"machine: set %s to a URL at which the program itself answers, such as http://127.0.0.1:8080/, "+
+		"or see rollcall register", o.Address, opterr.Name("Health"))
 }
 
 // prepare fills in defaults and validates o.
@@ -196,7 +198,8 @@ func (e *Endpoint) prepare() error {
 }
 
 func (e *Endpoint) options() []upstream.Option {
-	return append(slices.Clone(e.Pool), e.Health.probeOption(), upstream.WithChecks(e.Health.Probe.Interval, e.Health.Probe.Timeout), upstream.WithLogger(e.Logger))
+	return append(slices.Clone(e.Pool), e.Health.probeOption(),
+		upstream.WithChecks(e.Health.Probe.Interval, e.Health.Probe.Timeout), upstream.WithLogger(e.Logger))
 }
 
 // setProbeChecks passes the configured interval and timeout on to the EDS servers, clamped to the range that the

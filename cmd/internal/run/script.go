@@ -32,18 +32,25 @@ func checkScript(path string) error {
 	defer f.Close()
 	b, _ := io.ReadAll(io.LimitReader(f, maxFirstLine))
 	if strings.HasPrefix(string(b), "\ufeff#!") {
-		return scriptError{fmt.Sprintf(`the script %s begins with a byte order mark, as editors on Windows save it, so that its interpreter is not found: sed -i '1s/^\xef\xbb\xbf//; s/\r$//' %[1]s`, path), syscall.ENOEXEC}
+		return scriptError{
+			fmt.Sprintf(
+				`the script %s begins with a byte order mark, as editors on Windows save it, so that its interpreter is not found: sed -i '1s/^\xef\xbb\xbf//; s/\r$//' %[1]s`, path), syscall.ENOEXEC,
+		}
 	}
 	line, _, _ := strings.Cut(string(b), "\n")
 	line, script := strings.CutPrefix(line, "#!")
 	line, windows := strings.CutSuffix(line, "\r")
 	words := strings.Fields(line)
-	if !script || !windows || len(words) == 0 || len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
+	if !script || !windows || len(words) == 0 ||
+		len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
 		// If the CR only ends up in an argument, the script may work. For example, perl and env -S accept it.
 		return nil
 	}
 	if _, err := exec.LookPath(words[len(words)-1] + "\r"); err == nil {
 		return nil
 	}
-	return scriptError{fmt.Sprintf(`the first line of the script %s ends in CR, as editors on Windows save it, so that its interpreter is not found: sed -i 's/\r$//' %[1]s`, path), exec.ErrNotFound}
+	return scriptError{
+		fmt.Sprintf(
+			`the first line of the script %s ends in CR, as editors on Windows save it, so that its interpreter is not found: sed -i 's/\r$//' %[1]s`, path), exec.ErrNotFound,
+	}
 }

@@ -46,7 +46,9 @@ func eventDetails(now time.Time, kind string, c client.Changed) []string {
 		}
 		return []string{c.Service, cmp.Or(c.Host, c.Route, c.Selector.String(), "list"), text}
 	case "member":
-		return []string{shortID(c.ID), c.Role, c.Service, c.Address, livenessLabel(c.Liveness, c.Late), c.State, c.Quarantine}
+		return []string{
+			shortID(c.ID), c.Role, c.Service, c.Address, livenessLabel(c.Liveness, c.Late), c.State, c.Quarantine,
+		}
 	case "client":
 		refused := ""
 		if c.Refused != "" {

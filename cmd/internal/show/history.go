@@ -23,7 +23,8 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 		if c.Served {
 			served = "yes"
 		}
-		t.addRow(historyRow(withService, c.At.In(time.FixedZone(zone, offset)).Format(time.Stamp), c.Service, subject, shortID(c.ID), state, served)...)
+		t.addRow(historyRow(withService, c.At.In(time.FixedZone(zone, offset)).Format(time.Stamp),
+			c.Service, subject, shortID(c.ID), state, served)...)
 		t.setNote(strings.Join(nonEmpty([]string{c.Cause, describeExposure(c.Exposure)}), "; "))
 	}
 	_, err := t.WriteTo(w)

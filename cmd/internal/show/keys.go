@@ -31,7 +31,8 @@ func Keys(w io.Writer, keys client.Keys) error {
 		}
 	}
 	for _, p := range keys.Problems {
-		if _, err := fmt.Fprintf(w, "member %s: %s\n", client.Printable(p.Member), client.Printable(p.Problem)); err != nil {
+		if _, err := fmt.Fprintf(w, "member %s: %s\n",
+			client.Printable(p.Member), client.Printable(p.Problem)); err != nil {
 			return err
 		}
 	}

@@ -15,7 +15,8 @@ func Machines(w io.Writer, now time.Time, machines []client.Machine) error {
 		if m.Revoked != nil {
 			until = "revoked by " + m.RevokedBy
 		}
-		t.addRow(m.Name, m.Role, m.Address, m.Joined.In(now.Location()).Format(time.DateTime), m.Invitation, until, m.Key[:min(8, len(m.Key))])
+		t.addRow(m.Name, m.Role, m.Address, m.Joined.In(now.Location()).Format(time.DateTime),
+			m.Invitation, until, m.Key[:min(8, len(m.Key))])
 	}
 	_, err := t.WriteTo(w)
 	return err

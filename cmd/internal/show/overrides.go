@@ -16,7 +16,8 @@ import (
 func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 	t := newTable("ID", "SERVICE", "ABOUT", "OVERRIDE", "BY", "SINCE", "ENDS", "REASON")
 	for _, o := range overrides {
-		t.addRow(o.ID, o.Service, overrideTarget(o), summarizeOverride(o), overrideAuthor(o), age(now, o.Since), describeExpiry(now, o), o.Reason)
+		t.addRow(o.ID, o.Service, overrideTarget(o), summarizeOverride(o),
+			overrideAuthor(o), age(now, o.Since), describeExpiry(now, o), o.Reason)
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -67,7 +68,8 @@ func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 		case "machine revoked":
 			target, summary = e.Key, ""
 		}
-		t.addRow(e.At.In(now.Location()).Format(time.DateTime), e.Action, o.Service, target, summary, before, o.Actor, o.Reason)
+		t.addRow(e.At.In(now.Location()).Format(time.DateTime), e.Action,
+			o.Service, target, summary, before, o.Actor, o.Reason)
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -90,7 +92,8 @@ func Members(w io.Writer, now time.Time, members []client.Member) error {
 		if lost {
 			state = "" // The last state that the member reported is stale.
 		}
-		t.addRow(shortID(m.ID.String()), string(m.Role), livenessLabel(string(m.Liveness), late), age(now, m.Since), m.Service, host, state, gossipAddr, weight)
+		t.addRow(shortID(m.ID.String()), string(m.Role), livenessLabel(string(m.Liveness), late),
+			age(now, m.Since), m.Service, host, state, gossipAddr, weight)
 		if m.Registered != nil {
 			t.setExtraCell(registeredHeader, describeRegistration(now, *m.Registered))
 		}
@@ -145,7 +148,8 @@ func Clients(w io.Writer, now time.Time, clients []client.Follower) error {
 		for _, reason := range slices.Sorted(maps.Keys(denied)) {
 			refused = strings.TrimPrefix(refused+"; no endpoints of "+strings.Join(denied[reason], ",")+": "+reason, "; ")
 		}
-		t.addRow(c.Node, c.Transport, fmt.Sprint(c.Streams), c.Peer, age(now, c.Connected), age(now, c.Seen), strings.Join(names, ","), strings.Join(behind, ","), refused)
+		t.addRow(c.Node, c.Transport, fmt.Sprint(c.Streams), c.Peer, age(now, c.Connected),
+			age(now, c.Seen), strings.Join(names, ","), strings.Join(behind, ","), refused)
 	}
 	_, err := t.WriteTo(w)
 	return err

@@ -47,7 +47,8 @@ func writeServiceChanges(w io.Writer, list []client.Preview) error {
 	}
 	t := newTable("SERVICE", "SERVED NOW", "SERVED THEN", "OF", "CLIENTS")
 	for _, c := range list {
-		t.addRow(c.Service, fmt.Sprint(c.Served.Before), fmt.Sprint(c.Served.After), fmt.Sprint(c.Of), fmt.Sprint(c.Clients))
+		t.addRow(c.Service, fmt.Sprint(c.Served.Before),
+			fmt.Sprint(c.Served.After), fmt.Sprint(c.Of), fmt.Sprint(c.Clients))
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -60,7 +61,12 @@ func PlanSummary(p client.Plan, done bool) string {
 		counts[s.Action]++
 	}
 	text := ""
-	for _, a := range []struct{ action, done string }{{"create", "created"}, {"change", "changed"}, {"revoke", "revoked"}, {"take", "taken over"}} {
+	for _, a := range []struct{ action, done string }{
+		{"create", "created"},
+		{"change", "changed"},
+		{"revoke", "revoked"},
+		{"take", "taken over"},
+	} {
 		verb := "to " + a.action
 		if done {
 			verb = a.done

@@ -16,10 +16,12 @@ func Preview(w io.Writer, p client.Preview) error {
 	}
 	if p.Route != "" {
 		_, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s would answer, now %s",
-			p.Route, cmp.Or(formatShares(p.Services.After), "no service"), cmp.Or(formatShares(p.Services.Before), "no service"))))
+			p.Route, cmp.Or(formatShares(p.Services.After), "no service"),
+			cmp.Or(formatShares(p.Services.Before), "no service"))))
 		return err
 	}
-	if _, err := fmt.Fprintf(w, "%s: %d of %d endpoints would be served, now %d; %s of this server would receive the change\n",
+	if _, err := fmt.Fprintf(w,
+		"%s: %d of %d endpoints would be served, now %d; %s of this server would receive the change\n",
 		client.Printable(p.Service), p.Served.After, p.Of, p.Served.Before, counted(p.Clients, "client")); err != nil {
 		return err
 	}

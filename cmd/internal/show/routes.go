@@ -24,7 +24,8 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 		if o := route.Override; o != nil {
 			until = describeExpiry(now, *o)
 		}
-		t.addRow(route.Host, route.Prefix, formatShares(route.Shares()), by, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
+		t.addRow(route.Host, route.Prefix, formatShares(route.Shares()),
+			by, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
 		if text := conflicts[route.String()]; len(text) > 0 {
 			t.setNote(strings.Join(text, "; "))
 			t.setColour(yellow)
@@ -39,7 +40,8 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 		if _, remaining := conflicts[c.String()]; !remaining {
 			continue
 		}
-		if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s does not get it: %s", c, c.Service, c.Reason))); err != nil {
+		if _, err := fmt.Fprintln(w,
+			client.Printable(fmt.Sprintf("%s: %s does not get it: %s", c, c.Service, c.Reason))); err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,9 @@ func (s Screen) Lines(now time.Time, width, height int) []string {
 		available -= len(events) + 1
 	}
 	if available = max(available, 2); len(table) > available {
-		table = append(table[:available-1], line{text: fmt.Sprintf("… and %d more lines; rollcall watch SERVICE shows one service", len(table)-available+1)})
+		table = append(table[:available-1], line{
+			text: fmt.Sprintf("… and %d more lines; rollcall watch SERVICE shows one service", len(table)-available+1),
+		})
 	}
 	lines := append([]line{{text: s.heading(now)}, {}}, table...)
 	if len(events) > 0 {
@@ -56,7 +58,8 @@ func (s Screen) heading(now time.Time) string {
 	for _, svc := range s.Services {
 		served, total = served+svc.Served, total+svc.Of
 	}
-	text := fmt.Sprintf("%s  %s  %d services, %d of %d endpoints served", now.Format(time.TimeOnly), s.Server, len(s.Services), served, total)
+	text := fmt.Sprintf("%s  %s  %d services, %d of %d endpoints served",
+		now.Format(time.TimeOnly), s.Server, len(s.Services), served, total)
 	if s.StaleReason != "" {
 		text += "  OUT OF DATE: " + s.StaleReason
 	}

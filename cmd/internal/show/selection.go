@@ -14,13 +14,15 @@ func Selected(w io.Writer, now time.Time, s client.Selected) error {
 	if s.Of == 1 {
 		verb = "is"
 	}
-	_, err := fmt.Fprintf(w, "%s: %s\n%d of %s %s served\n", client.Printable(s.Selector.String()), Override(now, s.Override), s.Served, counted(s.Of, "such endpoint"), verb)
+	_, err := fmt.Fprintf(w, "%s: %s\n%d of %s %s served\n", client.Printable(s.Selector.String()),
+		Override(now, s.Override), s.Served, counted(s.Of, "such endpoint"), verb)
 	return err
 }
 
 // writeSelectorPreview writes the result of a dry run for an override that selects endpoints across all services.
 func writeSelectorPreview(w io.Writer, p client.Preview) error {
-	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s would change", p.Selector, counted(p.Of, "endpoint"), counted(len(p.Changes), "service")))); err != nil {
+	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s would change",
+		p.Selector, counted(p.Of, "endpoint"), counted(len(p.Changes), "service")))); err != nil {
 		return err
 	}
 	return writeServiceChanges(w, p.Changes)

@@ -160,7 +160,8 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		s := services[name]
 		for i, h := range s.Hosts {
-			sharesAddr := i > 0 && s.Hosts[i-1].Addr() == h.Addr() || i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
+			sharesAddr := i > 0 && s.Hosts[i-1].Addr() == h.Addr() ||
+				i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
 			status, _ := Condition(h)
 			all = append(all, hostRow{name, h, status, statusSince(s, h, status), urgencyRank(status, sharesAddr)})
 		}
@@ -178,10 +179,14 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 	if withMachine {
 		headers = append(headers, "MACHINE", "CONTAINER")
 	}
-	t = newTable(hostColumns(withService, withLoad, "SERVICE", headers, loadHeaders, "WEIGHT", "ID", "ZONE", "STARTED")...)
+	t = newTable(hostColumns(withService, withLoad, "SERVICE",
+		headers, loadHeaders, "WEIGHT", "ID", "ZONE", "STARTED")...)
 	t.optionalColumns = 4
 	for _, h := range all {
-		cells := []string{h.Addr().String(), h.status, age(now, h.since), servedLabel(h.Host), fmt.Sprintf("%d/%d", h.Acked.Have, h.Acked.Of)}
+		cells := []string{
+			h.Addr().String(), h.status, age(now, h.since), servedLabel(h.Host),
+			fmt.Sprintf("%d/%d", h.Acked.Have, h.Acked.Of),
+		}
 		if withMachine {
 			cells = append(cells, h.Tags.Further[agentproto.TagMachine], h.Tags.Further[agentproto.TagContainer])
 		}
@@ -341,6 +346,7 @@ func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
 				"address\n", e.Addr())
 		}
 	}
-	_, err := fmt.Fprintf(w, "%s %s: %s\n%s\n%s", client.Printable(d.Service), client.Printable(d.Host), text, client.Printable(served), hint)
+	_, err := fmt.Fprintf(w, "%s %s: %s\n%s\n%s", client.Printable(d.Service),
+		client.Printable(d.Host), text, client.Printable(served), hint)
 	return err
 }

@@ -40,7 +40,8 @@ func writeSettingChange(w io.Writer, name string, change *client.BeforeAfter[str
 	if change == nil {
 		return nil
 	}
-	_, err := fmt.Fprintf(w, "%s: %s, now %s\n", name, client.Printable(cmp.Or(change.After, "default")), client.Printable(cmp.Or(change.Before, "default")))
+	_, err := fmt.Fprintf(w, "%s: %s, now %s\n", name, client.Printable(cmp.Or(change.After, "default")),
+		client.Printable(cmp.Or(change.Before, "default")))
 	return err
 }
 

@@ -54,13 +54,16 @@ func Verdict(w io.Writer, v client.Verdict) error {
 		list(notes, 0)
 	}
 	line("")
-	line("services   %d, %d without an endpoint in service, %d guarded", v.Services.Known, v.Services.Empty, v.Services.Guarded)
-	line("endpoints  %d of %d in service, %d lost within an hour", v.Endpoints.Served, v.Endpoints.Known, v.Endpoints.Lost)
+	line("services   %d, %d without an endpoint in service, %d guarded",
+		v.Services.Known, v.Services.Empty, v.Services.Guarded)
+	line("endpoints  %d of %d in service, %d lost within an hour",
+		v.Endpoints.Served, v.Endpoints.Known, v.Endpoints.Lost)
 	if share := v.Requests.Failed; share != nil {
 		line("requests   %s a second, %s %% fail", formatNumber(v.Requests.Each), formatNumber(100**share))
 	}
 	line("Envoys     %d, %d behind, %d refusing", v.Clients.Connected, v.Clients.Behind, v.Clients.Refusing)
-	line("overrides  %d, %d expiring within an hour, %d without expiry", v.Overrides.InForce, v.Overrides.EndingSoon, v.Overrides.WithoutEnd)
+	line("overrides  %d, %d expiring within an hour, %d without expiry",
+		v.Overrides.InForce, v.Overrides.EndingSoon, v.Overrides.WithoutEnd)
 	unreachable := ""
 	if n := len(v.Unheard); n > 0 {
 		unreachable = fmt.Sprintf(", %d of which did not answer", n)
@@ -103,7 +106,9 @@ func groupByCause(findings []client.Seen) (all []findingGroup) {
 
 // findingKey returns the string by which Finding.Because refers to f.
 func findingKey(f client.Finding) string {
-	return strings.Join(slices.DeleteFunc([]string{f.Kind, f.Service, f.Name}, func(s string) bool { return s == "" }), " ")
+	return strings.Join(slices.DeleteFunc([]string{f.Kind, f.Service, f.Name}, func(s string) bool {
+		return s == ""
+	}), " ")
 }
 
 // isAboutDownEndpoints reports whether a note is about endpoints that are down.

@@ -15,7 +15,12 @@ import (
 // Why writes the output of rollcall why: the endpoint's status, the evidence from probes, gossip and clients, and the
 // rules that applied.
 func Why(w io.Writer, now time.Time, y client.Why) error {
-	status, reason := Condition(client.Host{State: y.State, Served: y.Served, Cause: y.Cause, Load: y.Load})
+	status, reason := Condition(client.Host{
+		State:  y.State,
+		Served: y.Served,
+		Cause:  y.Cause,
+		Load:   y.Load,
+	})
 	var b bytes.Buffer
 	fmt.Fprintln(&b, client.Printable(fmt.Sprintf("%s %s is %s: %s", y.Service, y.Host, status, reason)))
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

@@ -62,7 +62,9 @@ func Condition(h client.Host) (status, reason string) {
 		return statusOut, h.Cause // Its health is not the reason.
 	// The history uses "unknown" for an endpoint that no longer exists.
 	case h.State == "draining", h.State == "left", h.State == "unknown",
-		slices.ContainsFunc(operatorCausePrefixes, func(prefix string) bool { return strings.HasPrefix(h.Cause, prefix) }):
+		slices.ContainsFunc(operatorCausePrefixes, func(prefix string) bool {
+			return strings.HasPrefix(h.Cause, prefix)
+		}):
 		return statusOut, reason
 	default:
 		return statusDown, reason

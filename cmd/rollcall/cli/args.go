@@ -15,7 +15,8 @@ import (
 func NArgs(minArgs, maxArgs int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < minArgs || (maxArgs >= 0 && len(args) > maxArgs) {
-			return Usage(fmt.Errorf("wrong number of arguments: want %s (see %s --help)", strings.TrimSuffix(c.UseLine(), " [flags]"), c.CommandPath()))
+			return Usage(fmt.Errorf("wrong number of arguments: want %s (see %s --help)",
+				strings.TrimSuffix(c.UseLine(), " [flags]"), c.CommandPath()))
 		}
 		return nil
 	}
@@ -30,7 +31,8 @@ func Help(c *cobra.Command, _ []string) error { return c.Help() }
 func UnknownSubcommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	c, rest, err := root.Find(args)
-	if err != nil || !c.HasSubCommands() || len(rest) == 0 || strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], "__") {
+	if err != nil || !c.HasSubCommands() || len(rest) == 0 ||
+		strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], "__") {
 		return nil
 	}
 	if slices.Contains(rest, "--help") || slices.Contains(rest, "-h") {

@@ -35,7 +35,8 @@ func applyConfigFile(c *cobra.Command) error {
 		return Usage(fmt.Errorf("--%s: %w", configFlag, err))
 	}
 	if settings.Kind != yaml.MappingNode {
-		return Usage(fmt.Errorf("--%s: %w", configFlag, FileError(path, yamlfile.ErrorAt(settings, "want lines such as data-dir: /var/lib/rollcall"))))
+		return Usage(fmt.Errorf("--%s: %w",
+			configFlag, FileError(path, yamlfile.ErrorAt(settings, "want lines such as data-dir: /var/lib/rollcall"))))
 	}
 	var errs []error
 	seen := make(map[string]bool)

@@ -22,7 +22,8 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := EnvName(f.Name)
 		value := getenv(name)
-		if f.Changed || value == "" || value == valueFromRun(getenv, f.Name) || f.Name == "help" || f.Name == "version" || err != nil {
+		if f.Changed || value == "" || value == valueFromRun(getenv, f.Name) ||
+			f.Name == "help" || f.Name == "version" || err != nil {
 			return
 		}
 		if isKubernetesServiceLink(name, value) {
@@ -32,7 +33,8 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 		err = setFromUserInput(c, f, name, value)
 	})
 	for _, f := range ignored {
-		flagLogger(c).Warn("variable ignored: Kubernetes sets it for a Service of this name", "variable", EnvName(f.Name), "value", getenv(EnvName(f.Name)),
+		flagLogger(c).Warn("variable ignored: Kubernetes sets it for a Service of this name",
+			"variable", EnvName(f.Name), "value", getenv(EnvName(f.Name)),
 			"do", "pass --"+f.Name+", rename the Service, or set enableServiceLinks: false")
 	}
 	return err

@@ -166,7 +166,8 @@ func Required(c *cobra.Command, names ...string) error {
 		if value == "" || c.Flags().Set(name, value) != nil {
 			return Usage(fmt.Errorf("--%s is missing", name))
 		}
-		flagLogger(c).Info("flag not given; using the value of the application under rollcall run", "flag", "--"+name, "value", value)
+		flagLogger(c).Info("flag not given; using the value of the application under rollcall run",
+			"flag", "--"+name, "value", value)
 	}
 	return nil
 }

@@ -22,11 +22,19 @@ var commandGroups = []commandGroup{
 	{"Diagnose and fix problems:", []string{"status", "why", "hosts", "history", "watch", "drain", "undrain", "undo"}},
 	{"Release a version:", []string{"split", "ramp", "weight", "rolling-restart", "stop"}},
 	{"Run:", []string{"demo", "eds", "join", "upstream", "run", "agent", "envoy"}},
-	{"Inspect the fleet:", []string{"services", "members", "clients", "guards", "overrides", "audit", "routes", "ping", "console"}},
+	{
+		"Inspect the fleet:",
+		[]string{"services", "members", "clients", "guards", "overrides", "audit", "routes", "ping", "console"},
+	},
 	{"Override which endpoints are served:", []string{"exclude", "force", "pin", "merge", "unpin"}},
 	{"Set how requests reach a service:", []string{"route", "near", "warmup", "aperture", "lb-policy", "protocol"}},
 	{"Keep overrides in a file:", []string{"apply", "diff", "export", "import"}},
-	{"Set up:", []string{"invite", "machines", "register", "doctor", "grpc", "keygen", "keys", "certs", "leave", "security", "completion", "help", "version"}},
+	{
+		"Set up:", []string{
+			"invite", "machines", "register", "doctor", "grpc", "keygen", "keys",
+			"certs", "leave", "security", "completion", "help", "version",
+		},
+	},
 }
 
 // setHelp makes the root command's help start with the most needed commands. Other commands keep cobra's help. It does
@@ -74,7 +82,8 @@ func addHelpAll(root *cobra.Command) {
 			continue
 		}
 		defaultRun, complete := c.Run, c.ValidArgsFunction
-		c.Use, c.Short, c.Example = "help [COMMAND | all]", "Show help for a command, or list all commands", "  rollcall help drain\n  rollcall help all"
+		c.Use, c.Short, c.Example = "help [COMMAND | all]",
+			"Show help for a command, or list all commands", "  rollcall help drain\n  rollcall help all"
 		c.Long = ""
 		c.Run = func(c *cobra.Command, args []string) {
 			if len(args) == 1 && args[0] == "all" {
@@ -83,7 +92,11 @@ func addHelpAll(root *cobra.Command) {
 			}
 			defaultRun(c, args)
 		}
-		c.ValidArgsFunction = func(c *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective) {
+		c.ValidArgsFunction = func(
+			c *cobra.Command,
+			args []string,
+			toComplete string,
+		) ([]string, cobra.ShellCompDirective) {
 			names, directive := complete(c, args, toComplete)
 			if len(args) == 0 && strings.HasPrefix("all", toComplete) {
 				names = append(names, cobra.CompletionWithDesc("all", "List all commands"))

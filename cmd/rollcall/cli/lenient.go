@@ -35,7 +35,11 @@ func lenientValue(f *pflag.Flag) pflag.Value {
 	slice, isList := f.Value.(sliceValue)
 	switch {
 	case isList && f.Value.Type() == "stringSlice":
-		return &listValue{sliceValue: slice, keepQuotes: keepsQuotes[f.Name], expandHome: f.Annotations[fileAnnotation] != nil}
+		return &listValue{
+			sliceValue: slice,
+			keepQuotes: keepsQuotes[f.Name],
+			expandHome: f.Annotations[fileAnnotation] != nil,
+		}
 	case f.Value.Type() == "duration":
 		return durationValue{f.Value}
 	case strings.HasSuffix(f.Name, "-bytes"):

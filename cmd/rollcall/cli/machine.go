@@ -57,7 +57,8 @@ func FromMachine(c *cobra.Command) {
 	}
 	saved, err := dir.Settings()
 	if err != nil {
-		flagLogger(c).Warn("this machine's saved fleet settings cannot be read; continuing as if it had not joined", "err", err,
+		flagLogger(c).Warn("this machine's saved fleet settings cannot be read; continuing as if it had not joined",
+			"err", err,
 			"do", "join again after `rollcall leave`, or become a member of the group rollcall")
 		return
 	}
@@ -92,7 +93,9 @@ func differsFromSaved(f *pflag.Flag, saved []string) bool {
 		return !slices.Contains(saved, f.Value.String())
 	}
 	return slices.ContainsFunc(servers.GetSlice(), func(given string) bool {
-		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(saved, func(known string) bool { return userinput.Host(known) == userinput.Host(given) })
+		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(saved, func(known string) bool {
+			return userinput.Host(known) == userinput.Host(given)
+		})
 	})
 }
 
@@ -131,12 +134,15 @@ func joinFromEnvironment(c *cobra.Command) error {
 		return fmt.Errorf("%s: %w", invitationEnv, err)
 	}
 	log := flagLogger(c)
-	log.Info("this machine has joined", "fleet", r.Fleet, "name", r.Name, "role", r.Role, "address", r.Address, "folder", dir)
+	log.Info("this machine has joined",
+		"fleet", r.Fleet, "name", r.Name, "role", r.Role, "address", r.Address, "folder", dir)
 	if r.UnreachableReason != "" && r.Role.HasGossipKeys() {
-		log.Warn("the EDS server cannot reach this machine", "server", r.Server, "reason", r.UnreachableReason, "do", "open the gossip port and the applications' ports on this machine")
+		log.Warn("the EDS server cannot reach this machine", "server", r.Server,
+			"reason", r.UnreachableReason, "do", "open the gossip port and the applications' ports on this machine")
 	}
 	if r.HasClockSkew() {
-		log.Warn("the clock of this machine differs from that of the EDS server", "ahead", r.ClockSkew.Round(time.Second), "do", "correct the clock, or certificates may be rejected")
+		log.Warn("the clock of this machine differs from that of the EDS server",
+			"ahead", r.ClockSkew.Round(time.Second), "do", "correct the clock, or certificates may be rejected")
 	}
 	FromMachine(c)
 	return nil

@@ -49,7 +49,14 @@ const fleetFlag = "fleet"
 // keepsQuotes lists the flags whose values may contain meaningful quotes. Names in certificates may need quoting
 // because of commas, an ETag includes quotes, a reason may quote something, and all members must agree on the fleet's
 // name, however it is written.
-var keepsQuotes = map[string]bool{"http-operators": true, "http-viewers": true, "http-registrars": true, "if-match": true, "reason": true, fleetFlag: true}
+var keepsQuotes = map[string]bool{
+	"http-operators":  true,
+	"http-viewers":    true,
+	"http-registrars": true,
+	"if-match":        true,
+	"reason":          true,
+	fleetFlag:         true,
+}
 
 // setFromUserInput sets a flag to text, without surrounding spaces and quotes. name is the variable or flag that gave
 // the value. A variable with nothing but spaces and quotes is treated as unset.
@@ -67,11 +74,13 @@ func setFromUserInput(c *cobra.Command, f *pflag.Flag, name, text string) error 
 	}
 	switch {
 	case f.Name == fleetFlag && (quoted || value != strings.TrimSpace(value)):
-		recordMistake(f, name, "the name of the fleet has quotes or space around it", "leave them out, on all members at the same time, since members of different fleets ignore each other")
+		recordMistake(f, name, "the name of the fleet has quotes or space around it",
+			"leave them out, on all members at the same time, since members of different fleets ignore each other")
 	case quoted && !keepQuotes && !isPathFlag(f):
 		recordMistake(f, name, quotesRemovedMessage, quotesAdvice)
 	case quoted && f.Value.Type() == "stringSlice" && strings.Contains(value, ","):
-		flagLogger(c).Info("the quotes make this value a single name; leave them out if it lists several", "setting", name, "value", value)
+		flagLogger(c).Info("the quotes make this value a single name; leave them out if it lists several",
+			"setting", name, "value", value)
 	}
 	return nil
 }
@@ -84,7 +93,8 @@ const (
 // unquoteArguments removes surrounding quotes from the string flags given on the command line.
 func unquoteArguments(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if _, quoted := userinput.Unquote(f.Value.String()); quoted && f.Value.Type() == "string" && !isPathFlag(f) && err == nil {
+		if _, quoted := userinput.Unquote(f.Value.String()); quoted &&
+			f.Value.Type() == "string" && !isPathFlag(f) && err == nil {
 			err = setFromUserInput(c, f, "--"+f.Name, f.Value.String())
 		}
 	})

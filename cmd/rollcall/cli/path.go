@@ -52,8 +52,9 @@ func (p *pathValue) Set(text string) error {
 	expanded := userinput.ExpandHome(plain)
 	if _, err := os.Stat(filepath.Join(text, p.markerFile)); err == nil && expanded != text && text != "" {
 		literal, _ := filepath.Abs(text) // Abs fails only without a working directory, and Stat has just used it.
-		recordMistake(p.flag, name, "using the existing path with a literal ~ or quotes, which earlier versions treated as "+
-			"part of the name",
+		recordMistake(p.flag, name,
+			"using the existing path with a literal ~ or quotes, which earlier versions treated as "+
+				"part of the name",
 			fmt.Sprintf("stop this process, then mv '%s' '%s'", literal, expanded))
 		return p.Value.Set(text)
 	}
@@ -61,10 +62,12 @@ func (p *pathValue) Set(text string) error {
 		recordMistake(p.flag, name, quotesRemovedMessage, quotesAdvice)
 	}
 	if strings.HasPrefix(expanded, "~/") {
-		recordMistake(p.flag, name, "the home directory is unknown, so ~ is treated as a directory name", "set HOME, or give the full path")
+		recordMistake(p.flag, name, "the home directory is unknown, so ~ is treated as a directory name",
+			"set HOME, or give the full path")
 	}
 	if shellVariablePattern.MatchString(expanded) {
-		recordMistake(p.flag, name, "variables in a path are not expanded, so $ is treated as part of the name", "give the full path, or use ~ for the home directory")
+		recordMistake(p.flag, name, "variables in a path are not expanded, so $ is treated as part of the name",
+			"give the full path, or use ~ for the home directory")
 	}
 	return p.Value.Set(expanded)
 }

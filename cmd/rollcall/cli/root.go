@@ -26,7 +26,8 @@ the settings that "rollcall join" saved on this machine.`,
   rollcall upstream -p 8081
   rollcall envoy run
   curl localhost:10000/`,
-		SilenceUsage: true, SilenceErrors: true,
+		SilenceUsage:      true,
+		SilenceErrors:     true,
 		PersistentPreRunE: prepare,
 		Args:              NoArgs,
 	}

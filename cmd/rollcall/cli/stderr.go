@@ -51,7 +51,8 @@ func (u *nonBlockingWriter) run() {
 			continue
 		}
 		if n := u.dropped.Swap(0); n > 0 { // Report the dropped lines once the queue is empty.
-			fmt.Fprintln(u.out, withJournalLevel(slog.LevelWarn, fmt.Sprintf("rollcall: %d log lines were dropped, because their reader was blocked", n)))
+			fmt.Fprintln(u.out, withJournalLevel(slog.LevelWarn,
+				fmt.Sprintf("rollcall: %d log lines were dropped, because their reader was blocked", n)))
 		}
 	}
 }

@@ -113,8 +113,9 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 		"address used to reach the first seed)"
 	AddBoundsFlags(fs, &a.bounds)
 	AddEDSPublicFlag(fs, &a.edsPubFile)
-	cli.FilesVar(fs, &a.serviceKeyFiles, "service-key", "private key file of a service that containers register (see rollcall "+
-		"keygen service NAME); comma-separated or repeated", cli.Secret)
+	cli.FilesVar(fs, &a.serviceKeyFiles, "service-key",
+		"private key file of a service that containers register (see rollcall "+
+			"keygen service NAME); comma-separated or repeated", cli.Secret)
 	a.logs.Add(fs)
 	a.insecure.Add(fs)
 	cli.StrictVar(fs, &a.strict)
@@ -143,9 +144,22 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 	if err != nil {
 		return o, nil, err
 	}
-	o = agent.Options{Address: a.address, Socket: a.engineSocket(logger), Ports: a.ports, Logger: logger, Pool: gossip.Options{
-		Fleet: a.pool.Fleet, Bind: bind, Advertise: a.pool.Advertise, Seeds: a.pool.Join, Keys: keys, KeyFile: a.pool.KeyFile, Profile: a.pool.Profile, Bounds: a.bounds,
-	}}
+	o = agent.Options{
+		Address: a.address,
+		Socket:  a.engineSocket(logger),
+		Ports:   a.ports,
+		Logger:  logger,
+		Pool: gossip.Options{
+			Fleet:     a.pool.Fleet,
+			Bind:      bind,
+			Advertise: a.pool.Advertise,
+			Seeds:     a.pool.Join,
+			Keys:      keys,
+			KeyFile:   a.pool.KeyFile,
+			Profile:   a.pool.Profile,
+			Bounds:    a.bounds,
+		},
+	}
 	if a.edsPubFile != "" {
 		if o.Pool.EDSKeys, err = keyfile.ReadEDSPublic(a.edsPubFile); err != nil {
 			return o, nil, cli.Usage(err)
@@ -167,7 +181,8 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 	host, _ := os.Hostname()
 	o.Name, o.Control = cmp.Or(a.name, host, o.Address.String()), agent.ControlSocket(o.Socket)
 	o.Locality = a.locality
-	if err := errors.Join(fleet.CheckText("--name", o.Name), fleet.CheckText("--region", o.Locality.Region), fleet.CheckText("--az", o.Locality.Zone)); err != nil {
+	if err := errors.Join(fleet.CheckText("--name", o.Name), fleet.CheckText("--region", o.Locality.Region),
+		fleet.CheckText("--az", o.Locality.Zone)); err != nil {
 		return o, nil, cli.Usage(err)
 	}
 	stop, err = a.insecure.Check(logger, GossipAddresses(&a.pool, bind.Addr())...)
@@ -197,7 +212,8 @@ func (a *agentFlags) engineSocket(logger *slog.Logger) string {
 		if socket := containers.FindSocket(); socket != "" {
 			return socket
 		}
-		logger.Warn("no container engine found yet; containers will be registered once it starts", "do", "start it, or set --containers to its socket, or to "+noSocket)
+		logger.Warn("no container engine found yet; containers will be registered once it starts",
+			"do", "start it, or set --containers to its socket, or to "+noSocket)
 		return containers.AnySocket
 	default:
 		return engineSocketOrDefault(a.socket)
@@ -209,7 +225,8 @@ func listContainers(c *cobra.Command, o agent.Options) error {
 	if o.Socket == "" || o.Socket == containers.AnySocket {
 		return cli.PrintCheckOK(c)
 	}
-	served, refused, err := containers.List(c.Context(), containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger})
+	served, refused, err := containers.List(c.Context(),
+		containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger})
 	if err != nil {
 		return cli.Usage(fmt.Errorf("query the container engine at %s: %w", o.Socket, err))
 	}
@@ -224,7 +241,8 @@ func printContainers(w io.Writer, machine netip.Addr, served []containers.Endpoi
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(tw, "CONTAINER\tSERVICE\tADDRESS\tHEALTH\t")
 	for _, e := range served {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", e.Container, e.Member.Service, e.Member.Endpoint.Addr, e.Health, endpointNotes(machine, e))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", e.Container, e.Member.Service,
+			e.Member.Endpoint.Addr, e.Health, endpointNotes(machine, e))
 	}
 	for _, r := range refused {
 		fmt.Fprintf(tw, "%s\t%s\t-\t-\t%s\n", r.Container, cmp.Or(r.Service, "-"), "not served: "+r.Reason)

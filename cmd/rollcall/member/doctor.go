@@ -68,7 +68,8 @@ The exit code is 5 if there is a problem.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&address, "address", "", "address that Envoy connects to: ip:port, or an IP address together with --port")
+	fs.StringVar(&address, "address", "",
+		"address that Envoy connects to: ip:port, or an IP address together with --port")
 	fs.Uint16VarP(&port, "port", "p", 0, "port of the endpoint (on 127.0.0.1 unless --address is set)")
 	flags.add(fs)
 	// Accept and ignore the other flags of rollcall run, so that its configuration file can be used unchanged.
@@ -91,7 +92,8 @@ func parseEndpointAddr(address string, port uint16) (netip.AddrPort, error) {
 	} else if ip, err := netip.ParseAddr(cmp.Or(address, "127.0.0.1")); err == nil {
 		return netip.AddrPortFrom(ip, port), nil
 	}
-	return netip.AddrPort{}, fmt.Errorf("--address is %q and --port %d: want an address such as 10.0.0.7:9000, or 10.0.0.7 and --port 9000", address, port)
+	return netip.AddrPort{}, fmt.Errorf("--address is %q and --port %d: want an address such as 10.0.0.7:9000, "+
+		"or 10.0.0.7 and --port 9000", address, port)
 }
 
 // diagnose registers e briefly and prints the results.
@@ -99,7 +101,8 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	health, healthErr := runHealthCheck(ctx, e)
 	// The report below includes everything that would be logged.
 	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler))
-	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, append(e.Pool, upstream.WithProbe(fleet.ProbeNone), upstream.WithUnhealthy(), quiet)...)
+	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service,
+		append(e.Pool, upstream.WithProbe(fleet.ProbeNone), upstream.WithUnhealthy(), quiet)...)
 	if err != nil {
 		return err
 	}
@@ -115,15 +118,18 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	fmt.Fprintf(w, "health check\t%s\n", health)
 	fmt.Fprintf(w, "gossip key\t%s\n", ifElse(s.Encrypted, "given", "none"))
 	fmt.Fprintf(w, "service key\t%s\n", ifElse(s.Signed, "given", "none"))
-	fmt.Fprintf(w, "pool\t%s\n", ifElse(s.Joined, fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
-	fmt.Fprintf(w, "EDS servers\t%s\n", ifElse(s.Refused == "", ifElse(s.EDSServers > 0, "accept the endpoint", "none"), "refuse the endpoint"))
+	fmt.Fprintf(w, "pool\t%s\n", ifElse(s.Joined,
+		fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
+	fmt.Fprintf(w, "EDS servers\t%s\n",
+		ifElse(s.Refused == "", ifElse(s.EDSServers > 0, "accept the endpoint", "none"), "refuse the endpoint"))
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	if problem != "" {
 		return cli.ExitError{Code: cli.ExitProblem, Cause: errors.New(problem)}
 	}
-	_, err = fmt.Fprintf(out, "nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
+	_, err = fmt.Fprintf(out,
+		"nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
 	return err
 }
 

@@ -47,20 +47,28 @@ type PoolFlags struct {
 // Add defines the flags on fs. gossipDefault and join are the defaults of --gossip and --join.
 func (p *PoolFlags) Add(fs *pflag.FlagSet, gossipDefault string, join []string) {
 	cli.AddrPortVar(fs, &p.Gossip, "gossip", gossipDefault, "gossip address (UDP and TCP); port 0 picks a free port")
-	cli.AddrPortVar(fs, &p.Advertise, "advertise", "", "gossip address to announce to other members, if it differs from --gossip")
+	cli.AddrPortVar(fs, &p.Advertise, "advertise", "",
+		"gossip address to announce to other members, if it differs from --gossip")
 	fs.StringSliceVar(&p.Join, "join", join, "seeds: existing members of the gossip pool, as host[:port]; "+
 		"comma-separated or repeated (default port 7946)")
 	fs.StringVar(&p.Fleet, "fleet", "rollcall", "name of the fleet; members of other fleets are ignored")
 	p.Profile = gossip.LAN
 	fs.Var(profileFlag{&p.Profile}, "profile",
 		"gossip timing, which trades crash detection speed against traffic: lan, wan or fast")
-	cli.FileVar(fs, &p.KeyFile, "gossip-key-file", "file with the gossip encryption key (see rollcall keygen gossip)", cli.Secret)
+	cli.FileVar(fs, &p.KeyFile, "gossip-key-file",
+		"file with the gossip encryption key (see rollcall keygen gossip)", cli.Secret)
 }
 
 // Check validates the flags. bind is the effective gossip address, which comes from --gossip or is derived from
 // --address.
 func (p *PoolFlags) Check(bind netip.AddrPort) error {
-	err := gossip.Options{Fleet: p.Fleet, Bind: bind, Advertise: p.Advertise, Seeds: p.Join, Profile: p.Profile}.Check()
+	err := gossip.Options{
+		Fleet:     p.Fleet,
+		Bind:      bind,
+		Advertise: p.Advertise,
+		Seeds:     p.Join,
+		Profile:   p.Profile,
+	}.Check()
 	if err == nil {
 		return nil
 	}
@@ -72,7 +80,14 @@ func (p *PoolFlags) Check(bind netip.AddrPort) error {
 }
 
 // poolFlagByOption maps gossip options to their flags, so that errors can mention the flag.
-var poolFlagByOption = map[string]string{"Bind": "--gossip", "Advertise": "--advertise", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise", "Seeds": "--join", "WithSeeds": "--join"}
+var poolFlagByOption = map[string]string{
+	"Bind":                "--gossip",
+	"Advertise":           "--advertise",
+	"WithGossip":          "--gossip",
+	"WithGossipAdvertise": "--advertise",
+	"Seeds":               "--join",
+	"WithSeeds":           "--join",
+}
 
 // Keys reads the gossip keys. It returns nil if no key file is set.
 func (p *PoolFlags) Keys() ([][]byte, error) {
@@ -105,7 +120,8 @@ type routeFlags struct {
 func (r *routeFlags) add(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&r.routes, "route", nil,
 		"additional host to route to this service, as HOST or HOST/PREFIX; comma-separated or repeated")
-	cli.ChoiceVar(fs, &r.protocol, "protocol", protocolHTTP1, "protocol that Envoy uses to connect to the endpoint: http1 or h2", protocolHTTP1, fleet.ProtocolH2)
+	cli.ChoiceVar(fs, &r.protocol, "protocol", protocolHTTP1,
+		"protocol that Envoy uses to connect to the endpoint: http1 or h2", protocolHTTP1, fleet.ProtocolH2)
 }
 
 const protocolHTTP1 = "http1"
@@ -124,7 +140,12 @@ func (r *routeFlags) check() (protocol string, err error) {
 }
 
 // flagByReservedTag maps the tags that --tag may not set to the flag that sets each one.
-var flagByReservedTag = map[string]string{"az": "az", "region": "region", "canary": "canary", "load_balancing_weight": "weight"}
+var flagByReservedTag = map[string]string{
+	"az":                    "az",
+	"region":                "region",
+	"canary":                "canary",
+	"load_balancing_weight": "weight",
+}
 
 // checkService validates the flags that addServiceFlags defines.
 func checkService(svc upstream.Service) error {

@@ -40,7 +40,17 @@ func GossipAddresses(p *PoolFlags, defaultIP netip.Addr) []exposure.Address {
 		flag, gossip = "--gossip (by default)", defaultIP
 	}
 	return []exposure.Address{
-		{Flag: flag, Addr: gossip, Secured: secured, AuthHint: GossipAuthHint},
-		{Flag: "--advertise", Addr: p.Advertise.Addr(), Secured: secured, AuthHint: GossipAuthHint},
+		{
+			Flag:     flag,
+			Addr:     gossip,
+			Secured:  secured,
+			AuthHint: GossipAuthHint,
+		},
+		{
+			Flag:     "--advertise",
+			Addr:     p.Advertise.Addr(),
+			Secured:  secured,
+			AuthHint: GossipAuthHint,
+		},
 	}
 }

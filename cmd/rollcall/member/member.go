@@ -6,5 +6,7 @@ import "github.com/spf13/cobra"
 
 // Commands returns the commands of this package.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{newUpstream(), newRun(), newRegister(), newAgent(), newStop(), newDoctor(), newRollingRestart()}
+	return []*cobra.Command{
+		newUpstream(), newRun(), newRegister(), newAgent(), newStop(), newDoctor(), newRollingRestart(),
+	}
 }

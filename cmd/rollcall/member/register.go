@@ -56,7 +56,8 @@ it, because a member cannot prove that it owns another machine's address.`,
 			case check:
 				return reportCheckResult(c, opterr.Rename(e.Check(), poolFlagByOption))
 			case duplicate:
-				e.Logger.Warn(duplicateEndpointMessage, "service", e.Service.Name, "address", address, "do", duplicateEndpointHint)
+				e.Logger.Warn(duplicateEndpointMessage, "service", e.Service.Name,
+					"address", address, "do", duplicateEndpointHint)
 			}
 			gctune.ForMember()
 			e.Manager = manager.open()
@@ -73,7 +74,8 @@ it, because a member cannot prove that it owns another machine's address.`,
 
 const (
 	duplicateEndpointMessage = "rollcall run, which started this program, registers the same endpoint"
-	duplicateEndpointHint    = "set --address (or address in the --config file) to another port of the program, or remove " +
+	duplicateEndpointHint    = "set --address (or address in the --config file) to another port of the " +
+		"program, or remove " +
 		"rollcall register"
 )
 
@@ -98,14 +100,20 @@ func (p *programFlags) add(fs *pflag.FlagSet) {
 	fs.StringVar(&p.health, "health", "tcp", "health check: /path, a URL, tcp, grpc or exec:COMMAND")
 	fs.DurationVar(&p.interval, "health-interval", run.DefaultHealthInterval, "interval between health checks")
 	fs.DurationVar(&p.timeout, "health-timeout", run.DefaultHealthTimeout, "timeout for each health check")
-	fs.DurationVar(&p.startTimeout, "start-timeout", run.DefaultStartTimeout, "how long to wait for the first health check to pass")
+	fs.DurationVar(&p.startTimeout, "start-timeout", run.DefaultStartTimeout,
+		"how long to wait for the first health check to pass")
 	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: --address if it " +
 		"is local, otherwise the local address used to reach the first seed)"
 }
 
 // endpoint validates the flags and returns the endpoint at addr. The caller must call stop before it exits.
 func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run.Endpoint, stop func(), err error) {
-	e = run.Endpoint{Service: p.service, Address: addr, StartTimeout: p.startTimeout, Logger: p.logs.Logger()}
+	e = run.Endpoint{
+		Service:      p.service,
+		Address:      addr,
+		StartTimeout: p.startTimeout,
+		Logger:       p.logs.Logger(),
+	}
 	if p.flags.Changed("health-interval") {
 		e.HealthInterval = p.interval
 	}

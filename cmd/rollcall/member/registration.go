@@ -29,7 +29,8 @@ type registrationFlags struct {
 func (r *registrationFlags) add(fs *pflag.FlagSet, service string) {
 	addServiceFlags(fs, &r.service, service)
 	r.routes.add(fs)
-	fs.DurationVar(&r.drainTimeout, "drain-timeout", upstream.DefaultDrainTimeout, "maximum time to wait for all Envoys to stop sending requests")
+	fs.DurationVar(&r.drainTimeout, "drain-timeout", upstream.DefaultDrainTimeout,
+		"maximum time to wait for all Envoys to stop sending requests")
 	r.pool.Add(fs, "", []string{"127.0.0.1:7946"})
 	r.trust.add(fs)
 	r.logs.Add(fs)
@@ -62,7 +63,8 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 	return append([]upstream.Option{
 		upstream.WithFleet(r.pool.Fleet), upstream.WithSeeds(r.pool.Join...), upstream.WithKeys(keys...),
 		upstream.WithGossipAdvertise(r.pool.Advertise), upstream.WithProfile(r.pool.Profile),
-		upstream.WithDrainTimeout(r.drainTimeout), upstream.WithRoute(r.routes.routes...), upstream.WithProtocol(protocol),
+		upstream.WithDrainTimeout(r.drainTimeout),
+		upstream.WithRoute(r.routes.routes...), upstream.WithProtocol(protocol),
 	}, trust...), nil
 }
 

@@ -34,7 +34,8 @@ UNIT may contain *, ? and [], as with systemctl. It matches running and failed u
 			case err != nil:
 				return fmt.Errorf("list systemd units: %w", err)
 			case len(units) == 0:
-				return cli.NotFound(fmt.Errorf("no running or failed service matches %s: see systemctl list-units", strings.Join(patterns, " ")))
+				return cli.NotFound(fmt.Errorf("no running or failed service matches %s: see systemctl list-units",
+					strings.Join(patterns, " ")))
 			case dryRun:
 				_, err := fmt.Fprintln(c.OutOrStdout(), strings.Join(units, "\n"))
 				return err

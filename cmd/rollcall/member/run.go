@@ -91,7 +91,8 @@ The health check is one of:
 	cli.AliasVar(fs, &opts.StopTimeout, "stop-timeout", "shutdown-timeout", "former name of --shutdown-timeout")
 	_ = fs.MarkDeprecated("stop-timeout", "use --shutdown-timeout")
 	cli.ChoiceVar(fs, &restart, "restart", "never",
-		"restart policy: never, or on-failure to restart the program when it exits with a non-zero code", "never", restartOnFailure)
+		"restart policy: never, or on-failure to restart the program when it exits with a non-zero code",
+		"never", restartOnFailure)
 	cli.CheckVar(fs, &check)
 	return c
 }
@@ -104,7 +105,8 @@ func runProgram(ctx context.Context, opts run.Options) error {
 	signals := make(chan os.Signal, 8)
 	// These two stop the program. The rest are forwarded to it.
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM,
-		syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGCONT, syscall.SIGWINCH)
+		syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
+		syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGCONT, syscall.SIGWINCH)
 	defer signal.Stop(signals)
 	opts.Signals = signals
 	if os.Getpid() != 1 { // Process 1 already inherits all orphans.
@@ -119,5 +121,6 @@ func runProgram(ctx context.Context, opts run.Options) error {
 
 // withRunFlagNames replaces the option names in err with the corresponding flags.
 func withRunFlagNames(err error) error {
-	return opterr.Rename(opterr.Rename(err, poolFlagByOption), map[string]string{"Address": "--port", "Health": "--health"})
+	return opterr.Rename(opterr.Rename(err, poolFlagByOption),
+		map[string]string{"Address": "--port", "Health": "--health"})
 }

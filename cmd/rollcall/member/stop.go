@@ -44,8 +44,9 @@ Exit codes:
   0  all containers have stopped
   4  a container was left running because its replacement is not in service yet
   5  a container was stopped with requests still in flight after --drain-timeout`,
-		Example: "  rollcall stop shop-1\n  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait --no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
-		Args:    cli.NArgs(1, -1),
+		Example: "  rollcall stop shop-1\n  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait " +
+			"--no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
+		Args: cli.NArgs(1, -1),
 		ValidArgsFunction: func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			// If the engine does not respond, offer no completions.
 			names, _ := containers.Running(c.Context(), engineSocketOrDefault(o.Engine))
@@ -139,7 +140,8 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 			fmt.Fprintf(out, "%s: %s\n", name, describeStop(s))
 			if len(s.PendingClients) > 0 {
 				undrained = append(undrained, fmt.Sprintf(
-					"%s: stopped, although clients may still have had requests in flight after %v: %s", name, o.DrainTimeout, client.Printable(strings.Join(s.PendingClients, "; "))))
+					"%s: stopped, although clients may still have had requests in flight after %v: %s",
+					name, o.DrainTimeout, client.Printable(strings.Join(s.PendingClients, "; "))))
 			}
 		})
 	}
@@ -174,6 +176,7 @@ func describeStop(s stop.Result) string {
 	case !s.WasServed:
 		return fmt.Sprintf("stopped after %s; rollcall does not serve it", s.TotalTime.Round(precision))
 	default:
-		return fmt.Sprintf("drained after %s, stopped after %s", s.DrainTime.Round(precision), s.TotalTime.Round(precision))
+		return fmt.Sprintf("drained after %s, stopped after %s",
+			s.DrainTime.Round(precision), s.TotalTime.Round(precision))
 	}
 }

@@ -15,8 +15,10 @@ import (
 func AddBoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 	defaults := gossip.Bounds{}.WithDefaults()
 	cli.NetworksVar(fs, &b.AllowCIDRs, "allow-cidr", "network that members may gossip from; repeatable (default: any)")
-	fs.IntVar(&b.MaxMembers, "max-members", defaults.MaxMembers, "maximum number of live members, and of new members per minute")
-	fs.IntVar(&b.MaxMembersPerAddr, "max-members-per-address", defaults.MaxMembersPerAddr, "maximum number of live members per IP address or IPv6 /64")
+	fs.IntVar(&b.MaxMembers, "max-members", defaults.MaxMembers,
+		"maximum number of live members, and of new members per minute")
+	fs.IntVar(&b.MaxMembersPerAddr, "max-members-per-address", defaults.MaxMembersPerAddr,
+		"maximum number of live members per IP address or IPv6 /64")
 	fs.IntVar(&b.MaxConnections, "max-gossip-connections", defaults.MaxConnections,
 		"maximum number of open connections to the gossip port; additional ones wait")
 	fs.Int64Var(&b.MaxBytes, "max-gossip-bytes", defaults.MaxBytes,
@@ -37,7 +39,8 @@ type trustFlags struct {
 
 func (m *trustFlags) add(fs *pflag.FlagSet) {
 	AddBoundsFlags(fs, &m.bounds)
-	cli.FileVar(fs, &m.serviceKey, "service-key", "file with the service's private key (see rollcall keygen service NAME)", cli.Secret)
+	cli.FileVar(fs, &m.serviceKey, "service-key",
+		"file with the service's private key (see rollcall keygen service NAME)", cli.Secret)
 	AddEDSPublicFlag(fs, &m.edsPubFile)
 }
 
@@ -50,7 +53,8 @@ func (m *trustFlags) options(service, gossipKeyFile string) ([]upstream.Option, 
 			return nil, cli.Usage(err)
 		}
 		if name != service {
-			return nil, cli.Usage(fmt.Errorf("--service-key %s is for service %q: want one for %q", m.serviceKey, name, service))
+			return nil, cli.Usage(fmt.Errorf("--service-key %s is for service %q: want one for %q",
+				m.serviceKey, name, service))
 		}
 		opts = append(opts, upstream.WithServiceKey(key))
 	}

@@ -56,20 +56,28 @@ first, so no request is lost.`,
 				return err
 			}
 			defer stop()
-			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise), upstream.WithShutdownTimeout(shutdownTimeout))
+			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise),
+				upstream.WithShutdownTimeout(shutdownTimeout))
 			if check {
 				free := netip.AddrPortFrom(at.Addr(), cmp.Or(port, math.MaxUint16))
-				return reportCheckResult(c, opterr.Rename(upstream.Check(free, flags.service, pool...), helloFlagByOption))
+				return reportCheckResult(c,
+					opterr.Rename(upstream.Check(free, flags.service, pool...), helloFlagByOption))
 			}
 			gctune.ForMember()
-			return opterr.Rename(hello.Run(c.Context(), hello.Options{Service: flags.service, Listen: at, Logger: logger, Pool: pool}), helloFlagByOption)
+			return opterr.Rename(hello.Run(c.Context(), hello.Options{
+				Service: flags.service,
+				Listen:  at,
+				Logger:  logger,
+				Pool:    pool,
+			}), helloFlagByOption)
 		},
 	}
 	fs := c.Flags()
 	fs.Uint16VarP(&port, "port", "p", 8081, "port to serve on; 0 picks a free port")
 	cli.IPVar(fs, &address, "address", "IP address to serve on and for Envoy to connect to")
 	cli.IPVar(fs, &listen, "listen", "IP address to listen on if it differs from --address, such as 0.0.0.0")
-	cli.ShutdownTimeoutVar(fs, &shutdownTimeout, upstream.DefaultShutdownTimeout, "time for requests in flight to finish after the drain")
+	cli.ShutdownTimeoutVar(fs, &shutdownTimeout, upstream.DefaultShutdownTimeout,
+		"time for requests in flight to finish after the drain")
 	flags.add(fs, "myservice")
 	cli.CheckVar(fs, &check)
 	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: --address with port 0)"
@@ -83,11 +91,17 @@ func listenAddrs(address, listen netip.Addr, port uint16) (at, advertise netip.A
 	case listen.IsValid():
 		return netip.AddrPortFrom(listen, port), netip.AddrPortFrom(address, 0), nil
 	case address.IsUnspecified():
-		return at, advertise, cli.Usage(fmt.Errorf("--address %s means every interface, to which Envoy cannot connect: pass --address with the address for Envoy, and --listen %[1]s", address))
+		return at, advertise, cli.Usage(fmt.Errorf("--address %s means every interface, to which Envoy cannot "+
+			"connect: pass --address with the address for Envoy, and --listen %[1]s", address))
 	default:
 		return netip.AddrPortFrom(address, port), advertise, nil
 	}
 }
 
 // helloFlagByOption maps the sample upstream's options to their flags, so that errors can mention the flag.
-var helloFlagByOption = map[string]string{"Listen": "--port", "WithAdvertise": "--address", "WithGossip": "--gossip", "WithGossipAdvertise": "--advertise"}
+var helloFlagByOption = map[string]string{
+	"Listen":              "--port",
+	"WithAdvertise":       "--address",
+	"WithGossip":          "--gossip",
+	"WithGossipAdvertise": "--advertise",
+}

@@ -61,7 +61,8 @@ func endpointsAt(ctx context.Context, c *client.Client, service string, p addrFi
 	}
 	names := p.matchingAddrs(resp.Value.Hosts)
 	if len(names) == 0 {
-		return nil, cli.NotFound(fmt.Errorf("no endpoint of service %q is at %s: %s", service, p, suggestEndpoints(p.String(), resp.Value.Hosts)))
+		return nil, cli.NotFound(fmt.Errorf("no endpoint of service %q is at %s: %s",
+			service, p, suggestEndpoints(p.String(), resp.Value.Hosts)))
 	}
 	return names, nil
 }
@@ -89,36 +90,45 @@ func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Wr
 	case 1:
 		return d.overrideEndpoint(ctx, c, out, names[0], p.String(), client.Change{"state": client.Drain})
 	default:
-		return cli.Usage(fmt.Errorf("%s is an endpoint of several services: name one of %s before it", p, strings.Join(names, ", ")))
+		return cli.Usage(fmt.Errorf("%s is an endpoint of several services: name one of %s before it",
+			p, strings.Join(names, ", ")))
 	}
 }
 
 // overrideEndpoints applies the same change to several endpoints of a service, with one combined preview.
-func (d *overrideFlags) overrideEndpoints(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, change client.Change) error {
+func (d *overrideFlags) overrideEndpoints(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	names []string,
+	change client.Change,
+) error {
 	if d.terms.IfMatch != "" {
 		return cli.Usage(fmt.Errorf("--if-match applies to a single endpoint: name one of %s", strings.Join(names, ", ")))
 	}
 	var all []client.Answer[client.HostOverride]
-	_, _, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
-		if t.DryRun {
-			t.Also = strings.Join(names[1:], ",")
-			return c.PatchHost(ctx, service, names[0], change, t)
-		}
-		var unacked *client.Waited
-		for _, name := range names {
-			if resp, err = c.PatchHost(ctx, service, name, change, t); err != nil {
-				return resp, fmt.Errorf("%s: %w", name, err)
+	_, _, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
+			if t.DryRun {
+				t.Also = strings.Join(names[1:], ",")
+				return c.PatchHost(ctx, service, names[0], change, t)
 			}
-			all = append(all, resp)
-			if resp.Waited != nil && !resp.Waited.Acked {
-				unacked = resp.Waited
+			var unacked *client.Waited
+			for _, name := range names {
+				if resp, err = c.PatchHost(ctx, service, name, change, t); err != nil {
+					return resp, fmt.Errorf("%s: %w", name, err)
+				}
+				all = append(all, resp)
+				if resp.Waited != nil && !resp.Waited.Acked {
+					unacked = resp.Waited
+				}
 			}
-		}
-		if unacked != nil {
-			resp.Waited = unacked
-		}
-		return resp, nil
-	})
+			if unacked != nil {
+				resp.Waited = unacked
+			}
+			return resp, nil
+		})
 	for _, resp := range all { // Print the successful writes even if a later one failed.
 		err = errors.Join(err, d.printHostOverride(out, resp))
 	}
@@ -127,7 +137,12 @@ func (d *overrideFlags) overrideEndpoints(ctx context.Context, c *client.Client,
 
 // overridesAt returns the overrides of the endpoints that match p, or an error if there are none. An empty service
 // means all services.
-func overridesAt(ctx context.Context, c *client.Client, service string, p addrFilter) (matched []client.Override, err error) {
+func overridesAt(
+	ctx context.Context,
+	c *client.Client,
+	service string,
+	p addrFilter,
+) (matched []client.Override, err error) {
 	services, err := c.Services(ctx)
 	if err != nil {
 		return nil, err
@@ -141,7 +156,8 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p addrFi
 	for name, s := range services.Value {
 		for _, h := range s.Hosts {
 			addrs[h.ID] = h.Addr()
-			if o := h.Override; o != nil && len(o.Selector) > 0 && p.matches(h.Addr()) && (service == "" || service == name) {
+			if o := h.Override; o != nil && len(o.Selector) > 0 &&
+				p.matches(h.Addr()) && (service == "" || service == name) {
 				bySelector = o
 			}
 		}
@@ -168,14 +184,21 @@ func overridesAt(ctx context.Context, c *client.Client, service string, p addrFi
 
 // undrainAt revokes the drain, exclude and force overrides of the endpoints that match p. An empty service means all
 // services.
-func (d *overrideFlags) undrainAt(ctx context.Context, c *client.Client, out io.Writer, service string, p addrFilter) error {
+func (d *overrideFlags) undrainAt(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	p addrFilter,
+) error {
 	overrides, err := overridesAt(ctx, c, service, p)
 	if err != nil {
 		return err
 	}
 	overrides = slices.DeleteFunc(overrides, func(o client.Override) bool { return o.State == "" })
 	if len(overrides) == 0 {
-		return cli.NotFound(fmt.Errorf("no endpoint at %s is drained, excluded or forced: rollcall undo %[1]s revokes its other overrides", p))
+		return cli.NotFound(fmt.Errorf(
+			"no endpoint at %s is drained, excluded or forced: rollcall undo %[1]s revokes its other overrides", p))
 	}
 	for _, o := range overrides {
 		if len(o.Selector) > 0 {
@@ -218,5 +241,6 @@ func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Wri
 // drainedBySelectorError returns the error for an endpoint that was drained by a selector, such as --zone, and so
 // cannot be undrained individually.
 func drainedBySelectorError(host string, o *client.Override) error {
-	return cli.Usage(fmt.Errorf("%s is drained with all endpoints that have %s: revoke that with rollcall undo %s, or serve this one with rollcall force", host, o.Selector, o.ID))
+	return cli.Usage(fmt.Errorf("%s is drained with all endpoints that have %s: revoke that with rollcall undo %s, "+
+		"or serve this one with rollcall force", host, o.Selector, o.ID))
 }

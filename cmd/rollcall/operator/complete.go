@@ -19,7 +19,9 @@ const completionTimeout = time.Second
 type completionFunc = func(c *cobra.Command, args []string, toComplete string) ([]string, cobra.ShellCompDirective)
 
 // completeWith returns a completion function that offers the results of find, or nothing if no EDS server responds.
-func (r *remoteFlags) completeWith(find func(ctx context.Context, c *client.Client, args []string) []string) completionFunc {
+func (r *remoteFlags) completeWith(
+	find func(ctx context.Context, c *client.Client, args []string) []string,
+) completionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if cli.FromEnvironment(cmd) != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp

@@ -40,7 +40,8 @@ can use the console until the command exits.`,
 		Args:    cli.NoArgs,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
 			if !listen.Addr().IsLoopback() {
-				return cli.Usage(fmt.Errorf("--listen %s can be reached from other machines: use a loopback address", listen))
+				return cli.Usage(
+					fmt.Errorf("--listen %s can be reached from other machines: use a loopback address", listen))
 			}
 			lis, err := net.Listen("tcp", listen.String())
 			if err != nil {
@@ -63,7 +64,8 @@ can use the console until the command exits.`,
 		}),
 	}
 	flags.add(c)
-	cli.AddrPortVar(c.Flags(), &listen, "listen", listen.String(), "loopback address to serve the console on; port 0 picks a free port")
+	cli.AddrPortVar(c.Flags(), &listen, "listen", listen.String(),
+		"loopback address to serve the console on; port 0 picks a free port")
 	c.Flags().BoolVar(&noBrowser, "no-browser", false, "print the URL without opening a browser")
 	return c
 }
@@ -99,13 +101,26 @@ type consoleProxy struct {
 
 func newConsoleProxy(addr net.Addr, next http.Handler) *consoleProxy {
 	_, port, _ := net.SplitHostPort(addr.String()) // A TCP address always has a port.
-	return &consoleProxy{secret: rand.Text(), ticket: rand.Text(), cookieName: loginCookie + "-" + port, next: next}
+	return &consoleProxy{
+		secret:     rand.Text(),
+		ticket:     rand.Text(),
+		cookieName: loginCookie + "-" + port,
+		next:       next,
+	}
 }
 
 // ServeHTTP implements http.Handler.
 func (p *consoleProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if presented := r.URL.Query().Get(loginParameter); matchesSecret(presented, p.secret) || matchesSecret(presented, p.ticket) && !p.ticketUsed.Swap(true) {
-		http.SetCookie(w, &http.Cookie{Name: p.cookieName, Value: p.secret, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode}) // #nosec G124 -- not Secure: the port is plain HTTP on loopback
+	if presented := r.URL.Query().Get(loginParameter); matchesSecret(presented, p.secret) ||
+		matchesSecret(presented, p.ticket) && !p.ticketUsed.Swap(true) {
+		// #nosec G124 -- The cookie is not Secure because the port serves plain HTTP on loopback.
+		http.SetCookie(w, &http.Cookie{
+			Name:     p.cookieName,
+			Value:    p.secret,
+			Path:     "/",
+			HttpOnly: true,
+			SameSite: http.SameSiteStrictMode,
+		})
 		w.Header().Set("Referrer-Policy", "no-referrer")
 		http.Redirect(w, r, (&url.URL{Path: "/"}).String(), http.StatusSeeOther)
 		return

@@ -63,7 +63,8 @@ If another operator has changed an override that is in the file, nothing is
 applied and the exit code is 4. Use --force to overwrite their change.`,
 		Example: `  rollcall apply -f fleet.yaml --dry-run
   rollcall apply -f fleet.yaml --wait`,
-		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              cli.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
 		if force {
@@ -87,7 +88,8 @@ if another operator set it. From then on, "rollcall apply" updates and revokes
 these overrides. Traffic is not affected.`,
 		Example: `  rollcall export > fleet.yaml
   rollcall import -f fleet.yaml`,
-		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              cli.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
 		return flags.apply(ctx, api, c.InOrStdin(), out)
@@ -113,7 +115,8 @@ Exit codes:
   5  "rollcall apply" would change something`,
 		Example: `  rollcall diff -f fleet.yaml
   rollcall diff -f fleet.yaml --owner ci`,
-		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              cli.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
 		doc, fileOwner, err := flags.readFile(ctx, api, c.InOrStdin(), owner)
@@ -150,7 +153,12 @@ func addOwner(c *cobra.Command, owner *string, usage string) {
 
 // readFile reads the file given by --file, and returns it with the owner of its overrides. If owner is empty, the owner
 // is the caller, as identified by the EDS server.
-func (d *declareFlags) readFile(ctx context.Context, c *client.Client, stdin io.Reader, owner string) (*stateFile, string, error) {
+func (d *declareFlags) readFile(
+	ctx context.Context,
+	c *client.Client,
+	stdin io.Reader,
+	owner string,
+) (*stateFile, string, error) {
 	if d.file == "" {
 		return nil, "", cli.Usage(errors.New("--file is missing: name a file, or - for standard input"))
 	}
@@ -163,7 +171,8 @@ func (d *declareFlags) readFile(ctx context.Context, c *client.Client, stdin io.
 	}
 	status, err := c.Status(ctx)
 	if err == nil && status.Value.You.Name == "" {
-		err = cli.Usage(errors.New("the overrides of a file need an owner, and this user has no name: pass --actor NAME, the same each time"))
+		err = cli.Usage(errors.New(
+			"the overrides of a file need an owner, and this user has no name: pass --actor NAME, the same each time"))
 	}
 	return doc, status.Value.You.Name, err
 }
@@ -249,7 +258,8 @@ func (d *declareFlags) confirmPlan(ctx context.Context, p client.Preview) error 
 		}
 	}
 	if 2*revoked > p.Plan.Owned {
-		message, dangerous = fmt.Sprintf("more than half of the overrides that you applied earlier would be revoked (%d of %d)", revoked, p.Plan.Owned), true
+		message, dangerous = fmt.Sprintf("more than half of the overrides that you applied earlier would be "+
+			"revoked (%d of %d)", revoked, p.Plan.Owned), true
 	}
 	return d.confirm(ctx, cmp.Or(message, "this changes your overrides"), dangerous)
 }
@@ -269,7 +279,8 @@ Overrides that target a process by its id are omitted, because they expire when
 that process exits.`,
 		Example: `  rollcall export > fleet.yaml
   rollcall export --owner ci`,
-		Args: cli.NoArgs, ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              cli.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
 			fetch := func() (client.Answer[json.RawMessage], error) { return c.Declared(ctx, owner) }
 			if owner == "" {
@@ -307,5 +318,6 @@ func (r *remoteFlags) warnOfProcessOverrides(ctx context.Context, c *client.Clie
 	if more := len(omitted) - 5; more > 0 {
 		omitted = append(omitted[:5], fmt.Sprintf("and %d more", more))
 	}
-	r.warn(client.Printable("omitted, because a process gets a new id each time it starts: " + strings.Join(omitted, ", ") + "; set the override on IP:PORT to include it in the file"))
+	r.warn(client.Printable("omitted, because a process gets a new id each time it starts: " +
+		strings.Join(omitted, ", ") + "; set the override on IP:PORT to include it in the file"))
 }

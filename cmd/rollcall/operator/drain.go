@@ -36,7 +36,8 @@ func (s *selectorFlags) add(c *cobra.Command, remote *remoteFlags) {
 	for _, name := range []string{"zone", "region", "member-host", "tag"} {
 		_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
-	_ = c.RegisterFlagCompletionFunc("machine", remote.completeWith(func(ctx context.Context, c *client.Client, _ []string) []string { return machineNames(ctx, c) }))
+	_ = c.RegisterFlagCompletionFunc("machine", remote.completeWith(
+		func(ctx context.Context, c *client.Client, _ []string) []string { return machineNames(ctx, c) }))
 }
 
 // machineNames returns the sorted names of the machines whose agents have registered endpoints.
@@ -61,7 +62,8 @@ func machineNames(ctx context.Context, c *client.Client) []string {
 func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 	selector := make(client.Selector)
 	for _, c := range []struct{ flag, name, value string }{
-		{"zone", "zone", s.zone}, {"region", "region", s.region}, {"member-host", "ip", s.ip}, {"machine", "tag." + agentproto.TagMachine, s.machine},
+		{"zone", "zone", s.zone}, {"region", "region", s.region},
+		{"member-host", "ip", s.ip}, {"machine", "tag." + agentproto.TagMachine, s.machine},
 	} {
 		switch {
 		case !fs.Changed(c.flag):
@@ -85,7 +87,8 @@ func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 }
 
 func newDrain() *cobra.Command {
-	c, flags := newStateCommand(client.Drain, "Stop sending new requests to endpoints", `Stops new requests to an endpoint as soon as the Envoys have acknowledged the
+	c, flags := newStateCommand(client.Drain, "Stop sending new requests to endpoints",
+		`Stops new requests to an endpoint as soon as the Envoys have acknowledged the
 change. Requests in flight finish normally.
 
 Give ENDPOINT as ip:port to drain whatever runs at that address, or as the first
@@ -114,7 +117,11 @@ in service.`,
 // acceptSelectors lets c take selector flags or a single address in place of SERVICE ENDPOINT. It runs onSelector for
 // the flags and onAddress for the address. A single argument that parses as an address is never treated as a service
 // name.
-func (d *overrideFlags) acceptSelectors(c *cobra.Command, onSelector func(context.Context, *client.Client, io.Writer, client.Selector) error, onAddress func(context.Context, *client.Client, io.Writer, addrFilter) error) {
+func (d *overrideFlags) acceptSelectors(
+	c *cobra.Command,
+	onSelector func(context.Context, *client.Client, io.Writer, client.Selector) error,
+	onAddress func(context.Context, *client.Client, io.Writer, addrFilter) error,
+) {
 	var (
 		flags    selectorFlags
 		selector client.Selector
@@ -161,13 +168,14 @@ func soleAddressArg(c *cobra.Command, args []string) (p addrFilter, ok bool) {
 // drainSelected drains the endpoints that match s, in all services.
 func (d *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
 	d.alwaysPreview = true
-	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Selected], error) {
-		resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
-		if err == nil && t.DryRun && resp.Preview.Of == 0 && !d.ahead {
-			return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; use --ahead to set the override in advance", s))
-		}
-		return resp, err
-	})
+	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.Selected], error) {
+			resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
+			if err == nil && t.DryRun && resp.Preview.Of == 0 && !d.ahead {
+				return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; use --ahead to set the override in advance", s))
+			}
+			return resp, err
+		})
 	if err != nil || !applied {
 		return err
 	}

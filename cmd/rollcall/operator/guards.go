@@ -17,7 +17,8 @@ import (
 
 func newGuards() *cobra.Command {
 	var flags remoteFlags
-	c := newListCommand(&flags, "guards", "List the services whose guard is keeping endpoints in service", "  rollcall guards\n  rollcall guards release myservice",
+	c := newListCommand(&flags, "guards", "List the services whose guard is keeping endpoints in service",
+		"  rollcall guards\n  rollcall guards release myservice",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Guards(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Guards(w, now, resp.Value) }, err
@@ -52,7 +53,8 @@ the command asks for confirmation if no other endpoint would be left.`,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			// If this request fails, the next one reports why.
 			if resp, err := c.Service(ctx, args[0]); err == nil && !yes && isServedOnlyByGuard(resp.Value) {
-				if err := flags.confirm(ctx, fmt.Sprintf("no endpoint of service %q would be served any more", args[0]), false); err != nil {
+				if err := flags.confirm(ctx,
+					fmt.Sprintf("no endpoint of service %q would be served any more", args[0]), false); err != nil {
 					return err
 				}
 			}

@@ -44,7 +44,8 @@ removed endpoint, it also shows how long Envoys could still send requests to it.
 				}
 			}
 			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-				if err := show.History(w, now, resp.Value, query.Service == ""); err != nil || len(resp.Value) < query.Limit {
+				if err := show.History(w, now, resp.Value, query.Service == ""); err != nil ||
+					len(resp.Value) < query.Limit {
 					return err
 				}
 				_, err := fmt.Fprintf(w, "only the latest %d: --limit shows more\n", query.Limit)

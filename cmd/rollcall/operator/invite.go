@@ -54,8 +54,11 @@ The role determines what the machine may do:
 			}
 			return flags.print(out, applied.JSON, func(w io.Writer, now time.Time) error {
 				invitation := applied.Value
-				flags.warn(fmt.Sprintf("run this on the other machine, until %s; role %s, uses: %d", invitation.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"), invitation.Role, invitation.Uses))
-				_, err := fmt.Fprintf(w, "rollcall join %s %s\n", strings.TrimSuffix(invitation.Server, ":8080"), invitation.Token)
+				flags.warn(fmt.Sprintf("run this on the other machine, until %s; role %s, uses: %d",
+					invitation.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"),
+					invitation.Role, invitation.Uses))
+				_, err := fmt.Fprintf(w, "rollcall join %s %s\n",
+					strings.TrimSuffix(invitation.Server, ":8080"), invitation.Token)
 				return err
 			})
 		}),

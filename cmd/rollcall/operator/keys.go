@@ -47,19 +47,30 @@ or lacks the new key blocks the rotation. To continue anyway, list it in
 		RunE: cli.Help,
 	}
 	c.AddCommand(
-		newKeysCommand("list", "  rollcall keys list", "List the key fingerprints and which members have and use each key", cli.NoArgs,
+		newKeysCommand("list",
+			"  rollcall keys list", "List the key fingerprints and which members have and use each key", cli.NoArgs,
 			func(ctx context.Context, c *client.Client, _, _ []string) (keysAnswer, error) { return c.Keys(ctx) }),
-		newKeysCommand("use FINGERPRINT", "  rollcall keys use 3f2a", "Make all members encrypt with a key that they all have", requireFingerprintArg,
+		newKeysCommand("use FINGERPRINT",
+			"  rollcall keys use 3f2a", "Make all members encrypt with a key that they all have", requireFingerprintArg,
 			func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error) {
 				return c.UseKey(ctx, args[0], without...)
 			}),
-		newKeysCommand("remove FINGERPRINT", "  rollcall keys remove 91c0", "Remove a key that is no longer used for encryption from all members", requireFingerprintArg,
+		newKeysCommand("remove FINGERPRINT", "  rollcall keys remove 91c0",
+			"Remove a key that is no longer used for encryption from all members", requireFingerprintArg,
 			func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error) {
 				return c.RemoveKey(ctx, args[0], without...)
 			}),
-		&cobra.Command{Use: "add", Hidden: true, Example: "  rollcall keys add new.key", Short: "Removed: keys are not sent over the network", DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
-			return cli.Usage(errors.New("keys are no longer sent over the network: add the key as a line to the --gossip-key-file of each member, which reloads it, then run rollcall keys use"))
-		}},
+		&cobra.Command{
+			Use:                "add",
+			Hidden:             true,
+			Example:            "  rollcall keys add new.key",
+			Short:              "Removed: keys are not sent over the network",
+			DisableFlagParsing: true,
+			RunE: func(*cobra.Command, []string) error {
+				return cli.Usage(errors.New("keys are no longer sent over the network: add the key as a line to the " +
+					"--gossip-key-file of each member, which reloads it, then run rollcall keys use"))
+			},
+		},
 	)
 	return c
 }
@@ -77,14 +88,21 @@ func requireFingerprintArg(c *cobra.Command, args []string) error {
 	return nil
 }
 
-func newKeysCommand(use, example, short string, args cobra.PositionalArgs, call func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error)) *cobra.Command {
+func newKeysCommand(
+	use, example, short string,
+	args cobra.PositionalArgs,
+	call func(ctx context.Context, c *client.Client, args, without []string) (keysAnswer, error),
+) *cobra.Command {
 	flags := remoteFlags{timeout: keysTimeout}
 	var (
 		without []string
 		yes     bool
 	)
 	c := &cobra.Command{
-		Use: use, Short: short, Example: example, Args: args,
+		Use:     use,
+		Short:   short,
+		Example: example,
+		Args:    args,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			if len(without) > 0 && !yes {
 				return cli.Usage(fmt.Errorf("--without locks out %s: pass --yes to confirm", strings.Join(without, ", ")))
@@ -93,7 +111,9 @@ func newKeysCommand(use, example, short string, args cobra.PositionalArgs, call 
 			if err != nil {
 				return err
 			}
-			if err := flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error { return show.Keys(w, resp.Value) }); err != nil {
+			if err := flags.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
+				return show.Keys(w, resp.Value)
+			}); err != nil {
 				return err
 			}
 			if n := countMembersWithProblems(resp.Value, without); n > 0 {

@@ -15,7 +15,9 @@ import (
 )
 
 func newServices() *cobra.Command {
-	return newListCommand(new(remoteFlags), "services", "List the services and how many of their endpoints are in service", "  rollcall services\n  rollcall services -o json | jq 'keys'",
+	return newListCommand(new(remoteFlags), "services",
+		"List the services and how many of their endpoints are in service",
+		"  rollcall services\n  rollcall services -o json | jq 'keys'",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Services(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error {
@@ -29,7 +31,8 @@ func newServices() *cobra.Command {
 }
 
 func newMembers() *cobra.Command {
-	return newListCommand(new(remoteFlags), "members", "List the members of the gossip pool, including rejected ones", "  rollcall members",
+	return newListCommand(new(remoteFlags), "members",
+		"List the members of the gossip pool, including rejected ones", "  rollcall members",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Members(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Members(w, now, resp.Value) }, err
@@ -41,7 +44,8 @@ func newClients() *cobra.Command {
 		flags remoteFlags
 		query client.FollowerQuery
 	)
-	c := newListCommand(&flags, "clients", "List the Envoys connected to an EDS server and which are behind", "  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
+	c := newListCommand(&flags, "clients", "List the Envoys connected to an EDS server and which are behind",
+		"  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Clients(ctx, query)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Clients(w, now, resp.Value) }, err
@@ -56,9 +60,15 @@ func newClients() *cobra.Command {
 type tableFunc = func(w io.Writer, now time.Time) error
 
 // newListCommand returns a command that takes no arguments and prints what fetch returns, as a table, JSON or YAML.
-func newListCommand(flags *remoteFlags, use, short, example string, fetch func(context.Context, *client.Client) (json.RawMessage, tableFunc, error)) *cobra.Command {
+func newListCommand(
+	flags *remoteFlags,
+	use, short, example string,
+	fetch func(context.Context, *client.Client) (json.RawMessage, tableFunc, error),
+) *cobra.Command {
 	c := &cobra.Command{
-		Use: use, Short: short, Example: example,
+		Use:               use,
+		Short:             short,
+		Example:           example,
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
@@ -89,14 +99,18 @@ many Envoys have acknowledged its latest change, and any override.`,
 				if err != nil {
 					return err
 				}
-				return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Hosts(w, now, resp.Value, true) })
+				return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+					return show.Hosts(w, now, resp.Value, true)
+				})
 			}
 			resp, err := findService(ctx, c, args[0])
 			if err != nil {
 				return err
 			}
 			only := map[string]client.Service{args[0]: resp.Value}
-			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Hosts(w, now, only, false) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				return show.Hosts(w, now, only, false)
+			})
 		}),
 	}
 	flags.add(c)
@@ -125,7 +139,9 @@ func newOverrides() *cobra.Command {
 					return err
 				}
 			}
-			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Overrides(w, now, resp.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				return show.Overrides(w, now, resp.Value)
+			})
 		}),
 	}
 	flags.add(c)
@@ -139,9 +155,10 @@ func newAudit() *cobra.Command {
 		limit int
 	)
 	c := &cobra.Command{
-		Use:               "audit",
-		Short:             "List all changes to overrides, newest first",
-		Example:           "  rollcall audit --since 24h\n  rollcall audit --since 2026-01-02T15:04:05Z --limit 1000 -o json",
+		Use:   "audit",
+		Short: "List all changes to overrides, newest first",
+		Example: "  rollcall audit --since 24h\n  rollcall audit --since 2026-01-02T15:04:05Z " +
+			"--limit 1000 -o json",
 		Args:              cli.NoArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
@@ -152,7 +169,9 @@ func newAudit() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Audit(w, now, resp.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				return show.Audit(w, now, resp.Value)
+			})
 		}),
 	}
 	flags.add(c)

@@ -28,7 +28,9 @@ func newMachines() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Machines(w, now, resp.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				return show.Machines(w, now, resp.Value)
+			})
 		}),
 	}
 	flags.add(c)
@@ -99,7 +101,9 @@ func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation,
 				without = append(without, m.ID.String())
 			}
 		}
-		if missing = slices.DeleteFunc(missing, func(id string) bool { return slices.Contains(without, id) }); len(missing) == 0 {
+		if missing = slices.DeleteFunc(missing, func(id string) bool {
+			return slices.Contains(without, id)
+		}); len(missing) == 0 {
 			break
 		}
 		if time.Now().After(deadline) {

@@ -22,7 +22,8 @@ func Commands() []*cobra.Command {
 		},
 		settingCommands(),
 		[]*cobra.Command{
-			newOverrides(), newApply(), newDiff(), newExport(), newImport(), newHistory(), newAudit(), newGuards(), newKeys(), newPing(), newInvite(), newMachines(), newConsole(),
+			newOverrides(), newApply(), newDiff(), newExport(), newImport(), newHistory(), newAudit(),
+			newGuards(), newKeys(), newPing(), newInvite(), newMachines(), newConsole(),
 		},
 	)
 }

@@ -39,7 +39,8 @@ type overrideFlags struct {
 }
 
 func (d *overrideFlags) add(c *cobra.Command, hasDuration bool) {
-	d.addWrite(c, hasDuration, "skip the confirmation; required in scripts to take a service's last endpoints out of service")
+	d.addWrite(c, hasDuration,
+		"skip the confirmation; required in scripts to take a service's last endpoints out of service")
 	d.waitFlags.add(c)
 }
 
@@ -81,7 +82,8 @@ func (d *overrideFlags) requestTerms() client.Terms {
 }
 
 func newExclude() *cobra.Command {
-	c, _ := newStateCommand(client.Exclude, "Keep an endpoint out of service", `Keeps the endpoint out of service until the override is revoked or expires.
+	c, _ := newStateCommand(client.Exclude, "Keep an endpoint out of service",
+		`Keeps the endpoint out of service until the override is revoked or expires.
 
 An override for an ip:port still applies after the process restarts. An override
 for a uuid expires when that process exits.`,
@@ -91,7 +93,8 @@ for a uuid expires when that process exits.`,
 }
 
 func newForce() *cobra.Command {
-	c, _ := newStateCommand(client.Force, "Keep an endpoint in service regardless of its health", `Sends traffic to the endpoint even if gossip, its health checks, a guard or flap
+	c, _ := newStateCommand(client.Force, "Keep an endpoint in service regardless of its health",
+		`Sends traffic to the endpoint even if gossip, its health checks, a guard or flap
 damping would remove it.`,
 		`  rollcall force myservice 10.0.0.7:8081 --for 10m --reason "its health check lies"`)
 	return c
@@ -101,8 +104,10 @@ damping would remove it.`,
 func newStateCommand(state client.State, short, long, example string) (*cobra.Command, *overrideFlags) {
 	flags := &overrideFlags{}
 	c := &cobra.Command{
-		Use:   string(state) + " SERVICE ENDPOINT",
-		Short: short, Long: long, Example: example,
+		Use:               string(state) + " SERVICE ENDPOINT",
+		Short:             short,
+		Long:              long,
+		Example:           example,
 		Args:              cli.NArgs(2, 2),
 		ValidArgsFunction: flags.completeEndpoint(1),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
@@ -153,7 +158,13 @@ shows the current weights.`,
 
 // overrideEndpoint applies change to an endpoint's override and prints the result. If host is a bare IP address, it
 // changes all of the service's endpoints at that address.
-func (d *overrideFlags) overrideEndpoint(ctx context.Context, c *client.Client, out io.Writer, service, host string, change client.Change) error {
+func (d *overrideFlags) overrideEndpoint(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service, host string,
+	change client.Change,
+) error {
 	if p, ok := parseAddrFilter(host); ok && p.port == 0 {
 		names, err := endpointsAt(ctx, c, service, p)
 		if err != nil {
@@ -188,12 +199,21 @@ func (d *overrideFlags) overrideEndpoint(ctx context.Context, c *client.Client, 
 }
 
 // patchEndpoint previews and writes a change to one endpoint's override, and reports whether it was applied.
-func (d *overrideFlags) patchEndpoint(ctx context.Context, c *client.Client, out io.Writer, service, name string, change client.Change) (client.Answer[client.HostOverride], bool, error) {
-	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.HostOverride], error) {
-		return c.PatchHost(ctx, service, name, change, t)
-	})
+func (d *overrideFlags) patchEndpoint(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service, name string,
+	change client.Change,
+) (client.Answer[client.HostOverride], bool, error) {
+	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.HostOverride], error) {
+			return c.PatchHost(ctx, service, name, change, t)
+		})
 	if err != nil {
-		err = explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findHostOverride(ctx, c, service, name) })
+		err = explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findHostOverride(ctx, c, service, name)
+		})
 	}
 	return resp, applied, err
 }
@@ -230,7 +250,9 @@ func explainConflict(ctx context.Context, err error, find func(context.Context) 
 	case current == nil:
 		return conflictError{"nothing was changed: the override no longer exists", err}
 	default:
-		return conflictError{"nothing was changed: another operator was first: " + show.Override(time.Now(), current), err}
+		return conflictError{
+			"nothing was changed: another operator was first: " + show.Override(time.Now(), current), err,
+		}
 	}
 }
 

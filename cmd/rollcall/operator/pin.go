@@ -44,13 +44,27 @@ with "rollcall unpin" first.`,
 
 // newManualListCommand returns a command that stores a service's manual list of endpoints. A pinned list replaces the
 // registered endpoints, and a merged list is served in addition to them.
-func newManualListCommand(name, short, long, example string, store func(d *overrideFlags, ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error) *cobra.Command {
+func newManualListCommand(
+	name, short, long, example string,
+	store func(
+		d *overrideFlags,
+		ctx context.Context,
+		c *client.Client,
+		out io.Writer,
+		service string,
+		names []string,
+		probe bool,
+	) error,
+) *cobra.Command {
 	var (
 		flags overrideFlags
 		probe bool
 	)
 	c := &cobra.Command{
-		Use: name + " SERVICE ENDPOINT...", Short: short, Long: long, Example: example,
+		Use:               name + " SERVICE ENDPOINT...",
+		Short:             short,
+		Long:              long,
+		Example:           example,
 		Args:              cli.NArgs(2, -1),
 		ValidArgsFunction: flags.completeEndpoint(1 << 20),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
@@ -58,11 +72,19 @@ func newManualListCommand(name, short, long, example string, store func(d *overr
 		}),
 	}
 	flags.add(c, true)
-	c.Flags().BoolVar(&probe, "probe", false, "remove a listed endpoint while GET /healthz on its port fails (default serve it in any case)")
+	c.Flags().BoolVar(&probe, "probe", false,
+		"remove a listed endpoint while GET /healthz on its port fails (default serve it in any case)")
 	return c
 }
 
-func (d *overrideFlags) pin(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error {
+func (d *overrideFlags) pin(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	names []string,
+	probe bool,
+) error {
 	current, err := findService(ctx, c, service)
 	if err != nil {
 		return err
@@ -81,21 +103,38 @@ func (d *overrideFlags) pin(ctx context.Context, c *client.Client, out io.Writer
 	})
 }
 
-func (d *overrideFlags) merge(ctx context.Context, c *client.Client, out io.Writer, service string, names []string, probe bool) error {
+func (d *overrideFlags) merge(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	names []string,
+	probe bool,
+) error {
 	list, err := buildManualList(ctx, c, service, names, nil, probe)
 	if err != nil {
 		return err
 	}
-	return d.storeList(ctx, c, out, service, d.requestTerms(), func(t client.Terms) (client.Answer[client.Service], error) {
-		return c.Merge(ctx, service, list, t)
-	})
+	return d.storeList(ctx, c, out, service, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.Service], error) {
+			return c.Merge(ctx, service, list, t)
+		})
 }
 
 // storeList writes a manual list, and prints the service's resulting endpoints.
-func (d *overrideFlags) storeList(ctx context.Context, c *client.Client, out io.Writer, service string, terms client.Terms, write func(client.Terms) (client.Answer[client.Service], error)) error {
+func (d *overrideFlags) storeList(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	terms client.Terms,
+	write func(client.Terms) (client.Answer[client.Service], error),
+) error {
 	resp, applied, err := previewAndWrite(ctx, d, out, terms, write)
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findLatestOverride(ctx, c, service)
+		})
 	}
 	if !applied {
 		return nil
@@ -129,16 +168,30 @@ func (d *overrideFlags) inheritListTerms(ctx context.Context, c *client.Client, 
 }
 
 // buildManualList resolves names to the entries of a manual list. Endpoints that are found in hosts keep their tags.
-func buildManualList(ctx context.Context, c *client.Client, service string, names []string, hosts []client.Host, probe bool) ([]client.ListedHost, error) {
+func buildManualList(
+	ctx context.Context,
+	c *client.Client,
+	service string,
+	names []string,
+	hosts []client.Host,
+	probe bool,
+) ([]client.ListedHost, error) {
 	var list []client.ListedHost
 	for _, name := range names {
 		host, err := resolveEndpoint(ctx, c, service, name)
 		if err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(hosts, func(h client.Host) bool { return h.ID == host || h.Addr().String() == host }); i >= 0 {
+		if i := slices.IndexFunc(hosts, func(h client.Host) bool {
+			return h.ID == host || h.Addr().String() == host
+		}); i >= 0 {
 			h := hosts[i]
-			list = append(list, client.ListedHost{IPAddress: h.IPAddress, Port: h.Port, Tags: h.Tags, Probe: probe})
+			list = append(list, client.ListedHost{
+				IPAddress: h.IPAddress,
+				Port:      h.Port,
+				Tags:      h.Tags,
+				Probe:     probe,
+			})
 			continue
 		}
 		addr, err := netip.ParseAddrPort(host)
@@ -172,11 +225,14 @@ Overrides of individual endpoints are not affected.`,
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			_, applied, err := previewAndWrite(ctx, &flags, out, flags.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
-				return c.Unpin(ctx, args[0], t)
-			})
+			_, applied, err := previewAndWrite(ctx, &flags, out, flags.requestTerms(),
+				func(t client.Terms) (client.Answer[client.Done], error) {
+					return c.Unpin(ctx, args[0], t)
+				})
 			if err != nil {
-				return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, args[0]) })
+				return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+					return findLatestOverride(ctx, c, args[0])
+				})
 			}
 			if !applied {
 				return nil

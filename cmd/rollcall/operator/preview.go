@@ -23,7 +23,13 @@ import (
 // A dangerous change, such as taking a service's last endpoints out of service, must be confirmed. If the write only
 // becomes that dangerous because another operator acted after the dry run, the server rejects it (see
 // minEndpointsLeft).
-func previewAndWrite[T any](ctx context.Context, d *overrideFlags, out io.Writer, terms client.Terms, write func(client.Terms) (client.Answer[T], error)) (resp client.Answer[T], applied bool, err error) {
+func previewAndWrite[T any](
+	ctx context.Context,
+	d *overrideFlags,
+	out io.Writer,
+	terms client.Terms,
+	write func(client.Terms) (client.Answer[T], error),
+) (resp client.Answer[T], applied bool, err error) {
 	terms.DryRun = true
 	if resp, err = write(terms); err != nil {
 		return resp, false, err
@@ -85,7 +91,8 @@ func describeRisk(p client.Preview) (message string, dangerous bool) {
 	var depleted []string
 	for _, c := range append([]client.Preview{p}, p.Changes...) {
 		if c.Split != nil && c.Split.Dropped > 0 {
-			return fmt.Sprintf("%v%% of the requests of service %q would fail, because a group has no endpoint in service", c.Split.Dropped, c.Service), true
+			return fmt.Sprintf("%v%% of the requests of service %q would fail, because a group has no "+
+				"endpoint in service", c.Split.Dropped, c.Service), true
 		}
 	}
 	for _, c := range p.Changes {

@@ -41,7 +41,8 @@ func newRampAction(action, short string) *cobra.Command {
 		reason string
 	)
 	c := &cobra.Command{
-		Use: action + " SERVICE", Short: short,
+		Use:               action + " SERVICE",
+		Short:             short,
 		Example:           "  rollcall ramp " + action + " payments",
 		Args:              cli.NArgs(1, 1),
 		ValidArgsFunction: flags.completeService(),
@@ -68,7 +69,8 @@ func newRampAction(action, short string) *cobra.Command {
 func parseRamp(args, steps []string) (client.Split, error) {
 	tag, value, ok := strings.Cut(args[0], "=")
 	if len(args) != 1 || !ok || tag == "" {
-		return client.Split{}, fmt.Errorf("--ramp takes one group without a share, such as version=2: got %q", strings.Join(args, " "))
+		return client.Split{}, fmt.Errorf("--ramp takes one group without a share, such as version=2: got %q",
+			strings.Join(args, " "))
 	}
 	s := client.Split{Tag: tag, Shares: make(map[string]float64)}
 	for _, text := range steps {

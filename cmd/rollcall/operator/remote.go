@@ -56,7 +56,8 @@ func (r *remoteFlags) add(c *cobra.Command) {
 		"host[:port] or URL, comma-separated or repeated; the default port is 8080; HTTPS is used with "+
 		"--ca, --cert, or a token for a remote server")
 	cli.FileVar(fs, &r.tokenFile, "token-file", "file with the bearer token (rollcall keygen token)", cli.Secret)
-	cli.FileVar(fs, &r.certs.PeerCA, "ca", "PEM certificates of the servers' CAs (default the system's CAs)", cli.Certificate)
+	cli.FileVar(fs, &r.certs.PeerCA, "ca",
+		"PEM certificates of the servers' CAs (default the system's CAs)", cli.Certificate)
 	cli.FileVar(fs, &r.certs.Cert, "cert", "PEM client certificate", cli.Certificate)
 	cli.FileVar(fs, &r.certs.Key, "key", "PEM key of --cert", cli.Secret)
 	usage, formats := "output format: table, json or yaml; json is the API's response", outputFormats
@@ -114,7 +115,15 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--token-file: %w", err))
 	}
-	c, err := client.New(client.Options{Servers: r.servers, At: r.at, Actor: r.actorName(), Timeout: timeout, Token: token, TLS: tlsConfig, Unsettled: r.onUnsettled})
+	c, err := client.New(client.Options{
+		Servers:   r.servers,
+		At:        r.at,
+		Actor:     r.actorName(),
+		Timeout:   timeout,
+		Token:     token,
+		TLS:       tlsConfig,
+		Unsettled: r.onUnsettled,
+	})
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--server: %w", err))
 	}
@@ -181,7 +190,9 @@ func (r *remoteFlags) printDone(out io.Writer, text string) error {
 
 // withClient returns the RunE function of a command that calls an EDS server. It creates the client, passes it to run,
 // and adds a hint to any error.
-func (r *remoteFlags) withClient(run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
+func (r *remoteFlags) withClient(
+	run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error,
+) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		warn := func(text string, _ ...any) { fmt.Fprintln(cmd.ErrOrStderr(), "rollcall: "+text) }
 		r.warn = func(text string) { warn(text) }

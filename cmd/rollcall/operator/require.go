@@ -29,7 +29,8 @@ func findService(ctx context.Context, c *client.Client, name string) (client.Ans
 	if listErr != nil {
 		return resp, err
 	}
-	return resp, cli.NotFound(fmt.Errorf("%w: %s", err, suggestNames("service", name, slices.Collect(maps.Keys(services.Value)))))
+	return resp, cli.NotFound(fmt.Errorf("%w: %s",
+		err, suggestNames("service", name, slices.Collect(maps.Keys(services.Value)))))
 }
 
 // maxListedNames is the largest number of names that one message lists.
@@ -69,7 +70,8 @@ func requireEndpoint(ctx context.Context, c *client.Client, service, host string
 	if err != nil {
 		return nil // The server cannot tell yet, or the service has no endpoints yet.
 	}
-	return cli.NotFound(fmt.Errorf("no endpoint of service %q has the address %s: %s", service, host, suggestEndpoints(host, known.Value.Hosts)))
+	return cli.NotFound(fmt.Errorf("no endpoint of service %q has the address %s: %s",
+		service, host, suggestEndpoints(host, known.Value.Hosts)))
 }
 
 // suggestEndpoints returns a phrase that lists the endpoint addresses closest in spelling to name.
@@ -89,7 +91,8 @@ func requireService(ctx context.Context, c *client.Client, service string) error
 	if _, unknown := errors.AsType[cli.NotFoundError](err); unknown {
 		return err
 	}
-	if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusServiceUnavailable || p.Status == http.StatusNotFound) {
+	if p, ok := errors.AsType[*client.Problem](err); ok &&
+		(p.Status == http.StatusServiceUnavailable || p.Status == http.StatusNotFound) {
 		return nil // The server cannot tell yet, or the service has no endpoints yet.
 	}
 	return err

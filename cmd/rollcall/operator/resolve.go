@@ -31,7 +31,8 @@ func resolveEndpoint(ctx context.Context, c *client.Client, service, host string
 	if p, ok := parseAddrFilter(name); ok {
 		names, err := endpointsAt(ctx, c, service, p)
 		if err == nil && len(names) > 1 {
-			err = cli.Usage(fmt.Errorf("%s has several endpoints of service %q: name one of %s", p, service, strings.Join(names, ", ")))
+			err = cli.Usage(fmt.Errorf("%s has several endpoints of service %q: name one of %s",
+				p, service, strings.Join(names, ", ")))
 		}
 		if err != nil {
 			return "", err
@@ -60,11 +61,13 @@ func resolveEndpoint(ctx context.Context, c *client.Client, service, host string
 	}
 	switch len(ids) {
 	case 0:
-		return "", cli.NotFound(fmt.Errorf("no endpoint of service %q has an id that begins with %s: %s", service, name, suggestEndpoints(name, resp.Value.Hosts)))
+		return "", cli.NotFound(fmt.Errorf("no endpoint of service %q has an id that begins with %s: %s",
+			service, name, suggestEndpoints(name, resp.Value.Hosts)))
 	case 1:
 		return ids[0], nil
 	default:
-		return "", cli.Usage(fmt.Errorf("%s is ambiguous: the ids of %d endpoints begin with it: %s", name, len(ids), strings.Join(ids[:min(len(ids), 5)], ", ")))
+		return "", cli.Usage(fmt.Errorf("%s is ambiguous: the ids of %d endpoints begin with it: %s",
+			name, len(ids), strings.Join(ids[:min(len(ids), 5)], ", ")))
 	}
 }
 
@@ -79,11 +82,13 @@ func resolveContainer(ctx context.Context, c *client.Client, service, name strin
 	}
 	switch addrs = slices.Compact(addrs); len(addrs) {
 	case 0:
-		return "", cli.Usage(fmt.Errorf("endpoint %q is unknown: want an IP address, an ip:port, a uuid, or at least its first 4 characters, or the name of a container", name))
+		return "", cli.Usage(fmt.Errorf("endpoint %q is unknown: want an IP address, an ip:port, a uuid, "+
+			"or at least its first 4 characters, or the name of a container", name))
 	case 1:
 		return addrs[0], nil
 	default:
-		return "", cli.Usage(fmt.Errorf("%d containers are called %s: name one of %s", len(addrs), name, strings.Join(addrs[:min(len(addrs), 5)], ", ")))
+		return "", cli.Usage(fmt.Errorf("%d containers are called %s: name one of %s",
+			len(addrs), name, strings.Join(addrs[:min(len(addrs), 5)], ", ")))
 	}
 }
 

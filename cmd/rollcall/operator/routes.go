@@ -21,7 +21,8 @@ import (
 )
 
 func newRoutes() *cobra.Command {
-	c := newListCommand(new(remoteFlags), "routes", "List which service handles each host and path", "  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
+	c := newListCommand(new(remoteFlags), "routes", "List which service handles each host and path",
+		"  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Routes(ctx)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Routes(w, now, resp.Value) }, err
@@ -99,7 +100,8 @@ func parseShares(args []string) (map[string]uint32, error) {
 		name := arg[:i]
 		weight, err := strconv.ParseUint(arg[i+1:], 10, 32)
 		if err != nil || fleet.CheckWeight(uint32(weight)) != nil {
-			return nil, fmt.Errorf("the weight of %q is %q: want 1 to %d, or leave the service out", name, arg[i+1:], fleet.MaxWeight)
+			return nil, fmt.Errorf("the weight of %q is %q: want 1 to %d, or leave the service out",
+				name, arg[i+1:], fleet.MaxWeight)
 		}
 		if services[name] != 0 {
 			return nil, fmt.Errorf("service %q is given twice", name)
@@ -109,7 +111,13 @@ func parseShares(args []string) (map[string]uint32, error) {
 	return services, nil
 }
 
-func (d *overrideFlags) setRoute(ctx context.Context, c *client.Client, out io.Writer, r fleet.Route, services map[string]uint32) error {
+func (d *overrideFlags) setRoute(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	r fleet.Route,
+	services map[string]uint32,
+) error {
 	for name := range services {
 		if err := d.requireServiceUnlessAhead(ctx, c, name); err != nil {
 			return err
@@ -127,7 +135,9 @@ func (d *overrideFlags) setRoute(ctx context.Context, c *client.Client, out io.W
 		return c.SetRoute(ctx, r, services, t)
 	})
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findRouteOverride(ctx, c, r) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findRouteOverride(ctx, c, r)
+		})
 	}
 	if !applied {
 		return nil
@@ -152,7 +162,11 @@ func (d *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client
 
 // replacementTerms returns the terms for an override that replaces previous, which may be nil. The expiry and the
 // reason default to those of previous, and the write fails if another operator has changed it in the meantime.
-func (d *overrideFlags) replacementTerms(ctx context.Context, c *client.Client, previous *client.Override) (client.Terms, error) {
+func (d *overrideFlags) replacementTerms(
+	ctx context.Context,
+	c *client.Client,
+	previous *client.Override,
+) (client.Terms, error) {
 	terms := d.requestTerms()
 	terms.Ahead = d.ahead
 	if previous == nil {
@@ -195,11 +209,14 @@ func newRouteRemove() *cobra.Command {
 			if err != nil {
 				return cli.Usage(err)
 			}
-			_, applied, err := previewAndWrite(ctx, &flags, out, flags.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
-				return c.DeleteRoute(ctx, r, t)
-			})
+			_, applied, err := previewAndWrite(ctx, &flags, out, flags.requestTerms(),
+				func(t client.Terms) (client.Answer[client.Done], error) {
+					return c.DeleteRoute(ctx, r, t)
+				})
 			if err != nil {
-				return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findRouteOverride(ctx, c, r) })
+				return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+					return findRouteOverride(ctx, c, r)
+				})
 			}
 			if !applied {
 				return nil

@@ -35,14 +35,16 @@ Use "auto" to go back to the registered protocol.`,
 }
 
 func newPolicy() *cobra.Command {
-	return newSetting("lb_policy", []string{"round_robin", "least_request", "random", "ring_hash", "maglev", auto}, "Set the load balancing policy of a service",
+	return newSetting("lb_policy", []string{"round_robin", "least_request", "random", "ring_hash", "maglev", auto},
+		"Set the load balancing policy of a service",
 		`Sets the load balancing policy that Envoys with --dynamic use for a service. Use
 "auto" to go back to the default.`,
 		"  rollcall lb-policy payments least_request --for 1h")
 }
 
 func newNear() *cobra.Command {
-	return newSetting("near", []string{"zone", "region", "off", auto}, "Make clients prefer a service's endpoints in their own zone or region",
+	return newSetting("near", []string{"zone", "region", "off", auto},
+		"Make clients prefer a service's endpoints in their own zone or region",
 		`Sets which endpoints of a service are preferred by clients that report their
 location:
   zone    those in the client's zone, then those in its region
@@ -63,7 +65,8 @@ Use "auto" to turn warm-up off.`,
 }
 
 func newAperture() *cobra.Command {
-	return newSetting("aperture", []string{"ENDPOINTS", "off", auto}, "Give each client only a subset of a very large service",
+	return newSetting("aperture",
+		[]string{"ENDPOINTS", "off", auto}, "Give each client only a subset of a very large service",
 		`Gives each Envoy and gRPC application a subset of ENDPOINTS endpoints instead of
 the whole service. A change then affects fewer clients and costs each of them
 less. If there are few clients, the subsets grow until each endpoint has 20
@@ -87,9 +90,11 @@ func newSetting(field string, values []string, short, long, example string) *cob
 		values = values[1:]
 	}
 	c := &cobra.Command{
-		Use:   strings.ReplaceAll(field, "_", "-") + " SERVICE " + message,
-		Short: short, Long: long, Example: example,
-		Args: cli.NArgs(2, 2),
+		Use:     strings.ReplaceAll(field, "_", "-") + " SERVICE " + message,
+		Short:   short,
+		Long:    long,
+		Example: example,
+		Args:    cli.NArgs(2, 2),
 		ValidArgsFunction: flags.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
 			switch len(args) {
 			case 0:
@@ -117,18 +122,27 @@ func newSetting(field string, values []string, short, long, example string) *cob
 	return c
 }
 
-func (d *overrideFlags) changeSetting(ctx context.Context, c *client.Client, out io.Writer, service string, change client.Change) error {
+func (d *overrideFlags) changeSetting(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	change client.Change,
+) error {
 	if err := d.requireServiceUnlessAhead(ctx, c, service); err != nil {
 		return err
 	}
 	d.alwaysPreview = true
 	terms := d.requestTerms()
 	terms.Ahead = d.ahead
-	resp, applied, err := previewAndWrite(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
-		return c.PatchService(ctx, service, change, t)
-	})
+	resp, applied, err := previewAndWrite(ctx, d, out, terms,
+		func(t client.Terms) (client.Answer[client.Service], error) {
+			return c.PatchService(ctx, service, change, t)
+		})
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findLatestOverride(ctx, c, service)
+		})
 	}
 	if !applied {
 		return nil

@@ -28,7 +28,8 @@ func newSplit() *cobra.Command {
 		maxErrors float64
 	)
 	c := &cobra.Command{
-		Use:   "split SERVICE TAG=VALUE:SHARE... [rest:[SHARE]] | split SERVICE TAG=VALUE --ramp STEPS | split SERVICE auto",
+		Use: "split SERVICE TAG=VALUE:SHARE... [rest:[SHARE]] | split SERVICE TAG=VALUE --ramp STEPS | " +
+			"split SERVICE auto",
 		Short: "Split a service's requests between groups of endpoints by tag",
 		Long: `Divides a service's requests between groups of endpoints, by the value of one
 tag. Each group keeps its share as endpoints join and leave.
@@ -81,14 +82,16 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 		"endpoint in service")
 	c.Flags().StringSliceVar(&ramp, "ramp", nil, "change one group's share in steps, each given as SHARE/DURATION; "+
 		"the last step has no duration")
-	c.Flags().StringSliceVar(&abortOn, "abort-on", []string{"guard", "endpoint", "nack", "errors"}, "conditions that roll the ramp back "+
-		"to 0%: guard (the service's guard is active), endpoint (an endpoint of the group is dead or "+
-		"failing), nack (an Envoy rejects an update), errors (see --max-errors), or none")
+	c.Flags().StringSliceVar(&abortOn, "abort-on",
+		[]string{"guard", "endpoint", "nack", "errors"}, "conditions that roll the ramp back "+
+			"to 0%: guard (the service's guard is active), endpoint (an endpoint of the group is dead or "+
+			"failing), nack (an Envoy rejects an update), errors (see --max-errors), or none")
 	c.Flags().Float64Var(&maxErrors, "max-errors", 5, "roll back when more than this percentage of the group's "+
 		"requests fail, and that is at least twice the error rate of the other endpoints")
 	_ = c.RegisterFlagCompletionFunc("ramp", cobra.NoFileCompletions)
 	_ = c.RegisterFlagCompletionFunc("max-errors", cobra.NoFileCompletions)
-	_ = c.RegisterFlagCompletionFunc("abort-on", cobra.FixedCompletions([]string{"guard", "endpoint", "nack", "errors", "none"}, cobra.ShellCompDirectiveNoFileComp))
+	_ = c.RegisterFlagCompletionFunc("abort-on", cobra.FixedCompletions(
+		[]string{"guard", "endpoint", "nack", "errors", "none"}, cobra.ShellCompDirectiveNoFileComp))
 	return c
 }
 
@@ -99,7 +102,8 @@ func parseSplit(args []string) (client.Split, error) {
 	for _, arg := range args {
 		i := strings.LastIndexByte(arg, ':')
 		if i < 0 {
-			return s, fmt.Errorf("%q has no share: want TAG=VALUE:SHARE such as version=2:5%%, or rest: for all other endpoints", arg)
+			return s, fmt.Errorf(
+				"%q has no share: want TAG=VALUE:SHARE such as version=2:5%%, or rest: for all other endpoints", arg)
 		}
 		group, text := arg[:i], strings.TrimSuffix(arg[i+1:], "%")
 		share, err := strconv.ParseFloat(text, 64)
@@ -139,7 +143,13 @@ func parseSplit(args []string) (client.Split, error) {
 // remainingPercent returns 100 - percent, rounded to remove floating-point error.
 func remainingPercent(percent float64) float64 { return math.Round((100-percent)*1000) / 1000 }
 
-func (d *overrideFlags) setSplit(ctx context.Context, c *client.Client, out io.Writer, service string, s client.Split) error {
+func (d *overrideFlags) setSplit(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	s client.Split,
+) error {
 	if err := d.requireServiceUnlessAhead(ctx, c, service); err != nil {
 		return err
 	}
@@ -154,11 +164,14 @@ func (d *overrideFlags) setSplit(ctx context.Context, c *client.Client, out io.W
 	if len(s.Ramp) > 0 {
 		terms.Until = time.Time{} // A ramp does not inherit the expiry of the previous split.
 	}
-	resp, applied, err := previewAndWrite(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Service], error) {
-		return c.SetSplit(ctx, service, s, t)
-	})
+	resp, applied, err := previewAndWrite(ctx, d, out, terms,
+		func(t client.Terms) (client.Answer[client.Service], error) {
+			return c.SetSplit(ctx, service, s, t)
+		})
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findSplitOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findSplitOverride(ctx, c, service)
+		})
 	}
 	if !applied || resp.Value.Split == nil {
 		return nil
@@ -170,11 +183,14 @@ func (d *overrideFlags) setSplit(ctx context.Context, c *client.Client, out io.W
 }
 
 func (d *overrideFlags) deleteSplit(ctx context.Context, c *client.Client, out io.Writer, service string) error {
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
-		return c.DeleteSplit(ctx, service, t)
-	})
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.Done], error) {
+			return c.DeleteSplit(ctx, service, t)
+		})
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findSplitOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findSplitOverride(ctx, c, service)
+		})
 	}
 	if !applied {
 		return nil

@@ -39,7 +39,8 @@ func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 		return nil, err
 	}
 	if root.Kind != yaml.MappingNode {
-		return nil, cli.FileError(path, yamlfile.ErrorAt(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
+		return nil, cli.FileError(path,
+			yamlfile.ErrorAt(root, "want services, routes or hosts, such as services: {web: {near: zone}}"))
 	}
 	var b bytes.Buffer
 	if err := encodeJSON(&b, root, "", "", 0); err != nil {

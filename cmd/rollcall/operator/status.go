@@ -67,7 +67,9 @@ which they were applied.`,
 			if err != nil {
 				return err
 			}
-			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Why(w, now, resp.Value) })
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				return show.Why(w, now, resp.Value)
+			})
 		}),
 	}
 	flags.add(c)

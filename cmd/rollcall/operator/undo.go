@@ -36,9 +36,10 @@ selector.`,
 		}),
 	}
 	flags.add(c, false)
-	flags.acceptSelectors(c, flags.undrainSelected, func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
-		return flags.undrainAt(ctx, c, out, "", p)
-	})
+	flags.acceptSelectors(c, flags.undrainSelected,
+		func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
+			return flags.undrainAt(ctx, c, out, "", p)
+		})
 	return c
 }
 
@@ -71,7 +72,8 @@ func (d *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Wr
 		return err
 	}
 	if e := resp.Value.Endpoint; e != nil && e.Override != nil && e.Override.State != "" && e.Override.Host != name {
-		other, err := c.PatchHost(ctx, service, e.Override.Host, clearState, client.Terms{Reason: d.terms.Reason, Wait: d.effectiveWait()})
+		other, err := c.PatchHost(ctx, service, e.Override.Host, clearState,
+			client.Terms{Reason: d.terms.Reason, Wait: d.effectiveWait()})
 		if err != nil {
 			return fmt.Errorf("the override of %s is still active: %w", e.Override.Host, err)
 		}
@@ -106,7 +108,8 @@ pass the same selector.`,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			switch {
 			case all && len(args) == 2:
-				return cli.Usage(fmt.Errorf("--all revokes all overrides of service %q: omit the endpoint %s", args[0], args[1]))
+				return cli.Usage(
+					fmt.Errorf("--all revokes all overrides of service %q: omit the endpoint %s", args[0], args[1]))
 			case all:
 				return flags.undoAll(ctx, c, out, args[0])
 			case len(args) == 1:
@@ -117,9 +120,10 @@ pass the same selector.`,
 	}
 	flags.add(c, false)
 	c.Flags().BoolVar(&all, "all", false, "remove all overrides of the service")
-	flags.acceptSelectors(c, flags.undrainSelected, func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
-		return flags.undoAt(ctx, c, out, "", p)
-	})
+	flags.acceptSelectors(c, flags.undrainSelected,
+		func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
+			return flags.undoAt(ctx, c, out, "", p)
+		})
 	return c
 }
 
@@ -131,11 +135,14 @@ func (d *overrideFlags) undo(ctx context.Context, c *client.Client, out io.Write
 	if err != nil {
 		return err
 	}
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
-		return c.Undo(ctx, service, name, t)
-	})
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.Done], error) {
+			return c.Undo(ctx, service, name, t)
+		})
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findHostOverride(ctx, c, service, name) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findHostOverride(ctx, c, service, name)
+		})
 	}
 	if !applied {
 		return nil
@@ -149,11 +156,14 @@ func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Wr
 		return err
 	}
 	d.alwaysPreview = true
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) {
-		return c.UndoAll(ctx, service, t)
-	})
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.Done], error) {
+			return c.UndoAll(ctx, service, t)
+		})
 	if err != nil {
-		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) { return findLatestOverride(ctx, c, service) })
+		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
+			return findLatestOverride(ctx, c, service)
+		})
 	}
 	if !applied {
 		return nil
@@ -163,10 +173,12 @@ func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Wr
 
 // revoke revokes the override with this id. name is how the output refers to it.
 func (d *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Writer, id, name string) error {
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(), func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
+	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+		func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		if _, serviceErr := c.Service(ctx, id); serviceErr == nil {
-			return fmt.Errorf("%w, but %[2]q is a service: rollcall undo %[2]s --all revokes all of its overrides, and rollcall undo %[2]s ENDPOINT revokes those of an endpoint", err, id)
+			return fmt.Errorf("%w, but %[2]q is a service: rollcall undo %[2]s --all revokes all of its overrides, "+
+				"and rollcall undo %[2]s ENDPOINT revokes those of an endpoint", err, id)
 		}
 	}
 	if err != nil {

@@ -32,8 +32,9 @@ func (w *waitFlags) add(c *cobra.Command) {
 	fs := c.Flags()
 	fs.BoolVar(&w.wait, "wait", false, "wait until every Envoy has acknowledged the change; on timeout, the exit code "+
 		"is 5 and the change stays active")
-	fs.DurationVar(&w.waitTimeout, "wait-timeout", 0, "how long to wait for acknowledgements, at most 10m; implies --wait "+
-		"(default 10s)")
+	fs.DurationVar(&w.waitTimeout, "wait-timeout",
+		0, "how long to wait for acknowledgements, at most 10m; implies --wait "+
+			"(default 10s)")
 	fs.DurationVar(&w.linger, "linger", 0, "extra time to wait after the acknowledgements, so that requests in flight "+
 		"can finish; implies --wait")
 	for _, name := range []string{"wait-timeout", "linger"} {
@@ -51,7 +52,9 @@ func (w *waitFlags) effectiveWait() time.Duration {
 
 // withClient is like remoteFlags.withClient, but also validates the wait flags, and reports any replaced override and
 // the outcome of waiting.
-func (d *overrideFlags) withClient(run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error) func(*cobra.Command, []string) error {
+func (d *overrideFlags) withClient(
+	run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error,
+) func(*cobra.Command, []string) error {
 	return d.remoteFlags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 		switch {
 		case d.waitTimeout < 0 || d.linger < 0:

@@ -170,13 +170,19 @@ func (w *watcher) loadSubscribers(ctx context.Context) error {
 		w.subscribers = make(map[xdsClient]bool)
 	}
 	for _, f := range resp.Value {
-		w.subscribers[xdsClient{f.Node, f.Transport, f.Peer}] = slices.ContainsFunc(f.Services, func(s client.Followed) bool { return s.Name == w.service })
+		w.subscribers[xdsClient{f.Node, f.Transport, f.Peer}] = slices.ContainsFunc(f.Services,
+			func(s client.Followed) bool { return s.Name == w.service })
 	}
 	return nil
 }
 
 // dispatch calls reset for a reset event and event for any other, dropping events about other services.
-func (w *watcher) dispatch(ctx context.Context, e client.Event, reset func() error, event func(client.Event) error) error {
+func (w *watcher) dispatch(
+	ctx context.Context,
+	e client.Event,
+	reset func() error,
+	event func(client.Event) error,
+) error {
 	if e.Name == client.Reset {
 		w.subscribers, w.routes = nil, make(map[string]bool)
 		if err := w.loadSubscribers(ctx); err != nil {

@@ -30,8 +30,9 @@ func newCertsInit() *cobra.Command {
 		Long: `Creates a CA (ca.pem) and uses it to sign eds.pem, envoy.pem and operator.pem, each with
 its own key. These are for testing only, because the CA's key is stored unprotected in the
 same directory. In production, issue certificates with your own CA or SPIFFE.`,
-		Example: "  rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6\n  rollcall certs init --dir certs --host eds-1.internal",
-		Args:    cli.NoArgs,
+		Example: "  rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6\n  rollcall certs init --dir certs " +
+			"--host eds-1.internal",
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if opts.Validity <= 0 {
 				return cli.Usage(fmt.Errorf("--life is %s: want more than 0", opts.Validity))
@@ -39,7 +40,8 @@ same directory. In production, issue certificates with your own CA or SPIFFE.`,
 			if err := certs.Init(opts); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), `These certificates are for testing only. For a real fleet, keep the CA's key elsewhere.
+			_, err := fmt.Fprintf(c.OutOrStdout(),
+				`These certificates are for testing only. For a real fleet, keep the CA's key elsewhere.
 
 rollcall eds --xds-cert %[1]s/eds.pem --xds-key %[1]s/eds-key.pem --xds-client-ca %[1]s/ca.pem
 rollcall envoy run --tls-ca %[1]s/ca.pem --tls-cert %[1]s/envoy.pem --tls-key %[1]s/envoy-key.pem
@@ -49,7 +51,8 @@ rollcall envoy run --tls-ca %[1]s/ca.pem --tls-cert %[1]s/envoy.pem --tls-key %[
 	}
 	c.Flags().StringVar(&opts.Dir, "dir", "certs", "directory to write to; created if missing")
 	cli.MarkPathFlag(c.Flags(), "dir")
-	c.Flags().StringSliceVar(&opts.Hosts, "host", nil, "IP addresses and DNS names of all EDS servers, in addition to loopback")
+	c.Flags().StringSliceVar(&opts.Hosts, "host", nil,
+		"IP addresses and DNS names of all EDS servers, in addition to loopback")
 	c.Flags().DurationVar(&opts.Validity, "life", 90*24*time.Hour, "how long the certificates are valid")
 	return c
 }

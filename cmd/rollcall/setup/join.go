@@ -83,8 +83,10 @@ var roleDescriptions = map[joinclient.Role]string{
 
 // printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
 func printJoinReport(out io.Writer, r joinclient.Report) error {
-	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n", r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
-	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n", r.CertExpiry.Format(time.DateOnly))
+	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n",
+		r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
+	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n",
+		r.CertExpiry.Format(time.DateOnly))
 	if r.SeenAddress != r.Address {
 		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
 			"may not reach it at %s.\n", r.Server, r.SeenAddress, r.Address)
@@ -94,7 +96,8 @@ func printJoinReport(out io.Writer, r joinclient.Report) error {
 			"applications' ports in this machine's firewall.\n", r.Server, r.UnreachableReason)
 	}
 	if r.HasClockSkew() {
-		fmt.Fprintf(out, "This machine's clock is %s the EDS server's: correct it, or certificates will be rejected.\n", formatClockSkew(r.ClockSkew))
+		fmt.Fprintf(out, "This machine's clock is %s the EDS server's: correct it, or certificates will be rejected.\n",
+			formatClockSkew(r.ClockSkew))
 	}
 	return nil
 }
@@ -110,7 +113,8 @@ func formatClockSkew(ahead time.Duration) string {
 // printNextStep suggests the command to run next.
 func printNextStep(out io.Writer, role joinclient.Role) error {
 	lines := map[joinclient.Role]string{
-		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic", joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
+		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic",
+		joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
 	}
 	if _, err := exec.LookPath("envoy"); role == joinclient.Envoy && err != nil && os.Getenv("ENVOY") == "" {
 		fmt.Fprintln(out, "There is no Envoy on the PATH. To install it, see "+

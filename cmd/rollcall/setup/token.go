@@ -41,7 +41,11 @@ error goes into the --http-tokens file of rollcall eds, and does not reveal the 
 				}
 			}
 			return printKeyPair(c, func() (token, line string, err error) {
-				if token, line, err = auth.NewToken(auth.Identity{Name: name, Role: r, Services: strings.Join(services, ",")}); err != nil {
+				if token, line, err = auth.NewToken(auth.Identity{
+					Name:     name,
+					Role:     r,
+					Services: strings.Join(services, ","),
+				}); err != nil {
 					err = fmt.Errorf("--name: %w", err)
 				}
 				return token, line, err
@@ -49,7 +53,8 @@ error goes into the --http-tokens file of rollcall eds, and does not reveal the 
 		},
 	}
 	c.Flags().StringVar(&role, "role", string(auth.Viewer), "role of the owner: viewer, operator or registrar")
-	c.Flags().StringSliceVar(&services, "services", nil, "services that the owner may register, with --role registrar (default: any)")
+	c.Flags().StringSliceVar(&services, "services", nil,
+		"services that the owner may register, with --role registrar (default: any)")
 	c.Flags().StringVar(&name, "name", "", "owner of the token, as shown in the log and the audit trail")
 	return c
 }

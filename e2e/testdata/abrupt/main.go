@@ -13,10 +13,11 @@ import (
 
 func main() {
 	id := uuid.NewString()
-	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		takes, _ := time.ParseDuration(r.URL.Path[1:])
-		time.Sleep(takes)
-		_, _ = io.WriteString(w, id)
-	})}
+	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			takes, _ := time.ParseDuration(r.URL.Path[1:])
+			time.Sleep(takes)
+			_, _ = io.WriteString(w, id)
+		})}
 	log.Fatal(server.ListenAndServe())
 }

@@ -29,7 +29,8 @@ func follow(address, service string) error {
 	}
 	var index uint64
 	for {
-		entries, meta, err := client.Health().Service(service, "", true, &api.QueryOptions{WaitIndex: index, WaitTime: time.Minute})
+		entries, meta, err := client.Health().Service(service, "",
+			true, &api.QueryOptions{WaitIndex: index, WaitTime: time.Minute})
 		if err != nil {
 			return err
 		}
@@ -56,13 +57,17 @@ func look(client *api.Client, service string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("datacenter", self["Config"]["Datacenter"], "leader", leader, "known", meta.KnownLeader, "tags", names[service])
+	fmt.Println("datacenter",
+		self["Config"]["Datacenter"], "leader", leader, "known", meta.KnownLeader, "tags", names[service])
 	list, _, err := client.Catalog().Service(service, "", nil)
 	if err != nil {
 		return err
 	}
 	for _, s := range list {
-		line := []any{"endpoint", s.ServiceID, s.Node, s.Datacenter, s.ServiceAddress, s.ServicePort, s.ServiceMeta, s.ServiceWeights.Passing}
+		line := []any{
+			"endpoint", s.ServiceID, s.Node, s.Datacenter, s.ServiceAddress,
+			s.ServicePort, s.ServiceMeta, s.ServiceWeights.Passing,
+		}
 		if s.ServiceLocality != nil {
 			line = append(line, s.ServiceLocality.Zone)
 		}

@@ -29,9 +29,10 @@ func main() {
 		log.Fatal(err)
 	}
 	since := strconv.FormatInt(time.Now().UnixNano(), 10)
-	server := http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("X-Listens-Since", since)
-		_, _ = io.WriteString(w, id)
-	})}
+	server := http.Server{ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Listens-Since", since)
+			_, _ = io.WriteString(w, id)
+		})}
 	log.Fatal(server.Serve(listener))
 }

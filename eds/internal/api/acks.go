@@ -23,7 +23,8 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 		service := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name)}
 		for _, h := range peerAcks {
 			if s, ok := h.Services[name]; ok {
-				service.remote, service.load = append(service.remote, s), service.load.With(s.Reporting, s.Load, s.Loads())
+				service.remote, service.load = append(service.remote,
+					s), service.load.With(s.Reporting, s.Load, s.Loads())
 			}
 		}
 		all[name] = service

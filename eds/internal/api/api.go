@@ -215,8 +215,10 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPut, "/keys/{fingerprint:[0-9a-f]+}", a.useKey)
 	on(http.MethodDelete, "/keys/{fingerprint:[0-9a-f]+}", a.removeKey)
 
-	on(http.MethodPost, joinclient.JoinPath, a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Join(w, r) }))
-	on(http.MethodPost, joinclient.RenewPath, a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Renew(w, r) }))
+	on(http.MethodPost, joinclient.JoinPath,
+		a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Join(w, r) }))
+	on(http.MethodPost, joinclient.RenewPath,
+		a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Renew(w, r) }))
 	on(http.MethodPost, "/invitations", a.requireJoinServer(a.invite))
 	get("/machines", a.requireJoinServer(a.listMachines))
 	on(http.MethodDelete, "/machines/{machine}", a.requireJoinServer(a.revokeMachine))

@@ -22,7 +22,13 @@ const (
 )
 
 func viewAuditEntry(e override.AuditEntry) client.Entry {
-	v := client.Entry{ID: e.ID, At: e.At, Action: string(e.Action), Key: e.Key, Override: viewOverride(e.Override)}
+	v := client.Entry{
+		ID:       e.ID,
+		At:       e.At,
+		Action:   string(e.Action),
+		Key:      e.Key,
+		Override: viewOverride(e.Override),
+	}
 	if e.Before != nil {
 		v.Before = new(viewOverride(*e.Before))
 	}
@@ -59,7 +65,11 @@ func (a *apiHandler) listAudit(w http.ResponseWriter, r *http.Request) error {
 }
 
 // readAudit returns one page of the audit log, and the cursor for the next page. The cursor is "" on the last page.
-func (a *apiHandler) readAudit(since time.Time, limit int, before string) (page []jsontext.Value, next string, err error) {
+func (a *apiHandler) readAudit(
+	since time.Time,
+	limit int,
+	before string,
+) (page []jsontext.Value, next string, err error) {
 	page, size := []jsontext.Value{}, 0
 	for {
 		entries, err := a.Overrides.Audit(since, auditBatchSize, before)
@@ -92,7 +102,8 @@ func readSince(text string, now time.Time) (time.Time, error) {
 	}
 	d, err := parseDuration(text)
 	if err != nil {
-		return time.Time{}, problemf(http.StatusBadRequest, "since is %.60q: want a time such as 2026-01-02T15:04:05Z or an age such as 24h", text)
+		return time.Time{}, problemf(http.StatusBadRequest,
+			"since is %.60q: want a time such as 2026-01-02T15:04:05Z or an age such as 24h", text)
 	}
 	return now.Add(-d), nil
 }

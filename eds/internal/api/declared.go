@@ -47,7 +47,8 @@ func (a *apiHandler) getDeclared(w http.ResponseWriter, r *http.Request) error {
 func ownerName(r *http.Request) (string, error) {
 	owner, err := url.PathUnescape(mux.Vars(r)["owner"])
 	if err != nil || owner == "" {
-		return "", problemf(http.StatusBadRequest, "owner is %.100q: want the name of a certificate or a token, as shown in the audit log", owner)
+		return "", problemf(http.StatusBadRequest,
+			"owner is %.100q: want the name of a certificate or a token, as shown in the audit log", owner)
 	}
 	return owner, nil
 }
@@ -136,7 +137,8 @@ func (a *apiHandler) readDeclaration(w http.ResponseWriter, r *http.Request) (d 
 		return d, err
 	}
 	if d.opts.actor != d.Owner {
-		return d, problemf(http.StatusForbidden, "you are %q, and only %q can change what it has declared", d.opts.actor, d.Owner)
+		return d, problemf(http.StatusForbidden,
+			"you are %q, and only %q can change what it has declared", d.opts.actor, d.Owner)
 	}
 	if d.Mode, err = readMode(r.URL.Query()); err != nil {
 		return d, err
@@ -197,7 +199,9 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		Warnings:  slices.Concat(skippedImportWarnings(plan.Skipped), unknownNameWarnings(before, d.Wanted)),
 	}
 	setETag(w, tag) // This ETag remains if the request is a dry run.
-	written, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(active []override.Override) error { return a.checkDeclared(r, d, v, active) })
+	written, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(active []override.Override) error {
+		return a.checkDeclared(r, d, v, active)
+	})
 	if errors.Is(err, override.ErrStale) {
 		return errConcurrentChange
 	}
@@ -237,7 +241,12 @@ func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan
 
 // declaredWrites returns the writes that clients must acknowledge, one for each service, route and selector. It
 // includes unchanged overrides, so that a request that is repeated after a timeout still waits for the original change.
-func declaredWrites(d declaration, plan declared.Plan, written []override.Override, before *registry.Snapshot) (all []committedWrite) {
+func declaredWrites(
+	d declaration,
+	plan declared.Plan,
+	written []override.Override,
+	before *registry.Snapshot,
+) (all []committedWrite) {
 	changed := make(map[override.Key]override.Override, len(written))
 	for i, s := range plan.Steps {
 		changed[s.Key()] = written[i]
@@ -288,5 +297,6 @@ func conflictError(conflicts []declared.Step) error {
 		}
 		list = append(list, fmt.Sprintf("the %s was %s by %s", s.Key().Name(), how, s.Before.Actor))
 	}
-	return problemf(http.StatusConflict, "the declared state conflicts with changes by other operators: %s; use force=true to overwrite them", strings.Join(truncateList(list), ", "))
+	return problemf(http.StatusConflict, "the declared state conflicts with changes by other operators: "+
+		"%s; use force=true to overwrite them", strings.Join(truncateList(list), ", "))
 }

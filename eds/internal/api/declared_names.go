@@ -60,7 +60,9 @@ func unknownServices(snap *registry.Snapshot, wanted []override.Override) (all [
 	names := func() []string { return slices.Sorted(maps.Keys(known)) }
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		if !known[name] {
-			all = append(all, unknownName{fmt.Sprintf("service %q has no members: its overrides will apply once it has some", name), name, names})
+			all = append(all, unknownName{
+				fmt.Sprintf("service %q has no members: its overrides will apply once it has some", name), name, names,
+			})
 		}
 	}
 	return all
@@ -81,9 +83,14 @@ func unmatchedSelectors(snap *registry.Snapshot, wanted []override.Override) (al
 		if _, of := countSelected(snap, selection); of > 0 {
 			continue
 		}
-		m := unknownName{fmt.Sprintf("no endpoint has %s: the override will apply once one does", selection), "", func() []string { return nil }}
+		m := unknownName{
+			fmt.Sprintf("no endpoint has %s: the override will apply once one does", selection),
+			"", func() []string { return nil },
+		}
 		for _, name := range slices.Sorted(maps.Keys(selection)) {
-			known := distinctValues(snap.Services, func(e *registry.Endpoint) string { return override.ValueOf(name, &e.Endpoint) })
+			known := distinctValues(snap.Services, func(e *registry.Endpoint) string {
+				return override.ValueOf(name, &e.Endpoint)
+			})
 			if !slices.Contains(known, selection[name]) {
 				m.name, m.candidates = selection[name], func() []string { return known }
 				break
@@ -109,9 +116,13 @@ func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 			continue
 		}
 		if s, known := snap.Find(o.Service); known && len(s.Endpoints) > 0 && len(s.At(addr)) == 0 {
-			all = append(all, unknownName{fmt.Sprintf("service %q has no endpoint %s: the override will apply once it registers", o.Service, addr), addr.String(), func() []string {
-				return distinctValues([]registry.Service{s}, func(e *registry.Endpoint) string { return e.Addr.String() })
-			}})
+			all = append(all,
+				unknownName{fmt.Sprintf("service %q has no endpoint %s: the override will apply once it registers",
+					o.Service, addr), addr.String(), func() []string {
+					return distinctValues([]registry.Service{s}, func(e *registry.Endpoint) string {
+						return e.Addr.String()
+					})
+				}})
 		}
 	}
 	return all

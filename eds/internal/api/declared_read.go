@@ -31,10 +31,13 @@ const (
 
 var (
 	// The fields that each kind of object in a declared state may have.
-	stateFields    = []string{fieldServices, fieldRoutes, fieldHosts}
-	serviceFields  = slices.Concat(override.SettingNames, []string{fieldSplit, string(override.Pin), string(override.Merge), fieldHosts, fieldReason, fieldUntil})
-	hostFields     = []string{"state", "load_balancing_weight", "tags", fieldReason, fieldUntil}
-	splitFields    = []string{"tag", "shares", "rest", "overflow", "ramp", "abort_on", "max_errors", fieldReason, fieldUntil}
+	stateFields   = []string{fieldServices, fieldRoutes, fieldHosts}
+	serviceFields = slices.Concat(override.SettingNames,
+		[]string{fieldSplit, string(override.Pin), string(override.Merge), fieldHosts, fieldReason, fieldUntil})
+	hostFields  = []string{"state", "load_balancing_weight", "tags", fieldReason, fieldUntil}
+	splitFields = []string{
+		"tag", "shares", "rest", "overflow", "ramp", "abort_on", "max_errors", fieldReason, fieldUntil,
+	}
 	listFields     = []string{fieldHosts, fieldReason, fieldUntil}
 	routeFields    = []string{"service", fieldServices, fieldReason, fieldUntil}
 	selectorFields = []string{fieldSelector, "state", fieldReason, fieldUntil}
@@ -61,7 +64,8 @@ func readState(body []byte, now time.Time, maxOverrides int) (wanted []override.
 	}
 	if len(r.mistakes) > 0 {
 		if len(r.mistakes) == maxMistakes {
-			r.mistakes = append(r.mistakes, client.Mistake{Detail: fmt.Sprintf("reading ended after %d mistakes", maxMistakes)})
+			r.mistakes = append(r.mistakes,
+				client.Mistake{Detail: fmt.Sprintf("reading ended after %d mistakes", maxMistakes)})
 		}
 		p := problemf(http.StatusBadRequest, "%s: %s", r.mistakes[0].Pointer, r.mistakes[0].Detail)
 		p.Errors = r.mistakes
@@ -126,7 +130,8 @@ func (r *stateReader) readService(at jsontext.Pointer, name string, v jsontext.V
 func (r *stateReader) readHost(at jsontext.Pointer, o override.Override, v jsontext.Value) {
 	addr, err := netip.ParseAddrPort(o.Endpoint)
 	if err != nil {
-		r.addMistake(at, fmt.Errorf("host %.100q is not an ip:port: process IDs are not allowed here, because they change on every start", o.Endpoint))
+		r.addMistake(at, fmt.Errorf("host %.100q is not an ip:port: process IDs are not allowed here, "+
+			"because they change on every start", o.Endpoint))
 		return
 	}
 	o.Endpoint = addr.String()
@@ -154,7 +159,10 @@ func (r *stateReader) readAsPatch(at jsontext.Pointer, o override.Override, fiel
 }
 
 // readReasonAndExpiry returns the values of the reason and until fields, and deletes until from fields.
-func (r *stateReader) readReasonAndExpiry(at jsontext.Pointer, fields map[string]jsontext.Value) (reason string, until time.Time) {
+func (r *stateReader) readReasonAndExpiry(
+	at jsontext.Pointer,
+	fields map[string]jsontext.Value,
+) (reason string, until time.Time) {
 	if v := fields[fieldReason]; v != nil {
 		if err := decodeField(v, fieldReason, "a string", &reason); err != nil {
 			r.addMistake(childPointer(at, fieldReason), err)
@@ -180,7 +188,12 @@ func (r *stateReader) readReasonAndExpiry(at jsontext.Pointer, fields map[string
 
 // extractBody stores the reason and expiry from v in o, and re-encodes the other fields as a request body for one of
 // the single-override decoders.
-func (r *stateReader) extractBody(at jsontext.Pointer, o *override.Override, v jsontext.Value, names []string) (fields map[string]jsontext.Value, body []byte, ok bool) {
+func (r *stateReader) extractBody(
+	at jsontext.Pointer,
+	o *override.Override,
+	v jsontext.Value,
+	names []string,
+) (fields map[string]jsontext.Value, body []byte, ok bool) {
 	before := len(r.mistakes)
 	fields = r.readObject(at, v, names)
 	o.Reason, o.Until = r.readReasonAndExpiry(at, fields)

@@ -82,7 +82,12 @@ func viewList(list []override.Endpoint, terms declaredMeta) *declaredList {
 			tags["load_balancing_weight"] = h.Weight
 		}
 		if v.Hosts[i] = h.Addr; len(tags) > 0 || h.Probe {
-			v.Hosts[i] = listedHost{IPAddress: h.Addr.Addr(), Port: h.Addr.Port(), Tags: tags, Probe: h.Probe}
+			v.Hosts[i] = listedHost{
+				IPAddress: h.Addr.Addr(),
+				Port:      h.Addr.Port(),
+				Tags:      tags,
+				Probe:     h.Probe,
+			}
 		}
 	}
 	return v
@@ -100,7 +105,13 @@ func viewState(list []override.Override) stateView {
 	for _, o := range list {
 		v := viewOverride(o)
 		terms := declaredMeta{o.Reason, v.Until}
-		host := declaredHost{Selector: v.Selector, State: v.State, Weight: v.Weight, Tags: v.Tags, declaredMeta: terms}
+		host := declaredHost{
+			Selector:     v.Selector,
+			State:        v.State,
+			Weight:       v.Weight,
+			Tags:         v.Tags,
+			declaredMeta: terms,
+		}
 		_, notProcess := uuid.Parse(o.Endpoint)
 		switch {
 		case o.Kind() == override.KindRoute:

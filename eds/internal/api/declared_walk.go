@@ -122,7 +122,9 @@ func suggestField(name string, names []string) string {
 // hasMistakeIn reports whether a mistake has been recorded within the value at this pointer. Callers use it to suppress
 // follow-on errors such as "nothing is set".
 func (r *stateReader) hasMistakeIn(at jsontext.Pointer) bool {
-	return slices.ContainsFunc(r.mistakes, func(m client.Mistake) bool { return at.Contains(jsontext.Pointer(m.Pointer)) })
+	return slices.ContainsFunc(r.mistakes, func(m client.Mistake) bool {
+		return at.Contains(jsontext.Pointer(m.Pointer))
+	})
 }
 
 // pointerForError returns a JSON pointer to the value that err is about. It relies on validation errors starting with a

@@ -14,7 +14,12 @@ func viewGuard(g *registry.Guard) *client.Guard {
 	if g == nil {
 		return nil
 	}
-	return &client.Guard{Since: g.Since, Until: g.Until, Held: g.Held, Contradicted: g.Contradicted}
+	return &client.Guard{
+		Since:        g.Since,
+		Until:        g.Until,
+		Held:         g.Held,
+		Contradicted: g.Contradicted,
+	}
 }
 
 // listGuards handles GET /guards. A guard keeps a service's unresponsive endpoints in service when so many fail at once
@@ -49,7 +54,11 @@ func (a *apiHandler) releaseGuard(w http.ResponseWriter, r *http.Request) error 
 		return problemf(http.StatusNotFound, "no guard is active for service %q", name)
 	}
 	a.Logger.Info("guard released by an operator", "service", name, "actor", by, "remote", r.RemoteAddr)
-	if err := a.Overrides.RecordEvent(override.AuditEvent{Action: override.Confirmed, Service: name, Actor: by}); err != nil {
+	if err := a.Overrides.RecordEvent(override.AuditEvent{
+		Action:  override.Confirmed,
+		Service: name,
+		Actor:   by,
+	}); err != nil {
 		return fmt.Errorf("the guard was released but the audit could not be written: %w", err)
 	}
 	w.WriteHeader(http.StatusNoContent)

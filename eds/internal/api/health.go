@@ -10,7 +10,8 @@ func healthz(w http.ResponseWriter, _ *http.Request) error { return writeText(w,
 // readyz returns 503 until gossip has settled.
 func (a *apiHandler) readyz(w http.ResponseWriter, _ *http.Request) error {
 	if !a.Registry.Snapshot().Ready() {
-		return problemf(http.StatusServiceUnavailable, "gossip has not settled, so the list of endpoints may be incomplete")
+		return problemf(http.StatusServiceUnavailable,
+			"gossip has not settled, so the list of endpoints may be incomplete")
 	}
 	return writeText(w, "ready\n")
 }

@@ -18,7 +18,14 @@ import (
 // holdRegistration serves PUT /register?hold=true. It keeps the request open, renews the registration on the
 // application's behalf, and sends a line of JSON whenever the endpoint's state changes. When the process exits, the
 // kernel closes the connection, which triggers an immediate check of the endpoint.
-func (a *apiHandler) holdRegistration(w http.ResponseWriter, r *http.Request, key probe.Key, terms regstore.LeaseTerms, watch *lifecycle.Watch, state lifecycle.EndpointStatus) error {
+func (a *apiHandler) holdRegistration(
+	w http.ResponseWriter,
+	r *http.Request,
+	key probe.Key,
+	terms regstore.LeaseTerms,
+	watch *lifecycle.Watch,
+	state lifecycle.EndpointStatus,
+) error {
 	slot := holdSlot{acquire: func() (func(), bool) { return a.Lifecycle.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
 	if !slot.resume() {
 		a.OnLimitReached(limitHeldRegistrations)

@@ -79,7 +79,12 @@ func (a *apiHandler) resolveHost(service, text string) (hostRef, error) {
 	return resolveAddress(s, override.Key{Service: service, Endpoint: addr.String()}, addr), nil
 }
 
-func (a *apiHandler) resolveProcess(snap *registry.Snapshot, s registry.Service, k override.Key, id uuid.UUID) (hostRef, error) {
+func (a *apiHandler) resolveProcess(
+	snap *registry.Snapshot,
+	s registry.Service,
+	k override.Key,
+	id uuid.UUID,
+) (hostRef, error) {
 	n := hostRef{key: k}
 	m, found := snap.Member(id)
 	n.known = found && m.Service == k.Service && m.Liveness != fleet.Left
@@ -89,7 +94,8 @@ func (a *apiHandler) resolveProcess(snap *registry.Snapshot, s registry.Service,
 	}
 	if _, overridden := a.Overrides.Get(k.ID()); !n.known && !overridden {
 		if !snap.Settled {
-			return n, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether %s exists: try again", k.Name())
+			return n, problemf(http.StatusServiceUnavailable,
+				"gossip has not settled, so it is unknown whether %s exists: try again", k.Name())
 		}
 		return n, problemf(http.StatusNotFound, "%s does not exist", k.Name())
 	}
@@ -166,14 +172,27 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	return a.writeHost(w, r, a.waitAcked(w, r, t, committedWrite{keys: keys, written: written, before: before, removes: p.removesFromService()}))
+	return a.writeHost(w, r, a.waitAcked(w, r, t, committedWrite{
+		keys:    keys,
+		written: written,
+		before:  before,
+		removes: p.removesFromService(),
+	}))
 }
 
 // putOverride stores o, replacing any override with the same key, and waits until the registry has applied it.
-func (a *apiHandler) putOverride(r *http.Request, o override.Override, t writeOptions, match func(service, overrideTag string) bool) ([]override.Override, error) {
+func (a *apiHandler) putOverride(
+	r *http.Request,
+	o override.Override,
+	t writeOptions,
+	match func(service, overrideTag string) bool,
+) ([]override.Override, error) {
 	written, revision, err := a.commitEdits(r, t, override.Edit{
-		Key: o.Key, Actor: t.actor, Reason: t.reason, IfMatch: match,
-		Change: func(override.Override, bool) (override.Override, error) { return o, nil },
+		Key:     o.Key,
+		Actor:   t.actor,
+		Reason:  t.reason,
+		IfMatch: match,
+		Change:  func(override.Override, bool) (override.Override, error) { return o, nil },
 	})
 	if err != nil {
 		return nil, err
@@ -185,16 +204,23 @@ func (a *apiHandler) putOverride(r *http.Request, o override.Override, t writeOp
 
 // patchOverrides applies p to the override for each key, and revokes an override if the patch removes its last field.
 // The returned revision is 0 if nothing changed. Only dry runs pass more than one key.
-func (a *apiHandler) patchOverrides(r *http.Request, p mergePatch, t writeOptions, match func(service, overrideTag string) bool, keys ...override.Key) ([]override.Override, uint64, error) {
+func (a *apiHandler) patchOverrides(
+	r *http.Request,
+	p mergePatch,
+	t writeOptions,
+	match func(service, overrideTag string) bool,
+	keys ...override.Key,
+) ([]override.Override, uint64, error) {
 	edits := make([]override.Edit, len(keys))
 	for i, k := range keys {
-		edits[i] = override.Edit{Key: k, Actor: t.actor, Change: func(cur override.Override, _ bool) (override.Override, error) {
-			o, err := p.apply(cur, t.actor, time.Now())
-			if err != nil && !errors.Is(err, override.ErrUnchanged) {
-				err = problemf(http.StatusBadRequest, "%v", err)
-			}
-			return o, err
-		}}
+		edits[i] = override.Edit{Key: k, Actor: t.actor,
+			Change: func(cur override.Override, _ bool) (override.Override, error) {
+				o, err := p.apply(cur, t.actor, time.Now())
+				if err != nil && !errors.Is(err, override.ErrUnchanged) {
+					err = problemf(http.StatusBadRequest, "%v", err)
+				}
+				return o, err
+			}}
 	}
 	edits[0].IfMatch = match
 	all, revision, err := a.commitEdits(r, t, edits...)

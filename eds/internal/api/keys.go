@@ -41,7 +41,9 @@ type KeyAmbiguousError string
 func (e KeyAmbiguousError) Error() string { return string(e) }
 
 // keyHandler returns a handler that runs a keyring operation and maps its errors to HTTP status codes.
-func (a *apiHandler) keyHandler(do func(context.Context) (client.Keys, error)) func(http.ResponseWriter, *http.Request) error {
+func (a *apiHandler) keyHandler(
+	do func(context.Context) (client.Keys, error),
+) func(http.ResponseWriter, *http.Request) error {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		keys, err := do(r.Context())
 		switch err := err.(type) {
@@ -65,7 +67,8 @@ func (a *apiHandler) listKeys(w http.ResponseWriter, r *http.Request) error {
 
 // addKey returns an explanation to older clients, which sent keys over the network.
 func (a *apiHandler) addKey(http.ResponseWriter, *http.Request) error {
-	return problemf(http.StatusGone, "keys are no longer sent over the network: add the key to the --gossip-key-file of each member, which rereads it, then PUT /keys/{fingerprint}")
+	return problemf(http.StatusGone, "keys are no longer sent over the network: add the key to the "+
+		"--gossip-key-file of each member, which rereads it, then PUT /keys/{fingerprint}")
 }
 
 func (a *apiHandler) useKey(w http.ResponseWriter, r *http.Request) error {
@@ -78,7 +81,12 @@ func (a *apiHandler) removeKey(w http.ResponseWriter, r *http.Request) error {
 
 // changeKeys runs a key change, records it in the audit log and responds with the resulting keys. The "without"
 // parameter is a comma-separated list of the IDs of members that may be locked out.
-func (a *apiHandler) changeKeys(w http.ResponseWriter, r *http.Request, action override.Action, change func(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error)) error {
+func (a *apiHandler) changeKeys(
+	w http.ResponseWriter,
+	r *http.Request,
+	action override.Action,
+	change func(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error),
+) error {
 	by, err := sender.Name(r)
 	if err != nil {
 		return err
@@ -94,7 +102,8 @@ func (a *apiHandler) changeKeys(w http.ResponseWriter, r *http.Request, action o
 		if err != nil {
 			return keys, err
 		}
-		a.Logger.Info("gossip keys changed by an operator", "action", action, "fingerprint", changed, "without", without, "actor", by, "remote", r.RemoteAddr)
+		a.Logger.Info("gossip keys changed by an operator",
+			"action", action, "fingerprint", changed, "without", without, "actor", by, "remote", r.RemoteAddr)
 		if err := a.Overrides.RecordEvent(override.AuditEvent{Action: action, Key: changed, Actor: by}); err != nil {
 			return keys, fmt.Errorf("the keys were changed but the audit could not be written: %w", err)
 		}

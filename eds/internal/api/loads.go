@@ -25,7 +25,8 @@ func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 	}
 	v := &client.ServiceLoad{Load: viewLoad(l.Total), Clients: l.Clients}
 	for _, at := range slices.SortedFunc(maps.Keys(l.Localities), fleet.Locality.Compare) {
-		v.Localities = append(v.Localities, client.LocalityLoad{Region: at.Region, AZ: at.Zone, Load: viewLoad(l.Localities[at])})
+		v.Localities = append(v.Localities,
+			client.LocalityLoad{Region: at.Region, AZ: at.Zone, Load: viewLoad(l.Localities[at])})
 	}
 	return v
 }

@@ -24,7 +24,8 @@ func (a *apiHandler) requireJoinServer(h handler) handler {
 		if a.JoinServer == nil {
 			return problemf(http.StatusNotFound, "this server cannot admit machines because it has no CA of its own. "+
 				"Start it with --ip and without certificates from another CA. "+
-				"Or have your CA sign a certificate for the machine, such as by `openssl x509 -req -in machine.csr -CA ca.pem -CAkey ca-key.pem`, "+
+				"Or have your CA sign a certificate for the machine, such as by `openssl x509 -req -in machine.csr "+
+				"-CA ca.pem -CAkey ca-key.pem`, "+
 				"and copy that, ca.pem and the gossip key there (docs/deploy.md)")
 		}
 		return h(w, r)
@@ -33,7 +34,14 @@ func (a *apiHandler) requireJoinServer(h handler) handler {
 
 func viewMachine(m joinserver.Machine) client.Machine {
 	v := client.Machine{
-		Name: m.Name, Key: m.Key, Role: string(m.Role), Address: m.Address.String(), Invitation: m.Invitation, Joined: m.JoinedAt, Until: m.CertExpiry, RevokedBy: m.RevokedBy,
+		Name:       m.Name,
+		Key:        m.Key,
+		Role:       string(m.Role),
+		Address:    m.Address.String(),
+		Invitation: m.Invitation,
+		Joined:     m.JoinedAt,
+		Until:      m.CertExpiry,
+		RevokedBy:  m.RevokedBy,
 	}
 	if !m.RevokedAt.IsZero() {
 		v.Revoked = &m.RevokedAt
@@ -62,7 +70,12 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := json.Unmarshal(body, &req, json.RejectUnknownMembers(true)); err != nil {
 		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
-	i := joinserver.Invitation{Role: cmp.Or(joinclient.Role(req.Role), joinclient.Upstream), CreatedBy: by, CreatorKey: joinserver.CallerKey(r), MaxUses: cmp.Or(req.Uses, 1)}
+	i := joinserver.Invitation{
+		Role:       cmp.Or(joinclient.Role(req.Role), joinclient.Upstream),
+		CreatedBy:  by,
+		CreatorKey: joinserver.CallerKey(r),
+		MaxUses:    cmp.Or(req.Uses, 1),
+	}
 	ttl := joinserver.DefaultInvitationTTL
 	if i.Role == joinclient.EDS {
 		ttl = joinserver.MaxEDSInvitationTTL
@@ -85,12 +98,22 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a.Logger.Info("machine invited by an operator", "invitation", i.ID, "role", i.Role, "actor", by, "remote", r.RemoteAddr)
-	if err := a.Overrides.RecordEvent(override.AuditEvent{Action: override.MachineInvited, Key: i.ID, Actor: by}); err != nil {
+	a.Logger.Info("machine invited by an operator",
+		"invitation", i.ID, "role", i.Role, "actor", by, "remote", r.RemoteAddr)
+	if err := a.Overrides.RecordEvent(override.AuditEvent{
+		Action: override.MachineInvited,
+		Key:    i.ID,
+		Actor:  by,
+	}); err != nil {
 		return fmt.Errorf("the invitation was made but the audit could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusCreated, client.Invitation{
-		ID: i.ID, Token: token, Server: a.JoinServer.Servers()[0].HTTP, Role: string(i.Role), Uses: i.MaxUses, Until: i.ExpiresAt.Truncate(time.Second),
+		ID:     i.ID,
+		Token:  token,
+		Server: a.JoinServer.Servers()[0].HTTP,
+		Role:   string(i.Role),
+		Uses:   i.MaxUses,
+		Until:  i.ExpiresAt.Truncate(time.Second),
 	})
 }
 
@@ -109,14 +132,20 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		for i, m := range found {
 			keys[i] = fmt.Sprintf("%s at %s", m.Key[:8], m.Address)
 		}
-		return problemf(http.StatusConflict, "%d machines are called %s: specify one by its key: %s", len(found), name, strings.Join(keys, ", "))
+		return problemf(http.StatusConflict, "%d machines are called %s: specify one by its key: %s",
+			len(found), name, strings.Join(keys, ", "))
 	}
 	m, err := a.JoinServer.Revoke(found[0].Key, by)
 	if err != nil {
 		return err
 	}
-	a.Logger.Info("machine revoked by an operator", "name", m.Name, "key", m.Key, "address", m.Address, "actor", by, "remote", r.RemoteAddr)
-	if err := a.Overrides.RecordEvent(override.AuditEvent{Action: override.MachineRevoked, Key: m.Name, Actor: by}); err != nil {
+	a.Logger.Info("machine revoked by an operator",
+		"name", m.Name, "key", m.Key, "address", m.Address, "actor", by, "remote", r.RemoteAddr)
+	if err := a.Overrides.RecordEvent(override.AuditEvent{
+		Action: override.MachineRevoked,
+		Key:    m.Name,
+		Actor:  by,
+	}); err != nil {
 		return fmt.Errorf("the machine is revoked but the audit could not be written: %w", err)
 	}
 	v := client.Revocation{Machine: viewMachine(m)}

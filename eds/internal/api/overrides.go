@@ -41,7 +41,12 @@ func viewOverride(o override.Override) client.Override {
 		v.Host = override.SplitKey
 	}
 	for _, h := range o.Endpoints {
-		v.Hosts = append(v.Hosts, client.ListedHost{IPAddress: h.Addr.Addr(), Port: h.Addr.Port(), Tags: tagsOf(h.Endpoint), Probe: h.Probe})
+		v.Hosts = append(v.Hosts, client.ListedHost{
+			IPAddress: h.Addr.Addr(),
+			Port:      h.Addr.Port(),
+			Tags:      tagsOf(h.Endpoint),
+			Probe:     h.Probe,
+		})
 	}
 	if len(o.Tags) > 0 {
 		v.Tags = make(map[string]any, len(o.Tags))
@@ -125,8 +130,19 @@ func (a *apiHandler) findOverride(r *http.Request) (override.Override, error) {
 
 // revokeKeys revokes the overrides with the given keys and writes the response. The keys either belong to one service,
 // or are a single route or selector key. match is the precondition for the first key.
-func (a *apiHandler) revokeKeys(w http.ResponseWriter, r *http.Request, t writeOptions, match func(service, overrideTag string) bool, keys ...override.Key) error {
-	if err := (override.Override{Key: keys[0], Revoked: true, Actor: t.actor, Reason: t.reason}).Check(); err != nil {
+func (a *apiHandler) revokeKeys(
+	w http.ResponseWriter,
+	r *http.Request,
+	t writeOptions,
+	match func(service, overrideTag string) bool,
+	keys ...override.Key,
+) error {
+	if err := (override.Override{
+		Key:     keys[0],
+		Revoked: true,
+		Actor:   t.actor,
+		Reason:  t.reason,
+	}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
 	service := keys[0].Service
@@ -148,7 +164,12 @@ func (a *apiHandler) revokeKeys(w http.ResponseWriter, r *http.Request, t writeO
 	}
 	snap := a.Registry.Snapshot()
 	s, _ := snap.Find(service)
-	v := revokedView{Service: service, Route: keys[0].Route, Selector: keys[0].Selection(), Waited: waited}
+	v := revokedView{
+		Service:  service,
+		Route:    keys[0].Route,
+		Selector: keys[0].Selection(),
+		Waited:   waited,
+	}
 	if v.Served, v.Of = s.Count(); v.Selector != nil {
 		v.Served, v.Of = countSelected(snap, v.Selector)
 	}
@@ -171,12 +192,13 @@ type revokedView struct {
 func revocationEdits(t writeOptions, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
 	edits, found := make([]override.Edit, len(keys)), false
 	for i, k := range keys {
-		edits[i] = override.Edit{Key: k, Actor: t.actor, Change: func(_ override.Override, exists bool) (override.Override, error) {
-			if found = found || exists; !found && i == len(keys)-1 {
-				return override.Override{}, fmt.Errorf("%s: %w", keys[0].Name(), override.ErrNotFound)
-			}
-			return override.Override{Revoked: true, Reason: t.reason}, nil
-		}}
+		edits[i] = override.Edit{Key: k, Actor: t.actor,
+			Change: func(_ override.Override, exists bool) (override.Override, error) {
+				if found = found || exists; !found && i == len(keys)-1 {
+					return override.Override{}, fmt.Errorf("%s: %w", keys[0].Name(), override.ErrNotFound)
+				}
+				return override.Override{Revoked: true, Reason: t.reason}, nil
+			}}
 	}
 	edits[0].IfMatch = match
 	return edits
@@ -189,7 +211,8 @@ func (a *apiHandler) logStored(o override.Override) {
 	} else if o.Split != nil {
 		shares = slog.String("shares", o.Split.String())
 	}
-	a.Logger.Info("override stored", o.Key.Attr(), shares, optionalAttr("state", o.State), optionalAttr("weight", o.Weight), o.ServiceSettings.Attr(),
+	a.Logger.Info("override stored", o.Key.Attr(), shares,
+		optionalAttr("state", o.State), optionalAttr("weight", o.Weight), o.ServiceSettings.Attr(),
 		"actor", o.Actor, optionalAttr("reason", o.Reason), optionalAttr("until", o.Until))
 }
 

@@ -34,26 +34,49 @@ func (a *apiHandler) getOverview(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, a.overview(snap, list, points, overrides))
 }
 
-func (a *apiHandler) overview(snap *registry.Snapshot, list []registry.Service, points int, overrides []override.Override) client.Overview {
+func (a *apiHandler) overview(
+	snap *registry.Snapshot,
+	list []registry.Service,
+	points int,
+	overrides []override.Override,
+) client.Overview {
 	names := make([]string, len(list))
 	for i, s := range list {
 		names[i] = s.Name
 	}
 	at, series := a.TimeSeries.Read(points, names)
 	set, now := summarizeOverrides(snap, overrides), time.Now()
-	v := client.Overview{At: at.UTC().Truncate(time.Second), Every: int(timeseries.Interval.Seconds()), Services: make([]client.ServiceOverview, len(list))}
+	v := client.Overview{
+		At:       at.UTC().Truncate(time.Second),
+		Every:    int(timeseries.Interval.Seconds()),
+		Services: make([]client.ServiceOverview, len(list)),
+	}
 	for i, s := range list {
 		st, past := timeseries.AvailabilityOf(s, now), series[i]
 		row := client.ServiceOverview{
-			Name: s.Name, Served: st.Served, Of: st.Total, Out: st.Out, Zones: make([]client.ZoneOverview, len(st.Zones)),
-			Done: past.Done, Failures: past.Failed, Bar: past.Bar, Set: truncateSummaries(set[s.Name]),
+			Name:     s.Name,
+			Served:   st.Served,
+			Of:       st.Total,
+			Out:      st.Out,
+			Zones:    make([]client.ZoneOverview, len(st.Zones)),
+			Done:     past.Done,
+			Failures: past.Failed,
+			Bar:      past.Bar,
+			Set:      truncateSummaries(set[s.Name]),
 		}
 		if n := past.Latest(); n.Done > 0 {
 			row.Each = roundToHundredths(float64(n.Done) / timeseries.Interval.Seconds())
 			row.Failed = new(math.Round(float64(n.Failed)/float64(n.Done)*1000) / 1000)
 		}
 		for j, z := range st.Zones {
-			row.Zones[j] = client.ZoneOverview{Region: z.Region, Zone: z.Zone, Served: z.Served, Of: z.Total, Out: z.Out, Unproven: z.Unproven}
+			row.Zones[j] = client.ZoneOverview{
+				Region:   z.Region,
+				Zone:     z.Zone,
+				Served:   z.Served,
+				Of:       z.Total,
+				Out:      z.Out,
+				Unproven: z.Unproven,
+			}
 		}
 		v.Services[i] = row
 	}

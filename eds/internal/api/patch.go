@@ -66,7 +66,8 @@ func (p mergePatch) apply(was override.Override, actor string, now time.Time) (o
 	if !o.HasEffect() && (p.changesServing() || was.HasEffect()) {
 		return p.tombstone(o)
 	}
-	if !was.Stamp.IsZero() && hasSameEffect(o, was) && o.Reason == was.Reason && (!p.hasExpiry() || o.Until.Equal(was.Until)) {
+	if !was.Stamp.IsZero() && hasSameEffect(o, was) && o.Reason == was.Reason &&
+		(!p.hasExpiry() || o.Until.Equal(was.Until)) {
 		return was, override.ErrUnchanged
 	}
 	if actor != was.Actor && p["reason"] == nil && !hasSameEffect(o, was) {
@@ -77,7 +78,8 @@ func (p mergePatch) apply(was override.Override, actor string, now time.Time) (o
 
 // hasSameEffect reports whether two overrides have the same effect on an endpoint or a service.
 func hasSameEffect(a, b override.Override) bool {
-	return a.State == b.State && a.Weight == b.Weight && maps.Equal(a.Tags, b.Tags) && a.ServiceSettings == b.ServiceSettings
+	return a.State == b.State && a.Weight == b.Weight &&
+		maps.Equal(a.Tags, b.Tags) && a.ServiceSettings == b.ServiceSettings
 }
 
 // tombstone returns the record that revokes o. It has a reason only if the patch gives one, because the old reason

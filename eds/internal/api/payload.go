@@ -76,13 +76,20 @@ type hostTags struct {
 }
 
 func tagsOf(e fleet.Endpoint) client.Tags {
-	return client.Tags{AZ: e.Locality.Zone, Region: e.Locality.Region, Canary: e.Canary, Weight: e.Weight, Further: e.Tags}
+	return client.Tags{
+		AZ:      e.Locality.Zone,
+		Region:  e.Locality.Region,
+		Canary:  e.Canary,
+		Weight:  e.Weight,
+		Further: e.Tags,
+	}
 }
 
 // readBody returns the request body, whose content type must be one of types.
 func readBody(w http.ResponseWriter, r *http.Request, types ...string) ([]byte, error) {
 	if media, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || !slices.Contains(types, media) {
-		return nil, problemf(http.StatusUnsupportedMediaType, "content type is %q: want %s", r.Header.Get("Content-Type"), strings.Join(types, " or "))
+		return nil, problemf(http.StatusUnsupportedMediaType, "content type is %q: want %s",
+			r.Header.Get("Content-Type"), strings.Join(types, " or "))
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	switch _, big := errors.AsType[*http.MaxBytesError](err); {
@@ -121,7 +128,11 @@ func decodeHosts(body []byte) ([]override.Endpoint, error) {
 		}
 		hosts = append(hosts, override.Endpoint{Endpoint: e, Probe: h.Probe})
 	}
-	if err := (override.Override{Key: override.Key{Service: "any"}, Mode: override.Pin, Endpoints: hosts}).Check(); err != nil {
+	if err := (override.Override{
+		Key:       override.Key{Service: "any"},
+		Mode:      override.Pin,
+		Endpoints: hosts,
+	}).Check(); err != nil {
 		return nil, err
 	}
 	return hosts, nil
@@ -132,7 +143,9 @@ func decodeHosts(body []byte) ([]override.Endpoint, error) {
 func (h hostEntry) endpoint() (fleet.Endpoint, error) {
 	e := fleet.Endpoint{
 		Locality: fleet.Locality{Region: h.Tags.Region, Zone: h.Tags.AZ},
-		Canary:   h.Tags.Canary, Weight: fleet.DefaultWeight, Health: fleet.Healthy,
+		Canary:   h.Tags.Canary,
+		Weight:   fleet.DefaultWeight,
+		Health:   fleet.Healthy,
 	}
 	switch {
 	case h.IPAddress == nil:

@@ -52,7 +52,8 @@ func readETags(r *http.Request, header string) (*etagList, error) {
 		rest = strings.TrimPrefix(strings.TrimSpace(rest), "W/")
 		tag, after, ok := strings.Cut(strings.TrimPrefix(rest, `"`), `"`)
 		if !ok || !strings.HasPrefix(rest, `"`) {
-			return nil, problemf(http.StatusBadRequest, `%s is %.100q: want "*" or the value of ETag, in its quotes`, header, strings.Join(lines, ","))
+			return nil, problemf(http.StatusBadRequest,
+				`%s is %.100q: want "*" or the value of ETag, in its quotes`, header, strings.Join(lines, ","))
 		}
 		t.list = append(t.list, encodingSuffix.ReplaceAllString(tag, ""))
 		after = strings.TrimSpace(after)
@@ -97,7 +98,8 @@ func ifNoneMatchProblem(r *http.Request, err error) *problem.Problem {
 	if !errors.Is(err, override.ErrStale) || r.Header.Get("If-None-Match") == "" || r.Header.Get("If-Match") != "" {
 		return nil
 	}
-	return problemf(http.StatusPreconditionFailed, "nothing was changed: the current state matches If-None-Match (with *, the resource must not exist)")
+	return problemf(http.StatusPreconditionFailed,
+		"nothing was changed: the current state matches If-None-Match (with *, the resource must not exist)")
 }
 
 // setETag sets the ETag header. An empty tag means that there is no override.

@@ -41,7 +41,11 @@ type servicePreview struct {
 // commitEdits applies edits to the overrides in one transaction, honoring the request's options. A dry run returns a
 // *dryRunResult, and a write that would leave too few endpoints returns a problem. The edits must all concern one
 // service, one route or one selector.
-func (a *apiHandler) commitEdits(r *http.Request, t writeOptions, edits ...override.Edit) ([]override.Override, uint64, error) {
+func (a *apiHandler) commitEdits(
+	r *http.Request,
+	t writeOptions,
+	edits ...override.Edit,
+) ([]override.Override, uint64, error) {
 	if !t.dryRun && t.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
 		return a.Overrides.EditAll(edits, nil)
 	}
@@ -60,7 +64,10 @@ func (a *apiHandler) commitEdits(r *http.Request, t writeOptions, edits ...overr
 }
 
 // previewSnapshots returns the current Snapshot, and the Snapshot that would result from the given overrides.
-func (a *apiHandler) previewSnapshots(r *http.Request, active []override.Override) (before, after *registry.Snapshot, err error) {
+func (a *apiHandler) previewSnapshots(
+	r *http.Request,
+	active []override.Override,
+) (before, after *registry.Snapshot, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), visibilityTimeout)
 	defer cancel()
 	return a.Registry.Preview(ctx, active)
@@ -68,7 +75,12 @@ func (a *apiHandler) previewSnapshots(r *http.Request, active []override.Overrid
 
 // checkWrite compares the Snapshots before and after a write, and returns an error if the write must not be committed.
 // That includes every dry run. replaced is another operator's override that the write replaces, or nil.
-func (a *apiHandler) checkWrite(t writeOptions, key override.Key, before, after *registry.Snapshot, replaced *client.Override) error {
+func (a *apiHandler) checkWrite(
+	t writeOptions,
+	key override.Key,
+	before, after *registry.Snapshot,
+	replaced *client.Override,
+) error {
 	if key.Kind() == override.KindRoute {
 		if !t.dryRun {
 			return nil
@@ -123,7 +135,9 @@ func (d overrideState) effectiveOverride(k override.Key) *override.Override {
 			}
 		}
 	}
-	if i, found := slices.BinarySearchFunc(d.active, k, func(o override.Override, k override.Key) int { return o.Compare(k) }); found {
+	if i, found := slices.BinarySearchFunc(d.active, k, func(o override.Override, k override.Key) int {
+		return o.Compare(k)
+	}); found {
 		return &d.active[i]
 	}
 	return nil
@@ -170,7 +184,8 @@ func splitStamp(s *registry.Service) (by replica.Stamp) {
 }
 
 func tooFewEndpointsError(left int, service string, keep int) error {
-	return problemf(http.StatusConflict, "%d endpoints of service %q would be served after this: keep requires at least %d", left, service, keep)
+	return problemf(http.StatusConflict,
+		"%d endpoints of service %q would be served after this: keep requires at least %d", left, service, keep)
 }
 
 func byName(a, b *registry.Service) int { return strings.Compare(a.Name, b.Name) }
@@ -181,7 +196,8 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 	p.Served.After, p.Of = next.Count()
 	p.Version, p.Clients = a.PreviewAssignment(next)
 	p.SettingsChange = settingsOf(&was).Diff(settingsOf(&next))
-	if was.Split == nil || next.Split == nil || was.Split.Override.Stamp != next.Split.Override.Stamp || next.Dropped() > was.Dropped() {
+	if was.Split == nil || next.Split == nil ||
+		was.Split.Override.Stamp != next.Split.Override.Stamp || next.Dropped() > was.Dropped() {
 		p.Split = viewSplit(next.Split)
 	}
 	return p
@@ -203,7 +219,8 @@ func changedHosts(was, next *registry.Service) []client.HostPreview {
 		if a != nil && b != nil {
 			same := *b
 			same.Weight = a.Weight
-			if a.SameForClients(&same) && (float64(a.Weight)/before.unit == float64(b.Weight)/after.unit || v.Share.Before == v.Share.After) {
+			if a.SameForClients(&same) &&
+				(float64(a.Weight)/before.unit == float64(b.Weight)/after.unit || v.Share.Before == v.Share.After) {
 				return
 			}
 		}

@@ -98,19 +98,23 @@ func internalErrorProblem(r *http.Request) *problem.Problem {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return asProblem(nil)
 	}
-	return problemf(http.StatusInternalServerError, "the server failed and may have made the change: read the current state before you try again, and see its log")
+	return problemf(http.StatusInternalServerError,
+		"the server failed and may have made the change: read the current state before you try again, and see its log")
 }
 
 func notFound(_ http.ResponseWriter, r *http.Request) error {
 	if regapi.IsConsul(r.URL.EscapedPath()) {
-		return problemf(http.StatusNotFound, "no such path %s: to answer Consul's API, start the EDS servers with --consul", r.URL.Path)
+		return problemf(http.StatusNotFound,
+			"no such path %s: to answer Consul's API, start the EDS servers with --consul", r.URL.Path)
 	}
 	return problemf(http.StatusNotFound, "no such path %s: the page at /api lists what exists", r.URL.Path)
 }
 
 // methodNotAllowed returns a handler that responds with 405 and lists the methods that router accepts for the path.
 func methodNotAllowed(router *mux.Router) handler {
-	methods := []string{http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
+	methods := []string{
+		http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete,
+	}
 	return func(w http.ResponseWriter, r *http.Request) error {
 		var allow []string
 		for _, method := range methods {
@@ -122,7 +126,8 @@ func methodNotAllowed(router *mux.Router) handler {
 			}
 		}
 		w.Header().Set("Allow", strings.Join(allow, ", "))
-		return problemf(http.StatusMethodNotAllowed, "method %s is not allowed for %s: use %s", r.Method, r.URL.Path, strings.Join(allow, ", "))
+		return problemf(http.StatusMethodNotAllowed, "method %s is not allowed for %s: use %s",
+			r.Method, r.URL.Path, strings.Join(allow, ", "))
 	}
 }
 

@@ -50,7 +50,8 @@ func (a *apiHandler) prometheusTargets(w http.ResponseWriter, r *http.Request) e
 	}
 	snap := a.Registry.Snapshot()
 	if !snap.Ready() {
-		return problemf(http.StatusServiceUnavailable, "gossip has not settled, so the list of endpoints may be incomplete")
+		return problemf(http.StatusServiceUnavailable,
+			"gossip has not settled, so the list of endpoints may be incomplete")
 	}
 	groups := []targetGroup{} // An empty list must be encoded as [], not null.
 	for _, s := range snap.Services {
@@ -72,14 +73,16 @@ func labelsOf(service string, h *registry.Endpoint) labels {
 		list = append(list, [2]string{meta + "id", h.ID.String()})
 	}
 	list = append(list, labels{
-		{meta + "region", h.Locality.Region}, {meta + "served", strconv.FormatBool(h.Served)}, {meta + "service", service},
+		{meta + "region", h.Locality.Region},
+		{meta + "served", strconv.FormatBool(h.Served)}, {meta + "service", service},
 		{meta + "source", string(h.Source)}, {meta + "state", h.State},
 	}...)
 	// If two tags map to the same label name, the first wins.
 	for _, key := range slices.Sorted(maps.Keys(h.Tags)) {
 		list.add(meta+"tag_"+labelName(key), h.Tags[key])
 	}
-	return append(list, labels{{meta + "weight", strconv.FormatUint(uint64(h.Weight), 10)}, {meta + "zone", h.Locality.Zone}}...)
+	return append(list,
+		labels{{meta + "weight", strconv.FormatUint(uint64(h.Weight), 10)}, {meta + "zone", h.Locality.Zone}}...)
 }
 
 // labelName replaces characters that are invalid in a label name with underscores.

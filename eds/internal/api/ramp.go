@@ -71,13 +71,19 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := (override.Override{Key: ramp.Key, Revoked: true, Actor: by, Reason: query.Get("reason")}).Check(); err != nil {
+	if err := (override.Override{
+		Key:     ramp.Key,
+		Revoked: true,
+		Actor:   by,
+		Reason:  query.Get("reason"),
+	}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
 	if err := a.Overrides.ControlRamp(ramp, back, c, by, query.Get("reason")); err != nil {
 		return err
 	}
-	a.Logger.Info("ramp steered", "service", name, "to", change.Ramp, "actor", by, optionalAttr("reason", query.Get("reason")))
+	a.Logger.Info("ramp steered",
+		"service", name, "to", change.Ramp, "actor", by, optionalAttr("reason", query.Get("reason")))
 	_, revision := a.Overrides.Active()
 	a.awaitVisible(r, revision)
 	return writeJSON(w, http.StatusOK, a.viewRamp(name))

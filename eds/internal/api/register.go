@@ -92,9 +92,13 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 		err := a.CheckHealth(ctx, c.Member)
 		a.Lifecycle.RecordFirstCheck(service, addr, err)
 		if err != nil { // An endpoint that is not ready would lose requests until a second check failed.
-			a.throttledLog.Info("registration deferred until the health check passes", "service", service, "address", addr, "actor", c.By.By, "err", err)
+			a.throttledLog.Info("registration deferred until the health check passes",
+				"service", service, "address", addr, "actor", c.By.By, "err", err)
 			return writeJSON(w, http.StatusOK, client.Registration{
-				Cause: fmt.Sprintf("it will be registered once its health check passes: %v", err), Again: quickRetrySeconds, Expires: quickRetrySeconds, Servers: a.serverAddresses(r),
+				Cause:   fmt.Sprintf("it will be registered once its health check passes: %v", err),
+				Again:   quickRetrySeconds,
+				Expires: quickRetrySeconds,
+				Servers: a.serverAddresses(r),
 			})
 		}
 	}
@@ -103,7 +107,8 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 		return registrationProblem(err)
 	}
 	if !active {
-		a.Logger.Info("endpoint registered over HTTP", "service", service, "address", addr, "id", id, "actor", c.By.By, "remote", r.RemoteAddr)
+		a.Logger.Info("endpoint registered over HTTP",
+			"service", service, "address", addr, "id", id, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
 	key := probe.Key{ID: id, Addr: addr}
 	watch := a.Lifecycle.Watch(service, key)
@@ -133,12 +138,25 @@ func (a *apiHandler) registeredBy(endpoint probe.Key) *client.Registered {
 	if !ok {
 		return nil
 	}
-	return &client.Registered{By: r.By, Renewed: r.At.UTC().Truncate(time.Millisecond), Late: r.Late, Server: r.Server.String()}
+	return &client.Registered{
+		By:      r.By,
+		Renewed: r.At.UTC().Truncate(time.Millisecond),
+		Late:    r.Late,
+		Server:  r.Server.String(),
+	}
 }
 
-func (a *apiHandler) viewRegistration(r *http.Request, state lifecycle.EndpointStatus, terms regstore.LeaseTerms) client.Registration {
+func (a *apiHandler) viewRegistration(
+	r *http.Request,
+	state lifecycle.EndpointStatus,
+	terms regstore.LeaseTerms,
+) client.Registration {
 	v := client.Registration{
-		Served: state.Served, Again: int(terms.RenewEvery / time.Second), Expires: int(terms.TTL / time.Second), Servers: a.serverAddresses(r), Earlier: a.Peers.LegacyServers(),
+		Served:  state.Served,
+		Again:   int(terms.RenewEvery / time.Second),
+		Expires: int(terms.TTL / time.Second),
+		Servers: a.serverAddresses(r),
+		Earlier: a.Peers.LegacyServers(),
 	}
 	if !state.Served {
 		v.Cause = state.Cause
@@ -234,7 +252,9 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 	text, named := mux.Vars(r)["address"]
 	if !named {
 		if port == nil || *port < 1 || *port > 65535 {
-			return "", netip.AddrPort{}, problemf(http.StatusBadRequest, `port is missing, or not 1 to 65535: want PUT /register/%s/IP:PORT, or a body such as {"port":9000}`, url.PathEscape(service))
+			return "", netip.AddrPort{}, problemf(http.StatusBadRequest,
+				`port is missing, or not 1 to 65535: want PUT /register/%s/IP:PORT, or a body such as {"port":9000}`,
+				url.PathEscape(service))
 		}
 		from, err := sender.Address(r)
 		return service, netip.AddrPortFrom(sender.ExternalAddr(from, a.GossipIP), uint16(*port)), err
@@ -254,9 +274,16 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Member, error) {
 	m := fleet.Member{
 		// The flags call the default protocol "http1", but the metadata uses "".
-		Version: fleet.FormatVersion, Service: service, Protocol: strings.TrimPrefix(b.Protocol, "http1"),
+		Version:  fleet.FormatVersion,
+		Service:  service,
+		Protocol: strings.TrimPrefix(b.Protocol, "http1"),
 		Endpoint: fleet.Endpoint{
-			Addr: addr, Weight: fleet.DefaultWeight, Locality: fleet.Locality{Region: b.Region, Zone: b.Zone}, Canary: b.Canary, Tags: b.Tags, Health: fleet.Healthy,
+			Addr:     addr,
+			Weight:   fleet.DefaultWeight,
+			Locality: fleet.Locality{Region: b.Region, Zone: b.Zone},
+			Canary:   b.Canary,
+			Tags:     b.Tags,
+			Health:   fleet.Healthy,
 		},
 	}
 	if b.Weight != nil {

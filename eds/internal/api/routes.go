@@ -40,7 +40,13 @@ func (a *apiHandler) viewRoutes(ctx context.Context, rules ...route.Rule) []clie
 }
 
 func viewRoute(r route.Rule, st ledger.AckStatus) client.Route {
-	v := client.Route{Host: r.Host, Prefix: r.Prefix, Source: string(r.Source), Since: r.Since, Clients: client.Acked{Have: st.Have, Of: st.Of}}
+	v := client.Route{
+		Host:    r.Host,
+		Prefix:  r.Prefix,
+		Source:  string(r.Source),
+		Since:   r.Since,
+		Clients: client.Acked{Have: st.Have, Of: st.Of},
+	}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service
 	} else {
@@ -61,9 +67,16 @@ func (a *apiHandler) listRoutes(w http.ResponseWriter, r *http.Request) error {
 	table := routeTable(snap)
 	conflicts := make([]client.RouteConflict, len(table.Conflicts))
 	for i, c := range table.Conflicts {
-		conflicts[i] = client.RouteConflict{Host: c.Host, Prefix: c.Prefix, Service: c.Service, Has: c.HeldBy, Reason: c.Reason}
+		conflicts[i] = client.RouteConflict{
+			Host:    c.Host,
+			Prefix:  c.Prefix,
+			Service: c.Service,
+			Has:     c.HeldBy,
+			Reason:  c.Reason,
+		}
 	}
-	return writeJSON(w, http.StatusOK, map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
+	return writeJSON(w, http.StatusOK,
+		map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
 }
 
 // routeTable returns a Snapshot's routes. The table is empty until the registry has made its first decision.
@@ -108,7 +121,14 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o := override.Override{Key: k, Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.duration}
+	o := override.Override{
+		Key:    k,
+		Actor:  t.actor,
+		Reason: t.reason,
+		Since:  now,
+		Until:  t.until,
+		For:    t.duration,
+	}
 	if o.To, err = decodeTargets(body); err == nil {
 		err = o.Check()
 	}
@@ -124,7 +144,8 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 	}
 	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
 	setETag(w, written[0].ETag())
-	return writeJSON(w, http.StatusOK, waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OperatorRule(&written[0]))[0], acked})
+	return writeJSON(w, http.StatusOK,
+		waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OperatorRule(&written[0]))[0], acked})
 }
 
 func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
@@ -137,7 +158,8 @@ func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	err = a.revokeKeys(w, r, t, t.match.forOverride(a.routeExists(k)), k)
-	if rule := findRule(routeTable(a.Registry.Snapshot()), k.Route); errors.Is(err, override.ErrNotFound) && rule != nil && rule.Override == nil {
+	if rule := findRule(routeTable(a.Registry.Snapshot()), k.Route); errors.Is(err, override.ErrNotFound) &&
+		rule != nil && rule.Override == nil {
 		return problemf(http.StatusNotFound, "%v: %s", err, describeClaim(rule))
 	}
 	return err
@@ -149,7 +171,8 @@ func describeClaim(r *route.Rule) string {
 	if r.Source == route.Name {
 		by = "which is its name"
 	}
-	return fmt.Sprintf("service %q has it, %s; to give it to another, set a route: rollcall route set %s SERVICE", r.To[0].Service, by, r.Route)
+	return fmt.Sprintf("service %q has it, %s; to give it to another, set a route: rollcall route set %s SERVICE",
+		r.To[0].Service, by, r.Route)
 }
 
 // routeExists reports whether any service currently owns the route.
@@ -205,7 +228,8 @@ func decodeTargets(body []byte) ([]override.Target, error) {
 	for _, name := range slices.Sorted(maps.Keys(to.Services)) {
 		weight := to.Services[name]
 		if weight < 1 || weight > fleet.MaxWeight {
-			return nil, fmt.Errorf("services.%.100s is %d: want a weight of 1 to %d, or leave the service out", name, weight, fleet.MaxWeight)
+			return nil, fmt.Errorf("services.%.100s is %d: want a weight of 1 to %d, or leave the service out",
+				name, weight, fleet.MaxWeight)
 		}
 		targets = append(targets, override.Target{Service: name, Weight: uint32(weight)})
 	}
@@ -228,13 +252,20 @@ func previewRoute(name string, before, after *route.Table, replaced *client.Over
 		}
 		return nil
 	}
-	return &routePreview{DryRun: true, Route: name, Services: client.BeforeAfter[map[string]uint32]{Before: shares(before), After: shares(after)}, Replaces: replaced}
+	return &routePreview{
+		DryRun:   true,
+		Route:    name,
+		Services: client.BeforeAfter[map[string]uint32]{Before: shares(before), After: shares(after)},
+		Replaces: replaced,
+	}
 }
 
 // findRule returns the rule for a route, or nil. The name must be in canonical form.
 func findRule(t *route.Table, name string) *route.Rule {
 	r, _ := fleet.ParseRoute(name) // A canonical name always parses.
-	if i, known := slices.BinarySearchFunc(t.Rules, r, func(rule route.Rule, r fleet.Route) int { return rule.Compare(r) }); known {
+	if i, known := slices.BinarySearchFunc(t.Rules, r, func(rule route.Rule, r fleet.Route) int {
+		return rule.Compare(r)
+	}); known {
 		return &t.Rules[i]
 	}
 	return nil

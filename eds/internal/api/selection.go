@@ -96,11 +96,22 @@ type selectionPreview struct {
 }
 
 // checkSelectionWrite is the equivalent of checkWrite for an override by selector.
-func (a *apiHandler) checkSelectionWrite(t writeOptions, selection override.Selection, before, after *registry.Snapshot, replaced *client.Override) error {
+func (a *apiHandler) checkSelectionWrite(
+	t writeOptions,
+	selection override.Selection,
+	before, after *registry.Snapshot,
+	replaced *client.Override,
+) error {
 	changes, err := a.previewChanges(t, before, after)
 	if err != nil || !t.dryRun {
 		return err
 	}
 	_, of := countSelected(after, selection)
-	return &dryRunResult{&selectionPreview{DryRun: true, Selector: selection, Of: of, Changes: changes, Replaces: replaced}}
+	return &dryRunResult{&selectionPreview{
+		DryRun:   true,
+		Selector: selection,
+		Of:       of,
+		Changes:  changes,
+		Replaces: replaced,
+	}}
 }

@@ -18,7 +18,8 @@ import (
 func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	id, err := uuid.Parse(mux.Vars(r)["server"])
 	if err != nil {
-		return problemf(http.StatusBadRequest, "server %.60q is not a uuid: GET /status lists the servers", mux.Vars(r)["server"])
+		return problemf(http.StatusBadRequest,
+			"server %.60q is not a uuid: GET /status lists the servers", mux.Vars(r)["server"])
 	}
 	by, known := auth.IdentityOf(r.Context())
 	if !known {

@@ -26,7 +26,11 @@ type waitedResponse[T any] struct {
 	Waited *client.Waited `json:",inline"`
 }
 
-func (a *apiHandler) viewService(s registry.Service, refusals map[string]registry.Refusal, acks fleetAcks) client.Service {
+func (a *apiHandler) viewService(
+	s registry.Service,
+	refusals map[string]registry.Refusal,
+	acks fleetAcks,
+) client.Service {
 	v := client.Service{
 		Mode:     string(s.Mode),
 		Clients:  acks.clientCount(),
@@ -39,7 +43,13 @@ func (a *apiHandler) viewService(s registry.Service, refusals map[string]registr
 	}
 	v.Served, v.Of = s.Count()
 	if last := s.Last; last != nil {
-		v.Last = &client.Last{Host: last.Addr, ID: last.IDText(), State: last.State, Since: s.OutSince, Cause: s.Cause(last)}
+		v.Last = &client.Last{
+			Host:  last.Addr,
+			ID:    last.IDText(),
+			State: last.State,
+			Since: s.OutSince,
+			Cause: s.Cause(last),
+		}
 	}
 	if r := refusals[s.Name]; r.Members > 0 {
 		v.Refused = &client.Refused{Members: r.Members, Reason: r.Reason}
@@ -112,7 +122,8 @@ func (a *apiHandler) getService(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Del("ETag")
 		return err
 	}
-	return writeJSON(w, http.StatusOK, a.viewService(s, a.Registry.Snapshot().Refusals(), a.collectAcks(r.Context(), name)[name]))
+	return writeJSON(w, http.StatusOK,
+		a.viewService(s, a.Registry.Snapshot().Refusals(), a.collectAcks(r.Context(), name)[name]))
 }
 
 // createList handles POST /edsservice/{service}. It stores a manual list of endpoints that are served in addition to
@@ -143,10 +154,19 @@ func (a *apiHandler) replaceList(w http.ResponseWriter, r *http.Request) error {
 
 // storeList stores the manual list o and writes the response. If status is 201, it fails rather than replace an
 // existing list.
-func (a *apiHandler) storeList(w http.ResponseWriter, r *http.Request, status int, o override.Override, t writeOptions) error {
+func (a *apiHandler) storeList(
+	w http.ResponseWriter,
+	r *http.Request,
+	status int,
+	o override.Override,
+	t writeOptions,
+) error {
 	before, _ := a.Registry.Snapshot().Find(o.Service)
 	kept, revision, err := a.commitEdits(r, t, override.Edit{
-		Key: o.Key, Actor: o.Actor, Reason: o.Reason, IfMatch: a.matchService(t, o.Service),
+		Key:     o.Key,
+		Actor:   o.Actor,
+		Reason:  o.Reason,
+		IfMatch: a.matchService(t, o.Service),
 		Change: func(_ override.Override, exists bool) (override.Override, error) {
 			if exists && status == http.StatusCreated {
 				return o, fmt.Errorf("service %q: %w", o.Service, override.ErrExists)
@@ -160,7 +180,8 @@ func (a *apiHandler) storeList(w http.ResponseWriter, r *http.Request, status in
 	if status == http.StatusCreated {
 		w.Header().Set("Location", "/edsservice/"+url.PathEscape(o.Service))
 	}
-	a.Logger.Info("manual list stored", "service", o.Service, "mode", o.Mode, "endpoints", len(o.Endpoints), "actor", o.Actor, optionalAttr("reason", o.Reason), optionalAttr("until", o.Until))
+	a.Logger.Info("manual list stored", "service", o.Service, "mode", o.Mode, "endpoints", len(o.Endpoints),
+		"actor", o.Actor, optionalAttr("reason", o.Reason), optionalAttr("until", o.Until))
 	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{o.Key}, written: kept, before: before})
 	return a.writeListResponse(w, r, status, kept[0], revision, acked)
 }
@@ -185,7 +206,14 @@ func (a *apiHandler) matchService(t writeOptions, service string) func(service, 
 
 // writeListResponse responds to a write of a manual list. The write is already durable, so the response reports success
 // whatever fails from here on.
-func (a *apiHandler) writeListResponse(w http.ResponseWriter, r *http.Request, status int, o override.Override, revision uint64, acked *client.Waited) error {
+func (a *apiHandler) writeListResponse(
+	w http.ResponseWriter,
+	r *http.Request,
+	status int,
+	o override.Override,
+	revision uint64,
+	acked *client.Waited,
+) error {
 	a.setServiceETag(w, r, o.Service)
 	snap := a.Registry.Snapshot()
 	s, ok := snap.Find(o.Service)
@@ -194,7 +222,8 @@ func (a *apiHandler) writeListResponse(w http.ResponseWriter, r *http.Request, s
 		overrides, _ := a.Overrides.Active()
 		_, after, err := a.previewSnapshots(r, overrides)
 		if err != nil { // The registry is not responding, so compute the result without its accumulated state.
-			after, _ = registry.New(registry.Options{}).Decide(registry.Input{Now: o.Since, Members: snap.Members, Overrides: overrides})
+			after, _ = registry.New(registry.Options{}).
+				Decide(registry.Input{Now: o.Since, Members: snap.Members, Overrides: overrides})
 		}
 		s, _ = after.Find(o.Service)
 	}
@@ -241,23 +270,34 @@ func (a *apiHandler) requireService(name string) (registry.Service, error) {
 		return emptyService(name), nil
 	}
 	if !snap.Settled {
-		return registry.Service{}, problemf(http.StatusServiceUnavailable, "gossip has not settled, so it is unknown whether service %q exists: try again", name)
+		return registry.Service{}, problemf(http.StatusServiceUnavailable,
+			"gossip has not settled, so it is unknown whether service %q exists: try again", name)
 	}
 	if why := a.unreadyHint(name, ""); why != "" {
-		return registry.Service{}, problemf(http.StatusNotFound, "service %q has no members and no overrides%s", name, why)
+		return registry.Service{}, problemf(http.StatusNotFound,
+			"service %q has no members and no overrides%s", name, why)
 	}
 	switch n := a.ServiceAcks(name).Clients(); n {
 	case 0:
-		return registry.Service{}, problemf(http.StatusNotFound, "service %q is unknown: it has no members and no overrides", name)
+		return registry.Service{}, problemf(http.StatusNotFound,
+			"service %q is unknown: it has no members and no overrides", name)
 	case 1:
-		return registry.Service{}, problemf(http.StatusNotFound, "service %q has no members and no overrides, but 1 xDS client asks for it: check the name on both sides", name)
+		return registry.Service{}, problemf(http.StatusNotFound,
+			"service %q has no members and no overrides, but 1 xDS client asks for it: check the name on both sides",
+			name)
 	default:
-		return registry.Service{}, problemf(http.StatusNotFound, "service %q has no members and no overrides, but %d xDS clients ask for it: check the name on both sides", name, n)
+		return registry.Service{}, problemf(http.StatusNotFound,
+			"service %q has no members and no overrides, but %d xDS clients ask for it: check the name on both sides",
+			name, n)
 	}
 }
 
 // readListOverride returns the validated manual list from a request, and the request's write options.
-func readListOverride(w http.ResponseWriter, r *http.Request, mode override.Mode) (override.Override, writeOptions, error) {
+func readListOverride(
+	w http.ResponseWriter,
+	r *http.Request,
+	mode override.Mode,
+) (override.Override, writeOptions, error) {
 	name, err := serviceName(r)
 	if err != nil {
 		return override.Override{}, writeOptions{}, err
@@ -276,8 +316,14 @@ func readListOverride(w http.ResponseWriter, r *http.Request, mode override.Mode
 		return override.Override{}, writeOptions{}, problemf(http.StatusBadRequest, "%v", err)
 	}
 	o := override.Override{
-		Key: override.Key{Service: name}, Mode: mode, Endpoints: hosts,
-		Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.duration,
+		Key:       override.Key{Service: name},
+		Mode:      mode,
+		Endpoints: hosts,
+		Actor:     t.actor,
+		Reason:    t.reason,
+		Since:     now,
+		Until:     t.until,
+		For:       t.duration,
 	}
 	if err := o.Check(); err != nil {
 		return override.Override{}, writeOptions{}, problemf(http.StatusBadRequest, "%v", err)

@@ -44,7 +44,9 @@ func (a *apiHandler) writeService(w http.ResponseWriter, r *http.Request, name s
 	if !known {
 		s = emptyService(name) // The service existed only because of the override that was just removed.
 	}
-	return writeJSON(w, http.StatusOK, waitedResponse[client.Service]{a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), name)[name]), acked})
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Service]{
+		a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), name)[name]), acked,
+	})
 }
 
 // settingsOf returns a service's settings as clients see them. The protocol may come from the members rather than from

@@ -31,7 +31,12 @@ func viewSplit(s *registry.Split) *client.Shared {
 	}
 	v := &client.Shared{Dropped: s.Dropped.Percent()}
 	for i, g := range s.Override.Split.Groups {
-		v.Groups = append(v.Groups, client.Group{Name: s.Override.Split.GroupName(i), Share: g.Share.Percent(), Reached: s.Shares[i].Percent(), Served: s.Served[i]})
+		v.Groups = append(v.Groups, client.Group{
+			Name:    s.Override.Split.GroupName(i),
+			Share:   g.Share.Percent(),
+			Reached: s.Shares[i].Percent(),
+			Served:  s.Served[i],
+		})
 	}
 	return v
 }
@@ -55,7 +60,14 @@ func (a *apiHandler) setSplit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	o := override.Override{Key: splitKey(name), Actor: t.actor, Reason: t.reason, Since: now, Until: t.until, For: t.duration}
+	o := override.Override{
+		Key:    splitKey(name),
+		Actor:  t.actor,
+		Reason: t.reason,
+		Since:  now,
+		Until:  t.until,
+		For:    t.duration,
+	}
 	if o.Split, err = decodeSplit(body); err == nil {
 		err = o.Check()
 	}
@@ -98,6 +110,7 @@ func unachievableSplitError(s *registry.Split) error {
 			worst, worstError = i, off
 		}
 	}
-	return problemf(http.StatusConflict, "%s would get %s of the requests, not %s: weights go from 1 to 65535; use fewer endpoints in it, or another share",
+	return problemf(http.StatusConflict, "%s would get %s of the requests, not %s: weights go from 1 to 65535; "+
+		"use fewer endpoints in it, or another share",
 		s.Override.Split.GroupName(worst), s.Shares[worst], s.Override.Split.Groups[worst].Share)
 }

@@ -33,7 +33,11 @@ func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, client.Timeline{Since: since.UTC().Truncate(time.Second), Outages: a.TimeSeries.Outages(query.Get("service"), since), Marks: marks})
+	return writeJSON(w, http.StatusOK, client.Timeline{
+		Since:   since.UTC().Truncate(time.Second),
+		Outages: a.TimeSeries.Outages(query.Get("service"), since),
+		Marks:   marks,
+	})
 }
 
 // timelineMarks returns the changes that operators have made since the given time, newest first. If service is not
@@ -47,8 +51,15 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 		}
 		for _, e := range entries {
 			last, listed = e.ID, listed+len(e.Override.Endpoints)
-			if of := e.Override.Service; e.Action != override.Deregistered && (service == "" || of == "" || of == service) {
-				marks = append(marks, client.Mark{At: e.At, Service: of, Text: describeAuditEntry(snap, e), Actor: e.Override.Actor, Reason: e.Override.Reason})
+			if of := e.Override.Service; e.Action != override.Deregistered &&
+				(service == "" || of == "" || of == service) {
+				marks = append(marks, client.Mark{
+					At:      e.At,
+					Service: of,
+					Text:    describeAuditEntry(snap, e),
+					Actor:   e.Override.Actor,
+					Reason:  e.Override.Reason,
+				})
 			}
 			if len(marks) == maxMarks {
 				return marks, nil

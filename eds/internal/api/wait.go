@@ -41,7 +41,8 @@ func readWait(query url.Values) (time.Duration, error) {
 	}
 	d, err := userinput.Duration(query.Get("timeout"))
 	if err != nil || d <= 0 || d > maxWait {
-		return 0, problemf(http.StatusBadRequest, "timeout is %.60q: want a duration such as 10s, at most %v", query.Get("timeout"), maxWait)
+		return 0, problemf(http.StatusBadRequest,
+			"timeout is %.60q: want a duration such as 10s, at most %v", query.Get("timeout"), maxWait)
 	}
 	return d, nil
 }
@@ -69,7 +70,12 @@ func extendDeadline(w http.ResponseWriter, r *http.Request, end time.Time) (cont
 
 // waitAcked waits until all clients have acknowledged the writes. It returns nil if the request did not ask to wait.
 // The writes stay in effect whatever the outcome.
-func (a *apiHandler) waitAcked(w http.ResponseWriter, r *http.Request, t writeOptions, writes ...committedWrite) *client.Waited {
+func (a *apiHandler) waitAcked(
+	w http.ResponseWriter,
+	r *http.Request,
+	t writeOptions,
+	writes ...committedWrite,
+) *client.Waited {
 	if t.wait == 0 {
 		return nil
 	}
@@ -215,7 +221,8 @@ func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Qu
 func affectedAddresses(before, after registry.Service) (addrs []netip.AddrPort) {
 	for _, from := range []registry.Service{before, after} {
 		for _, h := range from.Endpoints {
-			if after.Mode == override.Pin || h.Source == registry.Manual || isServed(before, h.Addr, uuid.Nil) != isServed(after, h.Addr, uuid.Nil) {
+			if after.Mode == override.Pin || h.Source == registry.Manual ||
+				isServed(before, h.Addr, uuid.Nil) != isServed(after, h.Addr, uuid.Nil) {
 				addrs = append(addrs, h.Addr)
 			}
 		}

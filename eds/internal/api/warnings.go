@@ -41,11 +41,13 @@ func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s re
 		case refuses[i]:
 			warnings = append(warnings, fmt.Sprintf("%s refuses connections", addr))
 		case o.Mode == override.Pin:
-			warnings = append(warnings, fmt.Sprintf("%s is not an endpoint that registered itself for service %q", addr, o.Service))
+			warnings = append(warnings,
+				fmt.Sprintf("%s is not an endpoint that registered itself for service %q", addr, o.Service))
 		}
 	}
 	if more := len(unregistered) - len(sample); more > 0 && o.Mode == override.Pin {
-		warnings = append(warnings, fmt.Sprintf("%d more addresses are not endpoints that registered themselves for service %q", more, o.Service))
+		warnings = append(warnings, fmt.Sprintf(
+			"%d more addresses are not endpoints that registered themselves for service %q", more, o.Service))
 	}
 	return warnings
 }

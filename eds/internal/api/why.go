@@ -28,7 +28,13 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	}
 	snap := a.Registry.Snapshot()
 	s, _ := snap.Find(n.key.Service)
-	v := client.Why{Service: n.key.Service, Host: n.endpoint.Addr, ID: n.endpoint.IDText(), Served: n.endpoint.Served, State: n.endpoint.State}
+	v := client.Why{
+		Service: n.key.Service,
+		Host:    n.endpoint.Addr,
+		ID:      n.endpoint.IDText(),
+		Served:  n.endpoint.Served,
+		State:   n.endpoint.State,
+	}
 	id, endpoint := n.endpoint.ID, n.endpoint.Endpoint
 	m := memberOf(snap, n)
 	if m != nil && !v.Host.IsValid() {
@@ -38,15 +44,24 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	switch {
 	case v.Host.IsValid():
 		v.Cause, v.Rules = s.Cause(&n.endpoint), s.Rules(&n.endpoint)
-		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.endpoint.Locality}).DescribeSpread(s.Localities()); spread != "" {
+		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.endpoint.Locality}).DescribeSpread(
+			s.Localities()); spread != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
 	case m == nil:
-		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s", n.key.Service, n.key.Endpoint, a.unreadyHint(n.key.Service, n.key.Endpoint))
+		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s",
+			n.key.Service, n.key.Endpoint, a.unreadyHint(n.key.Service, n.key.Endpoint))
 	case m.Quarantine != "":
-		v.State, v.Cause, v.Rules = registry.StateRefused, m.Quarantine, []client.Rule{{Rule: "admission", Result: m.Quarantine}}
+		v.State, v.Cause, v.Rules = registry.StateRefused, m.Quarantine, []client.Rule{
+			{Rule: "admission", Result: m.Quarantine},
+		}
 	default:
-		gone := &registry.Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: registry.Gossip, State: departedState(m)}
+		gone := &registry.Endpoint{
+			Endpoint: m.Endpoint,
+			ID:       m.ID,
+			Source:   registry.Gossip,
+			State:    departedState(m),
+		}
 		v.State, v.Cause, v.Rules = gone.State, registry.Service{}.Cause(gone), registry.Service{}.Rules(gone)
 	}
 	if m != nil {

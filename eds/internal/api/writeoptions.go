@@ -39,12 +39,14 @@ func readWriteOptions(r *http.Request, now time.Time, allowed ...string) (writeO
 	t := writeOptions{reason: query.Get("reason")}
 	if query.Has("dry_run") {
 		if t.dryRun, err = strconv.ParseBool(query.Get("dry_run")); err != nil {
-			return writeOptions{}, problemf(http.StatusBadRequest, "dry_run is %.60q: want true or false", query.Get("dry_run"))
+			return writeOptions{}, problemf(http.StatusBadRequest,
+				"dry_run is %.60q: want true or false", query.Get("dry_run"))
 		}
 	}
 	if query.Has("keep") {
 		if t.minServed, err = strconv.Atoi(query.Get("keep")); err != nil || t.minServed < 0 {
-			return writeOptions{}, problemf(http.StatusBadRequest, "keep is %.60q: want a number of endpoints, 0 or more", query.Get("keep"))
+			return writeOptions{}, problemf(http.StatusBadRequest,
+				"keep is %.60q: want a number of endpoints, 0 or more", query.Get("keep"))
 		}
 	}
 	if t.wait, err = readWait(query); err != nil {
@@ -69,10 +71,13 @@ func readExpiry(query url.Values, now time.Time) (time.Time, time.Duration, erro
 	case query.Has("until"):
 		t, err := time.Parse(time.RFC3339, query.Get("until"))
 		if err != nil {
-			return time.Time{}, 0, problemf(http.StatusBadRequest, "until is %.60q: want a time such as 2026-01-02T15:04:05Z", query.Get("until"))
+			return time.Time{}, 0, problemf(http.StatusBadRequest,
+				"until is %.60q: want a time such as 2026-01-02T15:04:05Z", query.Get("until"))
 		}
 		if t = t.UTC().Truncate(time.Millisecond); !t.After(now) || t.After(now.Add(override.MaxDuration)) {
-			return time.Time{}, 0, problemf(http.StatusBadRequest, "until is %.60q: want a time in the future, at most %dd away", query.Get("until"), override.MaxDuration/(24*time.Hour))
+			return time.Time{}, 0, problemf(http.StatusBadRequest,
+				"until is %.60q: want a time in the future, at most %dd away",
+				query.Get("until"), override.MaxDuration/(24*time.Hour))
 		}
 		return t, 0, nil
 	case query.Has("expires_in"):
@@ -95,7 +100,8 @@ func readQuery(r *http.Request, allowed ...string) (url.Values, error) {
 	for name, values := range query {
 		switch {
 		case !slices.Contains(allowed, name):
-			return nil, problemf(http.StatusBadRequest, "unknown parameter %.100q: want %s", name, cmp.Or(strings.Join(allowed, ", "), "none"))
+			return nil, problemf(http.StatusBadRequest, "unknown parameter %.100q: want %s",
+				name, cmp.Or(strings.Join(allowed, ", "), "none"))
 		case len(values) > 1 && name != tagParameter:
 			return nil, problemf(http.StatusBadRequest, "%s is given twice", name)
 		}

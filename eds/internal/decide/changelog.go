@@ -73,14 +73,17 @@ func (n *changeLogger) logChanges(at time.Time, prev, next *registry.Snapshot) (
 
 // logRouteConflicts logs each rejected route claim, at most once per conflictLogInterval.
 func (n *changeLogger) logRouteConflicts(at time.Time, t *route.Table) {
-	maps.DeleteFunc(n.conflicts, func(_ route.Conflict, logged time.Time) bool { return at.Sub(logged) > conflictLogInterval })
+	maps.DeleteFunc(n.conflicts, func(_ route.Conflict, logged time.Time) bool {
+		return at.Sub(logged) > conflictLogInterval
+	})
 	logged := 0
 	for _, c := range t.Conflicts {
 		if _, known := n.conflicts[c]; known {
 			continue
 		}
 		if n.conflicts[c] = at; logged < maxLoggedConflicts {
-			n.logger.Warn("route claim rejected", "route", c.Route.String(), "service", c.Service, "reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
+			n.logger.Warn("route claim rejected", "route", c.Route.String(), "service", c.Service,
+				"reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
 		}
 		logged++
 	}
@@ -94,7 +97,8 @@ func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
 	switch {
 	case alive > 0 && before == 0:
 		n.logger.Error("connections to endpoints fail, but their processes are alive: "+
-			"check for a firewall, a broken link or a hung application; keeping them in service", "service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
+			"check for a firewall, a broken link or a hung application; keeping them in service",
+			"service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
 	case alive == 0 && before > 0:
 		n.logger.Info("no endpoint is unreachable with a live process any more", "service", next.Name)
 	}
@@ -114,7 +118,8 @@ func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
 		logger = logger.With("until", next.Guard.Until)
 	}
 	logger.Error("guard active: most endpoints of the service stopped answering at once; keeping them in service",
-		"service", next.Name, "kept", next.Guard.Held-next.Guard.Contradicted, "of", len(next.Endpoints), "release", "rollcall guards release "+next.Name)
+		"service", next.Name, "kept", next.Guard.Held-next.Guard.Contradicted,
+		"of", len(next.Endpoints), "release", "rollcall guards release "+next.Name)
 }
 
 // logSplit logs when a group of a traffic split stops getting its share, and when it gets it again.
@@ -137,7 +142,8 @@ func (n *changeLogger) logOutliers(prev, next registry.Service) {
 		if first.Zone != (fleet.Locality{}) {
 			where = slog.String("from_zone", zoneaware.NameOf(first.Zone))
 		}
-		n.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status", "service", next.Name, "address", first.Addr, where)
+		n.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status",
+			"service", next.Name, "address", first.Addr, where)
 	case len(prev.Outliers) > 0 && len(next.Outliers) == 0:
 		n.logger.Info("requests to healthy endpoints no longer fail", "service", next.Name)
 	}
@@ -157,15 +163,18 @@ func (n *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 	}
 	old, served := prev.Served(), next.Served()
 	empty := len(old) > 0 && len(served) == 0
-	slicediff.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
-		switch {
-		case a == nil:
-			n.logger.Info("endpoint added", "service", next.Name, "address", b.Addr, idAttr(b), "source", b.Source, "cause", next.Cause(b))
-		case b == nil:
-			state, cause := snap.CurrentState(next.Name, a)
-			n.logger.Info("endpoint removed", "service", next.Name, "address", a.Addr, idAttr(a), "state", state, "cause", cause)
-		}
-	})
+	slicediff.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
+		func(a, b *registry.Endpoint) {
+			switch {
+			case a == nil:
+				n.logger.Info("endpoint added",
+					"service", next.Name, "address", b.Addr, idAttr(b), "source", b.Source, "cause", next.Cause(b))
+			case b == nil:
+				state, cause := snap.CurrentState(next.Name, a)
+				n.logger.Info("endpoint removed",
+					"service", next.Name, "address", a.Addr, idAttr(a), "state", state, "cause", cause)
+			}
+		})
 	if empty {
 		last := old[len(old)-1]
 		if next.Last != nil {

@@ -30,7 +30,8 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	}
 	for i := range plans {
 		m := plans[i].member
-		if m.Role != fleet.RoleUpstream || m.Liveness != fleet.Alive || m.Quarantine != "" || m.Endpoint.Health != fleet.Healthy {
+		if m.Role != fleet.RoleUpstream || m.Liveness != fleet.Alive ||
+			m.Quarantine != "" || m.Endpoint.Health != fleet.Healthy {
 			continue
 		}
 		for _, a := range lost[m.Endpoint.Addr] {

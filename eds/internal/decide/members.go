@@ -16,7 +16,10 @@ func (e *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
 		return pool
 	}
 	if !slicediff.Same(pool, e.pool) || !slicediff.Same(registered, e.registered) {
-		*e = memberMerger{pool, registered, slicediff.Merge(registered, slices.SortedFunc(slices.Values(pool), fleet.CompareIDs), fleet.CompareIDs)}
+		*e = memberMerger{
+			pool, registered,
+			slicediff.Merge(registered, slices.SortedFunc(slices.Values(pool), fleet.CompareIDs), fleet.CompareIDs),
+		}
 	}
 	return e.merged
 }

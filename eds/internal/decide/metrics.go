@@ -8,22 +8,32 @@ import (
 )
 
 var (
-	descSettled      = prometheus.NewDesc("rollcall_settled", "1 once gossip has settled and endpoints are served.", nil, nil)
-	descMembers      = prometheus.NewDesc("rollcall_members", "Members of the pool.", []string{"role", "liveness"}, nil)
-	descQuarantined  = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was refused.", nil, nil)
-	descEndpoints    = prometheus.NewDesc("rollcall_endpoints", "Endpoints known of a service.", []string{"service", "served"}, nil)
-	descHeld         = prometheus.NewDesc("rollcall_guard_held", "Endpoints of a service that are held although they are silent or contradicted.", []string{"service"}, nil)
-	descContradicted = prometheus.NewDesc("rollcall_guard_contradicted", "Endpoints of a service that are held since their processes answer although connections to them fail.", []string{"service"}, nil)
-	descIsolated     = prometheus.NewDesc("rollcall_isolated", "1 while this server reaches no endpoint at all.", nil, nil)
-	descOverrides    = prometheus.NewDesc("rollcall_overrides", "Services with a manual list.", []string{"mode"}, nil)
-	descConflicts    = prometheus.NewDesc("rollcall_route_conflicts", "Route claims of services that were rejected.", nil, nil)
+	descSettled = prometheus.NewDesc("rollcall_settled",
+		"1 once gossip has settled and endpoints are served.", nil, nil)
+	descMembers     = prometheus.NewDesc("rollcall_members", "Members of the pool.", []string{"role", "liveness"}, nil)
+	descQuarantined = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was refused.", nil, nil)
+	descEndpoints   = prometheus.NewDesc("rollcall_endpoints",
+		"Endpoints known of a service.", []string{"service", "served"}, nil)
+	descHeld = prometheus.NewDesc("rollcall_guard_held",
+		"Endpoints of a service that are held although they are silent or contradicted.", []string{"service"}, nil)
+	descContradicted = prometheus.NewDesc("rollcall_guard_contradicted",
+		"Endpoints of a service that are held since their processes answer although connections to them fail.",
+		[]string{"service"}, nil)
+	descIsolated = prometheus.NewDesc("rollcall_isolated",
+		"1 while this server reaches no endpoint at all.", nil, nil)
+	descOverrides = prometheus.NewDesc("rollcall_overrides", "Services with a manual list.", []string{"mode"}, nil)
+	descConflicts = prometheus.NewDesc("rollcall_route_conflicts",
+		"Route claims of services that were rejected.", nil, nil)
 )
 
 // Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.
 func (f *Feed) Metrics() prometheus.Collector {
 	return metric.Set{
-		Descs: []*prometheus.Desc{descSettled, descMembers, descQuarantined, descEndpoints, descHeld, descContradicted, descIsolated, descOverrides, descConflicts},
-		Read:  func(w metric.Writer) { writeMetrics(w, f.Snapshot()) },
+		Descs: []*prometheus.Desc{
+			descSettled, descMembers, descQuarantined, descEndpoints, descHeld,
+			descContradicted, descIsolated, descOverrides, descConflicts,
+		},
+		Read: func(w metric.Writer) { writeMetrics(w, f.Snapshot()) },
 	}
 }
 

@@ -22,7 +22,13 @@ type fork struct {
 }
 
 func (l *Loop) fork() fork {
-	return fork{registry: l.registry.Fork(), input: l.input, proposed: l.proposed, observed: l.observed, before: l.Snapshot()}
+	return fork{
+		registry: l.registry.Fork(),
+		input:    l.input,
+		proposed: l.proposed,
+		observed: l.observed,
+		before:   l.Snapshot(),
+	}
 }
 
 // Preview returns the latest Snapshot, and the one that would follow it if the given overrides were active. They must

@@ -42,7 +42,13 @@ type settleTracker struct {
 }
 
 func newSettleTracker(now time.Time, hasSeeds, hasRemembered bool) *settleTracker {
-	return &settleTracker{hasRemembered: hasRemembered, start: now, quietSince: now, live: make(map[uuid.UUID]bool), settled: !hasSeeds && !hasRemembered}
+	return &settleTracker{
+		hasRemembered: hasRemembered,
+		start:         now,
+		quietSince:    now,
+		live:          make(map[uuid.UUID]bool),
+		settled:       !hasSeeds && !hasRemembered,
+	}
 }
 
 // markJoined records that a seed or a remembered member was reached.
@@ -125,7 +131,10 @@ func (l *Loop) pendingWait(admitted admit.Result, evidence map[probe.Key]probe.E
 
 // firstProbeWait returns how long the first probes may still take, or 0 if every endpoint has had one.
 func (l *Loop) firstProbeWait(evidence map[probe.Key]probe.Evidence) time.Duration {
-	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool { e := evidence[t.Key]; return !e.Probed && !e.NoStream }) {
+	if !slices.ContainsFunc(l.targets.list, func(t *probe.Target) bool {
+		e := evidence[t.Key]
+		return !e.Probed && !e.NoStream
+	}) {
 		return 0
 	}
 	return firstProbeTimeout + probe.FirstRound(len(l.targets.list), l.ProbeInterval)

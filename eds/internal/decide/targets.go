@@ -63,7 +63,12 @@ type probePlan struct {
 }
 
 // update recomputes the list of targets, and reports whether it has changed. The result is deterministic.
-func (t *targetSet) update(now time.Time, members []*fleet.Member, overrides []override.Override, evidence map[probe.Key]probe.Evidence) bool {
+func (t *targetSet) update(
+	now time.Time,
+	members []*fleet.Member,
+	overrides []override.Override,
+	evidence map[probe.Key]probe.Evidence,
+) bool {
 	plans, changed, old := make([]probePlan, len(members)), false, t.plans
 	t.turn = turnOf(t.self, members)
 	for i, m := range members {
@@ -81,7 +86,9 @@ func (t *targetSet) update(now time.Time, members []*fleet.Member, overrides []o
 	}
 	changed = changed || slices.ContainsFunc(old, func(a probePlan) bool { return a.activeTarget() != nil })
 	t.plans = plans
-	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool { return *a == *b }) {
+	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool {
+		return *a == *b
+	}) {
 		t.manual, changed = manual, true
 	}
 	displaced := abandonDisplaced(plans)
@@ -128,9 +135,19 @@ func (t *targetSet) keepFinalEvidence(key probe.Key, evidence, final map[probe.K
 
 // next returns the plan for m, given its previous plan a, which is zero for a new member. An unchanged target keeps its
 // pointer.
-func (a probePlan) next(now time.Time, m *fleet.Member, turn healthcheck.Turn, evidence map[probe.Key]probe.Evidence) probePlan {
+func (a probePlan) next(
+	now time.Time,
+	m *fleet.Member,
+	turn healthcheck.Turn,
+	evidence map[probe.Key]probe.Evidence,
+) probePlan {
 	if prev := a; a.member != m || a.turn != turn {
-		a = probePlan{member: m, turn: turn, target: targetOf(m, turn), lost: m.Liveness == fleet.Dead}
+		a = probePlan{
+			member: m,
+			turn:   turn,
+			target: targetOf(m, turn),
+			lost:   m.Liveness == fleet.Dead,
+		}
 		if prev.target != nil && a.target != nil {
 			a.abandoned = prev.abandoned && a.target.Key == prev.target.Key
 			if *a.target == *prev.target {
@@ -157,7 +174,15 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Liveness == fleet.Left || m.Registered.Refused {
 		return nil
 	}
-	t := &probe.Target{Key: probe.KeyOf(m), Kind: m.Probe.Kind, Path: m.Probe.Path, Port: m.Probe.Port, Gossip: m.Gossip, Interval: m.Probe.Interval, Timeout: m.Probe.Timeout}
+	t := &probe.Target{
+		Key:      probe.KeyOf(m),
+		Kind:     m.Probe.Kind,
+		Path:     m.Probe.Path,
+		Port:     m.Probe.Port,
+		Gossip:   m.Gossip,
+		Interval: m.Probe.Interval,
+		Timeout:  m.Probe.Timeout,
+	}
 	switch {
 	case m.Probe.Kind == fleet.ProbeNone && !m.Gossip.IsValid():
 		return nil
@@ -184,7 +209,13 @@ func manualTargets(overrides []override.Override, turn healthcheck.Turn) (target
 	for i := range overrides {
 		for _, h := range overrides[i].Endpoints {
 			if h.Probe {
-				targets = append(targets, &probe.Target{Key: probe.Key{Addr: h.Addr}, Kind: fleet.ProbeHTTP, Path: fleet.DefaultHealthPath, ThirdParty: true, Turn: turn})
+				targets = append(targets, &probe.Target{
+					Key:        probe.Key{Addr: h.Addr},
+					Kind:       fleet.ProbeHTTP,
+					Path:       fleet.DefaultHealthPath,
+					ThirdParty: true,
+					Turn:       turn,
+				})
 			}
 		}
 	}

@@ -77,11 +77,23 @@ var ErrOtherFleet = errors.New("it contains the CA of another fleet, not the one
 // in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
 // addresses at which others reach this server.
 func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Authority, error) {
-	a := &Authority{db: db, serverLeaf: certs.Leaf{Name: "rollcall eds", ID: spiffeID(EDS, "server", ""), Hosts: append([]string{"127.0.0.1", "::1", "localhost"}, hosts...), Validity: leafLifetime, Backdate: backdate}}
+	a := &Authority{
+		db: db,
+		serverLeaf: certs.Leaf{
+			Name:     "rollcall eds",
+			ID:       spiffeID(EDS, "server", ""),
+			Hosts:    append([]string{"127.0.0.1", "::1", "localhost"}, hosts...),
+			Validity: leafLifetime,
+			Backdate: backdate,
+		},
+	}
 	var stored []secrets
 	err := db.View(func(tx *bbolt.Tx) error {
 		var unreadable error
-		err := secretsTable.Read(tx, func(_ string, s secrets) error { stored = append(stored, s); return nil }, func(err error) { unreadable = err })
+		err := secretsTable.Read(tx, func(_ string, s secrets) error {
+			stored = append(stored, s)
+			return nil
+		}, func(err error) { unreadable = err })
 		return errors.Join(err, unreadable)
 	})
 	if err != nil {
@@ -289,7 +301,8 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 		peers.AddCert(c.Certificate())
 	}
 	// This compares wall clock times, as clients do.
-	if a.serverCert != nil && now.After(a.serverCert.Leaf.NotBefore) && now.Before(a.serverCert.Leaf.NotAfter.Add(-leafLifetime*2/3)) {
+	if a.serverCert != nil && now.After(a.serverCert.Leaf.NotBefore) &&
+		now.Before(a.serverCert.Leaf.NotAfter.Add(-leafLifetime*2/3)) {
 		return a.serverCert, peers, nil
 	}
 	signer := a.signer(now)

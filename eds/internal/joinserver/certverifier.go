@@ -125,31 +125,36 @@ var errRevoked = errors.New("this machine was revoked: run `rollcall leave` to r
 // TLS returns the TLS configuration for a port. It presents this server's certificate from the fleet's CA, and accepts
 // the certificates of machines that are not revoked.
 func (g *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		cert, peers, err := g.Authority.certificate()
-		if err != nil {
-			return nil, err
-		}
-		return &tls.Config{
-			MinVersion: tls.VersionTLS12, NextProtos: protos, Certificates: []tls.Certificate{*cert}, ClientAuth: auth, ClientCAs: peers,
-			SessionTicketsDisabled: true, // A revoked machine could otherwise resume a session.
-			VerifyConnection: func(state tls.ConnectionState) error {
-				if len(state.PeerCertificates) == 0 {
+	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos,
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			cert, peers, err := g.Authority.certificate()
+			if err != nil {
+				return nil, err
+			}
+			return &tls.Config{
+				MinVersion:             tls.VersionTLS12,
+				NextProtos:             protos,
+				Certificates:           []tls.Certificate{*cert},
+				ClientAuth:             auth,
+				ClientCAs:              peers,
+				SessionTicketsDisabled: true, // A revoked machine could otherwise resume a session.
+				VerifyConnection: func(state tls.ConnectionState) error {
+					if len(state.PeerCertificates) == 0 {
+						return nil
+					}
+					key, err := keyID(state.PeerCertificates[0].PublicKey)
+					if err != nil {
+						return err
+					}
+					if c, ok := hello.Conn.(*trackedConn); ok {
+						// Register before the check, so that a concurrent revocation finds the connection.
+						c.register(key)
+					}
+					if g.Store.IsRevoked(key) {
+						return errRevoked
+					}
 					return nil
-				}
-				key, err := keyID(state.PeerCertificates[0].PublicKey)
-				if err != nil {
-					return err
-				}
-				if c, ok := hello.Conn.(*trackedConn); ok {
-					// Register before the check, so that a concurrent revocation finds the connection.
-					c.register(key)
-				}
-				if g.Store.IsRevoked(key) {
-					return errRevoked
-				}
-				return nil
-			},
-		}, nil
-	}}
+				},
+			}, nil
+		}}
 }

@@ -80,7 +80,10 @@ func (d *Handler) Invite(i Invitation, ttl time.Duration) (token string, created
 	if err != nil {
 		return "", created, withStatusIfFull(err)
 	}
-	return joinclient.Invitation{CA: sha256.Sum256(d.Authority.signerCertificate().Raw), Secret: secret}.String(), created, nil
+	return joinclient.Invitation{
+		CA:     sha256.Sum256(d.Authority.signerCertificate().Raw),
+		Secret: secret,
+	}.String(), created, nil
 }
 
 // CallerKey returns the key ID of the machine that sent r, or "" if r has no verified client certificate.
@@ -100,7 +103,8 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	}
 	secret, err := base64.RawURLEncoding.DecodeString(request.Secret)
 	if err != nil {
-		return problem.Errorf(http.StatusBadRequest, "secret is not in base64: copy the whole line that `rollcall invite` printed")
+		return problem.Errorf(http.StatusBadRequest,
+			"secret is not in base64: copy the whole line that `rollcall invite` printed")
 	}
 	if public == nil {
 		return problem.Errorf(http.StatusBadRequest, "csr is missing")
@@ -109,11 +113,22 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return problem.Errorf(http.StatusBadRequest, "csr: %v", err)
 	}
-	m := Machine{Key: key, Name: sanitizeName(request.Name, from), Address: from, JoinedAt: time.Now().UTC()}
-	invitation, name, err := d.Store.Redeem(secret, Use{Key: key, Name: m.Name, Address: from, At: m.JoinedAt})
+	m := Machine{
+		Key:      key,
+		Name:     sanitizeName(request.Name, from),
+		Address:  from,
+		JoinedAt: time.Now().UTC(),
+	}
+	invitation, name, err := d.Store.Redeem(secret, Use{
+		Key:     key,
+		Name:    m.Name,
+		Address: from,
+		At:      m.JoinedAt,
+	})
 	if refused, ok := errors.AsType[RejectedError](err); ok {
 		if ok, leftOut := d.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
-			d.Logger.Warn("join request rejected", "name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
+			d.Logger.Warn("join request rejected",
+				"name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
 		}
 		return problem.Errorf(http.StatusForbidden, "%s", refused)
 	}
@@ -227,7 +242,13 @@ func machineFromCert(cert *x509.Certificate) (m Machine, server, ok bool) {
 	if _, known := Identify(cert.URIs[0].String()); !known || len(parts) != 3 || err != nil {
 		return m, false, false
 	}
-	m = Machine{Key: key, Name: parts[1], Role: joinclient.Role(parts[0]), JoinedAt: cert.NotBefore.Add(backdate).UTC(), CertExpiry: cert.NotAfter.UTC()}
+	m = Machine{
+		Key:        key,
+		Name:       parts[1],
+		Role:       joinclient.Role(parts[0]),
+		JoinedAt:   cert.NotBefore.Add(backdate).UTC(),
+		CertExpiry: cert.NotAfter.UTC(),
+	}
 	return m, parts[2] == "", true
 }
 
@@ -243,9 +264,18 @@ type requester struct {
 // records its expiry.
 func (d *Handler) respond(w http.ResponseWriter, r *http.Request, who requester) (err error) {
 	m := who.Machine
-	a := joinclient.Response{Name: m.Name, Role: m.Role, Fleet: d.Fleet, Address: m.Address.String(), EDSPublic: d.EDSPublic, Servers: d.Servers(), Now: time.Now().UTC()}
+	a := joinclient.Response{
+		Name:      m.Name,
+		Role:      m.Role,
+		Fleet:     d.Fleet,
+		Address:   m.Address.String(),
+		EDSPublic: d.EDSPublic,
+		Servers:   d.Servers(),
+		Now:       time.Now().UTC(),
+	}
 	if who.public != nil {
-		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))}, who.public)
+		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))},
+			who.public)
 		if err != nil {
 			return err
 		}
@@ -266,7 +296,9 @@ func (d *Handler) respond(w http.ResponseWriter, r *http.Request, who requester)
 		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
 	}
 	if who.server {
-		if a.Revoked, err = Encode(slices.DeleteFunc(d.Store.Machines(), func(m Machine) bool { return m.RevokedAt.IsZero() })); err != nil {
+		if a.Revoked, err = Encode(slices.DeleteFunc(d.Store.Machines(), func(m Machine) bool {
+			return m.RevokedAt.IsZero()
+		})); err != nil {
 			return err
 		}
 	}
@@ -291,7 +323,8 @@ func withLocalServerFirst(machine netip.Addr, servers []joinclient.Server) []joi
 			local = s
 		}
 	}
-	return append([]joinclient.Server{local}, slices.DeleteFunc(servers, func(s joinclient.Server) bool { return s == local })...)
+	return append([]joinclient.Server{local},
+		slices.DeleteFunc(servers, func(s joinclient.Server) bool { return s == local })...)
 }
 
 // checkReachable connects to addr. It returns the reason for a failure, or "" on success.
@@ -300,7 +333,8 @@ func checkReachable(ctx context.Context, addr netip.AddrPort) string {
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr.String())
 	if err != nil {
-		return fmt.Sprintf("connecting to %s: %v", net.JoinHostPort(addr.Addr().String(), strconv.Itoa(int(addr.Port()))), err)
+		return fmt.Sprintf("connecting to %s: %v",
+			net.JoinHostPort(addr.Addr().String(), strconv.Itoa(int(addr.Port()))), err)
 	}
 	_ = c.Close() // Nothing was sent, so the error does not matter.
 	return ""

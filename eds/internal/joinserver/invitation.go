@@ -57,7 +57,8 @@ func (i Invitation) Check(ttl time.Duration) error {
 	case i.Role == joinclient.EDS && !i.From.IsValid():
 		return errors.New("an EDS server gets the key of the fleet's CA: specify its IP address with --from")
 	case i.Role == joinclient.EDS && (ttl > MaxEDSInvitationTTL || i.MaxUses > 1):
-		return fmt.Errorf("an EDS server gets the key of the fleet's CA: the invitation must be for one use, within %s", MaxEDSInvitationTTL)
+		return fmt.Errorf("an EDS server gets the key of the fleet's CA: the invitation must be for one use, within %s",
+			MaxEDSInvitationTTL)
 	}
 	return nil
 }
@@ -129,24 +130,31 @@ func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err err
 	isRetry := slices.ContainsFunc(i.Uses, func(prev Use) bool { return prev.Key == u.Key })
 	switch {
 	case !known:
-		return i, "", RejectedError("this server did not create the invitation: join at the server that did, or " + inviteAgainHint)
+		return i, "", RejectedError(
+			"this server did not create the invitation: join at the server that did, or " + inviteAgainHint)
 	case u.At.After(i.ExpiresAt):
-		return i, "", RejectedError(fmt.Sprintf("the invitation expired at %s: %s", i.ExpiresAt.Format(time.RFC3339), inviteAgainHint))
+		return i, "", RejectedError(fmt.Sprintf("the invitation expired at %s: %s",
+			i.ExpiresAt.Format(time.RFC3339), inviteAgainHint))
 	case i.From.IsValid() && i.From != u.Address:
-		return i, "", RejectedError(fmt.Sprintf("the invitation is for the machine at %s, but the request comes from %s", i.From, u.Address))
+		return i, "", RejectedError(
+			fmt.Sprintf("the invitation is for the machine at %s, but the request comes from %s", i.From, u.Address))
 	case s.machines[u.Key].RevokedAt != time.Time{}:
-		return i, "", RejectedError("this machine was revoked: run `rollcall leave` on it to remove its key, and " + inviteAgainHint)
+		return i, "", RejectedError(
+			"this machine was revoked: run `rollcall leave` on it to remove its key, and " + inviteAgainHint)
 	case s.IsRevoked(i.CreatorKey):
-		return i, "", RejectedError(fmt.Sprintf("the invitation was made by %s, which was revoked: %s", i.CreatedBy, inviteAgainHint))
+		return i, "", RejectedError(fmt.Sprintf("the invitation was made by %s, which was revoked: %s",
+			i.CreatedBy, inviteAgainHint))
 	case isRetry:
 		return i, s.uniqueName(u.Name, u.Key), nil
 	case len(i.Uses) >= i.MaxUses:
 		last := i.Uses[len(i.Uses)-1]
-		return i, "", RejectedError(fmt.Sprintf("the invitation was used, by %s at %s, on %s: if that is not your machine, run `rollcall machines revoke %[1]s`; %[4]s",
+		return i, "", RejectedError(fmt.Sprintf("the invitation was used, by %s at %s, on %s: if that is not your "+
+			"machine, run `rollcall machines revoke %[1]s`; %[4]s",
 			last.Name, last.Address, last.At.Format(time.RFC3339), inviteAgainHint))
 	case slices.ContainsFunc(i.Uses, func(prev Use) bool { return s.IsRevoked(prev.Key) }):
 		// The revoked machine knows the token, and could rejoin with a new key.
-		return i, "", RejectedError("the invitation is no longer valid, because a machine that used it was revoked: " + inviteAgainHint)
+		return i, "", RejectedError(
+			"the invitation is no longer valid, because a machine that used it was revoked: " + inviteAgainHint)
 	case len(s.machines) >= maxMachines:
 		return i, "", fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	}

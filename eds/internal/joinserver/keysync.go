@@ -111,8 +111,10 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 			errs = append(errs, f.syncFrom(ctx, api))
 		}
 	}
-	if f.backoff = min(max(2*f.backoff, keySyncInterval), maxFetchBackoff); f.backoff == maxFetchBackoff && ctx.Err() == nil {
-		f.Logger.Warn("a machine was revoked, but the replacement gossip key cannot be fetched from any EDS server", "key", r.Fingerprint, "err", errors.Join(errs...),
+	if f.backoff = min(max(2*f.backoff, keySyncInterval), maxFetchBackoff); f.backoff == maxFetchBackoff &&
+		ctx.Err() == nil {
+		f.Logger.Warn("a machine was revoked, but the replacement gossip key cannot be fetched from any EDS server",
+			"key", r.Fingerprint, "err", errors.Join(errs...),
 			"do", "revoke it again: rollcall machines revoke")
 	}
 	f.retryAt = now.Add(f.backoff)
@@ -158,11 +160,19 @@ func (d *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Respo
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerRequestTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "https://"+api+joinclient.RenewPath, bytes.NewReader([]byte("{}")))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost,
+		"https://"+api+joinclient.RenewPath, bytes.NewReader([]byte("{}")))
 	if err != nil {
 		return a, err
 	}
-	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: peers, Certificates: []tls.Certificate{*cert}}}
+	transport := &http.Transport{
+		DisableKeepAlives: true,
+		TLSClientConfig: &tls.Config{
+			MinVersion:   tls.VersionTLS12,
+			RootCAs:      peers,
+			Certificates: []tls.Certificate{*cert},
+		},
+	}
 	resp, err := transport.RoundTrip(request)
 	if err != nil {
 		return a, err

@@ -25,17 +25,20 @@ func (d *Handler) Revoke(key, by string) (Machine, error) {
 		rotation, rotateErr := d.rotate(rotation)
 		if rotateErr != nil {
 			d.Logger.Error("a revoked machine still has the pool's key", "name", m.Name, "key", m.Key, "err", rotateErr)
-			return m, problem.Errorf(http.StatusInsufficientStorage, "%s is refused from now on, but still has the pool's key, "+
-				"because a new one cannot be written: fix that, and revoke it again: %v", m.Name, rotateErr)
+			return m, problem.Errorf(http.StatusInsufficientStorage,
+				"%s is refused from now on, but still has the pool's key, "+
+					"because a new one cannot be written: fix that, and revoke it again: %v", m.Name, rotateErr)
 		}
 		if rotation != m.Rotation {
 			m, err = d.Store.Revoke(key, by, rotation)
 		}
 	}
 	if err != nil {
-		d.Logger.Error("cannot save a revocation: it lasts only until this server restarts", "name", m.Name, "key", m.Key, "err", err)
+		d.Logger.Error("cannot save a revocation: it lasts only until this server restarts",
+			"name", m.Name, "key", m.Key, "err", err)
 		return m, problem.Errorf(http.StatusInsufficientStorage, "%s is refused from now on, but only until a restart, "+
-			"because the revocation cannot be written: check the disk of --data-dir, and revoke it again: %v", m.Name, err)
+			"because the revocation cannot be written: check the disk of --data-dir, and revoke it again: %v",
+			m.Name, err)
 	}
 	return m, nil
 }

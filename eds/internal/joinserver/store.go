@@ -63,7 +63,13 @@ func BucketNames() []string {
 
 // NewStore loads a Store from db. It skips records that cannot be read, and calls unreadable for each.
 func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) (*Store, error) {
-	s := &Store{db: db, outboxReady: latest.NewSignal(), revoked: latest.NewSignal(), machines: make(map[string]Machine), invitations: make(map[string]Invitation)}
+	s := &Store{
+		db:          db,
+		outboxReady: latest.NewSignal(),
+		revoked:     latest.NewSignal(),
+		machines:    make(map[string]Machine),
+		invitations: make(map[string]Invitation),
+	}
 	s.clock.Server = self
 	skip := func(err error) {
 		logger.Error("ignoring a machine or an invitation that cannot be read from disk", "err", err)
@@ -172,7 +178,9 @@ func (s *Store) Machines() []Machine {
 	for _, m := range s.machines {
 		list = append(list, m)
 	}
-	slices.SortFunc(list, func(a, b Machine) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Key, b.Key)) })
+	slices.SortFunc(list, func(a, b Machine) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Key, b.Key))
+	})
 	return list
 }
 
@@ -346,7 +354,8 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 // mergeRevocation returns m with the revocation copied from revoked, and a new stamp. It resolves a change to m that
 // was made by a server that did not know of the revocation yet.
 func (s *Store) mergeRevocation(revoked, m Machine, now time.Time) Machine {
-	m.RevokedAt, m.RevokedBy, m.Rotation, m.Stamp = revoked.RevokedAt, revoked.RevokedBy, revoked.Rotation, s.clock.Next(now)
+	m.RevokedAt, m.RevokedBy, m.Rotation, m.Stamp = revoked.RevokedAt,
+		revoked.RevokedBy, revoked.Rotation, s.clock.Next(now)
 	return m
 }
 

@@ -67,7 +67,8 @@ func (h ServerEvidence) Truncated() ServerEvidence {
 		slices.SortFunc(evidence, func(a, b Evidence) int { return a.Endpoint.Compare(b.Endpoint) })
 		evidence = evidence[:min(left, len(evidence))]
 		for i, t := range evidence {
-			evidence[i].Succeeding, evidence[i].Failing = t.Succeeding[:min(len(t.Succeeding), maxSucceeding)], t.Failing[:min(len(t.Failing), maxFailing)]
+			evidence[i].Succeeding, evidence[i].Failing = t.Succeeding[:min(len(t.Succeeding),
+				maxSucceeding)], t.Failing[:min(len(t.Failing), maxFailing)]
 		}
 		if len(evidence) > 0 {
 			sent[service] = evidence
@@ -131,7 +132,8 @@ func (l *targetStats) evidence(epoch int32) Evidence {
 			}
 		case n.done >= minFailures:
 			w.Machine = c.machine.addr
-			if len(evidence.Failing) < maxFailing && !slices.Contains(evidence.Failing, w) && evidence.failingMachines(c.Locality) < maxMachinesPerZone {
+			if len(evidence.Failing) < maxFailing && !slices.Contains(evidence.Failing, w) &&
+				evidence.failingMachines(c.Locality) < maxMachinesPerZone {
 				evidence.Failing = append(evidence.Failing, w)
 			}
 		}
@@ -164,7 +166,9 @@ func Verdicts(evidence []Evidence) (all []Verdict) {
 	together := make(map[netip.AddrPort]Evidence)
 	for _, t := range evidence {
 		sum := together[t.Endpoint]
-		together[t.Endpoint] = Evidence{t.Endpoint, slices.Concat(sum.Succeeding, t.Succeeding), slices.Concat(sum.Failing, t.Failing)}
+		together[t.Endpoint] = Evidence{
+			t.Endpoint, slices.Concat(sum.Succeeding, t.Succeeding), slices.Concat(sum.Failing, t.Failing),
+		}
 	}
 	for _, t := range together {
 		all = append(all, t.verdicts()...)
@@ -201,7 +205,12 @@ func (t Evidence) verdicts() (evidence []Verdict) {
 
 // failureVerdict returns the verdict for an endpoint whose requests fail from the given machines.
 func failureVerdict(addr netip.AddrPort, zone fleet.Locality, machines []netip.Addr) Verdict {
-	v := Verdict{Addr: addr, Zone: zone, Fails: true, From: machines[0]}
+	v := Verdict{
+		Addr:  addr,
+		Zone:  zone,
+		Fails: true,
+		From:  machines[0],
+	}
 	if slices.ContainsFunc(machines, func(a netip.Addr) bool { return a != v.From }) {
 		v.Corroborated, v.From = true, netip.Addr{}
 	}

@@ -52,7 +52,8 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 			since = c.joined
 		}
 		reported := c.lastReport.After(e.QuietSince)
-		if reported && (l == nil || l.byClient[c] == nil || l.byClient[c].active == 0) || !reported && now.Sub(since) > reportTimeout {
+		if reported && (l == nil || l.byClient[c] == nil || l.byClient[c].active == 0) ||
+			!reported && now.Sub(since) > reportTimeout {
 			continue
 		}
 		idle = false

@@ -112,16 +112,36 @@ type clientServiceStats struct {
 
 // New returns an empty Table.
 func New(now time.Time) *Table {
-	return &Table{began: now, services: make(map[string]*serviceStats), clients: make(map[*Client]struct{}), machines: make(map[netip.Addr]*machine), undrained: make(map[string]Requests), freeSlots: MaxSlots, updated: latest.NewSignal()}
+	return &Table{
+		began:     now,
+		services:  make(map[string]*serviceStats),
+		clients:   make(map[*Client]struct{}),
+		machines:  make(map[netip.Addr]*machine),
+		undrained: make(map[string]Requests),
+		freeSlots: MaxSlots,
+		updated:   latest.NewSignal(),
+	}
 }
 
 // Join adds a client, which must later call Leave. from is its machine (see fleet.Party). setInterval changes how often
 // the client reports. It must not block, and is never called concurrently.
-func (t *Table) Join(node string, at fleet.Locality, from netip.Addr, setInterval func(every time.Duration), now time.Time) *Client {
+func (t *Table) Join(
+	node string,
+	at fleet.Locality,
+	from netip.Addr,
+	setInterval func(every time.Duration),
+	now time.Time,
+) *Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	setInterval(Interval)
-	c := &Client{Node: node, table: t, setInterval: setInterval, joined: now, services: make(map[string]*clientServiceStats)}
+	c := &Client{
+		Node:        node,
+		table:       t,
+		setInterval: setInterval,
+		joined:      now,
+		services:    make(map[string]*clientServiceStats),
+	}
 	c.machine, c.Locality = t.joinMachine(from, at)
 	t.clients[c] = struct{}{}
 	return c

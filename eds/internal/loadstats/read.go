@@ -52,7 +52,11 @@ func (t *Table) Loads(name string) Loads {
 	if s == nil {
 		return Loads{}
 	}
-	all := Loads{Clients: len(s.clients), Localities: make(map[fleet.Locality]Load), endpoints: make(map[netip.AddrPort]Load, len(s.targets))}
+	all := Loads{
+		Clients:    len(s.clients),
+		Localities: make(map[fleet.Locality]Load),
+		endpoints:  make(map[netip.AddrPort]Load, len(s.targets)),
+	}
 	for at, l := range s.targets {
 		n := l.recent.rate(s.covered, len(s.clients), l.active)
 		all.Total = all.Total.plus(n)
@@ -120,7 +124,10 @@ func (t *Table) Traffic(now time.Time) map[string]Traffic {
 	all, epoch := make(map[string]Traffic, len(t.services)), t.epoch(now)
 	for name, s := range t.services {
 		if n := s.recent.at(epoch).sumUnlessRecovered(); n.done > 0 {
-			all[name] = Traffic{Requests{uint64(n.done), uint64(n.failed)}, s.recent.rate(s.covered, len(s.clients), 0).Requests}
+			all[name] = Traffic{
+				Requests{uint64(n.done), uint64(n.failed)},
+				s.recent.rate(s.covered, len(s.clients), 0).Requests,
+			}
 		}
 	}
 	return all

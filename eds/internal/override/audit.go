@@ -166,9 +166,18 @@ type AuditEvent struct {
 func (s *Store) RecordEvent(d AuditEvent) error {
 	_, err := s.write(func(b *batch) error {
 		at := WallTime(b.now)
-		b.audit = append(b.audit, AuditEntry{At: at, Action: d.Action, Key: d.Key, Override: Override{
-			Key: Key{Service: d.Service, Endpoint: d.Host}, Stamp: b.clock.Next(b.now), Since: at, Actor: d.Actor, Reason: d.Reason,
-		}})
+		b.audit = append(b.audit, AuditEntry{
+			At:     at,
+			Action: d.Action,
+			Key:    d.Key,
+			Override: Override{
+				Key:    Key{Service: d.Service, Endpoint: d.Host},
+				Stamp:  b.clock.Next(b.now),
+				Since:  at,
+				Actor:  d.Actor,
+				Reason: d.Reason,
+			},
+		})
 		return nil
 	})
 	return err
@@ -247,7 +256,8 @@ func (a *auditLog) prune(b, stamps *bbolt.Bucket, now time.Time, limit int) erro
 			return nil
 		}
 		e, err := readEntry(k, v)
-		if err == nil && a.next-a.first <= maxAuditEntries && a.bytes <= maxAuditBytes && now.Sub(e.At) <= auditRetention {
+		if err == nil && a.next-a.first <= maxAuditEntries &&
+			a.bytes <= maxAuditBytes && now.Sub(e.At) <= auditRetention {
 			return nil
 		}
 		size := int64(len(v))

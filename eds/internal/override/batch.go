@@ -87,7 +87,11 @@ func (b *batch) create(o Override) (Override, error) {
 func (b *batch) apply(o Override, local bool) Override {
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(x, y Endpoint) int { return x.Addr.Compare(y.Addr) })
 	prev := b.get(o.Key)
-	r := record{Override: o, Ended: !o.IsActive(b.now) && !o.Revoked, Position: b.initialPosition(o)}.withDerivedFields(o.IsActive(b.now))
+	r := record{
+		Override: o,
+		Ended:    !o.IsActive(b.now) && !o.Revoked,
+		Position: b.initialPosition(o),
+	}.withDerivedFields(o.IsActive(b.now))
 	b.put(put{record: r, local: local})
 	if action := cmp.Or(o.controlAction(), actionOf(prev, r)); action != "" {
 		b.addAudit(action, r, prev)

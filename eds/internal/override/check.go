@@ -32,7 +32,8 @@ func (o Override) checkControl() error {
 		return nil
 	}
 	kind, course := o.Kind(), o.Control.Course
-	if !o.Revoked || kind != KindCourse && kind != KindRollback || course.Step < 0 || course.Step >= split.MaxSteps || course.At < 0 {
+	if !o.Revoked || kind != KindCourse && kind != KindRollback ||
+		course.Step < 0 || course.Step >= split.MaxSteps || course.At < 0 {
 		return errors.New("the ramp's control record is invalid")
 	}
 	return nil
@@ -68,7 +69,8 @@ func (k Key) check() error {
 
 // checkCommonFields validates the actor, owner, reason and expiry, which all kinds have.
 func (o Override) checkCommonFields() error {
-	if err := errors.Join(fleet.CheckText("actor", o.Actor), fleet.CheckText("owner", o.Owner), checkReason(o.Reason)); err != nil {
+	if err := errors.Join(fleet.CheckText("actor", o.Actor),
+		fleet.CheckText("owner", o.Owner), checkReason(o.Reason)); err != nil {
 		return err
 	}
 	switch {
@@ -79,7 +81,8 @@ func (o Override) checkCommonFields() error {
 	case !o.Until.After(o.Since):
 		return errors.New("the override would end before it begins")
 	case o.Until.Sub(o.Since) > MaxDuration:
-		return fmt.Errorf("the override would last %s: want at most %d days", o.Until.Sub(o.Since), MaxDuration/(24*time.Hour))
+		return fmt.Errorf("the override would last %s: want at most %d days",
+			o.Until.Sub(o.Since), MaxDuration/(24*time.Hour))
 	}
 	return nil
 }
@@ -159,7 +162,8 @@ func (o Override) checkSize() error {
 	}
 	b, err := Encode([]Override{o})
 	if len(b) > maxEncodedBytes {
-		return fmt.Errorf("the list is %d bytes: want at most %d, use fewer or shorter tags: %w", len(b), maxEncodedBytes, ErrTooLong)
+		return fmt.Errorf("the list is %d bytes: want at most %d, use fewer or shorter tags: %w",
+			len(b), maxEncodedBytes, ErrTooLong)
 	}
 	return err
 }

@@ -38,7 +38,12 @@ func (s *Store) RecordClaims(services map[string]string) error {
 			if prev := b.get(k); len(prev.To) == 1 && prev.To[0].Service == service && !prev.NeedsRefresh(b.now) {
 				continue // Another server has already recorded it.
 			}
-			if _, err := b.create(Override{Key: k, Revoked: true, To: []Target{{Service: service, Weight: 1}}, Actor: SystemActor}); err != nil {
+			if _, err := b.create(Override{
+				Key:     k,
+				Revoked: true,
+				To:      []Target{{Service: service, Weight: 1}},
+				Actor:   SystemActor,
+			}); err != nil {
 				return err
 			}
 		}

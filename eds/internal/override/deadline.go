@@ -108,7 +108,8 @@ func (r record) expiredEarly(now time.Time) bool {
 
 // isDue reports whether some override may need to be expired, or restored because it expired early.
 func (e expirySchedule) isDue(now time.Time) bool {
-	return now.Add(wallClockPollInterval).Before(e.lastWallExpiry) || !e.wall.IsZero() && !now.Before(e.wall) || !e.monotonic.IsZero() && !now.Before(e.monotonic)
+	return now.Add(wallClockPollInterval).Before(e.lastWallExpiry) ||
+		!e.wall.IsZero() && !now.Before(e.wall) || !e.monotonic.IsZero() && !now.Before(e.monotonic)
 }
 
 // wait returns the time until the next check.

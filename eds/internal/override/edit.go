@@ -133,11 +133,20 @@ func (e Edit) checkPrecondition(b *batch, prev record) error {
 }
 
 // Revoke ends an override and returns its tombstone, or ErrNotFound. See Edit.IfMatch for ifMatch.
-func (s *Store) Revoke(k Key, actor, reason string, ifMatch func(service, override string) bool) (Override, uint64, error) {
-	return s.Edit(Edit{Key: k, Actor: actor, IfMatch: ifMatch, Change: func(_ Override, exists bool) (Override, error) {
-		if !exists {
-			return Override{}, fmt.Errorf("%s: %w", k.Name(), ErrNotFound)
-		}
-		return Override{Revoked: true, Reason: reason}, nil
-	}})
+func (s *Store) Revoke(
+	k Key,
+	actor, reason string,
+	ifMatch func(service, override string) bool,
+) (Override, uint64, error) {
+	return s.Edit(Edit{
+		Key:     k,
+		Actor:   actor,
+		IfMatch: ifMatch,
+		Change: func(_ Override, exists bool) (Override, error) {
+			if !exists {
+				return Override{}, fmt.Errorf("%s: %w", k.Name(), ErrNotFound)
+			}
+			return Override{Revoked: true, Reason: reason}, nil
+		},
+	})
 }

@@ -17,7 +17,8 @@ import (
 var evictedKey = []byte("evicted")
 
 // evictedReason is the reason in the tombstones that revokeStale creates.
-const evictedReason = "it is older than overrides that ended and are not remembered any more: make it again if it is still wanted"
+const evictedReason = "it is older than overrides that ended and are not remembered any more: " +
+	"make it again if it is still wanted"
 
 // makeRoom evicts an ended override if o needs its space. It returns ErrFull if o would exceed the limit on active
 // overrides.
@@ -117,7 +118,12 @@ func (b *batch) mayBeEvicted(o Override) bool { return o.Stamp.Compare(b.evicted
 // revokeStale creates a tombstone for o, which is still active at another server but may have been revoked long ago.
 func (b *batch) revokeStale(o Override) error {
 	b.clock.Observe(o.Stamp)
-	tombstone, err := b.create(Override{Key: o.Key, Revoked: true, Actor: SystemActor, Reason: evictedReason})
+	tombstone, err := b.create(Override{
+		Key:     o.Key,
+		Revoked: true,
+		Actor:   SystemActor,
+		Reason:  evictedReason,
+	})
 	if err == nil {
 		b.addAudit(Overtaken, record{Override: o}, record{Override: tombstone})
 	}

@@ -92,11 +92,13 @@ func (k Kind) check(o Override) error {
 	}
 	switch {
 	case has.endpoint:
-		return errors.New("state, load_balancing_weight and tags can be set for a host, not for a service as a whole, its list or a route")
+		return errors.New("state, load_balancing_weight and tags can be set for a host, not for a service as a " +
+			"whole, its list or a route")
 	case has.list:
 		return errors.New("mode and hosts can be set only for a list")
 	case has.settings:
-		return fmt.Errorf("%s can be set for a service as a whole, not for a host, a list or a route", joinSettingNames("and"))
+		return fmt.Errorf("%s can be set for a service as a whole, not for a host, a list or a route",
+			joinSettingNames("and"))
 	case has.split:
 		return errors.New("shares can be set only for the split of a service")
 	case has.services:

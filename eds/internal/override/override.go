@@ -54,7 +54,8 @@ type Key struct {
 
 // Compare orders keys by service and then by endpoint. Routes come first.
 func (k Key) Compare(other Key) int {
-	return cmp.Or(strings.Compare(k.Service, other.Service), strings.Compare(k.Endpoint, other.Endpoint), strings.Compare(k.Route, other.Route))
+	return cmp.Or(strings.Compare(k.Service, other.Service),
+		strings.Compare(k.Endpoint, other.Endpoint), strings.Compare(k.Route, other.Route))
 }
 
 // encode returns a string that is unique to k. Routes cannot collide with services, because no service has an empty

@@ -78,7 +78,8 @@ func (s *Store) buildRamp(r record, get func(Key) record, now time.Time) Ramp {
 // version.
 func (s *Store) SavePosition(ramp Ramp, p split.Position) error {
 	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
-		if current, ok := b.rampOf(ramp.Stamp, ramp.Service); ok && current.Course == p.Course && (current.Rollback == nil || p.Step == split.RolledBack) {
+		if current, ok := b.rampOf(ramp.Stamp, ramp.Service); ok && current.Course == p.Course &&
+			(current.Rollback == nil || p.Step == split.RolledBack) {
 			b.setPosition(current, p)
 		}
 		return nil
@@ -100,7 +101,13 @@ func (s *Store) ControlRamp(ramp Ramp, rollBack bool, c split.Course, actor, rea
 		case rollBack && current.Rollback != nil:
 			return nil // Another server has already rolled it back.
 		}
-		_, err := b.create(Override{Key: k, Revoked: true, Control: &RampControl{SplitStamp: ramp.Stamp, Course: c}, Actor: actor, Reason: reason})
+		_, err := b.create(Override{
+			Key:     k,
+			Revoked: true,
+			Control: &RampControl{SplitStamp: ramp.Stamp, Course: c},
+			Actor:   actor,
+			Reason:  reason,
+		})
 		return err
 	}})
 	return err
@@ -182,14 +189,19 @@ func (s *Store) RefreshRamp(r Ramp) error {
 	if r.Rollback != nil {
 		by = r.Rollback
 	}
-	_, _, err := s.Edit(Edit{Key: r.Key, Actor: by.Actor, Reason: by.Reason, Change: func(prev Override, exists bool) (Override, error) {
-		if !exists || prev.Stamp != r.Stamp {
-			return prev, ErrUnchanged
-		}
-		o := prev.WithExpiryOf(prev, s.now())
-		o.Split = prev.Split.AtStep(r.Position.Step)
-		o.Split.Ramp, o.Since = nil, time.Time{}
-		return o, nil
-	}})
+	_, _, err := s.Edit(Edit{
+		Key:    r.Key,
+		Actor:  by.Actor,
+		Reason: by.Reason,
+		Change: func(prev Override, exists bool) (Override, error) {
+			if !exists || prev.Stamp != r.Stamp {
+				return prev, ErrUnchanged
+			}
+			o := prev.WithExpiryOf(prev, s.now())
+			o.Split = prev.Split.AtStep(r.Position.Step)
+			o.Split.Ramp, o.Since = nil, time.Time{}
+			return o, nil
+		},
+	})
 	return err
 }

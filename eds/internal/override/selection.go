@@ -60,7 +60,8 @@ func (s Selection) Check() error {
 	for _, name := range s.names() {
 		value := s[name]
 		switch {
-		case name != InRegion && name != InZone && name != AtAddress && (!strings.HasPrefix(name, WithTag) || name == WithTag):
+		case name != InRegion && name != InZone && name != AtAddress &&
+			(!strings.HasPrefix(name, WithTag) || name == WithTag):
 			return fmt.Errorf("condition %.100q is unknown: want a zone, region, ip or tag", name)
 		case value == "":
 			return fmt.Errorf("%s is empty", name)
@@ -75,7 +76,8 @@ func (s Selection) Check() error {
 				return fmt.Errorf("ip is %.100q: want an IP address in its canonical form", value)
 			}
 		}
-		if err := errors.Join(fleet.CheckText("the name of a condition", name), fleet.CheckText(name, value)); err != nil {
+		if err := errors.Join(fleet.CheckText("the name of a condition", name),
+			fleet.CheckText(name, value)); err != nil {
 			return err
 		}
 	}
@@ -95,7 +97,8 @@ func (k Key) checkSelection() error {
 
 func (o Override) checkSelection() error {
 	if o.State != Drain && o.State != "" {
-		return fmt.Errorf("state is %.60q: want drain, which is all that can be set for endpoints of all services", o.State)
+		return fmt.Errorf("state is %.60q: want drain, which is all that can be set for endpoints of all services",
+			o.State)
 	}
 	if o.State != Drain || o.Weight != 0 || len(o.Tags) > 0 {
 		return errors.New("state drain is all that can be set for endpoints of all services")

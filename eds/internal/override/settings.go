@@ -182,7 +182,8 @@ func changed[T comparable](before, after T) *client.BeforeAfter[T] {
 
 // Attr returns the settings as log attributes.
 func (s ServiceSettings) Attr() slog.Attr {
-	return slog.GroupAttrs("", optionalAttr("protocol", s.Protocol), optionalAttr("lb_policy", s.Policy), optionalAttr("near", s.Near), optionalAttr("warmup", s.Warmup),
+	return slog.GroupAttrs("", optionalAttr("protocol", s.Protocol), optionalAttr("lb_policy", s.Policy),
+		optionalAttr("near", s.Near), optionalAttr("warmup", s.Warmup),
 		optionalAttr("aperture", string(s.JSON().Aperture)))
 }
 

@@ -120,8 +120,20 @@ type record struct {
 // NewStore loads the overrides from db. The caller owns db, and closes it after the last call to the Store.
 func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	s := &Store{
-		db: db, now: opts.Now, logger: opts.Logger, maxActive: cmp.Or(opts.MaxActive, DefaultMaxActive), reserved: opts.Reserved, changed: latest.NewSignal(), outboxReady: latest.NewSignal(), expiryMoved: latest.NewSignal(), clock: replica.Clock{Server: opts.Server},
-		records: make(map[Key]record), byID: make(map[string]Key), etags: make(map[string]etag), stale: make(map[Key]bool), ramps: make(map[Key]bool),
+		db:          db,
+		now:         opts.Now,
+		logger:      opts.Logger,
+		maxActive:   cmp.Or(opts.MaxActive, DefaultMaxActive),
+		reserved:    opts.Reserved,
+		changed:     latest.NewSignal(),
+		outboxReady: latest.NewSignal(),
+		expiryMoved: latest.NewSignal(),
+		clock:       replica.Clock{Server: opts.Server},
+		records:     make(map[Key]record),
+		byID:        make(map[string]Key),
+		etags:       make(map[string]etag),
+		stale:       make(map[Key]bool),
+		ramps:       make(map[Key]bool),
 	}
 	if s.now == nil {
 		s.now = time.Now
@@ -165,7 +177,8 @@ func (s *Store) read(tx *bbolt.Tx) error {
 	return b.ForEach(func(k, v []byte) error {
 		r, err := readRecord(k, v, s.clock.Server)
 		if err != nil {
-			s.logger.Error("ignoring an override that cannot be read from disk: set it again, unless another EDS server has it", keyOf(k).Attr(), "err", err)
+			s.logger.Error("ignoring an override that cannot be read from disk: set it again, "+
+				"unless another EDS server has it", keyOf(k).Attr(), "err", err)
 			s.unreadable(UnreadableOverride)
 			return nil
 		}

@@ -68,7 +68,8 @@ func (s *Store) commit(queue []*pendingWrite) {
 		s.logger.Info("override expired", o.Key.Attr(), "actor", o.Actor, "since", o.Since, "reason", o.Reason)
 	}
 	if b.restamped > 0 {
-		s.logger.Warn("corrected overrides that were stamped more than a day ahead: the clock of an EDS server was wrong", "overrides", b.restamped)
+		s.logger.Warn("corrected overrides that were stamped more than a day ahead: "+
+			"the clock of an EDS server was wrong", "overrides", b.restamped)
 	}
 	for i, w := range queue {
 		w.revision = first + uint64(min(ends[i], len(b.puts)))
@@ -77,7 +78,14 @@ func (s *Store) commit(queue []*pendingWrite) {
 
 // newBatch starts a batch, which first expires overrides and corrects stamps.
 func (s *Store) newBatch() *batch {
-	b := &batch{store: s, now: s.now(), clock: s.clock, putIndex: make(map[Key]int), etags: make(map[string]etag), evicted: s.evicted}
+	b := &batch{
+		store:    s,
+		now:      s.now(),
+		clock:    s.clock,
+		putIndex: make(map[Key]int),
+		etags:    make(map[string]etag),
+		evicted:  s.evicted,
+	}
 	b.expire()
 	b.restamp()
 	return b

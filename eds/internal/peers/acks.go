@@ -38,7 +38,12 @@ type Ack struct {
 }
 
 func ackOf(st ledger.AckStatus) Ack {
-	return Ack{In: st.In, Have: st.Have, Of: st.Of, Behind: st.Behind}
+	return Ack{
+		In:     st.In,
+		Have:   st.Have,
+		Of:     st.Of,
+		Behind: st.Behind,
+	}
 }
 
 // Add adds another server's counts to this server's counts in st. If the two servers disagree on whether the endpoint
@@ -74,7 +79,12 @@ func (a Sources) acks(q request) Acks {
 	all := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
 	for _, name := range q.Services {
 		acks, reported := a.ServiceAcks(name), a.Loads(name)
-		s := ServiceAcks{Clients: acks.Clients(), Reporting: reported.Clients, Load: reported.Total, At: make(map[netip.AddrPort]Ack)}
+		s := ServiceAcks{
+			Clients:   acks.Clients(),
+			Reporting: reported.Clients,
+			Load:      reported.Total,
+			At:        make(map[netip.AddrPort]Ack),
+		}
 		if s.Clients+s.Reporting == 0 {
 			continue
 		}
@@ -110,7 +120,8 @@ func (p *Peers) Acks(ctx context.Context, services, routes []string) []Acks {
 // Holders asks the other servers which of their clients have been sent an endpoint. With an aperture, each client gets
 // only a subset of a service's endpoints.
 func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort) (all ledger.Holders) {
-	for _, h := range queryPeers[ledger.Holders](ctx, p, request{Type: "holders", Services: []string{service}, Addr: addr}) {
+	for _, h := range queryPeers[ledger.Holders](ctx, p,
+		request{Type: "holders", Services: []string{service}, Addr: addr}) {
 		all = all.Merge(h)
 	}
 	return all

@@ -9,8 +9,11 @@ import (
 )
 
 var (
-	descServers = prometheus.NewDesc("rollcall_eds_servers", "Other EDS servers, by state: agrees, disagrees (its Envoys receive different endpoints), silent.", []string{"state"}, nil)
-	descClock   = prometheus.NewDesc("rollcall_clock_offset_seconds", "The largest clock offset between this EDS server and any other.", nil, nil)
+	descServers = prometheus.NewDesc("rollcall_eds_servers",
+		"Other EDS servers, by state: agrees, disagrees (its Envoys receive different endpoints), silent.",
+		[]string{"state"}, nil)
+	descClock = prometheus.NewDesc("rollcall_clock_offset_seconds",
+		"The largest clock offset between this EDS server and any other.", nil, nil)
 )
 
 // Metrics returns a collector for the state and the clock offset of the other servers.

@@ -15,7 +15,10 @@ const clientQueryTimeout = 500 * time.Millisecond
 
 // QueryObservations asks all other servers what their clients report about the given endpoints, for outlier detection.
 // complete is true if every server responded. Older releases never respond.
-func (p *Peers) QueryObservations(ctx context.Context, about loadstats.EndpointSet) (observations []loadstats.ServerEvidence, complete bool) {
+func (p *Peers) QueryObservations(
+	ctx context.Context,
+	about loadstats.EndpointSet,
+) (observations []loadstats.ServerEvidence, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout)
 	defer cancel()
 	servers := p.otherServers()
@@ -24,7 +27,8 @@ func (p *Peers) QueryObservations(ctx context.Context, about loadstats.EndpointS
 	for i, m := range servers {
 		if m.Liveness != fleet.Dead {
 			wg.Go(func() {
-				if b, err := p.Ask(ctx, m, encode(request{Type: "requests", About: about})); err != nil || json.Unmarshal(b, &answers[i]) != nil {
+				if b, err := p.Ask(ctx, m, encode(request{Type: "requests", About: about})); err != nil ||
+					json.Unmarshal(b, &answers[i]) != nil {
 					answers[i] = loadstats.ServerEvidence{}
 				}
 			})

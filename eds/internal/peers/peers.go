@@ -156,9 +156,13 @@ func (s *peerState) decode(b []byte) error {
 // New returns a Peers that knows no servers until Run is called.
 func New(opts Options) *Peers {
 	return &Peers{
-		Options: opts, known: make(map[uuid.UUID]*peer),
-		proxySlots: semaphore.NewWeighted(maxConcurrentProxied), serveSlots: semaphore.NewWeighted(maxConcurrentProxied), drainSlots: semaphore.NewWeighted(maxConcurrentDrainQueries), reportLock: semaphore.NewWeighted(1),
-		ackSlots: semaphore.NewWeighted(maxConcurrentProxied),
+		Options:    opts,
+		known:      make(map[uuid.UUID]*peer),
+		proxySlots: semaphore.NewWeighted(maxConcurrentProxied),
+		serveSlots: semaphore.NewWeighted(maxConcurrentProxied),
+		drainSlots: semaphore.NewWeighted(maxConcurrentDrainQueries),
+		reportLock: semaphore.NewWeighted(1),
+		ackSlots:   semaphore.NewWeighted(maxConcurrentProxied),
 	}
 }
 
@@ -258,7 +262,8 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, o *peer) {
 	case o.failedPolls >= maxFailedPolls:
 		o.polled, o.Reached = true, false
 	}
-	if o.nextPoll = received.Add(pollInterval); o.failedPolls > 0 || o.theirDigest != o.ourDigest || o.Offset.Abs() > grossClockOffset {
+	if o.nextPoll = received.Add(pollInterval); o.failedPolls > 0 ||
+		o.theirDigest != o.ourDigest || o.Offset.Abs() > grossClockOffset {
 		o.nextPoll = received.Add(retryInterval)
 	}
 }

@@ -56,8 +56,9 @@ const maxResponseSize = 3 << 20
 // Errors returned by Get.
 var (
 	ErrUnknownServer = errors.New("no EDS server of the pool has this id")
-	ErrNotProxied    = errors.New("this path is not proxied between EDS servers: send the request to that server directly")
-	ErrBusy          = errors.New("too many requests to other EDS servers are in progress: try again")
+	ErrNotProxied    = errors.New(
+		"this path is not proxied between EDS servers: send the request to that server directly")
+	ErrBusy = errors.New("too many requests to other EDS servers are in progress: try again")
 )
 
 // proxiedPaths lists, by method, the API paths that may be proxied. They are the paths whose results differ between
@@ -95,7 +96,13 @@ func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, 
 	defer p.proxySlots.Release(1)
 	for _, m := range p.Members() {
 		if m.ID == server && m.Role == fleet.RoleEDS && m.Quarantine == "" && m.ID != p.Self {
-			return p.proxy(ctx, m, request{Type: "api", Method: method, Path: path, Actor: by.Name, Role: by.Role})
+			return p.proxy(ctx, m, request{
+				Type:   "api",
+				Method: method,
+				Path:   path,
+				Actor:  by.Name,
+				Role:   by.Role,
+			})
 		}
 	}
 	return Response{}, ErrUnknownServer
@@ -144,7 +151,14 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 		switch q.Type {
 		case "state":
 			snap := p.Snapshot()
-			return encode(peerState{Digest: p.digest.get(snap), Settled: snap.Settled, Now: time.Now().UnixMilli(), API: p.API, XDS: p.XDS, SupportsRegistration: true}), true
+			return encode(peerState{
+				Digest:               p.digest.get(snap),
+				Settled:              snap.Settled,
+				Now:                  time.Now().UnixMilli(),
+				API:                  p.API,
+				XDS:                  p.XDS,
+				SupportsRegistration: true,
+			}), true
 		case "ages":
 			return encode(statesOf(p.Snapshot())), true
 		case "requests":
@@ -184,13 +198,21 @@ func (p *Peers) serveProxied(ctx context.Context, sources Sources, q request) Re
 	if q.Role != "" {
 		ctx = auth.WithIdentity(ctx, auth.Identity{Name: q.Actor, Role: q.Role})
 	}
-	r := (&http.Request{Method: q.Method, URL: target, RequestURI: q.Path, Header: make(http.Header), Body: http.NoBody, RemoteAddr: "another EDS server"}).WithContext(ctx)
+	r := (&http.Request{
+		Method:     q.Method,
+		URL:        target,
+		RequestURI: q.Path,
+		Header:     make(http.Header),
+		Body:       http.NoBody,
+		RemoteAddr: "another EDS server",
+	}).WithContext(ctx)
 	r.Header.Set(fleet.ActorHeader, q.Actor)
 	w := &responseRecorder{header: make(http.Header), status: http.StatusOK}
 	sources.API.ServeHTTP(w, r)
 	switch {
 	case w.body.Len() > maxResponseSize:
-		return sources.errorResponse(http.StatusInsufficientStorage, "the response is too long to proxy between EDS servers: send the request to that server directly")
+		return sources.errorResponse(http.StatusInsufficientStorage,
+			"the response is too long to proxy between EDS servers: send the request to that server directly")
 	case w.body.Len() > 0 && !json.Valid(w.body.Bytes()):
 		return sources.errorResponse(http.StatusNotImplemented, ErrNotProxied.Error())
 	}
@@ -226,7 +248,12 @@ func (a *responseRecorder) Write(b []byte) (int, error) {
 }
 
 func (a *responseRecorder) response() Response {
-	v := Response{Status: a.status, Type: a.header.Get("Content-Type"), Body: a.body.Bytes(), Headers: make(map[string]string)}
+	v := Response{
+		Status:  a.status,
+		Type:    a.header.Get("Content-Type"),
+		Body:    a.body.Bytes(),
+		Headers: make(map[string]string),
+	}
 	for _, name := range proxiedHeaders {
 		if value := a.header.Get(name); value != "" {
 			v.Headers[name] = value

@@ -67,7 +67,9 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainSta
 	defer cancel()
 	// Try first, because Acquire fails if ctx has already expired.
 	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
-		return lifecycle.DrainStatus{Behind: "other EDS servers: not queried yet, because many endpoints are deregistering"}
+		return lifecycle.DrainStatus{
+			Behind: "other EDS servers: not queried yet, because many endpoints are deregistering",
+		}
 	}
 	defer p.drainSlots.Release(1)
 	var (

@@ -194,7 +194,13 @@ func (w *watcher) onStream(pc *probeConn, s Stream) {
 				w.loop.send(event{watcher: w, source: pc, kind: eventBroken})
 				return
 			}
-			if !w.loop.send(event{watcher: w, source: pc, kind: eventResponse, good: healthy, id: w.target.ID}) {
+			if !w.loop.send(event{
+				watcher: w,
+				source:  pc,
+				kind:    eventResponse,
+				good:    healthy,
+				id:      w.target.ID,
+			}) {
 				return
 			}
 		}
@@ -225,7 +231,12 @@ func (l *loop) dialStream(ctx context.Context, w *watcher, pc *probeConn) {
 		l.send(event{watcher: w, source: pc, kind: eventBroken}) // The connection was accepted by a process that is exiting.
 	case err != nil:
 		l.send(event{watcher: w, source: pc, kind: classifyDialError(err)})
-	case !l.send(event{watcher: w, source: pc, kind: eventConnected, stream: s}):
+	case !l.send(event{
+		watcher: w,
+		source:  pc,
+		kind:    eventConnected,
+		stream:  s,
+	}):
 		_ = s.Close()
 	}
 }

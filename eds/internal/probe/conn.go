@@ -57,7 +57,12 @@ func (l *loop) dial(w *watcher, mode checkMode) *probeConn {
 		conn, err := l.opts.Dial(ctx, "tcp", w.target.checkAddr().String())
 		if err != nil {
 			l.send(event{watcher: w, source: pc, kind: classifyDialError(err)})
-		} else if !l.send(event{watcher: w, source: pc, kind: eventConnected, conn: conn}) {
+		} else if !l.send(event{
+			watcher: w,
+			source:  pc,
+			kind:    eventConnected,
+			conn:    conn,
+		}) {
 			conn.Close()
 		}
 	})
@@ -72,7 +77,9 @@ func classifyDialError(err error) eventKind {
 	case errors.Is(err, syscall.ECONNRESET):
 		return eventBroken // The connection was accepted, but the port closed before the dial returned.
 	}
-	for _, localErr := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL} {
+	for _, localErr := range []error{
+		syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.EADDRNOTAVAIL,
+	} {
 		if errors.Is(err, localErr) {
 			return eventLocalError
 		}
@@ -84,7 +91,13 @@ func classifyDialError(err error) eventKind {
 // once.
 func (l *loop) startReading(w *watcher, pc *probeConn, conn net.Conn) {
 	yield := func(good bool, id uuid.UUID, complete bool) bool {
-		e := event{watcher: w, source: pc, kind: eventResponse, good: good, id: id}
+		e := event{
+			watcher: w,
+			source:  pc,
+			kind:    eventResponse,
+			good:    good,
+			id:      id,
+		}
 		if !complete {
 			e.kind = eventResponseStarted
 		}

@@ -75,7 +75,8 @@ type detector struct {
 func (d *detector) onResponse(good bool, id uuid.UUID) {
 	d.markReachable()
 	d.sendsID = d.sendsID || d.expectedID != uuid.Nil && id == d.expectedID
-	if otherProcess := id != uuid.Nil && id != d.expectedID || id == uuid.Nil && good && d.sendsID; otherProcess && d.expectedID != uuid.Nil {
+	if otherProcess := id != uuid.Nil && id != d.expectedID ||
+		id == uuid.Nil && good && d.sendsID; otherProcess && d.expectedID != uuid.Nil {
 		d.failures, d.verdict = 0, Replaced
 		return
 	}

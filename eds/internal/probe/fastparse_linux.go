@@ -38,7 +38,8 @@ func parseSimpleResponse(b []byte) (status int, id uuid.UUID, ok bool) {
 			}
 		case isHeader(name, fleet.IDHeader) && id == uuid.Nil:
 			id = parseResponderID(value)
-		case isHeader(name, "Content-Length"), isHeader(name, "Transfer-Encoding"), isHeader(name, "Connection"), isHeader(name, fleet.IDHeader):
+		case isHeader(name, "Content-Length"), isHeader(name, "Transfer-Encoding"),
+			isHeader(name, "Connection"), isHeader(name, fleet.IDHeader):
 			return 0, uuid.Nil, false
 		}
 	}

@@ -56,14 +56,25 @@ type inquiry struct {
 func (w *watcher) startInquiry(kind eventKind) {
 	w.endInquiry()
 	ctx, cancel := context.WithCancel(w.loop.ctx)
-	w.inquiry = &inquiry{ctx: ctx, cancel: cancel, kind: kind, since: time.Now()}
+	w.inquiry = &inquiry{
+		ctx:    ctx,
+		cancel: cancel,
+		kind:   kind,
+		since:  time.Now(),
+	}
 }
 
 // askWitness runs ask in the background, and delivers its result to the loop as an event.
 func (w *watcher) askWitness(who witness, ask func(context.Context) witnessResult) {
 	q := w.inquiry
 	w.loop.wg.Go(func() {
-		w.loop.send(event{watcher: w, inquiry: q, kind: q.kind, witness: who, result: ask(q.ctx)})
+		w.loop.send(event{
+			watcher: w,
+			inquiry: q,
+			kind:    q.kind,
+			witness: who,
+			result:  ask(q.ctx),
+		})
 	})
 }
 

@@ -34,7 +34,12 @@ type loop struct {
 }
 
 func newLoop(ctx context.Context, p *Prober) *loop {
-	return &loop{Prober: p, ctx: ctx, byAddr: make(map[netip.AddrPort][]*watcher), events: make(chan event)}
+	return &loop{
+		Prober: p,
+		ctx:    ctx,
+		byAddr: make(map[netip.AddrPort][]*watcher),
+		events: make(chan event),
+	}
 }
 
 type eventKind int
@@ -142,7 +147,8 @@ func (l *loop) dispatch(e event) {
 	if w := e.watcher; w.isCurrent(e) {
 		w.handle(e)
 		l.reschedule(w)
-		if (e.kind == eventBroken || e.kind == eventClosed) && e.source.mode.isPersistent() && len(l.byAddr[w.target.Addr]) > 1 {
+		if (e.kind == eventBroken || e.kind == eventClosed) &&
+			e.source.mode.isPersistent() && len(l.byAddr[w.target.Addr]) > 1 {
 			l.checkNow(w.target.Addr)
 		}
 	} else if e.conn != nil {
@@ -225,7 +231,9 @@ func (l *loop) removeWatcher(w *watcher) {
 	w.stop()
 	l.schedule.remove(w)
 	addr := w.target.Addr
-	if l.byAddr[addr] = slices.DeleteFunc(l.byAddr[addr], func(other *watcher) bool { return other == w }); len(l.byAddr[addr]) == 0 {
+	if l.byAddr[addr] = slices.DeleteFunc(l.byAddr[addr], func(other *watcher) bool {
+		return other == w
+	}); len(l.byAddr[addr]) == 0 {
 		delete(l.byAddr, addr)
 	}
 }

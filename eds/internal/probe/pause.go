@@ -91,7 +91,8 @@ func (p *pauseDetector) pausedSince(t time.Time) bool {
 // starvedSince reports whether the process was short of CPU time at any time since t.
 func (p *pauseDetector) starvedSince(t time.Time) bool {
 	now, slow := time.Since(p.start), p.lastLateTick.Load()
-	return p.sinceLastTick(now) >= pauseTickInterval+starvationThreshold || slow > 0 && time.Duration(slow) >= t.Sub(p.start)
+	return p.sinceLastTick(now) >= pauseTickInterval+starvationThreshold ||
+		slow > 0 && time.Duration(slow) >= t.Sub(p.start)
 }
 
 // resumedAt returns when the last pause ended, or zero if there was none.

@@ -90,11 +90,18 @@ func (l *loop) addToPoller(conn net.Conn, yield responseFunc, onBroken func(erro
 	if err != nil {
 		return nil
 	}
-	k := &socket{poller: s, fd: int32(fd), owner: conn, yield: yield, onBroken: onBroken}
+	k := &socket{
+		poller:   s,
+		fd:       int32(fd),
+		owner:    conn,
+		yield:    yield,
+		onBroken: onBroken,
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sockets[k.fd] = k
-	if err := unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: k.fd}); err != nil {
+	if err := unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, fd,
+		&unix.EpollEvent{Events: unix.EPOLLIN, Fd: k.fd}); err != nil {
 		s.startFallbackReader(k, nil) // The kernel limits the number of epoll watches.
 	}
 	return k

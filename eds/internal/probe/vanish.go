@@ -46,7 +46,8 @@ func (w *watcher) overdueAt() (at time.Time, pending bool) {
 func (w *watcher) onOverdue(now time.Time) {
 	w.silence.overdue = true
 	w.loop.crossCheck(now)
-	if w.mode().isPersistent() && w.detector.verdict == Good && !w.timeoutStatus.timedOut && w.othersAreHealthy() && w.inquiry == nil && w.target.Gossip.IsValid() {
+	if w.mode().isPersistent() && w.detector.verdict == Good && !w.timeoutStatus.timedOut &&
+		w.othersAreHealthy() && w.inquiry == nil && w.target.Gossip.IsValid() {
 		w.searchHost(max(minSearchTime+2*w.slowest, w.silence.since.Add(vanishAfter).Sub(now)))
 	}
 }
@@ -121,7 +122,8 @@ func (w *watcher) onHostResult(result witnessResult) {
 	w.endInquiry()
 	switch {
 	case result == resultAnswered || w.detector.down || overlaps || !w.othersAreHealthy(): // Leave the verdict to the timeouts.
-	case w.loop.timeouts.without(w.timeoutStatus).overdue > 0 || w.loop.pauses.starvedSince(since) || !w.loop.lastResponseAt.After(since):
+	case w.loop.timeouts.without(w.timeoutStatus).overdue > 0 ||
+		w.loop.pauses.starvedSince(since) || !w.loop.lastResponseAt.After(since):
 		w.searchHost(searchExtension)
 	default:
 		w.detector.onHostVanished()

@@ -73,8 +73,15 @@ func newWatcher(l *loop, t *Target, first time.Time) *watcher {
 		expect = uuid.Nil // The stream has already authenticated the process at its other end.
 	}
 	w := &watcher{
-		loop: l, target: t, wrapperGone: known.WrapperGone, detector: detector{expectedID: expect, sendsID: known.SendsID, verdict: known.Verdict}, probed: known.Probed,
-		verified: known.Verified, reported: known, nextTick: first, index: -1,
+		loop:        l,
+		target:      t,
+		wrapperGone: known.WrapperGone,
+		detector:    detector{expectedID: expect, sendsID: known.SendsID, verdict: known.Verdict},
+		probed:      known.Probed,
+		verified:    known.Verified,
+		reported:    known,
+		nextTick:    first,
+		index:       -1,
 	}
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
 		w.detector.verdict = Unknown // Its next good response must register as a change.
@@ -151,7 +158,8 @@ func (w *watcher) onTimeout(now time.Time) {
 	if !w.detector.down {
 		w.lastTimeoutAt = now
 	}
-	if w.detector.onTimeout(w.loop.timeouts.slowShare(w.timeoutStatus)) && (w.inquiry == nil || w.inquiry.kind == eventHostResult) {
+	if w.detector.onTimeout(w.loop.timeouts.slowShare(w.timeoutStatus)) &&
+		(w.inquiry == nil || w.inquiry.kind == eventHostResult) {
 		w.investigateTimeout()
 	}
 	if !w.detector.down {
@@ -160,7 +168,8 @@ func (w *watcher) onTimeout(now time.Time) {
 	}
 	// An application that serves one request at a time is still busy with the abandoned ones, so every server that
 	// checks it gives it time to catch up.
-	if rest := now.Add(w.timeout() * time.Duration(w.target.Turn.Count)); w.mode() == modeHTTPOneShot && w.nextTick.Before(rest) {
+	if rest := now.Add(w.timeout() * time.Duration(w.target.Turn.Count)); w.mode() == modeHTTPOneShot &&
+		w.nextTick.Before(rest) {
 		w.nextTick = rest
 	}
 }
@@ -186,7 +195,8 @@ func (w *watcher) probe(now time.Time) {
 // beginWait starts the timeout for a probe. The timeout is longer while other endpoints are slow.
 func (w *watcher) beginWait(now time.Time) {
 	w.waiting, w.sentAt = true, now
-	w.deadline = now.Add(time.Duration(float64(w.timeout()) * (1 + (maxTimeoutFactor-1)*w.loop.timeouts.slowShare(w.timeoutStatus))))
+	w.deadline = now.Add(
+		time.Duration(float64(w.timeout()) * (1 + (maxTimeoutFactor-1)*w.loop.timeouts.slowShare(w.timeoutStatus))))
 	if w.silence.since.IsZero() {
 		w.silence.since = now
 	}
@@ -204,7 +214,8 @@ func (w *watcher) checkRequest() []byte {
 }
 
 func (w *watcher) formatRequest(method, path, headers string) []byte {
-	return fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rollcall-probe\r\n%s\r\n", method, path, w.target.checkAddr(), headers)
+	return fmt.Appendf(nil, "%s %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: rollcall-probe\r\n%s\r\n",
+		method, path, w.target.checkAddr(), headers)
 }
 
 func (w *watcher) sendCheck(pc *probeConn) {
@@ -266,8 +277,15 @@ func (w *watcher) publish(now time.Time) {
 		w.timeoutStatus = status
 	}
 	e := Evidence{
-		Verdict: w.detector.verdict, Probed: w.probed, Verified: w.verified, SendsID: w.detector.sendsID, NoStream: w.streamBackoff > 0, WrapperGone: w.wrapperGone && w.detector.verdict == Good,
-		TimedOut: w.detector.timedOut && w.detector.verdict != Hanging, Early: w.detector.early, Since: w.reported.Since,
+		Verdict:     w.detector.verdict,
+		Probed:      w.probed,
+		Verified:    w.verified,
+		SendsID:     w.detector.sendsID,
+		NoStream:    w.streamBackoff > 0,
+		WrapperGone: w.wrapperGone && w.detector.verdict == Good,
+		TimedOut:    w.detector.timedOut && w.detector.verdict != Hanging,
+		Early:       w.detector.early,
+		Since:       w.reported.Since,
 	}
 	if e.Verdict != w.reported.Verdict {
 		e.Since = now

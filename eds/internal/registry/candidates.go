@@ -171,7 +171,9 @@ func (c *serviceCandidates) mergeIncrementally() {
 
 // search returns the position in ranked at which cand sorts.
 func (c *serviceCandidates) search(cand *candidate) (int, bool) {
-	return slices.BinarySearchFunc(c.ranked, cand, func(c rankedCandidate, cand *candidate) int { return compareCandidates(c.candidate, cand) })
+	return slices.BinarySearchFunc(c.ranked, cand, func(c rankedCandidate, cand *candidate) int {
+		return compareCandidates(c.candidate, cand)
+	})
 }
 
 // mergeBySorting has the same effect on the order as mergeIncrementally, but is faster when many candidates have
@@ -186,10 +188,26 @@ func (c *serviceCandidates) mergeBySorting() {
 
 func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidate {
 	p := proposalForMember(m, e)
-	base := &Endpoint{Endpoint: m.Endpoint, ID: key.ID, Source: Gossip, State: p.state, Served: true, Since: p.since, Started: m.Started, basis: p.basis}
+	base := &Endpoint{
+		Endpoint: m.Endpoint,
+		ID:       key.ID,
+		Source:   Gossip,
+		State:    p.state,
+		Served:   true,
+		Since:    p.since,
+		Started:  m.Started,
+		basis:    p.basis,
+	}
 	return &candidate{
-		key: key, alive: m.Liveness == fleet.Alive, evidence: e, proposal: p, base: base,
-		routes: m.Routes, protocol: m.Protocol, onBehalf: m.Probe.OnBehalf, reportsUnhealthy: m.Endpoint.Health != fleet.Healthy,
+		key:              key,
+		alive:            m.Liveness == fleet.Alive,
+		evidence:         e,
+		proposal:         p,
+		base:             base,
+		routes:           m.Routes,
+		protocol:         m.Protocol,
+		onBehalf:         m.Probe.OnBehalf,
+		reportsUnhealthy: m.Endpoint.Health != fleet.Healthy,
 	}
 }
 
@@ -204,7 +222,14 @@ func manualCandidate(since time.Time, h *override.Endpoint, evidence map[probe.K
 	if since.After(c.proposal.since) {
 		c.proposal.since = since
 	}
-	c.base = &Endpoint{Endpoint: h.Endpoint, Source: Manual, Probe: h.Probe, State: c.proposal.state, Served: true, Since: c.proposal.since}
+	c.base = &Endpoint{
+		Endpoint: h.Endpoint,
+		Source:   Manual,
+		Probe:    h.Probe,
+		State:    c.proposal.state,
+		Served:   true,
+		Since:    c.proposal.since,
+	}
 	return c
 }
 
@@ -241,7 +266,8 @@ func (c *serviceCandidates) rank(from, to int) {
 		}
 		cand.group = c.groupOf(cand)
 		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
-		cand.excluded = isDuplicate || applied.takesOut() || cand.group == noGroup || (c.mode == override.Pin && cand.base.Source == Gossip && !cand.forced)
+		cand.excluded = isDuplicate || applied.takesOut() || cand.group == noGroup ||
+			(c.mode == override.Pin && cand.base.Source == Gossip && !cand.forced)
 		cand.evaluated = false
 	}
 }

@@ -30,7 +30,8 @@ func (s Service) Cause(h *Endpoint) string {
 	o := h.Override
 	switch {
 	case !s.ownsAddress(h) && s.At(h.Addr)[0].Source == Manual:
-		return "its address is in the list " + map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + attribution(s.List)
+		return "its address is in the list " +
+			map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + attribution(s.List)
 	case !s.ownsAddress(h):
 		return "another process has its address"
 	case o != nil && o.State == override.Drain:
@@ -130,7 +131,8 @@ func (h *Endpoint) describeState() string {
 		return "connections to it fail, but its process answers"
 	case StateLying:
 		return "all requests to it fail while its health check passes" + map[stateBasis]string{
-			basisEjected: ": out of service until the next trial at " + formatTime(h.Until), basisOnTrial: ": back in service on trial",
+			basisEjected:         ": out of service until the next trial at " + formatTime(h.Until),
+			basisOnTrial:         ": back in service on trial",
 			basisTooManyOutliers: ": kept in service, because too many endpoints of its service are failing",
 		}[h.basis]
 	case StateDamped:

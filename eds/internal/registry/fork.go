@@ -9,7 +9,12 @@ func (r *Registry) Fork() *Registry {
 	f := *r
 	f.index, f.states = newIndex(), make(map[string]*serviceState, len(r.states))
 	for service, m := range r.states {
-		f.states[service] = &serviceState{guard: m.guard, silences: m.silences, damping: m.damping.clone(), outliers: m.outliers}
+		f.states[service] = &serviceState{
+			guard:    m.guard,
+			silences: m.silences,
+			damping:  m.damping.clone(),
+			outliers: m.outliers,
+		}
 	}
 	return &f
 }

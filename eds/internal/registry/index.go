@@ -62,7 +62,8 @@ func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 	}
 	x.members, x.memberCandidates, x.evidenceRevision = members, found, in.EvidenceRevision
 	// The override store returns the same slice for as long as nothing has changed.
-	overridesChanged := len(in.Overrides) != len(x.overrides) || len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
+	overridesChanged := len(in.Overrides) != len(x.overrides) ||
+		len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
 	if overridesChanged {
 		x.updateManualLists(in, hist)
 		x.updateOverrides(in.Overrides)
@@ -131,7 +132,8 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 // isCurrent reports whether c, which may be nil, still reflects m and its probe results. The probe results are only
 // compared if evidenceChanged is set.
 func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged bool) bool {
-	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence || c.evidenceIsFinal && in.evidence(m, c.key) == c.evidence)
+	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence ||
+		c.evidenceIsFinal && in.evidence(m, c.key) == c.evidence)
 }
 
 // add creates a candidate for m. It returns nil if m is not an upstream or is quarantined.

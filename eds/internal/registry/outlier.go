@@ -109,7 +109,12 @@ func (d outlierState) next(now time.Time, report clientReport, mayEject bool) ou
 
 // outcome returns the effect of d on an endpoint that is otherwise fit to serve.
 func (d outlierState) outcome() outcome {
-	o := outcome{served: d.phase != phaseEjected, lying: d.phase != phaseCleared, onTrial: d.onTrial, since: d.since}
+	o := outcome{
+		served:  d.phase != phaseEjected,
+		lying:   d.phase != phaseCleared,
+		onTrial: d.onTrial,
+		since:   d.since,
+	}
 	switch {
 	case d.phase == phaseEjected:
 		o.until, o.basis = d.until, basisEjected
@@ -179,7 +184,11 @@ func (r *Registry) detectOutliers(in *Input, c *serviceCandidates, due *earliest
 
 // findSuspects returns the healthy endpoints for which clients report failures, or recently did. It also counts the
 // endpoints that are fit to serve, and how many of those are damped.
-func (m *serviceState) findSuspects(now time.Time, c *serviceCandidates, reportsOf func(*rankedCandidate) []loadstats.Verdict) (list []suspect, usable, waiting int) {
+func (m *serviceState) findSuspects(
+	now time.Time,
+	c *serviceCandidates,
+	reportsOf func(*rankedCandidate) []loadstats.Verdict,
+) (list []suspect, usable, waiting int) {
 	for i := range c.ranked {
 		cand := &c.ranked[i]
 		if cand.excluded || cand.proposal.reason != reasonNone {
@@ -200,7 +209,13 @@ func (m *serviceState) findSuspects(now time.Time, c *serviceCandidates, reports
 // trustedReports returns the reports about an endpoint. It ignores them for Options.ReportWindow after the endpoint
 // entered its state, because they may describe the previous process at the address, or requests that failed while the
 // endpoint was out of service.
-func (r *Registry) trustedReports(now time.Time, m *serviceState, cand *rankedCandidate, reports []loadstats.Verdict, due *earliestDeadline) []loadstats.Verdict {
+func (r *Registry) trustedReports(
+	now time.Time,
+	m *serviceState,
+	cand *rankedCandidate,
+	reports []loadstats.Verdict,
+	due *earliestDeadline,
+) []loadstats.Verdict {
 	matching, from := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.ReportWindow)
 	if len(matching) == 0 || len(m.outliers[cand.key]) > 0 || !now.Before(from) {
 		return matching
@@ -211,7 +226,9 @@ func (r *Registry) trustedReports(now time.Time, m *serviceState, cand *rankedCa
 
 // reportsFor returns the reports about addr. The reports must be sorted by address.
 func reportsFor(reports []loadstats.Verdict, addr netip.AddrPort) []loadstats.Verdict {
-	from, _ := slices.BinarySearchFunc(reports, addr, func(v loadstats.Verdict, a netip.AddrPort) int { return v.Addr.Compare(a) })
+	from, _ := slices.BinarySearchFunc(reports, addr, func(v loadstats.Verdict, a netip.AddrPort) int {
+		return v.Addr.Compare(a)
+	})
 	to := from
 	for to < len(reports) && reports[to].Addr == addr {
 		to++

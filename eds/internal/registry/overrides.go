@@ -59,7 +59,12 @@ func (m overrideSources) mergeDirect() *mergedOverride {
 	case a.Stamp.Compare(b.Stamp) < 0:
 		a, b = b, a
 	}
-	r := &mergedOverride{state: a.State, weight: cmp.Or(a.Weight, b.Weight), tags: a.Tags, decidedBy: a}
+	r := &mergedOverride{
+		state:     a.State,
+		weight:    cmp.Or(a.Weight, b.Weight),
+		tags:      a.Tags,
+		decidedBy: a,
+	}
 	if r.state == "" && b.State != "" {
 		r.state, r.decidedBy = b.State, b
 	}

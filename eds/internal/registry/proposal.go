@@ -67,8 +67,14 @@ type proposal struct {
 
 // proposalFromProbes returns the proposal that follows from the probe results only.
 func proposalFromProbes(e probe.Evidence) proposal {
-	p := proposal{state: StateHealthy, since: e.Since, probed: e.Probed, timedOut: e.TimedOut}
-	p.answered = e.Probed && !e.TimedOut && e.Verdict != probe.Silent && e.Verdict != probe.Hanging || e.Verdict == probe.Contradicted
+	p := proposal{
+		state:    StateHealthy,
+		since:    e.Since,
+		probed:   e.Probed,
+		timedOut: e.TimedOut,
+	}
+	p.answered = e.Probed && !e.TimedOut && e.Verdict != probe.Silent && e.Verdict != probe.Hanging ||
+		e.Verdict == probe.Contradicted
 	switch e.Verdict {
 	case probe.Replaced:
 		p.state, p.reason, p.hidden, p.basis = StateDead, reasonProven, true, basisReplaced
@@ -107,7 +113,8 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 			p.state = StateLeft
 		}
 	case m.Registered.Refused:
-		p.state, p.reason, p.since, p.hidden, p.basis = StateDead, reasonProven, m.Since, e.Verdict != probe.Good, basisRegistrationEnded
+		p.state, p.reason, p.since, p.hidden, p.basis = StateDead,
+			reasonProven, m.Since, e.Verdict != probe.Good, basisRegistrationEnded
 		if m.Registered.Watched {
 			p.basis = basisAgentReported
 		}
@@ -116,13 +123,15 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	case reported == fleet.Unhealthy:
 		p.state, p.reason, p.since, p.hidden, p.basis = StateUnhealthy, reasonProven, m.Since, lost, basisSelfReported
 	case reported == fleet.Hanging:
-		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging, reasonHanging, m.Since, lost, basisSelfReported, false
+		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging,
+			reasonHanging, m.Since, lost, basisSelfReported, false
 	case p.reason != reasonNone:
 	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Probed:
 		// The endpoint has not been probed yet.
 	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):
 		// The last good probe may predate the loss of the machine.
-		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent, reasonSilent, m.Since, !m.Registered.Vanished, !e.Probed, basisLostByGossip
+		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent,
+			reasonSilent, m.Since, !m.Registered.Vanished, !e.Probed, basisLostByGossip
 		switch {
 		case m.Registered.Vanished:
 			p.basis = basisObserved

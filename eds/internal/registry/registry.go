@@ -97,7 +97,13 @@ type Registry struct {
 
 // New returns an empty Registry.
 func New(opts Options) *Registry {
-	return &Registry{opts: opts, history: history{prior: opts.PriorStates}, last: &Snapshot{}, index: newIndex(), states: make(map[string]*serviceState)}
+	return &Registry{
+		opts:    opts,
+		history: history{prior: opts.PriorStates},
+		last:    &Snapshot{},
+		index:   newIndex(),
+		states:  make(map[string]*serviceState),
+	}
 }
 
 // Confirm records that an operator knows the silent endpoints of a service to be dead. The next Decide removes the
@@ -129,7 +135,12 @@ func (r *Registry) Decide(in Input) (*Snapshot, time.Time) {
 }
 
 func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
-	snap := &Snapshot{Settled: in.Settled, Paused: in.Paused, Revision: in.Revision, Members: r.withForgottenMembers(in.Members)}
+	snap := &Snapshot{
+		Settled:  in.Settled,
+		Paused:   in.Paused,
+		Revision: in.Revision,
+		Members:  r.withForgottenMembers(in.Members),
+	}
 	if in.Settled && r.history.settledAt.IsZero() {
 		r.history.settledAt = in.Now
 	}
@@ -207,7 +218,8 @@ func (r *Registry) countRemovals(now time.Time, c *serviceCandidates) {
 		return
 	}
 	for _, cand := range c.ranked {
-		if !cand.proposal.reason.isInvoluntary() || cand.proposal.reason == reasonContradicted || cand.silence.isHeld() || cand.forced || cand.isDecliningRegistrar() && cand.superseded {
+		if !cand.proposal.reason.isInvoluntary() || cand.proposal.reason == reasonContradicted ||
+			cand.silence.isHeld() || cand.forced || cand.isDecliningRegistrar() && cand.superseded {
 			continue
 		}
 		if prev, _ := r.last.findEndpoint(c.name, cand.key); prev.Served {
@@ -244,8 +256,18 @@ func (r *Registry) buildService(in *Input, c *serviceCandidates, due *earliestDe
 
 // evaluate decides which candidates are served and assembles the Service. If m is nil, as it was the last time,
 // unchanged candidates are not evaluated again.
-func (c *serviceCandidates) evaluate(now time.Time, m *serviceState, due *earliestDeadline, scope zoneaware.Scope) Service {
-	s := Service{Name: c.name, Mode: c.mode, List: c.list, Protocol: c.protocol()}
+func (c *serviceCandidates) evaluate(
+	now time.Time,
+	m *serviceState,
+	due *earliestDeadline,
+	scope zoneaware.Scope,
+) Service {
+	s := Service{
+		Name:     c.name,
+		Mode:     c.mode,
+		List:     c.list,
+		Protocol: c.protocol(),
+	}
 	s.applySettings(c.overrides.settings)
 	var kept Guard
 	served := false

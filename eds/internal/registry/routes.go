@@ -106,7 +106,14 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	if !r.last.Settled { // The order in which members are discovered at startup must not decide who gets a route.
 		before = r.initialRoutes
 	}
-	table := route.Resolve(route.Input{Now: in.Now, Services: services, Operator: r.index.operatorRoutes, Permissions: in.Rights, Holders: r.holders, Previous: before})
+	table := route.Resolve(route.Input{
+		Now:         in.Now,
+		Services:    services,
+		Operator:    r.index.operatorRoutes,
+		Permissions: in.Rights,
+		Holders:     r.holders,
+		Previous:    before,
+	})
 	if r.initialRoutes == nil {
 		r.initialRoutes = table
 	}

@@ -46,11 +46,14 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 		add("override", state+attribution(o))
 	}
 	if h.Warmth > 0 && h.basis != basisOnTrial {
-		add("warmup", fmt.Sprintf("it is new: it gets %d %% of its weight during warm-up, as set%s", 100*int(h.Warmth)/fullWarmth, attribution(s.Settings)))
+		add("warmup", fmt.Sprintf("it is new: it gets %d %% of its weight during warm-up, as set%s",
+			100*int(h.Warmth)/fullWarmth, attribution(s.Settings)))
 	}
 	for _, d := range s.Outliers {
 		if d.Addr == h.Addr && d.Zone != (fleet.Locality{}) {
-			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(d.Zone))+" to it fail, but those from other zones succeed"+map[bool]string{true: ": clients in that zone only use it as a last resort"}[d.Ejected])
+			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(d.Zone))+
+				" to it fail, but those from other zones succeed"+
+				map[bool]string{true: ": clients in that zone only use it as a last resort"}[d.Ejected])
 		}
 	}
 	return rules

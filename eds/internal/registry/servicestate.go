@@ -116,7 +116,8 @@ func (r *Registry) applyGuard(now time.Time, c *serviceCandidates, due *earliest
 		distrusted := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
 		early := cand.evidence.Early && others != someAnswering // No other endpoint can take over yet.
 		switch {
-		case cand.silence != nil && (cand.silence.contradicted || cand.proposal.reason == reasonHanging) && !cand.excluded:
+		case cand.silence != nil &&
+			(cand.silence.contradicted || cand.proposal.reason == reasonHanging) && !cand.excluded:
 			if cand.silence.held {
 				t.serving++
 			}

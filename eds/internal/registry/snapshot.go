@@ -136,7 +136,9 @@ func (h *Endpoint) IDText() string {
 
 // Find returns the service called name.
 func (s *Snapshot) Find(name string) (Service, bool) {
-	i, ok := slices.BinarySearchFunc(s.Services, name, func(s Service, name string) int { return strings.Compare(s.Name, name) })
+	i, ok := slices.BinarySearchFunc(s.Services, name, func(s Service, name string) int {
+		return strings.Compare(s.Name, name)
+	})
 	if !ok {
 		return Service{}, false
 	}
@@ -265,7 +267,9 @@ func (s Service) FindCurrent(prev *Endpoint) *Endpoint {
 func (s Service) Localities() []zoneaware.Group {
 	var groups []zoneaware.Group
 	for h := range s.EachServed() {
-		i, known := slices.BinarySearchFunc(groups, h.Locality, func(g zoneaware.Group, l fleet.Locality) int { return g.Locality.Compare(l) })
+		i, known := slices.BinarySearchFunc(groups, h.Locality, func(g zoneaware.Group, l fleet.Locality) int {
+			return g.Locality.Compare(l)
+		})
 		if !known {
 			groups = slices.Insert(groups, i, zoneaware.Group{Locality: h.Locality})
 		}

@@ -33,10 +33,12 @@ func (s *Split) Problem() string {
 		case g.Share > 0 && s.Served[i] == 0:
 			empty = append(empty, spec.GroupName(i))
 		case g.Share > 0 && s.Imprecise && off == "":
-			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few", spec.GroupName(i), s.Shares[i], g.Share)
+			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few",
+				spec.GroupName(i), s.Shares[i], g.Share)
 		case s.Uneven && off == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
 			off = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
-				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones", spec.GroupName(i), s.Shares[i], g.Share)
+				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones",
+				spec.GroupName(i), s.Shares[i], g.Share)
 		}
 	}
 	switch {

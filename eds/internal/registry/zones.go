@@ -27,7 +27,8 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 				return
 			}
 			zoneIndex[h.Locality] = i
-			zones, groupWeights = append(zones, zoneaware.Group{Locality: h.Locality}), append(groupWeights, make([]uint64, len(s.Served)))
+			zones, groupWeights = append(zones, zoneaware.Group{Locality: h.Locality}),
+				append(groupWeights, make([]uint64, len(s.Served)))
 		}
 		zones[i].Endpoints++
 		zones[i].Weight += uint64(h.Weight)
@@ -44,7 +45,8 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 			preferred += preferredWeight(places, zones, i)
 		}
 		for i := range zones {
-			sharePerWeight := float64(preferredWeight(places, zones, i)) / float64(preferred) / float64(zones[i].Weight) / float64(len(zones))
+			sharePerWeight := float64(preferredWeight(places, zones, i)) / float64(
+				preferred) / float64(zones[i].Weight) / float64(len(zones))
 			for g, w := range groupWeights[i] {
 				shares[g] += sharePerWeight * float64(w)
 			}

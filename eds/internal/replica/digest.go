@@ -29,4 +29,5 @@ func ParseID(id string) (uint64, error) {
 }
 
 // ErrUnwritten is returned for a change that has taken effect in memory but could not be written to disk.
-var ErrUnwritten = errors.New("it cannot be written, and is in force after a restart only once another server has sent it again")
+var ErrUnwritten = errors.New(
+	"it cannot be written, and is in force after a restart only once another server has sent it again")

@@ -35,7 +35,8 @@ var ErrAhead = errors.New("its clock is more than a day ahead of this server's: 
 
 // Compare orders stamps by time, and breaks ties by server ID.
 func (s Stamp) Compare(other Stamp) int {
-	return cmp.Or(cmp.Compare(s.Wall, other.Wall), cmp.Compare(s.Count, other.Count), bytes.Compare(s.Server[:], other.Server[:]))
+	return cmp.Or(cmp.Compare(s.Wall, other.Wall), cmp.Compare(s.Count, other.Count),
+		bytes.Compare(s.Server[:], other.Server[:]))
 }
 
 // IsZero reports whether s is unset.

@@ -27,7 +27,9 @@ const (
 )
 
 // Refusals lists every reason that Options.Refused can be called with.
-var Refusals = []string{refusedClient, refusedNames, refusedPolicy, refusedCert, refusedBytes, refusedNode, refusedHandshake}
+var Refusals = []string{
+	refusedClient, refusedNames, refusedPolicy, refusedCert, refusedBytes, refusedNode, refusedHandshake,
+}
 
 // Policy decides which services each client may read. A Policy is immutable, so a policy change is detected by
 // comparing values.
@@ -48,8 +50,10 @@ func (s *Server) authorize(id string, names []string) error {
 	for _, name := range names {
 		if !policy.Allows(id, name) {
 			s.opts.Refused(refusedPolicy)
-			s.logRefusal("client may not read a service", "id", sanitize.Shorten(id, ledger.MaxNode), "service", sanitize.Shorten(name, ledger.MaxNode))
-			return fmt.Errorf("%q may not read service %q: the policy of this EDS server does not allow it", sanitize.Shorten(id, ledger.MaxNode), sanitize.Shorten(name, ledger.MaxNode))
+			s.logRefusal("client may not read a service",
+				"id", sanitize.Shorten(id, ledger.MaxNode), "service", sanitize.Shorten(name, ledger.MaxNode))
+			return fmt.Errorf("%q may not read service %q: the policy of this EDS server does not allow it",
+				sanitize.Shorten(id, ledger.MaxNode), sanitize.Shorten(name, ledger.MaxNode))
 		}
 	}
 	return nil

@@ -40,7 +40,9 @@ func (s *Server) RouteAckStatus(r fleet.Route) ledger.AckStatus {
 
 // ClusterAckStatus is like RouteAckStatus, for the cluster of a service.
 func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
-	return s.configAckStatus(service, s.feed.hasNewestCluster(service), func(c *clientGroup) typeState { return c.clusters })
+	return s.configAckStatus(service, s.feed.hasNewestCluster(service), func(c *clientGroup) typeState {
+		return c.clusters
+	})
 }
 
 // configAckStatus counts the clients that have the desired version of the named resource. current must be true only if

@@ -48,8 +48,17 @@ type authorizer struct {
 	streams map[*stream]string // The client ID of each stream. Empty if there is no policy.
 }
 
-func newAuthorizer(policy func() Policy, cache *resources.Cache, onDenied func(id string, services []string, why string)) *authorizer {
-	return &authorizer{policy: policy, cache: cache, onDenied: onDenied, streams: make(map[*stream]string)}
+func newAuthorizer(
+	policy func() Policy,
+	cache *resources.Cache,
+	onDenied func(id string, services []string, why string),
+) *authorizer {
+	return &authorizer{
+		policy:   policy,
+		cache:    cache,
+		onDenied: onDenied,
+		streams:  make(map[*stream]string),
+	}
 }
 
 // addStream installs a stream's access check, and keeps it up to date from now on.
@@ -119,5 +128,6 @@ func (s *Server) reportDenied(id string, services []string, why string) {
 		reason = refusedPolicy
 	}
 	s.opts.Refused(reason)
-	s.logRefusal("client was denied the endpoints of services that it requested", "id", sanitize.Shorten(id, ledger.MaxNode), "services", sanitize.ShortList(services), "reason", why)
+	s.logRefusal("client was denied the endpoints of services that it requested",
+		"id", sanitize.Shorten(id, ledger.MaxNode), "services", sanitize.ShortList(services), "reason", why)
 }

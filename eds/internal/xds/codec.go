@@ -57,7 +57,10 @@ type codec struct {
 // newCodec returns a codec for requests with at most maxNames names. It assembles requests in its own buffer pool,
 // because an Envoy's first request has 50 KB and gRPC's pool has no size between 32 KB and 1 MB.
 func newCodec(maxNames int) codec {
-	return codec{grpcencoding.GetCodecV2(proto.Name), maxNames, mem.NewTieredBufferPool(4<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20)}
+	return codec{
+		grpcencoding.GetCodecV2(proto.Name), maxNames,
+		mem.NewTieredBufferPool(4<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20),
+	}
 }
 
 // Marshal returns the encoding of v. The caller must not modify v while the result is in use.
@@ -157,7 +160,8 @@ func (s deltaStream) Send(resp *discoveryv3.DeltaDiscoveryResponse) error {
 		return s.DeltaStream.Send(resp)
 	}
 	resources := s.stream.takeResources(resp.GetTypeUrl(), (*assignment.Assignment).Delta)
-	return s.stream.send(s.DeltaStream, encodeResponse(resp.GetSystemVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
+	return s.stream.send(s.DeltaStream,
+		encodeResponse(resp.GetSystemVersionInfo(), resp.GetTypeUrl(), resp.GetNonce(), resources))
 }
 
 // Recv receives a request. go-control-plane calls it on a separate goroutine.

@@ -91,7 +91,13 @@ func (r requestInfo) withErrorDetail(errorDetail *rpcstatus.Status) requestInfo 
 }
 
 // watchConfig opens a watch for clusters, routes or listeners.
-func (s *stream) watchConfig(typeURL string, node *corev3.Node, sub cachev3.Subscription, change func(*configSubscription), send func(routing.Set)) (func(), error) {
+func (s *stream) watchConfig(
+	typeURL string,
+	node *corev3.Node,
+	sub cachev3.Subscription,
+	change func(*configSubscription),
+	send func(routing.Set),
+) (func(), error) {
 	sel := selection{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
 	if err := s.checkNameLimits(len(sel.names), totalLength(slices.Values(sel.names))); err != nil {
 		return nil, err
@@ -126,17 +132,20 @@ func (s *stream) warnUnknownRoutes(names []string) {
 	if len(unknown) > 0 {
 		s.server.logRefusal("client requested an unknown route configuration and receives no routes; "+
 			"set route_config_name in its listener to the name that exists",
-			"node", sanitize.Shorten(s.id, ledger.MaxNode), "routes", sanitize.ShortList(unknown), "exists", routing.RoutesName)
+			"node", sanitize.Shorten(s.id, ledger.MaxNode), "routes",
+			sanitize.ShortList(unknown), "exists", routing.RoutesName)
 	}
 }
 
 // requestedListeners returns the listeners that a node requests in its metadata, as rollcall: {listen: [IP:PORT]}.
 func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 	var addrs []netip.AddrPort
-	for _, v := range node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()["listen"].GetListValue().GetValues() {
+	for _, v := range node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()["listen"].GetListValue().
+		GetValues() {
 		addr, err := netip.ParseAddrPort(v.GetStringValue())
 		if err != nil || addr.Addr().Zone() != "" || len(addrs) == maxListeners {
-			s.server.logRefusal("client requested an invalid listener; its node metadata may list at most 16, each as IP:PORT",
+			s.server.logRefusal(
+				"client requested an invalid listener; its node metadata may list at most 16, each as IP:PORT",
 				"node", sanitize.Shorten(s.id, ledger.MaxNode), "listen", sanitize.Shorten(v.String(), ledger.MaxNode))
 			continue
 		}
@@ -153,7 +162,11 @@ func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 
 // watchConfigSotw opens a state-of-the-world watch. A request that is neither an ACK nor a NACK is answered with all
 // subscribed resources, unless it is the first request and its version is current.
-func (s *stream) watchConfigSotw(req *cachev3.Request, sub cachev3.Subscription, out chan cachev3.Response) (func(), error) {
+func (s *stream) watchConfigSotw(
+	req *cachev3.Request,
+	sub cachev3.Subscription,
+	out chan cachev3.Response,
+) (func(), error) {
 	hasVerdict := s.config.hasVerdict
 	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(config *configSubscription) {
 		if first := config.watchCount == 0; first {
@@ -173,7 +186,11 @@ func (s *stream) watchConfigSotw(req *cachev3.Request, sub cachev3.Subscription,
 
 // watchConfigDelta opens a delta watch. A name is sent regardless of what the client has if it was just subscribed, or
 // if it was just unsubscribed but is still covered by the wildcard.
-func (s *stream) watchConfigDelta(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
+func (s *stream) watchConfigDelta(
+	req *cachev3.DeltaRequest,
+	sub cachev3.Subscription,
+	out chan cachev3.DeltaResponse,
+) (func(), error) {
 	initial := s.config.initial
 	s.config.initial = nil
 	return s.watchConfig(req.GetTypeUrl(), req.GetNode(), sub, func(config *configSubscription) {

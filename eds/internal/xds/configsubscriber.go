@@ -46,7 +46,12 @@ func (s *configSubscriber) hasSubscribed(typeURL string) bool {
 
 // resourcesByName returns the resources for a subscription that is not a wildcard. It reuses the resources in before,
 // the previous result, because building clusters for 10,000 names takes a second.
-func (s *configSubscriber) resourcesByName(sel selection, table *routing.Table, mayRead func(service string) bool, before routing.Set) routing.Set {
+func (s *configSubscriber) resourcesByName(
+	sel selection,
+	table *routing.Table,
+	mayRead func(service string) bool,
+	before routing.Set,
+) routing.Set {
 	switch {
 	case sel.typeURL == routing.ClusterURL && s.grpc: // Every target gets a cluster, even if it has no endpoints.
 		return routing.APIClusters(sel.names, before)
@@ -70,7 +75,8 @@ func (s *configSubscriber) setListeners(listeners routing.Set) {
 func (s *configSubscriber) prepare(sel selection, table *routing.Table) func(*configSubscription) {
 	s.mu.Lock()
 	sub := s.subscriptionFor(sel.typeURL)
-	before, unchanged, policy, mayRead := sub.want, sub.wantSource == table && sub.selection.equal(sel), s.policy, s.accessCheck()
+	before, unchanged, policy, mayRead := sub.want, sub.wantSource == table &&
+		sub.selection.equal(sel), s.policy, s.accessCheck()
 	s.mu.Unlock()
 	if unchanged || sel.all || sel.typeURL == routing.RoutesURL {
 		return func(sub *configSubscription) { sub.setSelection(sel) }
@@ -148,7 +154,9 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 			return missing
 		}
 		if len(clusters.rejected) > 0 {
-			want = want.HoldBack(sub.accepted, func(host *routing.Resource) bool { return slices.ContainsFunc(host.Clusters, clusters.isBlocked) })
+			want = want.HoldBack(sub.accepted, func(host *routing.Resource) bool {
+				return slices.ContainsFunc(host.Clusters, clusters.isBlocked)
+			})
 		}
 	}
 	next, ok := sub.next(want, mustWait)
@@ -208,7 +216,8 @@ func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) confi
 		if sub.includesRoutes() {
 			routes = s.feed.routeConfigs.get(next, s.visibleTable).Resources
 		}
-		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(sub.names)), slices.Concat(routes, emptyRouteConfigs(sub.missingRoutes)), nil
+		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(sub.names)),
+			slices.Concat(routes, emptyRouteConfigs(sub.missingRoutes)), nil
 	}
 	sub.missingRoutes, sub.priorServices = nil, 0
 	s.updateLedger(sub)
@@ -245,7 +254,11 @@ func (s *configSubscriber) updateLedger(sub *configSubscription) {
 		sub.nackReason = ""
 	}
 	s.client.Acks.SetTypeProgress(ledger.TypeProgress{
-		Name: configTypeNames[slices.Index(configTypes[:], sub.typeURL)], Sent: sub.sent.Version, Acked: sub.accepted.Version, Refused: refused, Reason: sub.nackReason,
+		Name:    configTypeNames[slices.Index(configTypes[:], sub.typeURL)],
+		Sent:    sub.sent.Version,
+		Acked:   sub.accepted.Version,
+		Refused: refused,
+		Reason:  sub.nackReason,
 	})
 	s.feed.noteProgress()
 }

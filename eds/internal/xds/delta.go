@@ -21,14 +21,18 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 		initial := req.GetInitialResourceVersions()
 		req.InitialResourceVersions = nil
 		err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
-			requestInfo{names: req.GetResourceNamesSubscribe(), dropped: req.GetResourceNamesUnsubscribe()}.withErrorDetail(req.GetErrorDetail()))
+			requestInfo{
+				names:   req.GetResourceNamesSubscribe(),
+				dropped: req.GetResourceNamesUnsubscribe(),
+			}.withErrorDetail(req.GetErrorDetail()))
 		if err == nil {
 			s.config.initial = initial
 		}
 		return err
 	}
 	staged := stagedRequest{
-		names: req.GetResourceNamesSubscribe(), dropped: req.GetResourceNamesUnsubscribe(), initial: req.GetInitialResourceVersions(),
+		names: req.GetResourceNamesSubscribe(), dropped: req.GetResourceNamesUnsubscribe(),
+		initial: req.GetInitialResourceVersions(),
 	}
 	req.ResourceNamesSubscribe, req.ResourceNamesUnsubscribe, req.InitialResourceVersions = nil, nil, nil
 	if !isServed(req.GetTypeUrl()) {
@@ -41,7 +45,12 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 	if err := s.stageSubscription(staged); err != nil {
 		return err
 	}
-	r := requestInfo{node: node, names: staged.names, dropped: staged.dropped, verdict: verdictSubscribe}
+	r := requestInfo{
+		node:    node,
+		names:   staged.names,
+		dropped: staged.dropped,
+		verdict: verdictSubscribe,
+	}
 	if e := req.GetErrorDetail(); e != nil {
 		reason := s.nackReason(req.GetResponseNonce(), e.GetMessage())
 		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
@@ -58,7 +67,11 @@ func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRe
 // CreateDeltaWatch opens a delta watch. All resource types on a stream share one channel, which go-control-plane drains
 // before each request and closes after it has canceled every watch. The Watcher ensures that the channel holds at most
 // one response with assignments.
-func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscription, out chan cachev3.DeltaResponse) (func(), error) {
+func (s *stream) CreateDeltaWatch(
+	req *cachev3.DeltaRequest,
+	sub cachev3.Subscription,
+	out chan cachev3.DeltaResponse,
+) (func(), error) {
 	if isConfigType(req.GetTypeUrl()) {
 		return s.watchConfigDelta(req, sub, out)
 	}
@@ -79,7 +92,11 @@ func (s *stream) CreateDeltaWatch(req *cachev3.DeltaRequest, sub cachev3.Subscri
 // client already has in their current version are not sent (see initial_resource_versions in DeltaDiscoveryRequest).
 func (s *stream) deltaWatchRequest() resources.WatchRequest {
 	s.subscribed.change(&s.server.names, s.staged.names, s.staged.dropped)
-	change := resources.WatchRequest{All: s.subscribed.all, Resend: s.subscribed.filter(s.staged.resend), Cooldown: s.staged.cooldown}
+	change := resources.WatchRequest{
+		All:      s.subscribed.all,
+		Resend:   s.subscribed.filter(s.staged.resend),
+		Cooldown: s.staged.cooldown,
+	}
 	if !s.started {
 		// A warming cluster needs its endpoints even if the client already has them.
 		for _, name := range s.warming {
@@ -109,7 +126,11 @@ func (s *stream) deltaWatchRequest() resources.WatchRequest {
 }
 
 // OnStreamDeltaResponse records the response that go-control-plane is about to send.
-func (s *stream) OnStreamDeltaResponse(_ int64, _ *discoveryv3.DeltaDiscoveryRequest, resp *discoveryv3.DeltaDiscoveryResponse) {
+func (s *stream) OnStreamDeltaResponse(
+	_ int64,
+	_ *discoveryv3.DeltaDiscoveryRequest,
+	resp *discoveryv3.DeltaDiscoveryResponse,
+) {
 	if isConfigType(resp.GetTypeUrl()) {
 		s.config.nonces[resp.GetTypeUrl()] = resp.GetNonce()
 		return

@@ -52,8 +52,17 @@ type configFeed struct {
 
 func newConfigFeed(opts Options, onProgress func()) *configFeed {
 	return &configFeed{
-		logger: opts.Logger, onProgress: onProgress, emptyTable: routing.New(routing.Options{Subsets: opts.Subsets, Near: opts.Near, Reserved: opts.Reserved}), snapshots: latest.New[*registry.Snapshot](),
-		subscribed: latest.NewSignal(), routeDelayOver: latest.NewSignal(), policyChanged: latest.NewSignal(), priorsEnd: opts.PriorsEnd, wasPaused: opts.WasPaused, policy: opts.Policy, streams: make(map[*configSubscriber]struct{}),
+		logger:         opts.Logger,
+		onProgress:     onProgress,
+		emptyTable:     routing.New(routing.Options{Subsets: opts.Subsets, Near: opts.Near, Reserved: opts.Reserved}),
+		snapshots:      latest.New[*registry.Snapshot](),
+		subscribed:     latest.NewSignal(),
+		routeDelayOver: latest.NewSignal(),
+		policyChanged:  latest.NewSignal(),
+		priorsEnd:      opts.PriorsEnd,
+		wasPaused:      opts.WasPaused,
+		policy:         opts.Policy,
+		streams:        make(map[*configSubscriber]struct{}),
 	}
 }
 
@@ -199,7 +208,12 @@ func (f *configFeed) offer(s *configSubscriber) {
 
 // watch applies change to a subscription and opens a watch for it. Unless the watch is canceled, send is called, either
 // immediately or when there is something to send.
-func (f *configFeed) watch(s *configSubscriber, typeURL string, change func(*configSubscription), send func(routing.Set)) (cancel func()) {
+func (f *configFeed) watch(
+	s *configSubscriber,
+	typeURL string,
+	change func(*configSubscription),
+	send func(routing.Set),
+) (cancel func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sub := s.subscriptionFor(typeURL)

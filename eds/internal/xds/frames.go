@@ -104,7 +104,12 @@ type partialMessage struct {
 
 func newMeteredConn(conn net.Conn, budget *fairsem.Semaphore, onRefused func()) *meteredConn {
 	m := &meteredConn{
-		Conn: conn, budget: budget, onRefused: onRefused, party: fleet.PartyOf(conn.RemoteAddr().String()), skip: len(http2Preface), messages: make(map[uint32]*partialMessage),
+		Conn:      conn,
+		budget:    budget,
+		onRefused: onRefused,
+		party:     fleet.PartyOf(conn.RemoteAddr().String()),
+		skip:      len(http2Preface),
+		messages:  make(map[uint32]*partialMessage),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
@@ -194,7 +199,12 @@ func (m *meteredConn) beginFrame() {
 	stream := binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)
 	switch h[3] {
 	case frameData:
-		m.frame = dataFrame{remaining: length, flags: h[4], stream: stream, padded: h[4]&flagPadded != 0}
+		m.frame = dataFrame{
+			remaining: length,
+			flags:     h[4],
+			stream:    stream,
+			padded:    h[4]&flagPadded != 0,
+		}
 		if length == 0 {
 			m.endFrame()
 		}

@@ -31,7 +31,8 @@ func (s *Server) limitHeaders() grpc.StreamServerInterceptor {
 		from := fleet.PartyOf(address)
 		if budget.Acquire(stream.Context(), from, size) != nil {
 			s.opts.Refused(refusedBytes)
-			return status.Errorf(codes.ResourceExhausted, "stream headers are using too much memory: send less than %d bytes of headers", freeHeaderBytes)
+			return status.Errorf(codes.ResourceExhausted,
+				"stream headers are using too much memory: send less than %d bytes of headers", freeHeaderBytes)
 		}
 		defer budget.Release(from, size)
 		return handler(srv, stream)

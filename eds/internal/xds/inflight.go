@@ -37,7 +37,8 @@ func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr 
 	}
 	var machines []netip.Addr
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
-		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && lingering[u.NoPanic] && !u.HasPart() && e.ServedSince.After(u.Since.Add(clusterWarmupTime)) {
+		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && lingering[u.NoPanic] &&
+			!u.HasPart() && e.ServedSince.After(u.Since.Add(clusterWarmupTime)) {
 			continue
 		}
 		if !slices.Contains(machines, u.From) {

@@ -153,7 +153,8 @@ func (r *loadReport) readCluster(b []byte) error {
 		}
 		return nil
 	})
-	r.services = append(r.services, loadstats.ServiceReport{Name: cmp.Or(service, name), Targets: r.counts[from:len(r.counts):len(r.counts)]})
+	r.services = append(r.services,
+		loadstats.ServiceReport{Name: cmp.Or(service, name), Targets: r.counts[from:len(r.counts):len(r.counts)]})
 	return err
 }
 

@@ -44,7 +44,13 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 	defer l.server.loadStreams.CompareAndDelete(address, closed)
 	intervals, received, recvErr := latest.New[time.Duration](), make(chan mem.Buffer), make(chan error, 1)
 	go func() { recvErr <- l.server.receiveReports(stream, received) }() // This goroutine runs until the stream ends.
-	r := loadReporter{server: l.server, id: id, from: fleet.PartyOf(address), requestInterval: intervals.Put, loadReport: loadReport{buffers: &l.server.reportBuffers}}
+	r := loadReporter{
+		server:          l.server,
+		id:              id,
+		from:            fleet.PartyOf(address),
+		requestInterval: intervals.Put,
+		loadReport:      loadReport{buffers: &l.server.reportBuffers},
+	}
 	defer r.leave()
 	for {
 		select {
@@ -79,7 +85,10 @@ func (s *Server) closeLoadStream(address string) {
 
 // receiveReports forwards a client's messages until its stream ends. It does not decode them, because that would grow
 // this goroutine's stack by 4 KB per client, whereas the stream's own goroutine already has a large enough stack.
-func (s *Server) receiveReports(stream loadstatsv3.LoadReportingService_StreamLoadStatsServer, received chan<- mem.Buffer) (err error) {
+func (s *Server) receiveReports(
+	stream loadstatsv3.LoadReportingService_StreamLoadStatsServer,
+	received chan<- mem.Buffer,
+) (err error) {
 	defer s.opts.Panics.Catch(panics.XDS, func(any) { err = errPanicked })
 	for {
 		var b rawMessage
@@ -138,7 +147,10 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 	}
 	r.id = cmp.Or(r.id, r.node.GetId())
 	locality := r.node.GetLocality()
-	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{Region: locality.GetRegion(), Zone: locality.GetZone()}, r.from, r.requestInterval, r.lastMessage)
+	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{
+		Region: locality.GetRegion(),
+		Zone:   locality.GetZone(),
+	}, r.from, r.requestInterval, r.lastMessage)
 	r.client.SetCountingMode(r.counting)
 	return nil
 }
@@ -166,7 +178,8 @@ func (s *Server) admitReporter(ctx context.Context) (id string, done func(), err
 		return "", nil, status.Error(codes.Unauthenticated, err.Error())
 	}
 	expiry := certs.ClientExpiry(state)
-	if cancelStream, ok := ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired && !expiry.IsZero() {
+	if cancelStream, ok := ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc); ok &&
+		s.opts.CutExpired && !expiry.IsZero() {
 		timer := time.AfterFunc(time.Until(expiry), func() { cancelStream(errCertExpired) })
 		return id, func() { timer.Stop() }, nil
 	}

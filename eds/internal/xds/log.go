@@ -44,14 +44,17 @@ func (s *Server) recordRequest(c *ledger.Account, r requestInfo) {
 	}
 	if r.verdict == verdictNACK && !r.repeated {
 		s.logClient(slog.LevelWarn, "client rejected a response and keeps its previous configuration", who,
-			append(r.typeAttrs(), "services", sanitize.ShortList(r.names), "version", r.version, "reason", sanitize.Shorten(r.reason, ledger.MaxDetail))...)
+			append(r.typeAttrs(), "services", sanitize.ShortList(r.names), "version",
+				r.version, "reason", sanitize.Shorten(r.reason, ledger.MaxDetail))...)
 		return
 	}
 	if !s.logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
-	s.logger.Debug("discovery request", append(r.typeAttrs(), "node", who.Node, "transport", who.Transport, "peer", who.Peer,
-		"says", r.verdict, "names", sanitize.ShortList(r.names), "dropped", sanitize.ShortList(r.dropped), "version", sanitize.Shorten(r.version, maxVersion))...)
+	s.logger.Debug("discovery request",
+		append(r.typeAttrs(), "node", who.Node, "transport", who.Transport, "peer", who.Peer,
+			"says", r.verdict, "names", sanitize.ShortList(r.names), "dropped",
+			sanitize.ShortList(r.dropped), "version", sanitize.Shorten(r.version, maxVersion))...)
 }
 
 // typeAttrs returns the log attribute for the resource type, or nil for assignments.

@@ -26,7 +26,8 @@ func readMetadata(b []byte, before *structpb.Struct) (*structpb.Struct, error) {
 		if err != nil {
 			return nil, err
 		}
-		if entry.num == fieldStructEntries && entry.typ == protowire.BytesType && entry.size <= maxMetadataBytes && mapEntryKey(entry.bytes()) == metadataKey {
+		if entry.num == fieldStructEntries && entry.typ == protowire.BytesType &&
+			entry.size <= maxMetadataBytes && mapEntryKey(entry.bytes()) == metadataKey {
 			if ours == nil {
 				ours = new(structpb.Struct)
 			}
@@ -51,7 +52,8 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 		} `json:"rollcall"`
 	}
 	uses := new(structpb.Value)
-	if json.Unmarshal(b, &read) != nil || len(read.Rollcall.Uses) > maxMetadataBytes || protojson.Unmarshal(read.Rollcall.Uses, uses) != nil {
+	if json.Unmarshal(b, &read) != nil || len(read.Rollcall.Uses) > maxMetadataBytes ||
+		protojson.Unmarshal(read.Rollcall.Uses, uses) != nil {
 		return nil
 	}
 	ours := structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{settingEndpointMetadata: uses}})

@@ -25,7 +25,10 @@ type metadataFilters struct {
 }
 
 func newMetadataFilters(opts Options) *metadataFilters {
-	f := &metadataFilters{subsets: slices.Concat(opts.Subsets...), interned: make(map[assignment.MetadataFilter]assignment.MetadataFilter)}
+	f := &metadataFilters{
+		subsets:  slices.Concat(opts.Subsets...),
+		interned: make(map[assignment.MetadataFilter]assignment.MetadataFilter),
+	}
 	if opts.Lean {
 		f.fallback = assignment.NewMetadataFilter(f.subsets).Imposed()
 	}

@@ -8,18 +8,29 @@ import (
 )
 
 var (
-	descClients   = prometheus.NewDesc("rollcall_xds_clients", "Connected xDS clients.", []string{"transport"}, nil)
-	descExpired   = prometheus.NewDesc("rollcall_xds_clients_certificate_expired", "xDS clients whose certificate has expired since they connected.", nil, nil)
-	descNACKs     = prometheus.NewDesc("rollcall_xds_clients_nacking", "xDS clients whose last answer was a NACK.", nil, nil)
-	descPushes    = prometheus.NewDesc("rollcall_xds_pushes_total", "Responses with assignments that were sent to xDS clients.", nil, nil)
-	descPushBytes = prometheus.NewDesc("rollcall_xds_push_bytes_total", "Total size in bytes of the responses sent to xDS clients.", nil, nil)
-	descBehind    = prometheus.NewDesc("rollcall_xds_clients_behind", "xDS clients that have not acknowledged an update of a service.", []string{"service"}, nil)
-	descAsking    = prometheus.NewDesc("rollcall_xds_clients_asking", "xDS clients that subscribe to the endpoints of a service.", []string{"service"}, nil)
-	descAskedOnly = prometheus.NewDesc("rollcall_services_asked_only", "Services that xDS clients subscribe to and that have neither members nor overrides.", nil, nil)
-	descRequests  = prometheus.NewDesc("rollcall_requests_total", "Completed requests to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
-	descFailed    = prometheus.NewDesc("rollcall_requests_failed_total", "Requests to a service that got a 5xx response or could not connect.", []string{"service"}, nil)
-	descInFlight  = prometheus.NewDesc("rollcall_requests_in_flight", "Requests in flight to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
-	descReporters = prometheus.NewDesc("rollcall_load_reporters", "xDS clients that report their requests to a service.", []string{"service"}, nil)
+	descClients = prometheus.NewDesc("rollcall_xds_clients", "Connected xDS clients.", []string{"transport"}, nil)
+	descExpired = prometheus.NewDesc("rollcall_xds_clients_certificate_expired",
+		"xDS clients whose certificate has expired since they connected.", nil, nil)
+	descNACKs = prometheus.NewDesc("rollcall_xds_clients_nacking",
+		"xDS clients whose last answer was a NACK.", nil, nil)
+	descPushes = prometheus.NewDesc("rollcall_xds_pushes_total",
+		"Responses with assignments that were sent to xDS clients.", nil, nil)
+	descPushBytes = prometheus.NewDesc("rollcall_xds_push_bytes_total",
+		"Total size in bytes of the responses sent to xDS clients.", nil, nil)
+	descBehind = prometheus.NewDesc("rollcall_xds_clients_behind",
+		"xDS clients that have not acknowledged an update of a service.", []string{"service"}, nil)
+	descAsking = prometheus.NewDesc("rollcall_xds_clients_asking",
+		"xDS clients that subscribe to the endpoints of a service.", []string{"service"}, nil)
+	descAskedOnly = prometheus.NewDesc("rollcall_services_asked_only",
+		"Services that xDS clients subscribe to and that have neither members nor overrides.", nil, nil)
+	descRequests = prometheus.NewDesc("rollcall_requests_total",
+		"Completed requests to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
+	descFailed = prometheus.NewDesc("rollcall_requests_failed_total",
+		"Requests to a service that got a 5xx response or could not connect.", []string{"service"}, nil)
+	descInFlight = prometheus.NewDesc("rollcall_requests_in_flight",
+		"Requests in flight to a service, as reported by this server's xDS clients.", []string{"service"}, nil)
+	descReporters = prometheus.NewDesc("rollcall_load_reporters",
+		"xDS clients that report their requests to a service.", []string{"service"}, nil)
 )
 
 // Metrics returns a collector for metrics about clients and their load reports. snapshot must return the latest

@@ -54,7 +54,8 @@ func (r *pollCache) find(key pollKey) *discoveryv3.DiscoveryRequest {
 // store caches the parts of req that are needed to answer it.
 func (r *pollCache) store(key pollKey, req *discoveryv3.DiscoveryRequest) {
 	size := len(req.GetVersionInfo()) + len(req.GetNode().GetId())
-	size += len(req.GetNode().GetLocality().GetRegion()) + len(req.GetNode().GetLocality().GetZone()) + proto.Size(req.GetNode().GetMetadata())
+	size += len(req.GetNode().GetLocality().GetRegion()) +
+		len(req.GetNode().GetLocality().GetZone()) + proto.Size(req.GetNode().GetMetadata())
 	for _, name := range req.GetResourceNames() {
 		size += len(name)
 	}

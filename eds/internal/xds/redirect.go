@@ -20,7 +20,8 @@ const (
 )
 
 // errRedirect closes a stream that another server is able to answer.
-var errRedirect = status.Error(codes.Unavailable, "this EDS server has just started and does not know the whole fleet yet; another one does")
+var errRedirect = status.Error(codes.Unavailable,
+	"this EDS server has just started and does not know the whole fleet yet; another one does")
 
 // startupStreams tracks the streams that send a request during the first redirectPeriod after the server starts.
 type startupStreams struct {

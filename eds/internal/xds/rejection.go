@@ -31,7 +31,8 @@ func extractReason(message string) string {
 // source of their endpoints and routes.
 const (
 	adsMissingError  = "ADS must be configured"
-	adsMissingAdvice = "the client's bootstrap needs ads_config in dynamic_resources, even if it uses a separate CDS stream: "
+	adsMissingAdvice = "the client's bootstrap needs ads_config in dynamic_resources, " +
+		"even if it uses a separate CDS stream: "
 )
 
 // withAdvice prefixes a known NACK reason with advice on how to fix the client's configuration.

@@ -44,8 +44,18 @@ type requestFields struct {
 }
 
 var (
-	sotwFields  = requestFields{node: 2, errorDetail: 6, stringFields: []protowire.Number{1, 4, 5}, listFields: []protowire.Number{3}}
-	deltaFields = requestFields{node: 1, errorDetail: 7, stringFields: []protowire.Number{2, 6}, listFields: []protowire.Number{3, 4, 5}}
+	sotwFields = requestFields{
+		node:         2,
+		errorDetail:  6,
+		stringFields: []protowire.Number{1, 4, 5},
+		listFields:   []protowire.Number{3},
+	}
+	deltaFields = requestFields{
+		node:         1,
+		errorDetail:  7,
+		stringFields: []protowire.Number{2, 6},
+		listFields:   []protowire.Number{3, 4, 5},
+	}
 )
 
 // requestReader returns a function that decodes a discovery request into v, or nil if v is another message. It reads at
@@ -75,7 +85,8 @@ func requestReader(v any, maxNames int) func([]byte) error {
 // truncateRequest shortens the fields whose length the client controls and that go-control-plane retains until the next
 // request. Any field that is retained must be handled here.
 func truncateRequest(r *discoveryv3.DiscoveryRequest) {
-	r.VersionInfo, r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.VersionInfo, maxVersion), sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
+	r.VersionInfo, r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.VersionInfo, maxVersion),
+		sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	r.ProtoReflect().SetUnknown(nil)
 }
 
@@ -90,7 +101,11 @@ func truncateDeltaRequest(r *discoveryv3.DeltaDiscoveryRequest) {
 
 // read decodes b into m, except for the node and the error detail, which it returns. It merges each run of wanted
 // fields into m, which is valid because protobuf treats concatenated messages as merged.
-func (f requestFields) read(b []byte, maxNames int, m proto.Message) (n *corev3.Node, errorDetail *status.Status, err error) {
+func (f requestFields) read(
+	b []byte,
+	maxNames int,
+	m proto.Message,
+) (n *corev3.Node, errorDetail *status.Status, err error) {
 	proto.Reset(m)
 	merge := proto.UnmarshalOptions{Merge: true}
 	listed := make(map[protowire.Number]int, len(f.listFields))

@@ -105,7 +105,12 @@ func (s *Server) authorizePoll(c *ledger.Account, id string, req *discoveryv3.Di
 	c.Barred.Store(err != nil)
 	if err != nil {
 		c.Acks.Subscribe(req.GetResourceNames())
-		s.recordRequest(c, requestInfo{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll})
+		s.recordRequest(c, requestInfo{
+			node:    req.GetNode().GetId(),
+			names:   req.GetResourceNames(),
+			version: req.GetVersionInfo(),
+			verdict: verdictPoll,
+		})
 	}
 	return err
 }
@@ -113,8 +118,18 @@ func (s *Server) authorizePoll(c *ledger.Account, id string, req *discoveryv3.Di
 // handlePoll records and logs a poll, and returns the response and whether it may be sent. If nothing is new, it waits
 // up to maxWait for a change. It does not retain req while it waits, because an Envoy's request describes the whole
 // Envoy in 77 KB of JSON.
-func (s *Server) handlePoll(ctx context.Context, c *ledger.Account, req *discoveryv3.DiscoveryRequest, maxWait time.Duration) (current resources.Push, settled bool) {
-	q := pollQuery{req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{Zone: s.clientZone(req.GetNode().GetLocality()), Filter: s.metadataFilters.forNode(req.GetNode())}}
+func (s *Server) handlePoll(
+	ctx context.Context,
+	c *ledger.Account,
+	req *discoveryv3.DiscoveryRequest,
+	maxWait time.Duration,
+) (current resources.Push, settled bool) {
+	q := pollQuery{
+		req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{
+			Zone:   s.clientZone(req.GetNode().GetLocality()),
+			Filter: s.metadataFilters.forNode(req.GetNode()),
+		},
+	}
 	c.Acks.Subscribe(q.names)
 	s.ledger.SetLocality(c, q.variant.Zone.Locality)
 	current, settled = s.pollResponse(c, q)
@@ -158,7 +173,12 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 
 // recordPoll records and logs a poll whose response is current.
 func (s *Server) recordPoll(c *ledger.Account, req *discoveryv3.DiscoveryRequest, current resources.Push) {
-	r := requestInfo{node: req.GetNode().GetId(), names: req.GetResourceNames(), version: req.GetVersionInfo(), verdict: verdictPoll}
+	r := requestInfo{
+		node:    req.GetNode().GetId(),
+		names:   req.GetResourceNames(),
+		version: req.GetVersionInfo(),
+		verdict: verdictPoll,
+	}
 	if e := req.GetErrorDetail(); e != nil {
 		r.verdict, r.reason = verdictNACK, e.GetMessage()
 		r.repeated = !c.Acks.NackVersion(current.Version, r.reason, time.Now())
@@ -173,10 +193,15 @@ func (f restAPI) poller(req *discoveryv3.DiscoveryRequest, address string) ledge
 
 // readPoll decodes a poll and closes its body, since the poll may then wait for a long time. On error, it also returns
 // the HTTP status to respond with.
-func (s *Server) readPoll(w http.ResponseWriter, r *http.Request, typeURL string) (req *discoveryv3.DiscoveryRequest, status int, err error) {
+func (s *Server) readPoll(
+	w http.ResponseWriter,
+	r *http.Request,
+	typeURL string,
+) (req *discoveryv3.DiscoveryRequest, status int, err error) {
 	if ct := r.Header.Get("Content-Type"); ct != "" && ct != "application/json" {
 		if mediaType, _, err := mime.ParseMediaType(ct); err != nil || mediaType != "application/json" {
-			return nil, http.StatusUnsupportedMediaType, fmt.Errorf("content type is %q: want application/json", sanitize.Shorten(ct, ledger.MaxNode))
+			return nil, http.StatusUnsupportedMediaType, fmt.Errorf("content type is %q: want application/json",
+				sanitize.Shorten(ct, ledger.MaxNode))
 		}
 	}
 	body, status, err := readBody(w, r)
@@ -289,8 +314,14 @@ func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, err
 		return nil, fmt.Errorf("type_url is %q: want %s", sanitize.Shorten(got, ledger.MaxNode), typeURL)
 	}
 	req := &discoveryv3.DiscoveryRequest{
-		VersionInfo: sanitize.Clip(cmp.Or(read.Version, read.VersionCamel), maxVersion), TypeUrl: typeURL,
-		Node: &corev3.Node{Id: sanitize.Clip(read.Node.ID, maxNameLen), Locality: read.Node.Locality.toProto(), Metadata: read.Node.Metadata.Struct}, ResourceNames: slices.Concat([]string(read.Names), []string(read.NamesCamel)),
+		VersionInfo: sanitize.Clip(cmp.Or(read.Version, read.VersionCamel), maxVersion),
+		TypeUrl:     typeURL,
+		Node: &corev3.Node{
+			Id:       sanitize.Clip(read.Node.ID, maxNameLen),
+			Locality: read.Node.Locality.toProto(),
+			Metadata: read.Node.Metadata.Struct,
+		},
+		ResourceNames: slices.Concat([]string(read.Names), []string(read.NamesCamel)),
 	}
 	if e := cmp.Or(read.ErrorDetail, read.ErrorDetailCamel); e != nil {
 		req.ErrorDetail = &statusv1.Status{Message: sanitize.Clip(extractReason(e.Message), ledger.MaxDetail)}
@@ -303,7 +334,8 @@ func decodePoll(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, err
 	}
 	slices.Sort(req.ResourceNames)
 	req.ResourceNames = slices.Compact(req.ResourceNames)
-	return req, errors.Join(checkNode(req.GetNode().GetId()), checkCount(len(req.ResourceNames), maxPollNames), checkSize(totalLength(slices.Values(req.ResourceNames)), maxPollNameBytes), checkNames(req.ResourceNames))
+	return req, errors.Join(checkNode(req.GetNode().GetId()), checkCount(len(req.ResourceNames), maxPollNames),
+		checkSize(totalLength(slices.Values(req.ResourceNames)), maxPollNameBytes), checkNames(req.ResourceNames))
 }
 
 // restResponse returns a DiscoveryResponse in JSON. It is split into pieces so that the shared assignments need not be
@@ -329,9 +361,11 @@ func restResponse(p resources.Push, typeURL string) (pieces [][]byte, err error)
 	return append(pieces, append(next, "]}\n"...)), nil
 }
 
-var errTooManyPollers = errors.New("too many REST clients, in total or from this address: poll with one node id, or use gRPC")
+var errTooManyPollers = errors.New(
+	"too many REST clients, in total or from this address: poll with one node id, or use gRPC")
 
-var errNotSettled = errors.New("gossip has not settled, so the list of endpoints may be incomplete: ask again in a moment")
+var errNotSettled = errors.New(
+	"gossip has not settled, so the list of endpoints may be incomplete: ask again in a moment")
 
 // writeJSON responds with 200 and the pieces that encode returns. It returns the number of bytes written.
 func writeJSON(w http.ResponseWriter, encode func() ([][]byte, error)) (written int) {

@@ -114,8 +114,12 @@ func (s *Server) newGRPCServer(ctx context.Context) *grpc.Server {
 		grpc.StaticConnWindowSize(connWindow),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveTimeout}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minClientPingInterval, PermitWithoutStream: true}),
-		grpc.ChainStreamInterceptor(recoverStream(s.opts.Panics), s.limitAuxiliaryStreams(), s.limitHeaders(), cancelStreamsWith(ctx)),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             minClientPingInterval,
+			PermitWithoutStream: true,
+		}),
+		grpc.ChainStreamInterceptor(recoverStream(s.opts.Panics),
+			s.limitAuxiliaryStreams(), s.limitHeaders(), cancelStreamsWith(ctx)),
 		grpc.UnaryInterceptor(recoverUnary(s.opts.Panics)),
 	)
 	s.registerDiscovery(server)
@@ -149,8 +153,10 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 	c, ok := s.ledger.Open(transport, address, time.Now())
 	if !ok {
 		s.opts.Refused(refusedClient)
-		s.logRefusal("stream refused: too many clients, in total or from this address", "peer", address, "max", s.opts.MaxClients)
-		return status.Errorf(codes.ResourceExhausted, "too many clients: at most %d are allowed, at most half of them from one address", s.opts.MaxClients)
+		s.logRefusal("stream refused: too many clients, in total or from this address",
+			"peer", address, "max", s.opts.MaxClients)
+		return status.Errorf(codes.ResourceExhausted,
+			"too many clients: at most %d are allowed, at most half of them from one address", s.opts.MaxClients)
 	}
 	if expiry := certs.ClientExpiry(state); !expiry.IsZero() {
 		defer s.watchCertExpiry(ctx, c, address, expiry).Stop()
@@ -180,7 +186,8 @@ var errCertExpired = status.Error(codes.Unauthenticated, "the client certificate
 func (s *Server) watchCertExpiry(ctx context.Context, c *ledger.Account, address string, expiry time.Time) *time.Timer {
 	return time.AfterFunc(time.Until(expiry), func() {
 		node := s.ledger.MarkCertExpired(c, expiry)
-		s.logRefusal("client certificate has expired: renew it", "node", node, "peer", address, "expired", expiry.UTC().Format(time.RFC3339), "cut", s.opts.CutExpired)
+		s.logRefusal("client certificate has expired: renew it",
+			"node", node, "peer", address, "expired", expiry.UTC().Format(time.RFC3339), "cut", s.opts.CutExpired)
 		if cancelStream, ok := ctx.Value(cancelStreamKey{}).(context.CancelCauseFunc); ok && s.opts.CutExpired {
 			cancelStream(errCertExpired)
 		}
@@ -223,7 +230,9 @@ func (s *Server) limitAuxiliaryStreams() grpc.StreamServerInterceptor {
 		from := fleet.PartyOf(address)
 		if budget.Acquire(stream.Context(), from, 1) != nil {
 			s.opts.Refused(refusedClient)
-			return status.Errorf(codes.ResourceExhausted, "too many streams of this kind: at most %d are allowed, at most a quarter of them from one address", budget.Total)
+			return status.Errorf(codes.ResourceExhausted,
+				"too many streams of this kind: at most %d are allowed, at most a quarter of them from one address",
+				budget.Total)
 		}
 		defer budget.Release(from, 1)
 		return handler(srv, stream)

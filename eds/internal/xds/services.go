@@ -55,12 +55,16 @@ type aggregatedService struct {
 }
 
 // StreamAggregatedResources serves state-of-the-world ADS.
-func (a aggregatedService) StreamAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_StreamAggregatedResourcesServer) error {
+func (a aggregatedService) StreamAggregatedResources(
+	stream discoveryv3.AggregatedDiscoveryService_StreamAggregatedResourcesServer,
+) error {
 	return a.server.serveSotw(stream, ledger.TransportADS, resourcev3.AnyType)
 }
 
 // DeltaAggregatedResources serves delta ADS.
-func (a aggregatedService) DeltaAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer) error {
+func (a aggregatedService) DeltaAggregatedResources(
+	stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer,
+) error {
 	return a.server.serveDelta(stream, ledger.TransportDeltaADS, resourcev3.AnyType)
 }
 

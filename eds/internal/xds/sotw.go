@@ -18,7 +18,8 @@ import (
 func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
 	if isConfigType(req.GetTypeUrl()) {
 		err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
-			requestInfo{names: req.GetResourceNames(), version: req.GetVersionInfo()}.withErrorDetail(req.GetErrorDetail()))
+			requestInfo{names: req.GetResourceNames(), version: req.GetVersionInfo()}.withErrorDetail(
+				req.GetErrorDetail()))
 		if err == nil {
 			s.adoptPendingNonce(req, s.config.nonces[req.GetTypeUrl()])
 		}
@@ -36,7 +37,12 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 	if err := s.stageSubscription(staged); err != nil {
 		return err
 	}
-	r := requestInfo{node: node, names: staged.names, version: req.GetVersionInfo(), verdict: verdictSubscribe}
+	r := requestInfo{
+		node:    node,
+		names:   staged.names,
+		version: req.GetVersionInfo(),
+		verdict: verdictSubscribe,
+	}
 	if e := req.GetErrorDetail(); e != nil {
 		reason := s.nackReason(req.GetResponseNonce(), e.GetMessage())
 		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
@@ -93,7 +99,12 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 	s.subscribed.set(s.staged.names)
 	names, before := s.subscribed.names, s.watcher.Names
 	change := resources.WatchRequest{
-		Add: names.Minus(before), Remove: before.Minus(names), Resend: s.subscribed.filter(s.staged.resend), All: s.subscribed.all, DiscardsQueued: true, Cooldown: s.staged.cooldown,
+		Add:            names.Minus(before),
+		Remove:         before.Minus(names),
+		Resend:         s.subscribed.filter(s.staged.resend),
+		All:            s.subscribed.all,
+		DiscardsQueued: true,
+		Cooldown:       s.staged.cooldown,
 	}
 	change.MustRespond = (s.staged.mustRespond || !s.started) && !s.subscribed.isEmpty()
 	s.staged = stagedRequest{}
@@ -109,7 +120,12 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 }
 
 // OnStreamResponse records the response that go-control-plane is about to send.
-func (s *stream) OnStreamResponse(_ context.Context, _ int64, _ *discoveryv3.DiscoveryRequest, resp *discoveryv3.DiscoveryResponse) {
+func (s *stream) OnStreamResponse(
+	_ context.Context,
+	_ int64,
+	_ *discoveryv3.DiscoveryRequest,
+	resp *discoveryv3.DiscoveryResponse,
+) {
 	if isConfigType(resp.GetTypeUrl()) {
 		s.config.nonces[resp.GetTypeUrl()] = resp.GetNonce()
 		return

@@ -66,8 +66,11 @@ type stream struct {
 
 func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
 	st := &stream{
-		server: s, client: c, defaultType: defaultType, unservedTypes: make(map[string]*unservedType),
-		watcher: resources.NewWatcher(&c.Acks),
+		server:        s,
+		client:        c,
+		defaultType:   defaultType,
+		unservedTypes: make(map[string]*unservedType),
+		watcher:       resources.NewWatcher(&c.Acks),
 	}
 	st.watcher.Filter = s.metadataFilters.fallback
 	return st
@@ -183,7 +186,8 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 // is stored for every client.
 func (s *Server) clientZone(l *corev3.Locality) zoneaware.Client {
 	return zoneaware.Client{Scope: s.opts.Near, Locality: unique.Make(fleet.Locality{
-		Region: sanitize.Clip(l.GetRegion(), fleet.MaxServiceName), Zone: sanitize.Clip(l.GetZone(), fleet.MaxServiceName),
+		Region: sanitize.Clip(l.GetRegion(), fleet.MaxServiceName),
+		Zone:   sanitize.Clip(l.GetZone(), fleet.MaxServiceName),
 	}).Value()}
 }
 
@@ -194,7 +198,8 @@ func (s *stream) stageSubscription(req stagedRequest) error {
 	req.names = slices.DeleteFunc(req.names, func(name string) bool { return name == "" })
 	s.staged = req
 	count := max(len(req.names), len(req.dropped), len(req.initial))
-	size := max(totalLength(slices.Values(req.names)), totalLength(slices.Values(req.dropped)), totalLength(maps.Keys(req.initial)))
+	size := max(totalLength(slices.Values(req.names)),
+		totalLength(slices.Values(req.dropped)), totalLength(maps.Keys(req.initial)))
 	if err := s.checkNameLimits(count, size); err != nil {
 		return err
 	}
@@ -204,7 +209,8 @@ func (s *stream) stageSubscription(req stagedRequest) error {
 
 // checkNameLimits returns an error if the number or total size of names exceeds the limits.
 func (s *stream) checkNameLimits(count, size int) error {
-	if err := errors.Join(checkCount(count, s.server.opts.MaxNames), checkSize(size, s.server.opts.MaxNameBytes)); err != nil {
+	if err := errors.Join(checkCount(count, s.server.opts.MaxNames),
+		checkSize(size, s.server.opts.MaxNameBytes)); err != nil {
 		s.server.opts.Refused(refusedNames)
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
@@ -300,7 +306,8 @@ func checkNames(names []string) error {
 			return errors.New("a resource name is empty")
 		}
 		if len(name) > maxNameLen {
-			return fmt.Errorf("resource name %q… is %d bytes long, at most %d are allowed", name[:32], len(name), maxNameLen)
+			return fmt.Errorf("resource name %q… is %d bytes long, at most %d are allowed",
+				name[:32], len(name), maxNameLen)
 		}
 	}
 	return nil

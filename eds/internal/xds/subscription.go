@@ -83,6 +83,8 @@ func (s *subscription) change(cache *nameListCache, add, remove []string) {
 	s.names = cache.union(s.names, resources.NamesOf(add))
 	if len(remove) > 0 {
 		gone := resources.NamesOf(remove)
-		s.names = slices.DeleteFunc(slices.Clone(s.names), func(h unique.Handle[string]) bool { return gone.Has(h.Value()) })
+		s.names = slices.DeleteFunc(slices.Clone(s.names), func(h unique.Handle[string]) bool {
+			return gone.Has(h.Value())
+		})
 	}
 }

@@ -63,7 +63,8 @@ func (s *stream) onUnservedType(typeURL string, node *corev3.Node, names []strin
 	state := s.unservedTypes[typeURL]
 	if state == nil {
 		if len(s.unservedTypes) == maxUnservedTypes {
-			return status.Errorf(codes.InvalidArgument, "too many resource types on one stream: at most %d are allowed", maxUnservedTypes)
+			return status.Errorf(codes.InvalidArgument,
+				"too many resource types on one stream: at most %d are allowed", maxUnservedTypes)
 		}
 		id, err := s.identifyNode(node)
 		if err != nil {
@@ -76,7 +77,8 @@ func (s *stream) onUnservedType(typeURL string, node *corev3.Node, names []strin
 	}
 	isNew := func(name string) bool { return !state.names.Has(name) }
 	switch {
-	case !acceptsEmptyReply(typeURL, delta), len(names) > s.server.opts.MaxNames, totalLength(slices.Values(names)) > s.server.opts.MaxNameBytes:
+	case !acceptsEmptyReply(typeURL, delta), len(names) > s.server.opts.MaxNames,
+		totalLength(slices.Values(names)) > s.server.opts.MaxNameBytes:
 		return nil
 	case delta && len(names) > 0, typeURL == scopesURL && !state.answered:
 		// Scoped routes are requested without names.
@@ -186,12 +188,15 @@ func (r emptyDeltaResponse) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest
 func (r emptyDeltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
 	resp := &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: unservedVersion, TypeUrl: r.typeURL}
 	if r.typeURL != runtimeURL {
-		resp.RemovedResources = slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return name == resources.Wildcard })
+		resp.RemovedResources = slices.DeleteFunc(slices.Clone(r.names), func(name string) bool {
+			return name == resources.Wildcard
+		})
 		return resp, nil
 	}
 	runtimes, err := r.runtimes()
 	for i, runtime := range runtimes {
-		resp.Resources = append(resp.Resources, &discoveryv3.Resource{Name: r.names[i], Version: unservedVersion, Resource: runtime})
+		resp.Resources = append(resp.Resources,
+			&discoveryv3.Resource{Name: r.names[i], Version: unservedVersion, Resource: runtime})
 	}
 	return resp, err
 }

@@ -27,7 +27,8 @@ func main() {
 	defer stop()
 	hello := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "hello from Go") })
 	server := &http.Server{Addr: host + ":9000", Handler: hello, ReadHeaderTimeout: 5 * time.Second}
-	if err := upstream.ListenAndServe(ctx, server, upstream.Service{Name: "go"}, upstream.WithSeeds(os.Args[1]), upstream.WithLogger(slog.Default())); err != nil {
+	if err := upstream.ListenAndServe(ctx, server, upstream.Service{Name: "go"},
+		upstream.WithSeeds(os.Args[1]), upstream.WithLogger(slog.Default())); err != nil {
 		log.Fatal(err)
 	}
 }

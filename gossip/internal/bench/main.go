@@ -67,24 +67,31 @@ func (b bench) options(profile gossip.Profile, n int) model.Options {
 
 func (b bench) print(profile gossip.Profile) {
 	fmt.Fprintf(b.out, "\nProfile `%s`, median seconds until this share of members knows:\n\n", profile)
-	fmt.Fprintf(b.out, "| members | a change: 50 %% | 99 %% | all | a join: 99 %% | all | a crash: one EDS server | all | a change while %g members/s are replaced: 99 %% | all |\n|%s\n",
+	fmt.Fprintf(b.out, "| members | a change: 50 %% | 99 %% | all | a join: 99 %% | all | a crash: "+
+		"one EDS server | all | a change while %g members/s are replaced: 99 %% | all |\n|%s\n",
 		b.churn, strings.Repeat("---|", 10))
 	for _, n := range b.sizes {
 		o := b.options(profile, n)
 		runs := max(5, min(101, 100_000/n))
-		change, join, crash := model.Median(o, runs, model.Change), model.Median(o, runs, model.Join), model.Median(o, runs, model.Crash)
+		change, join, crash := model.Median(o, runs, model.Change), model.Median(o,
+			runs, model.Join), model.Median(o, runs, model.Crash)
 		o.RumorRate = rumorsPerReplacement * b.churn
 		busy := model.Median(o, runs, model.Change)
-		fmt.Fprintf(b.out, "| %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", n, formatSeconds(change.Half), formatSeconds(change.P99), formatSeconds(change.All),
-			formatSeconds(join.P99), formatSeconds(join.All), formatSeconds(crash.Observer), formatSeconds(crash.All), formatSeconds(busy.P99), formatSeconds(busy.All))
+		fmt.Fprintf(b.out, "| %d | %s | %s | %s | %s | %s | %s | %s | %s | %s |\n", n,
+			formatSeconds(change.Half), formatSeconds(change.P99), formatSeconds(change.All),
+			formatSeconds(join.P99), formatSeconds(join.All), formatSeconds(crash.Observer),
+			formatSeconds(crash.All), formatSeconds(busy.P99), formatSeconds(busy.All))
 	}
 	fmt.Fprintf(b.out, "\nProfile `%s`, what one member sends, with %d bytes of metadata:\n\n", profile, b.meta)
-	fmt.Fprintf(b.out, "| members | probes: packets/s | bytes/s | push/pull: each | bytes/s | state, KB | each word is sent | words/s with room | members/s replaced |\n|%s\n", strings.Repeat("---|", 9))
+	fmt.Fprintf(b.out, "| members | probes: packets/s | bytes/s | push/pull: each | bytes/s | state, "+
+		"KB | each word is sent | words/s with room | members/s replaced |\n|%s\n", strings.Repeat("---|", 9))
 	for _, n := range b.sizes {
 		o := b.options(profile, n)
 		c := model.CostOf(o, b.meta)
-		fmt.Fprintf(b.out, "| %d | %.1f | %.0f | %.0f s | %.0f | %.0f | %d times | %.1f | %.1f |\n", n, c.Packets, c.ProbeBytes,
-			c.PushPullEvery, c.PushPullBytes, float64(c.StateSize)/1000, o.Retransmits(), o.MaxRumorRate(), o.MaxRumorRate()/rumorsPerReplacement)
+		fmt.Fprintf(b.out, "| %d | %.1f | %.0f | %.0f s | %.0f | %.0f | %d times | %.1f | %.1f |\n",
+			n, c.Packets, c.ProbeBytes,
+			c.PushPullEvery, c.PushPullBytes, float64(c.StateSize)/1000,
+			o.Retransmits(), o.MaxRumorRate(), o.MaxRumorRate()/rumorsPerReplacement)
 	}
 }
 

@@ -102,7 +102,8 @@ func (i Identity) accept(conn net.Conn, known func(server uuid.UUID) bool, pream
 		return nil, fmt.Errorf("read the hello: %w", err)
 	}
 	rest := transcript[len(Preamble):]
-	server, member, fleet := uuid.UUID(rest[:idSize]), uuid.UUID(rest[idSize:2*idSize]), [sha256.Size]byte(rest[2*idSize:])
+	server, member, fleet := uuid.UUID(rest[:idSize]),
+		uuid.UUID(rest[idSize:2*idSize]), [sha256.Size]byte(rest[2*idSize:])
 	switch {
 	case fleet != sha256.Sum256([]byte(i.Fleet)):
 		return nil, ErrFleet
@@ -126,7 +127,9 @@ func (i Identity) accept(conn net.Conn, known func(server uuid.UUID) bool, pream
 	}
 	if len(i.TrustedKeys) > 0 {
 		signed := append([]byte(labelServerSignature), transcript...)
-		if !slices.ContainsFunc(i.TrustedKeys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, signed, proof[macSize:]) }) {
+		if !slices.ContainsFunc(i.TrustedKeys, func(k ed25519.PublicKey) bool {
+			return ed25519.Verify(k, signed, proof[macSize:])
+		}) {
 			return nil, ErrSignature
 		}
 	}

@@ -91,7 +91,9 @@ func (e *Envelopes) Open(b []byte) (Message, error) {
 		return m, err
 	}
 	covered := e.signedBytes(e.Self, seq, inner)
-	if !slices.ContainsFunc(e.TrustedKeys, func(k ed25519.PublicKey) bool { return ed25519.Verify(k, covered, signature) }) {
+	if !slices.ContainsFunc(e.TrustedKeys, func(k ed25519.PublicKey) bool {
+		return ed25519.Verify(k, covered, signature)
+	}) {
 		return m, ErrUnsigned
 	}
 	if !e.markSeen(m.Sender, seq) {

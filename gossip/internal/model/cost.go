@@ -36,7 +36,9 @@ func CostOf(o Options, meta int) Cost {
 		ProbeBytes:    rate * float64(pingSize+ackSize+2*labelSize(o.Config)),
 		PushPullEvery: every,
 		PushPullBytes: 2 * float64(state) / every,
-		StateSize:     state, AliveSize: aliveSize + meta, DeadSize: suspectSize,
+		StateSize:     state,
+		AliveSize:     aliveSize + meta,
+		DeadSize:      suspectSize,
 	}
 }
 

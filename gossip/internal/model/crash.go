@@ -30,7 +30,11 @@ type memberView struct {
 
 // Crash simulates the crash of one member, until all others consider it dead.
 func Crash(o Options) Times {
-	c := &crashSim{pool: newPool(o, o.Members-1), views: make([]memberView, o.Members-1), maxConfirmations: o.Config.SuspicionMult - 2}
+	c := &crashSim{
+		pool:             newPool(o, o.Members-1),
+		views:            make([]memberView, o.Members-1),
+		maxConfirmations: o.Config.SuspicionMult - 2,
+	}
 	if o.Members-2 < c.maxConfirmations {
 		c.maxConfirmations = 0
 	}

@@ -81,8 +81,10 @@ func Median(o Options, runs int, f func(Options) Times) Times {
 		return figures[runs/2]
 	}
 	return Times{
-		Half: median(func(t Times) time.Duration { return t.Half }), P99: median(func(t Times) time.Duration { return t.P99 }),
-		All: median(func(t Times) time.Duration { return t.All }), Observer: median(func(t Times) time.Duration { return t.Observer }),
+		Half:     median(func(t Times) time.Duration { return t.Half }),
+		P99:      median(func(t Times) time.Duration { return t.P99 }),
+		All:      median(func(t Times) time.Duration { return t.All }),
+		Observer: median(func(t Times) time.Duration { return t.Observer }),
 	}
 }
 

@@ -66,7 +66,13 @@ func (e *eventHeap) Pop() any {
 
 // newPool returns a simulation in which only the first alive members are running.
 func newPool(o Options, alive int) *pool {
-	p := &pool{Options: o, rand: rand.New(rand.NewPCG(o.Seed, uint64(o.Members))), alive: alive, retransmits: o.Retransmits(), broadcasts: make([]broadcast, alive)}
+	p := &pool{
+		Options:     o,
+		rand:        rand.New(rand.NewPCG(o.Seed, uint64(o.Members))),
+		alive:       alive,
+		retransmits: o.Retransmits(),
+		broadcasts:  make([]broadcast, alive),
+	}
 	p.observer = p.rand.IntN(alive)
 	for i := range p.broadcasts {
 		p.broadcasts[i].phase = p.randDuration(o.Config.GossipInterval)
@@ -80,7 +86,12 @@ func (p *pool) randDuration(d time.Duration) time.Duration {
 }
 
 func (p *pool) schedule(t time.Duration, member int, k eventKind, w rumor) {
-	heap.Push(&p.queue, event{at: t, member: int32(member), kind: k, rumor: w})
+	heap.Push(&p.queue, event{
+		at:     t,
+		member: int32(member),
+		kind:   k,
+		rumor:  w,
+	})
 }
 
 // run processes events until every member knows, or maxSimulatedTime has passed.
@@ -162,5 +173,10 @@ func (p *pool) times() Times {
 		}
 	}
 	percentile := func(percent int) time.Duration { return p.informedAt[(p.alive*percent+99)/100-1] }
-	return Times{Half: percentile(50), P99: percentile(99), All: percentile(100), Observer: p.observedAt}
+	return Times{
+		Half:     percentile(50),
+		P99:      percentile(99),
+		All:      percentile(100),
+		Observer: p.observedAt,
+	}
 }

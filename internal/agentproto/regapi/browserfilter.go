@@ -22,7 +22,11 @@ type BrowserFilter struct {
 // NewBrowserFilter returns a filter for a port that listens on listen. The operator's names are accepted as additional
 // host names, and "*" accepts any.
 func NewBrowserFilter(listen netip.Addr, names []string) *BrowserFilter {
-	p := &BrowserFilter{listen: listen.Unmap(), allowedHosts: make(map[string]bool), crossOrigin: http.NewCrossOriginProtection()}
+	p := &BrowserFilter{
+		listen:       listen.Unmap(),
+		allowedHosts: make(map[string]bool),
+		crossOrigin:  http.NewCrossOriginProtection(),
+	}
 	for _, name := range names {
 		p.allowedHosts[normalizeHost(userinput.Host(name))] = true
 	}

@@ -13,7 +13,8 @@ const RegisterPath = "/register/"
 
 // ConsulPaths lists the path prefixes of Consul's API.
 var ConsulPaths = []string{
-	"/v1/agent/", "/v1/catalog/", "/v1/connect/", "/v1/event/", "/v1/health/", "/v1/kv/", "/v1/query", "/v1/session/", "/v1/status/", "/v1/txn",
+	"/v1/agent/", "/v1/catalog/", "/v1/connect/", "/v1/event/", "/v1/health/",
+	"/v1/kv/", "/v1/query", "/v1/session/", "/v1/status/", "/v1/txn",
 }
 
 // IsConsul reports whether a path, still escaped as it was sent, belongs to Consul's API.

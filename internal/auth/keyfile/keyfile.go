@@ -153,7 +153,8 @@ func generatePair(private, public string) (string, string, error) {
 	if err != nil {
 		return "", "", fmt.Errorf("make a key: %w", err)
 	}
-	return private + " " + base64.StdEncoding.EncodeToString(key.Seed()), public + " " + base64.StdEncoding.EncodeToString(pub), nil
+	return private + " " + base64.StdEncoding.EncodeToString(key.Seed()), public +
+		" " + base64.StdEncoding.EncodeToString(pub), nil
 }
 
 func readPrivate(flag, path, kind string) (string, ed25519.PrivateKey, error) {

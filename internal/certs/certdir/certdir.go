@@ -74,7 +74,12 @@ type problem struct {
 
 // New returns a Dir for path. Call Scan to read it.
 func New(path string, logger *slog.Logger) *Dir {
-	return &Dir{path: path, logger: logger, entries: make(map[string]*entry), problems: make(map[string]*problem)}
+	return &Dir{
+		path:     path,
+		logger:   logger,
+		entries:  make(map[string]*entry),
+		problems: make(map[string]*problem),
+	}
 }
 
 // Certificates returns the usable certificates, sorted by file. If several cover the same host name, only the one that
@@ -95,7 +100,9 @@ func (f *Dir) Certificates() (all []Certificate) {
 		}
 	}
 	for i := range all {
-		all[i].Names = slices.DeleteFunc(slices.Clone(all[i].Names), func(name string) bool { return longestLived[name] != i })
+		all[i].Names = slices.DeleteFunc(slices.Clone(all[i].Names), func(name string) bool {
+			return longestLived[name] != i
+		})
 	}
 	return slices.DeleteFunc(all, func(c Certificate) bool { return len(c.Names) == 0 && !c.IP })
 }
@@ -213,7 +220,8 @@ func (e *entry) stat() (stats [2]fs.FileInfo) {
 }
 
 func sameFile(a, b fs.FileInfo) bool {
-	return a == nil && b == nil || a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+	return a == nil && b == nil ||
+		a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 // check returns the pair's problem, if it has one.
@@ -225,7 +233,8 @@ func (e *entry) check(now time.Time) error {
 	case e.err != nil:
 		return fmt.Errorf("it cannot be used: %w", e.err)
 	case now.After(e.current.NotAfter):
-		return fmt.Errorf("it expired on %s, and clients reject it: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
+		return fmt.Errorf("it expired on %s, and clients reject it: renew it",
+			e.current.NotAfter.UTC().Format(time.DateOnly))
 	case e.current.NotAfter.Sub(now) < expiryWarning:
 		return fmt.Errorf("it expires on %s: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
 	}
@@ -243,7 +252,9 @@ func (p pair) read() (*Certificate, error) {
 		return nil, err
 	}
 	if text, err := certs.NormalizedCopy(key); text != nil || err != nil {
-		return nil, errors.Join(err, fmt.Errorf("%s is indented, or has a byte order mark, UTF-16 or non-breaking spaces: Envoy skips such a key, so save the file as plain ASCII", p.key))
+		return nil, errors.Join(err,
+			fmt.Errorf("%s is indented, or has a byte order mark, UTF-16 or non-breaking spaces: "+
+				"Envoy skips such a key, so save the file as plain ASCII", p.key))
 	}
 	if !envoySupportsKey(read.Leaf.PublicKey) {
 		return nil, errors.New("Envoy does not support its key type: " +
@@ -265,7 +276,13 @@ func envoySupportsKey(public crypto.PublicKey) bool {
 }
 
 func (p pair) certificate(key string, read tls.Certificate) (*Certificate, error) {
-	c := &Certificate{File: p.cert, Key: p.key, ResolvedKey: key, IP: len(read.Leaf.IPAddresses) > 0, NotAfter: read.Leaf.NotAfter}
+	c := &Certificate{
+		File:        p.cert,
+		Key:         p.key,
+		ResolvedKey: key,
+		IP:          len(read.Leaf.IPAddresses) > 0,
+		NotAfter:    read.Leaf.NotAfter,
+	}
 	for _, der := range read.Certificate {
 		c.Chain = append(c.Chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}

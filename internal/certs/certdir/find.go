@@ -45,7 +45,8 @@ func findPairs(dir string) (pairs []pair, problems map[string]error) {
 		pairs = append(pairs, more...)
 	}
 	if len(pairs) == 0 && len(problems) == 0 {
-		problems[dir] = errors.New("it has no certificate: want fullchain.pem with privkey.pem (certbot), NAME.crt with NAME.key (lego), or tls.crt with tls.key (Kubernetes), " +
+		problems[dir] = errors.New("it has no certificate: want fullchain.pem with privkey.pem (certbot), " +
+			"NAME.crt with NAME.key (lego), or tls.crt with tls.key (Kubernetes), " +
 			"in this directory or one of its subdirectories")
 	}
 	return pairs, problems

@@ -95,13 +95,19 @@ func findOptionErrors(err error) (all []*Error) {
 func Listen(name any, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return hiddenCauseError{newError("%s %s is in use by another process: stop that process, or choose another address", []any{name, addr}), err}
+		return hiddenCauseError{
+			newError("%s %s is in use by another process: stop that process, or choose another address",
+				[]any{name, addr}), err,
+		}
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return hiddenCauseError{newError("%s %s is not an address of this machine: choose one that it has", []any{name, addr}), err}
+		return hiddenCauseError{
+			newError("%s %s is not an address of this machine: choose one that it has", []any{name, addr}), err,
+		}
 	case errors.Is(err, syscall.EACCES) && addr.Port() < 1024:
 		return hiddenCauseError{newError("%s %s needs permission to use ports below 1024: "+
 			"set AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit, "+
-			"pass --sysctl net.ipv4.ip_unprivileged_port_start=0 to a container, run as root, or choose another port", []any{name, addr}), err}
+			"pass --sysctl net.ipv4.ip_unprivileged_port_start=0 to a container, run as root, or choose another port",
+			[]any{name, addr}), err}
 	default:
 		return Errorf("listen at %s %s: %w", name, addr, err)
 	}

@@ -84,7 +84,13 @@ type Value[T any] struct {
 // Value contains whatever Read returned until the files become usable.
 func Watch[T any](f *Watcher, s Source[T]) (*Value[T], error) {
 	now := time.Now()
-	v := &Value[T]{source: s, logger: f.Logger, changedAt: now, unsettledSince: now, entryCountSince: now}
+	v := &Value[T]{
+		source:          s,
+		logger:          f.Logger,
+		changedAt:       now,
+		unsettledSince:  now,
+		entryCountSince: now,
+	}
 	before := statFiles(s.Paths)
 	value, err := s.Read()
 	if err != nil && Usable(err) && !f.Strict {
@@ -141,7 +147,8 @@ func (v *Value[T]) poll(now time.Time) {
 	if !statFiles(paths).unchangedFrom(stats) {
 		return // The files changed during the read, so the result may be inconsistent.
 	}
-	usable, settled, unsettledFor := v.canReplace(value, err), now.Sub(v.changedAt) >= settleTime, now.Sub(v.unsettledSince)
+	usable, settled, unsettledFor := v.canReplace(value,
+		err), now.Sub(v.changedAt) >= settleTime, now.Sub(v.unsettledSince)
 	switch {
 	case usable && (settled || !v.dropsEntries(value) || v.hasStableEntryCount(value, now)):
 		v.incomplete = err != nil
@@ -197,7 +204,8 @@ func (v *Value[T]) announceChange(err error) {
 }
 
 func (v *Value[T]) warnIncomplete(err error) {
-	v.logger.Warn("files appear to be incomplete; using them as they are", "files", strings.Join(v.source.Paths, " "), "err", err)
+	v.logger.Warn("files appear to be incomplete; using them as they are",
+		"files", strings.Join(v.source.Paths, " "), "err", err)
 }
 
 func (v *Value[T]) reportProblem(p Problem) {
@@ -230,7 +238,8 @@ func (f fileStats) unchangedFrom(before fileStats) bool {
 		if (current == nil) != (previous == nil) {
 			return false
 		}
-		if current != nil && !(os.SameFile(current, previous) && current.Size() == previous.Size() && current.ModTime().Equal(previous.ModTime())) {
+		if current != nil && !(os.SameFile(current, previous) &&
+			current.Size() == previous.Size() && current.ModTime().Equal(previous.ModTime())) {
 			return false
 		}
 	}

@@ -72,7 +72,8 @@ func checkLine(line []byte) error {
 	for i := 0; i < len(line); {
 		r, n := utf8.DecodeRune(line[i:])
 		if r == utf8.RuneError && n == 1 {
-			return fmt.Errorf("byte %#x is not UTF-8: the file is in another encoding, such as Windows-1252; save it as UTF-8", line[i])
+			return fmt.Errorf("byte %#x is not UTF-8: the file is in another encoding, such as Windows-1252; "+
+				"save it as UTF-8", line[i])
 		}
 		i += n
 	}

@@ -15,7 +15,8 @@ import (
 func HostPort(text string, defaultPort uint16) (host string, port uint16, err error) {
 	form := "want host:port, such as 10.0.0.5:18000"
 	if defaultPort != 0 {
-		form = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6", defaultPort)
+		form = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6",
+			defaultPort)
 	}
 	if scheme, _, ok := strings.Cut(text, "://"); ok {
 		return "", 0, fmt.Errorf("%s, without %s://", form, scheme)

@@ -24,7 +24,9 @@ func replaceNBSP(text []byte) []byte {
 	if !bytes.Contains(text, []byte(nbsp)) {
 		return text
 	}
-	return syntaxSpaces.ReplaceAllFunc(text, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(nbsp), []byte(" ")) })
+	return syntaxSpaces.ReplaceAllFunc(text, func(b []byte) []byte {
+		return bytes.ReplaceAll(b, []byte(nbsp), []byte(" "))
+	})
 }
 
 // cleaner maps each anchored node to the number of values that it contains. The count is 0 while the node is being

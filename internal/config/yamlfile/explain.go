@@ -26,16 +26,31 @@ var explanations = map[string]struct {
 	text   string
 	begins bool
 }{
-	"did not find expected ',' or ']'":               {"the list that begins with [ needs a comma between its values, and ] at its end", true},
-	"did not find expected ',' or '}'":               {"the mapping that begins with { needs a comma between its fields, and } at its end", true},
-	"did not find expected node content":             {"a value or a closing bracket is missing", false},
-	"found unexpected end of stream":                 {"the string that begins with a quotation mark is not closed", true},
-	"could not find expected ':'":                    {"want a colon and a space after a name, such as name: value", true},
-	"mapping values are not allowed in this context": {"a colon is not expected here: indent the line like the one above it, or quote the string that contains it", false},
-	badStartMessage:                                  {"a string that begins with @, ` or % must be quoted", false},
-	badAliasMessage:                                  {quoteStarHint, false},
-	"did not find expected key":                      {"the line is not indented like the lines above it, or has more than one value", false},
-	"did not find expected '-' indicator":            {"want another list item starting with -, or a line that is indented like the list's key", false},
+	"did not find expected ',' or ']'": {
+		"the list that begins with [ needs a comma between its values, and ] at its end", true,
+	},
+	"did not find expected ',' or '}'": {
+		"the mapping that begins with { needs a comma between its fields, and } at its end", true,
+	},
+	"did not find expected node content": {"a value or a closing bracket is missing", false},
+	"found unexpected end of stream": {
+		"the string that begins with a quotation mark is not closed", true,
+	},
+	"could not find expected ':'": {
+		"want a colon and a space after a name, such as name: value", true,
+	},
+	"mapping values are not allowed in this context": {
+		"a colon is not expected here: indent the line like the one above it, or quote the string that contains it",
+		false,
+	},
+	badStartMessage: {"a string that begins with @, ` or % must be quoted", false},
+	badAliasMessage: {quoteStarHint, false},
+	"did not find expected key": {
+		"the line is not indented like the lines above it, or has more than one value", false,
+	},
+	"did not find expected '-' indicator": {
+		"want another list item starting with -, or a line that is indented like the list's key", false,
+	},
 }
 
 const quoteStarHint = `a string that begins with * must be quoted, such as "*" or "*.example.org": ` +

@@ -39,7 +39,8 @@ func Parse(file []byte) (*yaml.Node, error) {
 	}
 	if end := jsonEnd(text); err != nil && root == nil && end > 0 {
 		if root, _ = firstDocument(text[:end]); root != nil {
-			err = extraDocumentError(1+bytes.Count(text[:end], []byte("\n")), fmt.Errorf("%w: %w", ErrDocuments, explain(text, err).Err))
+			err = extraDocumentError(1+bytes.Count(text[:end], []byte("\n")),
+				fmt.Errorf("%w: %w", ErrDocuments, explain(text, err).Err))
 		}
 	}
 	if err != nil && !errors.Is(err, ErrDocuments) {
@@ -177,7 +178,11 @@ func Lists(file []byte, description string) ([]List, error) {
 			return nil, ErrorAt(name, "%q must be a list of %s", name.Value, description)
 		}
 		if invalid != nil && err == nil {
-			err = &reload.Incomplete{Err: ErrorAt(invalid, "%q has a value with a ! before it or a colon after it, which is ignored: want %s", name.Value, description)}
+			err = &reload.Incomplete{
+				Err: ErrorAt(invalid,
+					"%q has a value with a ! before it or a colon after it, which is ignored: want %s",
+					name.Value, description),
+			}
 		}
 		if line := lines[name.Value]; line > 0 {
 			return nil, ErrorAt(name, "%q is given twice, first in line %d", name.Value, line)

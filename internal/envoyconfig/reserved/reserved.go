@@ -16,7 +16,8 @@ import (
 type Names []string
 
 // Err is wrapped by every error that Check returns.
-var Err = errors.New("reserved by --reserved-names on the EDS servers, because Envoys have a static cluster with this name")
+var Err = errors.New(
+	"reserved by --reserved-names on the EDS servers, because Envoys have a static cluster with this name")
 
 // Check returns an error if the service name is reserved.
 func (n Names) Check(service string) error {

@@ -64,8 +64,14 @@ func (a *Authority) sign(request string, ago time.Duration) string {
 		return ""
 	}
 	from := time.Now().Add(-ago)
-	template := &x509.Certificate{SerialNumber: big.NewInt(from.UnixNano()), Subject: pkix.Name{CommonName: "machine"}, NotBefore: from, NotAfter: from.Add(certLifetime),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	template := &x509.Certificate{
+		SerialNumber: big.NewInt(from.UnixNano()),
+		Subject:      pkix.Name{CommonName: "machine"},
+		NotBefore:    from,
+		NotAfter:     from.Add(certLifetime),
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.pair.Leaf, csr.PublicKey, a.pair.PrivateKey)
 	if err != nil {
 		a.t.Error(err)
@@ -107,13 +113,25 @@ func Start(t testing.TB, ca *Authority, leaf certs.Leaf) *Server {
 	s.Server = httptest.NewUnstartedServer(http.HandlerFunc(s.serve))
 	peers := x509.NewCertPool()
 	peers.AddCert(ca.pair.Leaf)
-	s.TLS = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, ClientAuth: tls.VerifyClientCertIfGiven, ClientCAs: peers}
+	s.TLS = &tls.Config{
+		MinVersion:   tls.VersionTLS12,
+		Certificates: []tls.Certificate{pair},
+		ClientAuth:   tls.VerifyClientCertIfGiven,
+		ClientCAs:    peers,
+	}
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	s.Addr = s.Listener.Addr().String()
-	s.response = joinclient.Response{Name: "web", Role: joinclient.Upstream, Fleet: "shop", CA: string(ca.PEM), EDSPublic: []string{"eds-public-key x"},
-		Keys: &joinclient.Keys{Version: 5, Keys: []string{Key(1), Key(2)}}, Servers: []joinclient.Server{{HTTP: s.Addr, XDS: "127.0.0.1:18000", Gossip: "127.0.0.1:7946"}}}
+	s.response = joinclient.Response{
+		Name:      "web",
+		Role:      joinclient.Upstream,
+		Fleet:     "shop",
+		CA:        string(ca.PEM),
+		EDSPublic: []string{"eds-public-key x"},
+		Keys:      &joinclient.Keys{Version: 5, Keys: []string{Key(1), Key(2)}},
+		Servers:   []joinclient.Server{{HTTP: s.Addr, XDS: "127.0.0.1:18000", Gossip: "127.0.0.1:7946"}},
+	}
 	return s
 }
 
@@ -169,7 +187,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.toDrop--
 		panic(http.ErrAbortHandler)
 	}
-	known := r.URL.Path == joinclient.JoinPath && request.Secret != "" || r.URL.Path == joinclient.RenewPath && len(r.TLS.VerifiedChains) > 0
+	known := r.URL.Path == joinclient.JoinPath && request.Secret != "" ||
+		r.URL.Path == joinclient.RenewPath && len(r.TLS.VerifiedChains) > 0
 	if !known || s.refusal != "" {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusForbidden)

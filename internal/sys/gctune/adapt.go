@@ -73,7 +73,8 @@ type headroom struct {
 // cumulative number of bytes allocated.
 func (r *headroom) percent(live, allocated uint64) int {
 	r.samples++
-	if busy := allocated-r.allocatedAtStart > max(busyHeadroom, live*minBusyPercent/100); busy || r.samples >= idleSamples {
+	if busy := allocated-r.allocatedAtStart > max(busyHeadroom, live*minBusyPercent/100); busy ||
+		r.samples >= idleSamples {
 		*r = headroom{idle: !busy, allocatedAtStart: allocated}
 	}
 	bytes, minPercent := uint64(busyHeadroom), uint64(minBusyPercent)

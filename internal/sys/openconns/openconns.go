@@ -47,12 +47,15 @@ type Clients struct {
 // from local runs on this machine, and may connect over loopback.
 func (u Clients) mayInclude(from, local netip.Addr) bool {
 	loopback := netip.IPv6Loopback()
-	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) || from.IsLoopback() && u.Machines.Has(local)
+	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) ||
+		from.IsLoopback() && u.Machines.Has(local)
 }
 
 // New returns a tracker for an endpoint on this machine.
 func New(endpoint netip.AddrPort) *Connections {
-	return &Connections{endpoint: endpoint, list: func(endpoint netip.AddrPort) ([]netip.AddrPort, error) { return listConnections("self", endpoint) }}
+	return &Connections{endpoint: endpoint, list: func(endpoint netip.AddrPort) ([]netip.AddrPort, error) {
+		return listConnections("self", endpoint)
+	}}
 }
 
 // Published returns a tracker for a container's published port. The pid is the container's first process as seen from
@@ -97,7 +100,9 @@ func (u *Connections) Poll(from []Clients, now time.Time) (addrs []string) {
 		list, _ := u.list(u.endpoint)
 		open := make(map[netip.AddrPort]bool)
 		for _, c := range list {
-			if (first || u.open[c]) && slices.ContainsFunc(from, func(f Clients) bool { return f.mayInclude(c.Addr(), u.endpoint.Addr()) }) {
+			if (first || u.open[c]) && slices.ContainsFunc(from, func(f Clients) bool {
+				return f.mayInclude(c.Addr(), u.endpoint.Addr())
+			}) {
 				open[c] = true
 			}
 		}
@@ -145,7 +150,9 @@ func listConnections(process string, to netip.AddrPort) (list []netip.AddrPort, 
 	}
 	// If the application listens only on the endpoint's address, another application may use the same port on a
 	// different address.
-	boundToAddr := slices.ContainsFunc(all, func(s socket) bool { return s.state == tcpListen && s.local == to.Addr().Unmap() })
+	boundToAddr := slices.ContainsFunc(all, func(s socket) bool {
+		return s.state == tcpListen && s.local == to.Addr().Unmap()
+	})
 	for _, s := range all {
 		if s.state == tcpEstablished && (!boundToAddr || s.local == to.Addr().Unmap()) {
 			list = append(list, s.remote)

@@ -30,7 +30,8 @@ func Formats(t testing.TB, path string, codec Codec, samples ...any) {
 	for _, sample := range samples {
 		typ := reflect.TypeOf(sample)
 		for _, field := range unnamedFields(typ, make(map[reflect.Type]bool)) {
-			t.Errorf("%s has no name in its json tag: add one, so that renaming the field cannot change the format", field)
+			t.Errorf("%s has no name in its json tag: add one, so that renaming the field cannot change the format",
+				field)
 		}
 		full := reflect.New(typ)
 		if err := fill(full.Elem(), "value", nil); err != nil {

@@ -18,7 +18,8 @@ var update = flag.Bool("update", false, "write the golden files instead of compa
 func Check(t testing.TB, path, got string) {
 	t.Helper()
 	if *update {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, []byte(got), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o750),
+			os.WriteFile(path, []byte(got), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -27,7 +28,8 @@ func Check(t testing.TB, path, got string) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("%s differs: if that is intended, run go test with -update in this directory\n%s", path, diff(string(want), got))
+		t.Errorf("%s differs: if that is intended, run go test with -update in this directory\n%s",
+			path, diff(string(want), got))
 	}
 }
 

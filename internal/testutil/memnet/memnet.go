@@ -35,15 +35,23 @@ type Network struct {
 // New returns a network whose losses and delays are determined by seed.
 func New(seed uint64) *Network {
 	return &Network{
-		rand: rand.New(rand.NewPCG(seed, seed)), hosts: make(map[netip.AddrPort]*transport),
-		partition: make(map[netip.AddrPort]int), loss: make(map[netip.AddrPort]float64),
-		lag: make(map[netip.AddrPort]time.Duration),
+		rand:      rand.New(rand.NewPCG(seed, seed)),
+		hosts:     make(map[netip.AddrPort]*transport),
+		partition: make(map[netip.AddrPort]int),
+		loss:      make(map[netip.AddrPort]float64),
+		lag:       make(map[netip.AddrPort]time.Duration),
 	}
 }
 
 // Transport attaches a member at addr, and replaces any other one there. Shutdown detaches it.
 func (n *Network) Transport(addr netip.AddrPort) memberlist.Transport {
-	t := &transport{net: n, addr: addr, packets: make(chan *memberlist.Packet, packetQueueSize), streams: make(chan net.Conn), closed: make(chan struct{})}
+	t := &transport{
+		net:     n,
+		addr:    addr,
+		packets: make(chan *memberlist.Packet, packetQueueSize),
+		streams: make(chan net.Conn),
+		closed:  make(chan struct{}),
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.hosts[addr] = t

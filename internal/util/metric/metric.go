@@ -9,12 +9,16 @@ import (
 
 // Gauge returns a gauge that calls read at each scrape.
 func Gauge(name, help string, read func() int) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
+		return float64(read())
+	})
 }
 
 // Counter returns a counter that calls read at each scrape.
 func Counter(name, help string, read func() int) prometheus.Collector {
-	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 {
+		return float64(read())
+	})
 }
 
 // Set is a Collector whose metrics are computed together.
@@ -76,7 +80,9 @@ type Durations struct{ *prometheus.HistogramVec }
 // NewDurations returns a Durations with an empty series for each of the label's values. The buckets are upper bounds in
 // seconds.
 func NewDurations(name, help string, buckets []float64, label string, values ...string) Durations {
-	d := Durations{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{label})}
+	d := Durations{
+		prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets}, []string{label}),
+	}
 	for _, v := range values {
 		d.WithLabelValues(v)
 	}

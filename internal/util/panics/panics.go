@@ -41,6 +41,7 @@ func (c Catcher) Report(where string, panicked any) {
 		c.Count(where)
 	}
 	if c.Logger != nil {
-		c.Logger.Error("panic: this is a bug, report it with this line", "where", where, "panic", panicked, "stack", string(debug.Stack()))
+		c.Logger.Error("panic: this is a bug, report it with this line",
+			"where", where, "panic", panicked, "stack", string(debug.Stack()))
 	}
 }

@@ -36,7 +36,9 @@ func readHostNetwork(addr netip.Addr) hostNetwork {
 // address is in the same subnet as the machine's, as with macvlan and ipvlan, and the machine is not the network's
 // gateway.
 func (m hostNetwork) isRoutable(n network) bool {
-	return !m.isGateway(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(m.addr) && p.Contains(n.addr()) })
+	return !m.isGateway(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool {
+		return p.Contains(m.addr) && p.Contains(n.addr())
+	})
 }
 
 func (m hostNetwork) isGateway(n network) bool {
@@ -151,7 +153,8 @@ func (c *container) servicePort(labelPort uint16, includeUnpublished bool) (uint
 		return 0, errors.New("the container exposes no port: set the label rollcall.port to the port that its " +
 			"application listens on")
 	default:
-		return 0, fmt.Errorf("the container has the ports %s: choose one with the label rollcall.port", strings.Trim(fmt.Sprint(exposed), "[]"))
+		return 0, fmt.Errorf("the container has the ports %s: choose one with the label rollcall.port",
+			strings.Trim(fmt.Sprint(exposed), "[]"))
 	}
 }
 

@@ -91,7 +91,8 @@ var terminatingSignals = []string{"TERM", "INT", "KILL"}
 // isStopSignal reports whether signal is meant to stop c. That includes the image's STOPSIGNAL, which docker stop
 // sends, such as SIGQUIT for nginx and SIGWINCH for Apache.
 func (c *container) isStopSignal(signal int) bool {
-	return signal != 0 && slices.ContainsFunc(append([]string{c.Config.StopSignal}, terminatingSignals...), func(name string) bool { return signalNumber(name) == signal })
+	return signal != 0 && slices.ContainsFunc(append([]string{c.Config.StopSignal}, terminatingSignals...),
+		func(name string) bool { return signalNumber(name) == signal })
 }
 
 // signalNumber parses a signal name or number as engines write it. It returns 0 if the signal is unknown.

@@ -103,7 +103,12 @@ func isNotFound(err error) bool {
 }
 
 func (e engineClient) get(ctx context.Context, path string, query url.Values) (*http.Response, error) {
-	u := url.URL{Scheme: "http", Host: "engine", Path: path, RawQuery: query.Encode()}
+	u := url.URL{
+		Scheme:   "http",
+		Host:     "engine",
+		Path:     path,
+		RawQuery: query.Encode(),
+	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return nil, err
@@ -226,7 +231,8 @@ const eventFilter = `{"type":["container","network"],"event":["start","die","die
 // streamEvents sends the engine's events, starting at since, to the channel until the stream ends. It always returns an
 // error.
 func (e engineClient) streamEvents(ctx context.Context, since time.Time, to chan<- event) error {
-	resp, err := e.get(ctx, "/events", url.Values{"filters": {eventFilter}, "since": {strconv.FormatInt(since.Unix(), 10)}})
+	resp, err := e.get(ctx, "/events",
+		url.Values{"filters": {eventFilter}, "since": {strconv.FormatInt(since.Unix(), 10)}})
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,8 @@ func Find(ctx context.Context, socket, name string) (f Info, known bool, err err
 		return f, false, nil
 	}
 	var c container
-	err = newEngineClient(socket).getJSON(ctx, "/containers/"+strings.TrimPrefix(name, "/")+"/json", nil, maxInspectBytes, &c)
+	err = newEngineClient(socket).getJSON(ctx,
+		"/containers/"+strings.TrimPrefix(name, "/")+"/json", nil, maxInspectBytes, &c)
 	switch {
 	case isNotFound(err):
 		return f, false, nil
@@ -35,7 +36,12 @@ func Find(ctx context.Context, socket, name string) (f Info, known bool, err err
 	case c.ID == "":
 		return f, false, fmt.Errorf("the container engine at %s returned no details for container %s", socket, name)
 	}
-	return Info{ID: c.ID, Name: c.name(), Running: c.State.Pid != 0, StopTimeout: c.stopTimeout()}, true, nil
+	return Info{
+		ID:          c.ID,
+		Name:        c.name(),
+		Running:     c.State.Pid != 0,
+		StopTimeout: c.stopTimeout(),
+	}, true, nil
 }
 
 // Running returns the sorted names of the running containers.

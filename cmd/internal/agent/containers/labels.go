@@ -25,7 +25,9 @@ import (
 const labelPrefix = "rollcall."
 
 // labelFields lists the fields that labels can set for a service.
-var labelFields = []string{"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol", "tag.NAME"}
+var labelFields = []string{
+	"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol", "tag.NAME",
+}
 
 // composeServiceLabels are the labels in which Compose stores its own name for a service.
 var composeServiceLabels = []string{"com.docker.compose.service", "io.podman.compose.service"}
@@ -79,7 +81,8 @@ func endpointsFromLabels(c *container, m hostNetwork) (served []Endpoint, refuse
 			e, err = w.endpoint(c, m)
 		}
 		if err != nil {
-			refused = append(refused, Refusal{Container: c.name(), Service: w.Service, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
+			refused = append(refused,
+				Refusal{Container: c.name(), Service: w.Service, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
 			continue
 		}
 		served = append(served, e)
@@ -89,9 +92,14 @@ func endpointsFromLabels(c *container, m hostNetwork) (served []Endpoint, refuse
 
 // parseServiceLabels parses the labels of one section. The error joins all problems that were found.
 func parseServiceLabels(c *container, section string, labels map[string]string) (serviceSpec, error) {
-	w := serviceSpec{Member: fleet.Member{
-		Version: fleet.FormatVersion, Role: fleet.RoleUpstream, Service: section, Endpoint: fleet.Endpoint{Weight: fleet.DefaultWeight, Health: fleet.Healthy},
-	}}
+	w := serviceSpec{
+		Member: fleet.Member{
+			Version:  fleet.FormatVersion,
+			Role:     fleet.RoleUpstream,
+			Service:  section,
+			Endpoint: fleet.Endpoint{Weight: fleet.DefaultWeight, Health: fleet.Healthy},
+		},
+	}
 	var errs []error
 	for _, field := range slices.Sorted(maps.Keys(labels)) {
 		if err := w.set(field, labels[field]); errors.Is(err, errUnknownField) {
@@ -114,7 +122,8 @@ func parseServiceLabels(c *container, section string, labels map[string]string) 
 				return w, errors.Join(errs...)
 			}
 		}
-		errs = append(errs, fmt.Errorf("label %s is empty, and Compose has not named the service: give it a name", labelName(section, "service")))
+		errs = append(errs, fmt.Errorf("label %s is empty, and Compose has not named the service: give it a name",
+			labelName(section, "service")))
 	}
 	return w, errors.Join(errs...)
 }
@@ -197,7 +206,8 @@ func (w *serviceSpec) set(field, value string) (err error) {
 func parsePort(text string) (uint16, error) {
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || port == 0 {
-		return 0, fmt.Errorf("%.60q is not a port: want the container port that the application listens on, 1 to 65535", text)
+		return 0, fmt.Errorf("%.60q is not a port: want the container port that the application listens on, 1 to 65535",
+			text)
 	}
 	return uint16(port), nil
 }
@@ -212,7 +222,13 @@ func parseWeight(text string) (uint32, error) {
 
 // endpoint resolves the service's address and health check.
 func (w serviceSpec) endpoint(c *container, m hostNetwork) (Endpoint, error) {
-	e := Endpoint{Member: w.Member, Instance: c.instance(), Container: c.name(), PID: c.State.Pid, Health: w.health}
+	e := Endpoint{
+		Member:    w.Member,
+		Instance:  c.instance(),
+		Container: c.name(),
+		PID:       c.State.Pid,
+		Health:    w.health,
+	}
 	if e.Health == "" {
 		e.Health = HealthTCP
 		if c.hasHealthCheck() {

@@ -23,7 +23,8 @@ func openProcess(pid int, container string) (*os.File, error) {
 	}
 	process := os.NewFile(uintptr(fd), "pidfd")
 	if !isContainerProcess(pid, container) {
-		return nil, errors.Join(fmt.Errorf("process %d does not belong to the container in this PID namespace", pid), process.Close())
+		return nil, errors.Join(fmt.Errorf("process %d does not belong to the container in this PID namespace", pid),
+			process.Close())
 	}
 	return process, nil
 }
@@ -33,7 +34,8 @@ func openProcess(pid int, container string) (*os.File, error) {
 // it, such as /etc/hosts.
 func isContainerProcess(pid int, container string) bool {
 	for _, name := range []string{"cgroup", "mountinfo"} {
-		if text, err := readFileLimited(fmt.Sprintf("/proc/%d/%s", pid, name)); err == nil && bytes.Contains(text, []byte(container)) {
+		if text, err := readFileLimited(fmt.Sprintf("/proc/%d/%s", pid, name)); err == nil &&
+			bytes.Contains(text, []byte(container)) {
 			return true
 		}
 	}

@@ -113,25 +113,32 @@ func (t *containerTable) snapshot(now time.Time) (v snapshot) {
 		}
 		for _, e := range r.served {
 			if r.stoppingUntil.After(now) {
-				e.Member.Endpoint.Health, e.Ready, e.NotReadyReason = fleet.Draining, false, fmt.Sprintf("it was told to stop (signal %d)", r.signal)
+				e.Member.Endpoint.Health, e.Ready, e.NotReadyReason = fleet.Draining,
+					false, fmt.Sprintf("it was told to stop (signal %d)", r.signal)
 			}
 			v.served = append(v.served, e)
 		}
 		v.refused = append(v.refused, r.refused...)
 	}
 	for id := range t.unread {
-		v.refused = append(v.refused, Refusal{Container: id[:min(len(id), shortIDLength)], Reason: "the container engine did not return its details", Unread: true})
+		v.refused = append(v.refused, Refusal{
+			Container: id[:min(len(id), shortIDLength)],
+			Reason:    "the container engine did not return its details",
+			Unread:    true,
+		})
 	}
 	// slices.SortFunc would add a full instantiation for this type to each binary.
 	sort.Slice(v.served, func(i, j int) bool {
 		a, b := &v.served[i], &v.served[j]
-		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr), cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
+		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr),
+			cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
 	})
 	served, taken := dropDuplicateAddrs(v.served)
 	v.served, v.refused = served, append(v.refused, taken...)
 	sort.Slice(v.refused, func(i, j int) bool {
 		a, b := &v.refused[i], &v.refused[j]
-		return cmp.Or(cmp.Compare(a.Container, b.Container), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Reason, b.Reason)) < 0
+		return cmp.Or(cmp.Compare(a.Container, b.Container),
+			cmp.Compare(a.Service, b.Service), cmp.Compare(a.Reason, b.Reason)) < 0
 	})
 	return v
 }
@@ -142,7 +149,12 @@ func dropDuplicateAddrs(sorted []Endpoint) (served []Endpoint, refused []Refusal
 		addr := e.Member.Endpoint.Addr
 		if n := len(served); n > 0 && served[n-1].Member.Endpoint.Addr == addr {
 			first := served[n-1]
-			refused = append(refused, Refusal{Container: e.Container, Service: e.Member.Service, Reason: fmt.Sprintf("%s is also the address of service %q of container %s: give each a port of its own", addr, first.Member.Service, first.Container)})
+			refused = append(refused, Refusal{
+				Container: e.Container,
+				Service:   e.Member.Service,
+				Reason: fmt.Sprintf("%s is also the address of service %q of container %s: "+
+					"give each a port of its own", addr, first.Member.Service, first.Container),
+			})
 			continue
 		}
 		served = append(served, e)

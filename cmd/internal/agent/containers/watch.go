@@ -66,7 +66,12 @@ type watcher struct {
 
 func newWatcher(o Options) *watcher {
 	return &watcher{
-		opts: o, engine: newEngineClient(o.Socket), changes: make(chan func(*containerTable)), watched: make(map[string]string), unread: make(map[string]bool), resyncEvery: resyncInterval,
+		opts:        o,
+		engine:      newEngineClient(o.Socket),
+		changes:     make(chan func(*containerTable)),
+		watched:     make(map[string]string),
+		unread:      make(map[string]bool),
+		resyncEvery: resyncInterval,
 	}
 }
 
@@ -150,7 +155,9 @@ func (f *watcher) resync(ctx context.Context) error {
 		_, runs := running[id]
 		return !runs
 	})
-	f.applyAndWatch(ctx, func(t *containerTable, m hostNetwork) { t.replace(running, m) }, slices.Collect(maps.Values(running))...)
+	f.applyAndWatch(ctx, func(t *containerTable, m hostNetwork) {
+		t.replace(running, m)
+	}, slices.Collect(maps.Values(running))...)
 	return nil
 }
 
@@ -202,7 +209,8 @@ func (f *watcher) inspect(ctx context.Context, id string) (*container, error) {
 	if err != nil && !isNotFound(err) {
 		f.unread[id] = true
 		if !isEngineDown(err) && ctx.Err() == nil {
-			f.opts.Logger.Warn("cannot inspect a container; keeping its last known state", "container", id, "again_after", f.resyncEvery, "err", err)
+			f.opts.Logger.Warn("cannot inspect a container; keeping its last known state",
+				"container", id, "again_after", f.resyncEvery, "err", err)
 		}
 	}
 	return c, err

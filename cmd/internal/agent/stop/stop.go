@@ -92,7 +92,11 @@ func Container(ctx context.Context, o Options, name string) (s Result, err error
 
 // drain asks the agents to drain a container's endpoints. It returns the socket of the agent that did, or "" if the
 // container has no endpoints.
-func (o Options) drain(ctx context.Context, id string, stopTimeout time.Duration) (agentSocket string, pending []string, err error) {
+func (o Options) drain(
+	ctx context.Context,
+	id string,
+	stopTimeout time.Duration,
+) (agentSocket string, pending []string, err error) {
 	o.DrainTimeout, stopTimeout = min(o.DrainTimeout, agent.MaxDrainDuration), min(stopTimeout, agent.MaxDrainDuration)
 	asking, cancel := context.WithTimeout(ctx, o.DrainTimeout+agentTimeout)
 	defer cancel()
@@ -125,14 +129,19 @@ func (o Options) drain(ctx context.Context, id string, stopTimeout time.Duration
 	case last.Undone:
 		return agentSocket, nil, fmt.Errorf("%w: another command cancelled its drain", ErrLeftRunning)
 	case !last.Done:
-		return agentSocket, nil, fmt.Errorf("it is still running: the agent did not finish the drain: %w", cmp.Or(err, io.ErrUnexpectedEOF))
+		return agentSocket, nil, fmt.Errorf("it is still running: the agent did not finish the drain: %w",
+			cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	return agentSocket, last.Behind, nil
 }
 
 // askAgents sends the request to each agent until one accepts it, and returns that agent's socket and response. If none
 // accepts, it prefers an error response to a 404.
-func (o Options) askAgents(ctx context.Context, path string, query url.Values) (agentSocket string, resp *http.Response, err error) {
+func (o Options) askAgents(
+	ctx context.Context,
+	path string,
+	query url.Values,
+) (agentSocket string, resp *http.Response, err error) {
 	err = errors.New("no socket of an agent was found")
 	for _, socket := range o.Agents {
 		next, sendErr := send(ctx, socket, http.MethodPost, path, query)
@@ -190,15 +199,21 @@ func (o Options) stop(ctx context.Context, id string) error {
 
 // send sends a request over a Unix socket.
 func send(ctx context.Context, socket, method, path string, query url.Values) (*http.Response, error) {
-	u := url.URL{Scheme: "http", Host: "localhost", Path: path, RawQuery: query.Encode()}
+	u := url.URL{
+		Scheme:   "http",
+		Host:     "localhost",
+		Path:     path,
+		RawQuery: query.Encode(),
+	}
 	r, err := http.NewRequestWithContext(ctx, method, u.String(), nil)
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "unix", socket)
-	}}
+	transport := &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			var d net.Dialer
+			return d.DialContext(ctx, "unix", socket)
+		}}
 	return transport.RoundTrip(r)
 }
 

@@ -28,13 +28,14 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	server := grpc.NewServer(grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-		for time.Sleep(answerTime); patient && !exists(os.Args[2]); time.Sleep(answerTime) {
-			asked.Do(func() { fmt.Println("asked") })
-		}
-		_ = grpc.SetHeader(ctx, metadata.Pairs("backend", addr))
-		return next(ctx, req)
-	}))
+	server := grpc.NewServer(grpc.UnaryInterceptor(
+		func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+			for time.Sleep(answerTime); patient && !exists(os.Args[2]); time.Sleep(answerTime) {
+				asked.Do(func() { fmt.Println("asked") })
+			}
+			_ = grpc.SetHeader(ctx, metadata.Pairs("backend", addr))
+			return next(ctx, req)
+		}))
 	healthv1.RegisterHealthServer(server, health.NewServer())
 	if !patient {
 		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)

@@ -30,7 +30,8 @@ func serve(consul, service, port, answer string) error {
 	}
 	failed := make(chan error, 1)
 	go func() {
-		failed <- http.ListenAndServe(cmp.Or(os.Getenv("HOST"), "127.0.0.1")+":"+port, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer) }))
+		failed <- http.ListenAndServe(cmp.Or(os.Getenv("HOST"), "127.0.0.1")+":"+port,
+			http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, answer) }))
 	}()
 
 	client, err := api.NewClient(&api.Config{Address: consul})
@@ -39,7 +40,11 @@ func serve(consul, service, port, answer string) error {
 	}
 	agent, id := client.Agent(), service+"-"+port
 	err = agent.ServiceRegister(&api.AgentServiceRegistration{
-		ID: id, Name: service, Port: number, Tags: []string{"v1"}, Check: &api.AgentServiceCheck{TTL: "3s", DeregisterCriticalServiceAfter: "1m"},
+		ID:    id,
+		Name:  service,
+		Port:  number,
+		Tags:  []string{"v1"},
+		Check: &api.AgentServiceCheck{TTL: "3s", DeregisterCriticalServiceAfter: "1m"},
 	})
 	if err != nil {
 		return err

@@ -34,7 +34,8 @@ const (
 	// consolePolicy is the console's Content-Security-Policy. The page may load only its own modules, connect only to
 	// its own server, and never turn strings into markup or code.
 	consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; " +
+		"trusted-types 'none'"
 
 	// apiPolicy is the looser Content-Security-Policy for Swagger UI, which needs data: URLs for icons and inline
 	// styles.
@@ -85,7 +86,8 @@ func Files(notFound http.Handler) http.Handler {
 
 // APIFiles returns the handler for the paths under APIPrefix.
 func APIFiles() http.Handler {
-	files := http.StripPrefix(APIPrefix, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { swaggerFiles().ServeHTTP(w, r) }))
+	files := http.StripPrefix(APIPrefix,
+		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { swaggerFiles().ServeHTTP(w, r) }))
 	return withRevalidation(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case APIPrefix:

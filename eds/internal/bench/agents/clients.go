@@ -20,12 +20,14 @@ import (
 // until ctx is done.
 func runClient(ctx context.Context, addr string, i, services int, received *atomic.Int64) error {
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(nonceCodec{encoding.GetCodecV2("proto")}), grpc.MaxCallRecvMsgSize(256<<20)))
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(nonceCodec{encoding.GetCodecV2("proto")}),
+			grpc.MaxCallRecvMsgSize(256<<20)))
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, "/envoy.service.endpoint.v3.EndpointDiscoveryService/DeltaEndpoints")
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true},
+		"/envoy.service.endpoint.v3.EndpointDiscoveryService/DeltaEndpoints")
 	if err != nil {
 		return err
 	}
@@ -33,7 +35,11 @@ func runClient(ctx context.Context, addr string, i, services int, received *atom
 	for j := range names {
 		names[j] = serviceName(j)
 	}
-	request := &discoveryv3.DeltaDiscoveryRequest{Node: &corev3.Node{Id: fmt.Sprint("client-", i), Cluster: "agents"}, TypeUrl: resource.EndpointType, ResourceNamesSubscribe: names}
+	request := &discoveryv3.DeltaDiscoveryRequest{
+		Node:                   &corev3.Node{Id: fmt.Sprint("client-", i), Cluster: "agents"},
+		TypeUrl:                resource.EndpointType,
+		ResourceNamesSubscribe: names,
+	}
 	for {
 		if err := stream.SendMsg(request); err != nil {
 			return err

@@ -47,15 +47,26 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 	m := &machine{gossip: at(1, gossip.DefaultPort), tableReader: lines, table: agentproto.Writer{To: to}}
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
-			Role: fleet.RoleUpstream, Started: time.Now(), Version: fleet.FormatVersion, Service: serviceName((i*o.endpoints + j) % o.services),
+			Role:    fleet.RoleUpstream,
+			Started: time.Now(),
+			Version: fleet.FormatVersion,
+			Service: serviceName((i*o.endpoints + j) % o.services),
 			Endpoint: fleet.Endpoint{
-				Addr: at(byte(2+j%250), firstAppPort+j/250), Weight: 1, Health: fleet.Healthy,
-				Tags: map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
+				Addr:   at(byte(2+j%250), firstAppPort+j/250),
+				Weight: 1,
+				Health: fleet.Healthy,
+				Tags:   map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
 			},
 			Probe: fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true, Interval: agentproto.ProbeInterval(o.endpoints)},
 		})
 	}
-	m.self = fleet.Member{ID: uuid.New(), Role: fleet.RoleAgent, Started: time.Now(), Version: fleet.FormatVersion, Revision: 1}
+	m.self = fleet.Member{
+		ID:       uuid.New(),
+		Role:     fleet.RoleAgent,
+		Started:  time.Now(),
+		Version:  fleet.FormatVersion,
+		Revision: 1,
+	}
 	return m, m.joinPool()
 }
 
@@ -85,7 +96,9 @@ func (m *machine) joinPool() error {
 		return err
 	}
 	c := gossipProfile.Config()
-	c.Name, c.Label, c.Delegate, c.LogOutput = m.self.ID.String(), gossip.DefaultFleet, metaDelegate{meta: meta}, io.Discard
+	c.Name, c.Label, c.Delegate, c.LogOutput = m.self.ID.String(), gossip.DefaultFleet, metaDelegate{
+		meta: meta,
+	}, io.Discard
 	c.BindAddr, c.BindPort, c.AdvertisePort = m.gossip.Addr().String(), gossip.DefaultPort, gossip.DefaultPort
 	c.GossipInterval, c.ProbeInterval, c.PushPullInterval, c.RetransmitMult = 0, 0, 0, 0
 	c.Alive = serversOnly{c.Name}
@@ -130,7 +143,8 @@ func (metaDelegate) MergeRemoteState([]byte, bool)   {}
 func (m *machine) streamToServer(ctx context.Context, served *atomic.Int64) error {
 	tr := &http.Transport{Protocols: new(http.Protocols), DialContext: m.dial}
 	tr.Protocols.SetUnencryptedHTTP2(true)
-	url := fmt.Sprintf("http://eds%s?%s=/run/docker.sock&%s=%d", agentproto.Path, agentproto.ParamEngine, agentproto.ParamSession, time.Now().UnixNano())
+	url := fmt.Sprintf("http://eds%s?%s=/run/docker.sock&%s=%d",
+		agentproto.Path, agentproto.ParamEngine, agentproto.ParamSession, time.Now().UnixNano())
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, m.tableReader)
 	if err != nil {
 		return err
@@ -160,7 +174,12 @@ func (m *machine) reportState(j int, state agentproto.State) error {
 	if err != nil {
 		return err
 	}
-	return m.table.Write(agentproto.Entry{Addr: m.endpoints[j].Endpoint.Addr, State: state, Instance: fmt.Sprintf("%064x 2026-01-02T03:04:05.123456789Z", j), Meta: meta})
+	return m.table.Write(agentproto.Entry{
+		Addr:     m.endpoints[j].Endpoint.Addr,
+		State:    state,
+		Instance: fmt.Sprintf("%064x 2026-01-02T03:04:05.123456789Z", j),
+		Meta:     meta,
+	})
 }
 
 // Write implements net.Conn.

@@ -96,9 +96,12 @@ func (o options) run(ctx context.Context) error {
 func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string) (servers []int, err error) {
 	commands := []*exec.Cmd{exec.CommandContext(ctx, os.Args[0], "-accept", strconv.Itoa(1+o.endpoints/250))} // #nosec G702 -- this program itself
 	for i := range o.servers {
-		commands = append(commands, exec.CommandContext(ctx, o.server, "eds", "--data-dir", filepath.Join(dir, strconv.Itoa(i)), "--profile", string(gossipProfile),
-			"--allow-address", "127.0.0.0/8", "--max-agent-endpoints", strconv.Itoa(o.endpoints), "--max-members-per-address", "100000", "--max-members", "100000",
-			"--http-rate", "0", "--log-level", "error", "--http", serverAddr(i, apiPort), "--xds", serverAddr(i, 18000), "--gossip", serverAddr(i, 7946), "--join", seed, "--debug", serverAddr(i, 6060)))
+		commands = append(commands, exec.CommandContext(ctx, o.server, "eds", "--data-dir",
+			filepath.Join(dir, strconv.Itoa(i)), "--profile", string(gossipProfile),
+			"--allow-address", "127.0.0.0/8", "--max-agent-endpoints", strconv.Itoa(o.endpoints),
+			"--max-members-per-address", "100000", "--max-members", "100000",
+			"--http-rate", "0", "--log-level", "error", "--http", serverAddr(i, apiPort), "--xds",
+			serverAddr(i, 18000), "--gossip", serverAddr(i, 7946), "--join", seed, "--debug", serverAddr(i, 6060)))
 	}
 	for _, c := range commands {
 		c.Stderr = os.Stderr
@@ -164,7 +167,8 @@ func serviceName(service int) string { return fmt.Sprint("service-", service) }
 func acceptHealthChecks(ports int) error {
 	failed := make(chan error)
 	for next := range ports {
-		lis, err := (&net.ListenConfig{Control: sharePort}).Listen(context.Background(), "tcp4", fmt.Sprintf("0.0.0.0:%d", firstAppPort+next))
+		lis, err := (&net.ListenConfig{Control: sharePort}).Listen(context.Background(),
+			"tcp4", fmt.Sprintf("0.0.0.0:%d", firstAppPort+next))
 		if err != nil {
 			return err
 		}

@@ -42,7 +42,8 @@ func (o options) measureIdle(ctx context.Context, servers []int, received *atomi
 		}
 	}
 	for i, pid := range servers {
-		fmt.Printf("  server %d: %.2f of a core, %s\n", i+1, used[i].Seconds()/o.idleDuration.Seconds(), memorySummary(pid))
+		fmt.Printf("  server %d: %.2f of a core, %s\n",
+			i+1, used[i].Seconds()/o.idleDuration.Seconds(), memorySummary(pid))
 	}
 	return nil
 }
@@ -55,8 +56,12 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 		trials int
 		do     func(m *machine) error
 	}{
-		{"a program ends, and no EDS server serves it", 10, func(m *machine) error { return o.change(ctx, m, agentproto.Exited, false) }},
-		{"a program runs, and all EDS servers serve it", 10, func(m *machine) error { return o.change(ctx, m, agentproto.Running, true) }},
+		{"a program ends, and no EDS server serves it", 10, func(m *machine) error {
+			return o.change(ctx, m, agentproto.Exited, false)
+		}},
+		{"a program runs, and all EDS servers serve it", 10, func(m *machine) error {
+			return o.change(ctx, m, agentproto.Running, true)
+		}},
 		{"a machine crashes, and no EDS server serves any of its programs", 3, func(m *machine) error {
 			if err := m.crash(ctx); err != nil {
 				return err
@@ -134,7 +139,8 @@ func countServed(ctx context.Context, api string) (served int, err error) {
 	defer resp.Body.Close()
 	lines := bufio.NewScanner(resp.Body)
 	for lines.Scan() {
-		if series, value, _ := strings.Cut(lines.Text(), " "); strings.HasPrefix(series, `rollcall_endpoints{served="true"`) {
+		if series, value, _ := strings.Cut(lines.Text(),
+			" "); strings.HasPrefix(series, `rollcall_endpoints{served="true"`) {
 			n, err := strconv.Atoi(value)
 			if err != nil {
 				return 0, err
@@ -146,7 +152,8 @@ func countServed(ctx context.Context, api string) (served int, err error) {
 }
 
 func isServed(ctx context.Context, api string, m *fleet.Member) (bool, error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/edsservice/%s/hosts/%s", api, m.Service, m.Endpoint.Addr), nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet,
+		fmt.Sprintf("http://%s/edsservice/%s/hosts/%s", api, m.Service, m.Endpoint.Addr), nil)
 	if err != nil {
 		return false, err
 	}

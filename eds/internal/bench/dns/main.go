@@ -49,7 +49,8 @@ func compare(ctx context.Context) error {
 		return err
 	}
 	coredns := filepath.Join(dir, "coredns")
-	if out, err := exec.CommandContext(ctx, "go", "build", "-C", "e2e/coredns", "-o", coredns).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "go", "build", "-C", "e2e/coredns", "-o", coredns).
+		CombinedOutput(); err != nil {
 		return fmt.Errorf("build CoreDNS: %w\n%s", err, out)
 	}
 	self, err := os.Executable()
@@ -57,7 +58,11 @@ func compare(ctx context.Context) error {
 		return err
 	}
 	servers := []*server{
-		{name: "rollcall", port: serverPorts[0], args: []string{self, "-serve", fmt.Sprintf("127.0.0.1:%d", serverPorts[0])}},
+		{
+			name: "rollcall",
+			port: serverPorts[0],
+			args: []string{self, "-serve", fmt.Sprintf("127.0.0.1:%d", serverPorts[0])},
+		},
 		{name: "CoreDNS, file", port: serverPorts[1], args: []string{coredns, "-conf", filepath.Join(dir, "Corefile")}},
 	}
 	for _, s := range servers {
@@ -79,12 +84,15 @@ func compare(ctx context.Context) error {
 
 func printResults(servers []*server) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "answers/s\tprocessor for each\t99 %% at %d/s\t  medians of %d rounds, %d records\n", latencyQueryRate, rounds, services*endpointsPerService)
+	fmt.Fprintf(w, "answers/s\tprocessor for each\t99 %% at %d/s\t  medians of %d rounds, %d records\n",
+		latencyQueryRate, rounds, services*endpointsPerService)
 	for _, s := range servers {
-		fmt.Fprintf(w, "%.0f\t%v\t%v\t  %s\n", median(s.answersPerSecond), median(s.cpuPerAnswer).Round(100*time.Nanosecond), median(s.p99Latency), s.name)
+		fmt.Fprintf(w, "%.0f\t%v\t%v\t  %s\n", median(s.answersPerSecond),
+			median(s.cpuPerAnswer).Round(100*time.Nanosecond), median(s.p99Latency), s.name)
 	}
 	ours, theirs := servers[0], servers[1]
-	fmt.Fprintf(w, "%.1f ×\t%.1f ×\t\t  \n", median(ours.answersPerSecond)/median(theirs.answersPerSecond), float64(median(theirs.cpuPerAnswer))/float64(median(ours.cpuPerAnswer)))
+	fmt.Fprintf(w, "%.1f ×\t%.1f ×\t\t  \n", median(ours.answersPerSecond)/median(theirs.answersPerSecond),
+		float64(median(theirs.cpuPerAnswer))/float64(median(ours.cpuPerAnswer)))
 	return w.Flush()
 }
 

@@ -35,7 +35,8 @@ func writeFiles(dir string) error {
 	}
 	for name, text := range map[string]string{
 		"zone": zone.String(), "queries": queries.String(),
-		"Corefile": fmt.Sprintf("rollcall:%d {\n\tbind 127.0.0.1\n\tfile %s\n}\n", serverPorts[1], filepath.Join(dir, "zone")),
+		"Corefile": fmt.Sprintf("rollcall:%d {\n\tbind 127.0.0.1\n\tfile %s\n}\n",
+			serverPorts[1], filepath.Join(dir, "zone")),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			return err
@@ -47,7 +48,12 @@ func writeFiles(dir string) error {
 // serveRollcall runs rollcall's DNS server with the same records that CoreDNS gets.
 func serveRollcall(ctx context.Context, addr string) error {
 	gctune.ForServer()
-	s, err := dns.New(dns.Options{Domain: dns.DefaultDomain, Rate: 1 << 30, Refused: func(string) {}, Logger: slog.Default()})
+	s, err := dns.New(dns.Options{
+		Domain:  dns.DefaultDomain,
+		Rate:    1 << 30,
+		Refused: func(string) {},
+		Logger:  slog.Default(),
+	})
 	if err != nil {
 		return err
 	}

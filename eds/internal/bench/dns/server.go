@@ -86,7 +86,9 @@ func (s *server) measure(ctx context.Context) error {
 }
 
 func (s *server) dnsperf(ctx context.Context, args ...string) ([]byte, error) {
-	args = append([]string{"-c", "1", "dnsperf", "-s", "127.0.0.1", "-p", strconv.Itoa(s.port), "-e", "-d", filepath.Join(s.dir, "queries")}, args...)
+	args = append([]string{
+		"-c", "1", "dnsperf", "-s", "127.0.0.1", "-p", strconv.Itoa(s.port), "-e", "-d", filepath.Join(s.dir, "queries"),
+	}, args...)
 	out, err := exec.CommandContext(ctx, "taskset", args...).Output()
 	if err != nil {
 		return nil, fmt.Errorf("dnsperf at %s: %w", s.name, err)

@@ -24,7 +24,12 @@ func (a *ackCounter) OnStreamRequest(_ int64, r *discoveryv3.DiscoveryRequest) e
 	return nil
 }
 
-func (*ackCounter) OnStreamResponse(context.Context, int64, *discoveryv3.DiscoveryRequest, *discoveryv3.DiscoveryResponse) {
+func (*ackCounter) OnStreamResponse(
+	context.Context,
+	int64,
+	*discoveryv3.DiscoveryRequest,
+	*discoveryv3.DiscoveryResponse,
+) {
 }
 
 func (l *libraryServer) join() (time.Time, error) {

@@ -26,7 +26,9 @@ func (r *rollcallServer) add(mark int) (time.Time, error) {
 }
 
 func (r *rollcallServer) remove(mark int) error {
-	r.publish(slices.DeleteFunc(slices.Clone(r.snapshot.Services), func(s registry.Service) bool { return s.Name == markName(mark) }))
+	r.publish(slices.DeleteFunc(slices.Clone(r.snapshot.Services), func(s registry.Service) bool {
+		return s.Name == markName(mark)
+	}))
 	return nil
 }
 
@@ -45,7 +47,11 @@ func withRoutes(services []registry.Service, before *route.Table) *registry.Snap
 	for i := range services {
 		named[i] = route.Service{Name: services[i].Name, Alive: true}
 	}
-	return &registry.Snapshot{Settled: true, Services: services, Routes: route.Resolve(route.Input{Now: time.Now(), Services: named, Previous: before})}
+	return &registry.Snapshot{
+		Settled:  true,
+		Services: services,
+		Routes:   route.Resolve(route.Input{Now: time.Now(), Services: named, Previous: before}),
+	}
 }
 
 // muxServer runs go-control-plane's server with a MuxCache that combines one LinearCache for clusters and one for

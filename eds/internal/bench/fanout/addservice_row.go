@@ -35,7 +35,12 @@ func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 		name, kind string
 		types      []string
 		trials     int
-	}{{"endpoints", "rollcall", endpoints, 20}, {"clusters", "rollcall", clusters, 20}, {"routes", "rollcall", routes, 20}, {"mux", "mux", clusters, 5}} {
+	}{
+		{"endpoints", "rollcall", endpoints, 20},
+		{"clusters", "rollcall", clusters, 20},
+		{"routes", "rollcall", routes, 20},
+		{"mux", "mux", clusters, 5},
+	} {
 		f.types = of.types
 		g, err := f.measureAdd(ctx, b, of.kind, scaled(b, of.trials))
 		if err != nil {
@@ -54,19 +59,25 @@ func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 func printAddResults(w io.Writer, measured map[string]*addResult, only []time.Duration) {
 	ours, routes, mux, alone := measured["clusters"], measured["routes"], measured["mux"], measured["endpoints"]
 	report := func(what string, r *result) {
-		fmt.Fprintf(w, "  %-43s %s, server CPU %s, caller blocked %s, peak %d MB\n", what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20)
+		fmt.Fprintf(w, "  %-43s %s, server CPU %s, caller blocked %s, peak %d MB\n", what,
+			formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20)
 	}
 	report("one endpoint changed, endpoints alone", &alone.changed)
 	report("one endpoint changed", &ours.changed)
 	report("cluster and endpoints of a new service", &ours.added)
 	report("the same, LinearCache and MuxCache", &mux.added)
 	report("cluster, endpoints and route", &routes.added)
-	fmt.Fprintf(w, "  %-43s %s\n", fmt.Sprintf("only to write those %d KB to each", routes.added.size>>10), formatPercentiles(only))
-	printVerdict(w, "times a changed endpoint at most", maxAddTimeRatio, medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
+	fmt.Fprintf(w, "  %-43s %s\n",
+		fmt.Sprintf("only to write those %d KB to each", routes.added.size>>10), formatPercentiles(only))
+	printVerdict(w, "times a changed endpoint at most", maxAddTimeRatio,
+		medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
 	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(ours.added.blocked, 99) <= maxAddBlocked)
-	printVerdict(w, "times less CPU than LinearCache and MuxCache", minAddCPUAdvantage, medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
-	printVerdict(w, "with its route, times only writing the same at most", maxAddTimeRatio, medianRatio(routes.added.latencies, only) <= maxAddTimeRatio)
-	printVerdict(w, "times the memory with endpoints alone at most", maxAddMemoryRatio, float64(routes.added.peak)/float64(alone.changed.peak) <= maxAddMemoryRatio)
+	printVerdict(w, "times less CPU than LinearCache and MuxCache", minAddCPUAdvantage,
+		medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
+	printVerdict(w, "with its route, times only writing the same at most",
+		maxAddTimeRatio, medianRatio(routes.added.latencies, only) <= maxAddTimeRatio)
+	printVerdict(w, "times the memory with endpoints alone at most", maxAddMemoryRatio,
+		float64(routes.added.peak)/float64(alone.changed.peak) <= maxAddMemoryRatio)
 }
 
 // measureAdd alternates between changing an endpoint and adding a service, which it then removes again.
@@ -75,7 +86,8 @@ func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials in
 	return g, b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
 		for i := range trials {
 			mark := 2*i + 1
-			if err := g.changed.measure(c, clients, command{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
+			if err := g.changed.measure(c, clients,
+				command{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
 				return err
 			}
 			if len(f.types) == 1 {
@@ -110,7 +122,8 @@ func (r *result) measure(c *serverProcess, clients *clientGroup, o command, in .
 	if err != nil {
 		return err
 	}
-	r.latencies, r.blocked, r.cpu = append(r.latencies, took), append(r.blocked, blocked), append(r.cpu, after.CPUBefore-before.CPU)
+	r.latencies, r.blocked, r.cpu = append(r.latencies, took), append(r.blocked,
+		blocked), append(r.cpu, after.CPUBefore-before.CPU)
 	r.peak, r.live = max(r.peak, after.Peak), max(r.live, after.Live)
 	_, r.size = clients.maxReceived()
 	return nil

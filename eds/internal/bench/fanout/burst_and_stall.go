@@ -33,7 +33,8 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 		var all []time.Duration
 		most := 0
 		for i := range scaled(b, 20) {
-			took, _, err := timeChange(c, clients, command{Do: doBurst, Mark: 1 + 200*i, Times: 200}, resource.EndpointType)
+			took, _, err := timeChange(c, clients,
+				command{Do: doBurst, Mark: 1 + 200*i, Times: 200}, resource.EndpointType)
 			if err != nil {
 				return err
 			}
@@ -41,7 +42,8 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 			all, most = append(all, took), max(most, messages)
 			time.Sleep(settleDelay)
 		}
-		fmt.Fprintf(w, "\nburst of 200 changes in 20 ms, %d streams\n  last change to last stream %s, at most %d messages a stream\n", f.clients, formatPercentiles(all), most)
+		fmt.Fprintf(w, "\nburst of 200 changes in 20 ms, %d streams\n  last change to last stream %s, "+
+			"at most %d messages a stream\n", f.clients, formatPercentiles(all), most)
 		printVerdict(w, "99th percentile at most", maxBurstLatency, percentile(all, 99) <= maxBurstLatency)
 		printVerdict(w, "messages a stream at most", maxBurstMessages, most <= maxBurstMessages)
 		return nil
@@ -79,9 +81,11 @@ func measureStalledClient(ctx context.Context, b *bench, w io.Writer) error {
 			return err
 		}
 		grown := float64(liveAfter-liveBefore) / (1 << 20)
-		fmt.Fprintf(w, "\n1 of %d clients stops reading, 1 service of 1,000 endpoints\n  the others before: %s\n  the others after:  %s\n  live heap %+.2f MB\n",
+		fmt.Fprintf(w, "\n1 of %d clients stops reading, 1 service of 1,000 endpoints\n  the others before: "+
+			"%s\n  the others after:  %s\n  live heap %+.2f MB\n",
 			f.clients, formatPercentiles(before), formatPercentiles(after), grown)
-		printVerdict(w, "times the median before at most", maxStalledSlowdown, medianRatio(after, before) <= maxStalledSlowdown)
+		printVerdict(w, "times the median before at most",
+			maxStalledSlowdown, medianRatio(after, before) <= maxStalledSlowdown)
 		printVerdict(w, "MB more at most", maxStalledHeapGrowth, grown <= maxStalledHeapGrowth)
 		return nil
 	})

@@ -92,7 +92,10 @@ func (r *rollcallServer) load(l load) error {
 		for j := range l.Endpoints {
 			h := &registry.Endpoint{
 				Endpoint: fleet.Endpoint{Addr: endpointAddr(j), Weight: 1, Health: fleet.Healthy},
-				ID:       uuid.MustParse(memberID), Source: registry.Gossip, State: registry.StateHealthy, Served: true,
+				ID:       uuid.MustParse(memberID),
+				Source:   registry.Gossip,
+				State:    registry.StateHealthy,
+				Served:   true,
 			}
 			if r.zoned {
 				h.Locality.Zone = zoneOf(j)
@@ -152,7 +155,8 @@ func isInEnvoysAperture(s registry.Service, joins netip.AddrPort) bool {
 		list = append(list, aperture.Endpoint{Addr: e.Addr})
 	}
 	who := aperture.ClientOf(envoy.DefaultNodeID, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-	return slices.Contains(aperture.NewLayout(append(list, aperture.Endpoint{Addr: joins}), s.Aperture).Part(who), int32(len(list)))
+	return slices.Contains(aperture.NewLayout(append(list, aperture.Endpoint{Addr: joins}), s.Aperture).Part(who),
+		int32(len(list)))
 }
 
 // burst makes the given number of changes, 100 µs apart, and debounces them as the registry's goroutine does: the first
@@ -219,17 +223,22 @@ func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment 
 		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{
 			HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
 				Address: &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
-					Address: endpointAddr(i).Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(endpointAddr(i).Port())},
+					Address:       endpointAddr(i).Addr().String(),
+					PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(endpointAddr(i).Port())},
 				}}},
 			}},
-			HealthStatus: corev3.HealthStatus_HEALTHY, LoadBalancingWeight: wrapperspb.UInt32(1),
+			HealthStatus:        corev3.HealthStatus_HEALTHY,
+			LoadBalancingWeight: wrapperspb.UInt32(1),
 			Metadata: &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{
 				"envoy.lb": {Fields: lb},
 				"rollcall": {Fields: map[string]*structpb.Value{"id": structpb.NewStringValue(memberID)}},
 			}},
 		})
 	}
-	return &endpointv3.ClusterLoadAssignment{ClusterName: serviceName(service), Endpoints: []*endpointv3.LocalityLbEndpoints{group}}
+	return &endpointv3.ClusterLoadAssignment{
+		ClusterName: serviceName(service),
+		Endpoints:   []*endpointv3.LocalityLbEndpoints{group},
+	}
 }
 
 // libraryServer runs go-control-plane's server with one of that library's caches.
@@ -244,7 +253,9 @@ type libraryServer struct {
 
 func newLinear() *libraryServer {
 	linear := cachev3.NewLinearCache(resource.EndpointType)
-	return &libraryServer{cache: linear, set: func(changed map[string]types.Resource, _ int) error { return linear.UpdateResources(changed, nil) }}
+	return &libraryServer{cache: linear, set: func(changed map[string]types.Resource, _ int) error {
+		return linear.UpdateResources(changed, nil)
+	}}
 }
 
 // newSnapshot returns a server with a SnapshotCache in which all clients share one snapshot.
@@ -257,7 +268,8 @@ func newSnapshot() *libraryServer {
 		for _, r := range all {
 			list = append(list, r)
 		}
-		snap, err := cachev3.NewSnapshot(fmt.Sprint(mark), map[resource.Type][]types.Resource{resource.EndpointType: list})
+		snap, err := cachev3.NewSnapshot(fmt.Sprint(mark),
+			map[resource.Type][]types.Resource{resource.EndpointType: list})
 		if err != nil {
 			return err
 		}
@@ -295,7 +307,9 @@ func (e xdsServices) DeltaEndpoints(stream endpointservicev3.EndpointDiscoverySe
 	return e.delta.DeltaStreamHandler(stream, resource.EndpointType)
 }
 
-func (e xdsServices) DeltaAggregatedResources(stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer) error {
+func (e xdsServices) DeltaAggregatedResources(
+	stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesServer,
+) error {
 	return e.delta.DeltaStreamHandler(stream, resource.AnyType)
 }
 

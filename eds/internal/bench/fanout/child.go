@@ -39,7 +39,12 @@ func (b *bench) start(kind string) (*serverProcess, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start the %s server: %w", kind, err)
 	}
-	c := &serverProcess{cmd: cmd, in: in, commands: json.NewEncoder(in), replies: json.NewDecoder(out)}
+	c := &serverProcess{
+		cmd:      cmd,
+		in:       in,
+		commands: json.NewEncoder(in),
+		replies:  json.NewDecoder(out),
+	}
 	if err := c.replies.Decode(&c.hello); err != nil {
 		c.stop()
 		return nil, fmt.Errorf("the %s server does not start: %w", kind, err)

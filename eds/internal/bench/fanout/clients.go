@@ -77,7 +77,13 @@ func (cl *client) mark(in []string) int {
 
 func connect(ctx context.Context, addr string, f fanOut) (*clientGroup, error) {
 	ctx, stop := context.WithCancel(ctx)
-	c := &clientGroup{targetTypes: []string{resource.EndpointType}, stop: stop, conns: make([]*grpc.ClientConn, f.clients), all: make([]*client, f.clients), types: f.types}
+	c := &clientGroup{
+		targetTypes: []string{resource.EndpointType},
+		stop:        stop,
+		conns:       make([]*grpc.ClientConn, f.clients),
+		all:         make([]*client, f.clients),
+		types:       f.types,
+	}
 	if c.types == nil {
 		c.types = []string{resource.EndpointType}
 	}
@@ -122,7 +128,13 @@ func (c *clientGroup) open(ctx context.Context, addr string, i int, names []stri
 	if err != nil {
 		return err
 	}
-	cl := &client{stream: stream, delta: f.delta || f.types != nil, names: names, synced: make(chan struct{}), marks: make(map[string]int)}
+	cl := &client{
+		stream: stream,
+		delta:  f.delta || f.types != nil,
+		names:  names,
+		synced: make(chan struct{}),
+		marks:  make(map[string]int),
+	}
 	c.all[i] = cl
 	node := &corev3.Node{Id: fmt.Sprint("client-", i), Cluster: "fanout"}
 	if f.zoned {
@@ -144,9 +156,17 @@ func (c *clientGroup) open(ctx context.Context, addr string, i int, names []stri
 
 func (cl *client) subscribe(typeURL string, node *corev3.Node) error {
 	if cl.delta {
-		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{Node: node, TypeUrl: typeURL, ResourceNamesSubscribe: cl.resourceNames(typeURL)})
+		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{
+			Node:                   node,
+			TypeUrl:                typeURL,
+			ResourceNamesSubscribe: cl.resourceNames(typeURL),
+		})
 	}
-	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{Node: node, TypeUrl: resource.EndpointType, ResourceNames: cl.names})
+	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{
+		Node:          node,
+		TypeUrl:       resource.EndpointType,
+		ResourceNames: cl.names,
+	})
 }
 
 // resourceNames returns the names that the client subscribes to for a resource type. Nil means a wildcard subscription.
@@ -168,10 +188,16 @@ func (cl *client) ack(m *message) error {
 			return err
 		}
 		added := []string{markName(m.mark)} // Subscribe to the new cluster's endpoints, as Envoy does.
-		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: resource.EndpointType, ResourceNamesSubscribe: added})
+		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{
+			TypeUrl:                resource.EndpointType,
+			ResourceNamesSubscribe: added,
+		})
 	}
 	return cl.stream.SendMsg(&discoveryv3.DiscoveryRequest{
-		TypeUrl: resource.EndpointType, ResourceNames: cl.names, VersionInfo: m.version, ResponseNonce: m.nonce,
+		TypeUrl:       resource.EndpointType,
+		ResourceNames: cl.names,
+		VersionInfo:   m.version,
+		ResponseNonce: m.nonce,
 	})
 }
 
@@ -252,7 +278,8 @@ func (c *clientGroup) wait() ([]time.Time, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pending > 0 {
-		return nil, fmt.Errorf("%d of %d clients did not receive mark %d within %s: %w", c.pending, len(c.all), c.target, waitTimeout, c.failed)
+		return nil, fmt.Errorf("%d of %d clients did not receive mark %d within %s: %w",
+			c.pending, len(c.all), c.target, waitTimeout, c.failed)
 	}
 	return c.receivedAt, nil
 }

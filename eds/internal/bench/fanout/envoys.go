@@ -37,8 +37,12 @@ func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 	anyPort := netip.MustParseAddrPort("127.0.0.1:0")
 	for i := range n {
 		bootstrap, err := envoy.Bootstrap(envoy.Options{
-			API: apis[i%len(apis)], EDS: []string{c.hello.GRPC}, Services: []string{serviceName(0)},
-			NodeID: fmt.Sprint("envoy-", i), Listener: anyPort, Admin: anyPort,
+			API:      apis[i%len(apis)],
+			EDS:      []string{c.hello.GRPC},
+			Services: []string{serviceName(0)},
+			NodeID:   fmt.Sprint("envoy-", i),
+			Listener: anyPort,
+			Admin:    anyPort,
 		})
 		if err != nil {
 			return err
@@ -61,7 +65,8 @@ func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 		all = append(all, acked.Acked.Sub(a.At))
 		time.Sleep(settleDelay)
 	}
-	fmt.Fprintf(w, "\n%d Envoys over gRPC, delta, ADS and delta ADS, 1 service of 100 endpoints\n  change to last acknowledgement %s\n", n, formatPercentiles(all))
+	fmt.Fprintf(w, "\n%d Envoys over gRPC, delta, ADS and delta ADS, 1 service of 100 endpoints\n  change to last "+
+		"acknowledgement %s\n", n, formatPercentiles(all))
 	return nil
 }
 

@@ -81,7 +81,8 @@ func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
 	default:
 	}
 	share := float64(after.CPUBefore-before.CPU) / float64(length)
-	fmt.Fprintf(w, "\nload reports of %d clients with %d endpoints each, every second\n  %.1f %% of a core; connections alone: peak %d MB, live %d MB; with reports: peak %d MB, live %d MB\n",
+	fmt.Fprintf(w, "\nload reports of %d clients with %d endpoints each, every second\n  %.1f %% of a core; "+
+		"connections alone: peak %d MB, live %d MB; with reports: peak %d MB, live %d MB\n",
 		n, endpoints, 100*share, alone.Peak>>20, alone.Live>>20, after.Peak>>20, after.Live>>20)
 	printVerdict(w, "% of a core at most", 100*maxReportCPUShare, share <= maxReportCPUShare)
 	more := (after.Peak - alone.Peak) >> 20
@@ -95,18 +96,27 @@ func encodeReport(endpoints int) (encodedMessage, error) {
 	for i := range endpoints {
 		addr := endpointAddr(i)
 		all.UpstreamEndpointStats = append(all.UpstreamEndpointStats, &endpointv3.UpstreamEndpointStats{
-			Address: envoyconfig.Socket(addr.Addr().String(), addr.Port()), TotalSuccessfulRequests: 100, TotalIssuedRequests: 101, TotalRequestsInProgress: 3, TotalErrorRequests: 1,
+			Address:                 envoyconfig.Socket(addr.Addr().String(), addr.Port()),
+			TotalSuccessfulRequests: 100,
+			TotalIssuedRequests:     101,
+			TotalRequestsInProgress: 3,
+			TotalErrorRequests:      1,
 		})
 	}
 	return proto.Marshal(&loadstatsv3.LoadStatsRequest{ClusterStats: []*endpointv3.ClusterStats{
-		{ClusterName: "backend", ClusterServiceName: serviceName(0), UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{all}},
+		{
+			ClusterName:           "backend",
+			ClusterServiceName:    serviceName(0),
+			UpstreamLocalityStats: []*endpointv3.UpstreamLocalityStats{all},
+		},
 	}})
 }
 
 // dialReady returns an established connection. Connections are opened before the measurement, because an Envoy has one
 // even without load reports.
 func dialReady(ctx context.Context, addr string) (*grpc.ClientConn, error) {
-	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(passthroughCodec{})))
+	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(passthroughCodec{})))
 	if err != nil {
 		return nil, err
 	}

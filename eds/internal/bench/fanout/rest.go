@@ -96,7 +96,8 @@ func (p *pollerGroup) run(ctx context.Context, i int) {
 			return
 		case <-next.C:
 		}
-		body := fmt.Sprintf(`{"version_info":%q,"node":{"id":"poller-%d","cluster":"fanout"},"resource_names":["s0"],"type_url":"type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"}`, version, i)
+		body := fmt.Sprintf(
+			`{"version_info":%q,"node":{"id":"poller-%d","cluster":"fanout"},"resource_names":["s0"],"type_url":"type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"}`, version, i)
 		if err := p.poll(ctx, body, &version); err != nil && ctx.Err() == nil {
 			p.failed.Add(1)
 		}

@@ -54,14 +54,47 @@ type limits struct {
 var libraries = []string{"snapshot", "linear", "rollcall"}
 
 var rows = []row{
-	fanOut{load: load{1, 1_000}, clients: 1_000, kinds: libraries, trials: map[string]int{"snapshot": 5, "linear": 30, "rollcall": 30},
-		want: limits{latency: 150 * time.Millisecond, peak: 100}}.row(),
-	fanOut{load: load{1, 10_000}, clients: 1_000, kinds: libraries, trials: map[string]int{"snapshot": 1, "linear": 10, "rollcall": 10},
-		want: limits{latency: 500 * time.Millisecond, peak: 100, minMemoryAdvantage: 5, maxTimeRatio: 0.55}}.row(),
-	fanOut{load: load{1, 10_000}, clients: 1_000, narrowClients: 1_000, kinds: libraries[1:], trials: map[string]int{"linear": 5, "rollcall": 5},
-		want: limits{peak: 100, minMemoryAdvantage: 5}}.row(),
-	fanOut{load: load{1_000, 10}, clients: 1_000, delta: true, kinds: libraries[1:], trials: map[string]int{"linear": 10, "rollcall": 30},
-		want: limits{latency: 150 * time.Millisecond, cpu: 100 * time.Millisecond, blocked: 5 * time.Millisecond, peak: 160, minSpeedup: 5}}.row(),
+	fanOut{
+		load:    load{1, 1_000},
+		clients: 1_000,
+		kinds:   libraries,
+		trials:  map[string]int{"snapshot": 5, "linear": 30, "rollcall": 30},
+		want:    limits{latency: 150 * time.Millisecond, peak: 100},
+	}.row(),
+	fanOut{
+		load:    load{1, 10_000},
+		clients: 1_000,
+		kinds:   libraries,
+		trials:  map[string]int{"snapshot": 1, "linear": 10, "rollcall": 10},
+		want: limits{
+			latency:            500 * time.Millisecond,
+			peak:               100,
+			minMemoryAdvantage: 5,
+			maxTimeRatio:       0.55,
+		},
+	}.row(),
+	fanOut{
+		load:          load{1, 10_000},
+		clients:       1_000,
+		narrowClients: 1_000,
+		kinds:         libraries[1:],
+		trials:        map[string]int{"linear": 5, "rollcall": 5},
+		want:          limits{peak: 100, minMemoryAdvantage: 5},
+	}.row(),
+	fanOut{
+		load:    load{1_000, 10},
+		clients: 1_000,
+		delta:   true,
+		kinds:   libraries[1:],
+		trials:  map[string]int{"linear": 10, "rollcall": 30},
+		want: limits{
+			latency:    150 * time.Millisecond,
+			cpu:        100 * time.Millisecond,
+			blocked:    5 * time.Millisecond,
+			peak:       160,
+			minSpeedup: 5,
+		},
+	}.row(),
 	{"1,000 delta ADS streams, one of 1,000 services added", measureAddedService},
 	{"1,000 streams in 3 zones, 1 service of 1,000 endpoints", measureZones},
 	{"burst of 200 changes, 200 streams", measureBurst},
@@ -126,7 +159,8 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 func (f fanOut) measure(ctx context.Context, b *bench, kind string, trials int, r *result) error {
 	return b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
 		for mark := 1; mark <= trials; mark++ {
-			if err := r.measure(c, clients, command{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
+			if err := r.measure(c, clients, command{Do: doChange, Service: f.Services / 2, Mark: mark},
+				resource.EndpointType); err != nil {
 				return err
 			}
 		}
@@ -135,7 +169,12 @@ func (f fanOut) measure(ctx context.Context, b *bench, kind string, trials int, 
 }
 
 // withServer starts a server of the given kind, connects the clients, and calls do.
-func (b *bench) withServer(ctx context.Context, kind string, f fanOut, do func(*serverProcess, *clientGroup) error) error {
+func (b *bench) withServer(
+	ctx context.Context,
+	kind string,
+	f fanOut,
+	do func(*serverProcess, *clientGroup) error,
+) error {
 	c, err := b.start(kind)
 	if err != nil {
 		return err
@@ -164,7 +203,12 @@ func (b *bench) waitUntilIdle() {
 
 // timeChange sends a command that makes one or more changes, and waits until every client has the last change in all
 // the given resource types.
-func timeChange(c *serverProcess, clients *clientGroup, o command, in ...string) (took, blocked time.Duration, err error) {
+func timeChange(
+	c *serverProcess,
+	clients *clientGroup,
+	o command,
+	in ...string,
+) (took, blocked time.Duration, err error) {
 	clients.expect(o.Mark+max(o.Times, 1)-1, in...)
 	a, err := c.send(o)
 	if err != nil {

@@ -48,7 +48,12 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 		{name: "LinearCache", kind: "linear"},
 		{name: "rollcall", kind: "rollcall"},
 		{name: "rollcall, lean", kind: "rollcall", lean: true},
-		{name: "lean, a tenth", kind: "tenth", lean: true, extraClients: scaled(b, 1_000) - 1},
+		{
+			name:         "lean, a tenth",
+			kind:         "tenth",
+			lean:         true,
+			extraClients: scaled(b, 1_000) - 1,
+		},
 	}
 	fmt.Fprintf(w, "\n1 Envoy, an endpoint joins its service\n")
 	for _, endpoints := range []int{100, 1_000, 10_000} {
@@ -59,14 +64,18 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 				return fmt.Errorf("%s: %w", k.name, err)
 			}
 			of = append(of, r)
-			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n", endpoints, k.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
+			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n",
+				endpoints, k.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
 			if k.extraClients > 0 {
-				fmt.Fprintf(w, "    beside %d further clients, and until these have it, too; the server's CPU %.1f ms, its memory %d MB\n", k.extraClients, millis(r.serverCPU), r.peak>>20)
+				fmt.Fprintf(w, "    beside %d further clients, and until these have it, too; "+
+					"the server's CPU %.1f ms, its memory %d MB\n", k.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
 		if endpoints == 10_000 {
-			printVerdict(w, "times Envoy's CPU with all metadata at most", maxLeanCPURatio, float64(of[2].cpu) <= maxLeanCPURatio*float64(of[1].cpu))
-			printVerdict(w, "times that with a tenth at most", maxApertureCPURatio, float64(of[3].cpu) <= maxApertureCPURatio*float64(of[1].cpu))
+			printVerdict(w, "times Envoy's CPU with all metadata at most",
+				maxLeanCPURatio, float64(of[2].cpu) <= maxLeanCPURatio*float64(of[1].cpu))
+			printVerdict(w, "times that with a tenth at most", maxApertureCPURatio,
+				float64(of[3].cpu) <= maxApertureCPURatio*float64(of[1].cpu))
 		}
 	}
 	return b.measureRapidJoins(ctx, w)
@@ -127,27 +136,29 @@ func (b *bench) measureJoins(ctx context.Context, s envoySetup, endpoints int) (
 
 // measureRapidJoins adds endpoints to a large service faster than Envoy can process the updates.
 func (b *bench) measureRapidJoins(ctx context.Context, w io.Writer) error {
-	return b.withEnvoy(ctx, envoySetup{kind: "rollcall"}, scaled(b, 2_000), func(c *serverProcess, e *envoyProcess) error {
-		before, err := e.stat("cluster.service_backend.update_success")
-		if err != nil {
-			return err
-		}
-		cpu, err := e.cpuDuring(func() error {
-			for range scaled(b, joinCount) {
-				if _, err := c.send(command{Do: doJoin}); err != nil {
-					return err
-				}
-				time.Sleep(joinInterval)
+	return b.withEnvoy(ctx, envoySetup{kind: "rollcall"},
+		scaled(b, 2_000), func(c *serverProcess, e *envoyProcess) error {
+			before, err := e.stat("cluster.service_backend.update_success")
+			if err != nil {
+				return err
 			}
-			return awaitAcks(c, 1)
-		})
-		if err != nil {
+			cpu, err := e.cpuDuring(func() error {
+				for range scaled(b, joinCount) {
+					if _, err := c.send(command{Do: doJoin}); err != nil {
+						return err
+					}
+					time.Sleep(joinInterval)
+				}
+				return awaitAcks(c, 1)
+			})
+			if err != nil {
+				return err
+			}
+			after, err := e.stat("cluster.service_backend.update_success")
+			fmt.Fprintf(w, "  %d join 2,000 endpoints, one each %s: Envoy receives %d messages, its CPU %.0f ms\n",
+				joinCount, joinInterval, after-before, millis(cpu))
 			return err
-		}
-		after, err := e.stat("cluster.service_backend.update_success")
-		fmt.Fprintf(w, "  %d join 2,000 endpoints, one each %s: Envoy receives %d messages, its CPU %.0f ms\n", joinCount, joinInterval, after-before, millis(cpu))
-		return err
-	})
+		})
 }
 
 // join adds an endpoint and returns the time until the given number of clients have acknowledged it.
@@ -167,7 +178,12 @@ type envoyProcess struct {
 }
 
 // withEnvoy calls do while an Envoy is subscribed to a service with the given number of endpoints.
-func (b *bench) withEnvoy(ctx context.Context, s envoySetup, endpoints int, do func(*serverProcess, *envoyProcess) error) error {
+func (b *bench) withEnvoy(
+	ctx context.Context,
+	s envoySetup,
+	endpoints int,
+	do func(*serverProcess, *envoyProcess) error,
+) error {
 	path, err := envoy.Find("")
 	if err != nil {
 		return err
@@ -186,7 +202,14 @@ func (b *bench) withEnvoy(ctx context.Context, s envoySetup, endpoints int, do f
 	}
 	defer others.close()
 	anyPort := netip.MustParseAddrPort("127.0.0.1:0")
-	bootstrap, err := envoy.Bootstrap(envoy.Options{API: envoy.GRPC, EDS: []string{c.hello.GRPC}, Services: []string{serviceName(0)}, Listener: anyPort, Admin: anyPort, LeanEndpoints: s.lean})
+	bootstrap, err := envoy.Bootstrap(envoy.Options{
+		API:           envoy.GRPC,
+		EDS:           []string{c.hello.GRPC},
+		Services:      []string{serviceName(0)},
+		Listener:      anyPort,
+		Admin:         anyPort,
+		LeanEndpoints: s.lean,
+	})
 	if err != nil {
 		return err
 	}
@@ -196,7 +219,8 @@ func (b *bench) withEnvoy(ctx context.Context, s envoySetup, endpoints int, do f
 	}
 	defer os.RemoveAll(dir)
 	admin := filepath.Join(dir, "admin")
-	cmd := exec.CommandContext(ctx, path, "--config-yaml", string(bootstrap), "--log-level", "error", "--use-dynamic-base-id", "--admin-address-path", admin)
+	cmd := exec.CommandContext(ctx, path, "--config-yaml", string(bootstrap),
+		"--log-level", "error", "--use-dynamic-base-id", "--admin-address-path", admin)
 	if err := cmd.Start(); err != nil {
 		return err
 	}

@@ -7,8 +7,10 @@ import (
 	"time"
 )
 
-const header = "Times are the median / the 99th percentile / the longest. Memory is the most that the server's process had\n" +
-	"(VmHWM), with the first synchronisation of all clients, and after it the Go heap after a collection. The servers, of\n" +
+const header = "Times are the median / the 99th percentile / the longest. Memory is the most that the " +
+	"server's process had\n" +
+	"(VmHWM), with the first synchronisation of all clients, and after it the Go heap after a collection. " +
+	"The servers, of\n" +
 	"whatever cache, collect garbage as rollcall eds does; the clients open the windows that an Envoy opens,\n" +
 	"and read as much at a time, where they are not narrow: as gRPC's own clients begin with."
 
@@ -20,13 +22,16 @@ func (f fanOut) print(w io.Writer, results map[string]*result) {
 	for _, kind := range f.kinds {
 		r := results[kind]
 		fmt.Fprintf(w, "  %-9s change to last stream %s, server CPU %s, caller blocked %s, peak %d MB, live %d MB\n",
-			kind, formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20, r.live>>20)
+			kind, formatPercentiles(r.latencies), formatPercentiles(r.cpu),
+			formatPercentiles(r.blocked), r.peak>>20, r.live>>20)
 	}
 	ours := results["rollcall"]
 	for _, kind := range f.kinds {
 		if other := results[kind]; other != ours {
-			fmt.Fprintf(w, "  %s / rollcall: time %.1f, CPU %.1f, blocked %.1f, peak %.1f\n", libraryNames[kind], medianRatio(other.latencies, ours.latencies),
-				medianRatio(other.cpu, ours.cpu), medianRatio(other.blocked, ours.blocked), float64(other.peak)/float64(ours.peak))
+			fmt.Fprintf(w, "  %s / rollcall: time %.1f, CPU %.1f, blocked %.1f, peak %.1f\n",
+				libraryNames[kind], medianRatio(other.latencies, ours.latencies),
+				medianRatio(other.cpu, ours.cpu), medianRatio(other.blocked, ours.blocked),
+				float64(other.peak)/float64(ours.peak))
 		}
 	}
 	f.want.printVerdicts(w, ours, results["linear"])
@@ -57,19 +62,23 @@ func (l limits) printVerdicts(w io.Writer, ours, linear *result) {
 		report("peak MB at most", l.peak, ours.peak>>20 <= l.peak)
 	}
 	if l.minSpeedup > 0 {
-		report("times faster than LinearCache", l.minSpeedup, medianRatio(linear.latencies, ours.latencies) >= l.minSpeedup)
+		report("times faster than LinearCache",
+			l.minSpeedup, medianRatio(linear.latencies, ours.latencies) >= l.minSpeedup)
 	}
 	if l.maxTimeRatio > 0 {
-		report("times LinearCache's time at most", l.maxTimeRatio, medianRatio(ours.latencies, linear.latencies) <= l.maxTimeRatio)
+		report("times LinearCache's time at most",
+			l.maxTimeRatio, medianRatio(ours.latencies, linear.latencies) <= l.maxTimeRatio)
 	}
 	if l.minMemoryAdvantage > 0 {
-		report("times leaner than LinearCache", l.minMemoryAdvantage, float64(linear.peak)/float64(ours.peak) >= l.minMemoryAdvantage)
+		report("times leaner than LinearCache",
+			l.minMemoryAdvantage, float64(linear.peak)/float64(ours.peak) >= l.minMemoryAdvantage)
 	}
 }
 
 // formatPercentiles formats the median, the 99th percentile and the maximum of d.
 func formatPercentiles(d []time.Duration) string {
-	return fmt.Sprintf("%.1f / %.1f / %.1f ms", millis(percentile(d, 50)), millis(percentile(d, 99)), millis(percentile(d, 100)))
+	return fmt.Sprintf("%.1f / %.1f / %.1f ms",
+		millis(percentile(d, 50)), millis(percentile(d, 99)), millis(percentile(d, 100)))
 }
 
 func medianRatio(a, b []time.Duration) float64 {

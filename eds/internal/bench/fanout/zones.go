@@ -22,12 +22,15 @@ func measureZones(ctx context.Context, b *bench, w io.Writer) error {
 	}
 	fmt.Fprintf(w, "\n%d streams in %d zones, 1 service of %d endpoints\n", f.clients, zoneCount, f.Endpoints)
 	report := func(what string, r *result) {
-		fmt.Fprintf(w, "  %-15s change to last stream %s, server CPU %s, peak %d MB, live %d MB\n", what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), r.peak>>20, r.live>>20)
+		fmt.Fprintf(w, "  %-15s change to last stream %s, server CPU %s, peak %d MB, live %d MB\n",
+			what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), r.peak>>20, r.live>>20)
 	}
 	report("zones are alike", alike)
 	report("near ones first", near)
-	printVerdict(w, "times the time at most", maxZoneCostRatio, medianRatio(near.latencies, alike.latencies) <= maxZoneCostRatio)
+	printVerdict(w, "times the time at most", maxZoneCostRatio,
+		medianRatio(near.latencies, alike.latencies) <= maxZoneCostRatio)
 	printVerdict(w, "times the CPU at most", maxZoneCostRatio, medianRatio(near.cpu, alike.cpu) <= maxZoneCostRatio)
-	printVerdict(w, "times the memory at most", maxZoneCostRatio, float64(near.peak) <= maxZoneCostRatio*float64(alike.peak))
+	printVerdict(w, "times the memory at most", maxZoneCostRatio,
+		float64(near.peak) <= maxZoneCostRatio*float64(alike.peak))
 	return nil
 }

@@ -51,9 +51,21 @@ func NewLosses(db database.Transactor, unreadable func(kind string), logger *slo
 	return newMap(db, database.Table[*status.Loss]{Bucket: "losses"}, UnreadableLoss, unreadable, logger)
 }
 
-func newMap[V comparable](db database.Transactor, table database.Table[V], kind string, unreadable func(kind string), logger *slog.Logger) *Map[V] {
+func newMap[V comparable](
+	db database.Transactor,
+	table database.Table[V],
+	kind string,
+	unreadable func(kind string),
+	logger *slog.Logger,
+) *Map[V] {
 	return &Map[V]{
-		db: db, table: table, kind: kind, unreadable: unreadable, logger: logthrottle.Logger(logger), latest: latest.New[map[string]V](), stored: make(map[string]V),
+		db:         db,
+		table:      table,
+		kind:       kind,
+		unreadable: unreadable,
+		logger:     logthrottle.Logger(logger),
+		latest:     latest.New[map[string]V](),
+		stored:     make(map[string]V),
 	}
 }
 
@@ -90,7 +102,8 @@ func (m *Map[V]) Run(ctx context.Context) {
 		}
 		retry = nil
 		if err := m.write(current); err != nil {
-			m.logger.Warn("records could not be saved for the next start: check the disk of --data-dir", "kind", m.kind, "err", err)
+			m.logger.Warn("records could not be saved for the next start: check the disk of --data-dir",
+				"kind", m.kind, "err", err)
 			retry = time.After(saveInterval)
 		}
 	}

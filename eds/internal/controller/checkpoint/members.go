@@ -68,8 +68,13 @@ type newBatch struct {
 // NewMembers returns an empty Members. Call Load before Run.
 func NewMembers(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) *Members {
 	return &Members{
-		db: db, self: self, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](),
-		newBatches: make(chan newBatch, maxQueuedBatches), stored: make(map[uuid.UUID]*fleet.Member),
+		db:         db,
+		self:       self,
+		unreadable: unreadable,
+		logger:     logger,
+		latest:     latest.New[*registry.Snapshot](),
+		newBatches: make(chan newBatch, maxQueuedBatches),
+		stored:     make(map[uuid.UUID]*fleet.Member),
 	}
 }
 

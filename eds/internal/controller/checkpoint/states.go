@@ -40,12 +40,19 @@ type storedState struct {
 }
 
 func (s storedState) equal(o storedState) bool {
-	return s.State == o.State && s.Served == o.Served && s.Since.Equal(o.Since) && (s.Member == nil) == (o.Member == nil) && (s.Member == nil || s.Member.Equal(o.Member))
+	return s.State == o.State && s.Served == o.Served && s.Since.Equal(o.Since) &&
+		(s.Member == nil) == (o.Member == nil) && (s.Member == nil || s.Member.Equal(o.Member))
 }
 
 // NewStates returns an empty States. Call Load before Run.
 func NewStates(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *States {
-	return &States{db: db, unreadable: unreadable, logger: logger, latest: latest.New[*registry.Snapshot](), stored: make(map[uuid.UUID]storedState)}
+	return &States{
+		db:         db,
+		unreadable: unreadable,
+		logger:     logger,
+		latest:     latest.New[*registry.Snapshot](),
+		stored:     make(map[uuid.UUID]storedState),
+	}
 }
 
 // Load returns the states from before the restart, and the members that had left or died by then. It skips unreadable
@@ -156,7 +163,8 @@ func (s *States) write(current map[uuid.UUID]storedState) bool {
 	err := s.db.Update(func(tx *bbolt.Tx) error { return stateTable.Write(tx, put, tableKeys(remove)) })
 	if (err != nil) != s.failing {
 		if s.failing = err != nil; s.failing {
-			s.logger.Warn("states of endpoints could not be saved for the next start: check the disk of --data-dir", "err", err)
+			s.logger.Warn("states of endpoints could not be saved for the next start: check the disk of --data-dir",
+				"err", err)
 		} else {
 			s.logger.Info("states of endpoints are saved again")
 		}

@@ -64,10 +64,11 @@ func changedMembers(prev, next *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 		}
 	}
 	registry.ForEachChange(prev.Services, next.Services, func(before, s *registry.Service) {
-		slicediff.Shared(endpointsOf(before), endpointsOf(s), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
-			note(a)
-			note(b)
-		})
+		slicediff.Shared(endpointsOf(before), endpointsOf(s),
+			func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
+				note(a)
+				note(b)
+			})
 	})
 	return changed
 }
@@ -82,7 +83,11 @@ func endpointsOf(s *registry.Service) []*registry.Endpoint {
 
 // addNewlySubscribed merges into members, which is sorted by ID, the members of the services that have just gained
 // their first client.
-func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.Member, acksOf func(service string) ledger.ServiceAcks) []*fleet.Member {
+func (r *Receipts) addNewlySubscribed(
+	snap *registry.Snapshot,
+	members []*fleet.Member,
+	acksOf func(service string) ledger.ServiceAcks,
+) []*fleet.Member {
 	var added []*fleet.Member
 	for name := range r.unsubscribed {
 		service, exists := snap.Find(name)
@@ -100,5 +105,7 @@ func (r *Receipts) addNewlySubscribed(snap *registry.Snapshot, members []*fleet.
 		return members
 	}
 	fleet.SortMembers(added)
-	return slices.CompactFunc(slicediff.Merge(members, added, fleet.CompareIDs), func(a, b *fleet.Member) bool { return fleet.CompareIDs(a, b) == 0 })
+	return slices.CompactFunc(slicediff.Merge(members, added, fleet.CompareIDs), func(a, b *fleet.Member) bool {
+		return fleet.CompareIDs(a, b) == 0
+	})
 }

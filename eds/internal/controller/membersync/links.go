@@ -43,8 +43,18 @@ type Links struct {
 	wg        sync.WaitGroup
 }
 
-func NewLinks(open func(context.Context, *fleet.Member) (Stream, error), onBroken func(m *fleet.Member, ended bool), logger *slog.Logger) *Links {
-	return &Links{open: open, onBroken: onBroken, logger: logger, latest: latest.New[*registry.Snapshot](), dialSlots: semaphore.NewWeighted(maxConcurrentDials)}
+func NewLinks(
+	open func(context.Context, *fleet.Member) (Stream, error),
+	onBroken func(m *fleet.Member, ended bool),
+	logger *slog.Logger,
+) *Links {
+	return &Links{
+		open:      open,
+		onBroken:  onBroken,
+		logger:    logger,
+		latest:    latest.New[*registry.Snapshot](),
+		dialSlots: semaphore.NewWeighted(maxConcurrentDials),
+	}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
@@ -107,7 +117,8 @@ func (l *Links) reconcile(ctx context.Context, links map[string]activeLink, memb
 
 // needsLink reports whether Links should keep a stream open to m.
 func needsLink(m *fleet.Member) bool {
-	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive && m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
+	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive &&
+		m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
 }
 
 // dial opens a link after wait, retrying with exponential backoff. It reads the link in a new goroutine, so that the

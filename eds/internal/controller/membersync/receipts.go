@@ -109,13 +109,27 @@ func (state *receiptState) isRemoval() bool { return state.drainState != nil }
 // acknowledged the removal.
 const workerLag = 25 * time.Millisecond
 
-func NewReceipts(serviceAcks func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(*fleet.Member, fleet.Receipt) error,
+func NewReceipts(serviceAcks func(string) ledger.ServiceAcks, acked <-chan struct{}, send func(
+	*fleet.Member,
+	fleet.Receipt,
+) error,
 	requests Requests, observe func(string, time.Duration), logger *slog.Logger) *Receipts {
-	return &Receipts{serviceAcks: serviceAcks, acked: acked, send: send, requests: requests, observe: observe, logger: logger,
-		latest: latest.New[*registry.Snapshot](), lastSnapshot: new(registry.Snapshot), states: make(map[uuid.UUID]*receiptState), unsubscribed: make(map[string]bool),
-		sendSlots:   semaphore.NewWeighted(maxConcurrentSends),
-		denialSlots: semaphore.NewWeighted(maxConcurrentDenials),
-		failed:      make(chan uuid.UUID, maxConcurrentSends), slotFreed: latest.NewSignal()}
+	return &Receipts{
+		serviceAcks:  serviceAcks,
+		acked:        acked,
+		send:         send,
+		requests:     requests,
+		observe:      observe,
+		logger:       logger,
+		latest:       latest.New[*registry.Snapshot](),
+		lastSnapshot: new(registry.Snapshot),
+		states:       make(map[uuid.UUID]*receiptState),
+		unsubscribed: make(map[string]bool),
+		sendSlots:    semaphore.NewWeighted(maxConcurrentSends),
+		denialSlots:  semaphore.NewWeighted(maxConcurrentDenials),
+		failed:       make(chan uuid.UUID, maxConcurrentSends),
+		slotFreed:    latest.NewSignal(),
+	}
 }
 
 // Update passes a new Snapshot to Run, after the xDS server has received it. It never blocks, and only the decision
@@ -213,11 +227,20 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		return r.stateForLost(m, now)
 	}
 	state := r.states[m.ID]
-	if state == nil || state.isRemoval() != leaves || state.refusal != "" || state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
+	if state == nil || state.isRemoval() != leaves || state.refusal != "" ||
+		state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
 		prev := state
-		state = &receiptState{revision: m.Revision, revisionSeenAt: now, endpoint: &m.Endpoint, since: now, servedSince: now}
+		state = &receiptState{
+			revision:       m.Revision,
+			revisionSeenAt: now,
+			endpoint:       &m.Endpoint,
+			since:          now,
+			servedSince:    now,
+		}
 		if leaves {
-			state.drainState = &drainState{connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr())}
+			state.drainState = &drainState{
+				connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr()),
+			}
 		}
 		if prev != nil && prev.refusal == "" {
 			state.servedSince = prev.servedSince
@@ -254,7 +277,13 @@ func (r *Receipts) stateForLost(m *fleet.Member, now time.Time) *receiptState {
 
 // sendIfDue sends m a receipt if one is due. It sends another when more clients have connected since the last one,
 // because a draining member may be waiting for the clients of a lost EDS server.
-func (r *Receipts) sendIfDue(ctx context.Context, m *fleet.Member, state *receiptState, acks ledger.AckStatus, now time.Time) {
+func (r *Receipts) sendIfDue(
+	ctx context.Context,
+	m *fleet.Member,
+	state *receiptState,
+	acks ledger.AckStatus,
+	now time.Time,
+) {
 	receipt := fleet.Receipt{Revision: state.revision, Clients: acks.Of}
 	if now.Before(state.retryAt) || state.done && acks.Of <= state.clients && !r.recheckUnconfirmed(m, state, now) {
 		return
@@ -270,7 +299,8 @@ func (r *Receipts) sendIfDue(ctx context.Context, m *fleet.Member, state *receip
 	case !state.isRemoval() && acks.In && acks.ID == m.ID && acks.Acked() && acks.Of > 0:
 		receipt.State, state.done = fleet.ReceiptServing, true
 		receipt.Programs, receipt.Behind = acks.Programs.Count, strings.Join(acks.Programs.Names, ", ")
-	case state.isRemoval() && !state.done && now.Sub(state.since) >= pendingInterval && now.Sub(state.lastProgressAt) >= pendingInterval:
+	case state.isRemoval() && !state.done && now.Sub(state.since) >= pendingInterval &&
+		now.Sub(state.lastProgressAt) >= pendingInterval:
 		receipt.State, receipt.Behind, state.lastProgressAt = fleet.ReceiptPending, strings.Join(acks.Behind, ", "), now
 		if busy {
 			receipt.Behind = "requests in flight"
@@ -291,7 +321,12 @@ func (r *Receipts) sendIfDue(ctx context.Context, m *fleet.Member, state *receip
 // checkDrained reports whether clients have stopped sending requests to m's endpoint and report none in flight. busy
 // means that it is waiting for requests in flight. Until then, clients keep the endpoint, marked as unhealthy. If some
 // reports are inconclusive, the endpoint is then removed from the clients, and m waits for their connections to close.
-func (r *Receipts) checkDrained(m *fleet.Member, state *receiptState, acks ledger.AckStatus, now time.Time) (drained, busy bool) {
+func (r *Receipts) checkDrained(
+	m *fleet.Member,
+	state *receiptState,
+	acks ledger.AckStatus,
+	now time.Time,
+) (drained, busy bool) {
 	e := drainingEndpoint(m, state)
 	switch {
 	case !state.releasedAt.IsZero():
@@ -323,19 +358,28 @@ func (r *Receipts) checkDrained(m *fleet.Member, state *receiptState, acks ledge
 // recheckUnconfirmed reports whether load reports have confirmed some of the machines that the last receipt listed as
 // unconfirmed. This matters because some gRPC clients keep a connection open long after their last call.
 func (r *Receipts) recheckUnconfirmed(m *fleet.Member, state *receiptState, now time.Time) bool {
-	if !state.isRemoval() || len(state.unconfirmed) == 0 || m.Liveness != fleet.Alive || now.Sub(state.lastProgressAt) < pendingInterval {
+	if !state.isRemoval() || len(state.unconfirmed) == 0 || m.Liveness != fleet.Alive ||
+		now.Sub(state.lastProgressAt) < pendingInterval {
 		return false
 	}
 	state.lastProgressAt = now
 	left := r.requests.UnconfirmedMachines(drainingEndpoint(m, state))
-	remaining := slices.DeleteFunc(slices.Clone(state.unconfirmed), func(m netip.Addr) bool { return !slices.Contains(left, m) })
+	remaining := slices.DeleteFunc(slices.Clone(state.unconfirmed), func(m netip.Addr) bool {
+		return !slices.Contains(left, m)
+	})
 	improved := len(remaining) < len(state.unconfirmed)
 	state.unconfirmed = remaining
 	return improved
 }
 
 func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.DrainingEndpoint {
-	e := loadstats.DrainingEndpoint{Service: m.Service, Addr: m.Endpoint.Addr, ServedSince: state.servedSince, QuietSince: state.quietSince, RequestedAt: state.revisionSeenAt}
+	e := loadstats.DrainingEndpoint{
+		Service:     m.Service,
+		Addr:        m.Endpoint.Addr,
+		ServedSince: state.servedSince,
+		QuietSince:  state.quietSince,
+		RequestedAt: state.revisionSeenAt,
+	}
 	if first := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.ServedSince.Before(first) {
 		e.ServedSince = first
 	}

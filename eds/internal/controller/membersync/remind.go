@@ -19,7 +19,12 @@ const (
 
 // Remind periodically notifies the members that gossip considers dead although they pass their health checks, so that
 // they rejoin. That happens when a death was forged or an update was lost. Remind runs until ctx is done.
-func Remind(ctx context.Context, snapshot func() *registry.Snapshot, notify func(*fleet.Member) error, logger *slog.Logger) {
+func Remind(
+	ctx context.Context,
+	snapshot func() *registry.Snapshot,
+	notify func(*fleet.Member) error,
+	logger *slog.Logger,
+) {
 	tick := time.NewTicker(remindInterval)
 	defer tick.Stop()
 	for {

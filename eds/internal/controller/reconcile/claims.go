@@ -81,6 +81,7 @@ func (c *Claims) recordHolders(table *route.Table) {
 		return
 	}
 	if err := c.overrides.RecordClaims(services); err != nil {
-		c.logger.Warn("could not store which service has contested routes: check the disk of --data-dir", "routes", len(services), "err", err)
+		c.logger.Warn("could not store which service has contested routes: check the disk of --data-dir",
+			"routes", len(services), "err", err)
 	}
 }

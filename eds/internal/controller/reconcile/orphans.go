@@ -33,7 +33,13 @@ type Orphans struct {
 }
 
 func NewOrphans(overrides *override.Store, logger *slog.Logger) *Orphans {
-	return &Orphans{overrides: overrides, logger: logger, throttled: logthrottle.Logger(logger), latest: latest.New[*registry.Snapshot](), goneSince: make(map[uuid.UUID]time.Time)}
+	return &Orphans{
+		overrides: overrides,
+		logger:    logger,
+		throttled: logthrottle.Logger(logger),
+		latest:    latest.New[*registry.Snapshot](),
+		goneSince: make(map[uuid.UUID]time.Time),
+	}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
@@ -89,7 +95,8 @@ func (e *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 		switch since, waiting := e.goneSince[id]; {
 		case known && m.Liveness == fleet.Left:
 			orphans = append(orphans, orphan{o.Key, "the process has left"})
-		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout && (!snap.Serves(m) || o.State == override.Force):
+		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout &&
+			(!snap.Serves(m) || o.State == override.Force):
 			orphans = append(orphans, orphan{o.Key, "the process has been dead for an hour"})
 		case known && m.Liveness == fleet.Dead:
 			gone[id] = m.Since // Remember the time, because the pool may forget the member before the timeout.
@@ -112,7 +119,8 @@ func (e *Orphans) revoke(o orphan) bool {
 	switch {
 	case errors.Is(err, override.ErrNotFound): // Another server or an operator has already revoked it.
 	case err != nil:
-		e.throttled.Warn("override for a process that has left could not be removed; trying again", "service", o.key.Service, "id", o.key.Endpoint, "err", err)
+		e.throttled.Warn("override for a process that has left could not be removed; trying again",
+			"service", o.key.Service, "id", o.key.Endpoint, "err", err)
 		return false
 	default:
 		e.logger.Info("override ended", "service", o.key.Service, "id", o.key.Endpoint, "reason", o.reason)

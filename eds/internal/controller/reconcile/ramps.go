@@ -59,8 +59,11 @@ type Ramps struct {
 // NewRamps returns a Ramps. It does nothing until Run is called.
 func NewRamps(opts RampsOptions) *Ramps {
 	return &Ramps{
-		RampsOptions: opts, throttled: logthrottle.Logger(opts.Logger), latest: latest.New[*registry.Snapshot](),
-		positions: make(map[replica.Stamp]split.Position), baselines: make(map[replica.Stamp]errorBaseline),
+		RampsOptions: opts,
+		throttled:    logthrottle.Logger(opts.Logger),
+		latest:       latest.New[*registry.Snapshot](),
+		positions:    make(map[replica.Stamp]split.Position),
+		baselines:    make(map[replica.Stamp]errorBaseline),
 	}
 }
 
@@ -88,7 +91,10 @@ func (r *Ramps) Run(ctx context.Context) {
 
 func (r *Ramps) advanceAll(snap *registry.Snapshot) {
 	before := r.positions
-	maps.DeleteFunc(r.baselines, func(ramp replica.Stamp, _ errorBaseline) bool { _, known := before[ramp]; return !known })
+	maps.DeleteFunc(r.baselines, func(ramp replica.Stamp, _ errorBaseline) bool {
+		_, known := before[ramp]
+		return !known
+	})
 	r.positions = make(map[replica.Stamp]split.Position)
 	for _, ramp := range r.Overrides.Ramps() {
 		pos, known := before[ramp.Stamp]
@@ -100,7 +106,8 @@ func (r *Ramps) advanceAll(snap *registry.Snapshot) {
 			continue
 		}
 		if err := r.Overrides.RefreshRamp(ramp); err != nil {
-			r.throttled.Warn("could not refresh the control records of a ramp; trying again", "service", ramp.Service, "err", err)
+			r.throttled.Warn("could not refresh the control records of a ramp; trying again",
+				"service", ramp.Service, "err", err)
 		}
 	}
 }
@@ -108,7 +115,9 @@ func (r *Ramps) advanceAll(snap *registry.Snapshot) {
 // advance runs one ramp's state machine, stores the outcome and returns the new position.
 func (r *Ramps) advance(snap *registry.Snapshot, ramp override.Ramp, pos split.Position) split.Position {
 	obs := split.Observation{
-		Elapsed: ramp.Elapsed, Course: ramp.Course, RolledBack: ramp.Rollback != nil,
+		Elapsed:        ramp.Elapsed,
+		Course:         ramp.Course,
+		RolledBack:     ramp.Rollback != nil,
 		Acked:          func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
 		PeersReachable: func() bool { return !snap.Isolated && r.PeersReachable() },
 	}
@@ -126,14 +135,16 @@ func (r *Ramps) advance(snap *registry.Snapshot, ramp override.Ramp, pos split.P
 	var err error
 	switch command {
 	case split.Pause:
-		err = r.Overrides.ControlRamp(ramp, false, split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.SystemActor, why)
+		err = r.Overrides.ControlRamp(ramp, false,
+			split.Course{Step: next.Step, At: ramp.Elapsed, Paused: true}, override.SystemActor, why)
 	case split.RollBack:
 		err = r.Overrides.ControlRamp(ramp, true, split.Course{}, override.SystemActor, why)
 	case split.None:
 		return next
 	}
 	if err = r.ignoreDiskError(ramp, err); err != nil {
-		r.throttled.Warn("a ramp could not be stopped at the other EDS servers; trying again", "service", ramp.Service, "err", err)
+		r.throttled.Warn("a ramp could not be stopped at the other EDS servers; trying again",
+			"service", ramp.Service, "err", err)
 		return pos
 	}
 	if command == split.RollBack {
@@ -150,7 +161,8 @@ func (r *Ramps) ignoreDiskError(ramp override.Ramp, err error) error {
 	if !errors.Is(err, replica.ErrUnwritten) {
 		return err
 	}
-	r.throttled.Warn("could not save the position of a ramp: check the disk of --data-dir", "service", ramp.Service, "err", err)
+	r.throttled.Warn("could not save the position of a ramp: check the disk of --data-dir",
+		"service", ramp.Service, "err", err)
 	return nil
 }
 
@@ -160,7 +172,8 @@ func (r *Ramps) logStep(ramp override.Ramp, next split.Position) {
 		return
 	}
 	s := ramp.Split.AtStep(next.Step)
-	r.Logger.Info("ramp moved to another step", "service", ramp.Service, "group", s.GroupName(0), "share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
+	r.Logger.Info("ramp moved to another step", "service", ramp.Service, "group", s.GroupName(0),
+		"share", s.Groups[0].Share, "step", next.Step+1, "of", len(ramp.Split.Ramp.Steps))
 }
 
 // abortReason returns why a ramp must be rolled back, or "" if none of its abort conditions is met.
@@ -192,7 +205,8 @@ func (r *Ramps) abortReason(snap *registry.Snapshot, ramp override.Ramp) string 
 // "".
 func checkEndpoints(s registry.Service, by *split.Split, createdAt time.Time) string {
 	for ep := range s.Each() {
-		if ep.IsDown() && ep.State != registry.StateDamped && ep.Since.After(createdAt) && by.GroupOf(by.TagValue(&ep.Endpoint)) == 0 {
+		if ep.IsDown() && ep.State != registry.StateDamped &&
+			ep.Since.After(createdAt) && by.GroupOf(by.TagValue(&ep.Endpoint)) == 0 {
 			return fmt.Sprintf("endpoint %s is %s", ep.Addr, ep.State)
 		}
 	}
@@ -205,7 +219,9 @@ func (r *Ramps) checkNACKs(service string, createdAt time.Time) string {
 		r.clients, r.revision = list, revision
 	}
 	for _, c := range r.clients {
-		if c.NACK != nil && c.NACK.At.After(createdAt) && slices.ContainsFunc(c.Services, func(p ledger.Progress) bool { return p.Name == service && p.Sent != p.Acked }) {
+		if c.NACK != nil && c.NACK.At.After(createdAt) && slices.ContainsFunc(c.Services, func(p ledger.Progress) bool {
+			return p.Name == service && p.Sent != p.Acked
+		}) {
 			return fmt.Sprintf("client %q rejected an update", c.Node)
 		}
 	}

@@ -63,18 +63,28 @@ type Admission struct {
 func NewAdmission(o AdmissionOptions) (*Admission, error) {
 	changed := latest.NewSignal()
 	keys, err := watchFile(o.Files, o.ServiceKeys, reload.Source[*keyfile.Services]{
-		Read: func() (*keyfile.Services, error) { return keyfile.ReadServices(o.ServiceKeys) }, Entries: serviceKeyEntries, OnChange: func(*keyfile.Services) { changed.Set() },
+		Read:    func() (*keyfile.Services, error) { return keyfile.ReadServices(o.ServiceKeys) },
+		Entries: serviceKeyEntries, OnChange: func(*keyfile.Services) { changed.Set() },
 	})
 	if err != nil {
 		return nil, err
 	}
 	hosts, err := watchFile(o.Files, o.RoutePolicy, reload.Source[*route.HostPolicy]{
-		Read: func() (*route.HostPolicy, error) { return readHostPolicy(o.RoutePolicy) }, Entries: (*route.HostPolicy).Entries, OnChange: func(*route.HostPolicy) { changed.Set() },
+		Read:    func() (*route.HostPolicy, error) { return readHostPolicy(o.RoutePolicy) },
+		Entries: (*route.HostPolicy).Entries, OnChange: func(*route.HostPolicy) { changed.Set() },
 	})
 	if err != nil {
 		return nil, err
 	}
-	a := &Admission{challenger: challenger.New(o.Challenge, o.Known), keyRemoved: o.KeyRemoved, keys: keys, hosts: hosts, changed: changed, logger: o.Logger, total: newRefusalCounter()}
+	a := &Admission{
+		challenger: challenger.New(o.Challenge, o.Known),
+		keyRemoved: o.KeyRemoved,
+		keys:       keys,
+		hosts:      hosts,
+		changed:    changed,
+		logger:     o.Logger,
+		total:      newRefusalCounter(),
+	}
 	o.Owners, o.Proofs = func() Owners { return keys.Get() }, a.challenger
 	a.gate = newGate(o.Options)
 	a.refused.Store(&map[Cause]int{})
@@ -87,7 +97,8 @@ func newRefusalCounter() metric.Counts {
 	for i, c := range Causes {
 		causes[i] = string(c)
 	}
-	return metric.NewCounts("rollcall_members_refused_total", "Members that were refused an endpoint, by cause.", "cause", causes...)
+	return metric.NewCounts("rollcall_members_refused_total",
+		"Members that were refused an endpoint, by cause.", "cause", causes...)
 }
 
 // Run challenges members until ctx is done.
@@ -112,7 +123,12 @@ func (a *Admission) renewOnKeyRemoval(ctx context.Context) {
 }
 
 // Admit quarantines the members that may not have an endpoint. It must only be called from one goroutine.
-func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []override.Override, observed Observations) Result {
+func (a *Admission) Admit(
+	now time.Time,
+	members []*fleet.Member,
+	overrides []override.Override,
+	observed Observations,
+) Result {
 	r := a.gate.Admit(members)
 	if r.ToProveChanged { // Members that are in service keep their proofs.
 		a.challenger.Watch(r.ToProve, func() map[uuid.UUID]bool { return observed.Snapshot.InService() })
@@ -122,7 +138,8 @@ func (a *Admission) Admit(now time.Time, members []*fleet.Member, overrides []ov
 	r.Rights = a.currentRights()
 	for _, n := range r.NewRefusals {
 		a.total.WithLabelValues(string(n.Cause)).Inc()
-		a.logger.Log(context.Background(), a.refusalLogLevel(now), "member refused", "id", n.Member.ID, "service", n.Member.Service,
+		a.logger.Log(context.Background(), a.refusalLogLevel(now),
+			"member refused", "id", n.Member.ID, "service", n.Member.Service,
 			"gossip", n.Member.Gossip, "address", n.Member.Endpoint.Addr, "cause", n.Cause, "reason", n.Member.Quarantine)
 	}
 	return r
@@ -153,15 +170,17 @@ func (a *Admission) Refused() map[Cause]int { return *a.refused.Load() }
 
 // Metrics returns collectors for the total and the current number of rejected members.
 func (a *Admission) Metrics() []prometheus.Collector {
-	return []prometheus.Collector{a.total, metric.Set{Descs: []*prometheus.Desc{descRefused}, Read: func(w metric.Writer) {
-		now := a.Refused()
-		for _, c := range Causes {
-			w.Gauge(descRefused, float64(now[c]), string(c))
-		}
-	}}}
+	return []prometheus.Collector{a.total,
+		metric.Set{Descs: []*prometheus.Desc{descRefused}, Read: func(w metric.Writer) {
+			now := a.Refused()
+			for _, c := range Causes {
+				w.Gauge(descRefused, float64(now[c]), string(c))
+			}
+		}}}
 }
 
-var descRefused = prometheus.NewDesc("rollcall_members_refused", "Members that may have no endpoint now, by cause.", []string{"cause"}, nil)
+var descRefused = prometheus.NewDesc("rollcall_members_refused",
+	"Members that may have no endpoint now, by cause.", []string{"cause"}, nil)
 
 func (a *Admission) refusalLogLevel(now time.Time) slog.Level {
 	if now.Sub(a.logWindowStart) >= time.Minute {

@@ -177,7 +177,13 @@ func (g *gate) findEntry(i int, m *fleet.Member) *entry {
 
 // buildResult assembles g.result from the entries. proveChanged says that the set of members to challenge has changed.
 func (g *gate) buildResult(proveChanged bool) {
-	r := Result{Members: g.members, ToProve: g.result.ToProve, ToProveChanged: proveChanged, Refused: make(map[Cause]int), h2: g.h2}
+	r := Result{
+		Members:        g.members,
+		ToProve:        g.result.ToProve,
+		ToProveChanged: proveChanged,
+		Refused:        make(map[Cause]int),
+		h2:             g.h2,
+	}
 	if proveChanged {
 		r.ToProve = nil
 	}

@@ -81,14 +81,17 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	}
 	allowed := slices.ContainsFunc(g.opts.Allow, func(p netip.Prefix) bool { return p.Contains(endpoint) })
 	if !allowed && !sameHost(endpoint, m.Gossip.Addr()) {
-		return verdict{Address, fmt.Sprintf("its endpoint is at %s but it gossips at %s, and a member may only register its own address: "+
-			"if this is intended, pass --allow-address %s to the EDS servers",
-			endpoint, m.Gossip.Addr(), netip.PrefixFrom(endpoint, endpoint.BitLen()))}
+		return verdict{Address,
+			fmt.Sprintf("its endpoint is at %s but it gossips at %s, and a member may only register its own address: "+
+				"if this is intended, pass --allow-address %s to the EDS servers",
+				endpoint, m.Gossip.Addr(), netip.PrefixFrom(endpoint, endpoint.BitLen()))}
 	}
 	e.needsProof = true
 	switch state := g.opts.Proofs.State(m); {
 	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
-		return verdict{Unproven, "gossip has lost it, and it has not proven that it has a valid gossip key since a key was removed"}
+		return verdict{
+			Unproven, "gossip has lost it, and it has not proven that it has a valid gossip key since a key was removed",
+		}
 	case allowed, state != challenger.Unchallenged && state != challenger.Unanswered:
 		return verdict{}
 	default:
@@ -103,18 +106,22 @@ func sameHost(a, b netip.Addr) bool { return a == b || a.IsLoopback() && b.IsLoo
 func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
 	switch {
 	case len(keys) == 0:
-		return fmt.Sprintf("service %q has no key in --service-keys, which rejects all services that it does not list", m.Service)
+		return fmt.Sprintf("service %q has no key in --service-keys, which rejects all services that it does not list",
+			m.Service)
 	case m.Signature == "":
-		return fmt.Sprintf("service %q requires its key, and this member has no signature: pass --service-key to it", m.Service)
+		return fmt.Sprintf("service %q requires its key, and this member has no signature: pass --service-key to it",
+			m.Service)
 	default:
-		return fmt.Sprintf("service %q requires its key, and this member's signature matches none of its %d keys", m.Service, len(keys))
+		return fmt.Sprintf("service %q requires its key, and this member's signature matches none of its %d keys",
+			m.Service, len(keys))
 	}
 }
 
 // registeredReason explains what a registration lacks for a service that is protected by a key.
 func registeredReason(m *fleet.Member, serversSign bool) string {
 	if m.Registered.Watched {
-		return fmt.Sprintf("service %q requires its key: pass --service-key to the agent of the machine %s", m.Service, m.Registered.By)
+		return fmt.Sprintf("service %q requires its key: pass --service-key to the agent of the machine %s",
+			m.Service, m.Registered.By)
 	}
 	if !serversSign {
 		return fmt.Sprintf("service %q has a key, but any member could forge registrations from an EDS server: "+
@@ -152,7 +159,8 @@ func (g *gate) setH2(e *entry, h2 bool) {
 func sameMetadata(a, b *fleet.Member) bool {
 	x, y := &a.Endpoint, &b.Endpoint
 	return a.Signature == b.Signature && a.Revision == b.Revision && a.Started.Equal(b.Started) && a.Role == b.Role &&
-		a.Service == b.Service && a.Probe == b.Probe && x.Addr == y.Addr && x.Weight == y.Weight && x.Locality == y.Locality &&
+		a.Service == b.Service && a.Probe == b.Probe && x.Addr == y.Addr &&
+		x.Weight == y.Weight && x.Locality == y.Locality &&
 		x.Canary == y.Canary && x.Health == y.Health && maps.Equal(x.Tags, y.Tags) &&
 		a.Protocol == b.Protocol && slices.Equal(a.Routes, b.Routes)
 }
@@ -163,7 +171,8 @@ func sameMetadata(a, b *fleet.Member) bool {
 func (g *gate) assignSlots() {
 	for _, e := range g.entries {
 		m := e.m
-		if e.ownVerdict.cause != "" || e.slotService != "" || m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Service == "" {
+		if e.ownVerdict.cause != "" || e.slotService != "" ||
+			m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Service == "" {
 			e.cause, e.reason = e.ownVerdict.cause, e.ownVerdict.reason
 			continue
 		}

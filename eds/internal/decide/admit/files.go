@@ -65,10 +65,11 @@ func readHostPolicy(path string) (*route.HostPolicy, error) {
 func (a *Admission) currentRights() *route.Permissions {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
 	if a.rights == nil || a.rightsKeys != keys || a.rights.Hosts != hosts {
-		a.rightsKeys, a.rights = keys, &route.Permissions{Local: a.gate.opts.OnLoopback, Hosts: hosts, HasKeys: func(service string) bool {
-			signed, _ := keys.KeysFor(service)
-			return len(signed) > 0
-		}}
+		a.rightsKeys, a.rights = keys, &route.Permissions{Local: a.gate.opts.OnLoopback,
+			Hosts: hosts, HasKeys: func(service string) bool {
+				signed, _ := keys.KeysFor(service)
+				return len(signed) > 0
+			}}
 	}
 	return a.rights
 }

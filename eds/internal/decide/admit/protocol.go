@@ -145,7 +145,8 @@ func protocolIndex(m *fleet.Member) int {
 
 // mayServe reports whether the endpoint of m may be served, now or later.
 func mayServe(m *fleet.Member) bool {
-	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness != fleet.Left && m.Endpoint.Health != fleet.Draining
+	return m.Role == fleet.RoleUpstream && m.Quarantine == "" &&
+		m.Liveness != fleet.Left && m.Endpoint.Health != fleet.Draining
 }
 
 // mixedServices returns the services whose members do not all use the same protocol.
@@ -173,7 +174,12 @@ func mixedServices(members []*fleet.Member) map[string]bool {
 	return services
 }
 
-func resolveProtocols(members []*fleet.Member, mixed map[string]bool, overrides []override.Override, observed Observations) []*fleet.Member {
+func resolveProtocols(
+	members []*fleet.Member,
+	mixed map[string]bool,
+	overrides []override.Override,
+	observed Observations,
+) []*fleet.Member {
 	groups := make(map[string]*[2]protocolGroup, len(mixed))
 	endpoints := make(map[uuid.UUID]*registry.Endpoint)
 	for service := range mixed {
@@ -182,7 +188,10 @@ func resolveProtocols(members []*fleet.Member, mixed map[string]bool, overrides 
 		}
 		s, known := observed.Snapshot.Find(service)
 		known = known && observed.Snapshot.Settled
-		groups[service] = &[2]protocolGroup{{incumbent: known && s.Protocol == ""}, {incumbent: known && s.Protocol == fleet.ProtocolH2}}
+		groups[service] = &[2]protocolGroup{
+			{incumbent: known && s.Protocol == ""},
+			{incumbent: known && s.Protocol == fleet.ProtocolH2},
+		}
 		for _, e := range s.Endpoints {
 			endpoints[e.ID] = e
 		}
@@ -206,7 +215,8 @@ func resolveProtocols(members []*fleet.Member, mixed map[string]bool, overrides 
 		if own := protocolIndex(m); p[1-own].beats(&p[own]) {
 			refused := *m
 			refused.Quarantine = fmt.Sprintf("it uses %s, but its service uses %s: "+
-				"change its --protocol, or set the service's protocol with rollcall protocol", protocols[own], protocols[1-own])
+				"change its --protocol, or set the service's protocol with rollcall protocol",
+				protocols[own], protocols[1-own])
 			resolved[i] = &refused
 		}
 	}
@@ -237,6 +247,8 @@ func (s *Observations) rank(m *fleet.Member, e *registry.Endpoint) healthRank {
 // hasProtocolOverride reports whether an operator has set the protocol of a service.
 func hasProtocolOverride(overrides []override.Override, service string) bool {
 	key := override.Key{Service: service, Endpoint: override.SettingsKey}
-	i, set := slices.BinarySearchFunc(overrides, key, func(o override.Override, k override.Key) int { return o.Compare(k) })
+	i, set := slices.BinarySearchFunc(overrides, key, func(o override.Override, k override.Key) int {
+		return o.Compare(k)
+	})
 	return set && overrides[i].Protocol != ""
 }

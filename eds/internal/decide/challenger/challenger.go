@@ -80,8 +80,15 @@ type watchList struct {
 // New returns a Challenger that sends challenges with the given function, which must apply its own timeout. The known
 // members were proven before a restart.
 func New(challenge func(context.Context, *fleet.Member) bool, known []*fleet.Member) *Challenger {
-	c := &Challenger{challenge: challenge, changed: latest.NewSignal(), renewed: latest.NewSignal(), watched: latest.New[watchList](),
-		fastLane: semaphore.NewWeighted(maxConcurrent), slowLane: semaphore.NewWeighted(maxConcurrentSlow), states: make(map[key]State)}
+	c := &Challenger{
+		challenge: challenge,
+		changed:   latest.NewSignal(),
+		renewed:   latest.NewSignal(),
+		watched:   latest.New[watchList](),
+		fastLane:  semaphore.NewWeighted(maxConcurrent),
+		slowLane:  semaphore.NewWeighted(maxConcurrentSlow),
+		states:    make(map[key]State),
+	}
 	for _, m := range known {
 		c.states[keyOf(m)] = Proven
 	}

@@ -150,7 +150,9 @@ func isEquivalent(a, b override.Override, compareReason bool) bool {
 func encodeEffect(o override.Override) []byte {
 	o.Stamp, o.Owner, o.Actor, o.Reason = replica.Stamp{}, "", "", ""
 	o.Since, o.Until, o.For, o.Remaining, o.Age = time.Time{}, time.Time{}, 0, 0, 0
-	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int { return a.Addr.Compare(b.Addr) })
+	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int {
+		return a.Addr.Compare(b.Addr)
+	})
 	b, _ := json.Marshal(o) // This cannot fail, because the store has encoded o before.
 	return b
 }
@@ -165,8 +167,10 @@ func (p Plan) Edits(owner string) []override.Edit {
 			prevTag = s.Before.ETag()
 		}
 		edits[i] = override.Edit{
-			Key: s.Key(), Actor: owner, SetOwner: true,
-			IfMatch: func(_, tag string) bool { return tag == prevTag },
+			Key:      s.Key(),
+			Actor:    owner,
+			SetOwner: true,
+			IfMatch:  func(_, tag string) bool { return tag == prevTag },
 			Change: func(override.Override, bool) (override.Override, error) {
 				s.After.Revoked = s.Action == Revoke
 				return s.After, nil

@@ -36,7 +36,8 @@ func (c *claim) compare(o *claim) int {
 	}
 	return cmp.Or(
 		cmpx.TrueFirst(c.signed, o.signed), cmpx.TrueFirst(c.Alive, o.Alive), incumbents,
-		-cmp.Compare(c.nameMatch, o.nameMatch), strings.Compare(c.Name, o.Name), strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
+		-cmp.Compare(c.nameMatch, o.nameMatch), strings.Compare(c.Name, o.Name),
+		strings.Compare(c.Prefix, o.Prefix), strings.Compare(c.Host, o.Host),
 	)
 }
 
@@ -59,7 +60,13 @@ func (in *Input) claims() []*claim {
 		own, nameMatch := nameRoute(s.Name)
 		if nameMatch > 0 {
 			source, rejection := in.Permissions.source(s.Name, own.Host)
-			add(claim{Route: own, Service: s, source: source, nameMatch: nameMatch, rejection: rejection})
+			add(claim{
+				Route:     own,
+				Service:   s,
+				source:    source,
+				nameMatch: nameMatch,
+				rejection: rejection,
+			})
 		}
 		for n, r := range s.Routes {
 			if nameMatch > 0 && r == own {
@@ -67,9 +74,15 @@ func (in *Input) claims() []*claim {
 			}
 			source, rejection := in.Permissions.source(s.Name, r.Host)
 			if n >= MaxRoutesPerService && rejection == "" {
-				rejection = fmt.Sprintf("its members claim %d routes, and at most %d are allowed", len(s.Routes), MaxRoutesPerService)
+				rejection = fmt.Sprintf("its members claim %d routes, and at most %d are allowed",
+					len(s.Routes), MaxRoutesPerService)
 			}
-			add(claim{Route: r, Service: s, source: source, rejection: rejection})
+			add(claim{
+				Route:     r,
+				Service:   s,
+				source:    source,
+				rejection: rejection,
+			})
 		}
 	}
 	slices.SortFunc(all, (*claim).compare)

@@ -65,7 +65,8 @@ func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 		p.hosts[service] = nil // An empty list still counts as an entry.
 		for _, host := range l.Texts {
 			if name := strings.TrimPrefix(host.Value, "*."); host.Value != wildcard && !fleet.IsHostName(name) {
-				return nil, yamlfile.ErrorAt(host, "service %q: %q is not a host: want one such as shop.example.org or *.example.org", service, host.Value)
+				return nil, yamlfile.ErrorAt(host, "service %q: %q is not a host: want one such as shop.example.org "+
+					"or *.example.org", service, host.Value)
 			}
 			p.hosts[service] = append(p.hosts[service], strings.ToLower(host.Value))
 		}

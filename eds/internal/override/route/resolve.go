@@ -48,11 +48,17 @@ func Resolve(in Input) *Table {
 		case hasRule && (rule.Route == c.Route || rule.leadsTo(c.Name)):
 			// The operator's rule replaces the claim, which is not a conflict.
 		case hasRule:
-			t.addConflict(c, rule.To[0].Service, fmt.Sprintf("an operator's route leads %s to %s", rule.Route, rule.To[0].Service))
+			t.addConflict(c, rule.To[0].Service,
+				fmt.Sprintf("an operator's route leads %s to %s", rule.Route, rule.To[0].Service))
 		case c.rejection != "":
 			t.addConflict(c, c.rival, c.rejection)
 		default:
-			t.Rules = append(t.Rules, Rule{Route: c.Route, To: []Target{{Service: c.Name, Weight: 1}}, Source: c.source, Since: in.heldSince(c)})
+			t.Rules = append(t.Rules, Rule{
+				Route:  c.Route,
+				To:     []Target{{Service: c.Name, Weight: 1}},
+				Source: c.source,
+				Since:  in.heldSince(c),
+			})
 		}
 	}
 	t.sort()
@@ -102,7 +108,12 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 // addConflict records that c was rejected. Services without members are skipped, because they lose no traffic.
 func (t *Table) addConflict(c *claim, heldBy, reason string) {
 	if c.Alive && len(t.Conflicts) < MaxConflicts {
-		t.Conflicts = append(t.Conflicts, Conflict{Route: c.Route, Service: c.Name, HeldBy: heldBy, Reason: reason})
+		t.Conflicts = append(t.Conflicts, Conflict{
+			Route:   c.Route,
+			Service: c.Name,
+			HeldBy:  heldBy,
+			Reason:  reason,
+		})
 	}
 }
 
@@ -122,7 +133,9 @@ func (r *Rule) leadsTo(service string) bool {
 // heldSince returns the time since which the service of c has had the route.
 func (in *Input) heldSince(c *claim) time.Time {
 	if in.Previous != nil {
-		i, ok := slices.BinarySearchFunc(in.Previous.Rules, c.Route, func(r Rule, route fleet.Route) int { return r.Compare(route) })
+		i, ok := slices.BinarySearchFunc(in.Previous.Rules, c.Route, func(r Rule, route fleet.Route) int {
+			return r.Compare(route)
+		})
 		if ok && in.Previous.Rules[i].Override == nil && in.Previous.Rules[i].leadsTo(c.Name) {
 			return in.Previous.Rules[i].Since
 		}

@@ -52,7 +52,13 @@ type Rule struct {
 // OperatorRule converts a route override to a Rule.
 func OperatorRule(o *override.Override) Rule {
 	r, _ := fleet.ParseRoute(o.Route) // Override.Check has validated the route.
-	return Rule{Route: r, To: o.To, Source: Operator, Since: o.Since, Override: o}
+	return Rule{
+		Route:    r,
+		To:       o.To,
+		Source:   Operator,
+		Since:    o.Since,
+		Override: o,
+	}
 }
 
 // Conflict is a claim that was rejected.

@@ -42,7 +42,8 @@ func FromJSON(j client.Split) (*Split, error) {
 	for i, step := range j.Ramp {
 		var ok bool
 		if s.Ramp.Steps[i].Share, ok = FromPercent(step.Share); !ok {
-			return nil, fmt.Errorf("ramp[%d].share is %v: want 0 to 100, in percent with at most 3 decimals", i, step.Share)
+			return nil, fmt.Errorf("ramp[%d].share is %v: want 0 to 100, in percent with at most 3 decimals",
+				i, step.Share)
 		}
 		if step.For == "" {
 			continue

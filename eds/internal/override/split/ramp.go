@@ -94,7 +94,8 @@ func (s *Split) checkRamp() error {
 		return fmt.Errorf("the ramp takes %s: want at most %s", total, maxRampDuration)
 	}
 	if s.Groups[0].Share != r.Steps[last].Share {
-		return fmt.Errorf("the share of %s is %s: want that of the last step, %s", s.GroupName(0), s.Groups[0].Share, r.Steps[last].Share)
+		return fmt.Errorf("the share of %s is %s: want that of the last step, %s",
+			s.GroupName(0), s.Groups[0].Share, r.Steps[last].Share)
 	}
 	if r.MaxErrors > Whole {
 		return fmt.Errorf("max_errors is %s: want at most 100 %%", r.MaxErrors)

@@ -66,17 +66,23 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	all := Whole - best.Dropped
 	for g, group := range s.Groups {
 		want := Share(uint64(group.Share) * uint64(all) / uint64(present))
-		best.Imprecise = best.Imprecise || groupWeights[g] > 0 && max(best.Shares[g], want)-min(best.Shares[g], want) > absoluteTolerance
+		best.Imprecise = best.Imprecise ||
+			groupWeights[g] > 0 && max(best.Shares[g], want)-min(best.Shares[g], want) > absoluteTolerance
 	}
 	return best
 }
 
 // weights scales the endpoints' own weights, and also returns their sum for each group.
-func (s *Split) weights(endpoints []Endpoint, groupWeights []uint64, largest, scale int) (weights []uint32, sums []uint64) {
+func (s *Split) weights(
+	endpoints []Endpoint,
+	groupWeights []uint64,
+	largest, scale int,
+) (weights []uint32, sums []uint64) {
 	factors := make([]factor, len(s.Groups))
 	for g, group := range s.Groups {
 		if groupWeights[g] > 0 {
-			factors[g] = ratio(uint64(group.Share)*groupWeights[largest], uint64(s.Groups[largest].Share)*groupWeights[g]).shift(scale)
+			factors[g] = ratio(uint64(group.Share)*groupWeights[largest],
+				uint64(s.Groups[largest].Share)*groupWeights[g]).shift(scale)
 		}
 	}
 	weights, sums = make([]uint32, len(endpoints)), make([]uint64, len(s.Groups))

@@ -60,7 +60,12 @@ type ackState struct {
 
 // NewLocal returns a Local. It does not notice changes until Run is called.
 func NewLocal(opts LocalOptions) *Local {
-	l := &Local{LocalOptions: opts, updated: latest.NewSignal(), changed: make(chan struct{}), cache: make(map[subject]ackState)}
+	l := &Local{
+		LocalOptions: opts,
+		updated:      latest.NewSignal(),
+		changed:      make(chan struct{}),
+		cache:        make(map[subject]ackState),
+	}
 	l.snap.Store(&registry.Snapshot{})
 	return l
 }

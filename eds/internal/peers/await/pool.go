@@ -145,7 +145,8 @@ func (p *Pool) servers(now time.Time) (servers []*fleet.Member, departed []strin
 		case m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining:
 			servers = append(servers, m)
 		case now.Before(m.Since.Add(reconnectGracePeriod)):
-			departed = append(departed, serverName(m)+": it stopped, and its clients may not have reconnected to another server yet")
+			departed = append(departed,
+				serverName(m)+": it stopped, and its clients may not have reconnected to another server yet")
 		}
 	}
 	return servers, departed

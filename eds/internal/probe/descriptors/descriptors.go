@@ -97,7 +97,8 @@ func (d *Budget) Acquire() (release func(), err error) {
 	if d.used.Add(1) > int64(d.maxProbes) {
 		d.used.Add(-1)
 		d.refused.Add(1)
-		d.warn("probes have used up their share of file descriptors: some endpoints are not probed and keep their state; "+
+		d.warn("probes have used up their share of file descriptors: some endpoints are not probed and "+
+			"keep their state; "+
 			"raise the limit of open files (ulimit -n, LimitNOFILE)",
 			"probe_connections", d.maxProbes, "limit", d.limit)
 		return nil, fmt.Errorf("%d probe connections: %w", d.maxProbes, syscall.EMFILE)
@@ -112,7 +113,8 @@ func (d *Budget) AcquireOptional() (release func(), err error) {
 		d.used.Add(-1)
 		d.optional.Add(-1)
 	})
-	if used, optional := d.used.Add(1), d.optional.Add(1); used > int64(d.maxProbes) || optional > int64(d.maxProbes/optionalDivisor) {
+	if used, optional := d.used.Add(1), d.optional.Add(1); used > int64(d.maxProbes) ||
+		optional > int64(d.maxProbes/optionalDivisor) {
 		release()
 		return nil, fmt.Errorf("%d spare connections at most: %w", d.maxProbes/optionalDivisor, syscall.EMFILE)
 	}
@@ -145,7 +147,9 @@ func (c *countedConn) Detach() (fd int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	if controlErr := raw.Control(func(own uintptr) { fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) }); controlErr != nil {
+	if controlErr := raw.Control(func(own uintptr) {
+		fd, err = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0)
+	}); controlErr != nil {
 		return 0, controlErr
 	}
 	if err == nil {
@@ -167,7 +171,8 @@ type listener struct {
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if isResourceError(err) {
-		l.d.warn("a connection cannot be accepted for lack of resources: raise the limit of open files (ulimit -n, LimitNOFILE)",
+		l.d.warn("a connection cannot be accepted for lack of resources: raise the limit of open files (ulimit "+
+			"-n, LimitNOFILE)",
 			"address", l.Addr(), "limit", l.d.limit, "err", err)
 	}
 	return conn, err
@@ -214,7 +219,8 @@ func (d *Budget) checkUsage(used int, err error) {
 		used, err = d.limit, nil
 	}
 	if err == nil && float64(used) >= warnThreshold*float64(d.limit) {
-		d.warn("most file descriptors are in use: raise the limit of open files (ulimit -n, LimitNOFILE)", "used", used, "limit", d.limit)
+		d.warn("most file descriptors are in use: raise the limit of open files (ulimit -n, LimitNOFILE)",
+			"used", used, "limit", d.limit)
 	}
 }
 

@@ -71,7 +71,12 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 	}
 	next := report{at: now}
 	for _, reported := range r.Problems {
-		p := Problem{e, client.CertificateProblem{Name: sanitize.Clip(reported.Name, maxTextLen), Text: sanitize.Clip(reported.Text, maxTextLen)}, now}
+		p := Problem{
+			e, client.CertificateProblem{
+				Name: sanitize.Clip(reported.Name, maxTextLen),
+				Text: sanitize.Clip(reported.Text, maxTextLen),
+			}, now,
+		}
 		if i := slices.IndexFunc(before.problems, func(was Problem) bool { return was.Name == p.Name }); i >= 0 {
 			p.Since = before.problems[i].Since
 		}

@@ -31,7 +31,9 @@ func visibleEndpoints(s registry.Service) []*registry.Endpoint {
 
 // selectEndpoints returns the visible endpoints that match a query.
 func selectEndpoints(s registry.Service, q query) []*registry.Endpoint {
-	return slices.DeleteFunc(filterByTags(visibleEndpoints(s), q.tags), func(h *registry.Endpoint) bool { return q.passing && !h.Served })
+	return slices.DeleteFunc(filterByTags(visibleEndpoints(s), q.tags), func(h *registry.Endpoint) bool {
+		return q.passing && !h.Served
+	})
 }
 
 // filterByTags returns the endpoints that have all the tags. It prefers exact matches, and otherwise ignores case, as

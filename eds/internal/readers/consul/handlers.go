@@ -40,7 +40,8 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /v1/kv/{key...}", s.handleKV)
 	mux.Handle("/v1/agent/", s.opts.Agent)
 	for path, what := range map[string]string{
-		"/v1/kv/": "writing keys", "/v1/session/": "sessions", "/v1/connect/": "intentions and certificates", "/v1/event/": "events",
+		"/v1/kv/": "writing keys", "/v1/session/": "sessions",
+		"/v1/connect/": "intentions and certificates", "/v1/event/": "events",
 		"/v1/query": "prepared queries", "/v1/query/": "prepared queries", "/v1/txn": "transactions",
 	} {
 		mux.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) {
@@ -129,7 +130,12 @@ func (s *Server) buildResponse(r *http.Request, q query, e listVersion, render f
 
 // awaitVersion returns the version of the list that answers a query, blocking first if the reader already has the
 // current one.
-func (s *Server) awaitVersion(w http.ResponseWriter, r *http.Request, a listKey, q query) (*registry.Snapshot, listVersion, *apiError) {
+func (s *Server) awaitVersion(
+	w http.ResponseWriter,
+	r *http.Request,
+	a listKey,
+	q query,
+) (*registry.Snapshot, listVersion, *apiError) {
 	snap, e := s.versions.lookup(a)
 	switch err := fleet.CheckService(a.service); {
 	case a == listKey{}:
@@ -191,7 +197,9 @@ func (s *Server) renderChecks(state string) renderFunc {
 	return func(snap *registry.Snapshot, _ query, e listVersion) []byte {
 		list := []check{}
 		for _, svc := range snap.Services {
-			in := slices.DeleteFunc(visibleEndpoints(svc), func(h *registry.Endpoint) bool { return state != "any" && state != statusOf(h) })
+			in := slices.DeleteFunc(visibleEndpoints(svc), func(h *registry.Endpoint) bool {
+				return state != "any" && state != statusOf(h)
+			})
 			list = append(list, convertAll(svc.Name, in, s.newConverter(e.index).toCheck)...)
 		}
 		return marshal(list, len(list))
@@ -202,7 +210,13 @@ func (s *Server) renderChecks(state string) renderFunc {
 func (s *Server) handleSelf(w http.ResponseWriter, _ *http.Request) {
 	host, _, _ := net.SplitHostPort(s.opts.Address) // This is a listener's address, so it is valid.
 	encode(marshal(map[string]any{
-		"Config": map[string]any{"Datacenter": s.opts.Datacenter, "NodeName": s.opts.Name, "NodeID": s.opts.Name, "Server": true, "Version": s.opts.Version},
+		"Config": map[string]any{
+			"Datacenter": s.opts.Datacenter,
+			"NodeName":   s.opts.Name,
+			"NodeID":     s.opts.Name,
+			"Server":     true,
+			"Version":    s.opts.Version,
+		},
 		"Member": map[string]any{"Name": s.opts.Name, "Addr": host, "Tags": emptyObject, "Status": serfAlive},
 	}, 1), false).write(w)
 }

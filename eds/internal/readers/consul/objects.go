@@ -110,10 +110,23 @@ func (e converter) id(service string, h *registry.Endpoint) string {
 func (e converter) toHealthEntry(svc string, h *registry.Endpoint) healthEntry {
 	c := e.toCheck(svc, h)
 	return healthEntry{
-		Node: node{Node: c.Node, Address: c.Node, Datacenter: e.datacenter, Meta: emptyObject, indexes: e.indexes},
+		Node: node{
+			Node:       c.Node,
+			Address:    c.Node,
+			Datacenter: e.datacenter,
+			Meta:       emptyObject,
+			indexes:    e.indexes,
+		},
 		Service: service{
-			ID: c.ServiceID, Service: svc, Tags: c.ServiceTags, Meta: metaOf(h), Address: c.Node, Port: h.Addr.Port(),
-			Weights: weights{h.Weight, 1}, Locality: localityOf(h.Locality), indexes: e.indexes,
+			ID:       c.ServiceID,
+			Service:  svc,
+			Tags:     c.ServiceTags,
+			Meta:     metaOf(h),
+			Address:  c.Node,
+			Port:     h.Addr.Port(),
+			Weights:  weights{h.Weight, 1},
+			Locality: localityOf(h.Locality),
+			indexes:  e.indexes,
 		},
 		Checks: []check{c},
 	}
@@ -122,16 +135,35 @@ func (e converter) toHealthEntry(svc string, h *registry.Endpoint) healthEntry {
 func (e converter) toCheck(svc string, h *registry.Endpoint) check {
 	id := e.id(svc, h)
 	return check{
-		Node: h.Addr.Addr().Unmap().String(), CheckID: "service:" + id, Name: "rollcall", Status: statusOf(h), Output: h.State,
-		ServiceID: id, ServiceName: svc, ServiceTags: formatTags(h), Type: "rollcall", indexes: e.indexes,
+		Node:        h.Addr.Addr().Unmap().String(),
+		CheckID:     "service:" + id,
+		Name:        "rollcall",
+		Status:      statusOf(h),
+		Output:      h.State,
+		ServiceID:   id,
+		ServiceName: svc,
+		ServiceTags: formatTags(h),
+		Type:        "rollcall",
+		indexes:     e.indexes,
 	}
 }
 
 func (e converter) toCatalogEntry(svc string, h *registry.Endpoint) catalogEntry {
 	c := e.toCheck(svc, h)
 	return catalogEntry{
-		Node: c.Node, Address: c.Node, Datacenter: e.datacenter, NodeMeta: emptyObject, ServiceID: c.ServiceID, ServiceName: svc, ServiceTags: c.ServiceTags, ServiceMeta: metaOf(h),
-		ServiceAddress: c.Node, ServicePort: h.Addr.Port(), ServiceWeights: weights{h.Weight, 1}, ServiceLocality: localityOf(h.Locality), indexes: e.indexes,
+		Node:            c.Node,
+		Address:         c.Node,
+		Datacenter:      e.datacenter,
+		NodeMeta:        emptyObject,
+		ServiceID:       c.ServiceID,
+		ServiceName:     svc,
+		ServiceTags:     c.ServiceTags,
+		ServiceMeta:     metaOf(h),
+		ServiceAddress:  c.Node,
+		ServicePort:     h.Addr.Port(),
+		ServiceWeights:  weights{h.Weight, 1},
+		ServiceLocality: localityOf(h.Locality),
+		indexes:         e.indexes,
 	}
 }
 

@@ -133,14 +133,21 @@ func (s *Server) Clients() []ledger.Client {
 	t.sweep(time.Now())
 	at, list := make(map[readerKey]int), []ledger.Client{}
 	keys := slices.SortedFunc(maps.Keys(t.known), func(a, b readerKey) int {
-		return cmp.Or(strings.Compare(a.peer, b.peer), strings.Compare(a.name, b.name), strings.Compare(a.service, b.service))
+		return cmp.Or(strings.Compare(a.peer, b.peer),
+			strings.Compare(a.name, b.name), strings.Compare(a.service, b.service))
 	})
 	for _, k := range keys {
 		r, one := t.known[k], readerKey{peer: k.peer, name: k.name}
 		i, known := at[one]
 		if !known {
 			i = len(list)
-			at[one], list = i, append(list, ledger.Client{Node: k.name, Transport: ledger.TransportConsul, Peer: r.peer, Connected: r.firstSeen, Seen: r.lastSeen})
+			at[one], list = i, append(list, ledger.Client{
+				Node:      k.name,
+				Transport: ledger.TransportConsul,
+				Peer:      r.peer,
+				Connected: r.firstSeen,
+				Seen:      r.lastSeen,
+			})
 		}
 		c := &list[i]
 		if r.firstSeen.Before(c.Connected) {
@@ -150,7 +157,8 @@ func (s *Server) Clients() []ledger.Client {
 			c.Seen, c.Peer = r.lastSeen, r.peer
 		}
 		if k.service != "" {
-			c.Services = append(c.Services, ledger.Progress{Name: k.service, Sent: formatIndex(r.sentIndex), Acked: formatIndex(r.ackedIndex)})
+			c.Services = append(c.Services,
+				ledger.Progress{Name: k.service, Sent: formatIndex(r.sentIndex), Acked: formatIndex(r.ackedIndex)})
 		}
 	}
 	return list

@@ -67,8 +67,18 @@ type Server struct {
 // New returns a Server. Call Close to release its blocking queries.
 func New(opts Options) *Server {
 	maxBlocking := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
-	s := &Server{opts: opts, versions: newVersionTable(opts.Snapshot), blockingSlots: connlimit.New(maxBlocking, maxBlocking/2), readers: newReaderTable(), updated: latest.NewSignal()}
-	s.renderSlots = fairsem.New(fairsem.Options{Total: maxConcurrentRenders, MaxWaiters: maxReaders, MaxWait: writeTimeout})
+	s := &Server{
+		opts:          opts,
+		versions:      newVersionTable(opts.Snapshot),
+		blockingSlots: connlimit.New(maxBlocking, maxBlocking/2),
+		readers:       newReaderTable(),
+		updated:       latest.NewSignal(),
+	}
+	s.renderSlots = fairsem.New(fairsem.Options{
+		Total:      maxConcurrentRenders,
+		MaxWaiters: maxReaders,
+		MaxWait:    writeTimeout,
+	})
 	s.closed, s.close = context.WithCancel(context.Background())
 	s.Handler = s.routes()
 	return s

@@ -132,7 +132,9 @@ func (l *versionTable) advance() {
 	if first {
 		index = uint64(at.UnixMilli())
 	}
-	l.recentDepartures = slices.DeleteFunc(l.recentDepartures, func(d departure) bool { return at.Sub(d.at) >= maxAckWait })
+	l.recentDepartures = slices.DeleteFunc(l.recentDepartures, func(d departure) bool {
+		return at.Sub(d.at) >= maxAckWait
+	})
 	changed, renamed := first, first
 	registry.ForEachChange(l.current.Services, now.Services, func(a, b *registry.Service) {
 		if a != nil && b != nil && slices.EqualFunc(visibleEndpoints(*a), visibleEndpoints(*b), sameForReaders) {
@@ -194,7 +196,12 @@ func (l *versionTable) departures(service string, now time.Time) map[netip.AddrP
 // next supersedes e and returns the following version.
 func (e listVersion) next(service string, index uint64) listVersion {
 	e.supersede()
-	return listVersion{service: service, index: index, superseded: make(chan struct{}), responses: newResponseCache()}
+	return listVersion{
+		service:    service,
+		index:      index,
+		superseded: make(chan struct{}),
+		responses:  newResponseCache(),
+	}
 }
 
 func (e listVersion) supersede() {

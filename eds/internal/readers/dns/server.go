@@ -87,8 +87,13 @@ func New(opts Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{
-		Options: opts, throttledLog: logthrottle.Logger(opts.Logger), domain: d, latest: latest.New[*registry.Snapshot](),
-		udpLimits: ratelimit.New(opts.Rate, opts.Rate), tcpLimits: ratelimit.New(opts.Rate, opts.Rate), tcpRetries: tcpRetryTracker{truncatedAt: make(map[netip.Addr]time.Time)},
+		Options:      opts,
+		throttledLog: logthrottle.Logger(opts.Logger),
+		domain:       d,
+		latest:       latest.New[*registry.Snapshot](),
+		udpLimits:    ratelimit.New(opts.Rate, opts.Rate),
+		tcpLimits:    ratelimit.New(opts.Rate, opts.Rate),
+		tcpRetries:   tcpRetryTracker{truncatedAt: make(map[netip.Addr]time.Time)},
 	}
 	s.zone.Store(&zone{domain: d, owners: opts.Owners})
 	return s, nil
@@ -140,19 +145,22 @@ func (s *Server) rebuildZone(snap *registry.Snapshot) {
 	}
 	for _, name := range next.Unnamed {
 		if _, logged := slices.BinarySearch(last.Unnamed, name); !logged {
-			s.Logger.Warn("service has no name in DNS: want up to 62 letters, digits, hyphens and underscores", "service", name)
+			s.Logger.Warn("service has no name in DNS: want up to 62 letters, digits, hyphens and underscores",
+				"service", name)
 		}
 	}
 	for _, t := range next.Conflicts {
 		if !slices.Contains(last.Conflicts, t) {
-			s.Logger.Warn("service is not in DNS, because its name differs from another only in case: rename one of them", "service", t.Service, "other", t.Owner)
+			s.Logger.Warn("service is not in DNS, because its name differs from another only in case: "+
+				"rename one of them", "service", t.Service, "other", t.Owner)
 		}
 	}
 }
 
 // isAllowed reports whether client may send queries. Loopback clients always may.
 func (s *Server) isAllowed(client netip.Addr) bool {
-	if len(s.Allow) == 0 || client.IsLoopback() || slices.ContainsFunc(s.Allow, func(p netip.Prefix) bool { return p.Contains(client) }) {
+	if len(s.Allow) == 0 || client.IsLoopback() ||
+		slices.ContainsFunc(s.Allow, func(p netip.Prefix) bool { return p.Contains(client) }) {
 		return true
 	}
 	s.Refused(RefusedNetwork)

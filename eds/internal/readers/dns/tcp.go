@@ -40,7 +40,8 @@ func (s *Server) ServeTCP(ctx context.Context, lis net.Listener) {
 		clients.Go(func() {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			if from, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil && s.isAllowed(from.Addr().Unmap()) {
+			if from, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil &&
+				s.isAllowed(from.Addr().Unmap()) {
 				s.serveConn(ctx, conn, from.Addr().Unmap())
 			}
 		})

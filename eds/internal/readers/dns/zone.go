@@ -68,7 +68,8 @@ func newDomain(text, zone string) (domain, error) {
 	d := domain{name: strings.ToLower(dns.Fqdn(text)), zone: zone}
 	labels := dns.SplitDomainName(d.name)
 	if len(labels) == 0 || len(d.name) > maxDomainLen {
-		return d, fmt.Errorf("%q is not a domain name of 1 to %d bytes: want one such as rollcall.internal", text, maxDomainLen)
+		return d, fmt.Errorf("%q is not a domain name of 1 to %d bytes: want one such as rollcall.internal",
+			text, maxDomainLen)
 	}
 	for _, l := range labels {
 		if !isLabel(l) {
@@ -77,9 +78,15 @@ func newDomain(text, zone string) (domain, error) {
 	}
 	d.origin = packName(d.name)
 	d.soa = packRecord(&dns.SOA{
-		Hdr: header(dns.TypeSOA), Ns: d.name, Mbox: "hostmaster." + d.name,
+		Hdr:  header(dns.TypeSOA),
+		Ns:   d.name,
+		Mbox: "hostmaster." + d.name,
 		// Minttl limits how long resolvers cache negative responses.
-		Serial: 1, Refresh: 60, Retry: 60, Expire: 60, Minttl: ttl,
+		Serial:  1,
+		Refresh: 60,
+		Retry:   60,
+		Expire:  60,
+		Minttl:  ttl,
 	})
 	return d, nil
 }
@@ -157,8 +164,11 @@ func (d domain) newService(label string, s registry.Service) *service {
 		}
 		built.srv.srv = append(built.srv.srv, record{
 			body: packRecord(&dns.SRV{
-				Hdr: header(dns.TypeSRV), Priority: d.priority(e), Weight: uint16(e.Weight * scale), // #nosec G115 -- at most fleet.MaxWeight
-				Port: e.Addr.Port(), Target: host + "." + label + "." + d.name,
+				Hdr:      header(dns.TypeSRV),
+				Priority: d.priority(e),
+				Weight:   uint16(e.Weight * scale), // #nosec G115 -- at most fleet.MaxWeight
+				Port:     e.Addr.Port(),
+				Target:   host + "." + label + "." + d.name,
 			}),
 			target: address.body,
 		})
@@ -166,7 +176,8 @@ func (d domain) newService(label string, s registry.Service) *service {
 	slices.SortStableFunc(built.srv.srv, func(a, b record) int {
 		return bytes.Compare(a.body[priorityOffset:weightOffset], b.body[priorityOffset:weightOffset])
 	})
-	built.truncations = slices.Concat(d.findTruncations(s.Name, "_"+label+"._tcp.", &built.srv), d.findTruncations(s.Name, label+".", &built.addresses))
+	built.truncations = slices.Concat(d.findTruncations(s.Name, "_"+label+"._tcp.", &built.srv),
+		d.findTruncations(s.Name, label+".", &built.addresses))
 	return built
 }
 
@@ -177,7 +188,12 @@ func (d domain) findTruncations(service, before string, n *recordSet) (cut []Tru
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
 		l := n.recordsOfType(kind)
 		if fit := l.countFitting(0, room); fit < len(l.records) {
-			cut = append(cut, Truncation{Service: service, Type: dns.TypeToString[kind], Fit: fit, Total: len(l.records)})
+			cut = append(cut, Truncation{
+				Service: service,
+				Type:    dns.TypeToString[kind],
+				Fit:     fit,
+				Total:   len(l.records),
+			})
 		}
 	}
 	return cut
@@ -226,7 +242,12 @@ func (n *recordSet) add(address record) {
 }
 
 func header(kind uint16) dns.RR_Header {
-	return dns.RR_Header{Name: ".", Rrtype: kind, Class: dns.ClassINET, Ttl: ttl}
+	return dns.RR_Header{
+		Name:   ".",
+		Rrtype: kind,
+		Class:  dns.ClassINET,
+		Ttl:    ttl,
+	}
 }
 
 // packRecord returns rr in wire format, without its owner name.

@@ -15,9 +15,15 @@ func sameMember(a, b *fleet.Member) bool {
 
 func memberEvent(change Change, m *fleet.Member) Member {
 	return Member{
-		Change: change, ID: m.ID, Role: m.Role, Service: m.Service, Address: m.Endpoint.Addr,
-		Liveness: m.Liveness, State: m.Endpoint.Health, Quarantine: m.Quarantine,
-		Late: m.Liveness == fleet.Dead && m.Registered.By != "" && !m.Registered.Refused,
+		Change:     change,
+		ID:         m.ID,
+		Role:       m.Role,
+		Service:    m.Service,
+		Address:    m.Endpoint.Addr,
+		Liveness:   m.Liveness,
+		State:      m.Endpoint.Health,
+		Quarantine: m.Quarantine,
+		Late:       m.Liveness == fleet.Dead && m.Registered.By != "" && !m.Registered.Refused,
 	}
 }
 
@@ -37,8 +43,16 @@ func overrideID(e *registry.Endpoint) string {
 
 func endpointEvent(change Change, service string, e *registry.Endpoint) Endpoint {
 	return Endpoint{
-		Change: change, Service: service, IPAddress: e.Addr.Addr(), Port: e.Addr.Port(), ID: e.ID,
-		State: e.State, Served: e.Served && change != Removed, Held: e.Held && change != Removed, Weight: e.Weight, Override: overrideID(e),
+		Change:    change,
+		Service:   service,
+		IPAddress: e.Addr.Addr(),
+		Port:      e.Addr.Port(),
+		ID:        e.ID,
+		State:     e.State,
+		Served:    e.Served && change != Removed,
+		Held:      e.Held && change != Removed,
+		Weight:    e.Weight,
+		Override:  overrideID(e),
 	}
 }
 
@@ -48,8 +62,20 @@ func overrideEvent(change Change, o *override.Override) Override {
 		host = ""
 	}
 	return Override{
-		Change: change, ID: o.Key.ID(), Service: o.Service, Host: host, Selector: selector, Mode: o.Mode, State: o.State, Weight: o.Weight,
-		SettingsJSON: o.JSON(), Route: o.Route, Services: override.TargetWeights(o.To), Split: o.CurrentSplit(),
-		Actor: o.Actor, Reason: o.Reason, Until: o.EndsAt(time.Now()),
+		Change:       change,
+		ID:           o.Key.ID(),
+		Service:      o.Service,
+		Host:         host,
+		Selector:     selector,
+		Mode:         o.Mode,
+		State:        o.State,
+		Weight:       o.Weight,
+		SettingsJSON: o.JSON(),
+		Route:        o.Route,
+		Services:     override.TargetWeights(o.To),
+		Split:        o.CurrentSplit(),
+		Actor:        o.Actor,
+		Reason:       o.Reason,
+		Until:        o.EndsAt(time.Now()),
 	}
 }

@@ -39,11 +39,12 @@ func diffSnapshots(was, now *registry.Snapshot) []pendingEvent {
 
 func diffEndpoints(service string, was, now []*registry.Endpoint) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Shared(addressOwners(was), addressOwners(now), func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
-		if change := changeOf(a, b, func() bool { return sameEndpoint(a, b) }); change != "" {
-			pending = append(pending, pendingEvent{KindEndpoint, endpointEvent(change, service, newerOf(a, b))})
-		}
-	})
+	slicediff.Shared(addressOwners(was), addressOwners(now),
+		func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
+			if change := changeOf(a, b, func() bool { return sameEndpoint(a, b) }); change != "" {
+				pending = append(pending, pendingEvent{KindEndpoint, endpointEvent(change, service, newerOf(a, b))})
+			}
+		})
 	return pending
 }
 
@@ -86,15 +87,16 @@ func diffGuards(was, now *registry.Service) []pendingEvent {
 // diffOverrides lists what changed between two lists of active overrides.
 func diffOverrides(was, now []override.Override, at time.Time) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) }, func(a, b *override.Override) {
-		change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
-		if change == Removed && !a.IsActive(at) {
-			change = Expired
-		}
-		if change != "" {
-			pending = append(pending, pendingEvent{KindOverride, overrideEvent(change, newerOf(a, b))})
-		}
-	})
+	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) },
+		func(a, b *override.Override) {
+			change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
+			if change == Removed && !a.IsActive(at) {
+				change = Expired
+			}
+			if change != "" {
+				pending = append(pending, pendingEvent{KindOverride, overrideEvent(change, newerOf(a, b))})
+			}
+		})
 	return pending
 }
 
@@ -108,7 +110,12 @@ func diffClients(was, now []ledger.Client) []pendingEvent {
 			return
 		}
 		c := newerOf(a, b)
-		f := Client{Change: change, Node: c.Node, Transport: c.Transport, Peer: c.Peer}
+		f := Client{
+			Change:    change,
+			Node:      c.Node,
+			Transport: c.Transport,
+			Peer:      c.Peer,
+		}
 		if b != nil && b.NACK != nil {
 			f.Refused = b.NACK.Detail
 		}
@@ -120,7 +127,8 @@ func diffClients(was, now []ledger.Client) []pendingEvent {
 // compareClients orders clients by properties that do not change. A stream keeps its port. A polling client may change
 // its port, but always has a node ID.
 func compareClients(a, b *ledger.Client) int {
-	return cmp.Or(a.Connected.Compare(b.Connected), strings.Compare(a.Transport, b.Transport), strings.Compare(stableIdentity(a), stableIdentity(b)))
+	return cmp.Or(a.Connected.Compare(b.Connected), strings.Compare(a.Transport, b.Transport),
+		strings.Compare(stableIdentity(a), stableIdentity(b)))
 }
 
 func stableIdentity(c *ledger.Client) string {

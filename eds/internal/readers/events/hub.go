@@ -75,8 +75,12 @@ type Hub struct {
 // New returns a Hub without events.
 func New(opts Options) *Hub {
 	return &Hub{
-		Options: opts, epoch: strings.ReplaceAll(uuid.NewString(), "-", "")[:16], latest: latest.New[*registry.Snapshot](),
-		done: make(chan struct{}), snap: &registry.Snapshot{}, readers: make(map[*Reader]struct{}),
+		Options: opts,
+		epoch:   strings.ReplaceAll(uuid.NewString(), "-", "")[:16],
+		latest:  latest.New[*registry.Snapshot](),
+		done:    make(chan struct{}),
+		snap:    &registry.Snapshot{},
+		readers: make(map[*Reader]struct{}),
 	}
 }
 

@@ -44,7 +44,9 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	b := &h.progress
-	b.entries = slices.DeleteFunc(b.entries, func(p progressEntry) bool { return p.Have == p.Of && now.Sub(p.at) > completedProgressTTL })
+	b.entries = slices.DeleteFunc(b.entries, func(p progressEntry) bool {
+		return p.Have == p.Of && now.Sub(p.at) > completedProgressTTL
+	})
 	was := b.last
 	for _, r := range found {
 		b.put(r, baseline, now)
@@ -69,7 +71,12 @@ func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 		return
 	}
 	b.last++
-	b.entries = append(b.entries, progressEntry{Rollout: r, number: b.last, at: now, event: Event{Kind: KindProgress, Data: data}})
+	b.entries = append(b.entries, progressEntry{
+		Rollout: r,
+		number:  b.last,
+		at:      now,
+		event:   Event{Kind: KindProgress, Data: data},
+	})
 }
 
 func (p progressEntry) same(r ledger.Rollout) bool {

@@ -38,13 +38,26 @@ func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []clie
 		if b != nil {
 			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {
 				list = append(list, client.StateChange{
-					Service: now.Name, Host: b.Addr, ID: b.IDText(), Kind: KindEndpoint, State: b.State, Served: b.Served, Cause: now.Cause(b),
+					Service: now.Name,
+					Host:    b.Addr,
+					ID:      b.IDText(),
+					Kind:    KindEndpoint,
+					State:   b.State,
+					Served:  b.Served,
+					Cause:   now.Cause(b),
 				})
 			}
 		}
 		if a != nil && a.Served && findSameProcess(now, a) == nil {
 			state, cause := snap.CurrentState(now.Name, a)
-			list = append(list, client.StateChange{Service: now.Name, Host: a.Addr, ID: a.IDText(), Kind: KindEndpoint, State: state, Cause: cause})
+			list = append(list, client.StateChange{
+				Service: now.Name,
+				Host:    a.Addr,
+				ID:      a.IDText(),
+				Kind:    KindEndpoint,
+				State:   state,
+				Cause:   cause,
+			})
 		}
 	})
 	return list
@@ -66,7 +79,12 @@ func serviceChange(was, now *registry.Service, endpoints []client.StateChange) [
 	if before == after {
 		return nil
 	}
-	e := client.StateChange{Service: now.Name, Kind: KindService, State: Down, Served: after}
+	e := client.StateChange{
+		Service: now.Name,
+		Kind:    KindService,
+		State:   Down,
+		Served:  after,
+	}
 	if after {
 		e.State = Up
 	}
@@ -94,10 +112,21 @@ func isUp(s *registry.Service) bool {
 func guardChange(was, now *registry.Service) []client.StateChange {
 	switch {
 	case was.Guard == nil && now.Guard != nil:
-		return []client.StateChange{{Service: now.Name, Kind: KindGuard, State: Active, Served: true,
-			Cause: activeCause(now)}}
+		return []client.StateChange{{
+			Service: now.Name,
+			Kind:    KindGuard,
+			State:   Active,
+			Served:  true,
+			Cause:   activeCause(now),
+		}}
 	case was.Guard != nil && now.Guard == nil:
-		return []client.StateChange{{Service: now.Name, Kind: KindGuard, State: Released, Served: isUp(now), Cause: releasedCause(now)}}
+		return []client.StateChange{{
+			Service: now.Name,
+			Kind:    KindGuard,
+			State:   Released,
+			Served:  isUp(now),
+			Cause:   releasedCause(now),
+		}}
 	default:
 		return nil
 	}
@@ -115,7 +144,8 @@ func activeCause(s *registry.Service) string {
 func releasedCause(s *registry.Service) string {
 	for _, h := range s.Endpoints {
 		if h.State == registry.StateSilent && !h.Served && h.Override == nil {
-			return "most endpoints answer again, its time was up, or an operator released it: those that are silent are removed"
+			return "most endpoints answer again, its time was up, or an operator released it: " +
+				"those that are silent are removed"
 		}
 	}
 	return "its endpoints answer again, or are known to be dead"
@@ -123,7 +153,17 @@ func releasedCause(s *registry.Service) string {
 
 func isolationChange(isolated bool) client.StateChange {
 	if isolated {
-		return client.StateChange{Kind: KindGuard, State: Active, Served: true, Cause: "no endpoint answers this server: it may be partitioned"}
+		return client.StateChange{
+			Kind:   KindGuard,
+			State:  Active,
+			Served: true,
+			Cause:  "no endpoint answers this server: it may be partitioned",
+		}
 	}
-	return client.StateChange{Kind: KindGuard, State: Released, Served: true, Cause: "endpoints answer again"}
+	return client.StateChange{
+		Kind:   KindGuard,
+		State:  Released,
+		Served: true,
+		Cause:  "endpoints answer again",
+	}
 }

@@ -42,7 +42,13 @@ func (p lastEntries) snapshot(now *registry.Snapshot) *registry.Snapshot {
 				source = registry.Manual
 			}
 			serviceNamed(e.Service).Endpoints = append(serviceNamed(e.Service).Endpoints,
-				&registry.Endpoint{Endpoint: fleet.Endpoint{Addr: e.Host}, ID: key.id, Source: source, State: e.State, Served: e.Served})
+				&registry.Endpoint{
+					Endpoint: fleet.Endpoint{Addr: e.Host},
+					ID:       key.id,
+					Source:   source,
+					State:    e.State,
+					Served:   e.Served,
+				})
 		}
 	}
 	for _, s := range now.Services {

@@ -85,7 +85,12 @@ func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
 		r.drop(records[0])
 		records = slices.Delete(records, 0, 1)
 	}
-	added := record{seq: seq, at: e.At.UnixNano(), id: key.id, body: body}
+	added := record{
+		seq:  seq,
+		at:   e.At.UnixNano(),
+		id:   key.id,
+		body: body,
+	}
 	r.subjects[s] = append(records, added)
 	r.size += added.size()
 	if r.size > maxRingBytes {
@@ -108,7 +113,8 @@ func (r *ring) attachExposure(s subject, id uuid.UUID, since time.Time, exposure
 	records := r.subjects[s]
 	for i, rec := range records {
 		var e client.StateChange
-		if rec.id != id || rec.at < since.Truncate(time.Millisecond).UnixNano() || json.Unmarshal(rec.body, &e) != nil || e.Served {
+		if rec.id != id || rec.at < since.Truncate(time.Millisecond).UnixNano() ||
+			json.Unmarshal(rec.body, &e) != nil || e.Served {
 			continue
 		}
 		e.Exposure = exposure
@@ -133,7 +139,9 @@ func (r *ring) evictOldest() {
 	slices.Sort(all)
 	first := all[min(len(all)/evictDivisor+1, len(all)-1)]
 	for s, records := range r.subjects {
-		n, _ := slices.BinarySearchFunc(records, first, func(old record, seq uint64) int { return cmp.Compare(old.seq, seq) })
+		n, _ := slices.BinarySearchFunc(records, first, func(old record, seq uint64) int {
+			return cmp.Compare(old.seq, seq)
+		})
 		for _, old := range records[:n] {
 			r.drop(old)
 		}

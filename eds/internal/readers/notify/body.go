@@ -29,7 +29,8 @@ func parseBody(s string) (bodyTemplate, error) {
 	b, values := bodyTemplate(s), sender{}.templateValues(nil, time.Time{})
 	for _, name := range variablePattern.FindAllStringSubmatch(s, -1) {
 		if _, ok := values[name[1]]; !ok {
-			return "", fmt.Errorf("it has %s: want {{text}}, {{slack}}, {{status}}, {{server}}, {{fleet}} or {{alerts}}", name[0])
+			return "", fmt.Errorf(
+				"it has %s: want {{text}}, {{slack}}, {{status}}, {{server}}, {{fleet}} or {{alerts}}", name[0])
 		}
 	}
 	if !json.Valid(b.render(values)) {
@@ -59,7 +60,8 @@ func (s sender) templateValues(notes []Note, now time.Time) map[string]string {
 	}
 	return map[string]string{
 		"text": escapeJSON(text), "slack": escapeJSON(slackEscaper.Replace(text)),
-		"status": state, "server": escapeJSON(s.server), "fleet": escapeJSON(s.fleet), "alerts": string(encode(s.alerts(notes, now))),
+		"status": state, "server": escapeJSON(s.server),
+		"fleet": escapeJSON(s.fleet), "alerts": string(encode(s.alerts(notes, now))),
 	}
 }
 
@@ -108,9 +110,16 @@ func (s sender) alerts(notes []Note, now time.Time) []alertJSON {
 	alerts := make([]alertJSON, 0, len(notes)) // Encode an empty list as [], not null.
 	for _, n := range notes {
 		a := alertJSON{
-			Status: "firing", Fingerprint: n.fingerprint(), StartsAt: earlier(n.Began, now), EndsAt: now.Add(alertTTL),
+			Status:      "firing",
+			Fingerprint: n.fingerprint(),
+			StartsAt:    earlier(n.Began, now),
+			EndsAt:      now.Add(alertTTL),
 			Labels:      map[string]string{"alertname": n.Alert, "severity": n.Severity, "fleet": s.fleet},
-			Annotations: map[string]string{"summary": sanitize.Clean(n.Text), "server": s.server, "runbook": "docs/alerts.md#" + strings.ToLower(n.Alert)},
+			Annotations: map[string]string{
+				"summary": sanitize.Clean(n.Text),
+				"server":  s.server,
+				"runbook": "docs/alerts.md#" + strings.ToLower(n.Alert),
+			},
 		}
 		if !n.Ended.IsZero() {
 			a.Status, a.EndsAt = "resolved", n.Ended

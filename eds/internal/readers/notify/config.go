@@ -65,13 +65,15 @@ func Files(path string) (secrets, others []string, err error) {
 
 func (f file) referencedFiles() (secrets, others []string) {
 	none := func(path string) bool { return path == "" }
-	return slices.DeleteFunc([]string{f.WebhookFile, f.AuthorizationFile}, none), slices.DeleteFunc([]string{f.CAFile}, none)
+	return slices.DeleteFunc([]string{f.WebhookFile, f.AuthorizationFile},
+		none), slices.DeleteFunc([]string{f.CAFile}, none)
 }
 
 // watchConfig loads the configuration at path, and reloads it when it or a file that it refers to changes.
 func watchConfig(path string, files *reload.Watcher, logger *slog.Logger) (func() *config, error) {
 	v, err := reload.Watch(files, reload.Source[*config]{
-		Paths: []string{path}, Read: func() (*config, error) { return readConfig(path) },
+		Paths: []string{path},
+		Read:  func() (*config, error) { return readConfig(path) },
 		ExtraPaths: func(c *config) []string {
 			secrets, others := c.referencedFiles()
 			return append(secrets, others...)
@@ -164,7 +166,8 @@ func unknownKey(name *yaml.Node, known []string) error {
 func readURLs(name, value *yaml.Node) (urls []string, err error) {
 	list, ok := yamlfile.Scalars(value)
 	if !ok {
-		return nil, yamlfile.ErrorAt(name, "%s must be a list of URLs, such as [https://alerts-1.example.org:9093]", name.Value)
+		return nil, yamlfile.ErrorAt(name,
+			"%s must be a list of URLs, such as [https://alerts-1.example.org:9093]", name.Value)
 	}
 	for _, u := range list {
 		if err := checkURL(u.Value); err != nil {
@@ -190,7 +193,8 @@ func (c *config) check() (err error) {
 		return c.keyError("body", errors.New("it only applies to webhooks: leave it out with alertmanagers"))
 	}
 	if c.For != "" {
-		if c.pendingFor, err = userinput.Duration(c.For); err != nil || c.pendingFor < time.Second || c.pendingFor > time.Hour {
+		if c.pendingFor, err = userinput.Duration(c.For); err != nil ||
+			c.pendingFor < time.Second || c.pendingFor > time.Hour {
 			return c.keyError("for", fmt.Errorf("%q: want 1s to 1h, such as 30s", c.For))
 		}
 	}
@@ -206,7 +210,8 @@ func (c *config) check() (err error) {
 		c.authorization, authErr = readSecret(c.AuthorizationFile)
 	}
 	c.urls, urlErr = c.receivers()
-	if err := errors.Join(err, c.keyError("authorization_file", authErr), c.keyError("webhook_file", urlErr)); err != nil {
+	if err := errors.Join(err, c.keyError("authorization_file", authErr),
+		c.keyError("webhook_file", urlErr)); err != nil {
 		return err
 	}
 	tls, err := certs.Client(certs.Files{PeerCA: c.CAFile})
@@ -216,7 +221,12 @@ func (c *config) check() (err error) {
 	c.client = &http.Client{
 		Timeout:       sendTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, DisableKeepAlives: true, ForceAttemptHTTP2: true},
+		Transport: &http.Transport{
+			Proxy:             http.ProxyFromEnvironment,
+			TLSClientConfig:   tls,
+			DisableKeepAlives: true,
+			ForceAttemptHTTP2: true,
+		},
 	}
 	return c.keyError("ca_file", err)
 }

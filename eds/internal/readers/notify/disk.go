@@ -57,7 +57,8 @@ func (n *Notifier) save() {
 		return notesTable.Write(tx, all, nil)
 	})
 	if err != nil {
-		n.Logger.Warn("sent notifications could not be saved for the next start: check the disk of --data-dir", "err", err)
+		n.Logger.Warn("sent notifications could not be saved for the next start: check the disk of --data-dir",
+			"err", err)
 	}
 }
 

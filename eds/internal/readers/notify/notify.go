@@ -69,8 +69,15 @@ func New(opts Options) (*Notifier, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Notifier{Options: opts, config: config, syncNow: latest.NewSignal(), limit: rate.NewLimiter(rate.Every(minSendInterval), sendBurst)}
-	n.tracker = newTracker(opts.Self, func(alert string) time.Duration { return cmp.Or(config().pendingFor, defaultPendingFor(alert)) })
+	n := &Notifier{
+		Options: opts,
+		config:  config,
+		syncNow: latest.NewSignal(),
+		limit:   rate.NewLimiter(rate.Every(minSendInterval), sendBurst),
+	}
+	n.tracker = newTracker(opts.Self, func(alert string) time.Duration {
+		return cmp.Or(config().pendingFor, defaultPendingFor(alert))
+	})
 	return n, n.load()
 }
 
@@ -131,7 +138,8 @@ func (n *Notifier) deliver(ctx context.Context, now time.Time) {
 	n.tracker.markSent(now, due)
 	n.mu.Unlock()
 	n.syncNow.Set()
-	n.Logger.Info("notification sent", "states", len(due), "first", due[0].Alert, "service", due[0].Service, "firing", due[0].Ended.IsZero())
+	n.Logger.Info("notification sent",
+		"states", len(due), "first", due[0].Alert, "service", due[0].Service, "firing", due[0].Ended.IsZero())
 }
 
 // scheduleRetry backs off exponentially, or for as long as the receiver's Retry-After header asks.
@@ -157,7 +165,8 @@ func (n *Notifier) recordResult(err error) {
 	switch {
 	case text == was:
 	case err != nil:
-		n.Logger.Error("notifications cannot be sent; trying again: check the file of --notify, and the receiver", "err", err)
+		n.Logger.Error("notifications cannot be sent; trying again: check the file of --notify, and the receiver",
+			"err", err)
 	default:
 		n.Logger.Info("sending notifications has recovered")
 	}

@@ -73,9 +73,12 @@ func post(ctx context.Context, client *http.Client, to, authorization string, me
 		return nil
 	}
 	text := redactSecrets(strings.TrimSpace(string(body)), req.URL.RequestURI(), authorization)
-	r := &statusError{message: fmt.Sprintf("the receiver returned %s: %s", resp.Status, sanitize.Clean(sanitize.Shorten(text, 300)))}
+	r := &statusError{
+		message: fmt.Sprintf("the receiver returned %s: %s", resp.Status, sanitize.Clean(sanitize.Shorten(text, 300))),
+	}
 	if resp.StatusCode/100 == 3 {
-		r.message = fmt.Sprintf("the receiver returned %s, and redirects are not followed: use the target URL", resp.Status)
+		r.message = fmt.Sprintf("the receiver returned %s, and redirects are not followed: use the target URL",
+			resp.Status)
 	}
 	r.retryAfter = parseRetryAfter(resp.Header.Get("Retry-After"), now)
 	return r

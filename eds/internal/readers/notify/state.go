@@ -31,7 +31,8 @@ func (s State) fingerprint() string {
 }
 
 func (s State) size() int {
-	return len(s.Alert) + len(s.Severity) + len(s.Service) + len(s.Subject) + len(s.Text) + len(s.Command) + len(s.Because)
+	return len(s.Alert) + len(s.Severity) + len(s.Service) +
+		len(s.Subject) + len(s.Text) + len(s.Command) + len(s.Because)
 }
 
 // alertRule gives a kind of problem its alert name and severity, and how long it must last before it fires.
@@ -105,7 +106,15 @@ func statesOf(s client.Status, server string) (states []State) {
 		case status.KindFile, status.KindCertExpired, status.KindCertExpiring:
 			subject = server + " " + p.Name
 		}
-		states = append(states, State{Alert: a.name, Severity: a.severity, Service: p.Service, Subject: subject, Text: sanitize.Clip(p.Text, maxTextLen), Command: p.Command, Because: p.Because})
+		states = append(states, State{
+			Alert:    a.name,
+			Severity: a.severity,
+			Service:  p.Service,
+			Subject:  subject,
+			Text:     sanitize.Clip(p.Text, maxTextLen),
+			Command:  p.Command,
+			Because:  p.Because,
+		})
 	}
 	return states
 }

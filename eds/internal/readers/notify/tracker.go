@@ -60,8 +60,12 @@ type peerView struct {
 
 func newTracker(self uuid.UUID, pendingFor func(alert string) time.Duration) *tracker {
 	return &tracker{
-		self: self, pendingFor: pendingFor, observed: make(map[string]observation), notes: make(map[string]Note),
-		unseenSince: make(map[string]time.Time), peers: make(map[uuid.UUID]peerView),
+		self:        self,
+		pendingFor:  pendingFor,
+		observed:    make(map[string]observation),
+		notes:       make(map[string]Note),
+		unseenSince: make(map[string]time.Time),
+		peers:       make(map[uuid.UUID]peerView),
 	}
 }
 
@@ -192,7 +196,8 @@ func (b *tracker) mergePeer(now time.Time, from uuid.UUID, sees []string, notes 
 		id := n.fingerprint()
 		known, ok := b.notes[id]
 		old := !n.Ended.IsZero() && now.Sub(n.Ended) > resolvedRetention
-		if n.At > known.At && n.At < now.Add(maxClockSkew).UnixMilli() && !old && n.size() <= maxNoteSize && (ok || len(b.notes) < 2*maxStates) {
+		if n.At > known.At && n.At < now.Add(maxClockSkew).UnixMilli() && !old &&
+			n.size() <= maxNoteSize && (ok || len(b.notes) < 2*maxStates) {
 			b.notes[id], b.dirty = n, true
 		}
 	}
@@ -209,5 +214,6 @@ func compareNotes(a, b Note) int {
 		}
 		return r
 	}
-	return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Alert, b.Alert), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Subject, b.Subject))
+	return cmp.Or(rank(a)-rank(b), cmp.Compare(a.Alert, b.Alert),
+		cmp.Compare(a.Service, b.Service), cmp.Compare(a.Subject, b.Subject))
 }

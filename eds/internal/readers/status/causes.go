@@ -55,8 +55,12 @@ func findCauses(snap *registry.Snapshot) causeIndex {
 	if c.downCount < 2 { // A shared cause needs at least two down endpoints.
 		return c
 	}
-	addCauses(&c, snap, upCounts, func(_ string, e *registry.Endpoint) fleet.Locality { return e.Locality }, func(value fleet.Locality) causeKey { return causeKey{KindZoneDown, "", zoneaware.NameOf(value)} })
-	addCauses(&c, snap, upCounts, machineOf, func(value machineID) causeKey { return causeKey{KindMachineDown, "", value.String()} })
+	addCauses(&c, snap, upCounts, func(_ string, e *registry.Endpoint) fleet.Locality {
+		return e.Locality
+	}, func(value fleet.Locality) causeKey { return causeKey{KindZoneDown, "", zoneaware.NameOf(value)} })
+	addCauses(&c, snap, upCounts, machineOf, func(value machineID) causeKey {
+		return causeKey{KindMachineDown, "", value.String()}
+	})
 	addCauses(&c, snap, upCounts, func(service string, e *registry.Endpoint) [2]string {
 		if e.Tags["version"] == "" {
 			return [2]string{}
@@ -90,7 +94,13 @@ func machineOf(_ string, e *registry.Endpoint) machineID {
 // qualify as causes. A group does not qualify if an endpoint with the same value is up, or if there is no healthy
 // endpoint to compare it with: a service that runs in only one zone may be down for a reason unrelated to the zone. The
 // zero value of K means that the endpoint belongs to no group.
-func addCauses[K comparable](c *causeIndex, snap *registry.Snapshot, upCounts map[string]int, groupBy func(service string, e *registry.Endpoint) K, newKey func(K) causeKey) {
+func addCauses[K comparable](
+	c *causeIndex,
+	snap *registry.Snapshot,
+	upCounts map[string]int,
+	groupBy func(service string, e *registry.Endpoint) K,
+	newKey func(K) causeKey,
+) {
 	if len(c.byEndpoint) == c.downCount {
 		return
 	}
@@ -137,7 +147,8 @@ func addCauses[K comparable](c *causeIndex, snap *registry.Snapshot, upCounts ma
 // hasHealthyBaseline reports whether endpoints outside the cause are up. They must belong to the affected service,
 // unless the cause affects several services, in which case any service will do.
 func (c *cause) hasHealthyBaseline(upCounts map[string]int) bool {
-	return slices.ContainsFunc(c.services, func(name string) bool { return upCounts[name] > 0 }) || len(c.services) > 1 && upCounts[""] > 0
+	return slices.ContainsFunc(c.services, func(name string) bool { return upCounts[name] > 0 }) ||
+		len(c.services) > 1 && upCounts[""] > 0
 }
 
 // keyForService returns the key of the cause that explains all of a service's down endpoints, or "" if no single cause
@@ -172,7 +183,9 @@ func (c *causeIndex) keyForMachineAt(address string) string {
 		return ""
 	}
 	for _, candidate := range c.found {
-		if candidate.kind != KindVersionDown && slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool { return d.Addr.Addr() == at.Addr() }) {
+		if candidate.kind != KindVersionDown && slices.ContainsFunc(candidate.endpoints, func(d downEndpoint) bool {
+			return d.Addr.Addr() == at.Addr()
+		}) {
 			return candidate.key()
 		}
 	}
@@ -208,10 +221,12 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 		if c.kind == KindVersionDown {
 			where, f.Command = c.service+": "+where, f.Command+" "+shellQuote(c.service)
 		}
-		if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
+		if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(
+			c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
 			where += ", on machine " + sanitize.Clean(machine.String())
 		}
-		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s", where, len(c.endpoints), roundDuration(in.Now.Sub(since)))
+		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s",
+			where, len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if len(c.services) > 1 {
 			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
 		}

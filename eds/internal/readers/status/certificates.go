@@ -36,7 +36,8 @@ func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
 		if kind == KindCertExpiring {
 			format = "the %s certificate expires in %s, after which clients cannot connect; replace %s"
 		}
-		s.addProblem(kind, client.Finding{Name: c.Flag, Text: fmt.Sprintf(format, c.Flag, formatDays(left.Abs()), c.File)})
+		s.addProblem(kind,
+			client.Finding{Name: c.Flag, Text: fmt.Sprintf(format, c.Flag, formatDays(left.Abs()), c.File)})
 	}
 }
 
@@ -51,16 +52,21 @@ func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 // checkCAExpiry adds a note if the fleet's CA is about to be replaced. Machines that have joined need no action.
 func (s *statusBuilder) checkCAExpiry(ca CARotation) {
 	if !ca.Expires.IsZero() {
-		s.addNote(1, KindCAExpiring, client.Finding{Text: fmt.Sprintf("the fleet's CA expires on %s, and a new CA starts signing on %s; "+
-			"joined machines get it automatically, but replace any manual copies of ca.pem before then",
-			ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly))})
+		s.addNote(1, KindCAExpiring,
+			client.Finding{Text: fmt.Sprintf("the fleet's CA expires on %s, and a new CA starts signing on %s; "+
+				"joined machines get it automatically, but replace any manual copies of ca.pem before then",
+				ca.Expires.UTC().Format(time.DateOnly), ca.NextSignsFrom.UTC().Format(time.DateOnly))})
 	}
 }
 
 // checkRevocation adds a note if a machine was revoked but the gossip key has not been rotated yet.
 func (s *statusBuilder) checkRevocation(unfinished bool) {
 	if unfinished {
-		s.addNote(1, KindRevoking, client.Finding{Text: "a revoked machine still has the gossip key, so its endpoints can still get traffic; revoke it again", Command: "rollcall machines"})
+		s.addNote(1, KindRevoking, client.Finding{
+			Text: "a revoked machine still has the gossip key, so its endpoints can still get traffic; " +
+				"revoke it again",
+			Command: "rollcall machines",
+		})
 	}
 }
 

@@ -41,8 +41,9 @@ func (s *statusBuilder) checkClients(in Input) {
 		case e.Refusing:
 			s.Clients.Refusing++
 			s.addProblem(KindClientNACK, client.Finding{
-				Name:    clientName(e),
-				Text:    fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s", clientName(e), sanitize.Clean(e.NACK.Detail)),
+				Name: clientName(e),
+				Text: fmt.Sprintf("%s rejected an update and is still using its previous configuration: %s",
+					clientName(e), sanitize.Clean(e.NACK.Detail)),
 				Command: "rollcall clients",
 				Since:   e.NACK.At,
 			})
@@ -74,7 +75,8 @@ func (s *statusBuilder) checkDeniedClients(envoys []ledger.Envoy) {
 		}
 		var parts []string
 		for _, why := range slices.Sorted(maps.Keys(names)) {
-			parts = append(parts, fmt.Sprintf("no endpoints of %s: %s", sanitize.Clean(strings.Join(sanitize.ShortList(names[why]), ", ")), why))
+			parts = append(parts, fmt.Sprintf("no endpoints of %s: %s",
+				sanitize.Clean(strings.Join(sanitize.ShortList(names[why]), ", ")), why))
 		}
 		if len(parts) > 0 {
 			s.addProblem(KindClientDenied, client.Finding{

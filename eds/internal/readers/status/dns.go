@@ -12,7 +12,8 @@ func (s *statusBuilder) checkDNSCollisions(taken []dns.Conflict) {
 	for _, t := range taken {
 		s.addProblem(KindDNSNameTaken, client.Finding{
 			Service: t.Service,
-			Text:    fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them", t.Service, t.Owner),
+			Text: fmt.Sprintf("%s: not in DNS because its name differs from %s only in case; rename one of them",
+				t.Service, t.Owner),
 			Command: "rollcall hosts " + shellQuote(t.Service),
 		})
 	}
@@ -31,7 +32,8 @@ func (s *statusBuilder) checkDNSGaps(gaps dns.Gaps) {
 		s.addNote(i+1, KindDNSTruncated, client.Finding{
 			Service: c.Service,
 			Name:    c.Type,
-			Text:    fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset", c.Service, c.Fit, c.Total, c.Type),
+			Text: fmt.Sprintf("%s: a DNS response fits only %d of %d %s records, so each resolver gets a subset",
+				c.Service, c.Fit, c.Total, c.Type),
 		})
 	}
 }

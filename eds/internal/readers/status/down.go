@@ -46,5 +46,6 @@ func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 		return false
 	}
 	o := e.Override
-	return o != nil && (o.State == override.Drain || o.State == override.Exclude) || s.Mode == override.Pin && e.Source == registry.Gossip
+	return o != nil && (o.State == override.Drain || o.State == override.Exclude) ||
+		s.Mode == override.Pin && e.Source == registry.Gossip
 }

@@ -79,8 +79,9 @@ func (s *statusBuilder) checkSelf(in Input) {
 		})
 	}
 	if s.Isolated {
-		s.addProblem(KindIsolated, client.Finding{Text: "this server cannot reach any endpoint and may be cut off from the network; " +
-			"it is keeping all endpoints in service"})
+		s.addProblem(KindIsolated,
+			client.Finding{Text: "this server cannot reach any endpoint and may be cut off from the network; " +
+				"it is keeping all endpoints in service"})
 	}
 	if in.DiskWriteFailed {
 		s.addProblem(KindDisk, client.Finding{
@@ -91,7 +92,8 @@ func (s *statusBuilder) checkSelf(in Input) {
 	s.checkFiles(in.Files)
 	s.checkCertificates(in, KindCertExpired)
 	if in.NotifyError != "" {
-		s.addProblem(KindNotifyFailed, client.Finding{Text: "notifications cannot be sent: " + sanitize.Clean(in.NotifyError)})
+		s.addProblem(KindNotifyFailed,
+			client.Finding{Text: "notifications cannot be sent: " + sanitize.Clean(in.NotifyError)})
 	}
 }
 
@@ -165,7 +167,8 @@ func (s *statusBuilder) checkGuards(in Input) {
 			Service: svc.Name,
 			Since:   svc.Guard.Since,
 			Because: s.causes.keyForService(svc.Name),
-			Text:    fmt.Sprintf("%s: the guard has kept %d of %s in service for %s even though they do not respond", svc.Name, svc.Guard.Held, countNoun(known, "endpoint"), roundDuration(in.Now.Sub(svc.Guard.Since))),
+			Text: fmt.Sprintf("%s: the guard has kept %d of %s in service for %s even though they do not respond",
+				svc.Name, svc.Guard.Held, countNoun(known, "endpoint"), roundDuration(in.Now.Sub(svc.Guard.Since))),
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Then:    "rollcall guards release " + shellQuote(svc.Name),
 		})
@@ -195,16 +198,19 @@ func describeEmptyService(now time.Time, svc registry.Service, known int) string
 		return text + fmt.Sprintf("; the last endpoint, %s, shut down %s ago", svc.Last.Addr, since)
 	case registry.StateHealthy, registry.StateUnprobed:
 		// The endpoint works, so an operator must have taken it out.
-		return text + fmt.Sprintf("; the last endpoint, %s, has been out of service for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
+		return text + fmt.Sprintf("; the last endpoint, %s, has been out of service for %s: %s",
+			svc.Last.Addr, since, svc.Cause(svc.Last))
 	}
-	return text + fmt.Sprintf("; the last endpoint, %s, has been down for %s: %s", svc.Last.Addr, since, svc.Cause(svc.Last))
+	return text + fmt.Sprintf("; the last endpoint, %s, has been down for %s: %s",
+		svc.Last.Addr, since, svc.Cause(svc.Last))
 }
 
 // checkSplits reports traffic splits in which a group does not get the share that an operator configured.
 func (s *statusBuilder) checkSplits(snap *registry.Snapshot) {
 	for _, svc := range snap.Services {
 		if text := svc.Split.Problem(); text != "" {
-			s.addProblem(KindSplit, client.Finding{Service: svc.Name, Text: svc.Name + ": " + text, Command: "rollcall services"})
+			s.addProblem(KindSplit,
+				client.Finding{Service: svc.Name, Text: svc.Name + ": " + text, Command: "rollcall services"})
 		}
 	}
 }
@@ -241,7 +247,11 @@ func (s *statusBuilder) checkRouteConflicts(snap *registry.Snapshot) {
 
 // listUnknownServices fills in AskedOnly with the services that clients subscribe to but that have no members, not even
 // rejected ones.
-func (s *statusBuilder) listUnknownServices(snap *registry.Snapshot, subscribers map[string]subscriberCount, refusals map[string]registry.Refusal) {
+func (s *statusBuilder) listUnknownServices(
+	snap *registry.Snapshot,
+	subscribers map[string]subscriberCount,
+	refusals map[string]registry.Refusal,
+) {
 	for name := range subscribers {
 		name = sanitize.Shorten(name, ledger.MaxNode)
 		_, known := snap.Find(name)

@@ -104,18 +104,20 @@ func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, c
 	out := slices.DeleteFunc(slices.Clone(l.Out), serves)
 	l.Before += len(l.Out) - len(out)
 	first := true
-	slicediff.Shared(previous, serving, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(e, still *registry.Endpoint) {
-		switch {
-		case still != nil:
-		case wasRemovedOnPurpose(current, e):
-			removed = append(removed, e.Addr)
-		default:
-			if age := now.Sub(l.Since); first && (!known || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
-				l, gone, out = Loss{Since: now, Before: len(previous)}, nil, nil
+	slicediff.Shared(previous, serving, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
+		func(e, still *registry.Endpoint) {
+			switch {
+			case still != nil:
+			case wasRemovedOnPurpose(current, e):
+				removed = append(removed, e.Addr)
+			default:
+				if age := now.Sub(l.Since); first &&
+					(!known || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
+					l, gone, out = Loss{Since: now, Before: len(previous)}, nil, nil
+				}
+				first, known, gone = false, true, append(gone, e.Addr)
 			}
-			first, known, gone = false, true, append(gone, e.Addr)
-		}
-	})
+		})
 	l.Gone, l.Out, l.Before = gone, append(out, removed...), l.Before-len(removed)
 	missing := min(l.Before-len(serving), len(gone))
 	l.IsMajor = l.IsMajor || !first && 3*missing >= l.Before
@@ -136,7 +138,9 @@ func workingEndpoints(s *registry.Service) (list []*registry.Endpoint) {
 }
 
 func findByAddr(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
-	i, found := slices.BinarySearchFunc(sorted, addr, func(e *registry.Endpoint, addr netip.AddrPort) int { return e.Addr.Compare(addr) })
+	i, found := slices.BinarySearchFunc(sorted, addr, func(e *registry.Endpoint, addr netip.AddrPort) int {
+		return e.Addr.Compare(addr)
+	})
 	if !found {
 		return nil
 	}

@@ -26,7 +26,8 @@ func (s *statusBuilder) checkLostEndpoints(in Input) {
 	all := findLostEndpoints(in)
 	slices.SortFunc(all, func(a, b lostEndpoint) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
 	for i, c := range all[:min(len(all), maxListedPerKind)] {
-		text := fmt.Sprintf("%s: %s has been down for %s: %s", c.service, c.addr, roundDuration(in.Now.Sub(c.since)), c.cause)
+		text := fmt.Sprintf("%s: %s has been down for %s: %s",
+			c.service, c.addr, roundDuration(in.Now.Sub(c.since)), c.cause)
 		if !in.Losses.isStillMissing(c.service, c.since) {
 			text += "; the service is back to its previous size"
 		}
@@ -56,7 +57,8 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		}
 	}
 	for _, m := range in.Snapshot.Members {
-		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Endpoint.Health == fleet.Draining {
+		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream ||
+			m.Quarantine != "" || m.Endpoint.Health == fleet.Draining {
 			continue
 		}
 		svc, ok := serving[m.Service]

@@ -41,7 +41,14 @@ type Report struct {
 // ReportOf returns the report that this server sends to its peers.
 func ReportOf(in Input) Report {
 	found := findAll(in)
-	r := Report{Status: found.Status, GossipAddr: in.GossipAddr, Traffic: requestsByService(in), now: in.Now, maxFailed: in.MaxFailed, causes: found.causes}
+	r := Report{
+		Status:     found.Status,
+		GossipAddr: in.GossipAddr,
+		Traffic:    requestsByService(in),
+		now:        in.Now,
+		maxFailed:  in.MaxFailed,
+		causes:     found.causes,
+	}
 	for _, t := range in.Traffic {
 		r.Requests += t.Rate
 	}
@@ -76,9 +83,12 @@ const startupGracePeriod = 15 * time.Second
 func MergeReports(reports []Report, unreachable []client.Server) client.Verdict {
 	local, v := reports[0], client.Verdict{Status: reports[0].Status, Unheard: unreachable}
 	// A fixed order makes every server give the same verdict.
-	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Server.ID, b.Server.ID) })
+	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int {
+		return strings.Compare(a.Server.ID, b.Server.ID)
+	})
 	if i := slices.IndexFunc(reports, func(r Report) bool { return r.Settled }); i >= 0 && !local.Settled {
-		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services, reports[i].Endpoints, reports[i].Refused, reports[i].Overrides
+		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services,
+			reports[i].Endpoints, reports[i].Refused, reports[i].Overrides
 	}
 	fail := mergeClientStats(&v, reports, local)
 	found, notes := mergeFindings(reports, local.now)
@@ -89,12 +99,16 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 		found.addUnreachable(s, local.Server.ID)
 	}
 	for _, name := range findUnrequestedServices(local.served, reports) {
-		notes.list = append(notes.list, client.Seen{Finding: client.Finding{
-			Kind:    string(KindUnrequested),
-			Service: name,
-			Command: "rollcall clients",
-			Text:    name + ": in service, but no Envoy asks for it; add it to an Envoy's --service flag, or use --dynamic",
-		}, SeenBy: []string{local.Server.ID}})
+		notes.list = append(notes.list, client.Seen{
+			Finding: client.Finding{
+				Kind:    string(KindUnrequested),
+				Service: name,
+				Command: "rollcall clients",
+				Text: name +
+					": in service, but no Envoy asks for it; add it to an Envoy's --service flag, or use --dynamic",
+			},
+			SeenBy: []string{local.Server.ID},
+		})
 	}
 	v.Status.Problems, v.Status.Notes = nil, nil
 	v.Problems = problemList[client.Seen]{found.list, findingOf}.sortByCause()
@@ -258,7 +272,9 @@ var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 
 // perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
 // servers can have the same problem independently.
-var perServerKinds = []Kind{KindUnsettled, KindIsolated, KindDisk, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed}
+var perServerKinds = []Kind{
+	KindUnsettled, KindIsolated, KindDisk, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
+}
 
 // add merges one server's findings into the set, rewording texts that only make sense from that server's point of view.
 func (p *findingSet) add(r Report, found []client.Finding) {
@@ -276,7 +292,9 @@ func (p *findingSet) add(r Report, found []client.Finding) {
 		case kind == KindUnused:
 			f.Text = strings.Replace(f.Text, " of this server", "", 1)
 		}
-		if i := slices.IndexFunc(p.list, func(s client.Seen) bool { return isSameFinding(s.Finding, f) || p.isMirrorFinding(s, r, f) }); i >= 0 {
+		if i := slices.IndexFunc(p.list, func(s client.Seen) bool {
+			return isSameFinding(s.Finding, f) || p.isMirrorFinding(s, r, f)
+		}); i >= 0 {
 			known := &p.list[i]
 			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
 			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) {
@@ -292,7 +310,8 @@ func (p *findingSet) add(r Report, found []client.Finding) {
 // isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
 // another server says about r, and f is what r says about that server.
 func (p *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
-	return (f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)) && s.Kind == f.Kind && s.Name == r.GossipAddr && p.gossipAddrs[s.SeenBy[0]] == f.Name
+	return (f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)) &&
+		s.Kind == f.Kind && s.Name == r.GossipAddr && p.gossipAddrs[s.SeenBy[0]] == f.Name
 }
 
 // addUnreachable adds a problem for a server that did not send its report, unless the set already has one.
@@ -319,5 +338,6 @@ func isSameFinding(a, b client.Finding) bool {
 		return false
 	}
 	return a.Kind == b.Kind && a.Service == b.Service &&
-		(a.Name == b.Name || a.Name == "" && strings.Contains(a.Text, b.Name) || b.Name == "" && strings.Contains(b.Text, a.Name))
+		(a.Name == b.Name || a.Name == "" && strings.Contains(a.Text, b.Name) ||
+			b.Name == "" && strings.Contains(b.Text, a.Name))
 }

@@ -23,24 +23,30 @@ func (s *statusBuilder) checkPins(in Input) {
 		if svc.Mode != override.Pin || svc.List == nil {
 			continue
 		}
-		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"), roundDuration(in.Now.Sub(svc.List.Since)), reasonSuffix(svc.List))
+		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"),
+			roundDuration(in.Now.Sub(svc.List.Since)), reasonSuffix(svc.List))
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + shellQuote(svc.Name)}
 		gone, up := downEndpoints(svc)
 		kept := slices.DeleteFunc(slices.Clone(gone), func(d downEndpoint) bool { return !d.Served || !d.IsDown() })
 		switch {
 		case len(gone) > 0 && up == 0:
 			f.Since = latestDownTime(gone)
-			f.Text = fmt.Sprintf("%s: every endpoint in %s has been down for %s", svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
+			f.Text = fmt.Sprintf("%s: every endpoint in %s has been down for %s",
+				svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
 		case len(kept) > 0:
 			f.Since = latestDownTime(kept)
-			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, countPhrase(len(kept), "endpoint is down but stays", "endpoints are down but stay"), list, roundDuration(in.Now.Sub(f.Since)))
-		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) && !slices.ContainsFunc(workingEndpoints(svc), isChecked):
-			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have no health check", svc.Name, list)
+			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, countPhrase(len(kept),
+				"endpoint is down but stays", "endpoints are down but stay"), list, roundDuration(in.Now.Sub(f.Since)))
+		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) &&
+			!slices.ContainsFunc(workingEndpoints(svc), isChecked):
+			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have "+
+				"no health check", svc.Name, list)
 		default:
 			continue
 		}
 		if waiting := countStandby(svc); waiting > 0 {
-			f.Text += fmt.Sprintf("; %s", countPhrase(waiting, "other endpoint is healthy but gets no traffic", "other endpoints are healthy but get no traffic"))
+			f.Text += fmt.Sprintf("; %s", countPhrase(waiting, "other endpoint is healthy but gets no traffic",
+				"other endpoints are healthy but get no traffic"))
 			f.Then = "rollcall unpin " + shellQuote(svc.Name)
 		}
 		s.addProblem(KindPinned, f)
@@ -84,7 +90,9 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 			emptied[o] = append(emptied[o], svc.Name)
 		}
 	}
-	for _, o := range slices.SortedFunc(maps.Keys(emptied), func(a, b *override.Override) int { return a.Compare(b.Key) }) {
+	for _, o := range slices.SortedFunc(maps.Keys(emptied), func(a, b *override.Override) int {
+		return a.Compare(b.Key)
+	}) {
 		if len(emptied[o]) < 2 {
 			continue
 		}
@@ -95,7 +103,8 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 			Then:    "rollcall undo " + o.Key.ID(),
 		}
 		f.Text = fmt.Sprintf("the drain of all endpoints with %s%s%s has left %d services without endpoints for %s: %s",
-			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]), roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.ShortList(emptied[o]), ", "))
+			sanitize.Clean(f.Name), actorSuffix(*o), reasonSuffix(o), len(emptied[o]),
+			roundDuration(in.Now.Sub(o.Since)), strings.Join(sanitize.ShortList(emptied[o]), ", "))
 		s.addProblem(KindDrained, f)
 		for i := range s.Problems {
 			if p := &s.Problems[i]; p.Kind == string(KindEmpty) {
@@ -121,7 +130,8 @@ func (s *statusBuilder) checkRamps(in Input) {
 				Since:   r.Rollback.Since,
 				Command: "rollcall hosts " + shellQuote(r.Service),
 			}
-			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s", group, roundDuration(in.Now.Sub(r.Rollback.Since)), sanitize.Clean(r.Rollback.Reason))
+			f.Text = fmt.Sprintf("%s no longer gets traffic: its ramp was rolled back %s ago because %s",
+				group, roundDuration(in.Now.Sub(r.Rollback.Since)), sanitize.Clean(r.Rollback.Reason))
 			svc, _ := in.Snapshot.Find(r.Service)
 			inNewGroup := func(e *registry.Endpoint) bool { return r.Split.GroupOf(r.Split.TagValue(&e.Endpoint)) == 0 }
 			if slices.ContainsFunc(svc.Endpoints, inNewGroup) {
@@ -130,18 +140,21 @@ func (s *statusBuilder) checkRamps(in Input) {
 				continue
 			}
 			f.Then = "rollcall split " + shellQuote(r.Service) + " auto"
-			if in.Now.Sub(f.Since) < lossProblemPeriod && slices.ContainsFunc(svc.Departed, func(e *registry.Endpoint) bool { return inNewGroup(e) && e.IsDown() }) {
+			if in.Now.Sub(f.Since) < lossProblemPeriod && slices.ContainsFunc(svc.Departed,
+				func(e *registry.Endpoint) bool { return inNewGroup(e) && e.IsDown() }) {
 				s.addProblem(KindRampStopped, f)
 				continue
 			}
 			notes++
 			s.addNote(notes, KindRampStopped, f)
-		case r.Rollback == nil && r.Course.Paused && r.CourseChange != nil && r.CourseChange.Actor == override.SystemActor:
+		case r.Rollback == nil && r.Course.Paused && r.CourseChange != nil &&
+			r.CourseChange.Actor == override.SystemActor:
 			s.addProblem(KindRampStopped, client.Finding{
 				Service: r.Service,
 				Name:    r.Split.GroupName(0),
 				Since:   r.CourseChange.Since,
-				Text:    fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s", group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason)),
+				Text: fmt.Sprintf("%s has been paused at its current share of traffic for %s: %s",
+					group, roundDuration(in.Now.Sub(r.CourseChange.Since)), sanitize.Clean(r.CourseChange.Reason)),
 				Command: "rollcall clients",
 				Then:    "rollcall ramp go " + shellQuote(r.Service),
 			})
@@ -167,7 +180,8 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Because: s.causes.keyForService(svc.Name),
 		}
-		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.Gone), countNoun(l.Before, "endpoint"), roundDuration(age), countPhrase(len(workingEndpoints(&svc)), "is", "are"))
+		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.Gone),
+			countNoun(l.Before, "endpoint"), roundDuration(age), countPhrase(len(workingEndpoints(&svc)), "is", "are"))
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
 			s.addProblem(KindPartialLoss, f)
 		} else {
@@ -187,7 +201,11 @@ const DefaultMaxFailed = 0.1
 
 // findFailingServices returns a finding for each service in which at least the given share of requests fails. The
 // service with the most failures comes first.
-func findFailingServices(traffic map[string]loadstats.Requests, share float64, causes causeIndex) (found []client.Finding) {
+func findFailingServices(
+	traffic map[string]loadstats.Requests,
+	share float64,
+	causes causeIndex,
+) (found []client.Finding) {
 	names := slices.Collect(maps.Keys(traffic))
 	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].FailsAtLeast(share) })
 	slices.SortFunc(names, func(a, b string) int {

@@ -16,7 +16,8 @@ var kindOrder = []Kind{
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindLying, KindPartition,
 	KindClientNACK, KindClientBehind, KindClientDenied, KindHTTPS,
-	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
+	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees,
+	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
 }
 
 // rankOf returns the position of a kind in kindOrder. Unknown kinds, which come from newer releases, sort last.
@@ -36,7 +37,11 @@ var causedByKinds = map[Kind][]Kind{
 }
 
 // coveredByKinds maps a kind of note to the kinds of broader findings that already cover it within the same service.
-var coveredByKinds = map[Kind][]Kind{KindPartialLoss: {KindEmpty}, KindEndpointLost: {KindPartialLoss, KindEmpty}, KindUnused: {KindPartialLoss}}
+var coveredByKinds = map[Kind][]Kind{
+	KindPartialLoss:  {KindEmpty},
+	KindEndpointLost: {KindPartialLoss, KindEmpty},
+	KindUnused:       {KindPartialLoss},
+}
 
 // findingKey returns the string by which Finding.Because refers to a finding.
 func findingKey(kind, service, name string) string {

@@ -28,7 +28,9 @@ func (s *statusBuilder) checkOutliers(in Input) {
 					Name:    d.Addr.String(),
 					Command: command,
 					Because: s.causes.keyForEndpoint(svc.Name, d.Addr),
-					Text:    fmt.Sprintf("%s: all requests%s to %s fail even though its health check passes%s", svc.Name, in.describeFailingClients(svc.Name, d.Addr), d.Addr, ifEjected(d, "; it has been taken out of service")),
+					Text: fmt.Sprintf("%s: all requests%s to %s fail even though its health check passes%s",
+						svc.Name, in.describeFailingClients(svc.Name, d.Addr),
+						d.Addr, ifEjected(d, "; it has been taken out of service")),
 				})
 				continue
 			}
@@ -39,13 +41,17 @@ func (s *statusBuilder) checkOutliers(in Input) {
 				Name:    d.Addr.String() + " from " + zone,
 				Command: command,
 				Because: findingKey(string(KindZoneDown), "", zoneaware.NameOf(d.Zone)),
-				Text:    fmt.Sprintf("%s: all requests from zone %s to %s fail, but requests from other zones succeed%s", svc.Name, zone, d.Addr, ifEjected(d, "; clients in that zone now use it only as a last resort")),
+				Text: fmt.Sprintf(
+					"%s: all requests from zone %s to %s fail, but requests from other zones succeed%s", svc.Name,
+					zone, d.Addr, ifEjected(d, "; clients in that zone now use it only as a last resort")),
 			})
 		}
 	}
 	for _, zone := range slices.SortedFunc(maps.Keys(unreachableByZone), fleet.Locality.Compare) {
 		name, n := zoneaware.NameOf(zone), unreachableByZone[zone]
-		if known := slices.ContainsFunc(s.causes.found, func(c *cause) bool { return c.causeKey == causeKey{KindZoneDown, "", name} }); n > 1 && !known {
+		if known := slices.ContainsFunc(s.causes.found, func(c *cause) bool {
+			return c.causeKey == causeKey{KindZoneDown, "", name}
+		}); n > 1 && !known {
 			s.Problems = append(s.Problems, client.Finding{
 				Kind:    string(KindZoneDown),
 				Name:    name,

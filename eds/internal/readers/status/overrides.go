@@ -26,7 +26,8 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			}
 			s.addNote(s.Overrides.WithoutEnd, KindOverridePermanent, client.Finding{
 				Service: o.Service,
-				Text:    fmt.Sprintf("%s %s, set on %s%s", describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
+				Text: fmt.Sprintf("%s %s, set on %s%s",
+					describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
 				Command: "rollcall overrides",
 				Name:    overrideTarget(o),
 				Since:   o.Since,
@@ -35,7 +36,8 @@ func (s *statusBuilder) checkOverrides(in Input) {
 			s.Overrides.EndingSoon++
 			s.addNote(s.Overrides.EndingSoon, KindOverrideExpiring, client.Finding{
 				Service: o.Service,
-				Text:    fmt.Sprintf("%s expires in %s%s", describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)),
+				Text: fmt.Sprintf("%s expires in %s%s",
+					describeOverride(o), roundDuration(end.Sub(in.Now)), actorSuffix(o)),
 				Command: "rollcall overrides",
 				Name:    overrideTarget(o),
 				Since:   o.Since,

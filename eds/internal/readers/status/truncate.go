@@ -68,7 +68,12 @@ func truncateProblems(list []client.Finding) (listed []client.Finding) {
 	}
 	for _, g := range overflowing {
 		summary := overflowSummaries[Kind(g.kind)]
-		listed = append(listed, client.Finding{Kind: g.kind, Because: g.because, Text: fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.what), Command: summary.command})
+		listed = append(listed, client.Finding{
+			Kind:    g.kind,
+			Because: g.because,
+			Text:    fmt.Sprintf("%d more %s", counted[g]-g.limit(), summary.what),
+			Command: summary.command,
+		})
 	}
 	return listed
 }

@@ -19,7 +19,8 @@ type UnreadyEndpoint struct {
 
 // Describe explains why the endpoint is not registered.
 func (p UnreadyEndpoint) Describe(now time.Time) string {
-	return fmt.Sprintf("%s %s will not be registered until its health check passes during a PUT; the last attempt, %s ago, failed: %s",
+	return fmt.Sprintf(
+		"%s %s will not be registered until its health check passes during a PUT; the last attempt, %s ago, failed: %s",
 		p.Service, p.Addr, roundDuration(now.Sub(p.Last)), sanitize.Clean(p.Failure))
 }
 
@@ -28,8 +29,10 @@ func (p UnreadyEndpoint) Describe(now time.Time) string {
 func (s *statusBuilder) checkUnready(now time.Time, endpoints []UnreadyEndpoint) {
 	for i, p := range endpoints {
 		s.addNote(1+i, KindUnready, client.Finding{
-			Service: p.Service, Name: p.Addr.String(), Since: p.Since,
-			Text: p.Describe(now),
+			Service: p.Service,
+			Name:    p.Addr.String(),
+			Since:   p.Since,
+			Text:    p.Describe(now),
 		})
 	}
 }

@@ -63,7 +63,8 @@ func (s *statusBuilder) checkZones(in Input) {
 				Name:    sanitize.Clean(zoneaware.NameOf(at)),
 				Command: "rollcall clients",
 				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
-					"check that the clients' --region and --zone match the upstreams' --region and --az", sanitize.Clean(zoneaware.NameOf(at)), countPhrase(clients[at], "Envoy runs", "Envoys run")),
+					"check that the clients' --region and --zone match the upstreams' --region and --az",
+					sanitize.Clean(zoneaware.NameOf(at)), countPhrase(clients[at], "Envoy runs", "Envoys run")),
 			})
 		}
 	}

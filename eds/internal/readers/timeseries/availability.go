@@ -105,7 +105,8 @@ func (st *Availability) add(at fleet.Locality, one Counts) {
 		st.Zones = slices.Insert(st.Zones, i, Zone{Locality: at})
 	}
 	for _, p := range []*Counts{&st.Counts, &st.Zones[i].Counts} {
-		p.Served, p.Total, p.Out, p.Unproven = p.Served+one.Served, p.Total+one.Total, p.Out+one.Out, p.Unproven+one.Unproven
+		p.Served, p.Total, p.Out, p.Unproven = p.Served+one.Served, p.Total+
+			one.Total, p.Out+one.Out, p.Unproven+one.Unproven
 	}
 }
 

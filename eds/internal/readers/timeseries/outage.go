@@ -64,7 +64,13 @@ func (r *serviceSeries) newOutage(s registry.Service, last int, at time.Time) *o
 	for i := range baselinePoints {
 		requests += getPoint(r.done, (last-i+Points)%Points)
 	}
-	return &outage{service: s.Name, cause: causeOf(s, at), begin: at, lastBad: at, baselineRate: float64(requests) / (baselinePoints * Interval).Seconds()}
+	return &outage{
+		service:      s.Name,
+		cause:        causeOf(s, at),
+		begin:        at,
+		lastBad:      at,
+		baselineRate: float64(requests) / (baselinePoints * Interval).Seconds(),
+	}
 }
 
 // updateOutage starts or updates the service's outage at the end of a point that started at began. It returns the
@@ -95,7 +101,12 @@ func (r *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last
 // view returns o in the API's format. If all endpoints were removed on purpose, it estimates no lost requests until new
 // endpoints appear.
 func (o *outage) view(state State, now time.Time) client.Outage {
-	v := client.Outage{Service: o.service, Begin: o.begin.UTC().Truncate(time.Millisecond), Cause: o.cause, Failed: o.requests.Failed}
+	v := client.Outage{
+		Service: o.service,
+		Begin:   o.begin.UTC().Truncate(time.Millisecond),
+		Cause:   o.cause,
+		Failed:  o.requests.Failed,
+	}
 	empty := o.emptyDuration
 	if !o.emptySince.IsZero() {
 		empty += now.Sub(o.emptySince)

@@ -131,7 +131,10 @@ func (f *Store) seriesPage(after string) (list []encodedSeries, more bool) {
 		for i := range states {
 			states[i] = stateLetters[r.states[(f.last+1+i)%Points]]
 		}
-		list = append(list, encodedSeries{name, encodeVarints(latestPoints(r.done, f.last, Points)), encodeVarints(latestPoints(r.failed, f.last, Points)), string(states)})
+		list = append(list, encodedSeries{
+			name, encodeVarints(latestPoints(r.done, f.last, Points)),
+			encodeVarints(latestPoints(r.failed, f.last, Points)), string(states),
+		})
 	}
 	return list, len(names) > servicesPerPage
 }

@@ -57,8 +57,12 @@ func New(opts Options) *Store {
 	past := make(map[string]client.Outage)
 	maps.Copy(past, opts.PastOutages)
 	return &Store{
-		Options: opts, latest: latest.New[*registry.Snapshot](),
-		series: make(map[string]*serviceSeries), lastPointAt: time.Now(), peers: make(map[uuid.UUID]*peerState), pastOutages: past,
+		Options:     opts,
+		latest:      latest.New[*registry.Snapshot](),
+		series:      make(map[string]*serviceSeries),
+		lastPointAt: time.Now(),
+		peers:       make(map[uuid.UUID]*peerState),
+		pastOutages: past,
 	}
 }
 
@@ -146,7 +150,8 @@ func (f *Store) closePoint(answers []peerReply, now time.Time) *fleet.Member {
 		}
 		r.closePoints(f.last, points)
 	}
-	f.last, f.localPoints, f.knownPoints = (f.last+points)%Points, min(f.localPoints+points, Points), min(f.knownPoints+points, Points)
+	f.last, f.localPoints, f.knownPoints = (f.last+points)%Points,
+		min(f.localPoints+points, Points), min(f.knownPoints+points, Points)
 	return f.backfillSource(answers)
 }
 
@@ -183,7 +188,9 @@ func (f *Store) Read(points int, services []string) (at time.Time, list []Series
 	list = slices.Repeat([]Series{{Bar: strings.Repeat(stateLetters[:1], barLength)}}, len(services))
 	for i, name := range services {
 		if r := f.series[name]; r != nil {
-			list[i] = Series{latestPoints(r.done, f.last, points), latestPoints(r.failed, f.last, points), r.statusBar(f.last)}
+			list[i] = Series{
+				latestPoints(r.done, f.last, points), latestPoints(r.failed, f.last, points), r.statusBar(f.last),
+			}
 			if list[i].Done != nil && list[i].Failed == nil {
 				list[i].Failed = make([]uint32, points)
 			}

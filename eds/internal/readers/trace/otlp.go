@@ -57,7 +57,12 @@ func (c Collector) newClient() (*http.Client, error) {
 		Timeout: min(cmp.Or(c.Timeout, defaultSendTimeout), maxSendTimeout),
 		// Never send traces to another URL.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tls, DisableKeepAlives: true, ForceAttemptHTTP2: true},
+		Transport: &http.Transport{
+			Proxy:             http.ProxyFromEnvironment,
+			TLSClientConfig:   tls,
+			DisableKeepAlives: true,
+			ForceAttemptHTTP2: true,
+		},
 	}, nil
 }
 
@@ -80,7 +85,15 @@ type attribute struct {
 const spanKindInternal = 1 // SPAN_KIND_INTERNAL
 
 func newSpan(trace, parent, name string, start, end time.Time) span {
-	return span{Trace: trace, ID: newID(8), Parent: parent, Name: name, Kind: spanKindInternal, Start: unixNanoString(start), End: unixNanoString(end)}
+	return span{
+		Trace:  trace,
+		ID:     newID(8),
+		Parent: parent,
+		Name:   name,
+		Kind:   spanKindInternal,
+		Start:  unixNanoString(start),
+		End:    unixNanoString(end),
+	}
 }
 
 func newID(bytes int) string {
@@ -118,7 +131,12 @@ func formatAddresses(endpoints []ledger.Removed) string {
 func (t *Tracer) send(ctx context.Context, spans []span) error {
 	type object map[string]any
 	body, err := json.Marshal(object{"resourceSpans": []object{{
-		"resource":   object{"attributes": []attribute{stringAttribute("service.name", "rollcall-eds"), stringAttribute("service.instance.id", t.Self.String()), stringAttribute("service.version", t.Version)}},
+		"resource": object{
+			"attributes": []attribute{
+				stringAttribute("service.name", "rollcall-eds"), stringAttribute("service.instance.id",
+					t.Self.String()), stringAttribute("service.version", t.Version),
+			},
+		},
 		"scopeSpans": []object{{"scope": object{"name": "rollcall"}, "spans": spans}},
 	}}})
 	if err != nil {

@@ -46,7 +46,11 @@ type Tracer struct {
 
 // New returns a Tracer. Call Run to start exporting.
 func New(opts Options) *Tracer {
-	return &Tracer{Options: opts, latest: latest.New[*registry.Snapshot](), memberUpdates: make(map[uuid.UUID][]time.Time)}
+	return &Tracer{
+		Options:       opts,
+		latest:        latest.New[*registry.Snapshot](),
+		memberUpdates: make(map[uuid.UUID][]time.Time),
+	}
 }
 
 // Update passes a new Snapshot to Run. It never blocks.
@@ -137,7 +141,8 @@ func (t *Tracer) spans(c ledger.Removal) []span {
 		start = c.At
 	}
 	root := newSpan(newID(16), "", "change of "+c.Service, start, end)
-	root.Attributes = []attribute{stringAttribute("rollcall.service", c.Service), stringAttribute("rollcall.endpoints", formatAddresses(c.Endpoints)),
+	root.Attributes = []attribute{stringAttribute("rollcall.service", c.Service),
+		stringAttribute("rollcall.endpoints", formatAddresses(c.Endpoints)),
 		intAttribute("rollcall.clients", c.Clients), intAttribute("rollcall.median_ms", int(c.Median.Milliseconds()))}
 	var children []span
 	if !causedAt.IsZero() {

@@ -97,7 +97,12 @@ func (a *agent) tryAdmit(cand *candidate) (failed bool) {
 	ended := errors.Is(err, regstore.ErrEnded)
 	if cause := err.Error(); cause != cand.cause {
 		cand.cause = cause
-		a.reply(agentproto.Reply{Addr: cand.request.Member.Endpoint.Addr, Instance: cand.request.Instance, Cause: cause, Ended: ended})
+		a.reply(agentproto.Reply{
+			Addr:     cand.request.Member.Endpoint.Addr,
+			Instance: cand.request.Instance,
+			Cause:    cause,
+			Ended:    ended,
+		})
 	}
 	return !ended
 }

@@ -62,9 +62,18 @@ func (m *Server) newAgent(ctx context.Context, from netip.Addr, engine string, s
 	ctx, end := context.WithCancel(ctx)
 	name, _ := json.Marshal(engine) // Marshaling a string never fails.
 	return &agent{
-		Server: m, conn: conn, ctx: ctx, cancel: end, from: from, registrar: from.String(), engine: name, session: session,
-		replyQueue: replyQueue{out: agentproto.Writer{To: out}, pending: make(map[netip.AddrPort]agentproto.Reply)}, agentRetrySlots: semaphore.NewWeighted(maxRetriesPerAgent),
-		endpoints: make(map[netip.AddrPort]*endpoint), undecided: make(map[netip.AddrPort]string),
+		Server:          m,
+		conn:            conn,
+		ctx:             ctx,
+		cancel:          end,
+		from:            from,
+		registrar:       from.String(),
+		engine:          name,
+		session:         session,
+		replyQueue:      replyQueue{out: agentproto.Writer{To: out}, pending: make(map[netip.AddrPort]agentproto.Reply)},
+		agentRetrySlots: semaphore.NewWeighted(maxRetriesPerAgent),
+		endpoints:       make(map[netip.AddrPort]*endpoint),
+		undecided:       make(map[netip.AddrPort]string),
 	}
 }
 
@@ -137,7 +146,8 @@ func (a *agent) endpointFor(e agentproto.Entry) (*endpoint, error) {
 	case ep != nil: // Another process has taken over the address.
 		a.removeEndpoint(e.Addr)
 	case len(a.endpoints) >= a.MaxEndpoints:
-		return nil, fmt.Errorf("its agent has %d endpoints already: see --max-agent-endpoints of the EDS servers", len(a.endpoints))
+		return nil, fmt.Errorf("its agent has %d endpoints already: see --max-agent-endpoints of the EDS servers",
+			len(a.endpoints))
 	}
 	ep = &endpoint{instance: e.Instance}
 	a.endpoints[e.Addr] = ep
@@ -218,7 +228,12 @@ func (a *agent) onDraining(e agentproto.Entry) {
 		ep, err = a.endpointFor(e)
 	}
 	if err != nil {
-		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Gone: true, Cause: err.Error()})
+		a.reply(agentproto.Reply{
+			Addr:     e.Addr,
+			Instance: e.Instance,
+			Gone:     true,
+			Cause:    err.Error(),
+		})
 		return
 	}
 	delete(a.undecided, e.Addr)
@@ -244,7 +259,13 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 		if ctx.Err() != nil {
 			return
 		}
-		msg := agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Gone: drain.Drained, Behind: drain.Behind, Unsure: drain.Unsure}
+		msg := agentproto.Reply{
+			Addr:     e.Addr,
+			Instance: e.Instance,
+			Gone:     drain.Drained,
+			Behind:   drain.Behind,
+			Unsure:   drain.Unsure,
+		}
 		if !reflect.DeepEqual(msg, last) {
 			a.reply(msg)
 			last = msg

@@ -95,7 +95,15 @@ type Server struct {
 // New returns a Server. The caller must also call Run.
 func New(opts Options) *Server {
 	open, end := context.WithCancel(context.Background())
-	return &Server{Options: opts, lifetime: open, close: end, firstCheckSlots: semaphore.NewWeighted(maxFirstChecks), retrySlots: semaphore.NewWeighted(maxRetries), latest: latest.New[*registry.Snapshot](), agents: make(map[*agent]bool)}
+	return &Server{
+		Options:         opts,
+		lifetime:        open,
+		close:           end,
+		firstCheckSlots: semaphore.NewWeighted(maxFirstChecks),
+		retrySlots:      semaphore.NewWeighted(maxRetries),
+		latest:          latest.New[*registry.Snapshot](),
+		agents:          make(map[*agent]bool),
+	}
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
@@ -137,7 +145,8 @@ func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	engine := r.URL.Query().Get(agentproto.ParamEngine)
 	if len(engine) > maxEngineBytes {
-		http.Error(w, fmt.Sprintf("%s is longer than %d bytes", agentproto.ParamEngine, maxEngineBytes), http.StatusBadRequest)
+		http.Error(w,
+			fmt.Sprintf("%s is longer than %d bytes", agentproto.ParamEngine, maxEngineBytes), http.StatusBadRequest)
 		return
 	}
 	session, err := strconv.ParseInt(r.URL.Query().Get(agentproto.ParamSession), 10, 64)
@@ -163,7 +172,8 @@ func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	release()
 	a.cancel()
 	a.disconnect()
-	m.Logger.Info("agent disconnected; this server now checks its endpoints", "address", from, "endpoints", len(a.endpoints), "reason", err)
+	m.Logger.Info("agent disconnected; this server now checks its endpoints",
+		"address", from, "endpoints", len(a.endpoints), "reason", err)
 }
 
 // registrationName returns the lease name for an agent's endpoint. It cannot collide with a name that an application
@@ -185,7 +195,11 @@ func (a *agent) toRequest(e agentproto.Entry) (req regstore.Request, err error) 
 		return req, err
 	}
 	return regstore.Request{
-		Member: m, By: fleet.Registered{By: a.registrar}, Instance: e.Instance, ViaAgent: true, Session: a.session,
-		Lease: regstore.Lease{Names: []string{registrationName(a.from, e.Addr)}, Note: a.engine},
+		Member:   m,
+		By:       fleet.Registered{By: a.registrar},
+		Instance: e.Instance,
+		ViaAgent: true,
+		Session:  a.session,
+		Lease:    regstore.Lease{Names: []string{registrationName(a.from, e.Addr)}, Note: a.engine},
 	}, nil
 }

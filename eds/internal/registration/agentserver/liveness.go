@@ -175,7 +175,8 @@ func (a *agent) handleTimeout(ctx context.Context) {
 		a.unreachable, a.machineSeenAt = false, time.Now()
 		return
 	}
-	a.Logger.Warn("agent stopped responding; all EDS servers now check its endpoints", "address", a.from, "vanished", vanished)
+	a.Logger.Warn("agent stopped responding; all EDS servers now check its endpoints",
+		"address", a.from, "vanished", vanished)
 	for _, key := range a.releaseAll() {
 		a.Store.MarkAgentUnreachable(key, vanished)
 	}

@@ -14,7 +14,8 @@ import (
 const maxOutputBytes = 200
 
 func unknownCheck(id string) error {
-	return problem.Errorf(http.StatusNotFound, "Unknown check ID %.200q. Ensure that the check ID is passed, not the check name.", id)
+	return problem.Errorf(http.StatusNotFound,
+		"Unknown check ID %.200q. Ensure that the check ID is passed, not the check name.", id)
 }
 
 // registerCheck adds a check to a service, or replaces its definition.
@@ -27,7 +28,8 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 		return nil, problem.Errorf(http.StatusBadRequest, "Missing check name")
 	}
 	if d.ServiceID == "" {
-		return nil, problem.Errorf(http.StatusBadRequest, "ServiceID is missing: a check of a whole machine is not supported, register it for each service")
+		return nil, problem.Errorf(http.StatusBadRequest,
+			"ServiceID is missing: a check of a whole machine is not supported, register it for each service")
 	}
 	chk, err := d.toCheck(d.Name, d.Name)
 	if err != nil {
@@ -160,8 +162,15 @@ func (a *Agent) listChecks(r *http.Request) (any, error) {
 		}
 		for _, c := range rec.Checks {
 			v := checkResponse{
-				Node: node, CheckID: c.ID, Name: c.Name, Status: c.Status, Notes: c.Notes, Output: c.Output, Type: c.Type,
-				Interval: c.Interval.String(), Timeout: c.Timeout.String(),
+				Node:     node,
+				CheckID:  c.ID,
+				Name:     c.Name,
+				Status:   c.Status,
+				Notes:    c.Notes,
+				Output:   c.Output,
+				Type:     c.Type,
+				Interval: c.Interval.String(),
+				Timeout:  c.Timeout.String(),
 			}
 			if c.isProbed() {
 				v.Status, v.Output = probeStatus(ep)
@@ -170,7 +179,14 @@ func (a *Agent) listChecks(r *http.Request) (any, error) {
 		}
 		if rec.Maintenance != nil {
 			id := "_service_maintenance:" + rec.Service.ID
-			response[id] = rec.withService(checkResponse{Node: node, CheckID: id, Name: "Service Maintenance Mode", Status: critical, Notes: *rec.Maintenance, Type: "maintenance"})
+			response[id] = rec.withService(checkResponse{
+				Node:    node,
+				CheckID: id,
+				Name:    "Service Maintenance Mode",
+				Status:  critical,
+				Notes:   *rec.Maintenance,
+				Type:    "maintenance",
+			})
 		}
 	})
 	return response, err
@@ -189,7 +205,8 @@ func probeStatus(ep *registry.Endpoint) (status, output string) {
 	case ep.State == registry.StateHealthy:
 		return passing, ""
 	case ep.State == registry.StateDead && !ep.Addr.Addr().IsLoopback():
-		return critical, fmt.Sprintf("its endpoint is %s: a program has to listen at %s, not at 127.0.0.1 alone", ep.State, ep.Addr)
+		return critical, fmt.Sprintf("its endpoint is %s: a program has to listen at %s, not at 127.0.0.1 alone",
+			ep.State, ep.Addr)
 	default:
 		return critical, fmt.Sprintf("its endpoint is %s", ep.State)
 	}

@@ -142,7 +142,13 @@ func (a *Agent) registrar(r *http.Request, service string, prev *regstore.Regist
 }
 
 // store creates or updates the registration for rec.
-func (a *Agent) store(r *http.Request, machine netip.Addr, addr netip.AddrPort, rec *record, prev *regstore.Registration) (key probe.Key, err error) {
+func (a *Agent) store(
+	r *http.Request,
+	machine netip.Addr,
+	addr netip.AddrPort,
+	rec *record,
+	prev *regstore.Registration,
+) (key probe.Key, err error) {
 	var c regstore.Request
 	if c.By, err = a.registrar(r, rec.Service.Service, prev); err != nil {
 		return key, err
@@ -161,13 +167,20 @@ func (a *Agent) store(r *http.Request, machine netip.Addr, addr netip.AddrPort, 
 		return key, problem.Errorf(http.StatusInternalServerError, "%v", err)
 	}
 	if err == nil && (prev == nil || prev.ID != id) {
-		a.opts.Logger.Info("endpoint registered by a request", "service", c.Member.Service, "address", addr, "id", id, "consul", rec.Service.ID, "actor", c.By.By, "remote", r.RemoteAddr)
+		a.opts.Logger.Info("endpoint registered by a request", "service", c.Member.Service,
+			"address", addr, "id", id, "consul", rec.Service.ID, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
 	return probe.Key{ID: id, Addr: addr}, err
 }
 
 // update applies edit to the record with the given lease name. It returns errNotFound if there is none.
-func (a *Agent) update(r *http.Request, machine netip.Addr, name string, errNotFound error, edit func(*record) error) (key probe.Key, err error) {
+func (a *Agent) update(
+	r *http.Request,
+	machine netip.Addr,
+	name string,
+	errNotFound error,
+	edit func(*record) error,
+) (key probe.Key, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	prev, _, known := a.opts.Store.Find(name)
@@ -186,7 +199,13 @@ func (a *Agent) update(r *http.Request, machine netip.Addr, name string, errNotF
 
 // updateDurably is like update, but also waits for the disk. It is for requests that an application does not repeat,
 // which a crash must not undo.
-func (a *Agent) updateDurably(r *http.Request, machine netip.Addr, name string, errNotFound error, edit func(*record) error) error {
+func (a *Agent) updateDurably(
+	r *http.Request,
+	machine netip.Addr,
+	name string,
+	errNotFound error,
+	edit func(*record) error,
+) error {
 	key, err := a.update(r, machine, name, errNotFound, edit)
 	if err == nil {
 		a.opts.Store.WaitSaved(r.Context(), key.Addr)

@@ -96,7 +96,8 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 func readBody(r *http.Request, v any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodyBytes))
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return problem.Errorf(http.StatusRequestEntityTooLarge, "Request body too large, max allowed is %d bytes", big.Limit)
+		return problem.Errorf(http.StatusRequestEntityTooLarge,
+			"Request body too large, max allowed is %d bytes", big.Limit)
 	}
 	if err == nil {
 		body, err = textfile.Decode(body) // The body may be a text file, sent with its original encoding.
@@ -128,8 +129,16 @@ func invalid(format string, args ...any) error {
 // toRecord validates d and converts it to the record of a new service.
 func (d *serviceDefinition) toRecord() (r record, err error) {
 	r.Service = service{
-		ID: cmp.Or(d.ID, d.Name), Service: d.Name, Tags: append([]string{}, d.Tags...), Meta: d.Meta, Port: d.Port, Address: d.Address,
-		TaggedAddresses: d.TaggedAddresses, EnableTagOverride: d.EnableTagOverride, Weights: weights{1, 1}, Locality: d.Locality,
+		ID:                cmp.Or(d.ID, d.Name),
+		Service:           d.Name,
+		Tags:              append([]string{}, d.Tags...),
+		Meta:              d.Meta,
+		Port:              d.Port,
+		Address:           d.Address,
+		TaggedAddresses:   d.TaggedAddresses,
+		EnableTagOverride: d.EnableTagOverride,
+		Weights:           weights{1, 1},
+		Locality:          d.Locality,
 	}
 	if d.Weights != nil {
 		r.Service.Weights = *d.Weights
@@ -147,7 +156,8 @@ func (d *serviceDefinition) toRecord() (r record, err error) {
 	case d.Port < 1 || d.Port > 65535:
 		return r, invalid("Validation failed: Port is %d: want 1 to 65535, to which requests can be sent", d.Port)
 	case firstUnsupported(d.Other) != "":
-		return r, invalid("Validation failed: %.60q is not supported: register the service without it", firstUnsupported(d.Other))
+		return r, invalid("Validation failed: %.60q is not supported: register the service without it",
+			firstUnsupported(d.Other))
 	}
 	r.Checks, err = d.checks()
 	return r, err
@@ -182,13 +192,20 @@ func (c *checkDefinition) isEmpty() bool {
 // toCheck validates c and converts it to its stored form. id and name are defaults.
 func (c *checkDefinition) toCheck(id, name string) (check, error) {
 	chk := check{
-		ID: cmp.Or(c.CheckID, c.ID, id), Name: cmp.Or(c.Name, name), Notes: c.Notes, Status: cmp.Or(c.Status, critical),
-		TTL: time.Duration(c.TTL), Interval: time.Duration(c.Interval), Timeout: time.Duration(c.Timeout), DeregisterAfter: time.Duration(c.DeregisterCriticalServiceAfter),
+		ID:              cmp.Or(c.CheckID, c.ID, id),
+		Name:            cmp.Or(c.Name, name),
+		Notes:           c.Notes,
+		Status:          cmp.Or(c.Status, critical),
+		TTL:             time.Duration(c.TTL),
+		Interval:        time.Duration(c.Interval),
+		Timeout:         time.Duration(c.Timeout),
+		DeregisterAfter: time.Duration(c.DeregisterCriticalServiceAfter),
 	}
 	var err error
 	switch probed := c.HTTP != "" || c.TCP != ""; {
 	case firstUnsupported(c.Other) != "":
-		err = invalid("Invalid check: %.60q is not supported: use a check with a TTL, over HTTP or over TCP", firstUnsupported(c.Other))
+		err = invalid("Invalid check: %.60q is not supported: use a check with a TTL, over HTTP or over TCP",
+			firstUnsupported(c.Other))
 	case !slices.Contains(statuses, chk.Status):
 		err = invalid("Status for checks must 'passing', 'warning', 'critical'")
 	case chk.TTL > 0 && chk.Interval > 0:

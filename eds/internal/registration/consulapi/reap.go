@@ -67,7 +67,8 @@ func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key pro
 		return rec, false
 	}
 	reg, _, known := a.opts.Store.Find(a.opts.Store.Name(key))
-	if other, exists := snap.Member(reg.Stamp.Server); !known || exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
+	if other, exists := snap.Member(reg.Stamp.Server); !known ||
+		exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
 		return rec, false
 	}
 	rec, err := recordOf(reg)
@@ -79,7 +80,8 @@ func (a *Agent) remove(service, id string, key probe.Key, after time.Duration) {
 		return // The next pass retries.
 	}
 	a.opts.Store.MarkLeft(key)
-	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow", "service", service, "address", key.Addr, "consul", id, "after", after.Round(time.Second))
+	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow",
+		"service", service, "address", key.Addr, "consul", id, "after", after.Round(time.Second))
 }
 
 // endpointOf returns the endpoint of a registration, or nil if the registry does not know it yet.

@@ -120,7 +120,15 @@ func checkName(machine netip.Addr, id string) string   { return machine.String()
 // toMember returns the metadata of the endpoint that r registers.
 func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
 	s := r.Service
-	m = fleet.Member{Version: fleet.FormatVersion, Service: s.Service, Endpoint: fleet.Endpoint{Addr: addr, Weight: uint32(min(s.Weights.Passing, fleet.MaxWeight)), Health: fleet.Healthy}}
+	m = fleet.Member{
+		Version: fleet.FormatVersion,
+		Service: s.Service,
+		Endpoint: fleet.Endpoint{
+			Addr:   addr,
+			Weight: uint32(min(s.Weights.Passing, fleet.MaxWeight)),
+			Health: fleet.Healthy,
+		},
+	}
 	switch r.status() {
 	case warning:
 		m.Endpoint.Weight = uint32(min(max(s.Weights.Warning, 1), fleet.MaxWeight))
@@ -129,7 +137,8 @@ func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
 	}
 	tags := tagsOf(s)
 	canary, marked := tags["canary"]
-	m.Endpoint.Canary, m.Endpoint.Locality = marked && canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}
+	m.Endpoint.Canary, m.Endpoint.Locality = marked &&
+		canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}
 	for _, reserved := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
 		delete(tags, reserved)
 	}
@@ -170,9 +179,11 @@ func (r *record) probe(port uint16) (p fleet.Probe, err error) {
 		switch {
 		case !c.isProbed():
 		case probed && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
-			return p, invalid("Invalid check: %q asks for something else than the one before: a service has one check over HTTP or TCP, and any number with a TTL", c.ID)
+			return p, invalid("Invalid check: %q asks for something else than the one before: "+
+				"a service has one check over HTTP or TCP, and any number with a TTL", c.ID)
 		case !probed || c.Path != "":
-			p.Port, p.Interval, p.Timeout = c.Port, clampDuration(c.Interval, fleet.MinInterval), clampDuration(c.Timeout, 0)
+			p.Port, p.Interval, p.Timeout = c.Port, clampDuration(c.Interval,
+				fleet.MinInterval), clampDuration(c.Timeout, 0)
 			if c.Path != "" {
 				p.Kind, p.Path = fleet.ProbeHTTP, c.Path
 			}

@@ -65,7 +65,13 @@ func (a *Agent) endpointAddr(r *http.Request, machine netip.Addr, d serviceDefin
 
 // register stores a service's registration, and ends its previous one if the address has changed. A rejected request
 // changes nothing, neither the previous registration nor another one at the same address.
-func (a *Agent) register(r *http.Request, machine netip.Addr, addr netip.AddrPort, rec *record, replace bool) (key probe.Key, err error) {
+func (a *Agent) register(
+	r *http.Request,
+	machine netip.Addr,
+	addr netip.AddrPort,
+	rec *record,
+	replace bool,
+) (key probe.Key, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var prev *regstore.Registration
@@ -122,7 +128,10 @@ func (a *Agent) checkAdmitted(ctx context.Context, service string, key probe.Key
 }
 
 // authorizeDeregister checks that the caller may end a registration, and returns its service and the caller's identity.
-func (a *Agent) authorizeDeregister(r *http.Request, prev regstore.Registration) (service string, by sender.Registrar, err error) {
+func (a *Agent) authorizeDeregister(
+	r *http.Request,
+	prev regstore.Registration,
+) (service string, by sender.Registrar, err error) {
 	m, err := prev.Member()
 	if err != nil {
 		return "", by, err
@@ -172,7 +181,8 @@ func (a *Agent) deregisterByID(r *http.Request, machine netip.Addr, id string) (
 	defer a.mu.Unlock()
 	prev, _, known := a.opts.Store.Find(serviceName(machine, id))
 	if !known {
-		return probe.Key{}, problem.Errorf(http.StatusNotFound, "Unknown service ID %.200q. Ensure that the service ID is passed, not the service name.", id)
+		return probe.Key{}, problem.Errorf(http.StatusNotFound,
+			"Unknown service ID %.200q. Ensure that the service ID is passed, not the service name.", id)
 	}
 	return probe.Key{ID: prev.ID, Addr: prev.Addr}, a.deregister(r, prev)
 }

@@ -61,5 +61,6 @@ func (t *Tracker) writeAudit(e auditEntry) {
 }
 
 func (t *Tracker) logAuditFailure(d override.AuditEvent, err error) {
-	t.Logger.Error("could not record a deregistration in the audit log: check the disk of --data-dir", "service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
+	t.Logger.Error("could not record a deregistration in the audit log: check the disk of --data-dir",
+		"service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
 }

@@ -21,13 +21,18 @@ import (
 
 // Deregister starts draining the endpoint at addr on behalf of by. Use WaitDrained to wait for clients to finish their
 // requests. It reports false if the service has no registration at addr.
-func (t *Tracker) Deregister(service string, addr netip.AddrPort, by sender.Registrar) (endpoint probe.Key, known bool, err error) {
+func (t *Tracker) Deregister(
+	service string,
+	addr netip.AddrPort,
+	by sender.Registrar,
+) (endpoint probe.Key, known bool, err error) {
 	prev, known, err := t.Store.Deregister(service, addr, by.DeregisterAs())
 	endpoint = probe.Key{ID: prev.ID, Addr: addr}
 	if err != nil || !known || prev.State == regstore.Leaving || prev.State == regstore.Left {
 		return endpoint, known, err
 	}
-	t.Logger.Info("registration ended by a request", "service", service, "address", addr, "id", prev.ID, "actor", by.By, "remote", by.Remote)
+	t.Logger.Info("registration ended by a request",
+		"service", service, "address", addr, "id", prev.ID, "actor", by.By, "remote", by.Remote)
 	if prev.By == by.By {
 		return endpoint, true, nil
 	}
@@ -35,7 +40,13 @@ func (t *Tracker) Deregister(service string, addr netip.AddrPort, by sender.Regi
 	if !prev.LastRequest.IsZero() {
 		reason += ", and renewed at " + prev.LastRequest.Format(time.RFC3339)
 	}
-	t.audit(override.AuditEvent{Action: override.Deregistered, Service: service, Host: addr.String(), Actor: by.By, Reason: reason})
+	t.audit(override.AuditEvent{
+		Action:  override.Deregistered,
+		Service: service,
+		Host:    addr.String(),
+		Actor:   by.By,
+		Reason:  reason,
+	})
 	return endpoint, true, nil
 }
 
@@ -95,7 +106,10 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 		case known && m.Liveness == fleet.Left:
 			return DrainStatus{Drained: true}
 		case r.State == fleet.ReceiptGone && r.Behind != "":
-			return DrainStatus{Drained: true, Unsure: []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}}}
+			return DrainStatus{
+				Drained: true,
+				Unsure:  []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}},
+			}
 		case r.State == fleet.ReceiptGone:
 			return DrainStatus{Drained: true}
 		}
@@ -120,7 +134,8 @@ func (t *Tracker) isForgotten(endpoint probe.Key) bool {
 // done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
 // machine, and otherwise waits for UnobservedGracePeriod.
 func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
-	open, isLocal, deadline := openconns.New(endpoint.Addr), localaddr.Has(endpoint.Addr.Addr()), time.Now().Add(UnobservedGracePeriod)
+	open, isLocal, deadline := openconns.New(endpoint.Addr),
+		localaddr.Has(endpoint.Addr.Addr()), time.Now().Add(UnobservedGracePeriod)
 	for {
 		drain := t.WaitReportedDrained(ctx, endpoint)
 		if !drain.Drained {

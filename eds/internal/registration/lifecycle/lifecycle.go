@@ -111,9 +111,15 @@ type Watch struct {
 // New returns a Tracker. It does nothing until Run is called.
 func New(opts Options) *Tracker {
 	return &Tracker{
-		Options: opts, latest: latest.New[*registry.Snapshot](), auditQueue: make(chan auditEntry, maxAuditQueue), snap: &registry.Snapshot{},
-		watches: make(map[*Watch]bool), receipts: make(map[uuid.UUID]fleet.Receipt), receiptArrived: make(chan struct{}), closed: make(chan struct{}),
-		unready: make(map[netip.AddrPort]status.UnreadyEndpoint),
+		Options:        opts,
+		latest:         latest.New[*registry.Snapshot](),
+		auditQueue:     make(chan auditEntry, maxAuditQueue),
+		snap:           &registry.Snapshot{},
+		watches:        make(map[*Watch]bool),
+		receipts:       make(map[uuid.UUID]fleet.Receipt),
+		receiptArrived: make(chan struct{}),
+		closed:         make(chan struct{}),
+		unready:        make(map[netip.AddrPort]status.UnreadyEndpoint),
 	}
 }
 
@@ -123,7 +129,12 @@ func (t *Tracker) Update(snap *registry.Snapshot) { t.latest.Put(snap) }
 // Watch subscribes to the status of an endpoint. If the registry has already decided, the status is available at once.
 // The caller must close the Watch.
 func (t *Tracker) Watch(service string, key probe.Key) *Watch {
-	w := &Watch{Value: latest.New[EndpointStatus](), tracker: t, service: service, key: key}
+	w := &Watch{
+		Value:   latest.New[EndpointStatus](),
+		tracker: t,
+		service: service,
+		key:     key,
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.watches[w] = true

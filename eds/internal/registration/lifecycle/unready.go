@@ -29,7 +29,13 @@ func (t *Tracker) RecordFirstCheck(service string, addr netip.AddrPort, failure 
 		prev.Since = now
 	}
 	if known || len(t.unready) < maxUnready {
-		t.unready[addr] = status.UnreadyEndpoint{Service: service, Addr: addr, Failure: failure.Error(), Since: prev.Since, Last: now}
+		t.unready[addr] = status.UnreadyEndpoint{
+			Service: service,
+			Addr:    addr,
+			Failure: failure.Error(),
+			Since:   prev.Since,
+			Last:    now,
+		}
 	}
 }
 
@@ -38,7 +44,9 @@ func (t *Tracker) Unready() []status.UnreadyEndpoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.forgetUnready(time.Now())
-	return slices.SortedFunc(maps.Values(t.unready), func(a, b status.UnreadyEndpoint) int { return a.Addr.Compare(b.Addr) })
+	return slices.SortedFunc(maps.Values(t.unready), func(a, b status.UnreadyEndpoint) int {
+		return a.Addr.Compare(b.Addr)
+	})
 }
 
 // forgetUnready forgets endpoints that have stopped trying or have registered at another EDS server. The caller holds

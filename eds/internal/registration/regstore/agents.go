@@ -91,7 +91,8 @@ func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 func (s *Store) MarkAgentUnreachable(endpoint probe.Key, vanished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && s.openRequests[endpoint] == 0 && e.Stamp.Server == s.opts.Self && (e.State == Renewed || e.State == Overdue && vanished && !e.Vanished) {
+	if e := s.entryOf(endpoint); e != nil && s.openRequests[endpoint] == 0 && e.Stamp.Server == s.opts.Self &&
+		(e.State == Renewed || e.State == Overdue && vanished && !e.Vanished) {
 		r := e.Registration
 		r.State, r.Since, r.Vanished = Overdue, time.Now().UTC(), vanished
 		s.update(time.Now(), r)
@@ -145,5 +146,12 @@ func (s *Store) RefusedRequest(endpoint probe.Key) (req Request, refused bool) {
 	}
 	m, err := fleet.Decode(e.Metadata)
 	m.Endpoint.Tags, m.Probe.Port = e.Tags, e.ProbePort
-	return Request{Member: m, By: fleet.Registered{By: e.By, Named: e.Named}, Instance: e.Instance, ViaAgent: e.ViaAgent, Session: e.Session, Lease: e.Lease}, err == nil
+	return Request{
+		Member:   m,
+		By:       fleet.Registered{By: e.By, Named: e.Named},
+		Instance: e.Instance,
+		ViaAgent: e.ViaAgent,
+		Session:  e.Session,
+		Lease:    e.Lease,
+	}, err == nil
 }

@@ -101,7 +101,8 @@ func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 	case err == nil && len(failed) > 0:
 		s.opts.Logger.Info("registrations are saved again")
 	case err != nil && len(failed) == 0:
-		s.opts.Logger.Warn("registrations could not be saved for the next start: check the disk of --data-dir", "err", err)
+		s.opts.Logger.Warn("registrations could not be saved for the next start: check the disk of --data-dir",
+			"err", err)
 	}
 	if err != nil {
 		return addrs
@@ -111,7 +112,9 @@ func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 
 // beginWrite starts a write. It returns the affected addresses, split into the registrations to store and the keys to
 // delete.
-func (s *Store) beginWrite(failed map[netip.AddrPort]bool) (addrs map[netip.AddrPort]bool, put map[string]Registration, forget []string) {
+func (s *Store) beginWrite(
+	failed map[netip.AddrPort]bool,
+) (addrs map[netip.AddrPort]bool, put map[string]Registration, forget []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.saving, s.unsaved = s.unsaved, newPendingWrite()

@@ -26,8 +26,19 @@ const (
 // New returns a Store with the registrations that are on disk. Each gets a full TTL, starting now.
 func New(opts Options) (*Store, error) {
 	s := &Store{
-		opts: opts, changed: latest.NewSignal(), urgent: latest.NewSignal(), outboxReady: latest.NewSignal(), dirty: latest.NewSignal(), saveWanted: latest.NewSignal(), refusalsReady: latest.NewSignal(),
-		entries: make(map[netip.AddrPort]*entry), byName: make(map[string]*entry), unsaved: newPendingWrite(), openRequests: make(map[probe.Key]int), activeByMachine: make(map[netip.Addr]int), sessions: make(map[agentKey]*session),
+		opts:            opts,
+		changed:         latest.NewSignal(),
+		urgent:          latest.NewSignal(),
+		outboxReady:     latest.NewSignal(),
+		dirty:           latest.NewSignal(),
+		saveWanted:      latest.NewSignal(),
+		refusalsReady:   latest.NewSignal(),
+		entries:         make(map[netip.AddrPort]*entry),
+		byName:          make(map[string]*entry),
+		unsaved:         newPendingWrite(),
+		openRequests:    make(map[probe.Key]int),
+		activeByMachine: make(map[netip.Addr]int),
+		sessions:        make(map[agentKey]*session),
 	}
 	s.clock.Server = opts.Self
 	now := time.Now()
@@ -40,7 +51,8 @@ func New(opts Options) (*Store, error) {
 			s.clock.Observe(r.Stamp)
 			return nil
 		}, func(err error) {
-			opts.Logger.Error("ignoring a registration that cannot be read from disk: it will be restored when the application renews it", "err", err)
+			opts.Logger.Error("ignoring a registration that cannot be read from disk: it will be restored when the "+
+				"application renews it", "err", err)
 			opts.Unreadable(Unreadable)
 		})
 	})
@@ -116,7 +128,8 @@ func (s *Store) sweep(now time.Time) {
 		}
 	}
 	if overdue > 0 {
-		s.opts.Logger.Warn("registrations were not renewed in time; endpoints with a health check are served for as long as it passes", "registrations", overdue)
+		s.opts.Logger.Warn("registrations were not renewed in time; endpoints with a health check are served for as "+
+			"long as it passes", "registrations", overdue)
 	}
 }
 
@@ -170,7 +183,8 @@ func (s *Store) MarkRefused(endpoint probe.Key) {
 func (s *Store) MarkLost(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && e.State == Overdue && (e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
+	if e := s.entryOf(endpoint); e != nil && e.State == Overdue &&
+		(e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
 		s.setState(time.Now(), e, Lost)
 	}
 }

@@ -87,7 +87,8 @@ func (s *Store) indexNames(e *entry) {
 		return
 	}
 	for _, name := range e.Names {
-		if other := s.byName[name]; other == nil || cmp.Or(cmp.Compare(e.namePriority(), other.namePriority()), e.Stamp.Compare(other.Stamp)) > 0 {
+		if other := s.byName[name]; other == nil ||
+			cmp.Or(cmp.Compare(e.namePriority(), other.namePriority()), e.Stamp.Compare(other.Stamp)) > 0 {
 			s.byName[name] = e
 		}
 	}

@@ -117,7 +117,8 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	switch health := m.Endpoint.Health; {
 	case err != nil:
 		return nil, err
-	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf || health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
+	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf ||
+		health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
 		return nil, fmt.Errorf("its metadata does not describe a registered endpoint at %s", r.Addr)
 	case len(r.Instance) > maxInstanceBytes:
 		return nil, fmt.Errorf("instance takes %d bytes, at most %d are allowed", len(r.Instance), maxInstanceBytes)
@@ -125,7 +126,13 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 		return nil, errors.New("it has no id or no registrar")
 	}
 	m.Probe.Port = r.ProbePort
-	m.ID, m.Since, m.Registered = r.ID, r.Since, fleet.Registered{By: r.By, Named: r.Named, Refused: r.State.isPresumedDead(), Watched: r.ViaAgent, Vanished: r.Vanished}
+	m.ID, m.Since, m.Registered = r.ID, r.Since, fleet.Registered{
+		By:       r.By,
+		Named:    r.Named,
+		Refused:  r.State.isPresumedDead(),
+		Watched:  r.ViaAgent,
+		Vanished: r.Vanished,
+	}
 	if len(r.Tags) > 0 {
 		m.Endpoint.Tags = r.Tags
 	}

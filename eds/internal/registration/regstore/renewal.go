@@ -26,25 +26,35 @@ func (s *Store) Renewal(endpoint probe.Key) (Renewal, bool) {
 	if e == nil {
 		return Renewal{}, false
 	}
-	return Renewal{By: e.By, At: e.lastRequest, Server: e.Stamp.Server, Late: e.State == Overdue}, true
+	return Renewal{
+		By:     e.By,
+		At:     e.lastRequest,
+		Server: e.Stamp.Server,
+		Late:   e.State == Overdue,
+	}, true
 }
 
 var (
-	descRegistrations = prometheus.NewDesc("rollcall_registrations", "Endpoints that are registered by requests, at all EDS servers: renewed in time, or late.", []string{"state"}, nil)
-	descLate          = prometheus.NewDesc("rollcall_registration_late_seconds", "Time since the last renewal of registrations that are late, by who has registered them: the longest.", []string{"service", "by"}, nil)
+	descRegistrations = prometheus.NewDesc("rollcall_registrations",
+		"Endpoints that are registered by requests, at all EDS servers: renewed in time, or late.",
+		[]string{"state"}, nil)
+	descLate = prometheus.NewDesc("rollcall_registration_late_seconds",
+		"Time since the last renewal of registrations that are late, by who has registered them: the longest.",
+		[]string{"service", "by"}, nil)
 )
 
 // Metrics returns collectors that count the registrations. Only overdue registrations by applications get their own
 // series, because agents may have ten times as many.
 func (s *Store) Metrics() []prometheus.Collector {
-	return []prometheus.Collector{metric.Set{Descs: []*prometheus.Desc{descRegistrations, descLate}, Read: func(w metric.Writer) {
-		renewed, late, longest := s.countOverdue(time.Now())
-		w.Gauge(descRegistrations, float64(renewed), "renewed")
-		w.Gauge(descRegistrations, float64(late), "late")
-		for of, ago := range longest {
-			w.Gauge(descLate, ago.Seconds(), of.service, of.by)
-		}
-	}}}
+	return []prometheus.Collector{metric.Set{Descs: []*prometheus.Desc{descRegistrations, descLate},
+		Read: func(w metric.Writer) {
+			renewed, late, longest := s.countOverdue(time.Now())
+			w.Gauge(descRegistrations, float64(renewed), "renewed")
+			w.Gauge(descRegistrations, float64(late), "late")
+			for of, ago := range longest {
+				w.Gauge(descLate, ago.Seconds(), of.service, of.by)
+			}
+		}}}
 }
 
 type registrar struct{ service, by string }

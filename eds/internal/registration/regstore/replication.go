@@ -59,7 +59,8 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 	for _, r := range others {
 		prev := s.entries[r.Addr]
 		switch {
-		case prev != nil && r.Stamp.Compare(prev.Stamp) <= 0, prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
+		case prev != nil && r.Stamp.Compare(prev.Stamp) <= 0,
+			prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
 			continue
 		}
 		s.clock.Observe(r.Stamp)

@@ -38,7 +38,8 @@ type TakenError struct {
 
 func (e TakenError) Error() string {
 	if e.Service != "" {
-		return fmt.Sprintf("%s is registered for service %q, which is renewed: give each service a port of its own, or end that one first (DELETE /register/%[2]s/%[1]s)", e.Addr, e.Service)
+		return fmt.Sprintf("%s is registered for service %q, which is renewed: give each service a port of its own, "+
+			"or end that one first (DELETE /register/%[2]s/%[1]s)", e.Addr, e.Service)
 	}
 	return fmt.Sprintf("%s is registered by %s, who renews it: only %[2]s or an operator may end it", e.Addr, e.By)
 }
@@ -86,7 +87,8 @@ func (e *entry) competesWith(req Request) bool {
 // isSameProcess reports whether req comes from the process that registered e. After a registration has ended, the next
 // one counts as a new process even if the old one survived, so that earlier observations do not apply to it.
 func (e *entry) isSameProcess(req Request) bool {
-	return e.member.Service == req.Member.Service && e.Instance == req.Instance && e.name() == req.name() && !e.State.isEnded()
+	return e.member.Service == req.Member.Service && e.Instance == req.Instance &&
+		e.name() == req.name() && !e.State.isEnded()
 }
 
 // toRegistration converts the request to its stored form. A process that is already registered at the address keeps its
@@ -94,8 +96,16 @@ func (e *entry) isSameProcess(req Request) bool {
 func (req Request) toRegistration(now time.Time, prev *entry) (Registration, error) {
 	m := req.Member
 	r := Registration{
-		Addr: m.Endpoint.Addr, Since: now.UTC(), Tags: m.Endpoint.Tags, ProbePort: m.Probe.Port,
-		By: req.By.By, Named: req.By.Named, Instance: req.Instance, ViaAgent: req.ViaAgent, Session: req.Session, Lease: req.Lease,
+		Addr:      m.Endpoint.Addr,
+		Since:     now.UTC(),
+		Tags:      m.Endpoint.Tags,
+		ProbePort: m.Probe.Port,
+		By:        req.By.By,
+		Named:     req.By.Named,
+		Instance:  req.Instance,
+		ViaAgent:  req.ViaAgent,
+		Session:   req.Session,
+		Lease:     req.Lease,
 	}
 	m.Role, m.Started, m.Revision = fleet.RoleUpstream, now, 0
 	m.Probe.OnBehalf, m.Probe.Port, m.Endpoint.Tags = true, 0, nil
@@ -118,14 +128,16 @@ func (req Request) toRegistration(now time.Time, prev *entry) (Registration, err
 
 // hasSameContent reports whether storing r would change nothing about the endpoint.
 func (e *entry) hasSameContent(r Registration) bool {
-	return string(r.Metadata) == string(e.Metadata) && maps.Equal(r.Tags, e.Tags) && r.ProbePort == e.ProbePort && r.By == e.By && r.Named == e.Named && r.ViaAgent == e.ViaAgent && r.equal(e.Lease)
+	return string(r.Metadata) == string(e.Metadata) && maps.Equal(r.Tags, e.Tags) && r.ProbePort == e.ProbePort &&
+		r.By == e.By && r.Named == e.Named && r.ViaAgent == e.ViaAgent && r.equal(e.Lease)
 }
 
 // hasSameMetadata reports whether m equals the metadata of e. It saves encoding m again, which would double the cost of
 // a renewal.
 func (e *entry) hasSameMetadata(m fleet.Member) bool {
 	next := *e.member
-	next.Endpoint, next.Probe, next.Routes, next.Protocol, next.Signature = m.Endpoint, m.Probe, m.Routes, m.Protocol, m.Signature
+	next.Endpoint, next.Probe, next.Routes, next.Protocol, next.Signature = m.Endpoint,
+		m.Probe, m.Routes, m.Protocol, m.Signature
 	// The encoded metadata omits these fields.
 	next.Endpoint.Tags, next.Probe.Port = e.member.Endpoint.Tags, e.member.Probe.Port
 	return next.Equal(e.member)

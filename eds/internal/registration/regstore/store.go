@@ -97,10 +97,13 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 		return uuid.Nil, LeaseTerms{}, err
 	}
 	if (prev == nil || prev.State.isEnded()) && s.isFull(req) || prev == nil && !s.makeRoom() {
-		return uuid.Nil, LeaseTerms{}, fmt.Errorf("%w: %d are active, %d of them at %s", ErrFull, s.activeDirect+s.activeViaAgent, s.activeByMachine[addr.Addr()], addr.Addr())
+		return uuid.Nil, LeaseTerms{}, fmt.Errorf("%w: %d are active, %d of them at %s",
+			ErrFull, s.activeDirect+s.activeViaAgent, s.activeByMachine[addr.Addr()], addr.Addr())
 	}
 	if prev.ownsAddress() && prev.name() != "" && prev.member.Service != req.Member.Service {
-		s.opts.Logger.Warn("another service is registered at the same address and replaces the first; if both are running, give each its own port", "address", addr, "was", prev.member.Service, "is", req.Member.Service)
+		s.opts.Logger.Warn("another service is registered at the same address and replaces the first; "+
+			"if both are running, give each its own port", "address", addr,
+			"was", prev.member.Service, "is", req.Member.Service)
 	}
 	r, err := req.toRegistration(now, prev)
 	if err != nil {
@@ -296,7 +299,13 @@ func (s *Store) put(now time.Time, r Registration) error {
 			m = prev.member // Keep the pointer, because nothing that the registry sees has changed.
 		}
 	}
-	e := &entry{Registration: r, member: m, leaseStart: now, lastRequest: r.LastRequest, grantedTTL: s.leaseTerms().TTL}
+	e := &entry{
+		Registration: r,
+		member:       m,
+		leaseStart:   now,
+		lastRequest:  r.LastRequest,
+		grantedTTL:   s.leaseTerms().TTL,
+	}
 	s.entries[r.Addr] = e
 	s.indexNames(e)
 	s.count(e, 1)
@@ -361,7 +370,8 @@ func (s *Store) LeaseTerms() LeaseTerms {
 // leaseTerms computes the terms, which are the same for all applications. The interval grows with the number of
 // registrations, to limit the rate of renewals. The caller holds mu.
 func (s *Store) leaseTerms() LeaseTerms {
-	interval := min(max(minRenewInterval, time.Duration(s.activeDirect)*time.Second/renewalsPerSecond), maxRenewInterval).Round(time.Second)
+	interval := min(max(minRenewInterval, time.Duration(s.activeDirect)*time.Second/renewalsPerSecond),
+		maxRenewInterval).Round(time.Second)
 	return LeaseTerms{RenewEvery: interval, TTL: renewalsPerTTL * interval}
 }
 

@@ -93,8 +93,13 @@ type message struct {
 // New returns a Replicator. It does nothing until Run is called.
 func New[R Record](opts Options[R]) *Replicator[R] {
 	return &Replicator[R]{
-		Options: opts, members: latest.New[[]*fleet.Member](), arrived: latest.NewSignal(), resync: latest.NewSignal(),
-		peers: make(map[uuid.UUID]*peer[R]), sent: make(chan sendResult), warned: make(map[string]time.Time),
+		Options: opts,
+		members: latest.New[[]*fleet.Member](),
+		arrived: latest.NewSignal(),
+		resync:  latest.NewSignal(),
+		peers:   make(map[uuid.UUID]*peer[R]),
+		sent:    make(chan sendResult),
+		warned:  make(map[string]time.Time),
 	}
 }
 

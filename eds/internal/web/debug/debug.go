@@ -39,7 +39,11 @@ func NewServer(opts middleware.Options) *http.Server {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Server{
-		Handler: middleware.New(handler, opts), Protocols: protocols,
-		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, WriteTimeout: maxProfileDuration, MaxHeaderBytes: 64 << 10,
+		Handler:           middleware.New(handler, opts),
+		Protocols:         protocols,
+		ReadHeaderTimeout: 5 * time.Second,
+		ReadTimeout:       15 * time.Second,
+		WriteTimeout:      maxProfileDuration,
+		MaxHeaderBytes:    64 << 10,
 	}
 }

@@ -21,7 +21,10 @@ func (g *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
 	if err := g.BodyBudget.Acquire(r.Context(), party, size); err != nil {
-		return nil, &rejection{http.StatusServiceUnavailable, RefusedBytes, "the server is too busy to read the request body: " + err.Error()}
+		return nil, &rejection{
+			http.StatusServiceUnavailable, RefusedBytes,
+			"the server is too busy to read the request body: " + err.Error(),
+		}
 	}
 	done = sync.OnceFunc(func() { g.BodyBudget.Release(party, size) })
 	r.Body = admittedBody{r.Body, done}

@@ -14,7 +14,12 @@ const DefaultMaxConnections = 1000
 // LimitConnections wraps lis to allow at most maxPerAddr open connections from each client address. It closes further
 // connections immediately, and calls onReject for each.
 func LimitConnections(lis net.Listener, maxPerAddr int, onReject func()) net.Listener {
-	return &limitListener{Listener: lis, maxPerAddr: maxPerAddr, onReject: onReject, open: make(map[netip.Addr]int)}
+	return &limitListener{
+		Listener:   lis,
+		maxPerAddr: maxPerAddr,
+		onReject:   onReject,
+		open:       make(map[netip.Addr]int),
+	}
 }
 
 type limitListener struct {

@@ -54,7 +54,10 @@ const (
 )
 
 // Refusals lists the reasons for rejecting a request or a connection, for initializing the metric's labels.
-var Refusals = []string{RefusedRate, RefusedHost, RefusedCrossOrigin, RefusedIdentity, RefusedRole, RefusedHTTPConnections, RefusedXDSConnections, RefusedDNSConnections}
+var Refusals = []string{
+	RefusedRate, RefusedHost, RefusedCrossOrigin, RefusedIdentity, RefusedRole,
+	RefusedHTTPConnections, RefusedXDSConnections, RefusedDNSConnections,
+}
 
 // Default values for Options.
 const (
@@ -101,10 +104,15 @@ func New(next http.Handler, o Options) http.Handler {
 		o.Refused = func(string) {}
 	}
 	return recoverPanics(&handler{
-		Options: o, next: next, origins: regapi.NewBrowserFilter(o.Listen, o.Hosts),
+		Options: o,
+		next:    next,
+		origins: regapi.NewBrowserFilter(o.Listen, o.Hosts),
 		// Allow bursts of two seconds' worth of requests.
-		apiRate: ratelimit.New(o.Rate, 2*o.Rate), discoveryRate: ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
-		denialLogRate: ratelimit.New(1, denialBurst), readSlots: newReadSlots(), responseBudget: fairsem.New(fairsem.Options{Total: largeResponseBudget, MaxWaiters: maxLargeResponseWaiters}),
+		apiRate:        ratelimit.New(o.Rate, 2*o.Rate),
+		discoveryRate:  ratelimit.New(o.DiscoveryRate, 2*o.DiscoveryRate),
+		denialLogRate:  ratelimit.New(1, denialBurst),
+		readSlots:      newReadSlots(),
+		responseBudget: fairsem.New(fairsem.Options{Total: largeResponseBudget, MaxWaiters: maxLargeResponseWaiters}),
 	}, o.Panics)
 }
 
@@ -136,7 +144,8 @@ func (g *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (g *handler) reject(w http.ResponseWriter, r *http.Request, denied *rejection) {
 	g.Refused(denied.reason)
-	g.Logger.Debug("request refused", "reason", denied.reason, "remote", r.RemoteAddr, "method", r.Method, "path", r.URL.Path, "detail", denied.detail)
+	g.Logger.Debug("request refused", "reason", denied.reason, "remote", r.RemoteAddr,
+		"method", r.Method, "path", r.URL.Path, "detail", denied.detail)
 	if denied.reason == RefusedIdentity || denied.reason == RefusedRole {
 		g.logDenial(r, denied)
 	}
@@ -160,7 +169,10 @@ func (g *handler) logDenial(r *http.Request, denied *rejection) {
 		return
 	}
 	id, _ := g.Auth.Identify(r) // The name is empty if authentication failed.
-	attrs := []any{"actor", id.Name, "remote", r.RemoteAddr, "method", r.Method, "path", fmt.Sprintf("%.*s", maxLoggedPath, r.URL.Path), "reason", denied.detail}
+	attrs := []any{
+		"actor", id.Name, "remote", r.RemoteAddr, "method", r.Method, "path",
+		fmt.Sprintf("%.*s", maxLoggedPath, r.URL.Path), "reason", denied.detail,
+	}
 	if leftOut > 0 {
 		attrs = append(attrs, "left_out", leftOut)
 	}
@@ -187,16 +199,26 @@ func (g *handler) check(r *http.Request, kind requestKind) (auth.Identity, *reje
 		limit = g.discoveryRate
 	}
 	if ok, _ := limit.Allow(fleet.PartyOf(r.RemoteAddr), time.Now()); !ok {
-		return auth.Identity{}, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests from this address: try again in a second"}
+		return auth.Identity{}, &rejection{
+			http.StatusTooManyRequests, RefusedRate, "too many requests from this address: try again in a second",
+		}
 	}
 	if countHeaderFields(r.Header) > maxHeaderFields {
-		return auth.Identity{}, &rejection{http.StatusRequestHeaderFieldsTooLarge, RefusedBytes, fmt.Sprintf("the request has more than %d header fields", maxHeaderFields)}
+		return auth.Identity{}, &rejection{
+			http.StatusRequestHeaderFieldsTooLarge, RefusedBytes,
+			fmt.Sprintf("the request has more than %d header fields", maxHeaderFields),
+		}
 	}
 	if !allowsAnyHost(r, kind) && !g.origins.AllowsHost(r.Host) {
-		return auth.Identity{}, &rejection{http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf("unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host))}
+		return auth.Identity{}, &rejection{
+			http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf(
+				"unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host)),
+		}
 	}
 	if err := g.origins.CheckOrigin(r); err != nil {
-		return auth.Identity{}, &rejection{http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error()}
+		return auth.Identity{}, &rejection{
+			http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error(),
+		}
 	}
 	if g.Auth == nil {
 		return auth.Identity{}, nil
@@ -240,7 +262,8 @@ func (g *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Id
 			timer.Reset(reauthInterval)
 		default:
 			g.Refused(denied.reason)
-			g.Logger.Info("request ended: its token or certificate is no longer allowed", "remote", r.RemoteAddr, "path", r.URL.Path, "reason", denied.detail)
+			g.Logger.Info("request ended: its token or certificate is no longer allowed",
+				"remote", r.RemoteAddr, "path", r.URL.Path, "reason", denied.detail)
 			cancel()
 		}
 	}
@@ -294,17 +317,29 @@ func (g *handler) identify(r *http.Request, kind requestKind) (auth.Identity, *r
 	case err != nil:
 		return id, &rejection{http.StatusUnauthorized, RefusedIdentity, err.Error()}
 	case id.Name == "":
-		return id, &rejection{http.StatusUnauthorized, RefusedIdentity, "authentication is required: send a token (Authorization: Bearer TOKEN) or a client certificate"}
+		return id, &rejection{
+			http.StatusUnauthorized, RefusedIdentity,
+			"authentication is required: send a token (Authorization: Bearer TOKEN) or a client certificate",
+		}
 	case (kind == kindRead || kind == kindConsulRead) && !id.Role.Includes(auth.Viewer):
-		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want viewer or operator", id.Name)}
+		return id, &rejection{
+			http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want viewer or operator", id.Name),
+		}
 	case kind == kindDiscovery && id.Role == auth.Registrar:
 		return id, &rejection{http.StatusForbidden, RefusedRole, id.Name + " may register endpoints, but not read them"}
 	case kind == kindConsulAgent && id.Role == "":
-		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want registrar, viewer or operator", id.Name)}
+		return id, &rejection{
+			http.StatusForbidden, RefusedRole, fmt.Sprintf("%s has no role: want registrar, viewer or operator", id.Name),
+		}
 	case kind == kindRegister && !id.Role.Includes(auth.Registrar):
-		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not register endpoints: want role registrar or operator", id.Name)}
+		return id, &rejection{
+			http.StatusForbidden, RefusedRole,
+			fmt.Sprintf("%s may not register endpoints: want role registrar or operator", id.Name),
+		}
 	case kind == kindWrite && !id.Role.Includes(auth.Operator):
-		return id, &rejection{http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not do that: want role operator", id.Name)}
+		return id, &rejection{
+			http.StatusForbidden, RefusedRole, fmt.Sprintf("%s may not do that: want role operator", id.Name),
+		}
 	}
 	return id, nil
 }
@@ -346,7 +381,8 @@ const (
 // it polls or checks health, and applications register under whatever name they know. The health paths reveal nothing
 // of use to a malicious page. A request with an Origin header, which browsers add to every POST, is never exempt.
 func allowsAnyHost(r *http.Request, kind requestKind) bool {
-	return r.Header.Get("Origin") == "" && (kind == kindDiscovery || kind == kindRegister || kind == kindJoin || isHealth(r.URL.EscapedPath()))
+	return r.Header.Get("Origin") == "" &&
+		(kind == kindDiscovery || kind == kindRegister || kind == kindJoin || isHealth(r.URL.EscapedPath()))
 }
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
@@ -363,7 +399,8 @@ const CertificatesPath = "/clients/certificates"
 // cleaned.
 func classify(r *http.Request) requestKind {
 	switch path := r.URL.EscapedPath(); {
-	case path == "/v2/discovery:endpoints", path == "/v3/discovery:endpoints", strings.HasPrefix(path, "/v1/registration/"):
+	case path == "/v2/discovery:endpoints", path == "/v3/discovery:endpoints",
+		strings.HasPrefix(path, "/v1/registration/"):
 		return kindDiscovery
 	case regapi.IsConsul(path):
 		return classifyConsul(r.Method, path)
@@ -375,7 +412,8 @@ func classify(r *http.Request) requestKind {
 		return kindRead
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		return kindWrite
-	case path == "/", path == "/api", path == "/openapi.yaml", isHealth(path), strings.HasPrefix(path, "/console/"), strings.HasPrefix(path, "/api/"):
+	case path == "/", path == "/api", path == "/openapi.yaml", isHealth(path),
+		strings.HasPrefix(path, "/console/"), strings.HasPrefix(path, "/api/"):
 		return kindPublic
 	default:
 		return kindRead

@@ -32,7 +32,12 @@ const (
 )
 
 func newReadSlots() *fairsem.Semaphore {
-	return fairsem.New(fairsem.Options{Total: maxConcurrentReads, MaxWaiters: maxQueuedReads, MaxWaitersPerParty: maxQueuedReads / 4, MaxWait: readQueueTimeout})
+	return fairsem.New(fairsem.Options{
+		Total:              maxConcurrentReads,
+		MaxWaiters:         maxQueuedReads,
+		MaxWaitersPerParty: maxQueuedReads / 4,
+		MaxWait:            readQueueTimeout,
+	})
 }
 
 // serveNext calls the wrapped handler, with compression and within the limits above. A read request first waits for a
@@ -45,7 +50,9 @@ func (g *handler) serveNext(w http.ResponseWriter, r *http.Request, kind request
 	party, done := fleet.PartyOf(r.RemoteAddr), func() {}
 	if kind == kindRead { // Consul's blocking queries stay open for long, so they have a separate limit.
 		if err := g.readSlots.Acquire(r.Context(), party, 1); err != nil {
-			g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, "too many requests are queued: try again in a second"})
+			g.reject(w, r, &rejection{
+				http.StatusTooManyRequests, RefusedRate, "too many requests are queued: try again in a second",
+			})
 			return
 		}
 		done = sync.OnceFunc(func() { g.readSlots.Release(party, 1) })
@@ -54,12 +61,20 @@ func (g *handler) serveNext(w http.ResponseWriter, r *http.Request, kind request
 	reserve := func(n int64) (func(), error) {
 		return func() { g.responseBudget.Release(party, n) }, g.responseBudget.Acquire(r.Context(), party, n)
 	}
-	a := &responseWriter{ResponseWriter: w, acceptsGzip: AcceptsGzip(r.Header), onSend: done, reserve: reserve}
+	a := &responseWriter{
+		ResponseWriter: w,
+		acceptsGzip:    AcceptsGzip(r.Header),
+		onSend:         done,
+		reserve:        reserve,
+	}
 	g.next.ServeHTTP(a, r)
 	if a.finish(); !a.headerSent {
 		clear(w.Header()) // Discard the handler's headers.
 		setSecurityHeaders(w.Header())
-		g.reject(w, r, &rejection{http.StatusTooManyRequests, RefusedRate, errResponseBudget.Error() + ": read them faster, accept gzip, or request less at a time"})
+		g.reject(w, r, &rejection{
+			http.StatusTooManyRequests, RefusedRate,
+			errResponseBudget.Error() + ": read them faster, accept gzip, or request less at a time",
+		})
 	}
 }
 

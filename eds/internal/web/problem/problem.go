@@ -18,7 +18,12 @@ type Problem struct{ client.Problem }
 
 // Errorf returns a Problem with the given HTTP status and a formatted detail.
 func Errorf(status int, format string, args ...any) *Problem {
-	return &Problem{client.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Detail: fmt.Sprintf(format, args...)}}
+	return &Problem{client.Problem{
+		Type:   "about:blank",
+		Title:  http.StatusText(status),
+		Status: status,
+		Detail: fmt.Sprintf(format, args...),
+	}}
 }
 
 // Respond sends a problem document with the given HTTP status and detail.

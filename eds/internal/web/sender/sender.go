@@ -36,7 +36,8 @@ func Name(r *http.Request) (string, error) {
 func Address(r *http.Request) (netip.Addr, error) {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
-		return netip.Addr{}, problem.Errorf(http.StatusBadRequest, "the source address of the request is unknown: register directly with the EDS server")
+		return netip.Addr{}, problem.Errorf(http.StatusBadRequest,
+			"the source address of the request is unknown: register directly with the EDS server")
 	}
 	return from.Addr().Unmap().WithZone(""), nil
 }
@@ -49,8 +50,9 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 	}
 	isOwn := addr.Addr() == from || from.IsLoopback() && localaddr.Has(addr.Addr())
 	if !isOwn && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
-		return problem.Errorf(http.StatusForbidden, "the request comes from %s, and an application may register its own address only: "+
-			"if this is intended, pass --allow-address %s to the EDS servers", from, addr.Addr())
+		return problem.Errorf(http.StatusForbidden,
+			"the request comes from %s, and an application may register its own address only: "+
+				"if this is intended, pass --allow-address %s to the EDS servers", from, addr.Addr())
 	}
 	return nil
 }
@@ -58,7 +60,12 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 // ResolveEndpoint translates addr, as given by the sender, into the address at which other machines reach the endpoint.
 // It returns an error if the sender may not register that address, except that an operator may deregister any address.
 // See ExternalAddr for the meaning of home.
-func ResolveEndpoint(r *http.Request, addr netip.AddrPort, home netip.Addr, allowed []netip.Prefix) (netip.AddrPort, error) {
+func ResolveEndpoint(
+	r *http.Request,
+	addr netip.AddrPort,
+	home netip.Addr,
+	allowed []netip.Prefix,
+) (netip.AddrPort, error) {
 	from, err := Address(r)
 	if err != nil {
 		return addr, err
@@ -104,7 +111,8 @@ func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar
 	}
 	allowed, named := id.MayRegister(service)
 	if !allowed {
-		return by, problem.Errorf(http.StatusForbidden, "%s may not register %q: add the service to its token's line in the token file", id.Name, service)
+		return by, problem.Errorf(http.StatusForbidden,
+			"%s may not register %q: add the service to its token's line in the token file", id.Name, service)
 	}
 	by.Registered, by.Operator = fleet.Registered{By: id.Name, Named: named}, id.Role == auth.Operator
 	return by, nil

@@ -17,7 +17,12 @@ type Writer struct {
 
 // New returns a Writer for the response to r. The timeout applies to each write.
 func New(dst http.ResponseWriter, r *http.Request, timeout time.Duration) *Writer {
-	return &Writer{dst: dst, control: http.NewResponseController(dst), timeout: timeout, http2: r.ProtoMajor > 1}
+	return &Writer{
+		dst:     dst,
+		control: http.NewResponseController(dst),
+		timeout: timeout,
+		http2:   r.ProtoMajor > 1,
+	}
 }
 
 // Write implements io.Writer.

@@ -70,7 +70,8 @@ type Settings struct {
 
 // Equal reports whether s and o produce the same content for clients.
 func (s Settings) Equal(o Settings) bool {
-	return s.Near == o.Near && s.Dropped == o.Dropped && slices.Equal(s.Unreached, o.Unreached) && s.Aperture.Equal(o.Aperture)
+	return s.Near == o.Near && s.Dropped == o.Dropped &&
+		slices.Equal(s.Unreached, o.Unreached) && s.Aperture.Equal(o.Aperture)
 }
 
 // Unreached identifies an endpoint that fails the requests from one zone but works for other zones. Zone-aware clients

@@ -101,7 +101,8 @@ func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 func (c *chunk) pieceFor(key localityKey) *piece {
 	i := slices.IndexFunc(c.pieces, func(p piece) bool { return localityKeyOf(p.Group) == key })
 	if i < 0 {
-		i, c.pieces = len(c.pieces), append(c.pieces, piece{Group: zoneaware.Group{Locality: key.Locality, Unreachable: key.unreached}})
+		i, c.pieces = len(c.pieces), append(c.pieces,
+			piece{Group: zoneaware.Group{Locality: key.Locality, Unreachable: key.unreached}})
 	}
 	return &c.pieces[i]
 }
@@ -109,7 +110,8 @@ func (c *chunk) pieceFor(key localityKey) *piece {
 // isReusable reports whether c, which was built from the start of old, is also the chunk for the start of endpoints.
 func (c *chunk) isReusable(old, endpoints []Endpoint) bool {
 	n := c.size
-	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameEndpoint) && (len(endpoints) == n || isChunkStart(endpoints[n].Addr))
+	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameEndpoint) &&
+		(len(endpoints) == n || isChunkStart(endpoints[n].Addr))
 }
 
 // encodeChunks splits endpoints into encoded chunks, reusing the unchanged chunks of previous, which may be nil.

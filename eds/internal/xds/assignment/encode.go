@@ -72,7 +72,9 @@ func (a *Assignment) encodeFromChunks(chunks []*chunk, endpointCount int) (*enco
 		return nil, fmt.Errorf("encode the assignment of %q: %w", name, err)
 	}
 	e := &encoding{chunks: chunks, localities: groups}
-	if e.policy, err = deterministic.Marshal(&endpointv3.ClusterLoadAssignment{Policy: dropPolicy(a.Dropped)}); err != nil {
+	if e.policy, err = deterministic.Marshal(&endpointv3.ClusterLoadAssignment{
+		Policy: dropPolicy(a.Dropped),
+	}); err != nil {
 		return nil, fmt.Errorf("encode the assignment of %q: %w", name, err)
 	}
 	e.version = makeVersion(endpointCount, contentDigest(name, groups, e.policy))
@@ -133,7 +135,8 @@ func (e *encoding) write(name string) {
 		shared += len(l.endpoints)
 	}
 	anySize := fieldSize(fieldAnyType, len(TypeURL)) + fieldSize(fieldAnyValue, size)
-	resource := fieldSize(fieldResourceVersion, len(e.version)) + fieldSize(fieldResource, anySize) + fieldSize(fieldName, len(name))
+	resource := fieldSize(fieldResourceVersion, len(e.version)) +
+		fieldSize(fieldResource, anySize) + fieldSize(fieldName, len(name))
 	b := make([]byte, 0, fieldSize(fieldResources, resource)-shared)
 
 	b = appendFieldHeader(b, fieldResources, resource)
@@ -159,7 +162,8 @@ func (e *encoding) write(name string) {
 	b = append(b, e.policy...)
 	b = appendString(b, fieldName, name)
 	e.delta = append(e.delta, mem.SliceBuffer(b))
-	e.sotw, e.value = trimBuffers(e.delta, sotw, fieldSize(fieldName, len(name))), trimBuffers(e.delta, value, fieldSize(fieldName, len(name)))
+	e.sotw, e.value = trimBuffers(e.delta, sotw, fieldSize(fieldName, len(name))),
+		trimBuffers(e.delta, value, fieldSize(fieldName, len(name)))
 }
 
 // write appends the locality's endpoints to b, and keeps a reference to them so that views can share the bytes.
@@ -193,7 +197,10 @@ func (l *locality) encodeHeadAndTail(place zoneaware.Placement) (err error) {
 	if l.head, err = deterministic.Marshal(&head); err != nil {
 		return err
 	}
-	l.tail, err = deterministic.Marshal(&endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(place.Weight), Priority: place.Priority})
+	l.tail, err = deterministic.Marshal(&endpointv3.LocalityLbEndpoints{
+		LoadBalancingWeight: wrapperspb.UInt32(place.Weight),
+		Priority:            place.Priority,
+	})
 	return err
 }
 
@@ -243,9 +250,13 @@ func dropPolicy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
 		return nil
 	}
 	const baseFactor = 1000
-	return &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(baseFactor + uint32(dropped)), DropOverloads: []*endpointv3.ClusterLoadAssignment_Policy_DropOverload{{
-		Category:       "split",
-		DropPercentage: &typev3.FractionalPercent{Numerator: uint32(dropped) * 10, Denominator: typev3.FractionalPercent_MILLION},
+	return &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(
+		baseFactor + uint32(dropped)), DropOverloads: []*endpointv3.ClusterLoadAssignment_Policy_DropOverload{{
+		Category: "split",
+		DropPercentage: &typev3.FractionalPercent{
+			Numerator:   uint32(dropped) * 10,
+			Denominator: typev3.FractionalPercent_MILLION,
+		},
 	}}}
 }
 

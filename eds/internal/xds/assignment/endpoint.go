@@ -131,7 +131,9 @@ func endpointMetadata(h Endpoint, keys Keys) *corev3.Metadata {
 		filters[metadataLB] = &structpb.Struct{Fields: lb}
 	}
 	if h.ID != uuid.Nil {
-		filters[metadataRollcall] = &structpb.Struct{Fields: map[string]*structpb.Value{"id": structpb.NewStringValue(h.ID.String())}}
+		filters[metadataRollcall] = &structpb.Struct{
+			Fields: map[string]*structpb.Value{"id": structpb.NewStringValue(h.ID.String())},
+		}
 	}
 	return &corev3.Metadata{FilterMetadata: filters}
 }

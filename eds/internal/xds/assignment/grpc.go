@@ -33,7 +33,11 @@ func (a *Assignment) encodeGRPC(endpoints []*endpointv3.LocalityLbEndpoints) mem
 	if a.Encode() != nil {
 		return nil
 	}
-	value, err := deterministic.Marshal(&endpointv3.ClusterLoadAssignment{ClusterName: a.Name, Endpoints: endpoints, Policy: dropPolicy(a.Dropped)})
+	value, err := deterministic.Marshal(&endpointv3.ClusterLoadAssignment{
+		ClusterName: a.Name,
+		Endpoints:   endpoints,
+		Policy:      dropPolicy(a.Dropped),
+	})
 	if err != nil { // This cannot happen, because the same endpoints have already been encoded.
 		return nil
 	}
@@ -59,7 +63,9 @@ func nameSubZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) 
 	for _, l := range localities {
 		largest = max(largest, len(l.GetLbEndpoints()))
 	}
-	usual := slices.IndexFunc(localities, func(l *endpointv3.LocalityLbEndpoints) bool { return 2*len(l.GetLbEndpoints()) > largest })
+	usual := slices.IndexFunc(localities, func(l *endpointv3.LocalityLbEndpoints) bool {
+		return 2*len(l.GetLbEndpoints()) > largest
+	})
 	for i, l := range localities {
 		l.Locality.SubZone = "weight-" + strconv.Itoa(1+i-usual)
 		if unreached {
@@ -104,7 +110,8 @@ func groupByWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []g
 			nameSubZones(list[first:i+1], s.unreached)
 			first = i + 1
 		}
-		list[i].LoadBalancingWeight = wrapperspb.UInt32(scaleWeight(uint64(s.weight)*uint64(len(list[i].LbEndpoints)), total))
+		list[i].LoadBalancingWeight = wrapperspb.UInt32(
+			scaleWeight(uint64(s.weight)*uint64(len(list[i].LbEndpoints)), total))
 	}
 	return list, order
 }

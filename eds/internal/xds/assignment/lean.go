@@ -52,7 +52,8 @@ func (f MetadataFilter) Version(fullVersion string) string {
 // built-in fields.
 func (f MetadataFilter) SelectsOnly(tags []string) bool {
 	for key := range strings.SplitSeq(f.keys, "\x00") {
-		if !slices.Contains([]string{"", "id", "az", "region", "canary", envoyconfig.HeaderKey("canary")}, key) && !slices.Contains(tags, key) {
+		if !slices.Contains([]string{"", "id", "az", "region", "canary", envoyconfig.HeaderKey("canary")}, key) &&
+			!slices.Contains(tags, key) {
 			return false
 		}
 	}

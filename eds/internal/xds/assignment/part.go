@@ -25,7 +25,8 @@ type Aperture struct {
 
 // Equal reports whether a and b produce the same parts. Either may be nil.
 func (a *Aperture) Equal(b *Aperture) bool {
-	return a == b || a != nil && b != nil && a.Size == b.Size && slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
+	return a == b || a != nil && b != nil && a.Size == b.Size &&
+		slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
 }
 
 // HasParts reports whether a has an aperture and more endpoints than the minimum size of a part.
@@ -180,7 +181,12 @@ func (a *Aperture) groupEndpoints(endpoints []Endpoint) []aperture.Endpoint {
 		if !known {
 			g, groups[k] = len(groups), len(groups)
 		}
-		list[i] = aperture.Endpoint{Addr: h.Addr, Group: g, Weight: h.Weight, Leaving: h.Leaving}
+		list[i] = aperture.Endpoint{
+			Addr:    h.Addr,
+			Group:   g,
+			Weight:  h.Weight,
+			Leaving: h.Leaving,
+		}
 	}
 	return list
 }

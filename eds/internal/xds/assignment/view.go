@@ -98,7 +98,8 @@ func (a *Assignment) newZoneView(places []zoneaware.Placement) *Assignment {
 		}
 		v.encoding.version = makeVersion(endpoints, shortDigest(content))
 		if a.Dropped == 0 { // Otherwise dropPolicy has already set a large overprovisioning factor.
-			if v.encoding.policy, v.err = deterministic.Marshal(overprovisioningPolicy(v.encoding.localities)); v.err != nil {
+			if v.encoding.policy, v.err = deterministic.Marshal(
+				overprovisioningPolicy(v.encoding.localities)); v.err != nil {
 				return
 			}
 		}
@@ -125,12 +126,17 @@ func overprovisioningPolicy(localities []*locality) *endpointv3.ClusterLoadAssig
 	if factor == defaultOverprovisioning {
 		return nil
 	}
-	return &endpointv3.ClusterLoadAssignment{Policy: &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(uint32(factor))}}
+	return &endpointv3.ClusterLoadAssignment{
+		Policy: &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(uint32(factor))},
+	}
 }
 
 // applyZonePlaces gives each gRPC locality the priority of its zone and a proportional share of the zone's weight. A
 // zone can have several gRPC localities.
-func (a *Assignment) applyZonePlaces(list []*endpointv3.LocalityLbEndpoints, keys []grpcLocalityKey) []*endpointv3.LocalityLbEndpoints {
+func (a *Assignment) applyZonePlaces(
+	list []*endpointv3.LocalityLbEndpoints,
+	keys []grpcLocalityKey,
+) []*endpointv3.LocalityLbEndpoints {
 	if a.views.places == nil {
 		return list
 	}

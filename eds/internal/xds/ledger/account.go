@@ -38,7 +38,14 @@ type Account struct {
 }
 
 func (l *Ledger) newAccount(transport string, from netip.Addr, peer string, now time.Time) *Account {
-	c := &Account{Acks: Acks{maxNames: l.maxNames, removals: &l.removals, changes: l.changes}, Transport: transport, from: from, peer: peer, connectedAt: now, lastSeen: now}
+	c := &Account{
+		Acks:        Acks{maxNames: l.maxNames, removals: &l.removals, changes: l.changes},
+		Transport:   transport,
+		from:        from,
+		peer:        peer,
+		connectedAt: now,
+		lastSeen:    now,
+	}
 	c.Acks.client = c
 	return c
 }

@@ -230,7 +230,9 @@ func (a *Acks) RecordPollResponse(version string, response Response) {
 		a.accept(response)
 	}
 	// Keep only the response that the client is using, and the response that it may use next.
-	a.pending = slices.DeleteFunc(a.pending, func(s Response) bool { return s.Version != version || s.Version == response.Version })
+	a.pending = slices.DeleteFunc(a.pending, func(s Response) bool {
+		return s.Version != version || s.Version == response.Version
+	})
 	a.pending = append(a.pending, response)
 }
 
@@ -291,7 +293,9 @@ func (a *Acks) advance(name, version string, seq uint64) bool {
 		return true
 	}
 	for _, s := range slices.Backward(a.pending) {
-		if i, ok := slices.BinarySearchFunc(s.Items, name, func(i Item, name string) int { return strings.Compare(i.Name, name) }); ok {
+		if i, ok := slices.BinarySearchFunc(s.Items, name, func(i Item, name string) int {
+			return strings.Compare(i.Name, name)
+		}); ok {
 			s.Items[i].seq = seq
 			return s.Items[i].Version == version
 		}

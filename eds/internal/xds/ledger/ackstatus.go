@@ -246,7 +246,14 @@ func (s ServiceAcks) At(addr netip.AddrPort) AckStatus {
 	// A client that has acknowledged nothing may have connected with any content, so it counts as behind.
 	seq := max(p.seq, 1)
 	behind := sort.Search(len(s.acked), func(i int) bool { return s.acked[i].seq >= seq })
-	ent := AckStatus{In: p.In, Out: p.Out, ID: p.ID, Of: len(s.acked), Have: len(s.acked) - behind, Programs: s.proxyless}
+	ent := AckStatus{
+		In:       p.In,
+		Out:      p.Out,
+		ID:       p.ID,
+		Of:       len(s.acked),
+		Have:     len(s.acked) - behind,
+		Programs: s.proxyless,
+	}
 	if !s.hasParts {
 		behind = min(behind, maxBehind)
 	}
@@ -261,7 +268,8 @@ func (s ServiceAcks) At(addr netip.AddrPort) AckStatus {
 		s.addUnrouted(&ent, addr, seq)
 	} else if s.otherReaders != nil {
 		have, others := s.otherReaders(addr)
-		ent.Have, ent.Of, ent.Behind = ent.Have+have, ent.Of+have+len(others), append(ent.Behind, others[:min(len(others), maxBehind-len(ent.Behind))]...)
+		ent.Have, ent.Of, ent.Behind = ent.Have+have, ent.Of+have+
+			len(others), append(ent.Behind, others[:min(len(others), maxBehind-len(ent.Behind))]...)
 	}
 	slices.Sort(ent.Behind)
 	return ent

@@ -69,7 +69,12 @@ func (v internedVersion) String() string {
 }
 
 func (s entry) progress(sent lastSent) Progress {
-	v := Progress{Name: s.name.Value(), Sent: sent.String(), Acked: s.acked.String(), AckedSeq: s.seq}
+	v := Progress{
+		Name:     s.name.Value(),
+		Sent:     sent.String(),
+		Acked:    s.acked.String(),
+		AckedSeq: s.seq,
+	}
 	if sent.behindSince != 0 {
 		v.BehindSince = time.Unix(0, sent.behindSince)
 	}
@@ -81,7 +86,9 @@ func (s entry) progress(sent lastSent) Progress {
 type entries []entry
 
 func (s entries) search(name string) (int, bool) {
-	return slices.BinarySearchFunc(s, name, func(ent entry, name string) int { return strings.Compare(ent.name.Value(), name) })
+	return slices.BinarySearchFunc(s, name, func(ent entry, name string) int {
+		return strings.Compare(ent.name.Value(), name)
+	})
 }
 
 // find returns the entry for name, or nil. The pointer is valid until the list is next modified.

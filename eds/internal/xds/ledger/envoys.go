@@ -51,7 +51,8 @@ func compareProgress(a, b Progress) int {
 
 func (e *Envoy) merge(c Client) {
 	refusing := c.isRejecting()
-	if c.NACK != nil && (e.NACK == nil || refusing && !e.Refusing || refusing == e.Refusing && c.NACK.At.After(e.NACK.At)) {
+	if c.NACK != nil &&
+		(e.NACK == nil || refusing && !e.Refusing || refusing == e.Refusing && c.NACK.At.After(e.NACK.At)) {
 		e.NACK = c.NACK
 	}
 	e.All = e.All && c.All

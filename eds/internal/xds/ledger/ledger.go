@@ -71,10 +71,18 @@ type Count struct {
 // New returns a Ledger that tracks at most maxClients clients, with at most maxNames names each.
 func New(maxClients, maxNames int) *Ledger {
 	return &Ledger{
-		maxClients: maxClients, maxNames: maxNames, streams: make(map[*Account]struct{}), pollers: make(map[Poller]*Account),
-		streamsByAddress: make(map[netip.Addr]int), pollUsage: make(map[netip.Addr]pollUsage), longPolls: make(map[netip.Addr]int),
-		processes: make(map[process]int), count: Count{Transports: make(map[string]int)},
-		services: make(map[string]*pushHistory), removed: make(map[string]*pushHistory), progressed: latest.NewSignal(),
+		maxClients:       maxClients,
+		maxNames:         maxNames,
+		streams:          make(map[*Account]struct{}),
+		pollers:          make(map[Poller]*Account),
+		streamsByAddress: make(map[netip.Addr]int),
+		pollUsage:        make(map[netip.Addr]pollUsage),
+		longPolls:        make(map[netip.Addr]int),
+		processes:        make(map[process]int),
+		count:            Count{Transports: make(map[string]int)},
+		services:         make(map[string]*pushHistory),
+		removed:          make(map[string]*pushHistory),
+		progressed:       latest.NewSignal(),
 	}
 }
 

@@ -61,7 +61,16 @@ func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 	defer l.mu.Unlock()
 	l.sweep(now)
 	add := func(c *Account) {
-		list = append(list, Client{Node: c.node, Locality: c.locality(), Transport: c.Transport, Peer: c.peer, Connected: c.connectedAt, Seen: c.lastSeen, All: c.AllClusters.Load(), CertExpired: c.certExpiredAt})
+		list = append(list, Client{
+			Node:        c.node,
+			Locality:    c.locality(),
+			Transport:   c.Transport,
+			Peer:        c.peer,
+			Connected:   c.connectedAt,
+			Seen:        c.lastSeen,
+			All:         c.AllClusters.Load(),
+			CertExpired: c.certExpiredAt,
+		})
 		acked = append(acked, &c.Acks)
 	}
 	list, acked = make([]Client, 0, len(l.streams)+len(l.pollers)), make([]*Acks, 0, len(l.streams)+len(l.pollers))
@@ -124,7 +133,9 @@ func (l *Ledger) SubscribedNames(match func(name string) bool) (names []string) 
 // IsOnlyMachineInZone reports whether all clients in the zone run on the given machine.
 func (l *Ledger) IsOnlyMachineInZone(zone fleet.Locality, machine netip.Addr) bool {
 	list, _ := l.Connected(0)
-	return !slices.ContainsFunc(list, func(c Client) bool { return c.Locality == zone && fleet.PartyOf(c.Peer) != machine })
+	return !slices.ContainsFunc(list, func(c Client) bool {
+		return c.Locality == zone && fleet.PartyOf(c.Peer) != machine
+	})
 }
 
 // Machines returns up to two of the machines that have clients, as identified by fleet.Party.

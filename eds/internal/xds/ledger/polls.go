@@ -43,7 +43,13 @@ func PollerOf(transport, node, address string, names []string) Poller {
 		host = address
 	}
 	joined := strings.Join(names, "\xff") // The byte 0xff cannot occur in valid UTF-8.
-	return Poller{transport: transport, node: sanitize.Clip(node, MaxNode), host: strings.Clone(host), names: sha256.Sum256([]byte(joined)), size: len(joined)}
+	return Poller{
+		transport: transport,
+		node:      sanitize.Clip(node, MaxNode),
+		host:      strings.Clone(host),
+		names:     sha256.Sum256([]byte(joined)),
+		size:      len(joined),
+	}
 }
 
 // from returns the address that the per-address limits apply to.
@@ -97,7 +103,8 @@ func (l *Ledger) adjustPollUsage(key Poller, n int) {
 
 // hasRoomForPoller reports whether another REST client fits within the overall and per-address limits.
 func (l *Ledger) hasRoomForPoller(key Poller, now time.Time) bool {
-	maxTotal, maxPerAddress, from := max(1, l.maxClients/pollerShareDivisor), max(minPollersPerAddress, l.maxClients/addressShareDivisor), key.from()
+	maxTotal, maxPerAddress, from := max(1,
+		l.maxClients/pollerShareDivisor), max(minPollersPerAddress, l.maxClients/addressShareDivisor), key.from()
 	fits := func() bool {
 		s := l.pollUsage[from]
 		return len(l.pollers) < maxTotal && s.pollers < maxPerAddress && s.bytes+key.size <= maxPollNameBytes

@@ -82,7 +82,8 @@ func (r *latencyTracker) begin(service string, seq uint64, removed []Removed) {
 	if r.open == nil {
 		r.open = make(map[string][]*measurement)
 	}
-	r.open[service] = append(r.open[service], &measurement{Removal: Removal{Service: service, Endpoints: removed, At: time.Now()}, seq: seq, stride: 1})
+	r.open[service] = append(r.open[service],
+		&measurement{Removal: Removal{Service: service, Endpoints: removed, At: time.Now()}, seq: seq, stride: 1})
 	r.count++
 	r.anyOpen.Store(true)
 }

@@ -30,7 +30,8 @@ func (l *Ledger) ListSubscribers(service string) (subscribers []Subscriber) {
 	now := time.Now()
 	add := func(c *Account) {
 		if _, parts, subscribed := c.Acks.progress(service); subscribed {
-			subscribers = append(subscribers, Subscriber{c.node, c.from, c.Acks.clusterUpdatedAt(service, c.connectedAt), c.NoPanic.Load(), parts})
+			subscribers = append(subscribers,
+				Subscriber{c.node, c.from, c.Acks.clusterUpdatedAt(service, c.connectedAt), c.NoPanic.Load(), parts})
 		}
 	}
 	for c := range l.activeClients(now) {

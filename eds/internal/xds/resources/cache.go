@@ -41,9 +41,17 @@ type Cache struct {
 // result of priorsEnd may change before that time.
 func NewCache(priorsEnd func() time.Time, logger *slog.Logger) *Cache {
 	return &Cache{
-		seq: 1, entries: make(map[string]*entry),
-		watchers: make(map[*Watcher]struct{}), wildcard: make(map[*Watcher]struct{}),
-		priors: priorTracker{deadline: priorsEnd, known: newEndpointCounts(nil), waiting: make(map[*Watcher]struct{}), polls: make(map[string]prior), logger: logger},
+		seq:      1,
+		entries:  make(map[string]*entry),
+		watchers: make(map[*Watcher]struct{}),
+		wildcard: make(map[*Watcher]struct{}),
+		priors: priorTracker{
+			deadline: priorsEnd,
+			known:    newEndpointCounts(nil),
+			waiting:  make(map[*Watcher]struct{}),
+			polls:    make(map[string]prior),
+			logger:   logger,
+		},
 	}
 }
 

@@ -20,7 +20,9 @@ func (p *Publisher) IsLingering(service string, addr netip.AddrPort, noPanic boo
 	}
 	return slices.ContainsFunc(svc.leaving, func(d departure) bool {
 		return d.Addr == addr && d.lingers &&
-			slices.ContainsFunc(svc.current.forStream(d.seq, noPanic).Endpoints, func(e assignment.Endpoint) bool { return e.Addr == addr })
+			slices.ContainsFunc(svc.current.forStream(d.seq, noPanic).Endpoints, func(e assignment.Endpoint) bool {
+				return e.Addr == addr
+			})
 	})
 }
 

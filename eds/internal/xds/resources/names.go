@@ -13,7 +13,9 @@ const Wildcard = "*"
 type Names []unique.Handle[string]
 
 func (l Names) search(name string) (int, bool) {
-	return slices.BinarySearchFunc(l, name, func(h unique.Handle[string], name string) int { return strings.Compare(h.Value(), name) })
+	return slices.BinarySearchFunc(l, name, func(h unique.Handle[string], name string) int {
+		return strings.Compare(h.Value(), name)
+	})
 }
 
 // Size returns the total length of the names in bytes.

@@ -87,7 +87,8 @@ func (e *entry) partSubscription(w *Watcher) *partSubscription {
 // service, because that client uses none of the endpoints. It also skips a client that selects on additional tags,
 // because its part might lack the values that it needs. The caller must hold Cache.mu and call resizeParts afterwards.
 func (e *entry) addPartSubscription(w *Watcher) {
-	if w.ApertureID == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" || !w.Filter.SelectsOnly(e.current.Aperture.Tags) {
+	if w.ApertureID == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" ||
+		!w.Filter.SelectsOnly(e.current.Aperture.Tags) {
 		return
 	}
 	key := populationKey(w, e.current.Assignment)
@@ -98,7 +99,8 @@ func (e *entry) addPartSubscription(w *Watcher) {
 		e.populations[key] = new(population)
 	}
 	e.populations[key].Join(w.ApertureID)
-	w.partSubscriptions.Store(e.current.Name, &partSubscription{watcher: w, name: e.current.Name, population: e.populations[key]})
+	w.partSubscriptions.Store(e.current.Name,
+		&partSubscription{watcher: w, name: e.current.Name, population: e.populations[key]})
 }
 
 // joinPopulation adds w to a population of the service, if the service has parts. The caller must hold mu.
@@ -289,6 +291,8 @@ type partEndpoints struct{ sorted []assignment.Endpoint }
 
 // Has implements ledger.Part.
 func (p *partEndpoints) Has(addr netip.AddrPort) bool {
-	_, has := slices.BinarySearchFunc(p.sorted, addr, func(h assignment.Endpoint, a netip.AddrPort) int { return h.Addr.Compare(a) })
+	_, has := slices.BinarySearchFunc(p.sorted, addr, func(h assignment.Endpoint, a netip.AddrPort) int {
+		return h.Addr.Compare(a)
+	})
 	return has
 }

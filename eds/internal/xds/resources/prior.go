@@ -267,9 +267,11 @@ func recordShortfall(shortfalls map[prior]shortfall, p prior, known int) {
 
 // logShortfalls logs the priors that keep clients waiting or, once priors have expired, those that were never met.
 func (c *priorTracker) logShortfalls(shortfalls map[prior]shortfall, active bool, until time.Time) {
-	level, message := slog.LevelWarn, "clients had more endpoints than this server has found since it started; sending the known endpoints"
+	level, message := slog.LevelWarn,
+		"clients had more endpoints than this server has found since it started; sending the known endpoints"
 	if active {
-		level, message = slog.LevelInfo, "clients have more endpoints than this server knows yet; withholding updates until it catches up"
+		level, message = slog.LevelInfo,
+			"clients have more endpoints than this server knows yet; withholding updates until it catches up"
 	}
 	lines := 0
 	for p, s := range shortfalls {

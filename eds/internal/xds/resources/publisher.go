@@ -150,7 +150,12 @@ func (p *Publisher) applyService(service registry.Service, now time.Time, depart
 
 // settings returns the assignment settings for a service.
 func (p *Publisher) settings(service registry.Service) assignment.Settings {
-	s := assignment.Settings{Near: service.Near, Keys: p.keys, Dropped: service.Dropped(), Unreached: assignment.UnreachedOf(service)}
+	s := assignment.Settings{
+		Near:      service.Near,
+		Keys:      p.keys,
+		Dropped:   service.Dropped(),
+		Unreached: assignment.UnreachedOf(service),
+	}
 	if size := service.ApertureSize(len(service.Endpoints), p.Aperture); size > 0 {
 		s.Aperture = &assignment.Aperture{Size: size, Tags: p.tags}
 		if service.Split != nil {
@@ -167,7 +172,8 @@ func (p *Publisher) logInvalidEndpoints(svc *serviceState, invalid error) {
 		svc.invalidReason = invalid.Error()
 	}
 	if invalid != nil && svc.invalidReason != was {
-		p.Logger.Error("endpoints left out of the assignment: Envoy would reject it with them", "service", svc.name, "err", invalid)
+		p.Logger.Error("endpoints left out of the assignment: Envoy would reject it with them",
+			"service", svc.name, "err", invalid)
 	}
 }
 

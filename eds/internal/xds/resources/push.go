@@ -56,7 +56,12 @@ func (p Push) Err() error {
 
 // Response describes p for the ledger, as a response with the given nonce.
 func (p Push) Response(nonce string) ledger.Response {
-	s := ledger.Response{Nonce: nonce, Version: p.Version, Seq: p.seq, Items: make([]ledger.Item, len(p.Assignments))}
+	s := ledger.Response{
+		Nonce:   nonce,
+		Version: p.Version,
+		Seq:     p.seq,
+		Items:   make([]ledger.Item, len(p.Assignments)),
+	}
 	for i, a := range p.Assignments {
 		s.Items[i] = ledger.Item{Name: a.Name, Version: a.Version(), Part: p.parts[a.Name]}
 	}

@@ -57,7 +57,12 @@ func (s *serviceState) buildResource() *resource {
 	if before != nil && before.Equal(a) {
 		a = before
 	}
-	r := &resource{Assignment: a, leaving: slices.Clone(s.leaving), gone: slices.Clone(s.gone), canWait: !s.urgent}
+	r := &resource{
+		Assignment: a,
+		leaving:    slices.Clone(s.leaving),
+		gone:       slices.Clone(s.gone),
+		canWait:    !s.urgent,
+	}
 	s.urgent = false
 	if s.current != nil && s.current.equal(r) {
 		return s.current
@@ -93,7 +98,9 @@ func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 	if r.derived == nil {
 		r.derived = make(map[departureKey]*assignment.Assignment)
 	}
-	r.derived[key] = r.withUnhealthy(slices.DeleteFunc(slices.Clone(r.leaving), func(d departure) bool { return !d.isVisible(seq) }), noPanic)
+	r.derived[key] = r.withUnhealthy(slices.DeleteFunc(slices.Clone(r.leaving), func(d departure) bool {
+		return !d.isVisible(seq)
+	}), noPanic)
 	return r.derived[key]
 }
 
@@ -107,7 +114,9 @@ func (r *resource) allDeparturesAcked(seq uint64) bool {
 
 // forPoller returns the assignment for a REST client that has acknowledged push seq.
 func (r *resource) forPoller(seq uint64, now time.Time) *assignment.Assignment {
-	return r.withUnhealthy(slices.DeleteFunc(slices.Concat(r.gone, r.leaving), func(d departure) bool { return !d.isVisible(seq) || d.isExpired(now) }), false)
+	return r.withUnhealthy(slices.DeleteFunc(slices.Concat(r.gone, r.leaving), func(d departure) bool {
+		return !d.isVisible(seq) || d.isExpired(now)
+	}), false)
 }
 
 // withUnhealthy returns the assignment with the leaving endpoints added as unhealthy.
@@ -118,7 +127,9 @@ func (r *resource) forPoller(seq uint64, now time.Time) *assignment.Assignment {
 // disabled.
 func (r *resource) withUnhealthy(leaving []departure, noPanic bool) *assignment.Assignment {
 	if healthy := len(r.Endpoints); healthy <= len(leaving) {
-		leaving = slices.DeleteFunc(slices.Clone(leaving), func(d departure) bool { return d.dead || d.lingers && healthy < len(leaving) && !noPanic })
+		leaving = slices.DeleteFunc(slices.Clone(leaving), func(d departure) bool {
+			return d.dead || d.lingers && healthy < len(leaving) && !noPanic
+		})
 	}
 	if len(leaving) == 0 {
 		return r.Assignment

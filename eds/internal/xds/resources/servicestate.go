@@ -49,7 +49,9 @@ type serviceState struct {
 // finishes after departureTimeout at the latest.
 func (s *serviceState) setEndpoints(endpoints []*registry.Endpoint, now time.Time, departureTimeout time.Duration) {
 	s.leaving = slices.DeleteFunc(s.leaving, func(d departure) bool { return hasEndpoint(endpoints, d.Addr) })
-	s.gone = slices.DeleteFunc(s.gone, func(d departure) bool { return hasEndpoint(endpoints, d.Addr) || d.isExpired(now) })
+	s.gone = slices.DeleteFunc(s.gone, func(d departure) bool {
+		return hasEndpoint(endpoints, d.Addr) || d.isExpired(now)
+	})
 	s.urgent = s.urgent || len(s.endpoints) == 0
 	old := s.endpoints
 	for _, h := range endpoints {
@@ -109,7 +111,9 @@ func hasEndpoint(endpoints []*registry.Endpoint, addr netip.AddrPort) bool {
 
 // findEndpoint returns the endpoint at addr, or nil. The endpoints must be sorted by address.
 func findEndpoint(endpoints []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
-	i, ok := slices.BinarySearchFunc(endpoints, addr, func(h *registry.Endpoint, a netip.AddrPort) int { return h.Addr.Compare(a) })
+	i, ok := slices.BinarySearchFunc(endpoints, addr, func(h *registry.Endpoint, a netip.AddrPort) int {
+		return h.Addr.Compare(a)
+	})
 	if !ok {
 		return nil
 	}

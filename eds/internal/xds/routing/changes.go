@@ -29,18 +29,19 @@ func (s Set) HoldBack(before Set, shouldHold func(*Resource) bool) Set {
 	// Previous versions of the held resources, by name. The value is nil for a new resource.
 	var held map[string]*Resource
 	changed := before.Version == ""
-	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
-		switch {
-		case was != nil && is != nil && was.Version == is.Version:
-		case is == nil || !shouldHold(is):
-			changed = true
-		default:
-			if held == nil {
-				held = make(map[string]*Resource)
+	slicediff.Shared(before.Resources, s.Resources,
+		func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
+			switch {
+			case was != nil && is != nil && was.Version == is.Version:
+			case is == nil || !shouldHold(is):
+				changed = true
+			default:
+				if held == nil {
+					held = make(map[string]*Resource)
+				}
+				held[is.Name] = was
 			}
-			held[is.Name] = was
-		}
-	})
+		})
 	switch {
 	case held == nil:
 		return s

@@ -48,7 +48,12 @@ type settings struct {
 }
 
 func settingsOf(s *registry.Service) settings {
-	return settings{name: s.Name, protocol: s.Protocol, policy: s.Policy, near: s.Near}
+	return settings{
+		name:     s.Name,
+		protocol: s.Protocol,
+		policy:   s.Policy,
+		near:     s.Near,
+	}
 }
 
 // SameCluster reports whether two states of a service produce the same cluster.
@@ -88,7 +93,9 @@ func (m *builder) buildService(s settings) *service {
 	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(m.fetchTimeout), envoyconfig.DefaultConnectTimeout)
 	envoyconfig.RemoveLimits(cluster)
 	// This makes gRPC clients send load reports. Envoy sends them only if its bootstrap says so.
-	cluster.LrsServer = &corev3.ConfigSource{ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}}}
+	cluster.LrsServer = &corev3.ConfigSource{
+		ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}},
+	}
 	if s.protocol == "h2" {
 		m.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{})
 	}

@@ -62,7 +62,9 @@ func (m *builder) apiListener(target, service string) *listenerv3.Listener {
 	route := envoyconfig.Route(service)
 	route.Match = &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: ""}}
 	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{
-		Name: target, VirtualHosts: []*routev3.VirtualHost{{Name: service, Domains: []string{"*"}, Routes: []*routev3.Route{route}}},
+		Name: target, VirtualHosts: []*routev3.VirtualHost{
+			{Name: service, Domains: []string{"*"}, Routes: []*routev3.Route{route}},
+		},
 	}}
 	return &listenerv3.Listener{Name: target, ApiListener: &listenerv3.ApiListener{ApiListener: m.Any(manager)}}
 }

@@ -55,14 +55,16 @@ func newResource(typeURL, name, version string, message []byte) *Resource {
 	packed := appendBytes(appendBytes(nil, fieldAnyType, typeURL), fieldAnyValue, message)
 	r := &Resource{Name: name, Version: version}
 	sotw, tail := appendBytes(nil, fieldResources, packed), appendBytes(nil, fieldName, name)
-	delta := appendBytes(nil, fieldResources, slices.Concat(appendBytes(nil, fieldResourceVersion, r.Version), sotw, tail))
+	delta := appendBytes(nil, fieldResources,
+		slices.Concat(appendBytes(nil, fieldResourceVersion, r.Version), sotw, tail))
 	end := len(delta) - len(tail)
 	r.delta, r.sotw = mem.SliceBuffer(delta), mem.SliceBuffer(delta[end-len(sotw):end:end])
 	return r
 }
 
 func appendBytes[T string | []byte](b []byte, num protowire.Number, content T) []byte {
-	return append(protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(len(content))), content...)
+	return append(protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(len(content))),
+		content...)
 }
 
 // A version has the form "REVISION-SERVICES-DIGEST", like the version of an assignment. When a client connects to
@@ -123,7 +125,9 @@ func SetOfVersions(versions map[string]string) Set {
 }
 
 func (s Set) search(name string) (int, bool) {
-	return slices.BinarySearchFunc(s.Resources, name, func(r *Resource, name string) int { return strings.Compare(r.Name, name) })
+	return slices.BinarySearchFunc(s.Resources, name, func(r *Resource, name string) int {
+		return strings.Compare(r.Name, name)
+	})
 }
 
 // Only returns the resources with the given names.
@@ -162,13 +166,14 @@ func (s Set) Invalidate(names []string) Set {
 // Diff returns what a client that has before must receive in order to have s: the new or changed resources, and the
 // names of the removed resources.
 func (s Set) Diff(before Set) (changed []*Resource, removed []string) {
-	slicediff.Shared(before.Resources, s.Resources, func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
-		switch {
-		case b == nil:
-			removed = append(removed, a.Name)
-		case a == nil || a.Version != b.Version:
-			changed = append(changed, b)
-		}
-	})
+	slicediff.Shared(before.Resources, s.Resources,
+		func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
+			switch {
+			case b == nil:
+				removed = append(removed, a.Name)
+			case a == nil || a.Version != b.Version:
+				changed = append(changed, b)
+			}
+		})
 	return changed, removed
 }

@@ -36,7 +36,9 @@ func (m *builder) buildHosts(before []*virtualHost, rules []route.Rule) []*virtu
 		for n < len(rules) && rules[n].Host == name {
 			n++
 		}
-		at, known := slices.BinarySearchFunc(before, name, func(h *virtualHost, name string) int { return strings.Compare(h.name, name) })
+		at, known := slices.BinarySearchFunc(before, name, func(h *virtualHost, name string) int {
+			return strings.Compare(h.name, name)
+		})
 		if known && slices.EqualFunc(before[at].rules, rules[:n], sameRouting) {
 			next = append(next, before[at])
 		} else {
@@ -118,7 +120,8 @@ func setTargets(action *routev3.RouteAction, targets []route.Target) {
 	}
 	weighted := &routev3.WeightedCluster{}
 	for _, to := range targets {
-		weighted.Clusters = append(weighted.Clusters, &routev3.WeightedCluster_ClusterWeight{Name: to.Service, Weight: wrapperspb.UInt32(to.Weight)})
+		weighted.Clusters = append(weighted.Clusters,
+			&routev3.WeightedCluster_ClusterWeight{Name: to.Service, Weight: wrapperspb.UInt32(to.Weight)})
 	}
 	action.ClusterSpecifier = &routev3.RouteAction_WeightedClusters{WeightedClusters: weighted}
 }

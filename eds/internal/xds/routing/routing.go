@@ -52,7 +52,10 @@ func New(opts Options) *Table {
 		sets[i] = slices.Sorted(slices.Values(set))
 	}
 	slices.SortFunc(sets, slices.Compare)
-	return &Table{options: Options{Subsets: sets, Near: opts.Near, Reserved: opts.Reserved}, fetchTimeout: fetchTimeoutFor(0)}
+	return &Table{
+		options:      Options{Subsets: sets, Near: opts.Near, Reserved: opts.Reserved},
+		fetchTimeout: fetchTimeoutFor(0),
+	}
 }
 
 // Next returns the table for a Snapshot, which is t itself if the services and routes have not changed. A service

@@ -11,8 +11,9 @@ import (
 
 func main() {
 	signal.Ignore(syscall.SIGHUP)
-	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = w.Write([]byte("it answers\n"))
-	})}
+	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = w.Write([]byte("it answers\n"))
+		})}
 	log.Fatal(server.ListenAndServe())
 }
