@@ -47,7 +47,7 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 	for _, turn := range []struct{ name, expected, then string }{
 		{"Pause", "version=2 gets 5 % of the requests, and keeps that", "paused at step 1 of 3"},
 		{"Next step", "version=2 gets 25 % of the requests at once, before 5 %. The next step follows in 30m", "step 2 of 3"},
-		{"Take back", "version=2 gets 0 % of the requests from now on, for good", "taken back"},
+		{"Take back", "version=2 gets 0 % of the requests from now on, for good", "rolled back"},
 	} {
 		c.click("", turn.name)
 		c.shows(turn.expected)

@@ -63,8 +63,8 @@ const meanings = {
   refusing: 'its port refuses connections',
   contradicted: 'its ports refuse, but its process answers',
   hanging: 'its port does not answer',
-  silent: 'nothing of it answers',
-  damped: 'it joined and left too often',
+  silent: 'none of its ports answer',
+  damped: 'it has failed and recovered too often',
   lying: 'all requests to it fail, its health check passes',
   unprobed: 'nothing checks it',
 }

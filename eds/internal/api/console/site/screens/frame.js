@@ -50,8 +50,8 @@ function truth({ state, now }, read) {
   } else if (state.unread && read.problem) {
     said.push(['stale', `What is wrong was known ${age(now, new Date(read.known))} ago. Since then: ${read.problem}.`])
   }
-  if (status && !status.settled) said.push(['unsettled', 'This server has just started and does not know the whole fleet yet. Envoys keep what they have.'])
-  if (status?.isolated) said.push(['isolated', 'No endpoint answers this server: it may be cut off. It keeps all endpoints in service.'])
+  if (status && !status.settled) said.push(['unsettled', 'This server has just started and is still discovering the fleet. Envoys keep their current endpoints.'])
+  if (status?.isolated) said.push(['isolated', 'This server cannot reach any endpoint and may be cut off from the network. It is keeping all endpoints in service.'])
   return h('div', { class: 'truth', role: 'status', 'aria-live': 'polite' }, said.map(([kind, text, more]) => h('p', { key: kind, class: 'banner ' + kind }, text, more)))
 }
 

@@ -51,7 +51,7 @@ export async function editSplit(app, name) {
     title, does: () => (form.ramp ? 'Start' : 'Split'), ends: () => !form.ramp,
     fields: (_, set) => [
       h('label', {}, 'Endpoints differ in', h('select', { value: form.tag, onchange: (e) => set({ tag: e.target.value, shares: {}, group: undefined }) }, [...tags.keys()].map((tag) => h('option', { value: tag }, tag)))),
-      h('fieldset', { class: 'choices' }, radios('ramp', form.ramp, [[false, 'At once'], [true, 'Step by step', 'taken back by itself if requests fail']], set)),
+      h('fieldset', { class: 'choices' }, radios('ramp', form.ramp, [[false, 'At once'], [true, 'Step by step', 'rolled back automatically if requests fail']], set)),
       form.ramp ? [
         h('label', {}, `${form.tag} that is new`, h('select', { value: newest(), onchange: (e) => set({ group: e.target.value }) }, groups().map(([value]) => h('option', { value }, value)))),
         h('label', {}, 'Steps, as share/duration', h('input', { value: form.steps, required: true, oninput: (e) => set({ steps: e.target.value }) })),
@@ -95,6 +95,6 @@ function steer(app, { name, split }, to) {
 // rampOf says how far a ramp is.
 export function rampOf(ramp, now) {
   const at = `step ${ramp.step} of ${ramp.of}`
-  const said = { running: at, paused: `paused at ${at}`, back: 'taken back', done: at }[ramp.state]
-  return said + (ramp.actor ? ` by ${ramp.actor}` : '') + (ramp.state === 'running' ? `, the next in ${age(now, ramp.next)}` : '') + (ramp.reason ? `: ${ramp.reason}` : '')
+  const said = { running: at, paused: `paused at ${at}`, back: 'rolled back', done: at }[ramp.state]
+  return said + (ramp.actor ? ` by ${ramp.actor}` : '') + (ramp.state === 'running' ? `, next step in ${age(now, ramp.next)}` : '') + (ramp.reason ? `: ${ramp.reason}` : '')
 }
