@@ -138,7 +138,7 @@ func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err err
 	case i.From.IsValid() && i.From != u.Address:
 		return i, "", RejectedError(
 			fmt.Sprintf("the invitation is for the machine at %s, but the request comes from %s", i.From, u.Address))
-	case s.machines[u.Key].RevokedAt != time.Time{}:
+	case s.machines.Get(u.Key).RevokedAt != time.Time{}:
 		return i, "", RejectedError(
 			"this machine was revoked: run `rollcall leave` on it to remove its key, and " + inviteAgainHint)
 	case s.IsRevoked(i.CreatorKey):
@@ -155,7 +155,7 @@ func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err err
 		// The revoked machine knows the token, and could rejoin with a new key.
 		return i, "", RejectedError(
 			"the invitation is no longer valid, because a machine that used it was revoked: " + inviteAgainHint)
-	case len(s.machines) >= maxMachines:
+	case s.machines.Len() >= maxMachines:
 		return i, "", fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	}
 	u.Name = s.uniqueName(u.Name, u.Key)

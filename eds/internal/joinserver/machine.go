@@ -63,6 +63,12 @@ func (m Machine) Version() (id string, made replica.Stamp) {
 	return replica.FormatID(m.hash()), m.Stamp
 }
 
+// DigestBucket implements replica.Entry.
+func (m Machine) DigestBucket() byte { return byte(m.hash()) }
+
+// VersionHash implements replica.Entry.
+func (m Machine) VersionHash() replica.VersionHash { return replica.HashVersion(m.Key, m.Stamp) }
+
 func (m Machine) hash() uint64 {
 	sum := sha256.Sum256([]byte("machine\x00" + m.Key))
 	return binary.BigEndian.Uint64(sum[:])

@@ -2,8 +2,6 @@ package joinserver
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -30,19 +28,16 @@ const (
 // Store persists the fleet's machines, which are replicated between all EDS servers, and the invitations that this
 // server created. Its methods are safe for concurrent use.
 type Store struct {
-	db          database.Transactor
-	outboxReady latest.Signal
-	revoked     latest.Signal
+	db      database.Transactor
+	revoked latest.Signal
 	// Key IDs of revoked machines. Every TLS handshake reads this, so it does not use mu, which is held during disk
 	// writes.
 	revokedKeys sync.Map
 
-	mu       sync.Mutex // Guards the fields below.
-	clock    replica.Clock
-	machines map[string]Machine // By key ID.
-	digest   replica.Digest
-	// Local changes that have not been sent to other servers yet.
-	outbox      []Machine
+	mu          sync.Mutex // Guards the fields below.
+	clock       replica.Clock
+	machines    replica.Map[string, Machine] // By key ID.
+	outbox      *replica.Outbox[Machine]
 	invitations map[string]Invitation // By hash of the secret.
 	rotation    *Rotation             // The latest rotation by any server, or nil.
 	keysVersion int64                 // Rotation.Version of the gossip keys that this server has.
@@ -65,9 +60,8 @@ func BucketNames() []string {
 func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind string), logger *slog.Logger) (*Store, error) {
 	s := &Store{
 		db:          db,
-		outboxReady: latest.NewSignal(),
 		revoked:     latest.NewSignal(),
-		machines:    make(map[string]Machine),
+		outbox:      replica.NewOutbox[Machine](replica.NoLimit),
 		invitations: make(map[string]Invitation),
 	}
 	s.clock.Server = self
@@ -98,11 +92,7 @@ const Unreadable = "machine"
 
 // put updates the in-memory state for m. The caller must hold mu or have exclusive access.
 func (s *Store) put(m Machine) {
-	if prev, known := s.machines[m.Key]; known {
-		s.digest[byte(prev.hash())] ^= recordChecksum(prev)
-	}
-	s.machines[m.Key] = m
-	s.digest[byte(m.hash())] ^= recordChecksum(m)
+	s.machines.Put(m.Key, m)
 	s.clock.Observe(m.Stamp)
 	if m.Rotation != nil && (s.rotation == nil || m.Rotation.Version > s.rotation.Version) {
 		s.rotation = m.Rotation
@@ -113,11 +103,6 @@ func (s *Store) put(m Machine) {
 	}
 }
 
-func recordChecksum(m Machine) uint64 {
-	sum := sha256.Sum256([]byte(m.Key + "\x00" + m.Stamp.String()))
-	return binary.BigEndian.Uint64(sum[:])
-}
-
 // save writes the changed machines, and purges those whose certificates expired more than machineRetention ago. If the
 // write fails, revocations still take effect in memory, and the error wraps replica.ErrUnwritten. The caller must hold
 // mu.
@@ -126,7 +111,7 @@ func (s *Store) save(now time.Time, changed ...Machine) error {
 	for _, m := range changed {
 		put[m.Key] = m
 	}
-	for key, m := range s.machines {
+	for key, m := range s.machines.All() {
 		if now.Sub(m.CertExpiry) > machineRetention && put[key].Key == "" {
 			expired = append(expired, key)
 		}
@@ -139,8 +124,7 @@ func (s *Store) save(now time.Time, changed ...Machine) error {
 		expired, err = nil, fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
 	}
 	for _, key := range expired {
-		s.digest[byte(s.machines[key].hash())] ^= recordChecksum(s.machines[key])
-		delete(s.machines, key)
+		s.machines.Delete(key)
 		s.revokedKeys.Delete(key)
 	}
 	for _, m := range changed {
@@ -165,8 +149,7 @@ func (s *Store) commitLocal(now time.Time, m Machine) error {
 	if err != nil && m.RevokedAt.IsZero() {
 		return err
 	}
-	s.outbox = append(s.outbox, m)
-	s.outboxReady.Set()
+	s.outbox.Add(m)
 	return err
 }
 
@@ -174,10 +157,7 @@ func (s *Store) commitLocal(now time.Time, m Machine) error {
 func (s *Store) Machines() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list := make([]Machine, 0, len(s.machines))
-	for _, m := range s.machines {
-		list = append(list, m)
-	}
+	list := slices.AppendSeq(make([]Machine, 0, s.machines.Len()), s.machines.Values())
 	slices.SortFunc(list, func(a, b Machine) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Key, b.Key))
 	})
@@ -188,13 +168,13 @@ func (s *Store) Machines() []Machine {
 func (s *Store) machine(key string) Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.machines[key]
+	return s.machines.Get(key)
 }
 
 // uniqueName returns name, with the abbreviated key ID appended if another active machine already uses it, so that the
 // audit log can tell machines apart. The caller must hold mu.
 func (s *Store) uniqueName(name, key string) string {
-	for _, m := range s.machines {
+	for m := range s.machines.Values() {
 		if m.Name == name && m.Key != key && m.RevokedAt.IsZero() && time.Now().Before(m.CertExpiry) {
 			return name + "-" + shortKey(key)
 		}
@@ -207,15 +187,15 @@ func (s *Store) uniqueName(name, key string) string {
 func (s *Store) Upsert(m Machine) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	prev, known := s.machines[m.Key]
+	prev, known := s.machines.Lookup(m.Key)
 	switch {
 	case !prev.RevokedAt.IsZero():
 		return prev, nil
-	case !known && len(s.machines) >= maxMachines:
+	case !known && s.machines.Len() >= maxMachines:
 		return m, fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	}
 	err := s.commitLocal(time.Now(), m)
-	return s.machines[m.Key], err
+	return s.machines.Get(m.Key), err
 }
 
 // Find returns the machines that match a name, or a key ID prefix of at least six characters. It returns revoked
@@ -244,13 +224,13 @@ func (s *Store) Find(name string) (found []Machine) {
 func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, m := time.Now(), s.machines[key]
+	now, m := time.Now(), s.machines.Get(key)
 	if m.RevokedAt.IsZero() {
 		m.RevokedAt, m.RevokedBy = now.UTC(), by
 	}
 	m.Rotation = cmp.Or(r, m.Rotation)
 	err := s.commitLocal(now, m)
-	return s.machines[key], err
+	return s.machines.Get(key), err
 }
 
 // KeysVersion returns the Rotation.Version of the gossip keys that this server has, and the latest rotation by any
@@ -294,19 +274,14 @@ func (s *Store) Server() uuid.UUID { return s.clock.Server }
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.digest
+	return s.machines.Digest()
 }
 
 // Records returns the machines in the buckets that wanted selects, in no particular order.
-func (s *Store) Records(wanted func(bucket byte) bool) (held []Machine) {
+func (s *Store) Records(wanted func(bucket byte) bool) []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, m := range s.machines {
-		if wanted(byte(m.hash())) {
-			held = append(held, m)
-		}
-	}
-	return held
+	return slices.Collect(s.machines.InBuckets(wanted))
 }
 
 // Restamp does nothing. No server rejects a machine's stamp for being in the future, and the next stamp is always
@@ -323,12 +298,12 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	for _, m := range others {
 		prev, known := latest[m.Key]
 		if !known {
-			prev, known = s.machines[m.Key]
+			prev, known = s.machines.Lookup(m.Key)
 		}
 		s.clock.Observe(m.Stamp)
 		later := !known || m.Stamp.Compare(prev.Stamp) > 0
 		switch {
-		case now.Sub(m.CertExpiry) > machineRetention, !known && len(s.machines)+len(latest) >= maxMachines:
+		case now.Sub(m.CertExpiry) > machineRetention, !known && s.machines.Len()+len(latest) >= maxMachines:
 		case known && later && m.RevokedAt.IsZero() && !prev.RevokedAt.IsZero():
 			resolved = append(resolved, s.mergeRevocation(prev, m, now))
 			latest[m.Key] = resolved[len(resolved)-1]
@@ -344,9 +319,8 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	}
 	changed = slices.Collect(maps.Values(latest))
 	err = s.save(now, changed...)
-	if len(resolved) > 0 {
-		s.outbox = append(s.outbox, resolved...)
-		s.outboxReady.Set()
+	for _, m := range resolved {
+		s.outbox.Add(m)
 	}
 	return changed, err
 }
@@ -360,13 +334,11 @@ func (s *Store) mergeRevocation(revoked, m Machine, now time.Time) Machine {
 }
 
 // OutboxReady returns a channel that receives a value after a machine is changed at this server.
-func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
+func (s *Store) OutboxReady() <-chan struct{} { return s.outbox.Ready() }
 
 // DrainOutbox returns the local changes since the previous call.
 func (s *Store) DrainOutbox() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	made := s.outbox
-	s.outbox = nil
-	return made
+	return s.outbox.Drain()
 }

@@ -49,7 +49,7 @@ func (b *batch) get(k Key) record {
 		}
 		return b.puts[i].record
 	}
-	return b.store.records[k]
+	return b.store.records.Get(k)
 }
 
 func (b *batch) etag(service string) etag {

@@ -16,7 +16,7 @@ func (s *Store) Claims() []Override {
 	defer s.mu.Unlock()
 	if s.claims == nil {
 		s.claims = []Override{}
-		for _, r := range s.records {
+		for r := range s.records.Values() {
 			if r.Kind() == KindClaim && len(r.To) == 1 {
 				s.claims = append(s.claims, r.Override)
 			}

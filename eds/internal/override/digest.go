@@ -2,7 +2,6 @@ package override
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 
 	"github.com/google/uuid"
@@ -14,7 +13,7 @@ import (
 func (s *Store) Digest() replica.Digest {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.digest
+	return s.records.Digest()
 }
 
 // Records returns the latest override for each key in the buckets that wanted selects, including ended ones, in no
@@ -24,10 +23,8 @@ func (s *Store) Records(wanted func(bucket byte) bool) []Override {
 	defer s.mu.RUnlock()
 	var records []Override
 	now := s.now()
-	for k, r := range s.records {
-		if wanted(bucketOf(k)) {
-			records = append(records, r.withRemaining(now))
-		}
+	for r := range s.records.InBuckets(wanted) {
+		records = append(records, r.withRemaining(now))
 	}
 	return records
 }
@@ -35,14 +32,14 @@ func (s *Store) Records(wanted func(bucket byte) bool) []Override {
 // Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.clock.Server }
 
-// bucketOf returns the digest bucket that k belongs to.
-func bucketOf(k Key) byte {
-	sum := sha256.Sum256([]byte(k.encode()))
+// DigestBucket implements replica.Entry.
+func (r record) DigestBucket() byte {
+	sum := sha256.Sum256([]byte(r.Key.encode()))
 	return sum[len(sum)-1]
 }
 
-// hash returns the value that r contributes to the checksum of its bucket.
-func (r record) hash() uint64 { return binary.BigEndian.Uint64(r.sum[:]) }
+// VersionHash implements replica.Entry.
+func (r record) VersionHash() replica.VersionHash { return r.sum }
 
 // etag is the XOR of the hashes of a service's active overrides.
 type etag [16]byte

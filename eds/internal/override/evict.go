@@ -35,7 +35,7 @@ func (b *batch) makeRoom(o Override, limit int) error {
 
 // isFull reports whether a record must be evicted before a key is added. There is always one to evict, because at most
 // half of the records are active.
-func (b *batch) isFull() bool { return len(b.store.records)+b.keyDelta >= 2*b.store.maxActive }
+func (b *batch) isFull() bool { return b.store.records.Len()+b.keyDelta >= 2*b.store.maxActive }
 
 // evict deletes the oldest ended override.
 func (b *batch) evict() {
@@ -56,7 +56,7 @@ func (b *batch) noteEvicted(s replica.Stamp) {
 func (b *batch) oldestEnded() (record, bool) {
 	if b.evictable == nil {
 		b.evictable = new(evictionHeap)
-		for k, r := range b.store.records {
+		for k, r := range b.store.records.All() {
 			if _, changed := b.putIndex[k]; !changed && !r.active {
 				*b.evictable = append(*b.evictable, r)
 			}

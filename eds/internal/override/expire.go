@@ -50,7 +50,7 @@ func (s *Store) Expire() error {
 
 // purge deletes ended overrides that are past their retention period.
 func (b *batch) purge() {
-	for _, r := range b.store.records {
+	for r := range b.store.records.Values() {
 		if !r.active && r.isPastRetention(b.now) && b.get(r.Key).Stamp == r.Stamp {
 			if b.put(put{record: r, remove: true}); len(b.puts) >= maxPurgedPerWrite {
 				return
@@ -73,7 +73,7 @@ func (b *batch) expire() {
 		return
 	}
 	b.rescanned = true
-	for _, r := range s.records {
+	for r := range s.records.Values() {
 		next := r
 		switch {
 		case r.active && !r.IsActive(b.now):
@@ -92,7 +92,7 @@ func (b *batch) expire() {
 // rebuildExpiry recomputes the expiry schedule from all records. The caller holds mu.
 func (s *Store) rebuildExpiry() {
 	s.expiry = expirySchedule{}
-	for _, r := range s.records {
+	for r := range s.records.Values() {
 		if r.active {
 			s.expiry.add(r.Override)
 		}

@@ -77,7 +77,7 @@ func TestNoAnsweredWriteIsLostByAKill(t *testing.T) {
 	s, _ := open(t, path)
 	total := 0
 	for host, stamps := range answered {
-		last := s.records[Key{Service: "s", Endpoint: host}].Stamp.String()
+		last := s.records.Get(Key{Service: "s", Endpoint: host}).Stamp.String()
 		if most := slices.Max(stamps); last < most {
 			t.Errorf("%s is at %s, but %s was answered", host, last, most)
 		}

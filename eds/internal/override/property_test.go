@@ -152,8 +152,8 @@ func checkSums(t *rapid.T, s *Store, now time.Time) {
 	var digest replica.Digest
 	etags := make(map[string]etag)
 	var force []Override
-	for _, r := range s.records {
-		digest[bucketOf(r.Key)] ^= r.hash()
+	for r := range s.records.Values() {
+		digest[r.DigestBucket()] ^= r.sum.Checksum()
 		if r.IsActive(now) != r.active {
 			t.Fatalf("%s is in force: %t", r.Name(), r.active)
 		}

@@ -44,11 +44,11 @@ type Ramp struct {
 func (s *Store) Ramp(service string) (Ramp, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	r := s.records[Key{Service: service, Endpoint: SplitKey}]
+	r := s.records.Get(Key{Service: service, Endpoint: SplitKey})
 	if !r.active || !r.hasRamp() {
 		return Ramp{}, false
 	}
-	return s.buildRamp(r, func(k Key) record { return s.records[k] }, s.now()), true
+	return s.buildRamp(r, s.records.Get, s.now()), true
 }
 
 // Ramps returns all active ramps.
@@ -57,7 +57,7 @@ func (s *Store) Ramps() []Ramp {
 	defer s.mu.RUnlock()
 	var list []Ramp
 	for k := range s.ramps {
-		list = append(list, s.buildRamp(s.records[k], func(k Key) record { return s.records[k] }, s.now()))
+		list = append(list, s.buildRamp(s.records.Get(k), s.records.Get, s.now()))
 	}
 	return list
 }

@@ -30,7 +30,7 @@ func (b *batch) restamp() {
 		return
 	}
 	b.clock.Last = replica.Stamp{}
-	for k := range s.records {
+	for k := range s.records.All() {
 		r := b.get(k)
 		if r.Stamp.IsTooFarAhead(b.now) {
 			r = r.withCorrectedStamp(b.now)

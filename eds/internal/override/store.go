@@ -3,7 +3,6 @@ package override
 import (
 	"bytes"
 	"cmp"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -75,7 +74,6 @@ type Store struct {
 	reserved    reserved.Names
 	clocksAgree func(within time.Duration) bool
 	changed     latest.Signal
-	outboxReady latest.Signal
 	expiryMoved latest.Signal // Signaled when the next expiry moves earlier.
 
 	unreadable func(kind string)
@@ -91,18 +89,17 @@ type Store struct {
 	evicted  replica.Stamp // The highest evicted stamp. See evict.go.
 
 	mu          sync.RWMutex // Guards the fields below. Only the holder of writeMu changes the records.
-	records     map[Key]record
+	records     replica.Map[Key, record]
 	byID        map[string]Key
 	activeCount int
 	ramps       map[Key]bool    // The keys of active ramps.
 	etags       map[string]etag // Keyed by service.
-	digest      replica.Digest
-	stale       map[Key]bool // Keys that have changed since sorted was built.
-	sorted      []Override   // The active overrides. Copy-on-write, because callers keep the slice.
-	claims      []Override   // Cached result of Claims, or nil if it must be rebuilt.
+	stale       map[Key]bool    // Keys that have changed since sorted was built.
+	sorted      []Override      // The active overrides. Copy-on-write, because callers keep the slice.
+	claims      []Override      // Cached result of Claims, or nil if it must be rebuilt.
 	expiry      expirySchedule
 	revision    uint64
-	outbox      []Override // Local changes that DrainOutbox has not returned yet.
+	outbox      *replica.Outbox[Override]
 
 	overtaken int // See OvertakenCount.
 }
@@ -114,7 +111,7 @@ type record struct {
 	Position split.Position `json:"Position,omitzero"` // This server's progress in the ramp.
 
 	active bool
-	sum    [sha256.Size]byte // Hash of the key and the stamp.
+	sum    replica.VersionHash
 }
 
 // NewStore loads the overrides from db. The caller owns db, and closes it after the last call to the Store.
@@ -126,10 +123,9 @@ func NewStore(db database.Transactor, opts Options) (*Store, error) {
 		maxActive:   cmp.Or(opts.MaxActive, DefaultMaxActive),
 		reserved:    opts.Reserved,
 		changed:     latest.NewSignal(),
-		outboxReady: latest.NewSignal(),
 		expiryMoved: latest.NewSignal(),
 		clock:       replica.Clock{Server: opts.Server},
-		records:     make(map[Key]record),
+		outbox:      replica.NewOutbox[Override](maxOutbox),
 		byID:        make(map[string]Key),
 		etags:       make(map[string]etag),
 		stale:       make(map[Key]bool),
@@ -221,14 +217,15 @@ func (s *Store) readServer(meta *bbolt.Bucket) error {
 // withDerivedFields returns r with its ID, step, hash and active flag filled in.
 func (r record) withDerivedFields(active bool) record {
 	r.ID, r.active, r.Step = r.Key.ID(), active, r.Position.Step
-	r.sum = sha256.Sum256([]byte(r.encode() + "\x00" + r.Stamp.String()))
+	r.sum = replica.HashVersion(r.encode(), r.Stamp)
 	return r
 }
 
 // put replaces the record for r's key. The caller holds mu.
 func (s *Store) put(r record) {
 	s.remove(r.Key)
-	s.records[r.Key], s.byID[r.ID] = r, r.Key
+	s.records.Put(r.Key, r)
+	s.byID[r.ID] = r.Key
 	if r.active && r.hasRamp() {
 		s.ramps[r.Key] = true
 	}
@@ -244,17 +241,15 @@ func (s *Store) remove(k Key) {
 	if k.Kind() == KindClaim {
 		s.claims = nil
 	}
-	if r, ok := s.records[k]; ok {
+	if r, ok := s.records.Delete(k); ok {
 		s.count(r, -1)
-		delete(s.records, k)
 		delete(s.byID, r.ID)
 		delete(s.ramps, k)
 	}
 }
 
-// count adds r to the checksums and counters if delta is 1, and removes it if delta is -1.
+// count adds r to the ETags and counters if delta is 1, and removes it if delta is -1.
 func (s *Store) count(r record, delta int) {
-	s.digest[bucketOf(r.Key)] ^= r.hash()
 	if r.active {
 		s.activeCount += delta
 		s.etags[r.Service] = s.etags[r.Service].toggle(r)
@@ -285,7 +280,7 @@ func (s *Store) Active() ([]Override, uint64) {
 // sort brings sorted up to date. The caller holds mu.
 func (s *Store) sort() {
 	if len(s.stale) > 0 {
-		s.sorted = applyChanges(s.sorted, maps.Keys(s.stale), func(k Key) record { return s.records[k] })
+		s.sorted = applyChanges(s.sorted, maps.Keys(s.stale), s.records.Get)
 		clear(s.stale)
 	}
 }
@@ -313,7 +308,7 @@ func (s *Store) Get(id string) (Override, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	k, ok := s.byID[id]
-	r := s.records[k]
+	r := s.records.Get(k)
 	return r.Override, ok && r.active
 }
 
@@ -322,21 +317,21 @@ func (s *Store) Get(id string) (Override, bool) {
 func (s *Store) StampOf(id string) (replica.Stamp, uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.records[s.byID[id]].Stamp, s.revision
+	return s.records.Get(s.byID[id]).Stamp, s.revision
 }
 
 // Newest returns the latest override for a key, active or not. It returns the zero value if the key is unknown.
 func (s *Store) Newest(k Key) Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.records[k].Override
+	return s.records.Get(k).Override
 }
 
 // Changed is signaled when the result of Active has changed. Signals are coalesced.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
 // OutboxReady is signaled after this server has changed an override. Signals are coalesced.
-func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
+func (s *Store) OutboxReady() <-chan struct{} { return s.outbox.Ready() }
 
 // maxOutbox limits the overrides that wait for DrainOutbox. Anti-entropy repairs any that are dropped.
 const maxOutbox = 4096
@@ -346,8 +341,7 @@ const maxOutbox = 4096
 func (s *Store) DrainOutbox() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fresh, now := s.outbox, s.now()
-	s.outbox = nil
+	fresh, now := s.outbox.Drain(), s.now()
 	for i := range fresh {
 		fresh[i] = fresh[i].withRemaining(now)
 	}

@@ -105,19 +105,15 @@ func (s *Store) publish(b *batch) uint64 {
 			s.put(p.record)
 		}
 		if p.Stamp.Server == s.clock.Server && p.local {
-			s.outbox = append(s.outbox, p.Override)
+			s.outbox.Add(p.Override)
 		}
 	}
-	s.outbox = s.outbox[max(0, len(s.outbox)-maxOutbox):]
 	if b.rescanned {
 		s.rebuildExpiry()
 	}
 	if len(b.puts) > 0 {
 		s.revision += uint64(len(b.puts))
 		s.changed.Set()
-	}
-	if len(s.outbox) > 0 {
-		s.outboxReady.Set()
 	}
 	return first
 }

@@ -75,7 +75,7 @@ func (s *Store) countSession(e *entry, delta int) {
 func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.entries[req.Member.Endpoint.Addr]
+	e := s.entries.Get(req.Member.Endpoint.Addr)
 	if e == nil || e.By != req.By.By || e.Instance != req.Instance || e.member.Service != req.Member.Service {
 		return id, false
 	}
@@ -104,7 +104,7 @@ func (s *Store) MarkAgentUnreachable(endpoint probe.Key, vanished bool) {
 func (s *Store) ExpelUnreachableAgents() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range s.entries {
+	for e := range s.entries.Values() {
 		if e.ViaAgent && e.State == Overdue && (e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
 			s.setState(time.Now(), e, Refused)
 		}

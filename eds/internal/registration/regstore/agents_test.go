@@ -181,7 +181,7 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 			time.Sleep(time.Duration(random.IntN(10)) * time.Minute)
 			s.sweep(time.Now())
 			var want []*fleet.Member
-			for _, e := range s.entries {
+			for e := range s.entries.Values() {
 				if !e.State.isEnded() || time.Since(e.Since) < s.opts.ListEndedFor {
 					want = append(want, e.member)
 				}

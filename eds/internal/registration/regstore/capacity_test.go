@@ -19,10 +19,10 @@ func TestPortsThatAreNeverUsedAgainTakeABoundedRoom(t *testing.T) {
 			}
 			time.Sleep(time.Millisecond)
 		}
-		if n := len(s.entries); n > 40 || len(s.Members()) != n {
+		if n := s.entries.Len(); n > 40 || len(s.Members()) != n {
 			t.Errorf("%d are kept, %d shown", n, len(s.Members()))
 		}
-		if _, last := s.entries[netip.AddrPortFrom(addr.Addr(), 10_999)]; !last {
+		if _, last := s.entries.Lookup(netip.AddrPortFrom(addr.Addr(), 10_999)); !last {
 			t.Error("the last one is forgotten before older ones")
 		}
 	})

@@ -122,7 +122,7 @@ func (s *Store) beginWrite(
 	maps.Copy(addrs, failed)
 	put = make(map[string]Registration, len(addrs))
 	for addr := range addrs {
-		if e := s.entries[addr]; e != nil {
+		if e := s.entries.Get(addr); e != nil {
 			put[addr.String()] = e.Registration
 		} else {
 			forget = append(forget, addr.String())

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -29,11 +30,10 @@ func New(opts Options) (*Store, error) {
 		opts:            opts,
 		changed:         latest.NewSignal(),
 		urgent:          latest.NewSignal(),
-		outboxReady:     latest.NewSignal(),
 		dirty:           latest.NewSignal(),
 		saveWanted:      latest.NewSignal(),
 		refusalsReady:   latest.NewSignal(),
-		entries:         make(map[netip.AddrPort]*entry),
+		outbox:          replica.NewOutbox[Registration](maxOutbox),
 		byName:          make(map[string]*entry),
 		unsaved:         newPendingWrite(),
 		openRequests:    make(map[probe.Key]int),
@@ -96,7 +96,7 @@ func (s *Store) sweep(now time.Time) {
 	// If this process was paused, renewals may have been waiting that long.
 	paused := max(0, now.Sub(s.lastSweep)-2*sweepInterval)
 	s.lastSweep = now
-	for addr, e := range s.entries {
+	for addr, e := range s.entries.All() {
 		e.leaseStart = e.leaseStart.Add(paused)
 		elsewhere := e.Stamp.Server != s.opts.Self && s.liveServers[e.Stamp.Server] // That server tracks the lease.
 		switch {
@@ -137,11 +137,11 @@ func (s *Store) sweep(now time.Time) {
 // the ended registrations. The caller holds mu.
 func (s *Store) makeRoom() bool {
 	limit := 2*s.maxActive() + s.activeViaAgent
-	if len(s.entries) < limit {
+	if s.entries.Len() < limit {
 		return true
 	}
 	var ended []*entry
-	for _, e := range s.entries {
+	for e := range s.entries.Values() {
 		if e.State.isEnded() {
 			ended = append(ended, e)
 		}
@@ -150,15 +150,15 @@ func (s *Store) makeRoom() bool {
 	for _, e := range ended[:(len(ended)+9)/10] {
 		s.remove(e.Addr)
 	}
-	return len(s.entries) < limit
+	return s.entries.Len() < limit
 }
 
 // remove deletes the entry for addr from memory and from disk. The caller holds mu.
 func (s *Store) remove(addr netip.AddrPort) {
-	s.count(s.entries[addr], -1)
-	s.unindexNames(s.entries[addr])
-	s.setListed(s.entries[addr], false)
-	delete(s.entries, addr)
+	e, _ := s.entries.Delete(addr)
+	s.count(e, -1)
+	s.unindexNames(e)
+	s.setListed(e, false)
 	s.unsaved.addrs[addr] = true
 	s.dirty.Set()
 }

@@ -134,7 +134,7 @@ func (s *Store) Find(name string) (Registration, *fleet.Member, bool) {
 func (s *Store) List(prefix string) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range s.entries {
+	for e := range s.entries.Values() {
 		if name := e.name(); name != "" && strings.HasPrefix(name, prefix) && s.byName[name] == e && e.isRegistered() {
 			list = append(list, e.Registration)
 		}

@@ -65,7 +65,7 @@ func (s *Store) countOverdue(now time.Time) (renewed, late int, longest map[regi
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	longest = make(map[registrar]time.Duration)
-	for _, e := range s.entries {
+	for e := range s.entries.Values() {
 		if e.State != Overdue {
 			continue
 		}

@@ -1,8 +1,7 @@
 package regstore
 
 import (
-	"crypto/sha256"
-	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -20,25 +19,22 @@ func (s *Store) Server() uuid.UUID { return s.opts.Self }
 func (s *Store) Digest() replica.Digest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.digest
+	return s.entries.Digest()
 }
 
-// checksumOf returns the value that r contributes to the checksum of its bucket.
-func checksumOf(r Registration) uint64 {
-	sum := sha256.Sum256([]byte(r.Addr.String() + "\x00" + r.Stamp.String()))
-	return binary.BigEndian.Uint64(sum[:])
+// DigestBucket implements replica.Entry.
+func (e *entry) DigestBucket() byte { return byte(addrHash(e.Addr)) }
+
+// VersionHash implements replica.Entry.
+func (e *entry) VersionHash() replica.VersionHash {
+	return replica.HashVersion(e.Addr.String(), e.Stamp)
 }
 
 // Records returns the registrations in the buckets that wanted selects, in no particular order.
 func (s *Store) Records(wanted func(bucket byte) bool) (records []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make([]*entry, 0, len(s.entries))
-	for _, e := range s.entries {
-		if wanted(byte(addrHash(e.Addr))) {
-			all = append(all, e)
-		}
-	}
+	all := slices.AppendSeq(make([]*entry, 0, s.entries.Len()), s.entries.InBuckets(wanted))
 	records = make([]Registration, len(all)) // Allocate once, because appending would use several times the memory.
 	for i, e := range all {
 		records[i] = e.Registration
@@ -57,7 +53,7 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range others {
-		prev := s.entries[r.Addr]
+		prev := s.entries.Get(r.Addr)
 		switch {
 		case prev != nil && r.Stamp.Compare(prev.Stamp) <= 0,
 			prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
@@ -77,7 +73,7 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 		accepted = append(accepted, r)
 		// The sender is wrong: the renewals arrive here.
 		if (r.State == Overdue || r.State == Lost) && prev != nil && prev.ID == r.ID && s.receivesRenewals(prev) {
-			s.setState(now, s.entries[r.Addr], Renewed)
+			s.setState(now, s.entries.Get(r.Addr), Renewed)
 		}
 	}
 	return accepted, nil
@@ -98,13 +94,11 @@ func (s *Store) receivesRenewals(e *entry) bool {
 }
 
 // OutboxReady is signaled after this server has changed a registration.
-func (s *Store) OutboxReady() <-chan struct{} { return s.outboxReady }
+func (s *Store) OutboxReady() <-chan struct{} { return s.outbox.Ready() }
 
 // DrainOutbox returns the changes made at this server since the last call, or the newest maxOutbox of them.
 func (s *Store) DrainOutbox() []Registration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	changes := s.outbox
-	s.outbox = nil
-	return changes
+	return s.outbox.Drain()
 }

@@ -112,7 +112,7 @@ func TestProgramHasTheTimeThatItWasGiven(t *testing.T) {
 		state := func() State {
 			s.mu.Lock()
 			defer s.mu.Unlock()
-			return s.entries[addr].State
+			return s.entries.Get(addr).State
 		}
 		time.Sleep(terms.TTL - 2*time.Second)
 		if got := state(); got != Renewed {
@@ -162,7 +162,7 @@ func TestHeldProgramIsNotLateForAThirdServer(t *testing.T) {
 		id := put(t, a, newRequest("shop", "alice", ""))
 		defer a.Hold(probe.Key{ID: id, Addr: addr})()
 		send()
-		r := a.entries[addr].Registration
+		r := a.entries.Get(addr).Registration
 		r.Stamp = a.clock.Next(time.Now())
 		r.Stamp.Server = uuid.UUID{3} // hears the other process, and dies
 		for _, s := range []*Store{a, b} {

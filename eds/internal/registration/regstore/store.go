@@ -43,22 +43,20 @@ type Store struct {
 	opts          Options
 	changed       latest.Signal
 	urgent        latest.Signal
-	outboxReady   latest.Signal
 	dirty         latest.Signal
 	saveWanted    latest.Signal // Signaled when a request is waiting for the next disk write.
 	refusalsReady latest.Signal
 
 	mu              sync.Mutex // Guards the fields below.
 	clock           replica.Clock
-	entries         map[netip.AddrPort]*entry
+	entries         replica.Map[netip.AddrPort, *entry]
+	outbox          *replica.Outbox[Registration]
 	byName          map[string]*entry  // Keyed by Lease.Names.
 	activeDirect    int                // Active registrations made by applications.
 	activeViaAgent  int                // Active registrations made by agents.
 	activeByMachine map[netip.Addr]int // activeDirect, broken down by the endpoint's IP address.
 	sessions        map[agentKey]*session
-	digest          replica.Digest
 	members         memberList        // Active and recently ended registrations.
-	outbox          []Registration    // Local changes that DrainOutbox has not returned yet.
 	unsaved         pendingWrite      // The next disk write.
 	saving          pendingWrite      // The disk write in progress, if any.
 	openRequests    map[probe.Key]int // Number of long-lived requests to this server, by endpoint. See Hold.
@@ -89,7 +87,7 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 	now, addr := time.Now(), req.Member.Endpoint.Addr
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	prev := s.entries[addr]
+	prev := s.entries.Get(addr)
 	if req.ViaAgent && req.Session < s.sessions[agentKey{req.By.By, string(req.Note)}].latest() {
 		return uuid.Nil, LeaseTerms{}, ErrStaleSession
 	}
@@ -119,7 +117,7 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 	if err := s.putLocal(now, r); err != nil {
 		return uuid.Nil, LeaseTerms{}, err
 	}
-	s.entries[addr].lastRequest = now
+	s.entries.Get(addr).lastRequest = now
 	return r.ID, s.leaseTerms(), nil
 }
 
@@ -134,7 +132,7 @@ func (s *Store) Check(req Request) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.entries[r.Addr].checkConflict(req)
+	return s.entries.Get(r.Addr).checkConflict(req)
 }
 
 func (s *Store) maxActive() int { return cmp.Or(s.opts.MaxActive, DefaultMaxActive) }
@@ -156,7 +154,7 @@ func (s *Store) isFull(req Request) bool {
 func (s *Store) Deregister(service string, addr netip.AddrPort, by string) (prev Registration, known bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.entries[addr]
+	e := s.entries.Get(addr)
 	switch {
 	case e == nil || e.member.Service != service:
 		return Registration{}, false, nil
@@ -184,7 +182,7 @@ func (s *Store) MarkLeft(endpoint probe.Key) {
 // entryOf returns the entry of an endpoint, or nil if its address is unknown or belongs to another process. The caller
 // holds mu.
 func (s *Store) entryOf(endpoint probe.Key) *entry {
-	if e := s.entries[endpoint.Addr]; e != nil && e.ID == endpoint.ID {
+	if e := s.entries.Get(endpoint.Addr); e != nil && e.ID == endpoint.ID {
 		return e
 	}
 	return nil
@@ -249,7 +247,7 @@ func (s *Store) ChangedAt(endpoint probe.Key) (time.Time, bool) {
 func (s *Store) IsActive(service string, addr netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.entries[addr]
+	e := s.entries.Get(addr)
 	return e != nil && e.member.Service == service && !e.State.isEnded()
 }
 
@@ -279,10 +277,8 @@ func (s *Store) putLocal(now time.Time, r Registration) error {
 	if err := s.put(now, r); err != nil {
 		return err
 	}
-	s.entries[r.Addr].lastRequest = came
-	s.outbox = append(s.outbox, r)
-	s.outbox = s.outbox[max(0, len(s.outbox)-maxOutbox):]
-	s.outboxReady.Set()
+	s.entries.Get(r.Addr).lastRequest = came
+	s.outbox.Add(r)
 	return nil
 }
 
@@ -292,7 +288,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 	if err != nil {
 		return err
 	}
-	prev := s.entries[r.Addr]
+	prev := s.entries.Get(r.Addr)
 	if prev != nil {
 		s.unindexNames(prev)
 		if prev.member.Equal(m) {
@@ -306,7 +302,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 		lastRequest:  r.LastRequest,
 		grantedTTL:   s.leaseTerms().TTL,
 	}
-	s.entries[r.Addr] = e
+	s.entries.Put(r.Addr, e)
 	s.indexNames(e)
 	s.count(e, 1)
 	if prev != nil {
@@ -341,10 +337,8 @@ func (s *Store) setListed(e *entry, listed bool) {
 	s.changed.Set()
 }
 
-// count adds e to the digest and the counters if delta is 1, and removes it if delta is -1. The caller holds mu.
+// count adds e to the counters if delta is 1, and removes it if delta is -1. The caller holds mu.
 func (s *Store) count(e *entry, delta int) {
-	id := addrHash(e.Addr)
-	s.digest[byte(id)] ^= checksumOf(e.Registration)
 	if e.ViaAgent {
 		s.countSession(e, delta)
 	}
