@@ -134,19 +134,18 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 	}
 	opts.Remembered = gossipAddresses(remembered)
 	s := &node{}
-	sharer := antientropy.New(antientropy.Options[override.Override]{RecordName: "overrides", Encode: override.Encode, Decode: override.Decode,
+	topics := antientropy.NewMux(func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) })
+	sharer := antientropy.Register(topics, antientropy.Overrides, antientropy.Options[override.Override]{Encode: override.Encode, Decode: override.Decode,
 		Self: self.ID, Store: overrides, Logger: slog.New(slog.DiscardHandler),
-		Send: func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) },
 	})
 	s.programs, err = regstore.New(regstore.Options{Self: self.ID, DB: db, ListEndedFor: gossip.DefaultForget, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	registrations := antientropy.New(antientropy.Options[regstore.Registration]{RecordName: "registrations", Encode: regstore.Encode, Decode: regstore.Decode,
+	registrations := antientropy.Register(topics, antientropy.Registrations, antientropy.Options[regstore.Registration]{Encode: regstore.Encode, Decode: regstore.Decode,
 		Self: self.ID, Store: s.programs, Logger: slog.New(slog.DiscardHandler),
-		Send: antientropy.Wrap(func(to *fleet.Member, b []byte) error { return s.pool.Share(to, b) }),
 	})
-	opts.Shared = antientropy.Demux(sharer.Receive, registrations.Receive)
+	opts.Shared = topics.Receive
 	s.pool = w.join(self, opts)
 	programs := lifecycle.New(lifecycle.Options{Store: s.programs})
 	endings := reconcile.NewOrphans(overrides, slog.New(slog.DiscardHandler))

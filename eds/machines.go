@@ -19,7 +19,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
@@ -136,17 +135,17 @@ func makeKeyFile(path string, given []byte) error {
 	return nil
 }
 
-// openJoinHandler returns the handler through which machines join, its background components, and the receiver for
-// other servers' messages about machines. If verifier is nil, the handler is nil and the receiver does nothing.
+// openJoinHandler returns the handler through which machines join and its background components, and registers the
+// replication of machines with topics. If verifier is nil, it does nothing and the handler is nil.
 func openJoinHandler(
 	opts Options,
 	verifier *joinserver.CertVerifier,
 	selfAddrs joinclient.Server,
 	otherServers *peers.Peers,
-	pool *gossip.Pool,
-) (*joinserver.Handler, []component, func(from *fleet.Member, b []byte)) {
+	topics *antientropy.Mux,
+) (*joinserver.Handler, []component) {
 	if verifier == nil {
-		return nil, nil, func(*fleet.Member, []byte) {}
+		return nil, nil
 	}
 	var public []string
 	for _, key := range opts.Trust.edsKeys() {
@@ -163,14 +162,12 @@ func openJoinHandler(
 			return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...)
 		},
 	})
-	replicator := antientropy.New(antientropy.Options[joinserver.Machine]{
-		RecordName: "machines",
-		Self:       verifier.Store.Server(),
-		Store:      verifier.Store,
-		Encode:     joinserver.Encode,
-		Decode:     joinserver.Decode,
-		Send:       antientropy.Wrap(antientropy.Wrap(pool.Share)),
-		Logger:     opts.Logger,
+	replicator := antientropy.Register(topics, antientropy.Machines, antientropy.Options[joinserver.Machine]{
+		Self:   verifier.Store.Server(),
+		Store:  verifier.Store,
+		Encode: joinserver.Encode,
+		Decode: joinserver.Decode,
+		Logger: opts.Logger,
 	})
 	return joinHandler, []component{
 		// It waits until the HTTP port is serving.
@@ -180,7 +177,7 @@ func openJoinHandler(
 		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) {
 			replicator.SetMembers(snap.Members)
 		}},
-	}, replicator.Receive
+	}
 }
 
 // inviteOwnMachine creates an invitation for this server's own machine and passes it to Machines.Here.
