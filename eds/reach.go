@@ -36,8 +36,17 @@ type reachChecker struct {
 	isRegisteredAlive func(ctx context.Context, endpoint probe.Key) bool
 }
 
-func newReachChecker(pool *gossip.Pool, fdBudget *descriptors.Budget) reachChecker {
-	return reachChecker{pool: pool, fdBudget: fdBudget, relays: newRelayPicker(pool.Self().Gossip.Addr(), pool.Members)}
+func newReachChecker(
+	pool *gossip.Pool,
+	fdBudget *descriptors.Budget,
+	isRegisteredAlive func(ctx context.Context, endpoint probe.Key) bool,
+) reachChecker {
+	return reachChecker{
+		pool:              pool,
+		fdBudget:          fdBudget,
+		relays:            newRelayPicker(pool.Self().Gossip.Addr(), pool.Members),
+		isRegisteredAlive: isRegisteredAlive,
+	}
 }
 
 // ping reports whether the process at t's gossip address answers a ping.
@@ -51,7 +60,7 @@ func (r reachChecker) challenge(ctx context.Context, t probe.Target) bool {
 }
 
 // challengeIndirectly asks other members to challenge the member at t's gossip address.
-func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target) bool {
+func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, evidence probe.EvidenceFunc) bool {
 	if t.Registered {
 		return r.isRegisteredAlive(ctx, t.Key)
 	}
@@ -64,7 +73,7 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target) b
 		return false
 	}
 	defer r.relays.inFlight.Release(1)
-	return r.pool.Elsewhere(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, r.relays.choose(t.Gossip.Addr()))
+	return r.pool.Elsewhere(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, r.relays.choose(t.Gossip.Addr(), evidence))
 }
 
 // isRegisteredAlive reports whether the application of a registered endpoint is alive although its port refuses
@@ -87,7 +96,12 @@ func isRegisteredAlive(
 
 // isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the
 // gossip port or one of the given ports is enough, as is an answer from the agent to this server or to other members.
-func (r reachChecker) isMachineUp(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
+func (r reachChecker) isMachineUp(
+	ctx context.Context,
+	agent uuid.UUID,
+	ports []netip.AddrPort,
+	evidence probe.EvidenceFunc,
+) bool {
 	var checks []func() bool
 	members := r.pool.Members()
 	if i, known := fleet.FindMember(members, agent); known && members[i].Gossip.IsValid() {
@@ -95,7 +109,7 @@ func (r reachChecker) isMachineUp(ctx context.Context, agent uuid.UUID, ports []
 		ports = append(ports, m.Gossip)
 		checks = append(checks,
 			func() bool { return r.pool.Ping(ctx, m.ID, m.Gossip) },
-			func() bool { return r.pool.Elsewhere(ctx, m, r.relays.choose(m.Gossip.Addr())) },
+			func() bool { return r.pool.Elsewhere(ctx, m, r.relays.choose(m.Gossip.Addr(), evidence)) },
 		)
 	}
 	for _, port := range ports {

@@ -53,3 +53,21 @@ func TestPartThatHangsHoldsUpTheOthersForABoundedTime(t *testing.T) {
 		}
 	})
 }
+
+func TestFailingServersStopWhenNobodyReadsTheirErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newServer(Options{})
+		first := errors.New("first failure")
+		s.stops.goServe("first", s.failed, func(context.Context) error { return first })
+		synctest.Wait()
+		for range cap(s.failed) + 1 {
+			s.stops.goServe("later", s.failed, func(context.Context) error { return errors.New("later failure") })
+		}
+		if err := s.stops.stop(); err != nil {
+			t.Errorf("stop returned %v, want every server to have stopped", err)
+		}
+		if err := <-s.failed; !errors.Is(err, first) {
+			t.Errorf("the reported error is %v, want %v", err, first)
+		}
+	})
+}

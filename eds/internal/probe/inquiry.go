@@ -99,9 +99,7 @@ func (w *watcher) investigateTimeout() {
 		defer cancel()
 		port, elsewhere := make(chan witnessResult, 1), make(chan bool, 1)
 		w.loop.wg.Go(func() { port <- w.checkTCPPort(ctx, w.target.Gossip) })
-		w.loop.wg.Go(func() {
-			elsewhere <- w.loop.opts.ChallengeIndirectly != nil && w.loop.opts.ChallengeIndirectly(ctx, *w.target)
-		})
+		w.loop.wg.Go(func() { elsewhere <- w.loop.challengeIndirectly(ctx, *w.target) })
 		if w.loop.opts.Ping(ctx, *w.target) {
 			if stream && w.acceptsConnections(ctx) {
 				return resultServing
@@ -184,7 +182,7 @@ func sleepUnlessStarved(ctx context.Context, d time.Duration) {
 func (w *watcher) challenge(ctx context.Context) witnessResult {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	paths := []func(context.Context, Target) bool{w.loop.opts.Challenge, w.loop.opts.ChallengeIndirectly}
+	paths := []func(context.Context, Target) bool{w.loop.opts.Challenge, w.loop.challengeIndirectly}
 	answered := make(chan bool, len(paths))
 	for _, ask := range paths {
 		w.loop.wg.Go(func() { answered <- ask != nil && ask(ctx, *w.target) })
@@ -270,4 +268,9 @@ func (w *watcher) checkUDPPort(ctx context.Context, port netip.AddrPort) witness
 		}
 	}
 	return resultNoAnswer
+}
+
+// challengeIndirectly calls Options.ChallengeIndirectly. It returns false if that is nil.
+func (p *Prober) challengeIndirectly(ctx context.Context, t Target) bool {
+	return p.opts.ChallengeIndirectly != nil && p.opts.ChallengeIndirectly(ctx, t, p.Evidence)
 }

@@ -109,7 +109,7 @@ func (s *testbed) challenge(ctx context.Context, t Target) bool {
 }
 
 // elsewhere finds a process that runs, unless it is dark for others, too.
-func (s *testbed) elsewhere(ctx context.Context, t Target) bool {
+func (s *testbed) elsewhere(ctx context.Context, t Target, _ EvidenceFunc) bool {
 	h := s.net.host(t.Gossip.String()).get()
 	s.net.mu.Lock()
 	others := s.others

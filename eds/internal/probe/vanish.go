@@ -98,7 +98,7 @@ func (w *watcher) hostChecks(isRetry bool) []func(context.Context, Target) bool 
 		checks = append(checks, w.loop.opts.Ping)
 	}
 	if isRetry && w.loop.opts.ChallengeIndirectly != nil {
-		checks = append(checks, w.loop.opts.ChallengeIndirectly)
+		checks = append(checks, w.loop.challengeIndirectly)
 	}
 	return checks
 }

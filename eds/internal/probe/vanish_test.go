@@ -71,7 +71,7 @@ func TestDistantHostThatOthersReachHasNotVanished(t *testing.T) {
 			s.port(i).set(func(h *host) { h.leg, h.syn = far, far })
 			s.gossip(i).set(func(h *host) { h.leg, h.syn = far, far })
 		}
-		s.p.opts.ChallengeIndirectly = func(ctx context.Context, _ Target) bool {
+		s.p.opts.ChallengeIndirectly = func(ctx context.Context, _ Target, _ EvidenceFunc) bool {
 			select {
 			case <-time.After(4 * way): // to a member, to the host, and back
 				return true

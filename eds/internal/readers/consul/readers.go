@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -171,18 +172,30 @@ func formatIndex(index uint64) string {
 	return strconv.FormatUint(index, 10)
 }
 
+// DrainTracker holds the versions of the catalog that a Server has served, and what its readers have acknowledged. It
+// can be created before the Server, because the Server's Agent itself depends on DrainProgress.
+type DrainTracker struct {
+	versions versionTable
+	readers  *readerTable
+}
+
+// NewDrainTracker returns a DrainTracker for one Server. The snapshot function returns the latest Snapshot.
+func NewDrainTracker(snapshot func() *registry.Snapshot) *DrainTracker {
+	return &DrainTracker{versions: newVersionTable(snapshot), readers: newReaderTable()}
+}
+
 // DrainProgress returns a function that reports, for an endpoint that has left the service, how many readers have
 // acknowledged the removal and which have not. It only considers readers that opted in with rollcall-ack=1, and only
-// for maxAckWait. It returns nil if no endpoint has left recently or if s is nil.
-func (s *Server) DrainProgress(service string) func(netip.AddrPort) (acked int, behind []string) {
-	if s == nil {
+// for maxAckWait. It returns nil if no endpoint has left recently or if d is nil.
+func (d *DrainTracker) DrainProgress(service string) func(netip.AddrPort) (acked int, behind []string) {
+	if d == nil {
 		return nil
 	}
-	left := s.versions.departures(service, time.Now())
+	left := d.versions.departures(service, time.Now())
 	if len(left) == 0 {
 		return nil
 	}
-	ackedIndexes := s.readers.ackedIndexes(service)
+	ackedIndexes := d.readers.ackedIndexes(service)
 	return func(addr netip.AddrPort) (acked int, behind []string) {
 		index, leftRecently := left[addr]
 		for name, at := range ackedIndexes {

@@ -44,6 +44,7 @@ type Options struct {
 	Address    string // The address of the HTTP port.
 	Version    string
 	Agent      Agent
+	Drains     *DrainTracker // Must use the same Snapshot function. If it is nil, the Server creates its own.
 	// Limits concurrent blocking queries. One address may use half. Zero means DefaultMaxBlocking.
 	MaxBlocking int
 	OnAck       func()              // Called when the result of DrainProgress may have changed.
@@ -54,10 +55,9 @@ type Options struct {
 // caller at a time.
 type Server struct {
 	http.Handler
+	*DrainTracker
 	opts          Options
-	versions      versionTable
 	blockingSlots *connlimit.Limiter // Limits blocking queries.
-	readers       *readerTable
 	renderSlots   *fairsem.Semaphore // Limits the building of unshared responses.
 	updated       latest.Signal
 	closed        context.Context // Done once queries must no longer block.
@@ -67,11 +67,13 @@ type Server struct {
 // New returns a Server. Call Close to release its blocking queries.
 func New(opts Options) *Server {
 	maxBlocking := cmp.Or(opts.MaxBlocking, DefaultMaxBlocking)
+	if opts.Drains == nil {
+		opts.Drains = NewDrainTracker(opts.Snapshot)
+	}
 	s := &Server{
+		DrainTracker:  opts.Drains,
 		opts:          opts,
-		versions:      newVersionTable(opts.Snapshot),
 		blockingSlots: connlimit.New(maxBlocking, maxBlocking/2),
-		readers:       newReaderTable(),
 		updated:       latest.NewSignal(),
 	}
 	s.renderSlots = fairsem.New(fairsem.Options{

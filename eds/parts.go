@@ -1,0 +1,200 @@
+package eds
+
+import (
+	"context"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+)
+
+// parts holds all parts of an EDS server, after they have been created and before they are started.
+type parts struct {
+	*baseParts
+	*clusterParts
+	*storeParts
+	*evidenceParts
+	*readerParts
+	*controllerParts
+	*ackParts
+	*registrationParts
+	*waiterParts
+	*statusParts
+	loop *decide.Loop
+}
+
+// newParts creates the parts in the order in which data flows: first the stores and the evidence about endpoints, then
+// the decision loop, and then everything that reads its Snapshots. Each constructor receives the parts that it depends
+// on, so the compiler checks that order. Whatever has to be released is registered with stops, even after an error.
+func newParts(opts Options, stops *stopper) (*parts, error) {
+	base, err := openBase(opts, stops)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := openCluster(base, stops)
+	if err != nil {
+		return nil, err
+	}
+	stores, err := openStores(base, cluster)
+	if err != nil {
+		return nil, err
+	}
+	evidence, err := newEvidence(base, cluster, stores)
+	if err != nil {
+		return nil, err
+	}
+	loop := newDecisionLoop(base, cluster, stores, evidence)
+	readers, err := openReaders(base, cluster, stores, evidence, loop)
+	if err != nil {
+		return nil, err
+	}
+	controllers := newControllers(base, cluster, stores, evidence)
+	acks := newAcks(base, readers)
+	registrars := newRegistration(base, cluster, stores, evidence, acks)
+	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
+	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars)
+	if err != nil {
+		return nil, err
+	}
+	return &parts{
+		baseParts:         base,
+		clusterParts:      cluster,
+		storeParts:        stores,
+		evidenceParts:     evidence,
+		readerParts:       readers,
+		controllerParts:   controllers,
+		ackParts:          acks,
+		registrationParts: registrars,
+		waiterParts:       waiters,
+		statusParts:       reporting,
+		loop:              loop,
+	}, nil
+}
+
+// components lists the components that do not depend on the HTTP API. They start and receive each Snapshot in this
+// order, and stop in the reverse order.
+func (p *parts) components() []component {
+	components := []component{
+		{
+			onSnapshot: p.discovery.Update,
+			onShutdown: p.discovery.EndLongPolls,
+			metrics:    []prometheus.Collector{p.discovery.Metrics(p.feed.Snapshot)},
+		},
+		{name: "overrides", run: p.overrides.Run, metrics: p.overrides.Metrics()},
+		{name: "sharing", run: p.overrideReplicator.Run, onSnapshot: func(snap *registry.Snapshot) {
+			p.overrideReplicator.SetMembers(snap.Members)
+		}},
+		{name: "registrations", run: p.registrations.Run, metrics: p.registrations.Metrics()},
+		{name: "sharing registrations", run: p.registrationReplicator.Run, onSnapshot: func(snap *registry.Snapshot) {
+			p.registrationReplicator.SetMembers(snap.Members)
+		}},
+		{
+			name:       "registered programs",
+			run:        p.apps.Run,
+			onSnapshot: p.apps.Update,
+			onShutdown: p.apps.Close,
+		},
+		{
+			name:       "agents",
+			run:        p.agents.Run,
+			onSnapshot: p.agents.Update,
+			onShutdown: p.agents.Close,
+			metrics: []prometheus.Collector{
+				metric.Gauge("rollcall_agents", "Agents that are connected to this server.", p.agents.Agents),
+			},
+		},
+		{name: "endings", run: p.endings.Run, onSnapshot: p.endings.Update},
+		{name: "claims", run: p.claims.Run, onSnapshot: p.claims.Update},
+		{name: "ramps", run: p.ramps.Run, onSnapshot: p.ramps.Update},
+		{name: "witnesses", run: p.outliers.Run},
+		{
+			name:       "events",
+			run:        p.hub.Run,
+			onSnapshot: p.hub.Update,
+			onShutdown: p.hub.Close,
+			metrics: []prometheus.Collector{
+				metric.Gauge("rollcall_event_readers", "Current readers of GET /events.", p.hub.Readers),
+			},
+		},
+		{name: "probes", run: p.prober.Run, metrics: []prometheus.Collector{p.probeTimes}},
+		{name: "admission", run: p.admission.Run, metrics: p.admission.Metrics()},
+		{
+			name:       "receipts",
+			run:        p.receipts.Run,
+			onSnapshot: p.receipts.Update,
+			metrics:    []prometheus.Collector{p.ackTimes},
+		},
+		{name: "registry", run: p.loop.Run, metrics: []prometheus.Collector{p.feed.Metrics()}},
+		{name: "reminders", run: func(ctx context.Context) {
+			membersync.Remind(ctx, p.feed.Snapshot, p.pool.TellMissing, p.opts.Logger)
+		}},
+		{name: "acknowledgements", run: func(ctx context.Context) {
+			latest.FanOut(ctx, p.clients.Acked(), p.ackedForOperators, p.ackedForMembers, p.ackedForApps)
+		}},
+		{name: "removed keys", run: func(ctx context.Context) {
+			latest.FanOut(ctx, p.pool.KeyRemoved(), p.keyRemovedForMembers, p.keyRemovedForAgents)
+		}},
+		{name: "load reports", run: func(ctx context.Context) {
+			latest.FanOut(ctx, p.reports.Updated(), p.ackedForMembers)
+		}},
+		{name: "memory", run: p.memberStore.Run},
+		{name: "states", run: p.states.Run, onSnapshot: p.states.Update},
+		{name: "ages", run: func(ctx context.Context) {
+			p.otherServers.FetchPriorStates(ctx, p.loop.AdoptPriorStates)
+		}},
+		{name: "history", run: p.hist.Run, onSnapshot: p.hist.Update},
+		{name: "links", run: p.links.Run, onSnapshot: p.links.Update},
+		{name: "file descriptors", run: p.fdBudget.Run, metrics: []prometheus.Collector{
+			metric.Gauge("rollcall_probe_connections",
+				"Connections to endpoints and members. The limit is in rollcall_bound.", p.fdBudget.Used),
+			metric.Counter("rollcall_probe_connections_refused_total",
+				"Probes that were skipped because their budget of file descriptors was used up.", p.fdBudget.Refused),
+		}},
+		{name: "files", run: p.reloader.Run},
+		{name: "certificates", run: func(ctx context.Context) {
+			warnAboutCertificates(ctx, p.access.certificates, p.opts.Logger)
+		}},
+	}
+	return slices.Concat(components, p.seriesComponents, p.losses.components(), p.joinComponents, p.optionalComponents())
+}
+
+// optionalComponents lists the components of the features that the options enable.
+func (p *parts) optionalComponents() (components []component) {
+	if p.catalog != nil {
+		components = append(components, component{
+			name:       "consul's api",
+			run:        p.catalog.Run,
+			onSnapshot: p.catalog.Update,
+			onShutdown: p.catalog.Close,
+		}, component{name: "consul's agent", run: p.consulAgent.Run})
+	}
+	if p.tracer != nil {
+		components = append(components, component{name: "traces", run: p.tracer.Run, onSnapshot: p.tracer.Update})
+	}
+	if p.dnsServer != nil {
+		tcp := middleware.LimitConnections(p.fdBudget.Listener(p.resources.dnsTCP), maxDNSConnsPerAddr, func() {
+			p.access.countRefusal(middleware.RefusedDNSConnections)
+		})
+		components = append(components,
+			component{name: "dns", run: func(ctx context.Context) {
+				p.dnsServer.Serve(ctx, p.resources.dnsUDP, tcp)
+			}, onSnapshot: p.dnsServer.Update},
+			component{name: "names", run: p.persistDNSNames},
+		)
+		p.opts.Logger.Info("dns port is open", "address", p.resources.dnsTCP.Addr(), "domain", p.opts.DNS.Domain)
+	}
+	if p.notifier != nil {
+		components = append(components, component{
+			name:        "notifications",
+			run:         p.notifier.Run,
+			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return p.notifier.Answer(query) },
+		})
+	}
+	return components
+}

@@ -1,0 +1,85 @@
+package eds
+
+import (
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+)
+
+// ackParts tells the parts that wait for clients what those clients have acknowledged.
+type ackParts struct {
+	xdsAcks      func(service string) ledger.ServiceAcks
+	consulDrains *consul.DrainTracker // Nil unless Consul's API is enabled.
+
+	// These are signalled when clients acknowledge an update.
+	ackedForMembers, ackedForOperators, ackedForApps latest.Signal
+}
+
+func newAcks(base *baseParts, readers *readerParts) *ackParts {
+	acks := &ackParts{
+		xdsAcks:           readers.discovery.ServiceAcks,
+		ackedForMembers:   latest.NewSignal(),
+		ackedForOperators: latest.NewSignal(),
+		ackedForApps:      latest.NewSignal(),
+	}
+	if base.opts.Consul {
+		acks.consulDrains = consul.NewDrainTracker(base.feed.Snapshot)
+	}
+	return acks
+}
+
+// serviceAcks returns what the clients of a service have acknowledged. Readers of Consul's catalog count as clients too.
+func (a *ackParts) serviceAcks(service string) ledger.ServiceAcks {
+	return a.xdsAcks(service).WithOtherReaders(a.consulDrains.DrainProgress(service))
+}
+
+// waiterParts waits for clients' acknowledgements, on behalf of draining members and of operators who made a change.
+type waiterParts struct {
+	ackTimes  metric.Durations
+	receipts  *membersync.Receipts
+	localAcks *await.Local
+	ackWaiter *await.Pool
+}
+
+func newWaiters(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	readers *readerParts,
+	acks *ackParts,
+	registrars *registrationParts,
+) *waiterParts {
+	sendReceipt := func(m *fleet.Member, r fleet.Receipt) error {
+		if m.Registered != (fleet.Registered{}) {
+			registrars.apps.RecordReceipt(m, r)
+			return nil
+		}
+		return cluster.pool.SendReceipt(m, r)
+	}
+	ackTimes := membersync.NewAckLatencyMetric()
+	receipts := membersync.NewReceipts(acks.serviceAcks, acks.ackedForMembers, sendReceipt,
+		readers.discovery, ackTimes.Add, base.opts.Logger)
+	localAcks := await.NewLocal(await.LocalOptions{
+		ServiceAcks: func(service string) await.ServiceAcks { return acks.serviceAcks(service) },
+		Cluster:     readers.discovery.ClusterAckStatus,
+		Route:       readers.discovery.RouteAckStatus,
+		StampOf:     stores.overrides.StampOf,
+		Acked:       acks.ackedForOperators,
+	})
+	ackWaiter := await.New(await.Options{
+		Self:    base.self.ID,
+		Local:   localAcks,
+		Members: cluster.pool.Members,
+		Ask:     cluster.pool.Ask,
+	})
+	return &waiterParts{
+		ackTimes:  ackTimes,
+		receipts:  receipts,
+		localAcks: localAcks,
+		ackWaiter: ackWaiter,
+	}
+}

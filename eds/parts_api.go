@@ -1,0 +1,112 @@
+package eds
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/api"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+)
+
+// newAPI creates the HTTP API, which exposes the state of all parts and the metrics of the given components.
+func (p *parts) newAPI(components []component) (http.Handler, error) {
+	metrics, err := newMetricsRegistry(components, p.access.refused, p.panicked, p.onUnreadable,
+		p.notificationMetrics, p.otherServers.Metrics(), serverMetrics(p.opts, p.fdBudget, p.pool.Refused),
+		metric.Gauge("rollcall_blocking_queries",
+			"Queries of Consul's API that wait for a change.", p.catalog.BlockingQueries))
+	if err != nil {
+		return nil, err
+	}
+	var consulAPI api.ConsulAPI // This must stay a nil interface if Consul's API is disabled.
+	if p.catalog != nil {
+		consulAPI = p.catalog
+	}
+	return api.New(api.Options{
+		Address:            p.resources.http.Addr().String(),
+		Peers:              p.otherServers,
+		StatusInput:        p.statusInput,
+		Losses:             func() status.Losses { return *p.losses.current.Load() },
+		Registry:           p.loop,
+		Overrides:          p.overrides,
+		Registrations:      p.registrations,
+		Lifecycle:          p.apps,
+		AllowedNetworks:    p.opts.Trust.AllowAddresses,
+		GossipIP:           p.pool.Self().Gossip.Addr(),
+		CheckHealth:        p.reach.checkOnce,
+		Discovery:          p.discovery,
+		Near:               p.zoneScope,
+		Aperture:           p.opts.Aperture,
+		Consul:             consulAPI,
+		Loads:              p.reports,
+		Clients:            p.clients.Clients,
+		ServiceAcks:        p.discovery.ServiceAcks,
+		RouteAcks:          p.discovery.RouteAckStatus,
+		WaitForAcks:        p.ackWaiter.Wait,
+		PreviewAssignment:  p.discovery.Preview,
+		Probe:              p.prober.Lookup,
+		RefusesConnections: p.reach.refuses,
+		Events:             p.hub.Subscribe,
+		History:            p.hist.List,
+		TimeSeries:         p.series,
+		Keys:               keyring{p.pool},
+		JoinServer:         p.joinHandler,
+		CertReports:        p.access.edgeCerts,
+		OnLimitReached:     p.access.countRefusal,
+		Metrics:            promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}),
+		Logger:             p.opts.Logger,
+	}), nil
+}
+
+// peerComponents lists the components that answer the other EDS servers, which can proxy requests to apiHandler. They
+// must come last, because the one named "answers" accepts every query.
+func (p *parts) peerComponents(apiHandler http.Handler) []component {
+	return []component{
+		{name: "peers", run: p.otherServers.Run, onPeerQuery: p.otherServers.Handler(peers.Sources{
+			Observations: p.outliers.LocalReports,
+			Report:       func(now time.Time) status.Report { return status.ReportOf(p.statusInput(now)) },
+			Registered:   p.apps,
+			API:          apiHandler,
+			ServiceAcks:  p.discovery.ServiceAcks,
+			Loads:        p.reports.Loads,
+			RouteAcks:    p.discovery.RouteAckStatus,
+			WriteError:   problem.Respond,
+		})},
+		{
+			name:       "answers",
+			run:        p.localAcks.Run,
+			onSnapshot: p.localAcks.Update,
+			onShutdown: p.ackWaiter.Close,
+			onPeerQuery: func(ctx context.Context, query []byte) ([]byte, bool) {
+				return p.localAcks.Answer(ctx, query), true
+			},
+		},
+	}
+}
+
+// httpPorts creates the HTTP servers and pairs each with its listener.
+func (p *parts) httpPorts(apiHandler http.Handler) []httpPort {
+	srv := newHTTPServer(p.opts, p.access, apiHandler, p.discovery.RequestBudget(), p.catcher)
+	limited := func(lis net.Listener) net.Listener {
+		return p.access.limitListener(p.fdBudget.Listener(lis), p.opts.Access, middleware.RefusedHTTPConnections)
+	}
+	ports := []httpPort{
+		{"http server", srv, limited(p.resources.http)},
+		{"tunnels", newTunnelServer(p.opts, p.access, p.agents, apiHandler, p.catcher), p.pool.Tunnels()},
+	}
+	if p.resources.consul != nil {
+		ports = append(ports, httpPort{
+			"consul's port", newConsulServer(p.opts, p.access, p.catalog, p.discovery.RequestBudget(), p.catcher),
+			limited(p.resources.consul),
+		})
+		p.opts.Logger.Info("consul's port is open", "address", p.resources.consul.Addr())
+	}
+	return ports
+}

@@ -1,0 +1,163 @@
+package eds
+
+import (
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
+)
+
+// baseParts holds what all other parts of an EDS server build on: its configuration, its exclusive resources and the
+// state that it stored before the last shutdown.
+type baseParts struct {
+	opts         Options // Includes the keys that are generated if machines join by invitation.
+	zoneScope    zoneaware.Scope
+	feed         *decide.Feed
+	self         fleet.Member
+	panicked     metric.Counts
+	onUnreadable metric.Counts
+	catcher      panics.Catcher
+	fdBudget     *descriptors.Budget
+	reloader     *reload.Watcher
+	resources    exclusiveResources
+	db           *database.DB
+	verifier     *joinserver.CertVerifier // Nil unless machines join by invitation.
+	access       accessControl
+	memberStore  *checkpoint.Members
+	remembered   []*fleet.Member
+	states       *checkpoint.States
+	priorStates  registry.PriorStates
+	departed     []*fleet.Member
+}
+
+// openBase acquires the ports and the database, registers their release with stops, and loads the stored state.
+func openBase(opts Options, stops *stopper) (*baseParts, error) {
+	zoneScope, feed := zoneaware.Scope(opts.Near), decide.NewFeed()
+	self := fleet.Member{
+		ID:      uuid.New(),
+		Role:    fleet.RoleEDS,
+		Started: time.Now(),
+		Version: fleet.FormatVersion,
+	}
+	panicked, onUnreadable := newPanicCounter(), newUnreadableCounter()
+	catcher := panics.Catcher{Logger: opts.Logger, Count: panicked.Add}
+	fdBudget := descriptors.New(descriptors.Options{Logger: opts.Logger})
+	reloader := &reload.Watcher{Logger: opts.Logger}
+
+	resources, err := acquire(opts, stops, catcher)
+	if err != nil {
+		return nil, err
+	}
+	db := resources.db
+	verifier, err := openCertVerifier(&opts, db, self.ID, onUnreadable.Add)
+	if err != nil {
+		return nil, err
+	}
+	access, err := opts.Access.load(reloader, verifier)
+	if err != nil {
+		return nil, err
+	}
+	memberStore := checkpoint.NewMembers(db, self.ID, onUnreadable.Add, opts.Logger)
+	remembered, err := memberStore.Load()
+	if err != nil {
+		return nil, err
+	}
+	states := checkpoint.NewStates(db, onUnreadable.Add, opts.Logger)
+	priorStates, departed, err := states.Load()
+	if err != nil {
+		return nil, err
+	}
+	return &baseParts{
+		opts:         opts,
+		zoneScope:    zoneScope,
+		feed:         feed,
+		self:         self,
+		panicked:     panicked,
+		onUnreadable: onUnreadable,
+		catcher:      catcher,
+		fdBudget:     fdBudget,
+		reloader:     reloader,
+		resources:    resources,
+		db:           db,
+		verifier:     verifier,
+		access:       access,
+		memberStore:  memberStore,
+		remembered:   remembered,
+		states:       states,
+		priorStates:  priorStates,
+		departed:     departed,
+	}, nil
+}
+
+// clusterParts connects an EDS server to the gossip pool, to the other EDS servers and to the machines that join.
+type clusterParts struct {
+	pool           *gossip.Pool
+	otherServers   *peers.Peers
+	topics         *antientropy.Mux
+	joinHandler    *joinserver.Handler // Nil unless machines join by invitation.
+	joinComponents []component
+}
+
+// openCluster opens the gossip pool and registers its shutdown with stops. The pool is only joined once all components
+// exist.
+func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
+	pool, err := gossip.Open(gossip.Options{
+		Member:     base.self,
+		Fleet:      base.opts.Fleet,
+		Bind:       base.opts.Gossip,
+		Advertise:  base.opts.Advertise,
+		Seeds:      base.opts.Seeds,
+		Remembered: gossipAddresses(base.remembered),
+		Keys:       base.opts.Keys,
+		KeyFile:    base.opts.KeyFile,
+		SigningKey: base.opts.Trust.EDSKey,
+		EDSKeys:    base.opts.Trust.edsKeys(),
+		Bounds:     base.opts.Trust.Bounds,
+		Profile:    base.opts.Profile,
+		Forget:     base.opts.Forget,
+		Panicked:   base.catcher.Count,
+		Logger:     base.opts.Logger,
+	})
+	if err != nil {
+		return nil, opterr.Rename(err, map[string]string{"Bind": "option Gossip"})
+	}
+	stops.addWithTimeout("gossip", leaveTimeout+stopTimeout, func() error { return leavePool(pool) })
+	selfAddrs := joinclient.Server{
+		HTTP:   advertisedAddr(base.resources.http.Addr(), pool.Self().Gossip),
+		XDS:    advertisedAddr(base.resources.xds.Addr(), pool.Self().Gossip),
+		Gossip: pool.Self().Gossip.String(),
+	}
+	otherServers := peers.New(peers.Options{
+		Self:     base.self.ID,
+		Members:  pool.Members,
+		Ask:      pool.Ask,
+		Snapshot: base.feed.Snapshot,
+		API:      selfAddrs.HTTP,
+		XDS:      selfAddrs.XDS,
+	})
+	topics := antientropy.NewMux(pool.Share)
+	joinHandler, joinComponents := openJoinHandler(base.opts, base.verifier, selfAddrs, otherServers, topics)
+	return &clusterParts{
+		pool:           pool,
+		otherServers:   otherServers,
+		topics:         topics,
+		joinHandler:    joinHandler,
+		joinComponents: joinComponents,
+	}, nil
+}

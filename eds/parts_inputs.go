@@ -1,0 +1,187 @@
+package eds
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide/outlier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+)
+
+// storeParts holds the operators' overrides and the HTTP registrations, and replicates both among the EDS servers.
+type storeParts struct {
+	overrides              *override.Store
+	overrideReplicator     *antientropy.Replicator[override.Override]
+	registrations          *regstore.Store
+	registrationReplicator *antientropy.Replicator[regstore.Registration]
+}
+
+func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
+	overrides, err := override.NewStore(base.db, override.Options{
+		MaxActive:   base.opts.Access.Overrides,
+		Reserved:    base.opts.Trust.Reserved,
+		ClocksAgree: cluster.otherServers.ClocksAgree,
+		Unreadable:  base.onUnreadable.Add,
+		Logger:      base.opts.Logger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	overrideReplicator := antientropy.Register(cluster.topics, antientropy.Overrides,
+		antientropy.Options[override.Override]{
+			Self:   base.self.ID,
+			Store:  overrides,
+			Encode: override.Encode,
+			Decode: override.Decode,
+			Logger: base.opts.Logger,
+		})
+
+	registrations, err := regstore.New(regstore.Options{
+		Self:         base.self.ID,
+		DB:           base.db,
+		ListEndedFor: base.opts.Forget,
+		Unreadable:   base.onUnreadable.Add,
+		Logger:       base.opts.Logger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	registrationReplicator := antientropy.Register(cluster.topics, antientropy.Registrations,
+		antientropy.Options[regstore.Registration]{
+			Self:   base.self.ID,
+			Store:  registrations,
+			Encode: regstore.Encode,
+			Decode: regstore.Decode,
+			Logger: base.opts.Logger,
+		})
+	return &storeParts{
+		overrides:              overrides,
+		overrideReplicator:     overrideReplicator,
+		registrations:          registrations,
+		registrationReplicator: registrationReplicator,
+	}, nil
+}
+
+// evidenceParts gathers the evidence about endpoints: admission, probes and clients' load reports.
+type evidenceParts struct {
+	// These are signalled when a gossip key is removed.
+	keyRemovedForMembers, keyRemovedForAgents latest.Signal
+
+	admission  *admit.Admission
+	reach      reachChecker
+	probeTimes metric.Durations
+	prober     *probe.Prober
+	clients    *ledger.Ledger
+	reports    *loadstats.Table
+	outliers   *outlier.Detector
+}
+
+func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*evidenceParts, error) {
+	keyRemovedForMembers, keyRemovedForAgents := latest.NewSignal(), latest.NewSignal()
+	admission, err := admit.NewAdmission(admit.AdmissionOptions{
+		Options: admit.Options{
+			Fleet:        base.opts.Fleet,
+			Allow:        base.opts.Trust.AllowAddresses,
+			Reserved:     base.opts.Trust.Reserved,
+			OnLoopback:   cluster.pool.Self().Gossip.Addr().IsLoopback(),
+			MaxServices:  base.opts.Trust.MaxServices,
+			MaxEndpoints: base.opts.Trust.MaxEndpoints,
+			ServersSign:  base.opts.Trust.EDSKey != nil,
+		},
+		ServiceKeys: base.opts.Trust.ServiceKeys,
+		RoutePolicy: base.opts.Trust.RoutePolicy,
+		Files:       base.reloader,
+		Challenge:   cluster.pool.Vouch,
+		KeyRemoved:  keyRemovedForMembers,
+		Known:       slices.Concat(base.remembered, base.departed),
+		Logger:      base.opts.Logger,
+	})
+	if err != nil {
+		return nil, Mistake{err}
+	}
+	reach := newReachChecker(cluster.pool, base.fdBudget, func(ctx context.Context, endpoint probe.Key) bool {
+		return isRegisteredAlive(ctx, endpoint, stores.registrations, cluster.otherServers)
+	})
+	probeTimes := probe.NewDurationMetric()
+	prober := probe.New(probe.Options{
+		Interval:            base.opts.ProbeInterval,
+		Dial:                base.fdBudget.Dial,
+		Ping:                reach.ping,
+		Challenge:           reach.challenge,
+		ChallengeIndirectly: reach.challengeIndirectly,
+		Stream:              reach.openHealthStream,
+		OnProbe:             probeTimes.Add,
+	})
+	clients, reports := ledger.New(base.opts.Access.Clients, base.opts.Access.Names), loadstats.New(time.Now())
+	outliers := outlier.New(outlier.Options{
+		Reports:       reports.Evidence,
+		Snapshot:      base.feed.Snapshot,
+		Machines:      clients.Machines,
+		QueryPeers:    cluster.otherServers.QueryObservations,
+		IsSoleMachine: clients.IsOnlyMachineInZone,
+	})
+	return &evidenceParts{
+		keyRemovedForMembers: keyRemovedForMembers,
+		keyRemovedForAgents:  keyRemovedForAgents,
+		admission:            admission,
+		reach:                reach,
+		probeTimes:           probeTimes,
+		prober:               prober,
+		clients:              clients,
+		reports:              reports,
+		outliers:             outliers,
+	}, nil
+}
+
+// newDecisionLoop creates the loop that turns the members, the stores and the evidence into Snapshots.
+func newDecisionLoop(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+) *decide.Loop {
+	return decide.New(decide.Options{
+		Self:          base.self.ID,
+		Pool:          cluster.pool,
+		Registrations: stores.registrations,
+		Overrides:     stores.overrides,
+		OverridesBehind: func() bool {
+			return stores.overrideReplicator.IsBehind() || stores.registrationReplicator.IsBehind()
+		},
+		SyncOverrides: func() {
+			stores.overrideReplicator.Resync()
+			stores.registrationReplicator.Resync()
+		},
+		Prober:    evidence.prober,
+		Outliers:  evidence.outliers,
+		Admission: evidence.admission,
+		Registry: registry.Options{
+			Guard:         base.opts.Guard,
+			GuardHold:     base.opts.GuardHold,
+			ProbeRound:    max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
+			PriorStates:   base.priorStates,
+			Near:          base.zoneScope,
+			EjectOutliers: base.opts.BelieveEnvoys,
+			ReportWindow:  loadstats.MaxEvidenceAge,
+		},
+		HasSeeds:      len(base.opts.Seeds) > 0,
+		Remembered:    base.remembered,
+		Departed:      base.departed,
+		ForgetAfter:   base.opts.Forget,
+		ProbeInterval: base.opts.ProbeInterval,
+		Store:         base.memberStore.Update,
+		Feed:          base.feed,
+		Logger:        base.opts.Logger,
+	})
+}

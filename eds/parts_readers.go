@@ -1,0 +1,145 @@
+package eds
+
+import (
+	"context"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/reconcile"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/trace"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// readerParts holds the readers that serve, export or record the Snapshots.
+type readerParts struct {
+	discovery        *xds.Server
+	dnsServer        *dns.Server // Nil if DNS is disabled.
+	persistDNSNames  func(context.Context)
+	tracer           *trace.Tracer // Nil unless a collector is configured.
+	hist             *history.History
+	series           *timeseries.Store
+	seriesComponents []component
+	hub              *events.Hub
+}
+
+func openReaders(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+	loop *decide.Loop,
+) (*readerParts, error) {
+	discovery := newXDSServer(base, cluster, stores, evidence, loop)
+	dnsServer, persistDNSNames, err := base.opts.DNS.open(base.db, base.onUnreadable.Add,
+		dns.Options{Refused: base.access.countRefusal, Panics: base.catcher, Logger: base.opts.Logger})
+	if err != nil {
+		return nil, err
+	}
+	tracer := openTracer(base.opts, base.self.ID, evidence.clients)
+	hist, err := history.New(history.Options{
+		DB:         base.db,
+		Unreadable: base.onUnreadable.Add,
+		Logger:     base.opts.Logger,
+		Removals:   evidence.clients.Removals,
+	})
+	if err != nil {
+		return nil, err
+	}
+	series, seriesComponents, err := openTimeSeries(base.opts, base.db, base.onUnreadable.Add,
+		evidence.reports, cluster.otherServers, cluster.pool)
+	if err != nil {
+		return nil, err
+	}
+	hub := events.New(events.Options{
+		Overrides:  stores.overrides.Active,
+		Clients:    evidence.clients.Connected,
+		Rollouts:   evidence.clients,
+		MaxReaders: base.opts.Access.Readers,
+	})
+	return &readerParts{
+		discovery:        discovery,
+		dnsServer:        dnsServer,
+		persistDNSNames:  persistDNSNames,
+		tracer:           tracer,
+		hist:             hist,
+		series:           series,
+		seriesComponents: seriesComponents,
+		hub:              hub,
+	}, nil
+}
+
+func newXDSServer(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+	loop *decide.Loop,
+) *xds.Server {
+	priorsEnd := trustClientsUntil(base.self.Started, stores.registrations.LeaseTerms,
+		cluster.otherServers.AnyStartedBefore)
+	return xds.New(xds.Options{
+		TLS:             base.access.xdsTLS,
+		Policy:          base.access.policy,
+		Ledger:          evidence.clients,
+		Loads:           evidence.reports,
+		HasReadyPeer:    cluster.otherServers.AnySettled,
+		WasPaused:       loop.PausedSinceSnapshot,
+		MaxClients:      base.opts.Access.Clients,
+		MaxStreams:      base.opts.Access.Streams,
+		MaxNames:        base.opts.Access.Names,
+		MaxNameBytes:    base.opts.Access.NameBytes,
+		MaxRequestBytes: base.opts.Access.RequestBytes,
+		CutExpired:      base.opts.Access.CutExpired,
+		MaxLongPolls:    max(1, base.opts.Access.Connections/2), // Each long poll occupies a connection.
+		PriorsEnd:       priorsEnd,
+		Subsets:         base.opts.Subsets,
+		Lean:            base.opts.LeanEndpoints,
+		Aperture:        base.opts.Aperture,
+		Near:            base.zoneScope,
+		Reserved:        base.opts.Trust.Reserved,
+		Refused:         base.access.countRefusal,
+		Panics:          base.catcher,
+		Logger:          base.opts.Logger,
+	})
+}
+
+// controllerParts holds the controllers, which act on Snapshots by connecting to members or by changing overrides.
+type controllerParts struct {
+	links   *membersync.Links
+	endings *reconcile.Orphans
+	claims  *reconcile.Claims
+	ramps   *reconcile.Ramps
+}
+
+func newControllers(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+) *controllerParts {
+	links := membersync.NewLinks(evidence.reach.openOptionalStream, func(m *fleet.Member, closedCleanly bool) {
+		evidence.prober.Check(probe.KeyOf(m), closedCleanly)
+	}, base.opts.Logger)
+	endings := reconcile.NewOrphans(stores.overrides, base.opts.Logger)
+	claims := reconcile.NewClaims(stores.overrides, base.opts.Logger)
+	ramps := reconcile.NewRamps(reconcile.RampsOptions{
+		Overrides:      stores.overrides,
+		Rollout:        evidence.clients.Rollout,
+		Clients:        evidence.clients.ClientsIfChanged,
+		PeersReachable: cluster.otherServers.AllReached,
+		Completed:      evidence.reports.Completed,
+		Logger:         base.opts.Logger,
+	})
+	return &controllerParts{
+		links:   links,
+		endings: endings,
+		claims:  claims,
+		ramps:   ramps,
+	}
+}

@@ -1,0 +1,93 @@
+package eds
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
+)
+
+// registrationParts serves the applications and agents that register endpoints without being upstreams.
+type registrationParts struct {
+	apps        *lifecycle.Tracker
+	consulAgent *consulapi.Agent // Nil unless Consul's API is enabled.
+	catalog     *consul.Server   // Nil unless Consul's API is enabled.
+	agents      *agentserver.Server
+}
+
+func newRegistration(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+	acks *ackParts,
+) *registrationParts {
+	apps := lifecycle.New(lifecycle.Options{
+		Store:           stores.registrations,
+		ServiceAcks:     acks.serviceAcks,
+		Acked:           acks.ackedForApps,
+		Accepts:         evidence.reach.accepts,
+		LocalAddr:       cluster.pool.Self().Gossip.Addr(),
+		PeerDrainStatus: cluster.otherServers.Gone,
+		Audit:           stores.overrides.RecordEvent,
+		LostAfter:       max(base.opts.Forget, gossip.DefaultForget),
+		Logger:          base.opts.Logger,
+		CheckNow:        func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
+		HeldSlots:       connlimit.New(base.opts.Access.Held, base.opts.Access.Connections/2),
+	})
+	var consulAgent *consulapi.Agent
+	var catalog *consul.Server
+	if base.opts.Consul {
+		consulAgent = consulapi.New(consulapi.Options{
+			Self:       base.self.ID,
+			Snapshot:   base.feed.Snapshot,
+			Store:      stores.registrations,
+			Tracker:    apps,
+			DenyReason: evidence.admission.RefusalReason,
+			Allow:      base.opts.Trust.AllowAddresses,
+			LocalAddr:  cluster.pool.Self().Gossip.Addr(),
+			Logger:     base.opts.Logger,
+		})
+		catalog = consul.New(consul.Options{
+			Snapshot:    base.feed.Snapshot,
+			Datacenter:  base.opts.Fleet,
+			Name:        base.self.ID.String(),
+			Address:     base.resources.http.Addr().String(),
+			Version:     base.opts.Version,
+			Agent:       consulAgent,
+			Drains:      acks.consulDrains,
+			MaxBlocking: base.opts.Access.Blocking,
+			OnAck:       evidence.clients.Signal,
+			Refused:     base.access.countRefusal,
+		})
+	}
+	isMachineUp := func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool {
+		return evidence.reach.isMachineUp(ctx, agent, ports, evidence.prober.Evidence)
+	}
+	agents := agentserver.New(agentserver.Options{
+		Store:            stores.registrations,
+		Tracker:          apps,
+		Probe:            evidence.reach.checkOnce,
+		CheckNow:         func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
+		MachineReachable: isMachineUp,
+		WasPaused:        evidence.prober.PausedSince,
+		KeyRemoved:       evidence.keyRemovedForAgents,
+		Allow:            base.opts.Trust.AllowAddresses,
+		MaxEndpoints:     base.opts.Trust.AgentEndpoints,
+		Logger:           base.opts.Logger,
+	})
+	return &registrationParts{
+		apps:        apps,
+		consulAgent: consulAgent,
+		catalog:     catalog,
+		agents:      agents,
+	}
+}

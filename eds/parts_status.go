@@ -1,0 +1,94 @@
+package eds
+
+import (
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/notify"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/metric"
+)
+
+// statusParts produces the status report, and sends notifications about its problems.
+type statusParts struct {
+	losses              *lossTracker
+	statusInput         func(now time.Time) status.Input
+	notifier            *notify.Notifier // Nil unless notifications are configured.
+	notificationMetrics metric.Counts
+}
+
+func openStatus(
+	base *baseParts,
+	cluster *clusterParts,
+	stores *storeParts,
+	evidence *evidenceParts,
+	readers *readerParts,
+	registrars *registrationParts,
+) (*statusParts, error) {
+	losses, err := openLossTracker(base.opts, base.db, base.onUnreadable.Add)
+	if err != nil {
+		return nil, err
+	}
+	// This omits the notifier's own failure, about which no notification is ever sent.
+	notifierInput := func(now time.Time) status.Input {
+		active, _ := stores.overrides.Active()
+		return status.Input{
+			Now:              now,
+			Server:           client.Server{ID: base.self.ID.String(), Address: base.resources.http.Addr().String()},
+			GossipAddr:       cluster.pool.Self().Gossip.String(),
+			Version:          base.opts.Version,
+			Started:          base.self.Started,
+			Snapshot:         base.feed.Snapshot(),
+			Overrides:        active,
+			Envoys:           ledger.Envoys(evidence.clients.Clients()),
+			Servers:          cluster.otherServers.Servers(),
+			DiskWriteFailed:  base.db.Failing(),
+			DNS:              readers.dnsServer.Gaps(),
+			Certificates:     base.access.certificates(),
+			Near:             base.zoneScope,
+			FailingClients:   evidence.reports.FailingClients,
+			Traffic:          evidence.reports.Traffic(now),
+			MaxFailed:        base.opts.MaxFailed,
+			Losses:           *losses.current.Load(),
+			Ramps:            stores.overrides.Ramps(),
+			Unready:          registrars.apps.Unready(),
+			Files:            reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
+			CA:               base.access.caSuccession(now),
+			EdgeCertProblems: base.access.edgeCerts.Problems(now),
+			Revoking:         cluster.joinHandler.IsRotationPending(),
+		}
+	}
+	notificationMetrics, sent := notify.Messages()
+	notifier, err := openNotifier(base.opts.Notifications, notify.Options{
+		Files:   base.reloader,
+		Self:    base.self.ID,
+		Server:  cluster.pool.Self().Gossip.String(),
+		Fleet:   base.opts.Fleet,
+		Members: cluster.pool.Members,
+		Ask:     cluster.pool.Ask,
+		DB:      base.db,
+		Status: func(now time.Time) client.Status {
+			in := notifierInput(now)
+			in.ListAll = true
+			return status.Evaluate(in)
+		},
+		Sent:       sent,
+		Unreadable: base.onUnreadable.Add,
+		Logger:     base.opts.Logger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	statusInput := func(now time.Time) status.Input {
+		in := notifierInput(now)
+		in.NotifyError = notifier.Failure()
+		return in
+	}
+	return &statusParts{
+		losses:              losses,
+		statusInput:         statusInput,
+		notifier:            notifier,
+		notificationMetrics: notificationMetrics,
+	}, nil
+}
