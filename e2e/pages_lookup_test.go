@@ -25,7 +25,7 @@ func TestConsulPageShowsTheRealAnswers(t *testing.T) {
 	j := joinHosts{newReadmeHosts(t, host)}
 	j.startOn(host, commandsStarting(t, page, "rollcall eds --consul")[0])
 	j.startOn(host, commandsStarting(t, page, "rollcall upstream")[0])
-	for _, prefix := range []string{"curl 127.0.0.1:8080", "curl '127.0.0.1:8080"} {
+	for _, prefix := range []string{"curl -s 127.0.0.1:8080", "curl -s '127.0.0.1:8080"} {
 		j.awaitPrinted(host, printed(t, page, commandsStarting(t, page, prefix)[0]))
 	}
 }
