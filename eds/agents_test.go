@@ -21,6 +21,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
@@ -115,7 +116,10 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	}
 	hears := agentserver.New(agentserver.Options{
 		Store: s.programs, MaxEndpoints: agentEndpoints, Logger: slog.New(slog.DiscardHandler), CheckNow: func(probe.Key) {}, WasPaused: func(time.Time) bool { return false },
-		Probe: func(ctx context.Context, m fleet.Member) error { return reaches(ctx, m.Endpoint.Addr) },
+		RegistrationService: &registration.Service{
+			Store: s.programs,
+			Probe: func(ctx context.Context, m fleet.Member) error { return reaches(ctx, m.Endpoint.Addr) },
+		},
 		MachineReachable: func(ctx context.Context, _ uuid.UUID, ports []netip.AddrPort) bool {
 			return reaches(ctx, ports[0]) == nil
 		},

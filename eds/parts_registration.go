@@ -8,6 +8,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
@@ -17,10 +18,11 @@ import (
 
 // registrationParts serves the applications and agents that register endpoints without being upstreams.
 type registrationParts struct {
-	apps        *lifecycle.Tracker
-	consulAgent *consulapi.Agent // Nil unless Consul's API is enabled.
-	catalog     *consul.Server   // Nil unless Consul's API is enabled.
-	agents      *agentserver.Server
+	apps                *lifecycle.Tracker
+	registrationService *registration.Service
+	consulAgent         *consulapi.Agent // Nil unless Consul's API is enabled.
+	catalog             *consul.Server   // Nil unless Consul's API is enabled.
+	agents              *agentserver.Server
 }
 
 func newRegistration(
@@ -43,18 +45,20 @@ func newRegistration(
 		CheckNow:        func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
 		HeldSlots:       connlimit.New(base.opts.Access.Held, base.opts.Access.Connections/2),
 	})
+	service := &registration.Service{Store: stores.registrations, Tracker: apps, Probe: evidence.reach.checkOnce}
 	var consulAgent *consulapi.Agent
 	var catalog *consul.Server
 	if base.opts.Consul {
 		consulAgent = consulapi.New(consulapi.Options{
-			Self:       base.self.ID,
-			Snapshot:   base.feed.Snapshot,
-			Store:      stores.registrations,
-			Tracker:    apps,
-			DenyReason: evidence.admission.RefusalReason,
-			Allow:      base.opts.Trust.AllowAddresses,
-			LocalAddr:  cluster.pool.Self().Gossip.Addr(),
-			Logger:     base.opts.Logger,
+			Self:                base.self.ID,
+			Snapshot:            base.feed.Snapshot,
+			Store:               stores.registrations,
+			Tracker:             apps,
+			RegistrationService: service,
+			DenyReason:          evidence.admission.RefusalReason,
+			Allow:               base.opts.Trust.AllowAddresses,
+			LocalAddr:           cluster.pool.Self().Gossip.Addr(),
+			Logger:              base.opts.Logger,
 		})
 		catalog = consul.New(consul.Options{
 			Snapshot:    base.feed.Snapshot,
@@ -73,21 +77,22 @@ func newRegistration(
 		return evidence.reach.isMachineUp(ctx, agent, ports, evidence.prober.Evidence)
 	}
 	agents := agentserver.New(agentserver.Options{
-		Store:            stores.registrations,
-		Tracker:          apps,
-		Probe:            evidence.reach.checkOnce,
-		CheckNow:         func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
-		MachineReachable: isMachineUp,
-		WasPaused:        evidence.prober.PausedSince,
-		KeyRemoved:       evidence.keyRemovedForAgents,
-		Allow:            base.opts.Trust.AllowAddresses,
-		MaxEndpoints:     base.opts.Trust.AgentEndpoints,
-		Logger:           base.opts.Logger,
+		Store:               stores.registrations,
+		Tracker:             apps,
+		RegistrationService: service,
+		CheckNow:            func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
+		MachineReachable:    isMachineUp,
+		WasPaused:           evidence.prober.PausedSince,
+		KeyRemoved:          evidence.keyRemovedForAgents,
+		Allow:               base.opts.Trust.AllowAddresses,
+		MaxEndpoints:        base.opts.Trust.AgentEndpoints,
+		Logger:              base.opts.Logger,
 	})
 	return &registrationParts{
-		apps:        apps,
-		consulAgent: consulAgent,
-		catalog:     catalog,
-		agents:      agents,
+		apps:                apps,
+		registrationService: service,
+		consulAgent:         consulAgent,
+		catalog:             catalog,
+		agents:              agents,
 	}
 }

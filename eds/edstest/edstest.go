@@ -29,6 +29,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -78,6 +79,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	s := &Server{registry: &fakeLoop{store: store, hub: hub, stateHistory: stateHistory}}
 	s.registry.members.Store(&members)
 	s.clients.Store(1)
+	tracker := lifecycle.New(lifecycle.Options{Store: registrations})
 	handler := api.New(api.Options{
 		Registry:           s.registry,
 		Overrides:          store,
@@ -95,9 +97,10 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 			}
 			return true, int(s.clients.Load()), nil
 		},
-		Losses:      func() status.Losses { return status.Losses{} },
-		CertReports: new(certreports.Table),
-		Lifecycle:   lifecycle.New(lifecycle.Options{Store: registrations}),
+		Losses:              func() status.Losses { return status.Losses{} },
+		CertReports:         new(certreports.Table),
+		Lifecycle:           tracker,
+		RegistrationService: &registration.Service{Store: registrations, Tracker: tracker},
 		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.Active()
 			return status.Input{

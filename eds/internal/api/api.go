@@ -31,6 +31,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
@@ -90,12 +91,12 @@ type Options struct {
 	Registry  Registry
 	Overrides Overrides
 
-	Registrations Registrations
-	Lifecycle     *lifecycle.Tracker
+	RegistrationService *registration.Service
+	Registrations       Registrations
+	Lifecycle           *lifecycle.Tracker
 	// Networks in which a caller may register addresses other than its own.
 	AllowedNetworks []netip.Prefix
-	GossipIP        netip.Addr                                      // The IP address on which this server gossips.
-	CheckHealth     func(ctx context.Context, m fleet.Member) error // CheckHealth runs one health check.
+	GossipIP        netip.Addr // The IP address on which this server gossips.
 	// SinceLastTCPAck returns how long the caller's machine has been unresponsive. It defaults to sender.SinceLastAck.
 	SinceLastTCPAck func(r *http.Request) time.Duration
 

@@ -30,6 +30,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/timeseries"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -153,12 +154,12 @@ func newRig(t testing.TB) *rig {
 	}()
 	r.opts = Options{
 		Registrations: registrations, Lifecycle: programs, AllowedNetworks: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, GossipIP: netip.MustParseAddr("127.0.0.1"),
-		CheckHealth: func(_ context.Context, m fleet.Member) error {
+		RegistrationService: &registration.Service{Store: registrations, Tracker: programs, Probe: func(_ context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr.Port() == 9 {
 				return errors.New("it refuses connections")
 			}
 			return nil
-		},
+		}},
 		Loads:    reports,
 		Registry: reg, Overrides: store, Discovery: discovery,
 		ServiceAcks: discovery.ServiceAcks, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) (bool, int, []string) {

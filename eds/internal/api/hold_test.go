@@ -43,6 +43,7 @@ func TestProgramThatHoldsItsRequestHearsOfOtherServers(t *testing.T) {
 	r.registers(registering, `{}`)
 	synctest.Test(t, func(t *testing.T) {
 		r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: r.registry.registered, ServiceAcks: r.discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1)})
+		r.opts.RegistrationService.Tracker = r.opts.Lifecycle
 		ctx, stop := context.WithTimeout(t.Context(), 4*heartbeatInterval+time.Second)
 		defer stop()
 		time.AfterFunc(2*heartbeatInterval+time.Second, func() { others.joined.Store(true) })
@@ -103,6 +104,7 @@ func TestHeldRequestRenewsNothingWhileItsMachineIsSilent(t *testing.T) {
 			return max(0, time.Since(cut))
 		}
 		r.opts.Lifecycle = lifecycle.New(lifecycle.Options{Store: store, ServiceAcks: r.discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1)})
+		r.opts.RegistrationService.Store, r.opts.RegistrationService.Tracker = store, r.opts.Lifecycle
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/go-json-experiment/json"
-	"github.com/google/uuid"
 	"github.com/gorilla/mux"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
@@ -27,18 +27,13 @@ import (
 
 // Registrations is the store of endpoints that applications register over HTTP.
 type Registrations interface {
-	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
-	Check(c regstore.Request) error
-	IsActive(service string, addr netip.AddrPort) bool
 	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 
-const (
-	quickRetrySeconds = 1               // When to register again after a failed health check or a closed hold.
-	firstCheckTimeout = 2 * time.Second // Timeout of the health check that precedes a new registration.
-)
+// quickRetrySeconds is when to register again after a failed health check or a closed hold.
+const quickRetrySeconds = 1
 
 // registerRequest is the body of PUT /register. Pointers distinguish missing fields from zero values.
 type registerRequest struct {
@@ -82,43 +77,30 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	if c.Member, err = body.member(service, addr); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	active := a.Registrations.IsActive(service, addr)
-	if !active {
-		if err := a.Registrations.Check(c); err != nil {
-			return registrationProblem(err)
-		}
-		ctx, cancel := context.WithTimeout(r.Context(), firstCheckTimeout)
-		defer cancel()
-		err := a.CheckHealth(ctx, c.Member)
-		a.Lifecycle.RecordFirstCheck(service, addr, err)
-		if err != nil { // An endpoint that is not ready would lose requests until a second check failed.
-			a.throttledLog.Info("registration deferred until the health check passes",
-				"service", service, "address", addr, "actor", c.By.By, "err", err)
-			return writeJSON(w, http.StatusOK, client.Registration{
-				Cause:   fmt.Sprintf("it will be registered once its health check passes: %v", err),
-				Again:   quickRetrySeconds,
-				Expires: quickRetrySeconds,
-				Servers: a.serverAddresses(r),
-			})
-		}
+	result, isNew, err := a.RegistrationService.Register(r.Context(), c)
+	if _, unready := errors.AsType[registration.UnreadyError](err); unready {
+		a.throttledLog.Info("registration deferred until the health check passes",
+			"service", service, "address", addr, "actor", c.By.By, "err", err)
+		return writeJSON(w, http.StatusOK, client.Registration{
+			Cause:   fmt.Sprintf("it will be registered once its health check passes: %v", err),
+			Again:   quickRetrySeconds,
+			Expires: quickRetrySeconds,
+			Servers: a.serverAddresses(r),
+		})
 	}
-	id, terms, err := a.Registrations.Put(c)
 	if err != nil {
 		return registrationProblem(err)
 	}
-	if !active {
+	if isNew {
 		a.Logger.Info("endpoint registered over HTTP",
-			"service", service, "address", addr, "id", id, "actor", c.By.By, "remote", r.RemoteAddr)
+			"service", service, "address", addr, "id", result.Key.ID, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
-	key := probe.Key{ID: id, Addr: addr}
-	watch := a.Lifecycle.Watch(service, key)
+	state, watch := a.RegistrationService.WaitDecided(r.Context(), service, result.Key)
 	defer watch.Close()
-	a.Registrations.WaitSaved(r.Context(), addr)
-	state := watch.WaitDecided(r.Context())
 	if hold {
-		return a.holdRegistration(w, r, key, terms, watch, state)
+		return a.holdRegistration(w, r, result.Key, result.Terms, watch, state)
 	}
-	return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, terms))
+	return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, result.Terms))
 }
 
 // unreadyHint returns a suffix for a "not found" message if the endpoint tried to register but failed its health check,

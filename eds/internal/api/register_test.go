@@ -237,7 +237,7 @@ func TestMistakesAreRefusedBeforeTheHealthCheck(t *testing.T) {
 		}
 	}
 	r.registers(registering, `{}`)
-	r.opts.CheckHealth = func(_ context.Context, m fleet.Member) error {
+	r.opts.RegistrationService.Probe = func(_ context.Context, m fleet.Member) error {
 		t.Errorf("the program of another one is asked for %s", m.Probe.Path)
 		return errors.New("it answers 404")
 	}

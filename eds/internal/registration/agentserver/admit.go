@@ -13,7 +13,6 @@ import (
 )
 
 const (
-	firstCheckTimeout      = 2 * time.Second        // Timeout of one health check of a new endpoint.
 	minBackoff             = 200 * time.Millisecond // Delay after the first failed check. It doubles up to maxBackoff.
 	maxBackoff             = 5 * time.Second
 	maxFirstChecksPerAgent = 4   // Concurrent first checks for one agent.
@@ -108,9 +107,7 @@ func (a *agent) tryAdmit(cand *candidate) (failed bool) {
 }
 
 func (a *agent) admit(cand *candidate) error {
-	ctx, cancel := context.WithTimeout(cand.ctx, firstCheckTimeout)
-	defer cancel()
-	if err := a.Probe(ctx, cand.request.Member); err != nil {
+	if err := a.RegistrationService.CheckHealth(cand.ctx, cand.request.Member); err != nil {
 		return fmt.Errorf("an EDS server does not reach it: %w", err)
 	}
 	a.mu.Lock()

@@ -172,14 +172,13 @@ func (e *endpoint) cancelTask() {
 // register stores an endpoint's registration. reportDecisions later tells the agent whether it is served. The caller
 // holds mu.
 func (a *agent) register(ep *endpoint, req regstore.Request) error {
-	id, _, err := a.Store.Put(req)
+	result, err := a.RegistrationService.Put(req)
 	if err != nil {
 		return err
 	}
 	ep.cancelTask()
-	addr := req.Member.Endpoint.Addr
-	a.hold(ep, probe.Key{ID: id, Addr: addr})
-	a.undecided[addr] = ""
+	a.hold(ep, result.Key)
+	a.undecided[result.Key.Addr] = ""
 	a.hasNewUndecided.Store(true)
 	return nil
 }
@@ -298,7 +297,7 @@ func (a *agent) onListComplete() {
 }
 
 // isStillRunning reports whether the process that r registered is still running. A process that drained and came back
-// isStillRunning a new instance ID, which starts with its original one. The caller holds mu.
+// has a new instance ID, which starts with its original one. The caller holds mu.
 func (a *agent) isStillRunning(r regstore.Registration) bool {
 	ep := a.endpoints[r.Addr]
 	return ep != nil && (ep.release != nil || strings.HasPrefix(r.Instance, ep.instance))

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -41,7 +42,6 @@ const (
 
 // Store is the part of regstore.Store that a Server uses.
 type Store interface {
-	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
 	DeregisterInstance(c regstore.Request) (id uuid.UUID, known bool)
 	MarkLeft(endpoint probe.Key)
 	MarkRefused(endpoint probe.Key)
@@ -60,9 +60,9 @@ type Store interface {
 
 // Options are the dependencies and limits of a Server.
 type Options struct {
-	Store   Store
-	Tracker *lifecycle.Tracker
-	Probe   func(ctx context.Context, m fleet.Member) error // Runs one health check.
+	Store               Store
+	Tracker             *lifecycle.Tracker
+	RegistrationService *registration.Service
 	// Asks the prober for an immediate health check.
 	CheckNow func(endpoint probe.Key)
 	// Reports whether an agent's machine responds at all.

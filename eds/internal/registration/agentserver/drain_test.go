@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -57,7 +58,8 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 		})
 		r.Server = New(Options{
 			Store: store, Tracker: follower, MaxEndpoints: 2, Logger: logger, CheckNow: func(probe.Key) {},
-			Probe: func(context.Context, fleet.Member) error { return nil }, WasPaused: func(time.Time) bool { return false },
+			RegistrationService: &registration.Service{Store: store, Probe: func(context.Context, fleet.Member) error { return nil }},
+			WasPaused:           func(time.Time) bool { return false },
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup

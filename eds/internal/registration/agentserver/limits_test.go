@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
@@ -18,7 +19,7 @@ import (
 func TestNewEndpointDoesNotWaitForThoseThatAreNeverReached(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		r.MaxEndpoints = 100
-		r.Probe = func(ctx context.Context, m fleet.Member) error {
+		r.RegistrationService.Probe = func(ctx context.Context, m fleet.Member) error {
 			if m.Endpoint.Addr == address {
 				return nil
 			}
@@ -53,10 +54,11 @@ func (n blockedWriter) Write([]byte) (int, error) {
 
 func TestAgentThatReadsNothingCostsLittle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := New(Options{MaxEndpoints: 2, Logger: slog.New(slog.DiscardHandler), Probe: func(ctx context.Context, _ fleet.Member) error {
+		hanging := &registration.Service{Probe: func(ctx context.Context, _ fleet.Member) error {
 			<-ctx.Done()
 			return ctx.Err()
-		}, Store: emptyStore{}})
+		}}
+		m := New(Options{MaxEndpoints: 2, Logger: slog.New(slog.DiscardHandler), RegistrationService: hanging, Store: emptyStore{}})
 		ctx, cancel := context.WithCancel(t.Context())
 		a := m.newAgent(ctx, machine, "docker", 1, blockedWriter{ctx})
 		defer a.disconnect()

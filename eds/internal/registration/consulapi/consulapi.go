@@ -23,6 +23,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -33,7 +34,6 @@ import (
 
 // Store is the part of regstore.Store that an Agent uses.
 type Store interface {
-	Put(c regstore.Request) (uuid.UUID, regstore.LeaseTerms, error)
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
 	Deregister(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
 	MarkLeft(endpoint probe.Key)
@@ -44,10 +44,11 @@ type Store interface {
 
 // Options are the dependencies of an Agent.
 type Options struct {
-	Self     uuid.UUID
-	Snapshot func() *registry.Snapshot
-	Store    Store
-	Tracker  *lifecycle.Tracker
+	Self                uuid.UUID
+	Snapshot            func() *registry.Snapshot
+	Store               Store
+	Tracker             *lifecycle.Tracker
+	RegistrationService *registration.Service
 	// Returns why by may not register the service, or "" if it may.
 	DenyReason func(service string, by fleet.Registered) string
 	// Networks in which a caller may register addresses other than its own.
@@ -159,18 +160,18 @@ func (a *Agent) store(
 	if c.Lease, err = rec.lease(machine); err != nil {
 		return key, err
 	}
-	id, _, err := a.opts.Store.Put(c)
+	result, err := a.opts.RegistrationService.Put(c)
 	if _, taken := errors.AsType[regstore.TakenError](err); taken {
 		return key, problem.Errorf(http.StatusForbidden, "%v", err)
 	}
 	if errors.Is(err, regstore.ErrFull) {
 		return key, problem.Errorf(http.StatusInternalServerError, "%v", err)
 	}
-	if err == nil && (prev == nil || prev.ID != id) {
+	if err == nil && (prev == nil || prev.ID != result.Key.ID) {
 		a.opts.Logger.Info("endpoint registered by a request", "service", c.Member.Service,
-			"address", addr, "id", id, "consul", rec.Service.ID, "actor", c.By.By, "remote", r.RemoteAddr)
+			"address", addr, "id", result.Key.ID, "consul", rec.Service.ID, "actor", c.By.By, "remote", r.RemoteAddr)
 	}
-	return probe.Key{ID: id, Addr: addr}, err
+	return result.Key, err
 }
 
 // update applies edit to the record with the given lease name. It returns errNotFound if there is none.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -66,7 +67,8 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 			}
 			return ""
 		}
-		r.Agent = New(Options{Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Logger: slog.New(slog.DiscardHandler)})
+		service := &registration.Service{Store: store, Tracker: follower}
+		r.Agent = New(Options{RegistrationService: service, Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()

@@ -43,7 +43,7 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.opts.Store.WaitSaved(r.Context(), addr); before.Addr != addr {
+	if before.Addr != addr {
 		// The service has moved, so its old registration has changed too.
 		a.opts.Store.WaitSaved(r.Context(), before.Addr)
 	}
@@ -116,11 +116,10 @@ func (r *record) carryOver(old record, replace bool) {
 	}
 }
 
-// checkAdmitted waits for the registry's decision, and returns an error if it rejected the endpoint.
+// checkAdmitted waits for the disk and the registry's decision, and returns an error if the endpoint was rejected.
 func (a *Agent) checkAdmitted(ctx context.Context, service string, key probe.Key) error {
-	watch := a.opts.Tracker.Watch(service, key)
-	defer watch.Close()
-	watch.WaitDecided(ctx)
+	_, watch := a.opts.RegistrationService.WaitDecided(ctx, service, key)
+	watch.Close()
 	if m, known := a.opts.Snapshot().Member(key.ID); known && m.Quarantine != "" {
 		return problem.Errorf(http.StatusForbidden, "%s", m.Quarantine)
 	}
