@@ -2,12 +2,12 @@ package peers
 
 import (
 	"context"
-	"encoding/json"
 	"iter"
 	"net/netip"
-	"sync"
+	"slices"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -130,30 +130,19 @@ func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort
 // queryPeers sends req to the other servers in parallel, and returns the responses that arrive within
 // clientQueryTimeout. It skips unreachable servers, and older releases that do not support the request.
 func queryPeers[T any](ctx context.Context, p *Peers, req request) (responses []T) {
-	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout) // The wait for a slot counts too.
 	defer cancel()
 	if p.ackSlots.Acquire(ctx, 1) != nil {
 		return nil
 	}
 	defer p.ackSlots.Release(1)
-	var (
-		wg sync.WaitGroup
-		mu sync.Mutex // Guards responses.
-	)
-	q := encode(req)
-	for _, m := range p.otherServers() {
-		if p.isUnreachable(m) || p.isLegacy(m) {
-			continue
+	servers := slices.DeleteFunc(p.otherServers(), func(m *fleet.Member) bool {
+		return p.isUnreachable(m) || p.isLegacy(m)
+	})
+	for r := range peerquery.All[T](ctx, p.Ask, servers, clientQueryTimeout, req) {
+		if r.Err == nil {
+			responses = append(responses, r.Value)
 		}
-		wg.Go(func() {
-			var a T
-			if b, err := p.Ask(ctx, m, q); err == nil && json.Unmarshal(b, &a) == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				responses = append(responses, a)
-			}
-		})
 	}
-	wg.Wait()
 	return responses
 }

@@ -2,11 +2,10 @@ package peers
 
 import (
 	"context"
-	"encoding/json"
-	"sync"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -19,22 +18,13 @@ func (p *Peers) QueryObservations(
 	ctx context.Context,
 	about loadstats.EndpointSet,
 ) (observations []loadstats.ServerEvidence, complete bool) {
-	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout)
-	defer cancel()
-	servers := p.otherServers()
-	answers := make([]loadstats.ServerEvidence, len(servers))
-	var wg sync.WaitGroup
-	for i, m := range servers {
-		if m.Liveness != fleet.Dead {
-			wg.Go(func() {
-				if b, err := p.Ask(ctx, m, encode(request{Type: "requests", About: about})); err != nil ||
-					json.Unmarshal(b, &answers[i]) != nil {
-					answers[i] = loadstats.ServerEvidence{}
-				}
-			})
+	servers, req := p.otherServers(), request{Type: "requests", About: about}
+	answers := peerquery.Map(servers, func(m *fleet.Member) loadstats.ServerEvidence {
+		if m.Liveness == fleet.Dead {
+			return loadstats.ServerEvidence{}
 		}
-	}
-	wg.Wait()
+		return peerquery.One[loadstats.ServerEvidence](ctx, p.Ask, m, clientQueryTimeout, req).Value
+	})
 	for _, a := range answers {
 		if a.Machines != nil {
 			observations = append(observations, a.Truncated())

@@ -2,11 +2,11 @@ package peers
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
@@ -45,12 +45,8 @@ func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Conte
 			if p.isUnreachable(m) {
 				continue
 			}
-			askCtx, cancel := context.WithTimeout(ctx, requestTimeout)
-			b, err := p.Ask(askCtx, m, encode(request{Type: "ages"}))
-			cancel()
-			var states registry.PriorStates
-			// Older releases return no states.
-			if err == nil && json.Unmarshal(b, &states) == nil && len(states) > 0 {
+			states := peerquery.One[registry.PriorStates](ctx, p.Ask, m, requestTimeout, request{Type: "ages"}).Value
+			if len(states) > 0 { // Older releases return no states.
 				restore(ctx, states)
 				return
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -108,13 +109,9 @@ func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, 
 	return Response{}, ErrUnknownServer
 }
 
-func (p *Peers) proxy(ctx context.Context, m *fleet.Member, q request) (v Response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	b, err := p.Ask(ctx, m, encode(q))
-	if err == nil {
-		err = json.Unmarshal(b, &v)
-	}
+func (p *Peers) proxy(ctx context.Context, m *fleet.Member, q request) (Response, error) {
+	r := peerquery.One[Response](ctx, p.Ask, m, requestTimeout, q)
+	v, err := r.Value, r.Err
 	if err == nil && (v.Status < 200 || v.Status > 599 || v.Type != "" && !slices.Contains(proxiedTypes, v.Type)) {
 		err = fmt.Errorf("unexpected response with status %d and type %.60q", v.Status, v.Type)
 	}

@@ -2,14 +2,11 @@ package peers
 
 import (
 	"context"
-	"encoding/json"
-	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 const (
@@ -35,35 +32,19 @@ type Registered interface {
 // Reaches asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any of
 // them succeeded, and whether any of them tried.
 func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-	defer cancel()
-	var (
-		wg                      sync.WaitGroup
-		anyReached, anyAnswered atomic.Bool
-	)
-	for _, m := range p.otherServers() {
-		if m.Liveness != fleet.Alive {
-			continue
+	req := request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}
+	for r := range peerquery.All[bool](ctx, p.Ask, p.Alive(), reachTimeout, req) {
+		if r.Value {
+			return true, true // One success is enough.
 		}
-		wg.Go(func() {
-			var ok bool
-			b, err := p.Ask(ctx, m, encode(request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}))
-			if err != nil || json.Unmarshal(b, &ok) != nil {
-				return
-			}
-			if anyAnswered.Store(true); ok {
-				anyReached.Store(true)
-				cancel() // One success is enough.
-			}
-		})
+		tried = tried || r.Err == nil
 	}
-	wg.Wait()
-	return anyReached.Load(), anyAnswered.Load()
+	return false, tried
 }
 
 // Gone asks all other servers whether their clients have stopped using an endpoint that is deregistering.
 func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus {
-	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout) // The wait for a slot counts too.
 	defer cancel()
 	// Try first, because Acquire fails if ctx has already expired.
 	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
@@ -72,35 +53,19 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainSta
 		}
 	}
 	defer p.drainSlots.Release(1)
-	var (
-		wg  sync.WaitGroup
-		mu  sync.Mutex // Guards all.
-		all = lifecycle.DrainStatus{Drained: true}
-	)
-	for _, m := range p.otherServers() {
-		if m.Liveness != fleet.Alive {
-			continue
+	all := lifecycle.DrainStatus{Drained: true}
+	req := request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}
+	for r := range peerquery.All[lifecycle.DrainStatus](ctx, p.Ask, p.Alive(), drainQueryTimeout, req) {
+		switch {
+		case r.Empty: // An older release, whose clients never had the endpoint.
+		case !all.Drained: // The first server that is behind is the one that is reported.
+		case r.Err != nil:
+			all = lifecycle.DrainStatus{Behind: "EDS server at " + r.Server.Gossip.String() + ": no answer"}
+		case r.Value.Drained:
+			all.Unsure = append(all.Unsure, r.Value.Unsure...)
+		default:
+			all = r.Value
 		}
-		wg.Go(func() {
-			var one lifecycle.DrainStatus
-			b, err := p.Ask(ctx, m, encode(request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}))
-			switch {
-			case err == nil && len(b) == 0: // An older release, whose clients never had the endpoint.
-				return
-			case err != nil, json.Unmarshal(b, &one) != nil:
-				one = lifecycle.DrainStatus{Behind: "EDS server at " + m.Gossip.String() + ": no answer"}
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case !all.Drained:
-			case one.Drained:
-				all.Unsure = append(all.Unsure, one.Unsure...)
-			default:
-				all = one
-			}
-		})
 	}
-	wg.Wait()
 	return all
 }

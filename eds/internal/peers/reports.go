@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -43,15 +43,13 @@ func (p *Peers) fetchReports(ctx context.Context) (all reportCache) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	servers := p.otherServers()
-	answers := make([]*status.Report, len(servers))
-	var wg sync.WaitGroup
-	for i, m := range servers {
-		if !p.isUnreachable(m) {
-			// A server that fails is listed as unreachable below.
-			wg.Go(func() { answers[i], _ = p.fetchReport(ctx, m) })
+	answers := peerquery.Map(servers, func(m *fleet.Member) *status.Report {
+		if p.isUnreachable(m) {
+			return nil
 		}
-	}
-	wg.Wait()
+		report, _ := p.fetchReport(ctx, m) // A server without a report is listed as unreachable below.
+		return report
+	})
 	for i, m := range servers {
 		if answers[i] == nil {
 			all.unreachable = append(all.unreachable, client.Server{ID: m.ID.String(), Address: m.Gossip.String()})

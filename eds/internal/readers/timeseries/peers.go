@@ -8,12 +8,12 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -141,24 +141,15 @@ func (f *Store) seriesPage(after string) (list []encodedSeries, more bool) {
 
 // queryPeers fetches the request counters of the other servers. A server of an earlier release returns none.
 func (f *Store) queryPeers(ctx context.Context) []peerReply {
-	servers := f.Servers()
-	answers := make([]peerReply, len(servers))
-	var wg sync.WaitGroup
-	for i, m := range servers {
-		wg.Go(func() { answers[i] = peerReply{f.queryPeer(ctx, m, peerRequest{}), m} })
-	}
-	wg.Wait()
-	return answers
+	return peerquery.Map(f.Servers(), func(m *fleet.Member) peerReply {
+		return peerReply{f.queryPeer(ctx, m, peerRequest{}), m}
+	})
 }
 
-func (f *Store) queryPeer(ctx context.Context, m *fleet.Member, q peerRequest) (a peerResponse) {
-	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
-	defer cancel()
+// queryPeer sends q to another server. It returns an empty response if the request fails.
+func (f *Store) queryPeer(ctx context.Context, m *fleet.Member, q peerRequest) peerResponse {
 	q.Peer = "figures"
-	if b, err := f.Ask(ctx, m, encode(q)); err != nil || json.Unmarshal(b, &a) != nil {
-		return peerResponse{}
-	}
-	return a
+	return peerquery.One[peerResponse](ctx, f.Ask, m, peerTimeout, q).Value
 }
 
 // addPeerCounts adds the requests that the other servers have counted since their previous response. The caller must

@@ -1,0 +1,83 @@
+package peerquery
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+var slow, fast, silent = new(fleet.Member), new(fleet.Member), new(fleet.Member)
+
+// echo returns the request after a delay that depends on the server.
+func echo(ctx context.Context, server *fleet.Member, request []byte) ([]byte, error) {
+	delays := map[*fleet.Member]time.Duration{fast: time.Second, slow: 2 * time.Second, silent: time.Hour}
+	select {
+	case <-time.After(delays[server]):
+		return request, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestOneReturnsNoValueFromAnUnreadableResponse(t *testing.T) {
+	for response, wantEmpty := range map[string]bool{"": true, `[1, "two"]`: false} {
+		ask := func(context.Context, *fleet.Member, []byte) ([]byte, error) { return []byte(response), nil }
+		r := One[[]int](t.Context(), ask, fast, time.Minute, nil)
+		if r.Err == nil || r.Value != nil || r.Empty != wantEmpty {
+			t.Errorf("response %q gave %+v, want an error, no value and Empty=%t", response, r, wantEmpty)
+		}
+	}
+}
+
+func TestAllYieldsInOrderOfArrivalUntilTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		got := slices.Collect(All[string](t.Context(), echo, []*fleet.Member{silent, slow, fast}, time.Minute, "hi"))
+		want := []Result[string]{
+			{Server: fast, Value: "hi"},
+			{Server: slow, Value: "hi"},
+			{Server: silent, Err: context.DeadlineExceeded},
+		}
+		if !slices.Equal(got, want) || time.Since(start) != time.Minute {
+			t.Errorf("got %v after %s, want %v after a minute", got, time.Since(start), want)
+		}
+	})
+}
+
+func TestLeavingAllEarlyCancelsAndAwaitsTheOtherRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var canceled atomic.Bool
+		ask := func(ctx context.Context, server *fleet.Member, request []byte) ([]byte, error) {
+			response, err := echo(ctx, server, request)
+			if errors.Is(err, context.Canceled) {
+				time.Sleep(time.Second)
+				canceled.Store(true)
+			}
+			return response, err
+		}
+		for range All[string](t.Context(), ask, []*fleet.Member{silent, fast}, time.Minute, "hi") {
+			break
+		}
+		if !canceled.Load() {
+			t.Error("the loop ended before the other request was canceled and had returned")
+		}
+	})
+}
+
+func TestMapRunsInParallelAndKeepsTheOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start, servers := time.Now(), []*fleet.Member{slow, fast}
+		got := Map(servers, func(server *fleet.Member) *fleet.Member {
+			return One[string](t.Context(), echo, server, time.Minute, "hi").Server
+		})
+		if !slices.Equal(got, servers) || time.Since(start) != 2*time.Second {
+			t.Errorf("got %v after %s, want %v after 2s", got, time.Since(start), servers)
+		}
+	})
+}
