@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -46,6 +48,6 @@ func (r seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time
 		r[addr] = seedBackoff{next: now.Add(rand.N(2 * pause))}
 		return
 	}
-	wait := min(max(2*r[addr].delay, 2*rejoinInterval), maxSeedBackoff)
+	wait := backoff.Next(r[addr].delay, 2*rejoinInterval, maxSeedBackoff)
 	r[addr] = seedBackoff{next: now.Add(wait), delay: wait}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // This file helps a restarted EDS server rebuild its member list quickly. The server may be back at the same address a
@@ -95,13 +96,12 @@ func (p *Pool) notifyLostServer(s lostServer) {
 	ctx, cancel := context.WithTimeout(p.ctx, stillAliveTimeout)
 	defer cancel()
 	jitter := min(stillAliveMaxJitter, time.Duration(p.members.countOthers()+1)*stillAliveJitterPerMember)
-	for pause, wait := stillAliveMinBackoff, rand.N(jitter); ; pause, wait = min(2*pause,
-		stillAliveMaxBackoff), pause+rand.N(pause) {
-		select {
-		case <-ctx.Done():
+	var pause time.Duration
+	for wait := rand.N(jitter); ; wait = pause + rand.N(pause) {
+		if backoff.Sleep(ctx, wait) != nil {
 			return
-		case <-time.After(wait):
 		}
+		pause = backoff.Next(pause, stillAliveMinBackoff, stillAliveMaxBackoff)
 		err := p.sendStillAlive(s.gossip)
 		if err != nil {
 			p.log.Debug("lost EDS server has not returned", "gossip", s.gossip, "reason", err)

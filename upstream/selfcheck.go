@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -34,11 +35,9 @@ func (r *Registration) selfCheckLoop() {
 		case <-ctx.Done():
 		}
 	})
-	for pause := selfCheckMinBackoff; ; pause = min(2*pause, selfCheckMaxBackoff) {
-		select {
-		case <-ctx.Done():
+	for pause := selfCheckMinBackoff; ; pause = backoff.Next(pause, selfCheckMinBackoff, selfCheckMaxBackoff) {
+		if backoff.Sleep(ctx, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 		m := r.Member()
 		if r.servesHealth.Load() || m.Probe.Kind != fleet.ProbeHTTP {

@@ -24,6 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -51,7 +52,7 @@ type reporter struct {
 
 // run keeps the agent connected until ctx is done, reconnecting with exponential backoff.
 func (s *reporter) run(ctx context.Context) {
-	backoff, lastConnected, warned := minBackoff, time.Now(), time.Time{}
+	delay, lastConnected, warned := minBackoff, time.Now(), time.Time{}
 	for ctx.Err() == nil {
 		server, changed := s.chooseServer(s.pool.Members()), s.pool.Changed()
 		err := errNoServer
@@ -61,7 +62,7 @@ func (s *reporter) run(ctx context.Context) {
 			began := time.Now()
 			changed, err = nil, s.streamToServer(ctx, server)
 			if time.Since(began) > maxBackoff {
-				backoff, lastConnected, s.failed = minBackoff, time.Now(), nil
+				delay, lastConnected, s.failed = minBackoff, time.Now(), nil
 			}
 			s.failed = append(s.failed, server.ID)
 		}
@@ -72,8 +73,8 @@ func (s *reporter) run(ctx context.Context) {
 			warned = now
 		}
 		select {
-		case <-time.After(backoff):
-			backoff = min(2*backoff, maxBackoff)
+		case <-time.After(delay):
+			delay = backoff.Next(delay, minBackoff, maxBackoff)
 		case <-changed: // An EDS server may have joined.
 		case <-ctx.Done():
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/sys/systemd"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // The exit codes for a program that could not be run. They follow the shell convention.
@@ -161,7 +162,7 @@ func (s *supervisor) countStop(sig os.Signal) bool {
 }
 
 // restartBackoff is an exponential backoff that resets once the program has been healthy for long enough.
-type restartBackoff struct{ next time.Duration }
+type restartBackoff struct{ previous time.Duration }
 
 const (
 	minBackoff        = time.Second
@@ -170,10 +171,9 @@ const (
 )
 
 func (b *restartBackoff) nextDelay(healthyFor time.Duration) time.Duration {
-	if b.next == 0 || healthyFor >= backoffResetAfter {
-		b.next = minBackoff
+	if healthyFor >= backoffResetAfter {
+		b.previous = 0
 	}
-	wait := b.next
-	b.next = min(2*b.next, maxBackoff)
-	return wait
+	b.previous = backoff.Next(b.previous, minBackoff, maxBackoff)
+	return b.previous
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -111,8 +112,8 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 			errs = append(errs, f.syncFrom(ctx, api))
 		}
 	}
-	if f.backoff = min(max(2*f.backoff, keySyncInterval), maxFetchBackoff); f.backoff == maxFetchBackoff &&
-		ctx.Err() == nil {
+	f.backoff = backoff.Next(f.backoff, keySyncInterval, maxFetchBackoff)
+	if f.backoff == maxFetchBackoff && ctx.Err() == nil {
 		f.Logger.Warn("a machine was revoked, but the replacement gossip key cannot be fetched from any EDS server",
 			"key", r.Fingerprint, "err", errors.Join(errs...),
 			"do", "revoke it again: rollcall machines revoke")

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // ErrNoStream is returned by [Options.Stream] for a member that does not accept streams.
@@ -246,7 +247,7 @@ func (l *loop) dialStream(ctx context.Context, w *watcher, pc *probeConn) {
 func (w *watcher) onNoStream(pc *probeConn) {
 	w.dropConn(pc)
 	w.endWait()
-	w.streamBackoff = min(max(2*w.streamBackoff, w.interval()), maxStreamBackoff)
+	w.streamBackoff = backoff.Next(w.streamBackoff, w.interval(), maxStreamBackoff)
 	w.nextTick = time.Now().Add(w.streamBackoff)
 }
 

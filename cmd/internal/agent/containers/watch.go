@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // Reconnecting to the engine uses exponential backoff. The backoff is only reset once a connection has lasted for
@@ -100,12 +102,10 @@ func (f *watcher) run(ctx context.Context) {
 				"processes", "socket", f.opts.Socket, "err", err)
 			lost = true
 		}
-		select {
-		case <-time.After(pause):
-			pause = min(2*pause, maxBackoff)
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, pause) != nil {
 			return
 		}
+		pause = backoff.Next(pause, minBackoff, maxBackoff)
 	}
 }
 

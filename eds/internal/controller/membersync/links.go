@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
@@ -124,10 +125,8 @@ func needsLink(m *fleet.Member) bool {
 // dial opens a link after wait, retrying with exponential backoff. It reads the link in a new goroutine, so that the
 // large stack that dialing needs is not kept for the life of the link.
 func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
-	for ; ; wait = min(max(2*wait, minLinkBackoff), maxLinkBackoff) {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+	for ; ; wait = backoff.Next(wait, minLinkBackoff, maxLinkBackoff) {
+		if backoff.Sleep(ctx, wait) != nil {
 			return
 		}
 		if l.dialSlots.Acquire(ctx, 1) != nil {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -181,7 +182,8 @@ func (c *Challenger) Run(ctx context.Context) {
 // prove challenges m until it answers or ctx is done.
 func (c *Challenger) prove(ctx context.Context, m *fleet.Member) {
 	lane := c.fastLane
-	for i, backoff := 1, initialBackoff; ; i, backoff = i+1, min(2*backoff, maxBackoff) {
+	var delay time.Duration
+	for i := 1; ; i++ {
 		if i > maxFastAttempts {
 			lane = c.slowLane
 		}
@@ -197,10 +199,9 @@ func (c *Challenger) prove(ctx context.Context, m *fleet.Member) {
 		if answered {
 			return
 		}
-		select {
-		case <-ctx.Done():
+		delay = backoff.Next(delay, initialBackoff, maxBackoff)
+		if backoff.Sleep(ctx, delay) != nil {
 			return
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -144,7 +145,7 @@ func (n *Notifier) deliver(ctx context.Context, now time.Time) {
 
 // scheduleRetry backs off exponentially, or for as long as the receiver's Retry-After header asks.
 func (n *Notifier) scheduleRetry(now time.Time, err error) {
-	n.backoff = min(max(2*n.backoff, minBackoff), maxBackoff)
+	n.backoff = backoff.Next(n.backoff, minBackoff, maxBackoff)
 	wait := n.backoff
 	if r, ok := errors.AsType[*statusError](err); ok {
 		wait = max(wait, r.retryAfter)

@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -69,10 +70,8 @@ func (a *agent) checkCandidates() {
 // retryCandidate retries a failed candidate with exponential backoff. Retries have their own concurrency limits, so
 // they never delay new endpoints.
 func (a *agent) retryCandidate(cand candidate) {
-	for wait, failed := minBackoff, true; failed; wait = min(2*wait, maxBackoff) {
-		select {
-		case <-time.After(wait):
-		case <-cand.ctx.Done():
+	for wait, failed := minBackoff, true; failed; wait = backoff.Next(wait, minBackoff, maxBackoff) {
+		if backoff.Sleep(cand.ctx, wait) != nil {
 			return
 		}
 		if a.agentRetrySlots.Acquire(cand.ctx, 1) != nil {

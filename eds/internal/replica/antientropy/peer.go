@@ -9,6 +9,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // Limits on the data that is queued for one peer. Anti-entropy repairs whatever is dropped.
@@ -59,7 +60,7 @@ func (p *peer[R]) shouldExchange(now time.Time, digests [2]replica.Digest) bool 
 	if digests[0] == digests[1] || !changed && now.Before(p.nextExchange) {
 		return false
 	}
-	p.backoff = min(max(2*p.backoff, compareInterval/2), maxBackoff)
+	p.backoff = backoff.Next(p.backoff, compareInterval/2, maxBackoff)
 	p.nextExchange, p.lastDigests = now.Add(p.backoff), digests
 	return true
 }
