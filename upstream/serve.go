@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // ListenAndServe listens on srv.Addr, registers the listener as an endpoint of svc, and serves it until ctx is done. It
@@ -125,13 +127,6 @@ func (r *Registration) shutdown(ctx context.Context, srv *http.Server, conns *co
 	conns.upgraded.close()
 	return errors.Join(err, srv.Close(),
 		fmt.Errorf("still open %s after the drain, and cut off: %s, %s: %w", r.opts.shutdownTimeout,
-			pluralize(requests, "connection with requests", "connections with requests"),
-			pluralize(upgraded, "upgraded connection", "upgraded connections"), context.DeadlineExceeded))
-}
-
-func pluralize(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
+			plural.Phrase(requests, "connection with requests", "connections with requests"),
+			plural.Phrase(upgraded, "upgraded connection", "upgraded connections"), context.DeadlineExceeded))
 }

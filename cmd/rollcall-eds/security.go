@@ -18,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/member"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // expiryWarningPeriod is how long before its expiry a certificate is reported.
@@ -78,10 +79,11 @@ The exit code is 1 if there are any findings.`,
 				fmt.Fprintln(c.OutOrStdout(), line)
 			}
 			if n := len(s.findings); n > 0 {
-				return fmt.Errorf("rollcall %s: %s", s.command, plural(n, "finding"))
+				return fmt.Errorf("rollcall %s: %s", s.command, plural.Count(n, "finding"))
 			}
 			fmt.Fprintf(c.OutOrStdout(), "rollcall %s: no finding in %s, %s and %s\n", s.command,
-				plural(s.addresses, "address"), plural(s.files, "file"), plural(s.certs, "certificate"))
+				plural.Phrase(s.addresses, "address", "addresses"),
+				plural.Count(s.files, "file"), plural.Count(s.certs, "certificate"))
 			return nil
 		},
 	}
@@ -240,18 +242,6 @@ func (s *securityScan) checkOptionalProtections() {
 	}
 }
 
-// plural formats a count with its noun, such as "1 file" or "2 addresses".
-func plural(n int, thing string) string {
-	switch {
-	case n == 1:
-		return "1 " + thing
-	case strings.HasSuffix(thing, "s"):
-		return fmt.Sprintf("%d %ses", n, thing)
-	default:
-		return fmt.Sprintf("%d %ss", n, thing)
-	}
-}
-
 // checkFile adds a finding if other users can write the file, or can read it although it is secret.
 func (s *securityScan) checkFile(f cli.File) {
 	info, err := os.Stat(f.Path)
@@ -299,7 +289,7 @@ func (s *securityScan) checkCertificates(f cli.File) {
 				cert.Subject.CommonName, f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly))
 		case left < expiryWarningPeriod:
 			s.addFinding("certificate: %q in %s %s expires on %s, in %s", cert.Subject.CommonName,
-				f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly), plural(int(left.Hours()/24), "day"))
+				f.Flag, f.Path, cert.NotAfter.Format(time.DateOnly), plural.Count(int(left.Hours()/24), "day"))
 		}
 	}
 }

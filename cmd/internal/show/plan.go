@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // Plan writes the steps and the conflicts of applying a file of overrides, and their effect on each service.
@@ -76,7 +77,7 @@ func PlanSummary(p client.Plan, done bool) string {
 		}
 	}
 	if n := len(p.Conflicts); n > 0 {
-		text += counted(n, "conflict") + ", "
+		text += plural.Count(n, "conflict") + ", "
 	}
 	if text == "" {
 		text = "nothing to change, "

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // Preview writes the result of a dry run: what the change would do.
@@ -22,7 +23,7 @@ func Preview(w io.Writer, p client.Preview) error {
 	}
 	if _, err := fmt.Fprintf(w,
 		"%s: %d of %d endpoints would be served, now %d; %s of this server would receive the change\n",
-		client.Printable(p.Service), p.Served.After, p.Of, p.Served.Before, counted(p.Clients, "client")); err != nil {
+		client.Printable(p.Service), p.Served.After, p.Of, p.Served.Before, plural.Count(p.Clients, "client")); err != nil {
 		return err
 	}
 	if err := writeSettingChanges(w, p); err != nil {
@@ -40,13 +41,6 @@ func Preview(w io.Writer, p client.Preview) error {
 	}
 	_, err := t.WriteTo(w)
 	return err
-}
-
-func counted(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 func yesNo(yes bool) string {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // Selected writes the override for a selector, and how many of the matching endpoints are in service.
@@ -15,14 +16,14 @@ func Selected(w io.Writer, now time.Time, s client.Selected) error {
 		verb = "is"
 	}
 	_, err := fmt.Fprintf(w, "%s: %s\n%d of %s %s served\n", client.Printable(s.Selector.String()),
-		Override(now, s.Override), s.Served, counted(s.Of, "such endpoint"), verb)
+		Override(now, s.Override), s.Served, plural.Count(s.Of, "such endpoint"), verb)
 	return err
 }
 
 // writeSelectorPreview writes the result of a dry run for an override that selects endpoints across all services.
 func writeSelectorPreview(w io.Writer, p client.Preview) error {
 	if _, err := fmt.Fprintln(w, client.Printable(fmt.Sprintf("%s: %s in all services; %s would change",
-		p.Selector, counted(p.Of, "endpoint"), counted(len(p.Changes), "service")))); err != nil {
+		p.Selector, plural.Count(p.Of, "endpoint"), plural.Count(len(p.Changes), "service")))); err != nil {
 		return err
 	}
 	return writeServiceChanges(w, p.Changes)

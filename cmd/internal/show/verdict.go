@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 const (
@@ -68,7 +69,7 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	if n := len(v.Unheard); n > 0 {
 		unreachable = fmt.Sprintf(", %d of which did not answer", n)
 	}
-	line("servers    %s (%s) and %s%s", v.Server.Address, v.Version, counted(len(v.Servers), "other"), unreachable)
+	line("servers    %s (%s) and %s%s", v.Server.Address, v.Version, plural.Count(len(v.Servers), "other"), unreachable)
 	if n := len(v.AskedOnly); n > 0 {
 		line("asked for  %s: never had a member, check the name", joinFirst(v.AskedOnly, maxUnknownListed))
 	}

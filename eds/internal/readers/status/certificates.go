@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -75,5 +76,5 @@ func formatDays(d time.Duration) string {
 	if d < 48*time.Hour {
 		return roundDuration(d).String()
 	}
-	return countNoun(int(d/(24*time.Hour)), "day")
+	return plural.Count(int(d/(24*time.Hour)), "day")
 }

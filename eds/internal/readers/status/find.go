@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -144,7 +145,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 			missed++
 			s.addProblem(KindEmpty, client.Finding{
 				Service: svc.Name,
-				Text:    fmt.Sprintf("%s; %s it", text, countPhrase(n.total, "Envoy asks for", "Envoys ask for")),
+				Text:    fmt.Sprintf("%s; %s it", text, plural.Phrase(n.total, "Envoy asks for", "Envoys ask for")),
 				Command: command,
 				Since:   svc.OutSince,
 				Because: s.causes.keyForService(svc.Name),
@@ -168,7 +169,7 @@ func (s *statusBuilder) checkGuards(in Input) {
 			Since:   svc.Guard.Since,
 			Because: s.causes.keyForService(svc.Name),
 			Text: fmt.Sprintf("%s: the guard has kept %d of %s in service for %s even though they do not respond",
-				svc.Name, svc.Guard.Held, countNoun(known, "endpoint"), roundDuration(in.Now.Sub(svc.Guard.Since))),
+				svc.Name, svc.Guard.Held, plural.Count(known, "endpoint"), roundDuration(in.Now.Sub(svc.Guard.Since))),
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Then:    "rollcall guards release " + shellQuote(svc.Name),
 		})
@@ -187,7 +188,7 @@ func isRouteTarget(overrides []override.Override, service string) bool {
 func describeEmptyService(now time.Time, svc registry.Service, known int) string {
 	text := svc.Name + ": no endpoint in service"
 	if known > 0 {
-		text = fmt.Sprintf("%s: 0 of %s in service", svc.Name, countNoun(known, "endpoint"))
+		text = fmt.Sprintf("%s: 0 of %s in service", svc.Name, plural.Count(known, "endpoint"))
 	}
 	if svc.Last == nil {
 		return text
@@ -224,7 +225,7 @@ func (s *statusBuilder) checkRejectedMembers(now time.Time, refusals map[string]
 		}
 		s.addProblem(KindRefused, client.Finding{
 			Service: name,
-			Text:    fmt.Sprintf("%s: %s rejected: %s", name, countNoun(r.Members, "member"), sanitize.Clean(r.Reason)),
+			Text:    fmt.Sprintf("%s: %s rejected: %s", name, plural.Count(r.Members, "member"), sanitize.Clean(r.Reason)),
 			Command: "rollcall members",
 		})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -35,7 +36,7 @@ func (s *statusBuilder) checkPins(in Input) {
 				svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
 		case len(kept) > 0:
 			f.Since = latestDownTime(kept)
-			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, countPhrase(len(kept),
+			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, plural.Phrase(len(kept),
 				"endpoint is down but stays", "endpoints are down but stay"), list, roundDuration(in.Now.Sub(f.Since)))
 		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) &&
 			!slices.ContainsFunc(workingEndpoints(svc), isChecked):
@@ -45,7 +46,7 @@ func (s *statusBuilder) checkPins(in Input) {
 			continue
 		}
 		if waiting := countStandby(svc); waiting > 0 {
-			f.Text += fmt.Sprintf("; %s", countPhrase(waiting, "other endpoint is healthy but gets no traffic",
+			f.Text += fmt.Sprintf("; %s", plural.Phrase(waiting, "other endpoint is healthy but gets no traffic",
 				"other endpoints are healthy but get no traffic"))
 			f.Then = "rollcall unpin " + shellQuote(svc.Name)
 		}
@@ -181,7 +182,7 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Because: s.causes.keyForService(svc.Name),
 		}
 		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.Gone),
-			countNoun(l.Before, "endpoint"), roundDuration(age), countPhrase(len(workingEndpoints(&svc)), "is", "are"))
+			plural.Count(l.Before, "endpoint"), roundDuration(age), plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
 			s.addProblem(KindPartialLoss, f)
 		} else {

@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -68,7 +69,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 func (in *Input) describeFailingClients(service string, endpoint netip.AddrPort) string {
 	if in.FailingClients != nil {
 		if n := in.FailingClients(service, endpoint); n > 0 {
-			return " from " + countNoun(n, "Envoy")
+			return " from " + plural.Count(n, "Envoy")
 		}
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // checkOverdueRenewals adds notes about endpoints that stay in service because they pass their health checks, although
@@ -38,7 +39,7 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 			Name: at.String(),
 			Text: fmt.Sprintf("lost contact with the agent on machine %s; %s, but new endpoints will not be registered; "+
 				"check that rollcall agent is running there",
-				at, countPhrase(len(viaAgent[at]), "endpoint still responds", "endpoints still respond")),
+				at, plural.Phrase(len(viaAgent[at]), "endpoint still responds", "endpoints still respond")),
 			Command: whyCommand(viaAgent[at][0]),
 		})
 	}

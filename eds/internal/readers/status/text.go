@@ -1,26 +1,9 @@
 package status
 
 import (
-	"fmt"
 	"strings"
 	"time"
 )
-
-// countNoun returns n and the noun, with an "s" added unless n is 1.
-func countNoun(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
-// countPhrase returns n followed by the singular or plural phrase.
-func countPhrase(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
 
 // roundDuration rounds d to a precision that is useful to a human reader.
 func roundDuration(d time.Duration) time.Duration {

@@ -9,6 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -64,7 +65,7 @@ func (s *statusBuilder) checkZones(in Input) {
 				Command: "rollcall clients",
 				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
 					"check that the clients' --region and --zone match the upstreams' --region and --az",
-					sanitize.Clean(zoneaware.NameOf(at)), countPhrase(clients[at], "Envoy runs", "Envoys run")),
+					sanitize.Clean(zoneaware.NameOf(at)), plural.Phrase(clients[at], "Envoy runs", "Envoys run")),
 			})
 		}
 	}
