@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/sys/atomicfile"
 )
 
 const (
@@ -205,21 +205,10 @@ func WriteKeyFile(path string, keys [][]byte) error {
 	for _, key := range keys {
 		text.WriteString(base64.StdEncoding.EncodeToString(key) + "\n")
 	}
-	// CreateTemp makes the file accessible only to this user.
-	f, err := os.CreateTemp(filepath.Dir(path), ".gossip-key-*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text.Bytes())
-	copyPermissions(f, path)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.Write(path, text.Bytes(), func(f *os.File) error {
+		copyPermissions(f, path)
+		return nil
+	})
 }
 
 // copyPermissions gives f the group and mode (at most 0640) of the file that it replaces. If this user may not assign

@@ -24,6 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/sys/atomicfile"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -283,12 +284,8 @@ func defaultCertFirst(all []certdir.Certificate) []certdir.Certificate {
 
 // replaceFile writes a file atomically. Envoy only notices a change to a watched file when it is renamed into place.
 func replaceFile(path string, content []byte) error {
-	next := path + ".next"
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(next, content, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(next, path)
+	return atomicfile.Write(path, content, nil)
 }

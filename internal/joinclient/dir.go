@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/sys/atomicfile"
 )
 
 // Dir is the absolute path of the directory in which a machine stores the credentials and settings that it received
@@ -167,19 +168,7 @@ func (f Dir) replace(name string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	temp, err := os.CreateTemp(string(f), "."+name+"-*")
-	if err != nil {
-		return err
-	}
-	_, err = temp.Write(content)
-	err = errors.Join(err, temp.Chmod(mode), temp.Sync(), temp.Close())
-	if err == nil {
-		err = os.Rename(temp.Name(), f.path(name))
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temp.Name()))
-	}
-	return nil
+	return atomicfile.Write(f.path(name), content, func(temp *os.File) error { return temp.Chmod(mode) })
 }
 
 func (f Dir) remove(name string) error {
@@ -222,7 +211,7 @@ func isManagedFile(name string) bool {
 			return true
 		}
 	}
-	return strings.HasPrefix(name, ".gossip-key-") // Left by `rollcall keys`.
+	return strings.HasPrefix(name, ".gossip-key-") // Earlier releases use this name when they save gossip keys.
 }
 
 // lock prevents other processes from writing the files until unlock is called. Users with read-only access cannot open
