@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
 // badRequestLogger logs HTTP connections that ended without a valid request. net/http answers these with a 400 before
 // any handler runs, and logs nothing. A polling Envoy would then get no endpoints, and the log would not say why.
 type badRequestLogger struct {
-	logger *slog.Logger
+	logger   *slog.Logger
+	warnings *logthrottle.Lines
 
 	mu        sync.Mutex
 	unhandled map[net.Conn]struct{} // Connections that have sent data, but whose request has not reached a handler.
-	loggedAt  time.Time
 }
 
 // badRequestLogInterval limits how often the warning is logged, because any client can send such requests.
@@ -27,6 +28,7 @@ const badRequestLogInterval = time.Minute
 func (u *badRequestLogger) attach(srv *http.Server) {
 	next := srv.Handler
 	u.unhandled = make(map[net.Conn]struct{})
+	u.warnings = logthrottle.NewLines(badRequestLogInterval)
 	srv.ConnState = u.onConnState
 	srv.ConnContext = sender.WithConn
 	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -55,8 +57,7 @@ func (u *badRequestLogger) onConnState(c net.Conn, s http.ConnState) {
 	}
 	_, bad := u.unhandled[c]
 	delete(u.unhandled, c)
-	if now := time.Now(); bad && s == http.StateClosed && now.Sub(u.loggedAt) >= badRequestLogInterval {
-		u.loggedAt = now
+	if bad && s == http.StateClosed && u.warnings.Allow("bad request", time.Now()) {
 		u.logger.Warn("HTTP request could not be read: answered with 400, or the client went away",
 			"remote", c.RemoteAddr().String(),
 			"hint", `Envoy sends the name of its cluster for the EDS servers as Host: give that cluster a host name, not one such as "outbound|8080||web"`)

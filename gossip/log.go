@@ -81,7 +81,7 @@ func throttleKey(msg string) string {
 // logThrottle prevents unauthenticated senders from flooding the log.
 type logThrottle struct{ lines *logthrottle.Lines }
 
-func newLogThrottle() *logThrottle { return &logThrottle{logthrottle.NewLines()} }
+func newLogThrottle() *logThrottle { return &logThrottle{logthrottle.NewLines(logthrottle.Window)} }
 
 // level returns the level at which to log a line with the given key. That is want, or DEBUG if such a line was logged
 // recently.

@@ -261,8 +261,7 @@ func (r *Registration) onReceipt(receipt fleet.Receipt) {
 // onDenied records and logs why an EDS server refuses to serve the endpoint. An operator has to fix the cause.
 func (r *Registration) onDenied(receipt fleet.Receipt) {
 	r.denialReason.Store(&receipt.Behind)
-	if now := time.Now(); now.Sub(r.denialLoggedAt) >= denialLogInterval {
-		r.denialLoggedAt = now
+	if r.warnings.Allow("denied", time.Now()) {
 		r.opts.log.Warn("an EDS server refuses to serve this endpoint",
 			"service", r.Member().Service, "reason", receipt.Behind, "eds_server", receipt.Server)
 	}

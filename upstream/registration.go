@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
 
 // ErrClosed is returned by a Registration's methods after [Registration.Close].
@@ -52,8 +53,8 @@ type Registration struct {
 	readyOnce    sync.Once
 	ready        chan struct{} // Closed through readyOnce.
 
-	denialLoggedAt time.Time              // Used only by eventLoop.
-	denialReason   atomic.Pointer[string] // The reason for the latest rejection by an EDS server, or nil.
+	warnings     *logthrottle.Lines     // Throttles the warnings about rejections.
+	denialReason atomic.Pointer[string] // The reason for the latest rejection by an EDS server, or nil.
 
 	drainWaitingFor atomic.Pointer[[]string] // What the latest drain was waiting for. Nil before the first drain.
 
@@ -118,6 +119,7 @@ func startRegistration(addr net.Addr, svc Service, opts options) (*Registration,
 		ownHealth:    opts.initialHealth(),
 		ledger:       newReceiptLedger(),
 		registeredAt: began,
+		warnings:     logthrottle.NewLines(denialLogInterval),
 		ready:        make(chan struct{}),
 		done:         make(chan struct{}),
 		failed:       make(chan error, 1),

@@ -24,6 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -52,7 +53,8 @@ type reporter struct {
 
 // run keeps the agent connected until ctx is done, reconnecting with exponential backoff.
 func (s *reporter) run(ctx context.Context) {
-	delay, lastConnected, warned := minBackoff, time.Now(), time.Time{}
+	delay, lastConnected := minBackoff, time.Now()
+	warnings := logthrottle.NewLines(logthrottle.Window)
 	for ctx.Err() == nil {
 		server, changed := s.chooseServer(s.pool.Members()), s.pool.Changed()
 		err := errNoServer
@@ -67,10 +69,9 @@ func (s *reporter) run(ctx context.Context) {
 			s.failed = append(s.failed, server.ID)
 		}
 		if now := time.Now(); ctx.Err() == nil &&
-			now.Sub(lastConnected) > disconnectedWarnDelay && now.Sub(warned) > time.Minute {
+			now.Sub(lastConnected) > disconnectedWarnDelay && warnings.Allow("disconnected", now) {
 			s.logger.Warn("cannot reach any EDS server; existing endpoints keep receiving traffic, but new "+
 				"containers will not be registered", "err", err)
-			warned = now
 		}
 		select {
 		case <-time.After(delay):

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
@@ -128,14 +129,14 @@ const (
 // runChecks runs health checks until ctx is done and sends each result. servers returns the number of EDS servers that
 // also check the endpoint.
 func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers func() int) {
-	var reminded time.Time
+	reminders, isFirstReminder := logthrottle.NewLines(reminderInterval), true
 	start := time.Now()
 	for passed := false; ctx.Err() == nil; {
 		took, err := e.checkOnce(ctx, func(err error) {
 			passed = passed || err == nil
-			if !passed && ctx.Err() == nil && time.Since(reminded) >= reminderInterval {
-				e.logWaiting(err, reminded.IsZero())
-				reminded = time.Now()
+			if !passed && ctx.Err() == nil && reminders.Allow("waiting", time.Now()) {
+				e.logWaiting(err, isFirstReminder)
+				isFirstReminder = false
 			}
 			select {
 			case results <- err:

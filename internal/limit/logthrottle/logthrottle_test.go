@@ -33,8 +33,18 @@ func TestALineIsLoggedOnceAMinute(t *testing.T) {
 	})
 }
 
+func TestALineIsAllowedAgainAfterTheGivenWindow(t *testing.T) {
+	lines, start := NewLines(10*time.Second), time.Now()
+	for second := range 25 {
+		now := start.Add(time.Duration(second) * time.Second)
+		if got, want := lines.Allow("denied", now), second%10 == 0; got != want {
+			t.Errorf("after %d s, Allow returned %t, want %t", second, got, want)
+		}
+	}
+}
+
 func TestLinesOfManyKindsAreBounded(t *testing.T) {
-	lines, logged := NewLines(), 0
+	lines, logged := NewLines(Window), 0
 	now := time.Now()
 	for i := range 10_000 {
 		if lines.Allow(strconv.Itoa(i), now) {
