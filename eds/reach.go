@@ -1,14 +1,12 @@
 package eds
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"strings"
 	"syscall"
 
@@ -247,24 +245,14 @@ func (r reachChecker) checkOnce(ctx context.Context, m fleet.Member) error {
 	return checkHTTPHealth(conn, addr, m.Probe.Path)
 }
 
-// maxHealthResponseSize limits how many bytes of a health check's response are read.
-const maxHealthResponseSize = 128 << 10
-
 // checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
 // contains neither text from the application nor the query string, which may hold a secret.
 func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
-	request := &http.Request{
-		Method: http.MethodGet,
-		URL:    &url.URL{Opaque: path},
-		Host:   addr,
-		Header: http.Header{"User-Agent": {"rollcall-probe"}},
-		Close:  true,
-	}
-	if err := request.Write(conn); err != nil {
+	resp, err := healthcheck.Get(conn, addr, path, "rollcall-probe")
+	if _, unsent := errors.AsType[*healthcheck.SendError](err); unsent {
 		return fmt.Errorf("cannot send a request to %s", addr)
 	}
 	safePath, _, _ := strings.Cut(path, "?")
-	resp, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHealthResponseSize)), request)
 	if err != nil {
 		return fmt.Errorf("GET http://%s%s did not respond in time", addr, safePath)
 	}

@@ -4,14 +4,16 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 func TestFailureOfAFirstHealthCheckIsShortAndHasNoSecret(t *testing.T) {
 	const asked = "GET http://10.0.0.7:80/healthz "
 	for answer, want := range map[string]string{
-		"HTTP/1.1 503 a word of the program\r\n\r\n":                              "answers 503 Service Unavailable",
-		"HTTP/1.1 599 another\r\n\r\n":                                            "answers 599",
-		"HTTP/1.1 200 " + strings.Repeat("x", maxHealthResponseSize) + "\r\n\r\n": "did not respond in time",
+		"HTTP/1.1 503 a word of the program\r\n\r\n":                                    "answers 503 Service Unavailable",
+		"HTTP/1.1 599 another\r\n\r\n":                                                  "answers 599",
+		"HTTP/1.1 200 " + strings.Repeat("x", healthcheck.MaxResponseSize) + "\r\n\r\n": "did not respond in time",
 	} {
 		conn := struct {
 			io.Reader

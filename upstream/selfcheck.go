@@ -1,16 +1,14 @@
 package upstream
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -46,7 +44,7 @@ func (r *Registration) selfCheckLoop() {
 		switch err := r.checkOwnHealth(ctx, m.Probe.Path); {
 		case err == nil, ctx.Err() != nil:
 			return
-		case errors.Is(err, errHTTP2Only):
+		case errors.Is(err, healthcheck.ErrHTTP2Only):
 			r.announceHTTP2()
 			return
 		case time.Since(r.registeredAt) >= selfCheckWarnAfter:
@@ -71,8 +69,6 @@ func (r *Registration) announceHTTP2() {
 		"service", r.Member().Service)
 }
 
-var errHTTP2Only = errors.New("the server speaks only HTTP/2")
-
 // checkOwnHealth sends one health check to the listener. It returns nil for a 2xx response, or for any response from
 // this registration's own handler.
 func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
@@ -85,30 +81,16 @@ func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if _, err := fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n",
-		path, r.Member().Endpoint.Addr); err != nil {
+	resp, err := healthcheck.Get(conn, r.Member().Endpoint.Addr.String(), path, "")
+	if _, unsent := errors.AsType[*healthcheck.SendError](err); unsent || errors.Is(err, healthcheck.ErrHTTP2Only) {
 		return err
 	}
-	response := bufio.NewReader(conn)
-	if isSettingsFrame(response) {
-		return errHTTP2Only
-	}
-	resp, err := http.ReadResponse(response, nil)
 	if err != nil {
 		return fmt.Errorf("GET %s: %w", path, errors.Join(err, ctx.Err()))
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode/100 != 2 && resp.Header.Get(fleet.IDHeader) == "" {
+	if !healthcheck.Healthy(resp) && resp.Header.Get(fleet.IDHeader) == "" {
 		return fmt.Errorf("GET %s: %s", path, resp.Status)
 	}
 	return nil
-}
-
-// isSettingsFrame reports whether the response starts with an HTTP/2 SETTINGS frame, which an HTTP/2 server sends first
-// whatever it received. The frame header has 3 bytes of length, the type 4, the flags, and stream ID 0 (RFC 9113,
-// sections 3.4 and 4.1).
-func isSettingsFrame(response *bufio.Reader) bool {
-	const header = 9
-	b, err := response.Peek(header)
-	return err == nil && b[3] == 4 && bytes.Equal(b[5:], make([]byte, 4))
 }

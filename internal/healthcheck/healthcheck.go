@@ -1,5 +1,5 @@
-// Package healthcheck contains what all HTTP health checkers share: how to interpret a response, and a staggered
-// schedule that lets several processes together check an application once per interval.
+// Package healthcheck contains what HTTP health checkers share: how to send a single check, how to interpret a
+// response, and a staggered schedule that lets several processes together check an application once per interval.
 //
 // Only the status code determines the result. The body is still read, because many applications log an error if the
 // connection closes while they are writing.
