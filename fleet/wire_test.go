@@ -90,8 +90,9 @@ func TestBudgetTextSaysWhatIsLeft(t *testing.T) {
 	}
 	v4, v6 := "255.255.255.255:65535", longestFields["a"].Addr
 	for _, want := range []string{
-		fmt.Sprintf("IPv4 address %d bytes are left for service, locality, tags, health path and the other settings, %d where members sign", left(v4, false), left(v4, true)),
-		fmt.Sprintf("with an IPv6 address %d and %d", left(v6, false), left(v6, true)),
+		fmt.Sprintf("IPv4 address leaves %d bytes for the service, locality, tags, health check path and other settings, "+
+			"or %d if members sign", left(v4, false), left(v4, true)),
+		fmt.Sprintf("IPv6 address leaves %d bytes, or %d with a signature", left(v6, false), left(v6, true)),
 	} {
 		if !strings.Contains(doc, want) {
 			t.Errorf("docs/internals/wire.md does not say %q", want)
