@@ -36,7 +36,7 @@ var longestFields = map[string]wireMember{
 func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {
 	doc := readWireDoc(t)
 	rows := make(map[string]string)
-	for _, row := range regexp.MustCompile("(?m)^\\| `(.+)` \\|.*\\| ([^|]*) \\| [^|]*\\|$").FindAllStringSubmatch(doc, -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|.*\\| ([^|]*) \\| [^|]*\\|$").FindAllStringSubmatch(doc, -1) {
 		rows[row[1]] = row[2]
 	}
 	for _, name := range knownFields {
