@@ -191,7 +191,7 @@ func TestMachineThatJoinsAgainGetsWhatItIsNow(t *testing.T) {
 
 func TestSettingsThatAreNoneOfAMachineAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
-		"role: upstream\nprogram: [sh]":              `line 2: "program" is no setting`,
+		"role: upstream\nprogram: [sh]":              `line 2: "program" is not allowed in this file`,
 		"role: upstream\nkey: /etc/shadow":           `line 2: key is "/etc/shadow": want machine-key.pem`,
 		"role: upstream\ngossip-key-file: ../../key": "want",
 		"name: web":                      "it has no role",

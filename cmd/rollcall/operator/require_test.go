@@ -16,7 +16,7 @@ func TestADecisionForAServiceThatNobodyKnowsIsRefused(t *testing.T) {
 	r := newTestAPI(t)
 	r.runSteps(
 		step{"drain wbe 10.0.0.9:80", cli.ExitNotFound, `service "wbe" is unknown: it has no members and no overrides: known services are "web", "other"; use --ahead to set the override in advance`},
-		step{"weight wbe 10.0.0.9:80 5", cli.ExitNotFound, `known services are "web", "other"; with --ahead`},
+		step{"weight wbe 10.0.0.9:80 5", cli.ExitNotFound, `known services are "web", "other"; use --ahead`},
 		step{"undrain wbe 10.0.0.9:80", cli.ExitNotFound, `known services are "web", "other"`},
 		step{"hosts wbe", cli.ExitNotFound, `known services are "web", "other"`},
 		step{"pin wbe 10.0.0.9:80", cli.ExitNotFound, `known services are "web", "other"`},
