@@ -13,13 +13,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// batch holds the changes of one transaction, as an overlay on the store's state.
+// batch holds the changes of one database transaction, as an overlay on the store's state. Writers add changes to it,
+// save writes them to disk, and Store.publish then makes them visible in memory (see write.go). A record is the latest
+// override for a key, and a stamp is the version timestamp that orders the writes to a key.
 type batch struct {
 	store       *Store
 	now         time.Time
 	clock       replica.Clock
 	puts        []put
-	putIndex    map[Key]int // Index of each key's latest element in puts.
+	putIndex    map[Key]int // Index of each key's latest element in changes.
 	etags       map[string]etag
 	keyDelta    int // Change in the number of keys.
 	activeDelta int // Change in the number of active overrides.
@@ -33,7 +35,7 @@ type batch struct {
 	rescanned bool          // All records were scanned for expiry, so the schedule must be rebuilt.
 }
 
-// put is one change in a batch.
+// recordChange is one change in a batch: a record to store or to delete.
 type put struct {
 	record
 	remove bool // Delete the record instead of storing it.
@@ -100,6 +102,7 @@ func (b *batch) apply(o Override, local bool) Override {
 	return r.Override
 }
 
+// stage adds a change to the batch, and updates the batch's counters and ETags to match.
 func (b *batch) put(p put) {
 	prev := b.get(p.Key)
 	if prev.Stamp.IsZero() {

@@ -27,6 +27,10 @@ func (o Override) Check() error {
 	return o.Kind().check(o)
 }
 
+// checkControl validates o.Control, which only a ramp's control records have. A ramp shifts traffic in timed steps, and
+// its control records say that it was paused, continued or rolled back. They must have Revoked set, because they are
+// stored as tombstones so that they never count as active overrides (see ramp.go). Course.At is a time since the ramp
+// was created.
 func (o Override) checkControl() error {
 	if o.Control == nil {
 		return nil
@@ -40,6 +44,10 @@ func (o Override) checkControl() error {
 }
 
 // check validates k. It accepts only canonical spellings, so that an endpoint or a route cannot have two keys.
+//
+// The key of a route has no service, and its Endpoint is empty or the marker ClaimKey. The key of a selection, which
+// matches endpoints of all services by zone, address or tag, has its conditions in Endpoint. All other keys have a
+// service, and only for KindEndpoint does Endpoint hold a member ID or an address that needs checking.
 func (k Key) check() error {
 	if k.Route != "" {
 		r, err := fleet.ParseRoute(k.Route)
@@ -67,7 +75,8 @@ func (k Key) check() error {
 	return fleet.CheckAddr(addr)
 }
 
-// checkCommonFields validates the actor, owner, reason and expiry, which all kinds have.
+// checkCommonFields validates the actor, owner, reason and expiry, which all kinds have. The expiry is a time (Until),
+// and also a duration (For) if the operator gave one.
 func (o Override) checkCommonFields() error {
 	if err := errors.Join(fleet.CheckText("actor", o.Actor),
 		fleet.CheckText("owner", o.Owner), checkReason(o.Reason)); err != nil {
@@ -87,6 +96,7 @@ func (o Override) checkCommonFields() error {
 	return nil
 }
 
+// checkList validates a manual list of endpoints. The errors say "hosts", which is the API's name for them.
 func (o Override) checkList() error {
 	if o.Mode != Merge && o.Mode != Pin {
 		return fmt.Errorf("mode is %q: want merge or pin", o.Mode)
@@ -128,13 +138,14 @@ func (o Override) checkSplit() error {
 	if o.Split == nil {
 		return errors.New("nothing is set: want shares")
 	}
-	// When the ramp expired, a version that was rolled back would get traffic again.
+	// A ramp must not expire. If it did, a version that was rolled back would get traffic again.
 	if o.hasRamp() && !o.Until.IsZero() {
 		return errors.New("a ramp has no end: leave out expires_in and until")
 	}
 	return o.Split.Check()
 }
 
+// checkRoute validates a route's targets, which the API calls "services".
 func (o Override) checkRoute() error {
 	if len(o.To) == 0 || len(o.To) > MaxTargets {
 		return fmt.Errorf("services has %d entries: want 1 to %d", len(o.To), MaxTargets)

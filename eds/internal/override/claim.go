@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// refreshAfter is the age at which a claim or a ramp's control record is written again. They are stored as tombstones,
-// and would otherwise be purged.
+// refreshAfter is the age at which a claim record or a ramp's control record is written again. Both are stored as
+// tombstones, and would otherwise be purged.
 const refreshAfter = tombstoneRetention / 2
 
-// Claims returns the records that say which service holds each contested route, sorted by route. The slice stays the
-// same until a claim changes, and callers must not modify it.
+// Claims returns the claim records, sorted by route. A route is contested if several services ask for it, and the
+// service that got it is its holder. A claim record names that holder, so that a server that starts later picks the
+// same one. The slice stays the same until a record changes, and callers must not modify it.
 func (s *Store) Claims() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()

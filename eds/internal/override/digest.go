@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Digest returns the checksums of all records, for anti-entropy.
+// Digest returns the checksums of all records, for anti-entropy. Records are hashed into buckets with one checksum
+// each, so two servers can compare digests and then exchange only the buckets that differ.
 func (s *Store) Digest() replica.Digest {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -9,19 +9,30 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Expired and revoked overrides are kept so that a server that was offline cannot restore them. The store has as much
-// room for them as for active ones. When it is full, it evicts the oldest and remembers its stamp. An unknown override
-// with that stamp or an earlier one may be one that was evicted, so it is treated as ended.
+// This file limits how many ended overrides the store keeps.
+//
+// An override has ended if it has expired, or if it was revoked and replaced by a tombstone. Its record is kept,
+// because otherwise a server that was offline could resurrect the override by replicating an older, active version. The
+// store holds at most 2*maxActive records. When that space is used up, it evicts the ended record with the lowest stamp
+// (the version timestamp that orders writes), and remembers the highest stamp that it has evicted.
+//
+// That stamp stands in for the evicted records. Suppose that it is 100, and another server sends an override for a key
+// that is unknown here:
+//   - With stamp 120, the override cannot have been evicted, so it is merged as usual.
+//   - With stamp 90 and ended, it is dropped (see dropIfOldest).
+//   - With stamp 90 and active, it may have been revoked by a tombstone that is gone now. It is revoked again (see
+//     revokeStale).
 
 // evictedKey is the key in metaBucket that holds the highest evicted stamp.
 var evictedKey = []byte("evicted")
 
-// evictedReason is the reason in the tombstones that revokeStale creates.
+// evictedReason is the reason that operators see for an override that revokeStale has revoked.
 const evictedReason = "it is older than overrides that ended and are not remembered any more: " +
 	"make it again if it is still wanted"
 
-// makeRoom evicts an ended override if o needs its space. It returns ErrFull if o would exceed the limit on active
-// overrides.
+// makeRoom prepares the batch for storing o. It returns ErrFull if o would raise the number of active overrides above
+// activeLimit, which is the store's maxActive, or less for routes. If o has a new key (no record with a stamp exists)
+// and there is no space for another record, it evicts one.
 func (b *batch) makeRoom(o Override, limit int) error {
 	prev := b.get(o.Key)
 	if active := b.store.activeCount + b.activeDelta; !prev.active && o.IsActive(b.now) && active >= limit {
@@ -33,8 +44,8 @@ func (b *batch) makeRoom(o Override, limit int) error {
 	return nil
 }
 
-// isFull reports whether a record must be evicted before a key is added. There is always one to evict, because at most
-// half of the records are active.
+// isAtRecordLimit reports whether a record must be evicted before a key is added. There is always an ended one to
+// evict, because at most half of the records are active.
 func (b *batch) isFull() bool { return b.store.records.Len()+b.keyDelta >= 2*b.store.maxActive }
 
 // evict deletes the oldest ended override.
@@ -46,6 +57,7 @@ func (b *batch) evict() {
 	}
 }
 
+// noteEvicted raises the highest evicted stamp to s, if it is lower.
 func (b *batch) noteEvicted(s replica.Stamp) {
 	if b.evicted.Compare(s) < 0 {
 		b.evicted = s
@@ -76,8 +88,10 @@ func (b *batch) oldestEnded() (record, bool) {
 	return record{}, false
 }
 
-// shouldDrop reports whether o, which has ended and is unknown here, would be the next to be evicted. Dropping it at
-// once makes servers evict the same records, whatever the order of messages.
+// dropIfOldest reports whether to discard o, an ended override from another server whose key is unknown here. That is
+// the case if o may have been evicted already, or if the store has no space and o would be the next record to be
+// evicted. In the second case it records o's stamp as evicted. This makes all servers evict the same records, whatever
+// the order of messages.
 func (b *batch) shouldDrop(o Override) bool {
 	if b.mayBeEvicted(o) {
 		return true
@@ -112,10 +126,12 @@ func (o *evictionHeap) Pop() any {
 	return r
 }
 
-// mayBeEvicted reports whether an unknown override is old enough that its tombstone may have been evicted.
+// mayHaveBeenEvicted reports whether an override with an unknown key is old enough that this server may have had a
+// record for it and evicted that record.
 func (b *batch) mayBeEvicted(o Override) bool { return o.Stamp.Compare(b.evicted) <= 0 }
 
 // revokeStale creates a tombstone for o, which is still active at another server but may have been revoked long ago.
+// The audit log lists o as Overtaken, meaning that it lost to a later write and had no effect here.
 func (b *batch) revokeStale(o Override) error {
 	b.clock.Observe(o.Stamp)
 	tombstone, err := b.create(Override{
@@ -138,6 +154,7 @@ func (b *batch) saveEvicted(tx *bbolt.Tx) error {
 	return tx.Bucket(metaBucket).Put(evictedKey, []byte(b.evicted.String()))
 }
 
+// readEvicted loads the highest evicted stamp from the database.
 func (s *Store) readEvicted(meta *bbolt.Bucket) {
 	if v := meta.Get(evictedKey); v != nil {
 		if stamp, err := replica.ParseStamp(string(v)); err == nil {

@@ -7,8 +7,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// How long ended overrides are kept. A server that is offline for longer would restore them. An override for a process
-// does not need to be kept as long, because the process is gone.
+// How long ended (expired or revoked) overrides are kept. A server that is offline for longer could resurrect them. An
+// override that targets a process by its member ID does not need to be kept as long, because the process is gone by
+// then.
 const (
 	tombstoneRetention        = 30 * 24 * time.Hour
 	processTombstoneRetention = 2 * 24 * time.Hour
@@ -66,7 +67,8 @@ func (s *Store) untilExpiry() time.Duration {
 	return s.expiry.wait(s.now())
 }
 
-// expire ends the overrides that are due. It also restores those that expired early, once the servers' clocks agree.
+// expire ends the overrides that are due. It also reactivates those that expired early because this server's wall clock
+// jumped ahead, once the servers' clocks agree again.
 func (b *batch) expire() {
 	s := b.store
 	if !s.expiry.isDue(b.now) {

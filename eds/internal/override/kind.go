@@ -20,9 +20,10 @@ const (
 	// The remaining kinds are internal records that are stored and replicated like overrides. They are written as
 	// tombstones, so they are never active.
 
-	KindCourse   // A ramp was paused or continued: Control.
+	// The course of a ramp (a split that changes in timed steps), set when it is paused or continued: Control.
+	KindCourse
 	KindRollback // A ramp was rolled back: Control.
-	KindClaim    // The service that holds a contested route: To.
+	KindClaim    // The service that holds a route for which several services have asked: To.
 )
 
 // Special values of Key.Endpoint, which select the corresponding Kind.

@@ -8,10 +8,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// Merge applies overrides from other servers, using last-writer-wins for each key. It returns those that it accepted,
-// once they are on disk. Invalid overrides are reported in the error and do not prevent the others from being stored.
-// After replica.ErrUnwritten the overrides are still active in memory, because the server that the operator used has
-// already confirmed them.
+// Merge applies overrides from other servers, using last-writer-wins: for each key, the override with the highest stamp
+// (version timestamp) is kept. It returns those that it accepted, once they are on disk. Invalid overrides are reported
+// in the error and do not prevent the others from being stored.
+//
+// If the disk write fails, the error is replica.ErrUnwritten and the overrides still take effect in memory, because the
+// server that the operator used has already confirmed them.
 func (s *Store) Merge(others []Override) ([]Override, error) {
 	var accepted []Override
 	var rejected []error
@@ -34,7 +36,8 @@ func (s *Store) Merge(others []Override) ([]Override, error) {
 	return accepted, errors.Join(err, joinLimited(rejected))
 }
 
-// merge stores o if its stamp is higher than that of the current override for its key.
+// merge stores o if its stamp is higher than that of the current override for its key. An old override whose key is
+// unknown here may have been evicted, and is dropped or revoked instead (see evict.go).
 func (b *batch) merge(o Override) (won bool, err error) {
 	if err := errors.Join(o.Stamp.Check(), o.Check()); err != nil {
 		return false, err
@@ -66,8 +69,9 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	return true, nil
 }
 
-// auditOvertaken records that o arrived after a later override, unless o is already in the audit log. A tombstone that
-// loses to another tombstone is skipped, because several servers revoke the overrides of a member that leaves.
+// auditOvertaken records that o had no effect because it arrived after winner, a later override for the same key. It
+// does nothing if o is already in the audit log. A tombstone that loses to another tombstone is skipped too, because
+// several servers revoke the overrides of a member that leaves.
 func (b *batch) auditOvertaken(o Override, by record) {
 	if o.Revoked && by.Revoked || b.store.isAudited(o.Stamp) {
 		return

@@ -8,10 +8,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// A ramp shifts traffic to a group of endpoints in timed steps. Changes to a running ramp are replicated as two
-// separate records, so that servers do not overwrite each other's changes. One holds the ramp's course (paused or
-// continued), where the latest write wins. The other marks a rollback, which is final. Both are stored as tombstones,
-// so they are never active and cannot be revoked.
+// A ramp is a traffic split that shifts requests to a group of endpoints in timed steps, such as 5%, 25% and then 100%.
+// Each server walks through the steps on its own, and its progress (its position) is not replicated.
+//
+// Changes to a running ramp are replicated as two separate control records, so that servers do not overwrite each
+// other's changes. One holds the ramp's course: the step and time at which it was last paused or continued. There the
+// latest write wins. The other marks a rollback, which is final. Both are stored as tombstones, so they are never
+// active and cannot be revoked.
 
 // RampControl is the content of a course or rollback record. It applies to one ramp only, because a later split of the
 // same service has a different stamp.

@@ -25,11 +25,11 @@ import (
 type ServiceSettings struct {
 	Protocol string `json:"Protocol,omitempty"` // HTTP1 or HTTP2.
 	Policy   string `json:"Policy,omitempty"`   // The load balancing policy, one of policies.
-	// Makes clients prefer endpoints in their own zone or region.
+	// Near turns on zone-aware routing, in which clients prefer endpoints in their own zone or region.
 	Near zoneaware.Scope `json:"Near,omitempty"`
 	// Time over which a new endpoint ramps up to its full weight.
 	Warmup time.Duration `json:"Warmup,omitempty"`
-	// Size of the subset of endpoints that each client receives, or ApertureOff.
+	// Aperture gives each client a subset of the endpoints, with at least this many. ApertureOff gives it all of them.
 	Aperture int `json:"Aperture,omitempty"`
 }
 
@@ -56,7 +56,7 @@ func (s ServiceSettings) ApertureSize(endpoints, serverDefault int) int {
 	return size
 }
 
-// SettingNames are the names of the settings in the API, in declared files and in logs.
+// SettingNames are the names of the settings in the API, in declarative override files and in logs.
 var SettingNames = []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
 
 // The protocols that an operator can set for a service.
@@ -71,7 +71,7 @@ var policies = []string{"round_robin", "least_request", "random", "ring_hash", "
 // MaxWarmup limits ServiceSettings.Warmup.
 const MaxWarmup = time.Hour
 
-// SettingsJSON is the form of ServiceSettings in the API, in events and in declared files.
+// SettingsJSON is the form of ServiceSettings in the API, in events and in declarative override files.
 type SettingsJSON struct {
 	Protocol string       `json:"protocol,omitempty"`
 	Policy   string       `json:"lb_policy,omitempty"`
@@ -83,6 +83,7 @@ type SettingsJSON struct {
 // apertureJSON is encoded as a string, like all settings, but can also be decoded from a number.
 type apertureJSON string
 
+// apertureOffJSON is the JSON form of ApertureOff.
 const allEndpoints apertureJSON = "off"
 
 // UnmarshalJSON implements json.Unmarshaler. It accepts any value, and SettingsJSON.Settings rejects invalid ones.

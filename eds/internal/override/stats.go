@@ -21,8 +21,9 @@ func (b *batch) countOvertaken() (n int) {
 	return n
 }
 
-// OldestPermanentAge returns the age of the oldest active override that has no expiry, or 0 if there is none. Merged
-// lists, settings, routes and declared overrides are ignored, because they are configuration and are meant to last.
+// OldestPermanentAge returns the age of the oldest active override that has no expiry, or 0 if there is none. It
+// ignores manual lists in Merge mode, settings, routes and overrides from declarative files, because they are
+// configuration and are meant to last.
 func (s *Store) OldestPermanentAge() (age time.Duration) {
 	list, _ := s.Active()
 	for _, o := range list {

@@ -64,8 +64,13 @@ func BucketNames() []string {
 	return []string{string(bucket), string(metaBucket), string(auditBucket), string(stampsBucket)}
 }
 
-// Store is a persistent last-writer-wins map of overrides. It is safe for concurrent use, except that Run and
-// DrainOutbox must each have a single caller. A write returns after bbolt has synced it to disk.
+// Store is a persistent last-writer-wins map of overrides, the operators' instructions that take precedence over what
+// rollcall observes. For each key it keeps the override with the highest stamp (version timestamp), even after that
+// override has ended by expiring or being revoked. The revision is a local counter that grows with every change, so
+// that callers can tell whether a result includes their write.
+//
+// A Store is safe for concurrent use, except that Run and DrainOutbox must each have a single caller. A write returns
+// after bbolt has synced it to disk.
 type Store struct {
 	db          database.Transactor
 	now         func() time.Time
@@ -248,7 +253,8 @@ func (s *Store) remove(k Key) {
 	}
 }
 
-// count adds r to the ETags and counters if delta is 1, and removes it if delta is -1.
+// updateTotals adds r to the ETags and counters if delta is 1, and removes it if delta is -1. It also marks r's key as
+// changed.
 func (s *Store) count(r record, delta int) {
 	if r.active {
 		s.activeCount += delta

@@ -7,9 +7,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// pendingWrite is a change that is waiting to be committed.
+// pendingWrite is a change that is waiting to be committed. Writes use group commit: each writer queues its change and
+// then waits for Store.writeMu. Whichever writer gets the lock applies all queued changes to one batch, saves that
+// batch in one transaction and marks the changes as done, so the other writers only have to collect their results.
 type pendingWrite struct {
-	apply      func(*batch) error // Must leave the batch's puts unchanged if it fails.
+	apply      func(*batch) error // Must leave the batch's changes as they were if it fails.
 	bestEffort bool               // Apply in memory even if the disk fails. Set for replicated and ramp changes.
 	err        error
 	revision   uint64
@@ -24,6 +26,7 @@ func (s *Store) write(apply func(*batch) error) (uint64, error) {
 	return s.enqueue(&pendingWrite{apply: apply, err: errAbandoned})
 }
 
+// enqueue queues w and blocks until this goroutine or another one has committed it.
 func (s *Store) enqueue(w *pendingWrite) (uint64, error) {
 	s.queueMu.Lock()
 	s.queue = append(s.queue, w)
