@@ -163,19 +163,19 @@ type AuditEvent struct {
 }
 
 // RecordEvent adds an event to this server's audit log. It is not replicated.
-func (s *Store) RecordEvent(d AuditEvent) error {
+func (s *Store) RecordEvent(event AuditEvent) error {
 	_, err := s.write(func(b *batch) error {
 		at := WallTime(b.now)
 		b.audit = append(b.audit, AuditEntry{
 			At:     at,
-			Action: d.Action,
-			Key:    d.Key,
+			Action: event.Action,
+			Key:    event.Key,
 			Override: Override{
-				Key:    Key{Service: d.Service, Endpoint: d.Host},
+				Key:    Key{Service: event.Service, Endpoint: event.Host},
 				Stamp:  b.clock.Next(b.now),
 				Since:  at,
-				Actor:  d.Actor,
-				Reason: d.Reason,
+				Actor:  event.Actor,
+				Reason: event.Reason,
 			},
 		})
 		return nil

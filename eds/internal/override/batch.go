@@ -20,8 +20,8 @@ type batch struct {
 	store       *Store
 	now         time.Time
 	clock       replica.Clock
-	puts        []put
-	putIndex    map[Key]int // Index of each key's latest element in changes.
+	changes     []recordChange
+	changeIndex map[Key]int // Index of each key's latest element in changes.
 	etags       map[string]etag
 	keyDelta    int // Change in the number of keys.
 	activeDelta int // Change in the number of active overrides.
@@ -30,13 +30,13 @@ type batch struct {
 	expired   []Override // Overrides that expired in this batch.
 	restamped int        // Number of corrected stamps.
 
-	evicted   replica.Stamp // The highest stamp that has been evicted.
-	evictable *evictionHeap // Candidates for eviction. Nil until needed.
-	rescanned bool          // All records were scanned for expiry, so the schedule must be rebuilt.
+	highestEvicted replica.Stamp // The highest stamp that has been evicted.
+	evictable      *evictionHeap // Candidates for eviction. Nil until needed.
+	rescanned      bool          // All records were scanned for expiry, so the schedule must be rebuilt.
 }
 
 // recordChange is one change in a batch: a record to store or to delete.
-type put struct {
+type recordChange struct {
 	record
 	remove bool // Delete the record instead of storing it.
 	local  bool // The change was made at this server and must be replicated.
@@ -45,11 +45,11 @@ type put struct {
 // get returns the record for k, including the batch's changes. It needs no lock, because only the writer modifies the
 // store's records.
 func (b *batch) get(k Key) record {
-	if i, ok := b.putIndex[k]; ok {
-		if b.puts[i].remove {
+	if i, ok := b.changeIndex[k]; ok {
+		if b.changes[i].remove {
 			return record{}
 		}
-		return b.puts[i].record
+		return b.changes[i].record
 	}
 	return b.store.records.Get(k)
 }
@@ -94,7 +94,7 @@ func (b *batch) apply(o Override, local bool) Override {
 		Ended:    !o.IsActive(b.now) && !o.Revoked,
 		Position: b.initialPosition(o),
 	}.withDerivedFields(o.IsActive(b.now))
-	b.put(put{record: r, local: local})
+	b.stage(recordChange{record: r, local: local})
 	if action := cmp.Or(o.controlAction(), actionOf(prev, r)); action != "" {
 		b.addAudit(action, r, prev)
 	}
@@ -103,7 +103,7 @@ func (b *batch) apply(o Override, local bool) Override {
 }
 
 // stage adds a change to the batch, and updates the batch's counters and ETags to match.
-func (b *batch) put(p put) {
+func (b *batch) stage(p recordChange) {
 	prev := b.get(p.Key)
 	if prev.Stamp.IsZero() {
 		b.keyDelta++
@@ -121,8 +121,8 @@ func (b *batch) put(p put) {
 		b.activeDelta++
 	}
 	b.etags[p.Service] = tag
-	b.putIndex[p.Key] = len(b.puts)
-	b.puts = append(b.puts, p)
+	b.changeIndex[p.Key] = len(b.changes)
+	b.changes = append(b.changes, p)
 	if b.evictable != nil {
 		b.trackEvictable(p)
 	}
@@ -130,13 +130,13 @@ func (b *batch) put(p put) {
 
 // save writes the batch to disk, if it has any changes.
 func (b *batch) save() error {
-	if len(b.puts) == 0 && len(b.audit) == 0 && b.evicted == b.store.evicted {
+	if len(b.changes) == 0 && len(b.audit) == 0 && b.highestEvicted == b.store.highestEvicted {
 		return nil
 	}
-	size := b.store.auditLog
+	log := b.store.auditLog
 	err := b.store.db.Update(func(tx *bbolt.Tx) error {
 		bk := tx.Bucket(bucket)
-		for _, p := range b.puts {
+		for _, p := range b.changes {
 			if p.remove {
 				if err := bk.Delete(diskKey(p.Key)); err != nil {
 					return err
@@ -155,10 +155,10 @@ func (b *batch) save() error {
 		if err := b.saveEvicted(tx); err != nil {
 			return err
 		}
-		return size.append(tx, b.audit, b.now)
+		return log.append(tx, b.audit, b.now)
 	})
 	if err == nil {
-		b.store.auditLog = size
+		b.store.auditLog = log
 	}
 	return err
 }

@@ -107,7 +107,7 @@ func (s *Store) checkNames(k Key, to []Target) error {
 // atomically calls apply, and rolls back its changes to the batch if it fails.
 func (b *batch) atomically(apply func() error) error {
 	prev := *b
-	prev.putIndex, prev.etags, prev.evictable = maps.Clone(b.putIndex), maps.Clone(b.etags), nil
+	prev.changeIndex, prev.etags, prev.evictable = maps.Clone(b.changeIndex), maps.Clone(b.etags), nil
 	err := apply()
 	if err != nil {
 		*b = prev
@@ -118,7 +118,7 @@ func (b *batch) atomically(apply func() error) error {
 // activeOverrides returns the overrides that would be active after the batch, sorted by key.
 func (b *batch) activeOverrides() []Override {
 	sorted, _ := b.store.Active()
-	return applyChanges(sorted, maps.Keys(b.putIndex), b.get)
+	return applyChanges(sorted, maps.Keys(b.changeIndex), b.get)
 }
 
 func (e Edit) checkPrecondition(b *batch, prev record) error {

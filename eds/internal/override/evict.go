@@ -33,12 +33,12 @@ const evictedReason = "it is older than overrides that ended and are not remembe
 // makeRoom prepares the batch for storing o. It returns ErrFull if o would raise the number of active overrides above
 // activeLimit, which is the store's maxActive, or less for routes. If o has a new key (no record with a stamp exists)
 // and there is no space for another record, it evicts one.
-func (b *batch) makeRoom(o Override, limit int) error {
+func (b *batch) makeRoom(o Override, activeLimit int) error {
 	prev := b.get(o.Key)
-	if active := b.store.activeCount + b.activeDelta; !prev.active && o.IsActive(b.now) && active >= limit {
+	if active := b.store.activeCount + b.activeDelta; !prev.active && o.IsActive(b.now) && active >= activeLimit {
 		return fmt.Errorf("%s: %w: %d are in force", o.Key.Name(), ErrFull, active)
 	}
-	if prev.Stamp.IsZero() && b.isFull() {
+	if prev.Stamp.IsZero() && b.isAtRecordLimit() {
 		b.evict()
 	}
 	return nil
@@ -46,21 +46,23 @@ func (b *batch) makeRoom(o Override, limit int) error {
 
 // isAtRecordLimit reports whether a record must be evicted before a key is added. There is always an ended one to
 // evict, because at most half of the records are active.
-func (b *batch) isFull() bool { return b.store.records.Len()+b.keyDelta >= 2*b.store.maxActive }
+func (b *batch) isAtRecordLimit() bool {
+	return b.store.records.Len()+b.keyDelta >= 2*b.store.maxActive
+}
 
 // evict deletes the oldest ended override.
 func (b *batch) evict() {
 	if r, ok := b.oldestEnded(); ok {
 		heap.Pop(b.evictable)
-		b.put(put{record: r, remove: true})
+		b.stage(recordChange{record: r, remove: true})
 		b.noteEvicted(r.Stamp)
 	}
 }
 
 // noteEvicted raises the highest evicted stamp to s, if it is lower.
 func (b *batch) noteEvicted(s replica.Stamp) {
-	if b.evicted.Compare(s) < 0 {
-		b.evicted = s
+	if b.highestEvicted.Compare(s) < 0 {
+		b.highestEvicted = s
 	}
 }
 
@@ -69,12 +71,12 @@ func (b *batch) oldestEnded() (record, bool) {
 	if b.evictable == nil {
 		b.evictable = new(evictionHeap)
 		for k, r := range b.store.records.All() {
-			if _, changed := b.putIndex[k]; !changed && !r.active {
+			if _, changed := b.changeIndex[k]; !changed && !r.active {
 				*b.evictable = append(*b.evictable, r)
 			}
 		}
 		heap.Init(b.evictable)
-		for _, p := range b.puts {
+		for _, p := range b.changes {
 			b.trackEvictable(p)
 		}
 	}
@@ -92,12 +94,12 @@ func (b *batch) oldestEnded() (record, bool) {
 // the case if o may have been evicted already, or if the store has no space and o would be the next record to be
 // evicted. In the second case it records o's stamp as evicted. This makes all servers evict the same records, whatever
 // the order of messages.
-func (b *batch) shouldDrop(o Override) bool {
-	if b.mayBeEvicted(o) {
+func (b *batch) dropIfOldest(o Override) bool {
+	if b.mayHaveBeenEvicted(o) {
 		return true
 	}
 	r, ok := b.oldestEnded()
-	if !b.isFull() || !ok || o.Stamp.Compare(r.Stamp) > 0 {
+	if !b.isAtRecordLimit() || !ok || o.Stamp.Compare(r.Stamp) > 0 {
 		return false
 	}
 	b.noteEvicted(o.Stamp)
@@ -105,7 +107,7 @@ func (b *batch) shouldDrop(o Override) bool {
 }
 
 // trackEvictable makes p a candidate for eviction if it has ended.
-func (b *batch) trackEvictable(p put) {
+func (b *batch) trackEvictable(p recordChange) {
 	if !p.remove && !p.active {
 		heap.Push(b.evictable, p.record)
 	}
@@ -128,7 +130,7 @@ func (o *evictionHeap) Pop() any {
 
 // mayHaveBeenEvicted reports whether an override with an unknown key is old enough that this server may have had a
 // record for it and evicted that record.
-func (b *batch) mayBeEvicted(o Override) bool { return o.Stamp.Compare(b.evicted) <= 0 }
+func (b *batch) mayHaveBeenEvicted(o Override) bool { return o.Stamp.Compare(b.highestEvicted) <= 0 }
 
 // revokeStale creates a tombstone for o, which is still active at another server but may have been revoked long ago.
 // The audit log lists o as Overtaken, meaning that it lost to a later write and had no effect here.
@@ -148,17 +150,17 @@ func (b *batch) revokeStale(o Override) error {
 
 // saveEvicted stores the highest evicted stamp, if it has changed.
 func (b *batch) saveEvicted(tx *bbolt.Tx) error {
-	if b.evicted == b.store.evicted {
+	if b.highestEvicted == b.store.highestEvicted {
 		return nil
 	}
-	return tx.Bucket(metaBucket).Put(evictedKey, []byte(b.evicted.String()))
+	return tx.Bucket(metaBucket).Put(evictedKey, []byte(b.highestEvicted.String()))
 }
 
 // readEvicted loads the highest evicted stamp from the database.
 func (s *Store) readEvicted(meta *bbolt.Bucket) {
 	if v := meta.Get(evictedKey); v != nil {
 		if stamp, err := replica.ParseStamp(string(v)); err == nil {
-			s.evicted = stamp
+			s.highestEvicted = stamp
 		} else {
 			s.unreadable(UnreadableOverride)
 		}

@@ -50,12 +50,12 @@ func TestEndedOverridesTakeNoRoomFromThoseInForce(t *testing.T) {
 		t.Errorf("%d are kept", n)
 	}
 	_, kept := recordsByKey(s)[pinned(99)]
-	if evicted := s.evicted; !kept || evicted.IsZero() {
+	if evicted := s.highestEvicted; !kept || evicted.IsZero() {
 		t.Errorf("the newest is kept %v, evicted is %v", kept, evicted)
 	}
 	again, err := NewStore(db, Options{MaxActive: 20})
-	if err != nil || again.evicted != s.evicted {
-		t.Errorf("after a restart evicted is %v, want %v: %v", again.evicted, s.evicted, err)
+	if err != nil || again.highestEvicted != s.highestEvicted {
+		t.Errorf("after a restart evicted is %v, want %v: %v", again.highestEvicted, s.highestEvicted, err)
 	}
 }
 

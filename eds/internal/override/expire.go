@@ -53,7 +53,7 @@ func (s *Store) Expire() error {
 func (b *batch) purge() {
 	for r := range b.store.records.Values() {
 		if !r.active && r.isPastRetention(b.now) && b.get(r.Key).Stamp == r.Stamp {
-			if b.put(put{record: r, remove: true}); len(b.puts) >= maxPurgedPerWrite {
+			if b.stage(recordChange{record: r, remove: true}); len(b.changes) >= maxPurgedPerWrite {
 				return
 			}
 		}
@@ -86,7 +86,7 @@ func (b *batch) expire() {
 		default:
 			continue
 		}
-		b.put(put{record: next})
+		b.stage(recordChange{record: next})
 		b.addAudit(actionOf(r, next), next, r)
 	}
 }

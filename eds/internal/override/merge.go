@@ -55,9 +55,9 @@ func (b *batch) merge(o Override) (won bool, err error) {
 		return false, nil
 	}
 	switch unknown, active := prev.Stamp.IsZero(), o.IsActive(b.now); {
-	case unknown && !active && b.shouldDrop(o):
+	case unknown && !active && b.dropIfOldest(o):
 		return false, nil
-	case unknown && active && b.mayBeEvicted(o):
+	case unknown && active && b.mayHaveBeenEvicted(o):
 		err := b.revokeStale(o)
 		return err == nil, err
 	}
@@ -72,8 +72,8 @@ func (b *batch) merge(o Override) (won bool, err error) {
 // auditOvertaken records that o had no effect because it arrived after winner, a later override for the same key. It
 // does nothing if o is already in the audit log. A tombstone that loses to another tombstone is skipped too, because
 // several servers revoke the overrides of a member that leaves.
-func (b *batch) auditOvertaken(o Override, by record) {
-	if o.Revoked && by.Revoked || b.store.isAudited(o.Stamp) {
+func (b *batch) auditOvertaken(o Override, winner record) {
+	if o.Revoked && winner.Revoked || b.store.isAudited(o.Stamp) {
 		return
 	}
 	for _, e := range b.audit {
@@ -81,7 +81,7 @@ func (b *batch) auditOvertaken(o Override, by record) {
 			return
 		}
 	}
-	b.addAudit(Overtaken, record{Override: o}, by)
+	b.addAudit(Overtaken, record{Override: o}, winner)
 }
 
 const maxJoinedErrors = 3

@@ -141,7 +141,7 @@ func (b *batch) setPosition(ramp Ramp, to split.Position) {
 		return
 	}
 	r.Position, r.Step = to, to.Step
-	b.put(put{record: r})
+	b.stage(recordChange{record: r})
 }
 
 // positionAt returns the position at the start of a step, or the rolled-back position if r was rolled back.
@@ -188,14 +188,14 @@ func (s *Store) RefreshRamp(r Ramp) error {
 	if last := len(r.Split.Ramp.Steps) - 1; r.Rollback == nil && !r.Course.Paused && r.Position.Step < last {
 		return s.ControlRamp(r, false, r.Course, r.CourseChange.Actor, r.CourseChange.Reason)
 	}
-	by := r.CourseChange
+	control := r.CourseChange
 	if r.Rollback != nil {
-		by = r.Rollback
+		control = r.Rollback
 	}
 	_, _, err := s.Edit(Edit{
 		Key:    r.Key,
-		Actor:  by.Actor,
-		Reason: by.Reason,
+		Actor:  control.Actor,
+		Reason: control.Reason,
 		Change: func(prev Override, exists bool) (Override, error) {
 			if !exists || prev.Stamp != r.Stamp {
 				return prev, ErrUnchanged

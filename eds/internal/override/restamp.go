@@ -35,7 +35,7 @@ func (b *batch) restamp() {
 		r := b.get(k)
 		if r.Stamp.IsTooFarAhead(b.now) {
 			r = r.withCorrectedStamp(b.now)
-			b.put(put{record: r, local: true})
+			b.stage(recordChange{record: r, local: true})
 			b.restamped++
 		}
 		b.clock.Observe(r.Stamp)

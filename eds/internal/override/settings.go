@@ -84,7 +84,7 @@ type SettingsJSON struct {
 type apertureJSON string
 
 // apertureOffJSON is the JSON form of ApertureOff.
-const allEndpoints apertureJSON = "off"
+const apertureOffJSON apertureJSON = "off"
 
 // UnmarshalJSON implements json.Unmarshaler. It accepts any value, and SettingsJSON.Settings rejects invalid ones.
 func (a *apertureJSON) UnmarshalJSON(b []byte) error {
@@ -114,7 +114,7 @@ func (s ServiceSettings) JSON() SettingsJSON {
 	switch s.Aperture {
 	case 0:
 	case ApertureOff:
-		j.Aperture = allEndpoints
+		j.Aperture = apertureOffJSON
 	default:
 		j.Aperture = apertureJSON(strconv.Itoa(s.Aperture))
 	}
@@ -131,7 +131,7 @@ func (j SettingsJSON) Settings() (ServiceSettings, error) {
 		}
 	}
 	switch n, err := strconv.Atoi(string(j.Aperture)); {
-	case j.Aperture == allEndpoints:
+	case j.Aperture == apertureOffJSON:
 		s.Aperture = ApertureOff
 	case err == nil && n > 0:
 		s.Aperture = n
@@ -142,9 +142,9 @@ func (j SettingsJSON) Settings() (ServiceSettings, error) {
 }
 
 // CopyTo copies the settings into an API response.
-func (s ServiceSettings) CopyTo(in *client.Override) {
+func (s ServiceSettings) CopyTo(out *client.Override) {
 	j := s.JSON()
-	in.Protocol, in.Policy, in.Near, in.Warmup, in.Aperture = j.Protocol, j.Policy, j.Near, j.Warmup, string(j.Aperture)
+	out.Protocol, out.Policy, out.Near, out.Warmup, out.Aperture = j.Protocol, j.Policy, j.Near, j.Warmup, string(j.Aperture)
 }
 
 // Diff returns the settings that differ between s and to.

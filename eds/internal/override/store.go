@@ -88,10 +88,10 @@ type Store struct {
 	queue   []*pendingWrite
 
 	// writeMu is held by the goroutine that commits the queue. It guards the fields below.
-	writeMu  sync.Mutex
-	clock    replica.Clock // Changing it also requires mu.
-	auditLog auditLog
-	evicted  replica.Stamp // The highest evicted stamp. See evict.go.
+	writeMu        sync.Mutex
+	clock          replica.Clock // Changing it also requires mu.
+	auditLog       auditLog
+	highestEvicted replica.Stamp // The highest evicted stamp. See evict.go.
 
 	mu          sync.RWMutex // Guards the fields below. Only the holder of writeMu changes the records.
 	records     replica.Map[Key, record]
@@ -234,7 +234,7 @@ func (s *Store) put(r record) {
 	if r.active && r.hasRamp() {
 		s.ramps[r.Key] = true
 	}
-	s.count(r, 1)
+	s.updateTotals(r, 1)
 	s.expiry.addExpired(r)
 	if r.active && s.expiry.add(r.Override) {
 		s.expiryMoved.Set()
@@ -247,7 +247,7 @@ func (s *Store) remove(k Key) {
 		s.claims = nil
 	}
 	if r, ok := s.records.Delete(k); ok {
-		s.count(r, -1)
+		s.updateTotals(r, -1)
 		delete(s.byID, r.ID)
 		delete(s.ramps, k)
 	}
@@ -255,7 +255,7 @@ func (s *Store) remove(k Key) {
 
 // updateTotals adds r to the ETags and counters if delta is 1, and removes it if delta is -1. It also marks r's key as
 // changed.
-func (s *Store) count(r record, delta int) {
+func (s *Store) updateTotals(r record, delta int) {
 	if r.active {
 		s.activeCount += delta
 		s.etags[r.Service] = s.etags[r.Service].toggle(r)

@@ -53,7 +53,7 @@ func (s *Store) commit(queue []*pendingWrite) {
 	ends := make([]int, len(queue))
 	for i, w := range queue {
 		w.err = w.apply(b)
-		ends[i] = len(b.puts)
+		ends[i] = len(b.changes)
 	}
 	if err := b.save(); err != nil {
 		b = s.newBatch() // Start over, so that overrides still expire when the disk fails.
@@ -63,7 +63,7 @@ func (s *Store) commit(queue []*pendingWrite) {
 			if w.bestEffort {
 				w.err = errors.Join(w.apply(b), fmt.Errorf("%w: %w", replica.ErrUnwritten, err))
 			}
-			ends[i] = len(b.puts)
+			ends[i] = len(b.changes)
 		}
 	}
 	first := s.publish(b)
@@ -75,19 +75,19 @@ func (s *Store) commit(queue []*pendingWrite) {
 			"the clock of an EDS server was wrong", "overrides", b.restamped)
 	}
 	for i, w := range queue {
-		w.revision = first + uint64(min(ends[i], len(b.puts)))
+		w.revision = first + uint64(min(ends[i], len(b.changes)))
 	}
 }
 
 // newBatch starts a batch, which first expires overrides and corrects stamps.
 func (s *Store) newBatch() *batch {
 	b := &batch{
-		store:    s,
-		now:      s.now(),
-		clock:    s.clock,
-		putIndex: make(map[Key]int),
-		etags:    make(map[string]etag),
-		evicted:  s.evicted,
+		store:          s,
+		now:            s.now(),
+		clock:          s.clock,
+		changeIndex:    make(map[Key]int),
+		etags:          make(map[string]etag),
+		highestEvicted: s.highestEvicted,
 	}
 	b.expire()
 	b.restamp()
@@ -99,9 +99,9 @@ func (s *Store) publish(b *batch) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	first := s.revision
-	s.clock.Last, s.evicted = b.clock.Last, b.evicted
+	s.clock.Last, s.highestEvicted = b.clock.Last, b.highestEvicted
 	s.overtaken += b.countOvertaken()
-	for _, p := range b.puts {
+	for _, p := range b.changes {
 		if p.remove {
 			s.remove(p.Key)
 		} else {
@@ -114,8 +114,8 @@ func (s *Store) publish(b *batch) uint64 {
 	if b.rescanned {
 		s.rebuildExpiry()
 	}
-	if len(b.puts) > 0 {
-		s.revision += uint64(len(b.puts))
+	if len(b.changes) > 0 {
+		s.revision += uint64(len(b.changes))
 		s.changed.Set()
 	}
 	return first
