@@ -10,7 +10,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// claim is a service's request to receive the traffic of a route.
+// claim is a service's request to receive the traffic of a route, which is a host and a path prefix. Every service
+// claims the host that matches its name, and its members can announce further routes. When claims compete, the one with
+// the highest priority wins and its service becomes the route's holder. A claim is signed if the service's members must
+// prove with a service key that they belong to it.
 type claim struct {
 	fleet.Route
 	*Service
@@ -26,9 +29,10 @@ type claim struct {
 	rival     string // The service that won the route instead, if any.
 }
 
-// compare orders claims by priority: signed claims first, then those of live services, then those of incumbents.
-// Between two incumbents the longer prefix goes first. It must be the older claim, or it would have been rejected. The
-// remaining criteria matter only when no server knows who had the route first.
+// compare orders claims by priority: signed claims first, then those of live services, then those of incumbents
+// (services that already hold the route). Between two incumbents the longer prefix goes first. For example, if one
+// service holds shop/ and another holds shop/cart, then shop/cart must be the older claim, because it would have been
+// rejected otherwise. The remaining criteria matter only when no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
 	incumbents := cmpx.TrueFirst(c.isIncumbent(), o.isIncumbent())
 	if incumbents == 0 && c.isIncumbent() {

@@ -10,7 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/yamlfile"
 )
 
-// Permissions says which routes services may claim. A nil value allows every claim. It is immutable.
+// Permissions says which routes a service may claim, that is, ask to receive the traffic of. It keeps one service from
+// taking over another's host. A nil value allows every claim. It is immutable.
 type Permissions struct {
 	// All members are on this machine, so every claim is allowed unless Hosts is set.
 	Local   bool

@@ -30,10 +30,13 @@ type Input struct {
 
 // Resolve computes the routing table. It returns in.Previous itself if nothing has changed.
 //
+// A claim is a service's request for a route, and it is signed if the service has a service key. A route is contested
+// if several services claim it, and the one that gets it is its holder.
+//
 // Operators' rules take precedence. Signed claims come next, even while their service has no members, so that its
 // callers never end up at another service. Within signed and unsigned claims, services with members come first, and
 // among those the current holder of the route. A claim is rejected if another service has the route or one of its
-// parents.
+// parents, as shop/ is a parent of shop/cart.
 func Resolve(in Input) *Table {
 	t := &Table{Rules: slices.Clone(in.Operator), winners: make(map[fleet.Route]string)}
 	operator := make(map[fleet.Route]*Rule, len(in.Operator))

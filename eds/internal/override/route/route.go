@@ -69,8 +69,8 @@ type Conflict struct {
 	Reason  string
 }
 
-// Holder is the service that has a contested route. EDS servers replicate the holders, so that a newly started server
-// agrees with the others.
+// Holder is the service that has a contested route, meaning one that several services have claimed. EDS servers
+// replicate the holders, so that a newly started server agrees with the others.
 type Holder struct {
 	fleet.Route
 	Service string
