@@ -2,7 +2,9 @@ package split
 
 import "time"
 
-// Position is one EDS server's progress in a ramp. Its exported fields survive a restart.
+// Position is one EDS server's progress in a ramp, which shifts traffic to a group of endpoints in timed steps. All
+// servers share the schedule and the Course (where the ramp was last paused or continued), but each takes a step only
+// when its own clients have acknowledged the previous one. The exported fields survive a restart.
 type Position struct {
 	Step   int    `json:"Step"` // RolledBack after a rollback.
 	Course Course `json:"Course"`

@@ -32,8 +32,13 @@ const (
 // other groups' weights change. The first scale is precise enough for most services, and leaves room to grow.
 var scales = [...]int{10, 13, 15, 7, 4, 1, -2, -5, -8, -11, -14}
 
-// Weigh computes the weight of each endpoint. Rounding errors are carried from one endpoint to the next, so that each
-// group's sum is right. Equal endpoints may therefore get slightly different weights, depending on their order.
+// Weigh computes the weight of each endpoint, so that each group's part of the total weight equals its share. For
+// example, with 90% for three endpoints and 10% for one, the three get 1024 each and the fourth gets 341. Weights are
+// integers with a limited range, so Weigh tries several scales and keeps the first that is precise enough, or else the
+// best.
+//
+// Rounding errors are carried from one endpoint to the next, so that each group's sum is right. Equal endpoints may
+// therefore get slightly different weights, depending on their order.
 func (s *Split) Weigh(endpoints []Endpoint) Result {
 	groupWeights := make([]uint64, len(s.Groups))
 	for _, e := range endpoints {
@@ -97,7 +102,8 @@ func (s *Split) weights(
 	return weights, sums
 }
 
-// maxError returns the largest relative error in any group's share, in millionths.
+// maxError returns the largest relative error in any group's share, in millionths. sums holds each group's total
+// weight, and present is the total share of the groups that have endpoints.
 func (s *Split) maxError(sums []uint64, present Share) (worst uint64) {
 	total := sum(sums)
 	if total > math.MaxUint32 { // Envoy sums weights in 32 bits.
