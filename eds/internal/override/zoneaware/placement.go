@@ -12,9 +12,15 @@ type Placement struct {
 // grpc-java, which treats sums of 2^31 or more as negative.
 const totalWeight = 1_000_000
 
-// Placements returns the placement of each group, or nil if c should treat all groups alike. Every priority up to the
-// highest has endpoints, because gRPC clients reject gaps. A group whose endpoints are all draining gets no priority of
-// its own, so that nothing moves when they are gone.
+// Placements returns the placement of each group (the endpoints of one locality), or nil if c should treat all groups
+// alike.
+//
+// Groups get priorities in order of their distance from the client: local, nearby, far and unreachable. If the local
+// endpoints are too few for all of the client's traffic, some of it spills over: the nearby groups then share priority
+// 0 with the local ones, and the weights divide the traffic as localShare says.
+//
+// Every priority up to the highest has endpoints, because gRPC clients reject gaps. A group whose endpoints are all
+// draining gets no priority of its own, so that nothing moves when they are gone.
 func (c Client) Placements(groups []Group) []Placement {
 	if c = c.Normalize(groups); !c.HasPreference() {
 		return nil
