@@ -1,6 +1,7 @@
-// Package declared reconciles the overrides that an owner declares in a file with those that exist. The HTTP API uses
-// it to plan the changes. By default a plan touches only the owner's overrides, and does not undo later changes by
-// other actors. The package is pure: it has no clock and no I/O.
+// Package declared reconciles the overrides that are declared in a file with those that exist. An actor is anyone who
+// changes an override, and the owner is the actor in whose name the file is applied. The HTTP API uses the package to
+// plan the changes. By default a plan touches only the owner's overrides, and does not undo later changes by other
+// actors. The package is pure: it has no clock and no I/O.
 package declared
 
 import (
@@ -103,6 +104,7 @@ func OwnedBy(owner string, active []override.Override) []override.Override {
 	return slices.DeleteFunc(slices.Clone(active), func(o override.Override) bool { return !IsOwnedBy(owner, o) })
 }
 
+// create plans an override that is in the file but not active. It is a conflict if another actor has revoked it.
 func (p *Plan) create(in Input, wanted override.Override) {
 	s := Step{Action: Create, After: wanted}
 	if last := in.Newest(wanted.Key); last.Revoked && last.Owner == in.Owner && last.Actor != in.Owner {
@@ -111,6 +113,7 @@ func (p *Plan) create(in Input, wanted override.Override) {
 	p.add(in, s, s.Before.Revoked)
 }
 
+// reconcile plans an override that is both in the file and active.
 func (p *Plan) compare(in Input, current, wanted override.Override) {
 	lastChangedByOwner := current.Actor == in.Owner
 	switch {
