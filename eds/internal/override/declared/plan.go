@@ -90,7 +90,7 @@ func New(in Input) Plan {
 		case current == nil:
 			p.create(in, *wanted)
 		default:
-			p.compare(in, *current, *wanted)
+			p.reconcile(in, *current, *wanted)
 		}
 	})
 	return p
@@ -114,7 +114,7 @@ func (p *Plan) create(in Input, wanted override.Override) {
 }
 
 // reconcile plans an override that is both in the file and active.
-func (p *Plan) compare(in Input, current, wanted override.Override) {
+func (p *Plan) reconcile(in Input, current, wanted override.Override) {
 	lastChangedByOwner := current.Actor == in.Owner
 	switch {
 	case !isEquivalent(current, wanted, lastChangedByOwner):
