@@ -12,7 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Acks is one EDS server's summary of what its xDS clients have acknowledged, together with their load reports.
+// Acks is one EDS server's summary of what its xDS clients have acknowledged, together with their load reports. Each
+// client is connected to only one server, so a server that wants to show fleet-wide numbers fetches the Acks of the
+// others and adds them to its own.
 type Acks struct {
 	Services map[string]ServiceAcks `json:"services"`         // Only services that have clients.
 	Routes   map[string]Ack         `json:"routes,omitempty"` // Keyed by HOST[/PREFIX].
@@ -23,14 +25,16 @@ type ServiceAcks struct {
 	Clients   int            `json:"clients"`          // The number of subscribed clients.
 	Reporting int            `json:"report,omitempty"` // The number of clients that send load reports.
 	Load      loadstats.Load `json:"load,omitzero"`    // The total load that they report.
-	// Endpoints are omitted if their removal is fully acknowledged and they have no load.
+	// Endpoints is keyed by address. An endpoint is omitted if its removal is fully acknowledged and it has no load.
 	At map[netip.AddrPort]Ack `json:"at,omitempty"`
 }
 
-// Ack counts the clients that have acknowledged the current state of one endpoint or route: Have out of Of.
+// Ack counts how many of one server's clients have acknowledged the current state of an endpoint or a route.
 type Ack struct {
-	In     bool     `json:"in,omitempty"` // Whether the endpoint is in service.
-	Have   int      `json:"have,omitempty"`
+	In bool `json:"in,omitempty"` // Whether the endpoint is in service.
+	// The number of clients that have acknowledged.
+	Have int `json:"have,omitempty"`
+	// The number of clients that are expected to acknowledge.
 	Of     int      `json:"of"`
 	Behind []string `json:"behind,omitempty"` // Node IDs of some clients that have not acknowledged.
 
@@ -46,8 +50,8 @@ func ackOf(st ledger.AckStatus) Ack {
 	}
 }
 
-// Add adds another server's counts to this server's counts in st. If the two servers disagree on whether the endpoint
-// is in service, none of the other server's clients counts as up to date.
+// Add returns st, which holds this server's counts, plus a, which holds another server's. If the two servers disagree
+// on whether the endpoint is in service, none of the other server's clients counts as up to date.
 func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
 	if st.Of += a.Of; a.In == st.In {
 		st.Have += a.Have
@@ -74,7 +78,7 @@ func (s ServiceAcks) AckAt(addr netip.AddrPort) Ack {
 	return Ack{Have: s.Clients, Of: s.Clients} // The endpoint is not served, and every client knows that.
 }
 
-// acks answers another server's request for this server's Acks.
+// acks answers another server's request for this server's Acks, using the local data sources.
 func (a Sources) acks(q request) Acks {
 	all := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
 	for _, name := range q.Services {
@@ -105,6 +109,7 @@ func (a Sources) acks(q request) Acks {
 	return all
 }
 
+// holders answers another server's call of Peers.Holders: it says which local clients have been sent an endpoint.
 func (a Sources) holders(q request) (h ledger.Holders) {
 	if len(q.Services) == 1 {
 		h = a.ServiceAcks(q.Services[0]).Holders(q.Addr)

@@ -53,8 +53,11 @@ type Options struct {
 	API, XDS string // This server's addresses as other machines reach them. Empty if they cannot.
 }
 
-// Peers tracks the other EDS servers. Its methods are safe for concurrent use, except that only one goroutine may call
-// Run.
+// Peers tracks the other EDS servers by polling them. A server is reachable if it answers the polls. It agrees with
+// this server if it has the same digest, which is a hash of the endpoints that it serves. It has settled once it has
+// finished discovering the fleet after starting, and digests are not compared before that.
+//
+// The methods are safe for concurrent use, except that only one goroutine may call Run.
 type Peers struct {
 	Options
 	digest                             digestCache

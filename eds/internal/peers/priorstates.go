@@ -17,7 +17,7 @@ const maxPriorStates = 50_000
 const priorStatesTimeout = time.Minute
 
 // statesOf returns the state of each self-registered endpoint and when it entered that state. The result is empty until
-// the Snapshot has settled.
+// the Snapshot has settled, meaning that this server has finished discovering the fleet.
 func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	states := make(registry.PriorStates)
 	if !snap.Settled {
@@ -33,8 +33,8 @@ func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	return states
 }
 
-// FetchPriorStates waits for another server that has settled, and passes that server's endpoint states to restore. A
-// server that has just started uses them to learn how long each endpoint has been in its state.
+// FetchPriorStates waits for another server that has finished starting, and passes that server's endpoint states to
+// restore. A server that has just started uses them to learn how long each endpoint has been in its state.
 func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Context, registry.PriorStates)) {
 	ctx, cancel := context.WithTimeout(ctx, priorStatesTimeout)
 	defer cancel()

@@ -86,7 +86,7 @@ func isProxied(method, path string) bool {
 	return false
 }
 
-// Get proxies a request to another server's API on behalf of by. The caller must already have authorized the request.
+// Get proxies a request to another server's API on behalf of actor. The request must already have been authorized.
 func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (Response, error) {
 	if !isProxied(method, path) {
 		return Response{}, ErrNotProxied
