@@ -26,16 +26,16 @@ type ServiceAcks struct {
 	Reporting int            `json:"report,omitempty"` // The number of clients that send load reports.
 	Load      loadstats.Load `json:"load,omitzero"`    // The total load that they report.
 	// Endpoints is keyed by address. An endpoint is omitted if its removal is fully acknowledged and it has no load.
-	At map[netip.AddrPort]Ack `json:"at,omitempty"`
+	Endpoints map[netip.AddrPort]Ack `json:"at,omitempty"`
 }
 
 // Ack counts how many of one server's clients have acknowledged the current state of an endpoint or a route.
 type Ack struct {
-	In bool `json:"in,omitempty"` // Whether the endpoint is in service.
+	InService bool `json:"in,omitempty"` // Whether the endpoint is in service.
 	// The number of clients that have acknowledged.
-	Have int `json:"have,omitempty"`
+	Acked int `json:"have,omitempty"`
 	// The number of clients that are expected to acknowledge.
-	Of     int      `json:"of"`
+	Total  int      `json:"of"`
 	Behind []string `json:"behind,omitempty"` // Node IDs of some clients that have not acknowledged.
 
 	Load loadstats.Load `json:"load,omitzero"`
@@ -43,18 +43,18 @@ type Ack struct {
 
 func ackOf(st ledger.AckStatus) Ack {
 	return Ack{
-		In:     st.In,
-		Have:   st.Have,
-		Of:     st.Of,
-		Behind: st.Behind,
+		InService: st.In,
+		Acked:     st.Have,
+		Total:     st.Of,
+		Behind:    st.Behind,
 	}
 }
 
 // Add returns st, which holds this server's counts, plus a, which holds another server's. If the two servers disagree
 // on whether the endpoint is in service, none of the other server's clients counts as up to date.
 func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
-	if st.Of += a.Of; a.In == st.In {
-		st.Have += a.Have
+	if st.Of += a.Total; a.InService == st.In {
+		st.Have += a.Acked
 	}
 	return st.WithBehind(a.Behind)
 }
@@ -62,7 +62,7 @@ func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
 // Loads iterates over the reported load of each endpoint.
 func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loadstats.Load] {
 	return func(yield func(netip.AddrPort, loadstats.Load) bool) {
-		for addr, a := range s.At {
+		for addr, a := range s.Endpoints {
 			if !yield(addr, a.Load) {
 				return
 			}
@@ -72,22 +72,22 @@ func (s ServiceAcks) Loads() iter.Seq2[netip.AddrPort, loadstats.Load] {
 
 // AckAt returns the counts for the endpoint at addr.
 func (s ServiceAcks) AckAt(addr netip.AddrPort) Ack {
-	if a, known := s.At[addr]; known {
+	if a, known := s.Endpoints[addr]; known {
 		return a
 	}
-	return Ack{Have: s.Clients, Of: s.Clients} // The endpoint is not served, and every client knows that.
+	return Ack{Acked: s.Clients, Total: s.Clients} // The endpoint is not served, and every client knows that.
 }
 
 // acks answers another server's request for this server's Acks, using the local data sources.
-func (a Sources) acks(q request) Acks {
+func (src Sources) acks(q request) Acks {
 	all := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
 	for _, name := range q.Services {
-		acks, reported := a.ServiceAcks(name), a.Loads(name)
+		acks, reported := src.ServiceAcks(name), src.Loads(name)
 		s := ServiceAcks{
 			Clients:   acks.Clients(),
 			Reporting: reported.Clients,
 			Load:      reported.Total,
-			At:        make(map[netip.AddrPort]Ack),
+			Endpoints: make(map[netip.AddrPort]Ack),
 		}
 		if s.Clients+s.Reporting == 0 {
 			continue
@@ -96,23 +96,23 @@ func (a Sources) acks(q request) Acks {
 			if load := reported.At(addr); st.In || !st.Acked() || load != (loadstats.Load{}) {
 				ack := ackOf(st)
 				ack.Load = load
-				s.At[addr] = ack
+				s.Endpoints[addr] = ack
 			}
 		}
 		all.Services[name] = s
 	}
 	for _, name := range q.Routes {
 		if r, err := fleet.ParseRoute(name); err == nil {
-			all.Routes[name] = ackOf(a.RouteAcks(r))
+			all.Routes[name] = ackOf(src.RouteAcks(r))
 		}
 	}
 	return all
 }
 
 // holders answers another server's call of Peers.Holders: it says which local clients have been sent an endpoint.
-func (a Sources) holders(q request) (h ledger.Holders) {
+func (src Sources) holders(q request) (h ledger.Holders) {
 	if len(q.Services) == 1 {
-		h = a.ServiceAcks(q.Services[0]).Holders(q.Addr)
+		h = src.ServiceAcks(q.Services[0]).Holders(q.Addr)
 	}
 	return h
 }

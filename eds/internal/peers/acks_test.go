@@ -28,7 +28,7 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	acked := func(when string, endpoint netip.AddrPort, want string) {
 		t.Helper()
 		all := p.here.Acks(t.Context(), []string{"web"}, []string{"shop/api"})
-		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Of != 3 {
+		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Total != 3 {
 			t.Fatalf("%s: %+v", when, all)
 		}
 		st := all[0].Services["web"].AckAt(endpoint).Add(here.ServiceAcks("web").At(endpoint))

@@ -218,17 +218,17 @@ func (p *Peers) duePeers(now time.Time) map[*fleet.Member]*peer {
 // otherServers returns the other EDS servers that have not left. If several have the same address, it returns only the
 // newest, because gossip takes a few seconds to notice that the previous process has exited.
 func (p *Peers) otherServers() []*fleet.Member {
-	at := make(map[netip.AddrPort]*fleet.Member)
+	newest := make(map[netip.AddrPort]*fleet.Member)
 	list := slices.DeleteFunc(slices.Clone(p.Members()), func(m *fleet.Member) bool {
 		return m.Role != fleet.RoleEDS || m.Quarantine != "" || m.Liveness == fleet.Left
 	})
 	for _, m := range list {
-		was := at[m.Gossip]
+		was := newest[m.Gossip]
 		if was == nil || m.Started.After(was.Started) || m.Started.Equal(was.Started) && was.Liveness == fleet.Dead {
-			at[m.Gossip] = m
+			newest[m.Gossip] = m
 		}
 	}
-	return slices.DeleteFunc(list, func(m *fleet.Member) bool { return m.ID == p.Self || at[m.Gossip] != m })
+	return slices.DeleteFunc(list, func(m *fleet.Member) bool { return m.ID == p.Self || newest[m.Gossip] != m })
 }
 
 // Alive returns the other EDS servers that gossip considers alive.

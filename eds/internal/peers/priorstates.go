@@ -24,9 +24,9 @@ func statesOf(snap *registry.Snapshot) registry.PriorStates {
 		return states
 	}
 	for _, svc := range snap.Services {
-		for _, h := range svc.Endpoints {
-			if h.ID != uuid.Nil && len(states) < maxPriorStates {
-				states[h.ID] = registry.PriorState{State: h.State, Since: h.Since}
+		for _, e := range svc.Endpoints {
+			if e.ID != uuid.Nil && len(states) < maxPriorStates {
+				states[e.ID] = registry.PriorState{State: e.State, Since: e.Since}
 			}
 		}
 	}

@@ -87,7 +87,7 @@ func isProxied(method, path string) bool {
 }
 
 // Get proxies a request to another server's API on behalf of actor. The request must already have been authorized.
-func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (Response, error) {
+func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, actor auth.Identity) (Response, error) {
 	if !isProxied(method, path) {
 		return Response{}, ErrNotProxied
 	}
@@ -101,8 +101,8 @@ func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, 
 				Type:   "api",
 				Method: method,
 				Path:   path,
-				Actor:  by.Name,
-				Role:   by.Role,
+				Actor:  actor.Name,
+				Role:   actor.Role,
 			})
 		}
 	}
@@ -216,9 +216,9 @@ func (p *Peers) serveProxied(ctx context.Context, sources Sources, q request) Re
 	return w.response()
 }
 
-func (a Sources) errorResponse(status int, detail string) Response {
+func (src Sources) errorResponse(status int, detail string) Response {
 	w := &responseRecorder{header: make(http.Header)}
-	a.WriteError(w, status, detail)
+	src.WriteError(w, status, detail)
 	return w.response()
 }
 
@@ -231,28 +231,28 @@ type responseRecorder struct {
 }
 
 // Header implements http.ResponseWriter.
-func (a *responseRecorder) Header() http.Header { return a.header }
+func (r *responseRecorder) Header() http.Header { return r.header }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *responseRecorder) WriteHeader(status int) { a.status = status }
+func (r *responseRecorder) WriteHeader(status int) { r.status = status }
 
 // Write implements http.ResponseWriter.
-func (a *responseRecorder) Write(b []byte) (int, error) {
-	if a.body.Len() > maxResponseSize {
+func (r *responseRecorder) Write(b []byte) (int, error) {
+	if r.body.Len() > maxResponseSize {
 		return len(b), nil // The whole response will be rejected anyway.
 	}
-	return a.body.Write(b)
+	return r.body.Write(b)
 }
 
-func (a *responseRecorder) response() Response {
+func (r *responseRecorder) response() Response {
 	v := Response{
-		Status:  a.status,
-		Type:    a.header.Get("Content-Type"),
-		Body:    a.body.Bytes(),
+		Status:  r.status,
+		Type:    r.header.Get("Content-Type"),
+		Body:    r.body.Bytes(),
 		Headers: make(map[string]string),
 	}
 	for _, name := range proxiedHeaders {
-		if value := a.header.Get(name); value != "" {
+		if value := r.header.Get(name); value != "" {
 			v.Headers[name] = value
 		}
 	}
