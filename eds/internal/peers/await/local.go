@@ -24,13 +24,14 @@ type ServiceAcks interface {
 }
 
 // LocalOptions holds the data sources of a Local. ServiceAcks, Cluster and Route are not called until Update has
-// received a settled Snapshot.
+// received a settled Snapshot, meaning one from after the server has finished discovering the fleet.
 type LocalOptions struct {
 	ServiceAcks func(service string) ServiceAcks
 	Cluster     func(service string) ledger.AckStatus // ACKs for the current version of a service's cluster.
 	Route       func(r fleet.Route) ledger.AckStatus  // ACKs for the current version of a route.
-	StampOf     func(id string) (replica.Stamp, uint64)
-	Acked       <-chan struct{} // Acked signals that clients may have acknowledged something.
+	// StampOf returns the version timestamp of an override, and a store revision that includes that version.
+	StampOf func(id string) (replica.Stamp, uint64)
+	Acked   <-chan struct{} // Acked signals that clients may have acknowledged something.
 }
 
 // Local answers a Question for this EDS server's own clients. Its methods are safe for concurrent use, except that only

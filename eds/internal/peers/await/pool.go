@@ -60,8 +60,8 @@ func (p *Pool) Close() { p.close() }
 // true and the number of clients. After the timeout, or when ctx is done, it returns false and lists the clients and
 // servers that are behind.
 //
-// A client that moves between servers during a round of questions can be missed by both. Wait therefore requires two
-// successful rounds in a row.
+// Wait works in rounds, in each of which it long-polls every EDS server with q. A client that moves between servers
+// during a round can be missed by both, so Wait requires two successful rounds in a row.
 func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, by int, behind []string) {
 	if !p.waiting.TryAcquire(1) {
 		return false, 0, []string{"this EDS server: too many requests are already waiting"}

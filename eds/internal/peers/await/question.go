@@ -36,7 +36,7 @@ const (
 // the current state of a route. docs/internals/wire.md describes its JSON.
 type Question struct {
 	Service string `json:"service"`
-	// HOST[/PREFIX]. If it is set, Service, In, Out and Process are empty.
+	// HOST[/PREFIX]. If it is set, Service, Served, NotServed and Process are empty.
 	Route string `json:"route,omitempty"`
 	// Addresses that must be served, with the weights and tags from the overrides.
 	In  []netip.AddrPort `json:"in,omitempty"`
@@ -90,7 +90,7 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 		served := st.In && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
 		switch {
 		case served != wanted || !st.In && !st.Out:
-			// Neither In nor Out means that the endpoint is about to be removed.
+			// If st says neither that the endpoint is in service nor that it is out, it is about to be removed.
 			a.Acked, a.By, a.Reason = false, 0, addr.String()+" "+otherwise
 		case !st.Acked():
 			a.Acked = false
