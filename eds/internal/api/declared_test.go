@@ -281,7 +281,7 @@ func TestDeclaringWaitsForEachServiceAndRoute(t *testing.T) {
 		}
 		asked := make(map[string]bool)
 		for _, q := range r.asked {
-			asked[fmt.Sprintf("%s%s %t %v %d", q.Service, q.Route, q.Cluster, q.Out, len(q.Overrides))] = true
+			asked[fmt.Sprintf("%s%s %t %v %d", q.Service, q.Route, q.Cluster, q.NotServed, len(q.Overrides))] = true
 		}
 		for _, want := range []string{"myservice true [127.0.0.1:8081] 2", "a.test false [] 1", "b.test false [] 1"} {
 			if !asked[want] || len(r.asked) != 3 {

@@ -29,7 +29,7 @@ func TestSplitIsPreviewedSetAndRevoked(t *testing.T) {
 	if !strings.Contains(got.body, groups) || !strings.Contains(got.body, `"reason":"canary"`) || !strings.Contains(got.body, `"acked":true`) {
 		t.Errorf("it is %s", got.body)
 	}
-	if q := r.asked[0]; len(q.In) != 3 || len(q.Out) != 0 || len(q.Overrides) != 1 {
+	if q := r.asked[0]; len(q.Served) != 3 || len(q.NotServed) != 0 || len(q.Overrides) != 1 {
 		t.Errorf("the clients are asked for %+v", q)
 	}
 	r.ask(412, "PUT", splitOfMine, halves, "Content-Type", "application/json", "If-Match", `"auto"`)

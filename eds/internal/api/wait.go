@@ -154,12 +154,12 @@ func (s committedWrite) questions(snap *registry.Snapshot, aperture int) []await
 		q := await.Question{Service: service.Name}
 		for _, h := range selectedEndpoints(service, selection) {
 			if isServed(service, h.Addr, uuid.Nil) {
-				q.In = append(q.In, h.Addr)
+				q.Served = append(q.Served, h.Addr)
 			} else {
-				q.Out = append(q.Out, h.Addr)
+				q.NotServed = append(q.NotServed, h.Addr)
 			}
 		}
-		if len(q.In)+len(q.Out) > 0 {
+		if len(q.Served)+len(q.NotServed) > 0 {
 			questions = append(questions, q)
 		}
 	}
@@ -208,9 +208,9 @@ func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Qu
 	slices.SortFunc(addrs, netip.AddrPort.Compare)
 	for _, addr := range slices.Compact(addrs) {
 		if !s.removes && isServed(after, addr, q.Process) {
-			q.In = append(q.In, addr)
+			q.Served = append(q.Served, addr)
 		} else {
-			q.Out = append(q.Out, addr)
+			q.NotServed = append(q.NotServed, addr)
 		}
 	}
 	return q

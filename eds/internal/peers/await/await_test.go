@@ -29,7 +29,7 @@ var (
 
 // question asks whether the drain of an endpoint has arrived.
 func question() Question {
-	return Question{Service: "web", Out: []netip.AddrPort{drained}, Overrides: map[string]replica.Stamp{"drain": stamp}}
+	return Question{Service: "web", NotServed: []netip.AddrPort{drained}, Overrides: map[string]replica.Stamp{"drain": stamp}}
 }
 
 // server is an EDS server whose clients do what the test says.
@@ -269,12 +269,12 @@ func TestQuestionAboutAProcess(t *testing.T) {
 		q    Question
 		want bool
 	}{
-		{Question{Out: []netip.AddrPort{drained}}, false},
-		{Question{Out: []netip.AddrPort{drained}, Process: old}, true},
-		{Question{Out: []netip.AddrPort{drained}, Process: successor}, false},
-		{Question{In: []netip.AddrPort{drained}}, true},
-		{Question{In: []netip.AddrPort{drained}, Process: old}, false},
-		{Question{In: []netip.AddrPort{drained}, Process: successor}, true},
+		{Question{NotServed: []netip.AddrPort{drained}}, false},
+		{Question{NotServed: []netip.AddrPort{drained}, Process: old}, true},
+		{Question{NotServed: []netip.AddrPort{drained}, Process: successor}, false},
+		{Question{Served: []netip.AddrPort{drained}}, true},
+		{Question{Served: []netip.AddrPort{drained}, Process: old}, false},
+		{Question{Served: []netip.AddrPort{drained}, Process: successor}, true},
 	} {
 		if a := c.q.evaluate(at); a.Acked != c.want {
 			t.Errorf("%+v: %+v", c.q, a)

@@ -62,7 +62,7 @@ func (p *Pool) Close() { p.close() }
 //
 // Wait works in rounds, in each of which it long-polls every EDS server with q. A client that moves between servers
 // during a round can be missed by both, so Wait requires two successful rounds in a row.
-func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, by int, behind []string) {
+func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, ackedClients int, behind []string) {
 	if !p.waiting.TryAcquire(1) {
 		return false, 0, []string{"this EDS server: too many requests are already waiting"}
 	}
@@ -76,19 +76,19 @@ func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (ack
 		if confirming {
 			wait = 0
 		}
-		acked, by, behind = p.askAll(ctx, q, wait)
+		acked, ackedClients, behind = p.askAll(ctx, q, wait)
 		switch {
 		case acked && confirming:
-			return true, by, nil
+			return true, ackedClients, nil
 		case !acked && !time.Now().Before(end):
-			return false, by, behind
+			return false, ackedClients, behind
 		}
 		delay := time.Until(began.Add(minPollInterval))
 		if confirming = acked; acked {
 			delay = envoyWorkerDelay
 		}
 		if !sleep(ctx, delay) {
-			return false, by, append(behind, "this EDS server: it is shutting down, or the request was canceled")
+			return false, ackedClients, append(behind, "this EDS server: it is shutting down, or the request was canceled")
 		}
 	}
 }
@@ -106,7 +106,7 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // askAll sends q to every EDS server, including this one, and combines the answers. Each server waits for its clients
 // for up to hold.
-func (p *Pool) askAll(ctx context.Context, q Question, hold time.Duration) (acked bool, by int, behind []string) {
+func (p *Pool) askAll(ctx context.Context, q Question, hold time.Duration) (acked bool, ackedClients int, behind []string) {
 	q.Hold = hold.Milliseconds()
 	ctx, cancel := context.WithTimeout(ctx, hold+roundTripAllowance)
 	defer cancel()
@@ -122,18 +122,18 @@ func (p *Pool) askAll(ctx context.Context, q Question, hold time.Duration) (acke
 	}
 	local := p.Local.Ask(ctx, q)
 	wg.Wait()
-	all := Answer{Acked: local.Acked && len(blockers) == 0, By: local.By, Behind: local.Behind}
+	all := Answer{Acked: local.Acked && len(blockers) == 0, AckedClients: local.AckedClients, Behind: local.Behind}
 	if local.Reason != "" {
 		blockers = append(blockers, "this EDS server: "+local.Reason)
 	}
 	for i, a := range answers {
-		all.Acked, all.By = all.Acked && a.Acked, all.By+max(a.By, 0)
+		all.Acked, all.AckedClients = all.Acked && a.Acked, all.AckedClients+max(a.AckedClients, 0)
 		all.addLagging(a.Behind)
 		if a.Reason != "" {
 			blockers = append(blockers, serverName(servers[i])+": "+a.Reason)
 		}
 	}
-	return all.Acked, all.By, append(all.Behind, blockers...)
+	return all.Acked, all.AckedClients, append(all.Behind, blockers...)
 }
 
 // servers returns the other running EDS servers, and a message for each server that stopped within

@@ -39,8 +39,8 @@ type Question struct {
 	// HOST[/PREFIX]. If it is set, Service, Served, NotServed and Process are empty.
 	Route string `json:"route,omitempty"`
 	// Addresses that must be served, with the weights and tags from the overrides.
-	In  []netip.AddrPort `json:"in,omitempty"`
-	Out []netip.AddrPort `json:"out,omitempty"` // Addresses that must not be served.
+	Served    []netip.AddrPort `json:"in,omitempty"`
+	NotServed []netip.AddrPort `json:"out,omitempty"` // Addresses that must not be served.
 	// If set, other processes at the same addresses are ignored.
 	Process uuid.UUID `json:"process,omitzero"`
 	// Whether the service's current cluster must be acknowledged too.
@@ -55,10 +55,10 @@ type Question struct {
 
 // Answer is an EDS server's response to a Question.
 type Answer struct {
-	Acked  bool     `json:"acked"`
-	By     int      `json:"by,omitempty"`     // The number of clients that have acknowledged.
-	Behind []string `json:"behind,omitempty"` // Node IDs of some clients that have not.
-	Reason string   `json:"reason,omitempty"` // Any other reason why Acked is false.
+	Acked        bool     `json:"acked"`
+	AckedClients int      `json:"by,omitempty"`     // The number of clients that have acknowledged.
+	Behind       []string `json:"behind,omitempty"` // Node IDs of some clients that have not.
+	Reason       string   `json:"reason,omitempty"` // Any other reason why Acked is false.
 }
 
 // addLagging adds node IDs to Behind, without duplicates and up to maxBehind.
@@ -75,37 +75,37 @@ func (a *Answer) addLagging(nodes []string) {
 
 // add merges the ACK status of a cluster or a route into a.
 func (a *Answer) add(st ledger.AckStatus) {
-	a.Acked, a.By = a.Acked && st.Acked(), max(a.By, st.Have)
+	a.Acked, a.AckedClients = a.Acked && st.Acked(), max(a.AckedClients, st.Have)
 	a.addLagging(st.Behind)
 }
 
 // evaluate checks whether the clients have acknowledged the endpoint states in q. If q lists no endpoints, the answer
 // is yes.
 func (q Question) evaluate(acks ServiceAcks) Answer {
-	a := Answer{Acked: true, By: math.MaxInt}
+	a := Answer{Acked: true, AckedClients: math.MaxInt}
 	check := func(addr netip.AddrPort, wanted bool, otherwise string) {
 		st := acks.At(addr)
-		a.By = min(a.By, st.Have)
+		a.AckedClients = min(a.AckedClients, st.Have)
 		// A manually listed address matches any process.
 		served := st.In && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
 		switch {
 		case served != wanted || !st.In && !st.Out:
 			// If st says neither that the endpoint is in service nor that it is out, it is about to be removed.
-			a.Acked, a.By, a.Reason = false, 0, addr.String()+" "+otherwise
+			a.Acked, a.AckedClients, a.Reason = false, 0, addr.String()+" "+otherwise
 		case !st.Acked():
 			a.Acked = false
 			a.addLagging(st.Behind)
 		}
 	}
-	for _, addr := range q.In {
+	for _, addr := range q.Served {
 		check(addr, true, "is not served")
 	}
-	for _, addr := range q.Out {
+	for _, addr := range q.NotServed {
 		check(addr, false, "is still served")
 	}
-	if len(q.In)+len(q.Out) == 0 {
-		if a.By = 0; !q.Cluster {
-			a.By = acks.At(netip.AddrPort{}).Of
+	if len(q.Served)+len(q.NotServed) == 0 {
+		if a.AckedClients = 0; !q.Cluster {
+			a.AckedClients = acks.At(netip.AddrPort{}).Of
 		}
 	}
 	return a
@@ -122,7 +122,7 @@ func decodeQuestion(b []byte) (Question, error) {
 			return q, err
 		}
 	}
-	if n := len(q.In) + len(q.Out); n > maxAddresses {
+	if n := len(q.Served) + len(q.NotServed); n > maxAddresses {
 		return q, fmt.Errorf("the question is about %d addresses: want at most %d", n, maxAddresses)
 	}
 	return q, nil
