@@ -1,6 +1,8 @@
-// Package agent implements rollcall agent, which registers endpoints on behalf of a machine. It watches the containers
-// that have rollcall labels, checks their health locally, and streams the results to one EDS server through a tunnel on
-// the gossip port. It also relays HTTP registrations from local applications and drains containers for rollcall stop.
+// Package agent implements `rollcall agent`, which registers endpoints on behalf of a machine. It has four parts:
+//   - endpointTable holds the endpoints of the containers that have rollcall labels, and checks their health locally.
+//   - reporter streams that table to one EDS server, through a tunnel to the server's gossip port.
+//   - relay forwards HTTP registrations from local applications through the same tunnel.
+//   - controlHandler drains a container when `rollcall stop` asks for it.
 //
 // The agent is a member of the gossip pool, but its endpoints are not. All EDS servers store its registrations, so an
 // endpoint stays in service without the agent for as long as it responds.
@@ -27,17 +29,21 @@ const shutdownTimeout = 5 * time.Second
 
 // Options configure an agent. Name, Address and Pool are required.
 type Options struct {
-	Name    string                        // Machine name shown to operators.
-	Address netip.Addr                    // Address at which other machines reach this one.
-	Pool    gossip.Options                // Gossip options. Run sets Member.
-	Socket  string                        // Container engine socket. Empty disables containers.
-	Keys    map[string]ed25519.PrivateKey // Private service keys, by service name.
-	Ports   Ports
+	Name    string         // Machine name shown to operators.
+	Address netip.Addr     // Address at which other machines reach this one.
+	Pool    gossip.Options // Gossip options. Run sets Member.
+	Socket  string         // Container engine socket. Empty disables containers.
+	// Keys holds private keys by service name. The agent signs a service's endpoints with its key, to prove to EDS
+	// servers that this machine may register them.
+	Keys map[string]ed25519.PrivateKey
+	// Ports are the loopback addresses at which local applications can register over HTTP.
+	Ports Ports
 
 	Locality fleet.Locality // Default for containers without locality labels.
 	Logger   *slog.Logger
 
-	// Control is the socket, from ControlSocket, on which the agent serves rollcall stop. Empty disables it.
+	// ControlSocket is the Unix socket on which the agent accepts requests from `rollcall stop`. The function
+	// ControlSocket returns the usual name. Empty disables the socket.
 	Control string
 }
 

@@ -18,8 +18,9 @@ const (
 	maxCompatAttempts   = 3
 )
 
-// compatChecker warns about EDS servers that do not support agents, because their clients would be missing this
-// machine's endpoints.
+// compatChecker warns about EDS servers that are too old to support agents, because their clients would be missing this
+// machine's endpoints. It detects such a server by trying to open a tunnel to it, which is the kind of connection that
+// agents use and that old releases reject.
 type compatChecker struct {
 	pool interface {
 		Members() []*fleet.Member

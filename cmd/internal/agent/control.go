@@ -41,7 +41,11 @@ type Progress struct {
 	Undone bool `json:"undone,omitempty"` // Marks the last line: another request cancelled the drain.
 }
 
-// controlHandler serves the requests of rollcall stop. No request here can make the agent change a container.
+// controlHandler serves the control socket, through which `rollcall stop` drains a container before it stops it. To
+// drain a container is to have clients send it no new requests, and to wait for those in flight.
+//
+// POST /drain/CONTAINER starts the drain and streams Progress lines until it is safe to stop the container. DELETE
+// cancels the drain. Neither request can make the agent change a container.
 type controlHandler struct{ table *endpointTable }
 
 // serveControl serves the control socket until ctx is done.
@@ -96,8 +100,8 @@ func (c controlHandler) handleDrain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// awaitReplacement waits until no newly started container of the same service is still out of service. It returns an
-// error if that has not happened by the deadline.
+// awaitReplacement waits until any container that has just started for the same service as container id is in service,
+// so that it can take over the traffic. It returns an error if that has not happened by the deadline.
 func (c controlHandler) awaitReplacement(ctx context.Context, id string, deadline time.Time) error {
 	if err := c.table.refreshContainers(ctx); err != nil {
 		return err

@@ -14,10 +14,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// containerDrain tracks a container that rollcall stop is about to stop. Its endpoints are withdrawn from clients while
-// the drain exists.
+// containerDrain tracks a container that `rollcall stop` is about to stop. While the drain exists, the agent reports
+// the container's endpoints as draining, so clients send them no new requests.
+//
+// The drain then waits for requests in flight, in two steps. First the EDS server reports the endpoint as Gone, which
+// means that no client is known to use it any more. That report also lists, as Unsure, the clients that do not report
+// their requests. For those, the agent watches their TCP connections to the container.
 type containerDrain struct {
-	name, instance string // The container's name and instance.
+	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
 	// Connection trackers by endpoint. Only the request that waits for the drain uses them.
 	openConns map[netip.AddrPort]*openconns.Connections
 	// Cancels the drain when it fires. Nil while the request is still waiting.
@@ -160,7 +164,8 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 	return list, t.drains[d.instance] != nil
 }
 
-// blockers describes what the drain is waiting for. It is empty once no client has a request in flight.
+// blockers describes what the drain is still waiting for, with one phrase for each reason. The result is empty once no
+// client has a request in flight.
 func (d *containerDrain) blockers(list []drainingEndpoint) (behind []string) {
 	for _, e := range list {
 		reasons := []string{e.status.Behind}

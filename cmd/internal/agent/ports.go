@@ -24,7 +24,7 @@ const maxPortConnections = 2000
 // loopback addresses, because requests to them need no token.
 type Ports struct {
 	HTTP       netip.AddrPort // The zero value disables the port.
-	Consul     bool           // Whether to serve the Consul API on HTTP too.
+	Consul     bool           // Whether the address in the HTTP field also serves the Consul API.
 	ConsulHTTP netip.AddrPort // Serves only the Consul API, and implies Consul. The zero value disables it.
 }
 

@@ -33,8 +33,10 @@ const (
 	failoverTimeout      = 500 * time.Millisecond // How long a request waits for the agent to connect to another EDS server.
 )
 
-// relay is a reverse proxy that forwards local applications' requests to the EDS server that the agent is connected to,
-// through the agent's own tunnel.
+// relay is a reverse proxy that lets local applications register through the agent, without credentials of their own.
+// It forwards their HTTP requests to the EDS server that the agent is connected to, over the agent's own connection.
+//
+// The reporter owns that connection, and switches the relay's target whenever it connects or disconnects.
 type relay struct {
 	ctx                   context.Context // The agent's context. Long-running requests are cancelled with it.
 	logger                *slog.Logger
@@ -63,7 +65,7 @@ func newRelay(ctx context.Context, logger *slog.Logger) *relay {
 	return r
 }
 
-// setTarget sends all future requests to s. It must not be called concurrently.
+// setTarget sends all future requests to target. It must not be called concurrently.
 func (r *relay) setTarget(s *relayTarget) {
 	s.replaced = make(chan struct{})
 	if old := r.target.Swap(s); old != nil {

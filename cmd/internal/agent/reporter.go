@@ -39,7 +39,11 @@ const (
 	pingInterval, pingTimeout = time.Second, time.Second
 )
 
-// reporter streams the endpoint table to one EDS server, and fails over to another when the connection breaks.
+// reporter streams the endpoint table to one EDS server, and fails over to another when the connection breaks. The
+// connection is a tunnel: HTTP/2 carried over the server's gossip port.
+//
+// Each connection is a session, which consists of one long POST request. The request body carries the whole table and
+// then each change. The response body carries the server's status reports on those endpoints.
 type reporter struct {
 	pool   *gossip.Pool
 	table  *endpointTable

@@ -15,8 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 )
 
-// controlSocketPrefix starts the name of each socket on which an agent serves rollcall stop. These are abstract Unix
-// sockets, so they are scoped to a network namespace and, like loopback ports, open to all local users.
+// controlSocketPrefix starts the name of each control socket, on which an agent accepts requests from `rollcall stop`.
+// These are abstract Unix sockets, so they are scoped to a network namespace and, like loopback ports, open to all
+// local users.
 const controlSocketPrefix = "@rollcall-agent-"
 
 // ControlSocket returns the control socket of the agent for a container engine. Deriving the name from the engine

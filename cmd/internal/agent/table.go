@@ -30,6 +30,13 @@ const (
 
 // endpointTable holds this machine's container endpoints with their health and drain state. It is safe for concurrent
 // use.
+//
+// The container watcher supplies the endpoints through setContainers, and the table runs a health check for each. Every
+// change signals the changed field, which makes the reporter call entries and send the differences to an EDS server.
+// The server's replies come back through applyStatus.
+//
+// An instance is one run of a container, from its start to its exit. A refusal is the reason why a service in a
+// container's labels cannot be registered.
 type endpointTable struct {
 	opts Options
 	// Start time of the agent. EDS servers track for themselves when they first saw each endpoint.
@@ -62,7 +69,8 @@ type localEndpoint struct {
 	signature string // Cached signature of the service and address. Empty without a service key.
 }
 
-// instance returns the ID by which EDS servers know this run of the container. It changes with each generation.
+// instance returns the ID by which EDS servers know this run of the container. An EDS server does not take a drained
+// instance back, so the ID includes the generation, which increases when a drain is cancelled.
 func (r *localEndpoint) instance() string {
 	if r.generation == 0 {
 		return r.Instance
@@ -256,7 +264,7 @@ func (t *endpointTable) entries() (now map[netip.AddrPort]agentproto.Entry, comp
 	return now, t.complete
 }
 
-// buildEntry encodes r for the EDS server. The caller must hold mu.
+// buildEntry encodes ep for the EDS server, and caches its signature. The caller must hold mu.
 func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 	m := r.Member
 	m.Started, m.Version, m.Role, m.Probe.OnBehalf = t.started, fleet.FormatVersion, fleet.RoleUpstream, true
@@ -291,7 +299,7 @@ func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
 	return e, nil
 }
 
-// diffEntries returns the entries that turn sent into now, and updates sent to match.
+// diffEntries returns the entries that turn sent into current, and updates sent to match.
 func diffEntries(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
 	for addr, old := range sent {
 		if _, present := now[addr]; !present {
