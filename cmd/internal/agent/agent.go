@@ -29,10 +29,10 @@ const shutdownTimeout = 5 * time.Second
 
 // Options configure an agent. Name, Address and Pool are required.
 type Options struct {
-	Name    string         // Machine name shown to operators.
-	Address netip.Addr     // Address at which other machines reach this one.
-	Pool    gossip.Options // Gossip options. Run sets Member.
-	Socket  string         // Container engine socket. Empty disables containers.
+	Name         string         // Machine name shown to operators.
+	Address      netip.Addr     // Address at which other machines reach this one.
+	Pool         gossip.Options // Gossip options. Run sets Member.
+	EngineSocket string         // Container engine socket. Empty disables containers.
 	// Keys holds private keys by service name. The agent signs a service's endpoints with its key, to prove to EDS
 	// servers that this machine may register them.
 	Keys map[string]ed25519.PrivateKey
@@ -44,7 +44,7 @@ type Options struct {
 
 	// ControlSocket is the Unix socket on which the agent accepts requests from `rollcall stop`. The function
 	// ControlSocket returns the usual name. Empty disables the socket.
-	Control string
+	ControlSocket string
 }
 
 // Run runs the agent until ctx is done. The endpoints that it registered stay in service afterwards.
@@ -56,7 +56,7 @@ func Run(ctx context.Context, o Options) error {
 		Version: fleet.FormatVersion,
 	}
 	o.Pool.Logger = o.Logger
-	control, err := listenControl(o.Control, o.Socket, o.Logger)
+	control, err := listenControl(o.ControlSocket, o.EngineSocket, o.Logger)
 	if err != nil {
 		return err
 	}
@@ -74,37 +74,37 @@ func Run(ctx context.Context, o Options) error {
 		}
 		return err
 	}
-	t, r := newTable(o), newRelay(ctx, o.Logger)
-	s := &reporter{
+	table, httpRelay := newTable(o), newRelay(ctx, o.Logger)
+	streamer := &reporter{
 		pool:   pool,
-		table:  t,
-		relay:  r,
+		table:  table,
+		relay:  httpRelay,
 		logger: o.Logger,
 		compat: compatChecker{pool: pool, logger: o.Logger},
 	}
 	var parts sync.WaitGroup
 	for _, p := range ports {
-		parts.Go(func() { p.serve(ctx, r) })
+		parts.Go(func() { p.serve(ctx, httpRelay) })
 	}
-	parts.Go(func() { s.run(ctx) })
-	parts.Go(func() { t.run(ctx) })
+	parts.Go(func() { streamer.run(ctx) })
+	parts.Go(func() { table.run(ctx) })
 	if control != nil {
-		parts.Go(func() { t.serveControl(ctx, control) })
+		parts.Go(func() { table.serveControl(ctx, control) })
 	}
-	if o.Socket == "" {
-		t.setContainers(nil, nil)
+	if o.EngineSocket == "" {
+		table.setContainers(nil, nil)
 	} else {
 		parts.Go(func() {
 			containers.Watch(ctx, containers.Options{
-				Socket:  o.Socket,
+				Socket:  o.EngineSocket,
 				Address: o.Address,
 				Logger:  o.Logger,
-				Refresh: t.refresh,
-			}, t.setContainers)
+				Refresh: table.refresh,
+			}, table.setContainers)
 		})
 	}
 	o.Logger.Info("agent started",
-		"machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.Socket)
+		"machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.EngineSocket)
 	<-ctx.Done()
 	parts.Wait()
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)

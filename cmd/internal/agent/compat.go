@@ -32,7 +32,7 @@ type compatChecker struct {
 
 // run checks each EDS server by opening a tunnel to it, until ctx is done. It skips the connected server, because a new
 // tunnel would close the one in use.
-func (o *compatChecker) run(ctx context.Context, connected uuid.UUID) {
+func (c *compatChecker) run(ctx context.Context, connected uuid.UUID) {
 	for {
 		select {
 		case <-time.After(compatCheckInterval):
@@ -40,21 +40,21 @@ func (o *compatChecker) run(ctx context.Context, connected uuid.UUID) {
 			return
 		}
 		tried := map[uuid.UUID]int{connected: maxCompatAttempts}
-		for _, server := range liveServers(o.pool.Members()) {
+		for _, server := range liveServers(c.pool.Members()) {
 			if server.ID != connected {
-				tried[server.ID] = o.checkServer(ctx, server, o.attempts[server.ID])
+				tried[server.ID] = c.checkServer(ctx, server, c.attempts[server.ID])
 			}
 		}
-		o.attempts = tried
+		c.attempts = tried
 	}
 }
 
 // checkServer makes one attempt, unless the check is finished, and returns the updated number of attempts.
-func (o *compatChecker) checkServer(ctx context.Context, server *fleet.Member, tried int) int {
+func (c *compatChecker) checkServer(ctx context.Context, server *fleet.Member, tried int) int {
 	if tried == maxCompatAttempts {
 		return tried
 	}
-	conn, err := o.pool.Tunnel(ctx, server)
+	conn, err := c.pool.Tunnel(ctx, server)
 	switch {
 	case err == nil:
 		_ = conn.Close()
@@ -62,7 +62,7 @@ func (o *compatChecker) checkServer(ctx context.Context, server *fleet.Member, t
 	case ctx.Err() != nil:
 		return tried
 	case tried+1 == maxCompatAttempts:
-		o.logger.Warn("an EDS server does not accept agents; if it runs an older release, upgrade it, because its "+
+		c.logger.Warn("an EDS server does not accept agents; if it runs an older release, upgrade it, because its "+
 			"clients are missing this machine's endpoints", "server", server.Gossip, "err", err)
 	}
 	return tried + 1

@@ -35,10 +35,10 @@ const (
 // Progress is one JSON line of the response to POST /drain/CONTAINER, where CONTAINER is a full ID. If the client
 // disconnects before the last line, the endpoints go back into service.
 type Progress struct {
-	Behind []string `json:"behind,omitempty"` // Descriptions of the clients that may still have requests in flight.
+	Blockers []string `json:"behind,omitempty"` // Descriptions of the clients that may still have requests in flight.
 	// Marks the last line: the container may be stopped. If Behind is not empty, the drain timed out.
-	Done   bool `json:"done,omitempty"`
-	Undone bool `json:"undone,omitempty"` // Marks the last line: another request cancelled the drain.
+	Done      bool `json:"done,omitempty"`
+	Cancelled bool `json:"undone,omitempty"` // Marks the last line: another request cancelled the drain.
 }
 
 // controlHandler serves the control socket, through which `rollcall stop` drains a container before it stops it. To
@@ -137,15 +137,15 @@ func (c controlHandler) streamProgress(
 	began, reported := time.Now(), []string(nil)
 	for ctx.Err() == nil {
 		list, active := c.table.drainingEndpoints(d)
-		behind, now := d.blockers(list), time.Now()
+		blockers, now := d.blockers(list), time.Now()
 		switch {
 		case !active:
-			_ = out.write(Progress{Undone: true})
+			_ = out.write(Progress{Cancelled: true})
 			return false
-		case len(behind) == 0, now.After(deadline):
-			return out.write(Progress{Behind: behind, Done: true}) == nil
-		case now.Sub(began) > progressDelay && !slices.Equal(behind, reported):
-			if reported = behind; out.write(Progress{Behind: behind}) != nil {
+		case len(blockers) == 0, now.After(deadline):
+			return out.write(Progress{Blockers: blockers, Done: true}) == nil
+		case now.Sub(began) > progressDelay && !slices.Equal(blockers, reported):
+			if reported = blockers; out.write(Progress{Blockers: blockers}) != nil {
 				return false
 			}
 		}

@@ -35,7 +35,7 @@ var at = netip.MustParseAddrPort("192.0.2.7:32768")
 // newTestTable is a table with a container that serves shop, which nobody checks.
 func newTestTable(t *testing.T, ctx context.Context, log io.Writer) *endpointTable {
 	t.Helper()
-	tab := newTable(Options{Name: "web-1", Socket: "of the engine", Logger: slog.New(slog.NewTextHandler(log, nil))})
+	tab := newTable(Options{Name: "web-1", EngineSocket: "of the engine", Logger: slog.New(slog.NewTextHandler(log, nil))})
 	go tab.run(ctx)
 	go func() { // the engine has nothing new
 		for {
@@ -130,12 +130,12 @@ func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
 		t.Errorf("EDS servers get %q", got)
 	}
 	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
-	if p := c.next(lines); p.Done || len(p.Behind) != 1 || p.Behind[0] != "shop: envoy-1" {
+	if p := c.next(lines); p.Done || len(p.Blockers) != 1 || p.Blockers[0] != "shop: envoy-1" {
 		t.Errorf("while a client has a request: %+v", p)
 	}
 	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
 	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Gone: true})
-	if p := c.next(lines); !p.Done || len(p.Behind) > 0 {
+	if p := c.next(lines); !p.Done || len(p.Blockers) > 0 {
 		t.Errorf("after its end: %+v", p)
 	}
 	if got := tab.entry(); got != "leaves 1" {
@@ -152,7 +152,7 @@ func TestDrainHasABound(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)
 	c := newControlClient(t, tab)
 	_, lines := c.drain(t.Context(), "?wait=10ms&ends=10s")
-	if p := c.next(lines); !p.Done || len(p.Behind) != 1 {
+	if p := c.next(lines); !p.Done || len(p.Blockers) != 1 {
 		t.Errorf("without an answer: %+v", p)
 	}
 	for query, want := range map[string]int{"": 400, "?wait=1s&ends=-1s": 400, "?wait=48h&ends=1s": 400, usual: 200} {
@@ -176,7 +176,7 @@ func TestContainerIsServedAgainAfterADrainThatWasInterrupted(t *testing.T) {
 	if err != nil || resp.StatusCode != http.StatusNoContent {
 		t.Errorf("DELETE: %v, %v", resp, err)
 	}
-	if p := c.next(lines); !p.Undone {
+	if p := c.next(lines); !p.Cancelled {
 		t.Errorf("who waits gets %+v", p)
 	}
 	c.becomes(tab, " 1+2")
@@ -260,7 +260,7 @@ func TestMachineHasOneAgentForEachEngine(t *testing.T) {
 		defer listener.Close()
 		sockets = append(sockets, ControlSocket(engine))
 	}
-	if err := Run(t.Context(), Options{Control: ControlSocket(link), Socket: link, Logger: logger}); err == nil || !strings.Contains(err.Error(), "watches the container engine at "+docker) {
+	if err := Run(t.Context(), Options{ControlSocket: ControlSocket(link), EngineSocket: link, Logger: logger}); err == nil || !strings.Contains(err.Error(), "watches the container engine at "+docker) {
 		t.Errorf("a second one of the same engine: %v", err)
 	}
 	found, err := ControlSockets()

@@ -33,15 +33,15 @@ type containerDrain struct {
 func (t *endpointTable) startDrain(id string) *containerDrain {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, r := range t.endpoints {
-		if r.ID() == id {
-			t.drains[r.Instance].cancelUndo() // An earlier drain's timer must not undo this one.
+	for _, ep := range t.endpoints {
+		if ep.ID() == id {
+			t.drains[ep.Instance].cancelUndo() // An earlier drain's timer must not undo this one.
 			d := &containerDrain{
-				name:      r.Container,
-				instance:  r.Instance,
+				name:      ep.Container,
+				instance:  ep.Instance,
 				openConns: make(map[netip.AddrPort]*openconns.Connections),
 			}
-			t.drains[r.Instance] = d
+			t.drains[ep.Instance] = d
 			t.applyDrains()
 			return d
 		}
@@ -82,10 +82,10 @@ func (t *endpointTable) findDrain(id string) *containerDrain {
 // applyDrains updates each endpoint's draining flag from t.drains. It reports whether any endpoint stopped draining.
 // The caller must hold mu.
 func (t *endpointTable) applyDrains() (restored bool) {
-	for _, r := range t.endpoints {
-		old := r.draining
-		r.setDraining(t.shouldDrain(r.Endpoint))
-		restored = restored || old && !r.draining
+	for _, ep := range t.endpoints {
+		old := ep.draining
+		ep.setDraining(t.shouldDrain(ep.Endpoint))
+		restored = restored || old && !ep.draining
 	}
 	t.changed.Set()
 	return restored
@@ -93,7 +93,7 @@ func (t *endpointTable) applyDrains() (restored bool) {
 
 // refreshContainers rereads all containers and waits for the result, because the engine's events may be delayed.
 func (t *endpointTable) refreshContainers(ctx context.Context) error {
-	if t.opts.Socket == "" {
+	if t.opts.EngineSocket == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
@@ -126,17 +126,17 @@ const replacementTimeout = time.Minute
 func (t *endpointTable) checkReplacementReady(id string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	serves := make(map[string]bool)
-	for _, r := range t.endpoints {
-		if r.ID() == id && r.served {
-			serves[r.Member.Service] = true
+	servedServices := make(map[string]bool)
+	for _, ep := range t.endpoints {
+		if ep.ID() == id && ep.served {
+			servedServices[ep.Member.Service] = true
 		}
 	}
-	for _, r := range t.endpoints {
-		if r.ID() != id && serves[r.Member.Service] && !r.served &&
-			!r.draining && time.Since(r.firstSeen) < replacementTimeout {
+	for _, ep := range t.endpoints {
+		if ep.ID() != id && servedServices[ep.Member.Service] && !ep.served &&
+			!ep.draining && time.Since(ep.firstSeen) < replacementTimeout {
 			return fmt.Errorf("container %s has just started, and does not serve %s yet: see the log of the agent, "+
-				"or stop that one first", r.Container, r.Member.Service)
+				"or stop that one first", ep.Container, ep.Member.Service)
 		}
 	}
 	return nil
@@ -153,9 +153,9 @@ type drainingEndpoint struct {
 func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEndpoint, active bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, r := range t.endpoints {
-		if r.Instance == d.instance && !(r.drainStatus.Gone && len(r.drainStatus.Unsure) == 0) {
-			list = append(list, drainingEndpoint{r.Endpoint, r.drainStatus})
+	for _, ep := range t.endpoints {
+		if ep.Instance == d.instance && !(ep.drainStatus.Gone && len(ep.drainStatus.Unsure) == 0) {
+			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus})
 		}
 	}
 	sort.Slice(list, func(i, j int) bool {
@@ -166,7 +166,7 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 
 // blockers describes what the drain is still waiting for, with one phrase for each reason. The result is empty once no
 // client has a request in flight.
-func (d *containerDrain) blockers(list []drainingEndpoint) (behind []string) {
+func (d *containerDrain) blockers(list []drainingEndpoint) (phrases []string) {
 	for _, e := range list {
 		reasons := []string{e.status.Behind}
 		switch {
@@ -176,10 +176,10 @@ func (d *containerDrain) blockers(list []drainingEndpoint) (behind []string) {
 			reasons = []string{"no EDS server has answered yet"}
 		}
 		for _, s := range reasons {
-			behind = append(behind, e.Member.Service+": "+s)
+			phrases = append(phrases, e.Member.Service+": "+s)
 		}
 	}
-	return behind
+	return phrases
 }
 
 // connectionBlockers describes the open connections from clients that do not report their requests, and so may still

@@ -36,18 +36,18 @@ type openPort struct {
 
 // Check returns an error if other machines could reach a port.
 func (p Ports) Check() error {
-	check := func(name opterr.Name, at netip.AddrPort) error {
-		if !at.IsValid() || at.Addr().Unmap().IsLoopback() {
+	check := func(name opterr.Name, addr netip.AddrPort) error {
+		if !addr.IsValid() || addr.Addr().Unmap().IsLoopback() {
 			return nil
 		}
 		return opterr.Errorf("%s %s can be reached from other machines, which could then register endpoints for "+
-			"this one: use a loopback address, such as 127.0.0.1:%d", name, at, at.Port())
+			"this one: use a loopback address, such as 127.0.0.1:%d", name, addr, addr.Port())
 	}
 	return errors.Join(check("HTTP", p.HTTP), check("ConsulHTTP", p.ConsulHTTP))
 }
 
 // open starts listening on the ports. openPort.serve closes them.
-func (p Ports) open() (open []openPort, err error) {
+func (p Ports) open() (opened []openPort, err error) {
 	if err := p.Check(); err != nil {
 		return nil, err
 	}
@@ -55,24 +55,24 @@ func (p Ports) open() (open []openPort, err error) {
 	if p.Consul || p.ConsulHTTP.IsValid() {
 		paths = slices.Concat(paths, regapi.ConsulPaths)
 	}
-	for _, want := range []struct {
+	for _, port := range []struct {
 		name  opterr.Name
 		at    netip.AddrPort
 		paths []string
 	}{{"HTTP", p.HTTP, paths}, {"ConsulHTTP", p.ConsulHTTP, regapi.ConsulPaths}} {
-		if !want.at.IsValid() {
+		if !port.at.IsValid() {
 			continue
 		}
-		lis, err := net.Listen("tcp", want.at.String())
+		lis, err := net.Listen("tcp", port.at.String())
 		if err != nil {
-			for _, p := range open {
+			for _, p := range opened {
 				_ = p.Close()
 			}
-			return nil, opterr.Listen(want.name, want.at, err)
+			return nil, opterr.Listen(port.name, port.at, err)
 		}
-		open = append(open, openPort{netutil.LimitListener(lis, maxPortConnections), want.paths})
+		opened = append(opened, openPort{netutil.LimitListener(lis, maxPortConnections), port.paths})
 	}
-	return open, nil
+	return opened, nil
 }
 
 // serve passes requests for the port's paths to r and rejects all others. When ctx is done, it gives requests in flight

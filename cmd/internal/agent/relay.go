@@ -40,7 +40,7 @@ const (
 type relay struct {
 	ctx                   context.Context // The agent's context. Long-running requests are cancelled with it.
 	logger                *slog.Logger
-	browserGuard          *regapi.BrowserFilter
+	browserFilter         *regapi.BrowserFilter
 	writeSlots, readSlots *semaphore.Weighted
 	target                atomic.Pointer[relayTarget]
 }
@@ -55,20 +55,20 @@ type relayTarget struct {
 
 func newRelay(ctx context.Context, logger *slog.Logger) *relay {
 	r := &relay{
-		ctx:          ctx,
-		logger:       logger,
-		browserGuard: regapi.NewBrowserFilter(netip.Addr{}, nil),
-		writeSlots:   semaphore.NewWeighted(maxConcurrentWrites),
-		readSlots:    semaphore.NewWeighted(maxConcurrentReads),
+		ctx:           ctx,
+		logger:        logger,
+		browserFilter: regapi.NewBrowserFilter(netip.Addr{}, nil),
+		writeSlots:    semaphore.NewWeighted(maxConcurrentWrites),
+		readSlots:     semaphore.NewWeighted(maxConcurrentReads),
 	}
 	r.setDisconnected(errNoServer)
 	return r
 }
 
 // setTarget sends all future requests to target. It must not be called concurrently.
-func (r *relay) setTarget(s *relayTarget) {
-	s.replaced = make(chan struct{})
-	if old := r.target.Swap(s); old != nil {
+func (r *relay) setTarget(target *relayTarget) {
+	target.replaced = make(chan struct{})
+	if old := r.target.Swap(target); old != nil {
 		close(old.replaced)
 	}
 }
@@ -117,16 +117,16 @@ func (r *relay) setConnected(host string, transport *http.Transport) {
 
 // ServeHTTP implements http.Handler.
 func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	slots, reads := r.writeSlots, req.Method == http.MethodGet || req.Method == http.MethodHead
-	if reads {
+	slots, isRead := r.writeSlots, req.Method == http.MethodGet || req.Method == http.MethodHead
+	if isRead {
 		slots = r.readSlots
 	}
 	// Registrations may use any host name, unless they come from a browser.
-	if (reads || req.Header.Get("Origin") != "") && !r.browserGuard.AllowsHost(req.Host) {
+	if (isRead || req.Header.Get("Origin") != "") && !r.browserFilter.AllowsHost(req.Host) {
 		writeError(w, req, http.StatusMisdirectedRequest, "unknown host %q: use 127.0.0.1", regapi.HostOf(req.Host))
 		return
 	}
-	if err := r.browserGuard.CheckOrigin(req); err != nil {
+	if err := r.browserFilter.CheckOrigin(req); err != nil {
 		writeError(w, req, http.StatusForbidden, "pages of other sites may not change anything: %v", err)
 		return
 	}
@@ -138,7 +138,7 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer slots.Release(1)
 	ctx, cancel := context.WithCancel(req.Context())
 	defer cancel()
-	if reads || req.URL.Query().Get("hold") == "true" {
+	if isRead || req.URL.Query().Get("hold") == "true" {
 		defer context.AfterFunc(r.ctx, cancel)()
 	}
 	server := r.awaitTarget(ctx)
@@ -156,14 +156,14 @@ func (r *relay) awaitTarget(ctx context.Context) *relayTarget {
 	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	for {
-		s := r.target.Load()
-		if s.transport != nil {
-			return s
+		target := r.target.Load()
+		if target.transport != nil {
+			return target
 		}
 		select {
-		case <-s.replaced:
+		case <-target.replaced:
 		case <-ctx.Done():
-			return s
+			return target
 		}
 	}
 }
@@ -189,8 +189,8 @@ func writeError(w http.ResponseWriter, r *http.Request, status int, format strin
 type eofOnErrorBody struct{ io.ReadCloser }
 
 // Read implements io.Reader.
-func (l eofOnErrorBody) Read(b []byte) (int, error) {
-	n, err := l.ReadCloser.Read(b)
+func (body eofOnErrorBody) Read(b []byte) (int, error) {
+	n, err := body.ReadCloser.Read(b)
 	if err != nil {
 		err = io.EOF
 	}
@@ -201,24 +201,24 @@ func (l eofOnErrorBody) Read(b []byte) (int, error) {
 // stalled reader times out.
 type deadlineWriter struct{ http.ResponseWriter }
 
-func (p deadlineWriter) extendDeadline() {
-	_ = http.NewResponseController(p.ResponseWriter).SetWriteDeadline(time.Now().Add(responseWriteTimeout))
+func (w deadlineWriter) extendDeadline() {
+	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(responseWriteTimeout))
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (p deadlineWriter) WriteHeader(status int) {
-	p.extendDeadline()
-	p.ResponseWriter.WriteHeader(status)
+func (w deadlineWriter) WriteHeader(status int) {
+	w.extendDeadline()
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
-func (p deadlineWriter) Write(b []byte) (int, error) {
-	p.extendDeadline()
-	return p.ResponseWriter.Write(b)
+func (w deadlineWriter) Write(b []byte) (int, error) {
+	w.extendDeadline()
+	return w.ResponseWriter.Write(b)
 }
 
 // Unwrap lets http.ResponseController reach the underlying writer.
-func (p deadlineWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+func (w deadlineWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // smallBufferPool hands out small buffers, because most responses have only a few lines but stay open for as long as
 // the application runs.

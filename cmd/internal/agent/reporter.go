@@ -56,25 +56,25 @@ type reporter struct {
 }
 
 // run keeps the agent connected until ctx is done, reconnecting with exponential backoff.
-func (s *reporter) run(ctx context.Context) {
+func (r *reporter) run(ctx context.Context) {
 	delay, lastConnected := minBackoff, time.Now()
 	warnings := logthrottle.NewLines(logthrottle.Window)
 	for ctx.Err() == nil {
-		server, changed := s.chooseServer(s.pool.Members()), s.pool.Changed()
+		server, changed := r.chooseServer(r.pool.Members()), r.pool.Changed()
 		err := errNoServer
 		if server == nil {
-			s.relay.setDisconnected(err)
+			r.relay.setDisconnected(err)
 		} else {
 			began := time.Now()
-			changed, err = nil, s.streamToServer(ctx, server)
+			changed, err = nil, r.streamToServer(ctx, server)
 			if time.Since(began) > maxBackoff {
-				delay, lastConnected, s.failed = minBackoff, time.Now(), nil
+				delay, lastConnected, r.failed = minBackoff, time.Now(), nil
 			}
-			s.failed = append(s.failed, server.ID)
+			r.failed = append(r.failed, server.ID)
 		}
 		if now := time.Now(); ctx.Err() == nil &&
 			now.Sub(lastConnected) > disconnectedWarnDelay && warnings.Allow("disconnected", now) {
-			s.logger.Warn("cannot reach any EDS server; existing endpoints keep receiving traffic, but new "+
+			r.logger.Warn("cannot reach any EDS server; existing endpoints keep receiving traffic, but new "+
 				"containers will not be registered", "err", err)
 		}
 		select {
@@ -91,14 +91,14 @@ var errNoServer = errors.New("the gossip pool has no EDS server: check --join")
 // chooseServer returns a random live EDS server, or nil if there is none. It prefers servers that have not failed
 // recently, because gossip reports a crashed server as alive for several seconds, and a server too old to support
 // agents always looks usable.
-func (s *reporter) chooseServer(members []*fleet.Member) *fleet.Member {
+func (r *reporter) chooseServer(members []*fleet.Member) *fleet.Member {
 	servers := liveServers(members)
 	if fresh := slices.DeleteFunc(slices.Clone(servers), func(m *fleet.Member) bool {
-		return slices.Contains(s.failed, m.ID)
+		return slices.Contains(r.failed, m.ID)
 	}); len(fresh) > 0 {
 		servers = fresh
 	} else {
-		s.failed = nil
+		r.failed = nil
 	}
 	if len(servers) == 0 {
 		return nil
@@ -141,25 +141,25 @@ func newTunnelTransport(pool *gossip.Pool, server *fleet.Member) *http.Transport
 
 // streamToServer sends the table and its updates to server, and applies the server's replies, until the connection
 // fails or ctx is done.
-func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (err error) {
+func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	transport := newTunnelTransport(s.pool, server)
+	transport := newTunnelTransport(r.pool, server)
 	defer transport.CloseIdleConnections()
-	defer func() { s.relay.setDisconnected(err) }()
+	defer func() { r.relay.setDisconnected(err) }()
 	body, lines := io.Pipe()
 	host := server.Gossip.String()
 	// Using the clock keeps the number above that of any previous agent process.
-	s.session = max(s.session+1, time.Now().UnixNano())
+	r.session = max(r.session+1, time.Now().UnixNano())
 	query := url.Values{
-		agentproto.ParamEngine:  {containers.ResolveSocket(s.table.opts.Socket)},
-		agentproto.ParamSession: {strconv.FormatInt(s.session, 10)},
+		agentproto.ParamEngine:  {containers.ResolveSocket(r.table.opts.EngineSocket)},
+		agentproto.ParamSession: {strconv.FormatInt(r.session, 10)},
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+query.Encode(), body)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+agentproto.Path+"?"+query.Encode(), body)
 	if err != nil {
 		return err
 	}
-	resp, err := transport.RoundTrip(r)
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return err
 	}
@@ -167,30 +167,30 @@ func (s *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("the EDS server at %s answers %s", server.Gossip, resp.Status)
 	}
-	s.logger.Info("connected to an EDS server", "server", server.Gossip)
-	s.relay.setConnected(host, transport)
+	r.logger.Info("connected to an EDS server", "server", server.Gossip)
+	r.relay.setConnected(host, transport)
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer cancel()
 	writing.Go(func() {
 		defer cancel()
-		lines.CloseWithError(s.writeUpdates(ctx, lines))
+		lines.CloseWithError(r.writeUpdates(ctx, lines))
 	})
-	writing.Go(func() { s.compat.run(ctx, server.ID) })
+	writing.Go(func() { r.compat.run(ctx, server.ID) })
 	err = agentproto.Read(resp.Body, func(status agentproto.Reply) error {
-		s.session = max(s.session, status.Session)
-		s.table.applyStatus(status)
+		r.session = max(r.session, status.Session)
+		r.table.applyStatus(status)
 		return nil
 	})
 	return fmt.Errorf("the EDS server at %s closed the connection: %w", host, cmp.Or(err, io.EOF))
 }
 
 // writeUpdates sends the whole table and then each change.
-func (s *reporter) writeUpdates(ctx context.Context, to io.Writer) error {
-	out, sent, sentAll := agentproto.Writer{To: to}, make(map[netip.AddrPort]agentproto.Entry), false
+func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
+	out, sent, sentAll := agentproto.Writer{To: w}, make(map[netip.AddrPort]agentproto.Entry), false
 	for {
-		now, complete := s.table.entries()
-		for _, line := range diffEntries(sent, now) {
+		current, complete := r.table.entries()
+		for _, line := range diffEntries(sent, current) {
 			if err := out.Write(line); err != nil {
 				return err
 			}
@@ -201,7 +201,7 @@ func (s *reporter) writeUpdates(ctx context.Context, to io.Writer) error {
 			}
 		}
 		select {
-		case <-s.table.changed:
+		case <-r.table.changed:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -71,11 +71,11 @@ type localEndpoint struct {
 
 // instance returns the ID by which EDS servers know this run of the container. An EDS server does not take a drained
 // instance back, so the ID includes the generation, which increases when a drain is cancelled.
-func (r *localEndpoint) instance() string {
-	if r.generation == 0 {
-		return r.Instance
+func (ep *localEndpoint) instance() string {
+	if ep.generation == 0 {
+		return ep.Instance
 	}
-	return r.Instance + "+" + strconv.Itoa(r.generation)
+	return ep.Instance + "+" + strconv.Itoa(ep.generation)
 }
 
 func newTable(o Options) *endpointTable {
@@ -100,14 +100,14 @@ func (t *endpointTable) run(ctx context.Context) {
 }
 
 // setContainers reconciles the table with the engine's current list of endpoints.
-func (t *endpointTable) setContainers(now []containers.Endpoint, refused []containers.Refusal) {
+func (t *endpointTable) setContainers(current []containers.Endpoint, refused []containers.Refusal) {
 	<-t.ctxReady
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.complete = t.complete || !slices.ContainsFunc(refused, func(r containers.Refusal) bool { return r.Unread })
 	t.logRefusals(refused)
-	present := make(map[netip.AddrPort]bool, len(now))
-	for _, e := range now {
+	present := make(map[netip.AddrPort]bool, len(current))
+	for _, e := range current {
 		addr := e.Member.Endpoint.Addr
 		present[addr] = true
 		t.addMachineMetadata(&e)
@@ -135,22 +135,22 @@ func (t *endpointTable) setContainers(now []containers.Endpoint, refused []conta
 
 // inheritState copies the registration state from old if both describe the same run of a container, and only the way it
 // is checked has changed.
-func (r *localEndpoint) inheritState(old *localEndpoint) {
-	if r.Instance == old.Instance && r.Member.Service == old.Member.Service {
-		draining := r.draining
-		r.firstSeen, r.served, r.drainStatus, r.generation, r.draining = old.firstSeen,
+func (ep *localEndpoint) inheritState(old *localEndpoint) {
+	if ep.Instance == old.Instance && ep.Member.Service == old.Member.Service {
+		draining := ep.draining
+		ep.firstSeen, ep.served, ep.drainStatus, ep.generation, ep.draining = old.firstSeen,
 			old.served, old.drainStatus, old.generation, old.draining
-		r.setDraining(draining)
+		ep.setDraining(draining)
 	}
 }
 
 // setDraining records whether the endpoint should be withdrawn from clients.
-func (r *localEndpoint) setDraining(draining bool) {
-	if r.draining == draining {
+func (ep *localEndpoint) setDraining(draining bool) {
+	if ep.draining == draining {
 		return
 	}
-	if r.draining, r.drainStatus = draining, (agentproto.Reply{}); !draining {
-		r.generation++ // EDS servers must see an endpoint that comes back as a new instance.
+	if ep.draining, ep.drainStatus = draining, (agentproto.Reply{}); !draining {
+		ep.generation++ // EDS servers must see an endpoint that comes back as a new instance.
 	}
 }
 
@@ -161,14 +161,14 @@ func (t *endpointTable) shouldDrain(e containers.Endpoint) bool {
 
 // logRefusals logs why containers are not served, once for each reason. The caller must hold mu.
 func (t *endpointTable) logRefusals(refused []containers.Refusal) {
-	now := make(map[containers.Refusal]bool, len(refused))
+	current := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
-		if now[r] = true; !t.loggedRefusals[r] && !r.Unread { // Unread containers have already been logged in more detail.
+		if current[r] = true; !t.loggedRefusals[r] && !r.Unread { // Unread containers have already been logged in more detail.
 			t.opts.Logger.Warn("container is not served",
 				"container", r.Container, "service", r.Service, "reason", r.Reason)
 		}
 	}
-	t.loggedRefusals = now
+	t.loggedRefusals = current
 }
 
 // addMachineMetadata adds the machine and container tags by which operators find an endpoint, and the default locality.
@@ -190,33 +190,33 @@ func (t *endpointTable) addMachineMetadata(e *containers.Endpoint) {
 
 // startChecks creates the table entry for e and starts checking its health. The caller must hold mu.
 func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
-	r := &localEndpoint{Endpoint: e, firstSeen: time.Now(), draining: t.shouldDrain(e)}
+	ep := &localEndpoint{Endpoint: e, firstSeen: time.Now(), draining: t.shouldDrain(e)}
 	ctx, stop := context.WithCancel(t.ctx)
-	r.stop = stop
-	at := e.DirectAddr
-	if !at.IsValid() {
-		at = e.Member.Endpoint.Addr
+	ep.stop = stop
+	checkAddr := e.DirectAddr
+	if !checkAddr.IsValid() {
+		checkAddr = e.Member.Endpoint.Addr
 	}
 	// Either the engine checks it or checks are disabled.
 	if e.Health == containers.HealthImage || e.Health == containers.HealthNone {
-		r.health = fleet.Healthy
-		return r
+		ep.health = fleet.Healthy
+		return ep
 	}
-	check, err := run.ParseHealth(e.Health, at)
+	check, err := run.ParseHealth(e.Health, checkAddr)
 	if err != nil { // This should not happen, because the labels have been validated.
 		t.opts.Logger.Warn("container is not checked", "container", e.Container, "err", err)
-		r.health = fleet.Healthy
-		return r
+		ep.health = fleet.Healthy
+		return ep
 	}
 	logger := t.opts.Logger.With("container", e.Container)
 	t.watchers.Go(func() {
-		run.Watch(ctx, e.Member.Service, at, check, t.nextCheckDelay, logger, func(health fleet.Health, why error) {
+		run.Watch(ctx, e.Member.Service, checkAddr, check, t.nextCheckDelay, logger, func(health fleet.Health, why error) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
 			if ctx.Err() != nil {
 				return
 			}
-			r.health = health
+			ep.health = health
 			t.changed.Set()
 			if log := logger.With("service",
 				e.Member.Service, "address", e.Member.Endpoint.Addr); health == fleet.Healthy {
@@ -226,7 +226,7 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 			}
 		})
 	})
-	return r
+	return ep
 }
 
 // nextCheckDelay returns the time until an endpoint's next check. Checks are aligned so that several run together,
@@ -240,74 +240,74 @@ func (t *endpointTable) nextCheckDelay() time.Duration {
 }
 
 // entries returns the entries to send to the EDS server, and whether they cover every container.
-func (t *endpointTable) entries() (now map[netip.AddrPort]agentproto.Entry, complete bool) {
+func (t *endpointTable) entries() (current map[netip.AddrPort]agentproto.Entry, complete bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now = make(map[netip.AddrPort]agentproto.Entry, len(t.endpoints))
-	for addr, r := range t.endpoints {
+	current = make(map[netip.AddrPort]agentproto.Entry, len(t.endpoints))
+	for addr, ep := range t.endpoints {
 		// Report it as starting instead of omitting it, because a previous agent may have registered it.
-		if r.health == "" && !r.draining {
-			now[addr] = agentproto.Entry{Addr: addr, Instance: r.instance(), State: agentproto.Starting}
+		if ep.health == "" && !ep.draining {
+			current[addr] = agentproto.Entry{Addr: addr, Instance: ep.instance(), State: agentproto.Starting}
 			continue
 		}
-		e, err := t.buildEntry(r)
+		e, err := t.buildEntry(ep)
 		if err != nil {
-			if reason := err.Error(); r.loggedError != reason {
-				r.loggedError = reason
+			if reason := err.Error(); ep.loggedError != reason {
+				ep.loggedError = reason
 				t.opts.Logger.Warn("container is not served",
-					"container", r.Container, "service", r.Member.Service, "reason", reason)
+					"container", ep.Container, "service", ep.Member.Service, "reason", reason)
 			}
 			continue
 		}
-		now[addr] = e
+		current[addr] = e
 	}
-	return now, t.complete
+	return current, t.complete
 }
 
 // buildEntry encodes ep for the EDS server, and caches its signature. The caller must hold mu.
-func (t *endpointTable) buildEntry(r *localEndpoint) (agentproto.Entry, error) {
-	m := r.Member
+func (t *endpointTable) buildEntry(ep *localEndpoint) (agentproto.Entry, error) {
+	m := ep.Member
 	m.Started, m.Version, m.Role, m.Probe.OnBehalf = t.started, fleet.FormatVersion, fleet.RoleUpstream, true
 	m.Probe.Interval = agentproto.ProbeInterval(len(t.endpoints))
-	if key := t.opts.Keys[m.Service]; key != nil && r.signature == "" {
-		r.signature = fleet.SignEndpoint(t.opts.Pool.Fleet, m.Service, m.Endpoint.Addr, key)
+	if key := t.opts.Keys[m.Service]; key != nil && ep.signature == "" {
+		ep.signature = fleet.SignEndpoint(t.opts.Pool.Fleet, m.Service, m.Endpoint.Addr, key)
 	}
-	m.Signature = r.signature
+	m.Signature = ep.signature
 	switch {
-	case r.draining:
+	case ep.draining:
 		m.Endpoint.Health = fleet.Healthy
-	case !r.Ready:
+	case !ep.Ready:
 		m.Endpoint.Health = fleet.Unhealthy
 	default:
-		m.Endpoint.Health = r.health
+		m.Endpoint.Health = ep.health
 	}
 	meta, err := fleet.Encode(m)
 	if err != nil { // The labels may have left no room for the agent's own tags, so retry without them.
 		m.Endpoint.Tags = maps.Clone(m.Endpoint.Tags)
 		maps.DeleteFunc(m.Endpoint.Tags, func(tag, value string) bool {
 			return tag == agentproto.TagMachine && value == t.opts.Name ||
-				tag == agentproto.TagContainer && value == r.Container
+				tag == agentproto.TagContainer && value == ep.Container
 		})
 		if meta, err = fleet.Encode(m); err != nil {
 			return agentproto.Entry{}, err
 		}
 	}
-	e := agentproto.Entry{Addr: m.Endpoint.Addr, Instance: r.instance(), Meta: meta}
-	if r.draining {
+	e := agentproto.Entry{Addr: m.Endpoint.Addr, Instance: ep.instance(), Meta: meta}
+	if ep.draining {
 		e.State = agentproto.Draining
 	}
 	return e, nil
 }
 
 // diffEntries returns the entries that turn sent into current, and updates sent to match.
-func diffEntries(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
+func diffEntries(sent, current map[netip.AddrPort]agentproto.Entry) (lines []agentproto.Entry) {
 	for addr, old := range sent {
-		if _, present := now[addr]; !present {
+		if _, present := current[addr]; !present {
 			lines = append(lines, agentproto.Entry{Addr: addr, State: agentproto.Exited, Instance: old.Instance})
 			delete(sent, addr)
 		}
 	}
-	for addr, e := range now {
+	for addr, e := range current {
 		if old, known := sent[addr]; !known || !reflect.DeepEqual(old, e) {
 			lines = append(lines, e)
 			sent[addr] = e
@@ -317,32 +317,32 @@ func diffEntries(sent, now map[netip.AddrPort]agentproto.Entry) (lines []agentpr
 }
 
 // applyStatus records and logs an EDS server's report about an endpoint.
-func (t *endpointTable) applyStatus(s agentproto.Reply) {
+func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	r := t.endpoints[s.Addr]
-	if r == nil || s.Instance != r.instance() {
+	ep := t.endpoints[reply.Addr]
+	if ep == nil || reply.Instance != ep.instance() {
 		return
 	}
-	if s.Gone || s.Behind != "" {
-		r.drainStatus = s
+	if reply.Gone || reply.Behind != "" {
+		ep.drainStatus = reply
 	} else {
-		r.served = s.Served
+		ep.served = reply.Served
 	}
-	log := t.opts.Logger.With("container", r.Container, "service", r.Member.Service, "address", s.Addr)
+	log := t.opts.Logger.With("container", ep.Container, "service", ep.Member.Service, "address", reply.Addr)
 	switch {
-	case s.Served:
+	case reply.Served:
 		log.Info("served")
-	case s.Gone && len(s.Unsure) > 0:
+	case reply.Gone && len(reply.Unsure) > 0:
 		log.Info("no client reports requests in flight, but some clients do not report at all")
-	case s.Gone:
+	case reply.Gone:
 		log.Info("no client has requests in flight")
-	case s.Behind != "":
-		log.Info("waiting for clients", "behind", s.Behind)
-	case s.Ended && !r.draining: // A previous agent drained this instance, so register it as a new one.
-		r.generation++
+	case reply.Behind != "":
+		log.Info("waiting for clients", "behind", reply.Behind)
+	case reply.Ended && !ep.draining: // A previous agent drained this instance, so register it as a new one.
+		ep.generation++
 		t.changed.Set()
-	case s.Cause != "":
-		log.Warn("not served", "reason", fmt.Sprintf("%.500s", s.Cause))
+	case reply.Cause != "":
+		log.Warn("not served", "reason", fmt.Sprintf("%.500s", reply.Cause))
 	}
 }

@@ -145,10 +145,10 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		return o, nil, err
 	}
 	o = agent.Options{
-		Address: a.address,
-		Socket:  a.engineSocket(logger),
-		Ports:   a.ports,
-		Logger:  logger,
+		Address:      a.address,
+		EngineSocket: a.engineSocket(logger),
+		Ports:        a.ports,
+		Logger:       logger,
 		Pool: gossip.Options{
 			Fleet:     a.pool.Fleet,
 			Bind:      bind,
@@ -179,7 +179,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		}
 	}
 	host, _ := os.Hostname()
-	o.Name, o.Control = cmp.Or(a.name, host, o.Address.String()), agent.ControlSocket(o.Socket)
+	o.Name, o.ControlSocket = cmp.Or(a.name, host, o.Address.String()), agent.ControlSocket(o.EngineSocket)
 	o.Locality = a.locality
 	if err := errors.Join(fleet.CheckText("--name", o.Name), fleet.CheckText("--region", o.Locality.Region),
 		fleet.CheckText("--az", o.Locality.Zone)); err != nil {
@@ -222,13 +222,13 @@ func (a *agentFlags) engineSocket(logger *slog.Logger) string {
 
 // listContainers implements --check: it prints which containers would be served.
 func listContainers(c *cobra.Command, o agent.Options) error {
-	if o.Socket == "" || o.Socket == containers.AnySocket {
+	if o.EngineSocket == "" || o.EngineSocket == containers.AnySocket {
 		return cli.PrintCheckOK(c)
 	}
 	served, refused, err := containers.List(c.Context(),
-		containers.Options{Socket: o.Socket, Address: o.Address, Logger: o.Logger})
+		containers.Options{Socket: o.EngineSocket, Address: o.Address, Logger: o.Logger})
 	if err != nil {
-		return cli.Usage(fmt.Errorf("query the container engine at %s: %w", o.Socket, err))
+		return cli.Usage(fmt.Errorf("query the container engine at %s: %w", o.EngineSocket, err))
 	}
 	return printContainers(c.OutOrStdout(), o.Address, served, refused)
 }

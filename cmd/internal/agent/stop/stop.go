@@ -118,21 +118,21 @@ func (o Options) drain(
 	}
 	var last agent.Progress
 	err = agentproto.Read(resp.Body, func(p agent.Progress) error {
-		if last = p; !p.Done && !p.Undone {
-			o.OnProgress("waiting: " + strings.Join(p.Behind, "; "))
+		if last = p; !p.Done && !p.Cancelled {
+			o.OnProgress("waiting: " + strings.Join(p.Blockers, "; "))
 		}
 		return nil
 	})
 	switch {
 	case ctx.Err() != nil:
 		return agentSocket, nil, fmt.Errorf("it is still running and is back in service: %w", ctx.Err())
-	case last.Undone:
+	case last.Cancelled:
 		return agentSocket, nil, fmt.Errorf("%w: another command cancelled its drain", ErrLeftRunning)
 	case !last.Done:
 		return agentSocket, nil, fmt.Errorf("it is still running: the agent did not finish the drain: %w",
 			cmp.Or(err, io.ErrUnexpectedEOF))
 	}
-	return agentSocket, last.Behind, nil
+	return agentSocket, last.Blockers, nil
 }
 
 // askAgents sends the request to each agent until one accepts it, and returns that agent's socket and response. If none
