@@ -13,14 +13,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// hostNetwork describes this machine's network configuration, which determines the addresses of its endpoints.
+// machineNetwork describes this machine's network configuration, from which it works out two addresses for a
+// container's port. The endpoint address is the one that other machines connect to. The direct address, if there is
+// one, lets the agent check the application without going through the engine's port forwarding.
+//
+// For example, with -p 9000:8080 on the machine 10.0.0.7, the endpoint address is 10.0.0.7:9000 and the direct address
+// might be 172.17.0.2:8080.
 type hostNetwork struct {
 	addr     netip.Addr     // Address at which other machines reach this one.
 	networks []netip.Prefix // Networks of the local interfaces, each with this machine's address in it.
 }
 
-// readHostNetwork reads the current interfaces. The result is not cached, because the engine creates a network for each
-// Compose project.
+// readMachineNetwork reads the current interfaces. The result is not cached, because the engine creates a network for
+// each Compose project.
 func readHostNetwork(addr netip.Addr) hostNetwork {
 	m := hostNetwork{addr: addr.Unmap()}
 	all, _ := net.InterfaceAddrs() // On failure, containers are checked at their endpoint addresses instead.

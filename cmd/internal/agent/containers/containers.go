@@ -41,7 +41,7 @@ type Options struct {
 type Endpoint struct {
 	// Metadata to announce, without ID and timestamps. Member.Probe says how EDS servers check the endpoint.
 	Member     fleet.Member
-	Instance   string         // Changes each time the container starts.
+	Instance   string         // Identifies one run of the container. It changes at each start.
 	Container  string         // The container's name.
 	DirectAddr netip.AddrPort // Address at which this machine reaches the application directly. Zero if it cannot.
 	PID        int            // The container's main process, in the engine's PID namespace.
@@ -76,8 +76,8 @@ const (
 type Refusal struct {
 	Container, Service, Reason string
 
-	// Unread means that the container could not be inspected, so it may still be in service. Container is then an ID
-	// prefix.
+	// InspectFailed means that the engine did not return the container's details, so the container may still be in
+	// service. Container is then an ID prefix.
 	Unread bool
 }
 

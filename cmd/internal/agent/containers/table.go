@@ -9,8 +9,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// containerTable holds the state of the containers that have rollcall labels. It has no clock and no I/O, and one
+// containerTable holds the state of the containers that have rollcall labels. The watcher records in it what the engine
+// and the kernel report, and snapshot turns that into a list of endpoints. The table has no clock and no I/O, and one
 // goroutine owns it.
+//
+// An instance is one run of a container, from its start to its exit. A container that is restarted keeps its ID but is
+// a new instance.
 type containerTable struct {
 	loaded bool // Whether the containers have been listed at least once.
 	rows   map[string]*containerState
@@ -20,7 +24,8 @@ type containerTable struct {
 // containerState is the state of one running container.
 type containerState struct {
 	*container
-	served        []Endpoint // Endpoints described by its labels.
+	served []Endpoint // Endpoints described by its labels.
+	// Services in its labels that cannot be registered, with the reasons.
 	refused       []Refusal
 	exited        bool      // Whether its process has exited, which the engine may not know yet.
 	signal        int       // The stop signal that it received.
@@ -68,7 +73,8 @@ func (t *containerTable) remove(id string) {
 	delete(t.rows, id)
 }
 
-// recordSignal marks a container as stopping if the signal is one that stops it.
+// recordSignal marks a container as stopping if the signal is one that stops it. sentAt is the time of the engine's
+// event, and now is when the agent received it.
 func (t *containerTable) recordSignal(id string, signal int, at, now time.Time) {
 	r := t.rows[id]
 	if r == nil || !r.isStopSignal(signal) {
@@ -97,7 +103,8 @@ func (t *containerTable) nextExpiry(now time.Time) (next time.Time) {
 	return next
 }
 
-// snapshot is the table's output: endpoints sorted by address, and refusals sorted by container and service.
+// snapshot is the table's output. It has the endpoints to register, sorted by address, and the services that cannot be
+// registered, sorted by container and service.
 type snapshot struct {
 	served  []Endpoint
 	refused []Refusal
@@ -106,6 +113,8 @@ type snapshot struct {
 // shortIDLength is the number of characters of an ID that engines display.
 const shortIDLength = 12
 
+// snapshot returns the endpoints of all running containers. Those of a container that is stopping are marked as
+// draining.
 func (t *containerTable) snapshot(now time.Time) (v snapshot) {
 	for _, r := range t.rows {
 		if r.exited {
@@ -127,7 +136,7 @@ func (t *containerTable) snapshot(now time.Time) (v snapshot) {
 			Unread:    true,
 		})
 	}
-	// slices.SortFunc would add a full instantiation for this type to each binary.
+	// sort.Slice keeps the binaries smaller than the generic slices.SortFunc, which is compiled again for each type.
 	sort.Slice(v.served, func(i, j int) bool {
 		a, b := &v.served[i], &v.served[j]
 		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr),

@@ -53,17 +53,23 @@ func Watch(ctx context.Context, o Options, onChange func([]Endpoint, []Refusal))
 	}
 }
 
-// watcher queries the engine and watches container processes. It is used by one goroutine, and sends its findings to a
-// second goroutine that owns the table, so that a slow engine cannot delay reporting a process's exit.
+// watcher keeps a containerTable up to date. It lists all containers, then inspects a container again whenever the
+// engine sends an event about it. It also waits for each container's process to exit, because the kernel reports that
+// sooner than the engine does.
+//
+// One goroutine uses the watcher. It sends its findings to a second goroutine that owns the table, so that a slow
+// engine cannot delay reporting a process's exit.
 type watcher struct {
-	opts              Options
-	engine            engineClient
-	changes           chan func(*containerTable)
-	watched           map[string]string // Instance whose process is being watched, by container ID.
-	unread            map[string]bool   // IDs of containers that could not be inspected.
-	warnedNoProcesses bool              // Whether warnNoProcesses has logged its warning.
-	resyncEvery       time.Duration     // Normally resyncInterval.
-	group             sync.WaitGroup    // Tracks every goroutine that sends to changes.
+	opts    Options
+	engine  engineClient
+	changes chan func(*containerTable)
+	// By container ID, the run of the container (its instance) whose process is being watched. The value is "" if the
+	// process could not be opened.
+	watched           map[string]string
+	unread            map[string]bool // IDs of containers that could not be inspected.
+	warnedNoProcesses bool            // Whether warnNoProcesses has logged its warning.
+	resyncEvery       time.Duration   // Normally resyncInterval.
+	group             sync.WaitGroup  // Tracks every goroutine that sends to changes.
 }
 
 func newWatcher(o Options) *watcher {
@@ -202,7 +208,7 @@ func (f *watcher) listRunning(ctx context.Context) (map[string]*container, error
 	return running, nil
 }
 
-// inspect returns a container's details, and records in f.unread whether the request failed.
+// inspect returns a container's details, and records in w.uninspected whether the request failed.
 func (f *watcher) inspect(ctx context.Context, id string) (*container, error) {
 	c, err := f.engine.inspect(ctx, id)
 	delete(f.unread, id)
@@ -264,8 +270,8 @@ func (f *watcher) applyAndWatch(ctx context.Context, change func(*containerTable
 	}
 }
 
-// openUnwatchedProcess returns a descriptor for a container's process. It returns nil if the process is already being
-// watched or cannot be opened.
+// openUnwatchedProcess returns a descriptor for a container's process, and records the container in w.watched. It
+// returns nil if the process is already being watched or cannot be opened.
 func (f *watcher) openUnwatchedProcess(ctx context.Context, c *container) *os.File {
 	if c == nil {
 		return nil
