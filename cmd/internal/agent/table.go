@@ -104,7 +104,7 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 	<-t.ctxReady
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.complete = t.complete || !slices.ContainsFunc(refused, func(r containers.Refusal) bool { return r.Unread })
+	t.complete = t.complete || !slices.ContainsFunc(refused, func(r containers.Refusal) bool { return r.InspectFailed })
 	t.logRefusals(refused)
 	present := make(map[netip.AddrPort]bool, len(current))
 	for _, e := range current {
@@ -163,7 +163,7 @@ func (t *endpointTable) shouldDrain(e containers.Endpoint) bool {
 func (t *endpointTable) logRefusals(refused []containers.Refusal) {
 	current := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
-		if current[r] = true; !t.loggedRefusals[r] && !r.Unread { // Unread containers have already been logged in more detail.
+		if current[r] = true; !t.loggedRefusals[r] && !r.InspectFailed { // Unread containers have already been logged in more detail.
 			t.opts.Logger.Warn("container is not served",
 				"container", r.Container, "service", r.Service, "reason", r.Reason)
 		}

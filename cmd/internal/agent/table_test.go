@@ -40,7 +40,7 @@ func TestTableIsNotAllWhileAContainerIsUnread(t *testing.T) {
 	go tab.run(t.Context())
 	for unread, want := range map[bool]bool{true: false, false: true} {
 		tab.complete = false
-		tab.setContainers(nil, []containers.Refusal{{Container: "web", Unread: unread}})
+		tab.setContainers(nil, []containers.Refusal{{Container: "web", InspectFailed: unread}})
 		if _, complete := tab.entries(); complete != want {
 			t.Errorf("with one that cannot be read: %t, the table is said to be all: %t", unread, complete)
 		}

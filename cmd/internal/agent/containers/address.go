@@ -19,15 +19,15 @@ import (
 //
 // For example, with -p 9000:8080 on the machine 10.0.0.7, the endpoint address is 10.0.0.7:9000 and the direct address
 // might be 172.17.0.2:8080.
-type hostNetwork struct {
+type machineNetwork struct {
 	addr     netip.Addr     // Address at which other machines reach this one.
 	networks []netip.Prefix // Networks of the local interfaces, each with this machine's address in it.
 }
 
 // readMachineNetwork reads the current interfaces. The result is not cached, because the engine creates a network for
 // each Compose project.
-func readHostNetwork(addr netip.Addr) hostNetwork {
-	m := hostNetwork{addr: addr.Unmap()}
+func readMachineNetwork(addr netip.Addr) machineNetwork {
+	m := machineNetwork{addr: addr.Unmap()}
 	all, _ := net.InterfaceAddrs() // On failure, containers are checked at their endpoint addresses instead.
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
@@ -40,13 +40,13 @@ func readHostNetwork(addr netip.Addr) hostNetwork {
 // isRoutable reports whether other machines can reach a container at its own address in n. That is the case when the
 // address is in the same subnet as the machine's, as with macvlan and ipvlan, and the machine is not the network's
 // gateway.
-func (m hostNetwork) isRoutable(n network) bool {
+func (m machineNetwork) isRoutable(n network) bool {
 	return !m.isGateway(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool {
 		return p.Contains(m.addr) && p.Contains(n.addr())
 	})
 }
 
-func (m hostNetwork) isGateway(n network) bool {
+func (m machineNetwork) isGateway(n network) bool {
 	gateway, err := netip.ParseAddr(n.Gateway)
 	return err == nil && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Addr() == gateway })
 }
@@ -54,7 +54,7 @@ func (m hostNetwork) isGateway(n network) bool {
 // canReach reports whether this machine can reach a container at its own address in n. It cannot reach a rootless
 // container, whose networks have no interface on the host. Nor can it reach a container that shares a host interface
 // (macvlan, ipvlan), because Linux passes no traffic between the two.
-func (m hostNetwork) canReach(n network) bool {
+func (m machineNetwork) canReach(n network) bool {
 	return !m.isRoutable(n) && slices.ContainsFunc(m.networks, func(p netip.Prefix) bool { return p.Contains(n.addr()) })
 }
 
@@ -71,15 +71,15 @@ func (n network) addr() netip.Addr {
 // resolveAddrs returns the address at which other machines reach a port of c and, if there is one, the address at which
 // this machine reaches the application directly. Port 0 selects the container's only port. name is the network from the
 // rollcall.network label, if any.
-func (m hostNetwork) resolveAddrs(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
-	shared := c.HostConfig.NetworkMode == "host"
-	if name != "" && !(shared && name == "host") {
+func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
+	usesHostNetwork := c.HostConfig.NetworkMode == "host"
+	if name != "" && !(usesHostNetwork && name == "host") {
 		return m.resolveInNetwork(c, port, name)
 	}
-	if port, err = c.servicePort(port, shared); err != nil {
+	if port, err = c.servicePort(port, usesHostNetwork); err != nil {
 		return addr, direct, err
 	}
-	if shared {
+	if usesHostNetwork {
 		addr = netip.AddrPortFrom(m.addr, port)
 		return addr, addr, nil
 	}
@@ -103,7 +103,7 @@ func (m hostNetwork) resolveAddrs(c *container, port uint16, name string) (addr,
 }
 
 // resolveInNetwork is resolveAddrs for a network given by a label, which asserts that other machines can reach it.
-func (m hostNetwork) resolveInNetwork(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
+func (m machineNetwork) resolveInNetwork(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
 	n, ok := c.NetworkSettings.Networks[name]
 	if !ok {
 		names := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
@@ -170,12 +170,12 @@ func parseTCPPort(text string) (uint16, bool) {
 }
 
 // publishedAddr returns the binding of a published port that is reachable at this machine's address.
-func (m hostNetwork) publishedAddr(port uint16, bindings []portBinding) (netip.AddrPort, error) {
+func (m machineNetwork) publishedAddr(port uint16, bindings []portBinding) (netip.AddrPort, error) {
 	var elsewhere []string
 	for _, b := range bindings {
-		at, err := netip.ParseAddr(b.HostIP) // Podman leaves HostIP empty for "all addresses".
-		number, bad := strconv.ParseUint(b.HostPort, 10, 16)
-		if bad == nil && (err != nil || at == m.addr || at.IsUnspecified() && at.Is4() == m.addr.Is4()) {
+		hostIP, err := netip.ParseAddr(b.HostIP) // Podman leaves HostIP empty for "all addresses".
+		number, portErr := strconv.ParseUint(b.HostPort, 10, 16)
+		if portErr == nil && (err != nil || hostIP == m.addr || hostIP.IsUnspecified() && hostIP.Is4() == m.addr.Is4()) {
 			return netip.AddrPortFrom(m.addr, uint16(number)), nil
 		}
 		elsewhere = append(elsewhere, net.JoinHostPort(b.HostIP, b.HostPort))

@@ -78,13 +78,13 @@ type Refusal struct {
 
 	// InspectFailed means that the engine did not return the container's details, so the container may still be in
 	// service. Container is then an ID prefix.
-	Unread bool
+	InspectFailed bool
 }
 
 // List returns the current endpoints, and the services that cannot be registered.
 func List(ctx context.Context, o Options) ([]Endpoint, []Refusal, error) {
-	f := newWatcher(o)
-	running, err := f.listRunning(ctx)
+	w := newWatcher(o)
+	running, err := w.listRunning(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -94,12 +94,12 @@ func List(ctx context.Context, o Options) ([]Endpoint, []Refusal, error) {
 			continue
 		}
 		if process, err := openProcess(c.State.Pid, c.ID); err != nil {
-			f.warnNoProcesses(err)
+			w.warnNoProcesses(err)
 		} else {
 			_ = process.Close() // The descriptor was only opened as a test.
 		}
 	}
-	t.replace(running, f.hostNetwork())
-	now := t.snapshot(time.Now())
-	return now.served, now.refused, nil
+	t.replace(running, w.machineNetwork())
+	snap := t.snapshot(time.Now())
+	return snap.endpoints, snap.refused, nil
 }

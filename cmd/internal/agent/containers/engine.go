@@ -230,7 +230,7 @@ const eventFilter = `{"type":["container","network"],"event":["start","die","die
 
 // streamEvents sends the engine's events, starting at since, to the channel until the stream ends. It always returns an
 // error.
-func (e engineClient) streamEvents(ctx context.Context, since time.Time, to chan<- event) error {
+func (e engineClient) streamEvents(ctx context.Context, since time.Time, events chan<- event) error {
 	resp, err := e.get(ctx, "/events",
 		url.Values{"filters": {eventFilter}, "since": {strconv.FormatInt(since.Unix(), 10)}})
 	if err != nil {
@@ -245,7 +245,7 @@ func (e engineClient) streamEvents(ctx context.Context, since time.Time, to chan
 			return fmt.Errorf("read an event of the container engine: %w", err)
 		}
 		select {
-		case to <- ev:
+		case events <- ev:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

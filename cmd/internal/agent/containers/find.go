@@ -21,20 +21,20 @@ type Info struct {
 var validReference = regexp.MustCompile(`^/?[a-zA-Z0-9][a-zA-Z0-9_.-]*$`)
 
 // Find returns the container with the given name or ID prefix. known is false if there is none.
-func Find(ctx context.Context, socket, name string) (f Info, known bool, err error) {
+func Find(ctx context.Context, socket, name string) (info Info, known bool, err error) {
 	if !validReference.MatchString(name) {
-		return f, false, nil
+		return info, false, nil
 	}
 	var c container
 	err = newEngineClient(socket).getJSON(ctx,
 		"/containers/"+strings.TrimPrefix(name, "/")+"/json", nil, maxInspectBytes, &c)
 	switch {
 	case isNotFound(err):
-		return f, false, nil
+		return info, false, nil
 	case err != nil:
-		return f, false, err
+		return info, false, err
 	case c.ID == "":
-		return f, false, fmt.Errorf("the container engine at %s returned no details for container %s", socket, name)
+		return info, false, fmt.Errorf("the container engine at %s returned no details for container %s", socket, name)
 	}
 	return Info{
 		ID:          c.ID,

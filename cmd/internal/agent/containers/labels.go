@@ -72,27 +72,27 @@ type serviceSpec struct {
 
 // endpointsFromLabels returns the endpoints that a running container's labels describe, and the services that cannot be
 // registered. It is a pure function.
-func endpointsFromLabels(c *container, m hostNetwork) (served []Endpoint, refused []Refusal) {
+func endpointsFromLabels(c *container, m machineNetwork) (endpoints []Endpoint, refused []Refusal) {
 	services := groupLabels(c.Config.Labels)
 	for _, section := range slices.Sorted(maps.Keys(services)) {
-		w, err := parseServiceLabels(c, section, services[section])
+		spec, err := parseServiceLabels(c, section, services[section])
 		var e Endpoint
 		if err == nil {
-			e, err = w.endpoint(c, m)
+			e, err = spec.endpoint(c, m)
 		}
 		if err != nil {
 			refused = append(refused,
-				Refusal{Container: c.name(), Service: w.Service, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
+				Refusal{Container: c.name(), Service: spec.Service, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
 			continue
 		}
-		served = append(served, e)
+		endpoints = append(endpoints, e)
 	}
-	return served, refused
+	return endpoints, refused
 }
 
 // parseServiceLabels parses the labels of one section. The error joins all problems that were found.
 func parseServiceLabels(c *container, section string, labels map[string]string) (serviceSpec, error) {
-	w := serviceSpec{
+	spec := serviceSpec{
 		Member: fleet.Member{
 			Version:  fleet.FormatVersion,
 			Role:     fleet.RoleUpstream,
@@ -102,7 +102,7 @@ func parseServiceLabels(c *container, section string, labels map[string]string) 
 	}
 	var errs []error
 	for _, field := range slices.Sorted(maps.Keys(labels)) {
-		if err := w.set(field, labels[field]); errors.Is(err, errUnknownField) {
+		if err := spec.set(field, labels[field]); errors.Is(err, errUnknownField) {
 			errs = append(errs, unknownLabelError(section, field))
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("label %s: %w", labelName(section, field), err))
@@ -110,22 +110,22 @@ func parseServiceLabels(c *container, section string, labels map[string]string) 
 	}
 	_, named := labels["service"]
 	switch {
-	case section != "" && w.port == 0 && len(errs) == 0:
+	case section != "" && spec.port == 0 && len(errs) == 0:
 		errs = append(errs, fmt.Errorf("label %s is missing: it is required to make %q an additional service of "+
 			"the container", labelName(section, "port"), section))
 	case section == "" && !named && len(errs) == 0:
 		errs = append(errs, errors.New("label rollcall.service is missing: set it to the service's name"))
-	case named && w.Service == "":
+	case named && spec.Service == "":
 		for _, label := range composeServiceLabels {
-			w.Service = c.Config.Labels[label]
-			if w.Service != "" {
-				return w, errors.Join(errs...)
+			spec.Service = c.Config.Labels[label]
+			if spec.Service != "" {
+				return spec, errors.Join(errs...)
 			}
 		}
 		errs = append(errs, fmt.Errorf("label %s is empty, and Compose has not named the service: give it a name",
 			labelName(section, "service")))
 	}
-	return w, errors.Join(errs...)
+	return spec, errors.Join(errs...)
 }
 
 func labelName(section, field string) string {
@@ -154,34 +154,34 @@ func unknownLabelError(section, field string) error {
 }
 
 // set parses one label.
-func (w *serviceSpec) set(field, value string) (err error) {
+func (spec *serviceSpec) set(field, value string) (err error) {
 	if name, ok := strings.CutPrefix(field, "tag."); ok {
-		if w.Endpoint.Tags == nil {
-			w.Endpoint.Tags = make(map[string]string)
+		if spec.Endpoint.Tags == nil {
+			spec.Endpoint.Tags = make(map[string]string)
 		}
-		w.Endpoint.Tags[name] = value
+		spec.Endpoint.Tags[name] = value
 		return nil
 	}
 	switch field {
 	case "service":
-		w.Service = value
+		spec.Service = value
 	case "port":
-		w.port, err = parsePort(value)
+		spec.port, err = parsePort(value)
 	case "health":
-		w.health = value
+		spec.health = value
 		if !strings.HasPrefix(value, "/") && !slices.Contains([]string{HealthTCP, HealthGRPC, HealthNone}, value) {
 			err = fmt.Errorf("%.60q is not a health check: want a path such as /healthz, tcp, grpc or none", value)
 		}
 	case "network":
-		w.network = value
+		spec.network = value
 	case "weight":
-		w.Endpoint.Weight, err = parseWeight(value)
+		spec.Endpoint.Weight, err = parseWeight(value)
 	case "zone":
-		w.Endpoint.Locality.Zone = value
+		spec.Endpoint.Locality.Zone = value
 	case "region":
-		w.Endpoint.Locality.Region = value
+		spec.Endpoint.Locality.Region = value
 	case "canary":
-		w.Endpoint.Canary = value == "true"
+		spec.Endpoint.Canary = value == "true"
 		if value != "true" && value != "false" {
 			err = fmt.Errorf("%.60q: want true or false", value)
 		}
@@ -191,12 +191,12 @@ func (w *serviceSpec) set(field, value string) (err error) {
 			if err != nil {
 				return err
 			}
-			w.Routes = append(w.Routes, route)
+			spec.Routes = append(spec.Routes, route)
 		}
 	case "protocol":
 		// The flags call the default protocol http1, but it is announced as "".
-		w.Protocol = strings.TrimPrefix(value, "http1")
-		err = fleet.CheckProtocol(w.Protocol)
+		spec.Protocol = strings.TrimPrefix(value, "http1")
+		err = fleet.CheckProtocol(spec.Protocol)
 	default:
 		err = errUnknownField
 	}
@@ -221,13 +221,13 @@ func parseWeight(text string) (uint32, error) {
 }
 
 // endpoint resolves the service's address and health check.
-func (w serviceSpec) endpoint(c *container, m hostNetwork) (Endpoint, error) {
+func (spec serviceSpec) endpoint(c *container, m machineNetwork) (Endpoint, error) {
 	e := Endpoint{
-		Member:    w.Member,
+		Member:    spec.Member,
 		Instance:  c.instance(),
 		Container: c.name(),
 		PID:       c.State.Pid,
-		Health:    w.health,
+		Health:    spec.health,
 	}
 	if e.Health == "" {
 		e.Health = HealthTCP
@@ -245,7 +245,7 @@ func (w serviceSpec) endpoint(c *container, m hostNetwork) (Endpoint, error) {
 		e.Member.Probe.Kind, e.Member.Probe.Path = fleet.ProbeHTTP, e.Health
 	}
 	var err error
-	if e.Member.Endpoint.Addr, e.DirectAddr, err = m.resolveAddrs(c, w.port, w.network); err != nil {
+	if e.Member.Endpoint.Addr, e.DirectAddr, err = m.resolveAddrs(c, spec.port, spec.network); err != nil {
 		return e, err
 	}
 	e.NotReadyReason = c.notReadyReason(e.Health)

@@ -37,7 +37,7 @@ func recordedContainer(t *testing.T, name string, labels ...string) *container {
 }
 
 // home is a machine with an engine's network and one that others are in.
-var home = hostNetwork{
+var home = machineNetwork{
 	addr:     netip.MustParseAddr("10.1.0.7"),
 	networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/8"), netip.MustParsePrefix("10.1.0.7/24"), netip.MustParsePrefix("10.88.0.1/16")},
 }
@@ -138,11 +138,11 @@ func TestTheImagesOwnCheckCountsWhereNothingElseIsSaid(t *testing.T) {
 }
 
 func TestWhereOthersReachAContainer(t *testing.T) {
-	local := hostNetwork{addr: netip.MustParseAddr("127.0.0.1"), networks: home.networks}
-	rootless := hostNetwork{addr: home.addr, networks: home.networks[:2]}
+	local := machineNetwork{addr: netip.MustParseAddr("127.0.0.1"), networks: home.networks}
+	rootless := machineNetwork{addr: home.addr, networks: home.networks[:2]}
 	for _, tt := range []struct {
 		name, labels string
-		hostNetwork
+		machineNetwork
 		want string
 	}{
 		{"published", "", home, "shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp"},
@@ -166,14 +166,14 @@ func TestWhereOthersReachAContainer(t *testing.T) {
 		{"joins", "", home, "shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp"},
 	} {
 		c := recordedContainer(t, tt.name, append(strings.Fields(tt.labels), "rollcall.service=shop")...)
-		if got := formatResults(endpointsFromLabels(c, tt.hostNetwork)); got != tt.want {
-			t.Errorf("%s %s, machine %s:\n got %s\nwant %s", tt.name, tt.labels, tt.hostNetwork.addr, got, tt.want)
+		if got := formatResults(endpointsFromLabels(c, tt.machineNetwork)); got != tt.want {
+			t.Errorf("%s %s, machine %s:\n got %s\nwant %s", tt.name, tt.labels, tt.machineNetwork.addr, got, tt.want)
 		}
 	}
 }
 
 func TestAPublishedPortOfEachFamily(t *testing.T) {
-	v6 := hostNetwork{addr: netip.MustParseAddr("fd00::7")}
+	v6 := machineNetwork{addr: netip.MustParseAddr("fd00::7")}
 	c := recordedContainer(t, "published", "rollcall.service=shop")
 	for text, want := range map[string]string{ // as Docker has them
 		"0.0.0.0:1 [::]:2":    "10.1.0.7:1 [fd00::7]:2",

@@ -16,15 +16,15 @@ import (
 // An instance is one run of a container, from its start to its exit. A container that is restarted keeps its ID but is
 // a new instance.
 type containerTable struct {
-	loaded bool // Whether the containers have been listed at least once.
-	rows   map[string]*containerState
-	unread map[string]bool // IDs of running containers that have never been inspected successfully.
+	loaded      bool // Whether the containers have been listed at least once.
+	rows        map[string]*containerState
+	uninspected map[string]bool // IDs of running containers that have never been inspected successfully.
 }
 
 // containerState is the state of one running container.
 type containerState struct {
 	*container
-	served []Endpoint // Endpoints described by its labels.
+	endpoints []Endpoint // Endpoints described by its labels.
 	// Services in its labels that cannot be registered, with the reasons.
 	refused       []Refusal
 	exited        bool      // Whether its process has exited, which the engine may not know yet.
@@ -33,10 +33,10 @@ type containerState struct {
 }
 
 // replace sets the running containers, by ID. A nil value keeps the existing state of that container.
-func (t *containerTable) replace(running map[string]*container, m hostNetwork) {
-	t.loaded, t.unread = true, make(map[string]bool)
+func (t *containerTable) replace(running map[string]*container, m machineNetwork) {
+	t.loaded, t.uninspected = true, make(map[string]bool)
 	for id := range t.rows {
-		if _, runs := running[id]; !runs {
+		if _, isRunning := running[id]; !isRunning {
 			delete(t.rows, id)
 		}
 	}
@@ -44,43 +44,43 @@ func (t *containerTable) replace(running map[string]*container, m hostNetwork) {
 		if c != nil {
 			t.put(c, m)
 		} else if t.rows[id] == nil {
-			t.unread[id] = true
+			t.uninspected[id] = true
 		}
 	}
 }
 
 // put stores the result of inspecting one container. The exit and signal state is kept as long as the instance is the
 // same.
-func (t *containerTable) put(c *container, m hostNetwork) {
-	delete(t.unread, c.ID)
+func (t *containerTable) put(c *container, m machineNetwork) {
+	delete(t.uninspected, c.ID)
 	if !c.isRelevant() {
 		delete(t.rows, c.ID)
 		return
 	}
-	now := &containerState{container: c}
-	now.served, now.refused = endpointsFromLabels(c, m)
+	state := &containerState{container: c}
+	state.endpoints, state.refused = endpointsFromLabels(c, m)
 	if old := t.rows[c.ID]; old != nil && old.instance() == c.instance() {
-		now.exited, now.signal, now.stoppingUntil = old.exited, old.signal, old.stoppingUntil
+		state.exited, state.signal, state.stoppingUntil = old.exited, old.signal, old.stoppingUntil
 	}
 	if t.rows == nil {
 		t.rows = make(map[string]*containerState)
 	}
-	t.rows[c.ID] = now
+	t.rows[c.ID] = state
 }
 
 func (t *containerTable) remove(id string) {
-	delete(t.unread, id)
+	delete(t.uninspected, id)
 	delete(t.rows, id)
 }
 
 // recordSignal marks a container as stopping if the signal is one that stops it. sentAt is the time of the engine's
 // event, and now is when the agent received it.
-func (t *containerTable) recordSignal(id string, signal int, at, now time.Time) {
+func (t *containerTable) recordSignal(id string, signal int, sentAt, now time.Time) {
 	r := t.rows[id]
 	if r == nil || !r.isStopSignal(signal) {
 		return
 	}
-	if started, err := time.Parse(time.RFC3339Nano, r.State.StartedAt); err == nil && at.Before(started) {
+	if started, err := time.Parse(time.RFC3339Nano, r.State.StartedAt); err == nil && sentAt.Before(started) {
 		return // The signal was sent to a previous run of the container.
 	}
 	r.signal, r.stoppingUntil = signal, now.Add(r.drainPeriod())
@@ -106,8 +106,8 @@ func (t *containerTable) nextExpiry(now time.Time) (next time.Time) {
 // snapshot is the table's output. It has the endpoints to register, sorted by address, and the services that cannot be
 // registered, sorted by container and service.
 type snapshot struct {
-	served  []Endpoint
-	refused []Refusal
+	endpoints []Endpoint
+	refused   []Refusal
 }
 
 // shortIDLength is the number of characters of an ID that engines display.
@@ -115,49 +115,49 @@ const shortIDLength = 12
 
 // snapshot returns the endpoints of all running containers. Those of a container that is stopping are marked as
 // draining.
-func (t *containerTable) snapshot(now time.Time) (v snapshot) {
+func (t *containerTable) snapshot(now time.Time) (snap snapshot) {
 	for _, r := range t.rows {
 		if r.exited {
 			continue
 		}
-		for _, e := range r.served {
+		for _, e := range r.endpoints {
 			if r.stoppingUntil.After(now) {
 				e.Member.Endpoint.Health, e.Ready, e.NotReadyReason = fleet.Draining,
 					false, fmt.Sprintf("it was told to stop (signal %d)", r.signal)
 			}
-			v.served = append(v.served, e)
+			snap.endpoints = append(snap.endpoints, e)
 		}
-		v.refused = append(v.refused, r.refused...)
+		snap.refused = append(snap.refused, r.refused...)
 	}
-	for id := range t.unread {
-		v.refused = append(v.refused, Refusal{
-			Container: id[:min(len(id), shortIDLength)],
-			Reason:    "the container engine did not return its details",
-			Unread:    true,
+	for id := range t.uninspected {
+		snap.refused = append(snap.refused, Refusal{
+			Container:     id[:min(len(id), shortIDLength)],
+			Reason:        "the container engine did not return its details",
+			InspectFailed: true,
 		})
 	}
 	// sort.Slice keeps the binaries smaller than the generic slices.SortFunc, which is compiled again for each type.
-	sort.Slice(v.served, func(i, j int) bool {
-		a, b := &v.served[i], &v.served[j]
+	sort.Slice(snap.endpoints, func(i, j int) bool {
+		a, b := &snap.endpoints[i], &snap.endpoints[j]
 		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr),
 			cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
 	})
-	served, taken := dropDuplicateAddrs(v.served)
-	v.served, v.refused = served, append(v.refused, taken...)
-	sort.Slice(v.refused, func(i, j int) bool {
-		a, b := &v.refused[i], &v.refused[j]
+	unique, duplicates := dropDuplicateAddrs(snap.endpoints)
+	snap.endpoints, snap.refused = unique, append(snap.refused, duplicates...)
+	sort.Slice(snap.refused, func(i, j int) bool {
+		a, b := &snap.refused[i], &snap.refused[j]
 		return cmp.Or(cmp.Compare(a.Container, b.Container),
 			cmp.Compare(a.Service, b.Service), cmp.Compare(a.Reason, b.Reason)) < 0
 	})
-	return v
+	return snap
 }
 
 // dropDuplicateAddrs keeps the first endpoint for each address and refuses the others.
-func dropDuplicateAddrs(sorted []Endpoint) (served []Endpoint, refused []Refusal) {
+func dropDuplicateAddrs(sorted []Endpoint) (unique []Endpoint, refused []Refusal) {
 	for _, e := range sorted {
 		addr := e.Member.Endpoint.Addr
-		if n := len(served); n > 0 && served[n-1].Member.Endpoint.Addr == addr {
-			first := served[n-1]
+		if n := len(unique); n > 0 && unique[n-1].Member.Endpoint.Addr == addr {
+			first := unique[n-1]
 			refused = append(refused, Refusal{
 				Container: e.Container,
 				Service:   e.Member.Service,
@@ -166,7 +166,7 @@ func dropDuplicateAddrs(sorted []Endpoint) (served []Endpoint, refused []Refusal
 			})
 			continue
 		}
-		served = append(served, e)
+		unique = append(unique, e)
 	}
-	return served, refused
+	return unique, refused
 }

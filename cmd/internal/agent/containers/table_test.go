@@ -37,7 +37,7 @@ func TestASignalThatEndsAContainerTakesItOut(t *testing.T) {
 		var table containerTable
 		table.put(c, home)
 		table.recordSignal(c.ID, int(tt.signal), now, now)
-		served := table.snapshot(now).served
+		served := table.snapshot(now).endpoints
 		if out := !served[0].Ready; out != tt.out || out != (served[0].Member.Endpoint.Health == "draining") {
 			t.Errorf("%s to a container with STOPSIGNAL %q: out of service is %v, want %v", tt.signal, tt.image, out, tt.out)
 		}
@@ -60,7 +60,7 @@ func TestAContainerThatSurvivesItsSignalComesBack(t *testing.T) {
 	}
 	table.put(recordedContainer(t, "published"), home) // an event comes, and the engine knows nothing of signals
 	for at, ready := range map[time.Time]bool{now: false, back.Add(-time.Millisecond): false, back: true} {
-		if served := table.snapshot(at).served; served[0].Ready != ready {
+		if served := table.snapshot(at).endpoints; served[0].Ready != ready {
 			t.Errorf("after %s it is ready: %v, want %v", at.Sub(now), served[0].Ready, ready)
 		}
 	}
@@ -73,17 +73,17 @@ func TestWhatCameToAnInstanceDoesNotCountForTheNext(t *testing.T) {
 	table.put(old, home)
 	table.recordSignal(old.ID, int(syscall.SIGKILL), time.Now(), time.Now())
 	table.recordExit(old.ID, old.instance())
-	if served := table.snapshot(time.Now()).served; len(served) != 0 {
+	if served := table.snapshot(time.Now()).endpoints; len(served) != 0 {
 		t.Errorf("its process has ended, and it is served: %+v", served)
 	}
 	table.put(old, home) // the engine does not know yet
-	if served := table.snapshot(time.Now()).served; len(served) != 0 {
+	if served := table.snapshot(time.Now()).endpoints; len(served) != 0 {
 		t.Errorf("the engine brings it back: %+v", served)
 	}
 	table.put(next, home)
 	table.recordExit(old.ID, old.instance())                                                   // late
 	table.recordSignal(old.ID, int(syscall.SIGKILL), time.Now().Add(-time.Minute), time.Now()) // an event of before
-	if served := table.snapshot(time.Now()).served; len(served) != 1 || !served[0].Ready || served[0].Instance == old.instance() {
+	if served := table.snapshot(time.Now()).endpoints; len(served) != 1 || !served[0].Ready || served[0].Instance == old.instance() {
 		t.Errorf("after its start there is %+v", served)
 	}
 }
@@ -99,7 +99,7 @@ func TestAnAddressIsOfOneServiceAlone(t *testing.T) {
 		"shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp",
 		"admin refused: " + fmt.Sprintf(also, "shop", "joins"), "shop refused: " + fmt.Sprintf(also, "shop", "joins"),
 	}
-	if got := formatResults(v.served, v.refused); got != strings.Join(want, "\n") {
+	if got := formatResults(v.endpoints, v.refused); got != strings.Join(want, "\n") {
 		t.Errorf("got %s\nwant %s", got, strings.Join(want, "\n"))
 	}
 }
@@ -111,7 +111,7 @@ func TestContainerThatCannotBeReadIsNotForgotten(t *testing.T) {
 	unread := func() int {
 		n := 0
 		for _, r := range table.snapshot(time.Now()).refused {
-			if r.Unread {
+			if r.InspectFailed {
 				n++
 			}
 		}
@@ -123,7 +123,7 @@ func TestContainerThatCannotBeReadIsNotForgotten(t *testing.T) {
 	}
 	table.put(c, home)
 	table.replace(map[string]*container{c.ID: nil}, home)
-	if v := table.snapshot(time.Now()); unread() != 0 || len(v.served) != 1 {
+	if v := table.snapshot(time.Now()); unread() != 0 || len(v.endpoints) != 1 {
 		t.Errorf("what was read before does not count: %+v", v)
 	}
 	table.replace(map[string]*container{c.ID: nil, "another": nil}, home)

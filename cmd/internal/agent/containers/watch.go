@@ -28,9 +28,9 @@ const resyncInterval = time.Minute
 // until ctx is done. The slices are never modified afterwards. onChange must not block for long. While the engine is
 // unreachable, the last known endpoints are kept, except those whose process exits.
 func Watch(ctx context.Context, o Options, onChange func([]Endpoint, []Refusal)) {
-	f := newWatcher(o)
-	defer f.group.Wait()
-	f.group.Go(func() { f.run(ctx) })
+	w := newWatcher(o)
+	defer w.group.Wait()
+	w.group.Go(func() { w.run(ctx) })
 
 	var t containerTable
 	var last *snapshot
@@ -40,15 +40,15 @@ func Watch(ctx context.Context, o Options, onChange func([]Endpoint, []Refusal))
 			wake = time.After(time.Until(next))
 		}
 		select {
-		case change := <-f.changes:
+		case change := <-w.changes:
 			change(&t)
 		case <-wake:
 		case <-ctx.Done():
 			return
 		}
-		if now := t.snapshot(time.Now()); t.loaded && (last == nil || !reflect.DeepEqual(now, *last)) {
-			last = &now
-			onChange(now.served, now.refused)
+		if current := t.snapshot(time.Now()); t.loaded && (last == nil || !reflect.DeepEqual(current, *last)) {
+			last = &current
+			onChange(current.endpoints, current.refused)
 		}
 	}
 }
@@ -66,7 +66,7 @@ type watcher struct {
 	// By container ID, the run of the container (its instance) whose process is being watched. The value is "" if the
 	// process could not be opened.
 	watched           map[string]string
-	unread            map[string]bool // IDs of containers that could not be inspected.
+	uninspected       map[string]bool // IDs of containers that could not be inspected.
 	warnedNoProcesses bool            // Whether warnNoProcesses has logged its warning.
 	resyncEvery       time.Duration   // Normally resyncInterval.
 	group             sync.WaitGroup  // Tracks every goroutine that sends to changes.
@@ -78,34 +78,34 @@ func newWatcher(o Options) *watcher {
 		engine:      newEngineClient(o.Socket),
 		changes:     make(chan func(*containerTable)),
 		watched:     make(map[string]string),
-		unread:      make(map[string]bool),
+		uninspected: make(map[string]bool),
 		resyncEvery: resyncInterval,
 	}
 }
 
-func (f *watcher) hostNetwork() hostNetwork { return readHostNetwork(f.opts.Address) }
+func (w *watcher) machineNetwork() machineNetwork { return readMachineNetwork(w.opts.Address) }
 
 // sendChange passes a change to the goroutine that owns the table.
-func (f *watcher) sendChange(ctx context.Context, change func(*containerTable)) {
+func (w *watcher) sendChange(ctx context.Context, change func(*containerTable)) {
 	select {
-	case f.changes <- change:
+	case w.changes <- change:
 	case <-ctx.Done():
 	}
 }
 
 // run watches the engine until ctx is done, reconnecting when it restarts.
-func (f *watcher) run(ctx context.Context) {
+func (w *watcher) run(ctx context.Context) {
 	pause, lost := minBackoff, false
 	for {
-		err := f.watchEvents(ctx, func() {
+		err := w.watchEvents(ctx, func() {
 			if lost {
-				f.opts.Logger.Info("reconnected to the container engine", "socket", f.opts.Socket)
+				w.opts.Logger.Info("reconnected to the container engine", "socket", w.opts.Socket)
 			}
 			pause, lost = minBackoff, false
 		})
 		if ctx.Err() == nil && pause > minBackoff && !lost { // A single failure is not worth a warning.
-			f.opts.Logger.Warn("cannot watch the container engine; retrying, and keeping the endpoints of running "+
-				"processes", "socket", f.opts.Socket, "err", err)
+			w.opts.Logger.Warn("cannot watch the container engine; retrying, and keeping the endpoints of running "+
+				"processes", "socket", w.opts.Socket, "err", err)
 			lost = true
 		}
 		if backoff.Sleep(ctx, pause) != nil {
@@ -118,31 +118,31 @@ func (f *watcher) run(ctx context.Context) {
 // watchEvents reads all containers and then handles events until the stream fails. It requests the stream first so that
 // no change is missed: Docker buffers the events that occur during the read, and Podman, which may not respond until
 // there is an event, replays them from the requested time.
-func (f *watcher) watchEvents(ctx context.Context, onStable func()) error {
+func (w *watcher) watchEvents(ctx context.Context, onStable func()) error {
 	stream, ended := make(chan event), make(chan error, 1)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	reader.Go(func() { ended <- f.engine.streamEvents(reading, time.Now(), stream) })
+	reader.Go(func() { ended <- w.engine.streamEvents(reading, time.Now(), stream) })
 
-	if err := f.resync(ctx); err != nil {
+	if err := w.resync(ctx); err != nil {
 		return err
 	}
-	stable, resync := time.After(stableAfter), time.NewTicker(f.resyncEvery)
+	stable, resync := time.After(stableAfter), time.NewTicker(w.resyncEvery)
 	defer resync.Stop()
 	for {
 		select {
 		case <-stable:
 			onStable()
 		case ev := <-stream:
-			f.handleEvent(ctx, ev)
+			w.handleEvent(ctx, ev)
 		case <-resync.C:
-			if err := f.resync(ctx); err != nil {
+			if err := w.resync(ctx); err != nil {
 				return err
 			}
-		case done := <-f.opts.Refresh:
-			if err := f.resyncAndNotify(ctx, done); err != nil {
+		case done := <-w.opts.Refresh:
+			if err := w.resyncAndNotify(ctx, done); err != nil {
 				return err
 			}
 		case err := <-ended:
@@ -152,34 +152,34 @@ func (f *watcher) watchEvents(ctx context.Context, onStable func()) error {
 }
 
 // resync reads all containers and replaces the table's contents.
-func (f *watcher) resync(ctx context.Context) error {
-	running, err := f.listRunning(ctx)
+func (w *watcher) resync(ctx context.Context) error {
+	running, err := w.listRunning(ctx)
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(f.watched, func(id, _ string) bool {
+	maps.DeleteFunc(w.watched, func(id, _ string) bool {
 		_, runs := running[id]
 		return !runs
 	})
-	f.applyAndWatch(ctx, func(t *containerTable, m hostNetwork) {
+	w.applyAndWatch(ctx, func(t *containerTable, m machineNetwork) {
 		t.replace(running, m)
 	}, slices.Collect(maps.Values(running))...)
 	return nil
 }
 
 // resyncAndNotify runs one resync for all pending refresh requests, and then closes their channels.
-func (f *watcher) resyncAndNotify(ctx context.Context, waiting ...chan<- struct{}) error {
+func (w *watcher) resyncAndNotify(ctx context.Context, waiting ...chan<- struct{}) error {
 	for more := true; more; {
 		select {
-		case done := <-f.opts.Refresh:
+		case done := <-w.opts.Refresh:
 			waiting = append(waiting, done)
 		default:
 			more = false
 		}
 	}
-	err := f.resync(ctx)
+	err := w.resync(ctx)
 	if err == nil {
-		f.sendChange(ctx, func(*containerTable) { // By the time this runs, the table's owner has reported the resync.
+		w.sendChange(ctx, func(*containerTable) { // By the time this runs, the table's owner has reported the resync.
 			for _, done := range waiting {
 				close(done)
 			}
@@ -190,18 +190,18 @@ func (f *watcher) resyncAndNotify(ctx context.Context, waiting ...chan<- struct{
 
 // listRunning returns the running containers that have rollcall labels, by ID. The value is nil for a container that
 // could not be inspected.
-func (f *watcher) listRunning(ctx context.Context) (map[string]*container, error) {
-	list, err := f.engine.list(ctx)
+func (w *watcher) listRunning(ctx context.Context) (map[string]*container, error) {
+	list, err := w.engine.list(ctx)
 	if err != nil {
 		return nil, err
 	}
 	running := make(map[string]*container)
-	clear(f.unread)
+	clear(w.uninspected)
 	for _, l := range list {
 		if !hasRollcallLabel(l.Labels) || l.State == "exited" || l.State == "created" {
 			continue
 		}
-		if c, err := f.inspect(ctx, l.ID); !isNotFound(err) {
+		if c, err := w.inspect(ctx, l.ID); !isNotFound(err) {
 			running[l.ID] = c
 		}
 	}
@@ -209,61 +209,61 @@ func (f *watcher) listRunning(ctx context.Context) (map[string]*container, error
 }
 
 // inspect returns a container's details, and records in w.uninspected whether the request failed.
-func (f *watcher) inspect(ctx context.Context, id string) (*container, error) {
-	c, err := f.engine.inspect(ctx, id)
-	delete(f.unread, id)
+func (w *watcher) inspect(ctx context.Context, id string) (*container, error) {
+	c, err := w.engine.inspect(ctx, id)
+	delete(w.uninspected, id)
 	if err != nil && !isNotFound(err) {
-		f.unread[id] = true
+		w.uninspected[id] = true
 		if !isEngineDown(err) && ctx.Err() == nil {
-			f.opts.Logger.Warn("cannot inspect a container; keeping its last known state",
-				"container", id, "again_after", f.resyncEvery, "err", err)
+			w.opts.Logger.Warn("cannot inspect a container; keeping its last known state",
+				"container", id, "again_after", w.resyncEvery, "err", err)
 		}
 	}
 	return c, err
 }
 
 // handleEvent records a signal, which only the event reveals. For any other event it reads the container again.
-func (f *watcher) handleEvent(ctx context.Context, e event) {
+func (w *watcher) handleEvent(ctx context.Context, e event) {
 	id := e.container()
-	if _, known := f.watched[id]; !known && !f.unread[id] && e.Action != "start" {
+	if _, known := w.watched[id]; !known && !w.uninspected[id] && e.Action != "start" {
 		return // The container has no rollcall labels or is not running.
 	}
 	signal := signalNumber(e.Actor.Attributes.Signal)
 	if e.Action != "kill" || signal == 0 { // Podman does not report which signal was sent.
-		f.refreshContainer(ctx, id)
+		w.refreshContainer(ctx, id)
 		return
 	}
-	f.sendChange(ctx, func(t *containerTable) { t.recordSignal(id, signal, time.Unix(0, e.TimeNano), time.Now()) })
+	w.sendChange(ctx, func(t *containerTable) { t.recordSignal(id, signal, time.Unix(0, e.TimeNano), time.Now()) })
 }
 
 // refreshContainer reads one container again.
-func (f *watcher) refreshContainer(ctx context.Context, id string) {
-	c, err := f.inspect(ctx, id)
+func (w *watcher) refreshContainer(ctx context.Context, id string) {
+	c, err := w.inspect(ctx, id)
 	switch {
 	case isNotFound(err):
-		delete(f.watched, id)
-		f.sendChange(ctx, func(t *containerTable) { t.remove(id) })
+		delete(w.watched, id)
+		w.sendChange(ctx, func(t *containerTable) { t.remove(id) })
 	case err == nil:
-		f.applyAndWatch(ctx, func(t *containerTable, m hostNetwork) { t.put(c, m) }, c)
+		w.applyAndWatch(ctx, func(t *containerTable, m machineNetwork) { t.put(c, m) }, c)
 	}
 }
 
 // applyAndWatch applies change to the table and starts watching the containers' processes, so that an exit removes
 // their endpoints immediately.
-func (f *watcher) applyAndWatch(ctx context.Context, change func(*containerTable, hostNetwork), all ...*container) {
+func (w *watcher) applyAndWatch(ctx context.Context, change func(*containerTable, machineNetwork), all ...*container) {
 	processes := make(map[*container]*os.File)
 	for _, c := range all {
-		if p := f.openUnwatchedProcess(ctx, c); p != nil {
+		if p := w.openUnwatchedProcess(ctx, c); p != nil {
 			processes[c] = p
 		}
 	}
-	m := f.hostNetwork()
-	f.sendChange(ctx, func(t *containerTable) { change(t, m) })
+	m := w.machineNetwork()
+	w.sendChange(ctx, func(t *containerTable) { change(t, m) })
 	for c, p := range processes {
-		f.group.Go(func() {
+		w.group.Go(func() {
 			defer context.AfterFunc(ctx, func() { _ = p.Close() })() // Closing the descriptor interrupts the wait.
 			if waitForExit(p) {
-				f.sendChange(ctx, func(t *containerTable) { t.recordExit(c.ID, c.instance()) })
+				w.sendChange(ctx, func(t *containerTable) { t.recordExit(c.ID, c.instance()) })
 			}
 			_ = p.Close()
 		})
@@ -272,36 +272,36 @@ func (f *watcher) applyAndWatch(ctx context.Context, change func(*containerTable
 
 // openUnwatchedProcess returns a descriptor for a container's process, and records the container in w.watched. It
 // returns nil if the process is already being watched or cannot be opened.
-func (f *watcher) openUnwatchedProcess(ctx context.Context, c *container) *os.File {
+func (w *watcher) openUnwatchedProcess(ctx context.Context, c *container) *os.File {
 	if c == nil {
 		return nil
 	}
 	instance := c.instance()
 	switch {
 	case !c.isRelevant():
-		delete(f.watched, c.ID)
+		delete(w.watched, c.ID)
 		return nil
-	case f.watched[c.ID] == instance:
+	case w.watched[c.ID] == instance:
 		return nil
 	}
-	f.watched[c.ID] = ""
+	w.watched[c.ID] = ""
 	process, err := openProcess(c.State.Pid, c.ID)
 	if err != nil {
 		// Only warn if the container has not simply exited.
-		if now, e := f.engine.inspect(ctx, c.ID); e == nil && now.isRelevant() && now.instance() == instance {
-			f.warnNoProcesses(err)
+		if current, e := w.engine.inspect(ctx, c.ID); e == nil && current.isRelevant() && current.instance() == instance {
+			w.warnNoProcesses(err)
 		}
 		return nil
 	}
-	f.watched[c.ID] = instance
+	w.watched[c.ID] = instance
 	return process
 }
 
 // warnNoProcesses logs, once, that container processes cannot be watched.
-func (f *watcher) warnNoProcesses(err error) {
-	if !f.warnedNoProcesses {
-		f.opts.Logger.Warn("cannot see container processes, so exits will be detected later, through events; run "+
+func (w *watcher) warnNoProcesses(err error) {
+	if !w.warnedNoProcesses {
+		w.opts.Logger.Warn("cannot see container processes, so exits will be detected later, through events; run "+
 			"the agent on the host or with --pid host", "err", err)
 	}
-	f.warnedNoProcesses = true
+	w.warnedNoProcesses = true
 }

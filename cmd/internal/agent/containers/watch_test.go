@@ -363,7 +363,7 @@ func TestListSaysWhatIsThere(t *testing.T) {
 	f.set("broken", map[string]any{"broken": true})
 	log := make(logLines, 100)
 	endpoints, refusals, err := containers.List(t.Context(), f.options(log))
-	if len(endpoints) != 1 || endpoints[0].Container != "web" || len(refusals) != 2 || !refusals[0].Unread || refusals[1].Container != "db" || err != nil {
+	if len(endpoints) != 1 || endpoints[0].Container != "web" || len(refusals) != 2 || !refusals[0].InspectFailed || refusals[1].Container != "db" || err != nil {
 		t.Errorf("%+v, %+v, %v", endpoints, refusals, err)
 	}
 	if line := <-log; !strings.Contains(line, "cannot inspect a container") || !strings.Contains(line, "layer does not exist") {
