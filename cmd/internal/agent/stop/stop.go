@@ -1,4 +1,4 @@
-// Package stop implements rollcall stop, which stops local containers without losing requests. It asks the machine's
+// Package stop implements `rollcall stop`, which stops local containers without losing requests. It asks the machine's
 // agent to drain a container's endpoints, and then asks the container engine to stop it, with the permissions of the
 // calling user. It is separate from the agent because the agent only reads from the engine.
 //
