@@ -59,18 +59,18 @@ const (
 
 // Container drains and stops the container with the given name or ID prefix. If stopping fails, its endpoints go back
 // into service.
-func Container(ctx context.Context, o Options, name string) (s Result, err error) {
+func Container(ctx context.Context, o Options, name string) (result Result, err error) {
 	began := time.Now()
 	c, known, err := containers.Find(ctx, o.Engine, name)
 	switch {
 	case err != nil:
-		return s, err
+		return result, err
 	case !known:
-		return s, ErrNoSuchContainer
+		return result, ErrNoSuchContainer
 	case !c.Running:
-		return s, nil
+		return result, nil
 	}
-	s.WasRunning = true
+	result.WasRunning = true
 	stopTimeout := c.StopTimeout
 	if o.StopTimeout != nil {
 		stopTimeout = time.Duration(*o.StopTimeout) * time.Second
@@ -79,15 +79,15 @@ func Container(ctx context.Context, o Options, name string) (s Result, err error
 		stopTimeout = agent.MaxDrainDuration
 	}
 	agentSocket, pending, err := o.drain(ctx, c.ID, stopTimeout)
-	if s.WasServed, s.PendingClients = agentSocket != "", pending; err != nil {
-		return s, err
+	if result.WasServed, result.PendingClients = agentSocket != "", pending; err != nil {
+		return result, err
 	}
-	s.DrainTime = time.Since(began)
-	if err = o.stop(ctx, c.ID); err != nil && s.WasServed && ctx.Err() == nil {
+	result.DrainTime = time.Since(began)
+	if err = o.stop(ctx, c.ID); err != nil && result.WasServed && ctx.Err() == nil {
 		err = errors.Join(err, undrain(ctx, agentSocket, c.ID))
 	}
-	s.TotalTime = time.Since(began)
-	return s, err
+	result.TotalTime = time.Since(began)
+	return result, err
 }
 
 // drain asks the agents to drain a container's endpoints. It returns the socket of the agent that did, or "" if the
