@@ -29,14 +29,14 @@ func (d *demo) runInteractive(ctx context.Context) error {
 			return fmt.Errorf("the EDS server exited:\n%s", d.eds.Tail(10))
 		case <-tick.C:
 		}
-		now, err := d.fleet.API.Service(ctx, d.service)
+		current, err := d.fleet.API.Service(ctx, d.service)
 		if err != nil {
 			continue // The server may be exiting, which the next iteration detects.
 		}
-		for _, line := range describeChanges(seen, now) {
+		for _, line := range describeChanges(seen, current) {
 			d.logf("%s", line)
 		}
-		seen = now
+		seen = current
 	}
 }
 
@@ -68,9 +68,9 @@ func describeChanges(before, after localfleet.Service) []string {
 	if before.Mode != after.Mode {
 		lines = append(lines, fmt.Sprintf("mode: %s → %s", orNone(before.Mode), orNone(after.Mode)))
 	}
-	old, now := byHost(before), byHost(after)
+	old, current := hostsByKey(before), hostsByKey(after)
 	for _, h := range before.Hosts {
-		if _, ok := now[hostKey(h)]; !ok {
+		if _, ok := current[hostKey(h)]; !ok {
 			lines = append(lines, "- "+describeHost(h)+" was removed")
 		}
 	}
@@ -86,7 +86,7 @@ func describeChanges(before, after localfleet.Service) []string {
 	return lines
 }
 
-func byHost(s localfleet.Service) map[string]localfleet.Host {
+func hostsByKey(s localfleet.Service) map[string]localfleet.Host {
 	hosts := make(map[string]localfleet.Host, len(s.Hosts))
 	for _, h := range s.Hosts {
 		hosts[hostKey(h)] = h
