@@ -51,7 +51,7 @@ func Check(insecure bool, addrs ...Address) (open []Address, err error) {
 }
 
 // Warn logs the exposed addresses now and then every hour, until stop is called. stop waits for the logging goroutine
-// to exit. Warn does nothing if open is empty.
+// to exit. Warn does nothing if exposed is empty.
 func Warn(logger *slog.Logger, open []Address) (stop func()) {
 	if len(open) == 0 {
 		return func() {}
@@ -65,6 +65,8 @@ func Warn(logger *slog.Logger, open []Address) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
+// warnPeriodically logs the warning until ctx is done. Its attribute "open" lists the exposed addresses, and "lock"
+// lists the flags that would secure them.
 func warnPeriodically(ctx context.Context, logger *slog.Logger, open []Address) {
 	var addrs, hints []string
 	for _, a := range open {
