@@ -33,43 +33,43 @@ func (a Address) isExposed() bool {
 
 // Check returns the addresses that other machines can use without authentication. Unless insecure is set, it also
 // returns an error that lists them and says how to secure each.
-func Check(insecure bool, addrs ...Address) (open []Address, err error) {
+func Check(insecure bool, addrs ...Address) (exposed []Address, err error) {
 	var errs []error
 	for _, a := range addrs {
 		if !a.isExposed() {
 			continue
 		}
-		open = append(open, a)
+		exposed = append(exposed, a)
 		errs = append(errs, fmt.Errorf("%s %s can be reached from other machines without authentication: pass %s",
 			a.Flag, a.Addr, a.AuthHint))
 	}
 	if insecure || len(errs) == 0 {
-		return open, nil
+		return exposed, nil
 	}
 	errs = append(errs, errors.New("or pass a loopback address, or --insecure to allow access without authentication"))
-	return open, errors.Join(errs...)
+	return exposed, errors.Join(errs...)
 }
 
 // Warn logs the exposed addresses now and then every hour, until stop is called. stop waits for the logging goroutine
 // to exit. Warn does nothing if exposed is empty.
-func Warn(logger *slog.Logger, open []Address) (stop func()) {
-	if len(open) == 0 {
+func Warn(logger *slog.Logger, exposed []Address) (stop func()) {
+	if len(exposed) == 0 {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		warnPeriodically(ctx, logger, open)
+		warnPeriodically(ctx, logger, exposed)
 	}()
 	return func() { cancel(); <-done }
 }
 
 // warnPeriodically logs the warning until ctx is done. Its attribute "open" lists the exposed addresses, and "lock"
 // lists the flags that would secure them.
-func warnPeriodically(ctx context.Context, logger *slog.Logger, open []Address) {
+func warnPeriodically(ctx context.Context, logger *slog.Logger, exposed []Address) {
 	var addrs, hints []string
-	for _, a := range open {
+	for _, a := range exposed {
 		addrs, hints = append(addrs, a.Flag+" "+a.Addr.String()), append(hints, a.AuthHint)
 	}
 	tick := time.NewTicker(reminderInterval)
