@@ -22,8 +22,12 @@ const (
 	phaseKilled                           // SIGKILL has been sent.
 )
 
-// attempt is one run of the program, from start to exit. Each restart is a new attempt. Only the supervisor's goroutine
-// uses it.
+// attempt is one run of the supervised program, from start to exit. Each restart is a new attempt. Only the
+// supervisor's goroutine uses it.
+//
+// While the program runs, the attempt checks its health and publishes the result. A graceful shutdown drains the
+// endpoint, sends SIGTERM, and sends SIGKILL if the program has not exited within StopTimeout. Each SIGTERM or SIGINT
+// to this process skips ahead: the first starts the drain, the second sends SIGTERM, and the third SIGKILL.
 type attempt struct {
 	*supervisor
 	process

@@ -166,8 +166,10 @@ func (e *Endpoint) logWaiting(err error, first bool) {
 		"service", e.Service.Name, "address", e.Address, "err", err)
 }
 
-// nextCheckDelay returns the time from the end of a check, whose result was err, to the next one. This process and the
-// EDS servers take turns while checks pass. After a failure they all check, as in eds/internal/probe.
+// nextCheckDelay returns the time from the end of a check, whose result was err, to the next one.
+//
+// While checks pass, this process and the EDS servers that also check the endpoint take turns, to limit the load on the
+// program (see healthcheck.Turn). After a failure they stop taking turns and all check, as in eds/internal/probe.
 func (e *Endpoint) nextCheckDelay(now time.Time, err error, took time.Duration, servers int) time.Duration {
 	switch {
 	case servers == 0:

@@ -15,7 +15,8 @@ const DefaultReadyTimeout = 20 * time.Second
 type Manager struct {
 	*systemd.Manager // Nil if there is no service manager.
 
-	// Report readiness once every Envoy has the endpoint, instead of on joining the gossip pool.
+	// If Serving is set, readiness is reported once every Envoy has the endpoint. Otherwise it is reported on joining
+	// the gossip pool.
 	Serving bool
 	Timeout time.Duration // Report readiness after this long regardless. The default is DefaultReadyTimeout.
 }

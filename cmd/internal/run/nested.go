@@ -17,8 +17,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// runSocketEnv is the environment variable that tells a rollcall register inside the program how to reach the parent
-// rollcall run. It holds the socket's address and a token, which is needed because any local user can connect to the
+// runSocketEnv is the environment variable that tells a `rollcall register` inside the program how to reach the parent
+// `rollcall run`. It holds the socket's address and a token, which is needed because any local user can connect to the
 // socket.
 const runSocketEnv = envPrefix + "RUN_SOCKET"
 
@@ -27,9 +27,12 @@ const (
 	acceptRetryDelay = 10 * time.Millisecond // Delay after Accept fails, for example for lack of file descriptors.
 )
 
-// nestedRegistrations tracks the rollcall register processes that the program starts, for example for a second port, so
-// that they drain together with the main endpoint. Each keeps a connection to this process. Sending one byte asks it to
-// drain, and it closes the connection when it has finished. A nil value has no registrations.
+// nestedRegistrations tracks the `rollcall register` processes that the supervised program starts, so that they drain
+// together with the main endpoint. For example, a script under `rollcall run` may call `rollcall register` for a second
+// port.
+//
+// Each such process connects to this one and sends a token. This process later sends one byte to request a drain, and
+// the other closes the connection when it has drained. A nil *nestedRegistrations is valid and has no registrations.
 type nestedRegistrations struct {
 	listener     net.Listener
 	token        string
@@ -149,7 +152,8 @@ func handshakeMessage(token string) []byte {
 	return binary.BigEndian.AppendUint32([]byte(token), uint32(os.Getpid())) // #nosec G115 -- Linux PIDs are below 2^22.
 }
 
-// parentRun is a nested rollcall register's connection to the rollcall run that started its program.
+// parentRun is the other side of nestedRegistrations: the connection from a nested `rollcall register` to the `rollcall
+// run` that started its program.
 type parentRun struct {
 	conn           net.Conn      // Nil if there is no parent.
 	drainRequested chan struct{} // Closed when the parent asks for a drain.

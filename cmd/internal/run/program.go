@@ -135,7 +135,7 @@ func (p *program) run(started chan<- error) {
 func (p *program) pid() int                { return p.cmd.Process.Pid }
 func (p *program) done() <-chan exitStatus { return p.ended }
 
-// An error means that the program has just exited.
+// signal ignores errors, because an error means that the program has just exited.
 func (p *program) signal(s os.Signal) { _ = p.cmd.Process.Signal(s) }
 func (p *program) kill()              { p.signalGroup(syscall.SIGKILL) }
 
@@ -147,6 +147,8 @@ func (p *program) signalGroup(s syscall.Signal) bool {
 // orphanExitTimeout is how long the program's children, such as the reader of a pipe, may take to exit after it does.
 const orphanExitTimeout = time.Second
 
+// leftoverPID returns a process that the program left running when it exited, or 0 if there is none. It waits up to
+// orphanExitTimeout for such processes to exit.
 func (p *program) leftoverPID() (pid int) {
 	// A nested rollcall register is not a server, and stopGroup will stop it.
 	known := func(pid int) bool { return slices.Contains(p.orphans, pid) || p.nested.hasPID(pid) }

@@ -29,8 +29,11 @@ type process interface {
 	stopGroup(patience time.Duration)
 }
 
-// supervisor starts the program and restarts it as needed, keeping one registration throughout. Only the goroutine that
-// calls run uses it.
+// supervisor is the main loop of Run. It starts the program, waits for it to exit, and restarts it with backoff if that
+// is configured. The type attempt handles each single run. The registration in the gossip pool outlives the attempts,
+// so a restart only changes the endpoint's health.
+//
+// Only the goroutine that calls run uses the supervisor.
 type supervisor struct {
 	// These fields do not change.
 	opts             *Options
@@ -152,7 +155,7 @@ func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// countStop reports whether sig is a request to stop, and counts it if so.
+// recordStopSignal increments stopSignals if sig is a request to stop, and reports whether it was.
 func (s *supervisor) countStop(sig os.Signal) bool {
 	stop := sig == syscall.SIGTERM || sig == syscall.SIGINT
 	if stop {
