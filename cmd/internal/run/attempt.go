@@ -47,117 +47,117 @@ type attempt struct {
 }
 
 // run supervises the program until it exits. Cancelling ctx starts a graceful shutdown.
-func (l *attempt) run(ctx context.Context) exitStatus {
-	watched, unwatch := context.WithCancel(context.WithoutCancel(ctx))
+func (a *attempt) run(ctx context.Context) exitStatus {
+	checksCtx, cancelChecks := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
-	defer unwatch()
+	defer cancelChecks()
 	results := make(chan error)
-	helpers.Go(func() { l.opts.runChecks(watched, results, l.checkingServers) })
-	l.drained, l.stopChecks = make(chan struct{}), unwatch
-	l.startDrain = func() {
+	helpers.Go(func() { a.opts.runChecks(checksCtx, results, a.checkingServers) })
+	a.drained, a.stopChecks = make(chan struct{}), cancelChecks
+	a.startDrain = func() {
 		helpers.Go(func() {
-			defer close(l.drained)
-			l.drainAll(watched)
+			defer close(a.drained)
+			a.drainAll(checksCtx)
 		})
 	}
 
-	l.startTimer, l.killTimer = time.NewTimer(l.opts.StartTimeout), time.NewTimer(l.opts.StopTimeout)
-	l.killTimer.Stop() // advance starts it when it sends SIGTERM.
-	defer l.startTimer.Stop()
-	defer l.killTimer.Stop()
+	a.startTimer, a.killTimer = time.NewTimer(a.opts.StartTimeout), time.NewTimer(a.opts.StopTimeout)
+	a.killTimer.Stop() // advance starts it when it sends SIGTERM.
+	defer a.startTimer.Stop()
+	defer a.killTimer.Stop()
 	for stop := ctx.Done(); ; {
 		select {
-		case status := <-l.done():
+		case status := <-a.done():
 			// Publish before cleaning up, so that Envoys learn of the exit as early as possible.
-			l.publish(fleet.Unhealthy)
+			a.publish(fleet.Unhealthy)
 			return status
 		case <-stop:
 			stop = nil
-			l.advance(phaseDraining)
-		case sig := <-l.opts.Signals:
-			if l.countStop(sig) {
-				l.advance(min(shutdownPhase(l.stopSignals), phaseKilled))
+			a.advance(phaseDraining)
+		case sig := <-a.opts.Signals:
+			if a.recordStopSignal(sig) {
+				a.advance(min(shutdownPhase(a.stopSignals), phaseKilled))
 			} else {
-				l.signal(sig)
+				a.signal(sig)
 			}
 		case err := <-results:
-			l.observe(watched, err)
-		case <-l.startTimer.C:
-			l.startTimedOut()
-		case err := <-l.failed():
-			l.fail(err)
-		case <-l.watchdog:
-			l.opts.Manager.Notify(systemd.Alive)
-		case <-l.drained:
-			l.drained = nil
-			l.advance(phaseTerminating)
-		case <-l.killTimer.C:
-			l.advance(phaseKilled)
+			a.observe(checksCtx, err)
+		case <-a.startTimer.C:
+			a.startTimedOut()
+		case err := <-a.failed():
+			a.fail(err)
+		case <-a.watchdog:
+			a.opts.Manager.Notify(systemd.Alive)
+		case <-a.drained:
+			a.drained = nil
+			a.advance(phaseTerminating)
+		case <-a.killTimer.C:
+			a.advance(phaseKilled)
 		}
 	}
 }
 
 // advance moves to a later phase. It does nothing if that phase has already been reached.
-func (l *attempt) advance(to shutdownPhase) {
-	if to <= l.phase {
+func (a *attempt) advance(phase shutdownPhase) {
+	if phase <= a.phase {
 		return
 	}
-	l.phase = to
-	l.startTimer.Stop()
+	a.phase = phase
+	a.startTimer.Stop()
 	// A hung program is only being restarted. If systemd were told that the service is stopping, it would soon kill
 	// this process too.
-	if !l.startHung {
-		l.opts.Manager.Notify(systemd.Stopping, systemd.ExtendTimeout(l.opts.StopTimeout+timeoutExtension))
+	if !a.startHung {
+		a.opts.Manager.Notify(systemd.Stopping, systemd.ExtendTimeout(a.opts.StopTimeout+timeoutExtension))
 	}
 	switch {
-	case to == phaseDraining:
-		l.startDrain()
-	case to == phaseTerminating:
-		l.stopChecks()
-		l.opts.Logger.Info("stopping the program", "pid", l.pid())
-		l.signal(syscall.SIGTERM)
-		l.killTimer.Reset(l.opts.StopTimeout)
-	case to == phaseKilled:
-		l.stopChecks()
-		l.opts.Logger.Warn("program is still running: killing it", "pid", l.pid())
-		l.kill()
+	case phase == phaseDraining:
+		a.startDrain()
+	case phase == phaseTerminating:
+		a.stopChecks()
+		a.opts.Logger.Info("stopping the program", "pid", a.pid())
+		a.signal(syscall.SIGTERM)
+		a.killTimer.Reset(a.opts.StopTimeout)
+	case phase == phaseKilled:
+		a.stopChecks()
+		a.opts.Logger.Warn("program is still running: killing it", "pid", a.pid())
+		a.kill()
 	}
 }
 
 // observe records a check result and publishes any change of health.
-func (l *attempt) observe(ctx context.Context, result error) {
-	if l.phase != phaseServing {
+func (a *attempt) observe(ctx context.Context, result error) {
+	if a.phase != phaseServing {
 		return
 	}
-	l.lastResult = result
-	if !l.health.observe(result) {
+	a.lastResult = result
+	if !a.health.observe(result) {
 		return
 	}
-	if l.firstPassed.IsZero() {
-		l.firstPassed = time.Now()
-		l.startTimer.Stop()
+	if a.firstPassed.IsZero() {
+		a.firstPassed = time.Now()
+		a.startTimer.Stop()
 	}
-	if err := l.update(ctx, l.health.health, result); err != nil {
-		l.fail(err)
+	if err := a.update(ctx, a.health.health, result); err != nil {
+		a.fail(err)
 	}
 }
 
-func (l *attempt) startTimedOut() {
+func (a *attempt) startTimedOut() {
 	err := fmt.Errorf("the health check has not passed within %s of the program's start: %w",
-		l.opts.StartTimeout, l.lastResult)
-	if l.opts.RestartOnFailure && l.member != nil {
-		l.opts.Logger.Warn("program did not become healthy in time: restarting it", "err", err)
-		l.startHung = true
+		a.opts.StartTimeout, a.lastResult)
+	if a.opts.RestartOnFailure && a.member != nil {
+		a.opts.Logger.Warn("program did not become healthy in time: restarting it", "err", err)
+		a.startHung = true
 	} else {
-		l.fatalErr = err
+		a.fatalErr = err
 	}
-	l.advance(phaseTerminating)
+	a.advance(phaseTerminating)
 }
 
-func (l *attempt) fail(err error) {
-	l.fatalErr = err
-	l.advance(phaseTerminating)
+func (a *attempt) fail(err error) {
+	a.fatalErr = err
+	a.advance(phaseTerminating)
 }
 
 // daemonizeWindow is how long a program that daemonizes may appear healthy before its first process exits, because the
@@ -167,32 +167,32 @@ const daemonizeWindow = time.Second
 // hasDaemonized reports whether the program exited successfully but left a server running in the background, which
 // would never be registered. After daemonizeWindow, a leftover process only counts as a server if the port still
 // accepts connections.
-func (l *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
-	exitedEarly := l.healthyFor() < daemonizeWindow
-	return l.phase == phaseServing && status.code == 0 &&
-		l.leftoverPID() != 0 && (exitedEarly || l.checkAddressFree(ctx) != nil)
+func (a *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
+	exitedEarly := a.healthyFor() < daemonizeWindow
+	return a.phase == phaseServing && status.code == 0 &&
+		a.leftoverPID() != 0 && (exitedEarly || a.checkAddressFree(ctx) != nil)
 }
 
 // daemonizedError tells the user to run the program in the foreground. It mentions any leftover process, because that
 // may still hold the port.
-func (l *attempt) daemonizedError() error {
+func (a *attempt) daemonizedError() error {
 	err := errors.New(
 		`the program went to the background, where rollcall run cannot supervise it: run it in the foreground, as with nginx -g "daemon off;"`)
-	if pid := l.leftoverPID(); pid != 0 {
+	if pid := a.leftoverPID(); pid != 0 {
 		err = fmt.Errorf("%w; process %d still runs: stop it first", err, pid)
 	}
 	return err
 }
 
 // shouldRestart reports whether to start the program again.
-func (l *attempt) shouldRestart(ctx context.Context, status exitStatus) bool {
-	crashed := l.phase == phaseServing && status.code != 0
-	return l.opts.RestartOnFailure && (crashed || l.startHung) && l.fatalErr == nil && !l.isStopping(ctx)
+func (a *attempt) shouldRestart(ctx context.Context, status exitStatus) bool {
+	crashed := a.phase == phaseServing && status.code != 0
+	return a.opts.RestartOnFailure && (crashed || a.startHung) && a.fatalErr == nil && !a.isStopping(ctx)
 }
 
-func (l *attempt) healthyFor() time.Duration {
-	if l.firstPassed.IsZero() {
+func (a *attempt) healthyFor() time.Duration {
+	if a.firstPassed.IsZero() {
 		return 0
 	}
-	return time.Since(l.firstPassed)
+	return time.Since(a.firstPassed)
 }

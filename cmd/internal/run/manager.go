@@ -50,9 +50,9 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 	defer tick.Stop()
 	for lastStatus := ""; ; {
 		s := member.Status()
-		if now := statusLine(s); now != lastStatus {
-			m.Notify(systemd.Status(now))
-			lastStatus = now
+		if line := statusLine(s); line != lastStatus {
+			m.Notify(systemd.Status(line))
+			lastStatus = line
 		}
 		if len(s.Draining) > 0 {
 			m.Notify(systemd.ExtendTimeout(timeoutExtension))

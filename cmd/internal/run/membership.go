@@ -37,29 +37,29 @@ type membership struct {
 
 // update registers the endpoint the first time it is healthy, and publishes its health after that. why is the result of
 // the check.
-func (p *membership) update(ctx context.Context, health fleet.Health, why error) error {
-	log := p.endpoint.Logger.With("service", p.endpoint.Service.Name, "address", p.endpoint.Address)
+func (m *membership) update(ctx context.Context, health fleet.Health, why error) error {
+	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name, "address", m.endpoint.Address)
 	if health == fleet.Healthy {
 		log.Info("healthy")
 	} else {
 		log.Warn(string(health), "err", why)
 	}
-	if p.member != nil {
-		p.publish(health)
+	if m.member != nil {
+		m.publish(health)
 		return nil
 	}
-	member, err := p.register(ctx)
+	member, err := m.register(ctx)
 	if err != nil {
 		return err
 	}
-	p.member, p.latest = member, make(chan fleet.Health, 1)
-	p.registered.Store(&member)
-	following, left := context.WithCancel(context.WithoutCancel(ctx))
-	p.stopReporting = left
-	p.publishing.Go(func() { p.endpoint.Manager.reportStatus(following, member) })
-	p.publishing.Go(func() {
-		for health := range p.latest {
-			if err := p.member.SetHealth(health); err != nil && !errors.Is(err, upstream.ErrClosed) {
+	m.member, m.latest = member, make(chan fleet.Health, 1)
+	m.registered.Store(&member)
+	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
+	m.stopReporting = stopReporting
+	m.publishing.Go(func() { m.endpoint.Manager.reportStatus(reportCtx, member) })
+	m.publishing.Go(func() {
+		for health := range m.latest {
+			if err := m.member.SetHealth(health); err != nil && !errors.Is(err, upstream.ErrClosed) {
 				log.Warn("could not announce the health", "err", err)
 			}
 		}
@@ -68,46 +68,46 @@ func (p *membership) update(ctx context.Context, health fleet.Health, why error)
 }
 
 // publish queues a health announcement. Unlike SetHealth, it does not block.
-func (p *membership) publish(health fleet.Health) {
-	if p.member == nil {
+func (m *membership) publish(health fleet.Health) {
+	if m.member == nil {
 		return
 	}
 	select {
-	case <-p.latest: // Drop the stale value.
+	case <-m.latest: // Drop the stale value.
 	default:
 	}
-	p.latest <- health
+	m.latest <- health
 }
 
 // checkingServers returns the number of EDS servers that also check the endpoint. It is 0 if they cannot run this kind
 // of check, and otherwise at least 1, because a server may not have been discovered yet. Any goroutine may call it.
-func (p *membership) checkingServers() int {
-	if k := p.endpoint.Health.Probe.Kind; k != fleet.ProbeHTTP && k != fleet.ProbeTCP {
+func (m *membership) checkingServers() int {
+	if k := m.endpoint.Health.Probe.Kind; k != fleet.ProbeHTTP && k != fleet.ProbeTCP {
 		return 0
 	}
-	if r := p.registered.Load(); r != nil {
+	if r := m.registered.Load(); r != nil {
 		return max((*r).EDSServers(), 1)
 	}
 	return 1
 }
 
 // failed returns a channel that receives an error if the registration fails permanently.
-func (p *membership) failed() <-chan error {
-	if p.member == nil {
+func (m *membership) failed() <-chan error {
+	if m.member == nil {
 		return nil
 	}
-	return p.member.Failed()
+	return m.member.Failed()
 }
 
 // drain blocks until no Envoy sends requests, the drain fails, or ctx is done. Any goroutine may call it after the last
 // update.
-func (p *membership) drain(ctx context.Context) {
-	if p.member == nil {
+func (m *membership) drain(ctx context.Context) {
+	if m.member == nil {
 		return
 	}
-	log := p.endpoint.Logger.With("service", p.endpoint.Service.Name)
+	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name)
 	log.Info("draining")
-	switch err := p.member.Drain(ctx); {
+	switch err := m.member.Drain(ctx); {
 	case ctx.Err() != nil:
 	case err != nil:
 		log.Warn("drain incomplete: stopping anyway", "err", err)
@@ -117,12 +117,12 @@ func (p *membership) drain(ctx context.Context) {
 }
 
 // leave closes the registration. No other method may be called after it.
-func (p *membership) leave() error {
-	if p.member == nil {
+func (m *membership) leave() error {
+	if m.member == nil {
 		return nil
 	}
-	close(p.latest)
-	p.stopReporting()
-	p.publishing.Wait()
-	return p.member.Close()
+	close(m.latest)
+	m.stopReporting()
+	m.publishing.Wait()
+	return m.member.Close()
 }

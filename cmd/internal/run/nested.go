@@ -60,26 +60,26 @@ func listenNested(logger *slog.Logger) *nestedRegistrations {
 }
 
 func newNestedRegistrations(listener net.Listener) *nestedRegistrations {
-	in := &nestedRegistrations{listener: listener, token: uuid.NewString()}
-	in.drainCtx, in.requestDrain = context.WithCancel(context.Background())
-	in.connCtx, in.closeConns = context.WithCancel(context.Background())
-	in.serving.Go(in.accept)
-	return in
+	n := &nestedRegistrations{listener: listener, token: uuid.NewString()}
+	n.drainCtx, n.requestDrain = context.WithCancel(context.Background())
+	n.connCtx, n.closeConns = context.WithCancel(context.Background())
+	n.serving.Go(n.accept)
+	return n
 }
 
 // env returns the variable to add to the program's environment.
-func (in *nestedRegistrations) env() []string {
-	if in == nil {
+func (n *nestedRegistrations) env() []string {
+	if n == nil {
 		return nil
 	}
-	return []string{runSocketEnv + "=" + in.listener.Addr().String() + " " + in.token}
+	return []string{runSocketEnv + "=" + n.listener.Addr().String() + " " + n.token}
 }
 
 // accept authenticates connections one at a time, so an unauthenticated client can cause a delay but cannot use up
 // resources.
-func (in *nestedRegistrations) accept() {
+func (n *nestedRegistrations) accept() {
 	for {
-		conn, err := in.listener.Accept()
+		conn, err := n.listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -87,61 +87,61 @@ func (in *nestedRegistrations) accept() {
 			time.Sleep(acceptRetryDelay)
 			continue
 		}
-		greeting := make([]byte, len(in.token)+pidSize)
+		greeting := make([]byte, len(n.token)+pidSize)
 		_ = conn.SetReadDeadline(time.Now().Add(handshakeTimeout))
-		if _, err := io.ReadFull(conn, greeting); err != nil || string(greeting[:len(in.token)]) != in.token {
+		if _, err := io.ReadFull(conn, greeting); err != nil || string(greeting[:len(n.token)]) != n.token {
 			conn.Close()
 			continue
 		}
 		_ = conn.SetReadDeadline(time.Time{})
-		pid := binary.BigEndian.Uint32(greeting[len(in.token):])
-		in.serving.Go(func() { in.serve(conn, int(pid)) })
+		pid := binary.BigEndian.Uint32(greeting[len(n.token):])
+		n.serving.Go(func() { n.serve(conn, int(pid)) })
 	}
 }
 
 // serve returns when the registration has drained or its process has exited.
-func (in *nestedRegistrations) serve(conn net.Conn, pid int) {
+func (n *nestedRegistrations) serve(conn net.Conn, pid int) {
 	defer conn.Close()
-	in.pids.Store(pid, nil)
-	defer in.pids.Delete(pid)
-	defer context.AfterFunc(in.connCtx, func() { conn.Close() })()
-	defer context.AfterFunc(in.drainCtx, func() { _, _ = conn.Write([]byte{1}) })()
+	n.pids.Store(pid, nil)
+	defer n.pids.Delete(pid)
+	defer context.AfterFunc(n.connCtx, func() { conn.Close() })()
+	defer context.AfterFunc(n.drainCtx, func() { _, _ = conn.Write([]byte{1}) })()
 	if _, err := io.Copy(io.Discard, conn); errors.Is(err, net.ErrClosed) {
-		in.incomplete.Store(true)
+		n.incomplete.Store(true)
 	}
 }
 
 // hasPID reports whether pid is the process of a nested registration.
-func (in *nestedRegistrations) hasPID(pid int) bool {
-	if in == nil {
+func (n *nestedRegistrations) hasPID(pid int) bool {
+	if n == nil {
 		return false
 	}
-	_, ok := in.pids.Load(pid)
+	_, ok := n.pids.Load(pid)
 	return ok
 }
 
 // drain asks all registrations to drain, and reports whether they finished before ctx was done. It must be called at
 // most once.
-func (in *nestedRegistrations) drain(ctx context.Context) bool {
-	if in == nil {
+func (n *nestedRegistrations) drain(ctx context.Context) bool {
+	if n == nil {
 		return true
 	}
-	defer context.AfterFunc(ctx, in.closeConns)()
-	in.listener.Close()
-	in.requestDrain()
-	in.serving.Wait()
-	return !in.incomplete.Load()
+	defer context.AfterFunc(ctx, n.closeConns)()
+	n.listener.Close()
+	n.requestDrain()
+	n.serving.Wait()
+	return !n.incomplete.Load()
 }
 
 // close disconnects without requesting a drain. Any remaining registration has outlived the program, as has the server
 // behind it.
-func (in *nestedRegistrations) close() {
-	if in == nil {
+func (n *nestedRegistrations) close() {
+	if n == nil {
 		return
 	}
-	in.listener.Close()
-	in.closeConns()
-	in.serving.Wait()
+	n.listener.Close()
+	n.closeConns()
+	n.serving.Wait()
 }
 
 // pidSize is the size in bytes of the process ID that follows the token.
@@ -162,31 +162,31 @@ type parentRun struct {
 
 // connectToParent connects to the socket in runSocketEnv, if that is set.
 func connectToParent(logger *slog.Logger) *parentRun {
-	o := &parentRun{drainRequested: make(chan struct{})}
+	parent := &parentRun{drainRequested: make(chan struct{})}
 	address, token, ok := strings.Cut(os.Getenv(runSocketEnv), " ")
 	if !ok {
-		return o
+		return parent
 	}
 	conn, err := net.DialTimeout("unix", address, handshakeTimeout) // #nosec G704 -- The address comes from rollcall run.
 	if err != nil {
 		logger.Warn("rollcall run, which started this program, does not answer; this endpoint will be drained only "+
 			"after the program gets SIGTERM", "err", err)
-		return o
+		return parent
 	}
-	o.conn = conn
-	o.reading.Go(func() {
+	parent.conn = conn
+	parent.reading.Go(func() {
 		_, _ = conn.Write(handshakeMessage(token))
 		if _, err := conn.Read(make([]byte, 1)); err == nil {
-			close(o.drainRequested)
+			close(parent.drainRequested)
 		}
 	})
-	return o
+	return parent
 }
 
 // release tells the parent that it no longer needs to wait for this process.
-func (o *parentRun) release() {
-	if o.conn != nil {
-		o.conn.Close()
-		o.reading.Wait()
+func (parent *parentRun) release() {
+	if parent.conn != nil {
+		parent.conn.Close()
+		parent.reading.Wait()
 	}
 }

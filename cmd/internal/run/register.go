@@ -27,21 +27,21 @@ func Register(ctx context.Context, e Endpoint) error {
 func (e Endpoint) Check() error { return e.prepare() }
 
 // monitor is the main loop of Register.
-func (e *Endpoint) monitor(ctx context.Context, p *membership, parent *parentRun) (err error) {
+func (e *Endpoint) monitor(ctx context.Context, m *membership, parent *parentRun) (err error) {
 	e.Manager.extendStartTimeout(e.StartTimeout)
-	watched, unwatch := context.WithCancel(ctx)
+	checksCtx, cancelChecks := context.WithCancel(ctx)
 	results, checksDone := make(chan error), make(chan struct{})
 	go func() {
 		defer close(checksDone)
-		e.runChecks(watched, results, p.checkingServers)
+		e.runChecks(checksCtx, results, m.checkingServers)
 	}()
 	defer func() {
-		unwatch()
+		cancelChecks()
 		<-checksDone
-		err = errors.Join(err, p.leave())
+		err = errors.Join(err, m.leave())
 	}()
-	starting := time.NewTimer(e.StartTimeout)
-	defer starting.Stop()
+	startTimer := time.NewTimer(e.StartTimeout)
+	defer startTimer.Stop()
 	watchdog, stopWatchdog := e.Manager.WatchdogTicker()
 	defer stopWatchdog()
 	var health healthTracker
@@ -50,25 +50,25 @@ func (e *Endpoint) monitor(ctx context.Context, p *membership, parent *parentRun
 		select {
 		case result := <-results:
 			if last = result; result == nil {
-				starting.Stop()
+				startTimer.Stop()
 			}
 			if health.observe(result) {
-				if err := p.update(context.WithoutCancel(ctx), health.health, result); err != nil {
+				if err := m.update(context.WithoutCancel(ctx), health.health, result); err != nil {
 					return err
 				}
 			}
-		case <-starting.C:
+		case <-startTimer.C:
 			return fmt.Errorf("the health check has not passed within %s: %w", e.StartTimeout, last)
-		case err := <-p.failed():
+		case err := <-m.failed():
 			return err
 		case <-watchdog:
 			e.Manager.Notify(systemd.Alive)
 		case <-ctx.Done():
 			e.Manager.Notify(systemd.Stopping)
-			p.drain(context.WithoutCancel(ctx))
+			m.drain(context.WithoutCancel(ctx))
 			return nil
 		case <-parent.drainRequested:
-			p.drain(ctx) // If ctx is cancelled, the program is already being stopped.
+			m.drain(ctx) // If ctx is cancelled, the program is already being stopped.
 			parent.release()
 			// Keep running, because the program's script may treat an early exit as a failure or restart this command.
 			<-ctx.Done()

@@ -64,20 +64,20 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 			return startErrorCode(err), err
 		}
 		s.opts.Logger.Info("program started", "program", s.opts.Program[0], "pid", p.pid())
-		l := &attempt{supervisor: s, process: p, lastResult: errors.New("the first health check has not finished yet")}
-		status := l.run(ctx)
-		background := l.hasDaemonized(ctx, status)
+		current := &attempt{supervisor: s, process: p, lastResult: errors.New("the first health check has not finished yet")}
+		status := current.run(ctx)
+		daemonized := current.hasDaemonized(ctx, status)
 		s.cleanUp(p, status)
-		if background {
-			l.fatalErr = l.daemonizedError()
+		if daemonized {
+			current.fatalErr = current.daemonizedError()
 		}
-		if l.fatalErr != nil {
-			return exitFailed, l.fatalErr
+		if current.fatalErr != nil {
+			return exitFailed, current.fatalErr
 		}
-		if !l.shouldRestart(ctx, status) {
+		if !current.shouldRestart(ctx, status) {
 			return status.code, nil
 		}
-		if err := s.awaitRestart(ctx, l.healthyFor()); err != nil {
+		if err := s.awaitRestart(ctx, current.healthyFor()); err != nil {
 			return exitFailed, err
 		}
 		if s.isStopping(ctx) {
@@ -149,14 +149,14 @@ func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 		case <-s.watchdog:
 			s.opts.Manager.Notify(systemd.Alive)
 		case sig := <-s.opts.Signals:
-			s.countStop(sig)
+			s.recordStopSignal(sig)
 		}
 	}
 	return nil
 }
 
 // recordStopSignal increments stopSignals if sig is a request to stop, and reports whether it was.
-func (s *supervisor) countStop(sig os.Signal) bool {
+func (s *supervisor) recordStopSignal(sig os.Signal) bool {
 	stop := sig == syscall.SIGTERM || sig == syscall.SIGINT
 	if stop {
 		s.stopSignals++
