@@ -9,7 +9,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Event formats an event as one line that starts with the time at.
+// Event formats an event as one line that starts with the given timestamp.
 func Event(at time.Time, e client.Event) string {
 	c, err := e.Changed()
 	if err != nil {
@@ -18,7 +18,7 @@ func Event(at time.Time, e client.Event) string {
 	return eventLine(at, e.Name, c.Change, eventDetails(at, e.Name, c)...)
 }
 
-// Endpoint formats the current state of an endpoint like an event line, with the time at.
+// Endpoint formats the current state of an endpoint like an event line, with the given timestamp.
 func Endpoint(at time.Time, service string, h client.Host) string {
 	return eventLine(at, "endpoint", "is", service, h.Addr().String(), shortID(h.ID), describeCondition(h))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Overrides writes a row for each override.
+// Overrides writes a row for each override, which is an operator's instruction such as a drain, a weight or a split.
 func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 	t := newTable("ID", "SERVICE", "ABOUT", "OVERRIDE", "BY", "SINCE", "ENDS", "REASON")
 	for _, o := range overrides {
@@ -23,8 +23,8 @@ func Overrides(w io.Writer, now time.Time, overrides []client.Override) error {
 	return err
 }
 
-// overrideAuthor returns who set an override. If it differs from the file that its owner applied, the result also names
-// the owner.
+// overrideAuthor returns who set an override. An override that came from `rollcall apply` also has an owner. If someone
+// else has changed it since, the result names both.
 func overrideAuthor(o client.Override) string {
 	if o.Owner == "" || o.Owner == o.Actor {
 		return o.Actor

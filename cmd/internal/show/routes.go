@@ -11,7 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// Routes writes a row for each route. Conflicting claims by other services go below the row of that route.
+// Routes writes a row for each route. A service claims a route by announcing its host and path. If other services claim
+// the same route and do not get it, they are listed below its row.
 func Routes(w io.Writer, now time.Time, r client.Routes) error {
 	t := newTable("HOST", "PATH", "SERVICE", "BY", "ACKED", "SINCE", "ENDS")
 	t.optionalColumns = 2

@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
-// Selected writes the override for a selector, and how many of the matching endpoints are in service.
+// Selected writes the override for a selector, and how many of the matching endpoints are in service. A selector
+// matches endpoints across all services, for example all those in one zone.
 func Selected(w io.Writer, now time.Time, s client.Selected) error {
 	verb := "are"
 	if s.Of == 1 {

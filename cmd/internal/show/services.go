@@ -135,7 +135,7 @@ func Hosts(w io.Writer, now time.Time, services map[string]client.Service, withS
 	return err
 }
 
-// withLostHosts returns a copy of services in which Hosts also includes the lost endpoints.
+// withLostHosts returns a copy of services in which each Hosts field also includes the service's Lost endpoints.
 func withLostHosts(services map[string]client.Service) map[string]client.Service {
 	all := maps.Clone(services)
 	for name, s := range all {

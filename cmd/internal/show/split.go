@@ -13,7 +13,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// formatSplit formats a split in the syntax of rollcall split.
+// formatSplit formats a split in the syntax of `rollcall split`. A split divides a service's traffic between groups of
+// endpoints by the value of a tag, as in "version=1:90% version=2:10%".
 func formatSplit(s client.Split) string {
 	var parts []string
 	for _, value := range slices.Sorted(maps.Keys(s.Shares)) {

@@ -123,7 +123,7 @@ func (t *table) lines(width int) (all []line) {
 	return all
 }
 
-// alignedRows formats the first columns cells of each row as aligned text.
+// alignedRows formats the rows as aligned text, showing only the given number of columns.
 func (t *table) alignedRows(columns int) []string {
 	var b bytes.Buffer
 	tw := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)

@@ -17,8 +17,9 @@ const (
 	maxAffectedListed = 8 // How many of the things affected by a problem to list by name.
 )
 
-// Verdict writes the output of rollcall status, which fits on one screen. The first line says what is wrong and which
-// command to run.
+// Verdict writes the output of `rollcall status`, which fits on one screen. The first line says what is wrong and which
+// command to run. The other findings follow, first the problems and then the less serious notes, and the output ends
+// with counts for the whole fleet.
 func Verdict(w io.Writer, v client.Verdict) error {
 	var b bytes.Buffer
 	line := func(format string, args ...any) { fmt.Fprintln(&b, client.Printable(fmt.Sprintf(format, args...))) }
