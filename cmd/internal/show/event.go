@@ -10,21 +10,21 @@ import (
 )
 
 // Event formats an event as one line that starts with the given timestamp.
-func Event(at time.Time, e client.Event) string {
+func Event(timestamp time.Time, e client.Event) string {
 	c, err := e.Changed()
 	if err != nil {
-		return client.Printable(fmt.Sprintf("%s %-8s %s", at.Format(time.TimeOnly), e.Name, e.Data))
+		return client.Printable(fmt.Sprintf("%s %-8s %s", timestamp.Format(time.TimeOnly), e.Name, e.Data))
 	}
-	return eventLine(at, e.Name, c.Change, eventDetails(at, e.Name, c)...)
+	return eventLine(timestamp, e.Name, c.Change, eventDetails(timestamp, e.Name, c)...)
 }
 
 // Endpoint formats the current state of an endpoint like an event line, with the given timestamp.
-func Endpoint(at time.Time, service string, h client.Host) string {
-	return eventLine(at, "endpoint", "is", service, h.Addr().String(), shortID(h.ID), describeCondition(h))
+func Endpoint(timestamp time.Time, service string, h client.Host) string {
+	return eventLine(timestamp, "endpoint", "is", service, h.Addr().String(), shortID(h.ID), describeCondition(h))
 }
 
-func eventLine(at time.Time, kind, change string, details ...string) string {
-	parts := append([]string{at.Format(time.TimeOnly), fmt.Sprintf("%-8s %-7s", kind, change)}, details...)
+func eventLine(timestamp time.Time, kind, change string, details ...string) string {
+	parts := append([]string{timestamp.Format(time.TimeOnly), fmt.Sprintf("%-8s %-7s", kind, change)}, details...)
 	return client.Printable(strings.Join(nonEmpty(parts), " "))
 }
 

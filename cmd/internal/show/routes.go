@@ -21,12 +21,12 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 		conflicts[c.String()] = append(conflicts[c.String()], fmt.Sprintf("%s also claims it: %s", c.Service, c.Reason))
 	}
 	for _, route := range r.Routes {
-		by, until := routeSource(route), ""
+		source, until := routeSource(route), ""
 		if o := route.Override; o != nil {
 			until = describeExpiry(now, *o)
 		}
 		t.addRow(route.Host, route.Prefix, formatShares(route.Shares()),
-			by, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
+			source, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
 		if text := conflicts[route.String()]; len(text) > 0 {
 			t.setNote(strings.Join(text, "; "))
 			t.setColour(yellow)

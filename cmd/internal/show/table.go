@@ -149,11 +149,11 @@ const (
 // wrap breaks text at spaces into lines of at most width characters. A longer word gets a line of its own.
 func wrap(text string, width int) (lines []string) {
 	line := ""
-	for status := range strings.FieldsSeq(text) {
-		if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(status) > width {
+	for word := range strings.FieldsSeq(text) {
+		if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
 			lines, line = append(lines, line), ""
 		}
-		line = strings.TrimPrefix(line+" "+status, " ")
+		line = strings.TrimPrefix(line+" "+word, " ")
 	}
 	if line != "" {
 		lines = append(lines, line)

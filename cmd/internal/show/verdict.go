@@ -34,9 +34,9 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	default:
 		line("%d problems, the first: %s%s", n, problems[0].Text, commandSuffix(problems[0].Finding))
 	}
-	list := func(groups []findingGroup, withService int) {
+	list := func(groups []findingGroup, alreadyShown int) {
 		for i, f := range groups {
-			if i >= withService {
+			if i >= alreadyShown {
 				line("  %s", f.Text)
 				for _, command := range suggestedCommands(f.Finding) {
 					line("    → %s", command)

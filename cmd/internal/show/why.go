@@ -14,22 +14,22 @@ import (
 
 // Why writes the output of rollcall why: the endpoint's status, the evidence from probes, gossip and clients, and the
 // rules that applied.
-func Why(w io.Writer, now time.Time, y client.Why) error {
+func Why(w io.Writer, now time.Time, why client.Why) error {
 	status, reason := Condition(client.Host{
-		State:  y.State,
-		Served: y.Served,
-		Cause:  y.Cause,
-		Load:   y.Load,
+		State:  why.State,
+		Served: why.Served,
+		Cause:  why.Cause,
+		Load:   why.Load,
 	})
 	var b bytes.Buffer
-	fmt.Fprintln(&b, client.Printable(fmt.Sprintf("%s %s is %s: %s", y.Service, y.Host, status, reason)))
+	fmt.Fprintln(&b, client.Printable(fmt.Sprintf("%s %s is %s: %s", why.Service, why.Host, status, reason)))
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	row := func(name, text string) { fmt.Fprintf(t, "  %s\t%s\n", client.Printable(name), client.Printable(text)) }
-	row("state", y.State)
-	if location := describeLocation(y.Tags); location != "" {
+	row("state", why.State)
+	if location := describeLocation(why.Tags); location != "" {
 		row("runs", location)
 	}
-	if p := y.Probe; p != nil {
+	if p := why.Probe; p != nil {
 		text := p.Detail
 		if !p.At.IsZero() {
 			text += fmt.Sprintf("; last answer %s ago, after %.1f ms", age(now, p.At), p.Latency)
@@ -38,32 +38,32 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 	} else {
 		row("probe", "this EDS server does not probe it")
 	}
-	if r := y.Registered; r != nil {
+	if r := why.Registered; r != nil {
 		row("registered", describeRegistration(now, *r))
-	} else if g := y.Gossip; g != nil {
+	} else if g := why.Gossip; g != nil {
 		row("gossip", fmt.Sprintf("%s for %s, at %s", g.Liveness, age(now, g.Since), g.Address))
 	} else {
 		row("gossip", "no member has this address")
 	}
 	behind := ""
-	if len(y.Clients.Behind) > 0 {
-		behind = ", behind: " + strings.Join(y.Clients.Behind, ", ")
+	if len(why.Clients.Behind) > 0 {
+		behind = ", behind: " + strings.Join(why.Clients.Behind, ", ")
 	}
-	if y.Clients.Of == 0 {
+	if why.Clients.Of == 0 {
 		row("Envoys", "none subscribes to the service")
 	} else {
-		row("Envoys", fmt.Sprintf("%d of %d have acknowledged this%s", y.Clients.Have, y.Clients.Of, behind))
+		row("Envoys", fmt.Sprintf("%d of %d have acknowledged this%s", why.Clients.Have, why.Clients.Of, behind))
 	}
-	if h := y.Holders; h != nil {
+	if h := why.Holders; h != nil {
 		row("aperture", describeHolders(*h))
 	}
-	if y.Load != nil {
-		row("requests", describeLoad(*y.Load))
+	if why.Load != nil {
+		row("requests", describeLoad(*why.Load))
 	}
-	for _, l := range y.Loads {
+	for _, l := range why.Loads {
 		row("", fmt.Sprintf("%s: %s", l.Node, describeLoad(l.Load)))
 	}
-	for i, r := range y.Rules {
+	for i, r := range why.Rules {
 		row(fmt.Sprintf("%d. %s", i+1, r.Rule), r.Result)
 	}
 	if err := t.Flush(); err != nil {
@@ -75,12 +75,12 @@ func Why(w io.Writer, now time.Time, y client.Why) error {
 
 // describeHolders lists the clients whose subset of the service (their aperture) includes an endpoint.
 func describeHolders(h client.Holders) string {
-	const withService = 10
+	const maxListed = 10
 	text := fmt.Sprintf("in the subsets of %d of %d Envoys", h.Have, h.Of)
 	if len(h.Nodes) > 0 {
-		text += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), withService)], ", ")
+		text += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), maxListed)], ", ")
 	}
-	if h.Have > withService {
+	if h.Have > maxListed {
 		text += ", …"
 	}
 	return text
