@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// zoneRows returns the rows for zone-aware routing, in which an Envoy prefers the endpoints in its own zone.
+// zoneRows returns the benchmarks for zone-aware routing, in which an Envoy prefers the endpoints in its own zone. Each
+// benchmark is one row of the results table, and its name has the form "event → what is measured".
 func zoneRows() []row {
 	return []row{
 		{
@@ -29,7 +30,7 @@ func zoneRows() []row {
 }
 
 // startZones starts an EDS server with zone-aware routing, an Envoy in zone a, and the given number of upstreams in
-// zone b.
+// zone b. Envoy's zone is set with --zone, and an upstream's with --az.
 func startZones(ctx context.Context, f *localfleet.Fleet, others int) error {
 	if _, err := f.EDS(ctx, "--near", "zone"); err != nil {
 		return err
@@ -45,6 +46,8 @@ func startZones(ctx context.Context, f *localfleet.Fleet, others int) error {
 	return nil
 }
 
+// killLastOfZone starts the fleet and returns a trial. The trial kills the only endpoint in Envoy's zone, and measures
+// the time until the last failed request.
 func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		u, err := startUpstream(ctx, f, "--az", "a")
@@ -57,6 +60,9 @@ func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, startZones(ctx, f, bystanders)
 }
 
+// killMostOfZone starts the fleet and returns a trial. The trial kills all but one of the endpoints in Envoy's zone,
+// and measures whether the survivor is overloaded. Its result is a percentage, which encodeCount packs into the
+// time.Duration that all trials return. 100 means that the survivor gets as many requests as the average endpoint.
 func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	const each = 10 // Endpoints per zone.
 	return func(ctx context.Context) (time.Duration, error) {
@@ -90,14 +96,15 @@ func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 				served++
 			}
 		}
-		// Report the survivor's load as a percentage of an even share. This assumes two zones with equal traffic, and
-		// that the survivor gets requests only from its own zone.
+		// Assume that each of the two zones sends len(answers) requests, and that the survivor gets requests only from
+		// its own zone. An even share is then zones*len(answers)/remaining. Report the survivor's load as a percentage
+		// of that.
 		const zones, left = 2, each + 1
 		return encodeCount(100 * served * left / zones / len(answers)), nil
 	}, startZones(ctx, f, each)
 }
 
-// awaitHostCount waits until Envoy has exactly n hosts.
+// awaitHostCount waits until Envoy has exactly n endpoints, which it calls hosts.
 func awaitHostCount(ctx context.Context, f *localfleet.Fleet, n int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
 		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
