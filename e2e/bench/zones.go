@@ -31,14 +31,14 @@ func zoneRows() []row {
 
 // startZones starts an EDS server with zone-aware routing, an Envoy in zone a, and the given number of upstreams in
 // zone b. Envoy's zone is set with --zone, and an upstream's with --az.
-func startZones(ctx context.Context, f *localfleet.Fleet, others int) error {
+func startZones(ctx context.Context, f *localfleet.Fleet, upstreamsInZoneB int) error {
 	if _, err := f.EDS(ctx, "--near", "zone"); err != nil {
 		return err
 	}
 	if _, err := f.Envoy(ctx, "grpc", "--no-retries", "--zone", "a"); err != nil {
 		return err
 	}
-	for range others {
+	for range upstreamsInZoneB {
 		if _, err := startUpstream(ctx, f, "--az", "b"); err != nil {
 			return err
 		}
@@ -64,23 +64,23 @@ func killLastOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // and measures whether the survivor is overloaded. Its result is a percentage, which encodeCount packs into the
 // time.Duration that all trials return. 100 means that the survivor gets as many requests as the average endpoint.
 func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-	const each = 10 // Endpoints per zone.
+	const perZone = 10 // Endpoints per zone.
 	return func(ctx context.Context) (time.Duration, error) {
-		var zone []*localfleet.Upstream
-		for range each {
+		var zoneA []*localfleet.Upstream
+		for range perZone {
 			u, err := startUpstream(ctx, f, "--az", "a")
 			if err != nil {
 				return 0, err
 			}
 			defer u.Kill()
-			zone = append(zone, u)
+			zoneA = append(zoneA, u)
 		}
-		for _, u := range zone[1:] {
+		for _, u := range zoneA[1:] {
 			if err := u.Signal(syscall.SIGKILL); err != nil {
 				return 0, err
 			}
 		}
-		if err := awaitHostCount(ctx, f, each+1); err != nil {
+		if err := awaitHostCount(ctx, f, perZone+1); err != nil {
 			return 0, err
 		}
 		load := startLoad(ctx, f)
@@ -92,16 +92,16 @@ func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		}
 		served := 0
 		for _, a := range answers {
-			if a.ID() == zone[0].ID {
+			if a.ID() == zoneA[0].ID {
 				served++
 			}
 		}
 		// Assume that each of the two zones sends len(answers) requests, and that the survivor gets requests only from
 		// its own zone. An even share is then zones*len(answers)/remaining. Report the survivor's load as a percentage
 		// of that.
-		const zones, left = 2, each + 1
-		return encodeCount(100 * served * left / zones / len(answers)), nil
-	}, startZones(ctx, f, each)
+		const zones, remaining = 2, perZone + 1
+		return encodeCount(100 * served * remaining / zones / len(answers)), nil
+	}, startZones(ctx, f, perZone)
 }
 
 // awaitHostCount waits until Envoy has exactly n endpoints, which it calls hosts.
