@@ -15,8 +15,8 @@ type Backend struct {
 	Addr                string
 }
 
-// StartBackend starts a gRPC server on a loopback port and registers it in f's gossip pool. The flags are passed to
-// `rollcall run`.
+// StartBackend starts a gRPC server on a loopback port and registers it in the fleet f, whose name is f.Pool. The flags
+// are passed to `rollcall run`.
 func (p *Programs) StartBackend(f *localfleet.Fleet, service string, port int, flags ...string) (Backend, error) {
 	addr := localfleet.LoopbackAddr(port)
 	name := fmt.Sprintf("backend-%d", port)

@@ -1,5 +1,6 @@
-// Package callers builds and runs proxyless gRPC applications for the end-to-end tests and benchmarks. There is one
-// caller for each language that has an xDS client, all with the same behavior, and a backend server for them to call.
+// Package callers builds and runs proxyless gRPC applications for the end-to-end tests and benchmarks. A "caller" here
+// is a test program that finds a service through xDS and sends requests to it. There is one caller for each language
+// that has an xDS client, all with the same behavior, and a backend server for them to call.
 package callers
 
 import (
@@ -77,6 +78,8 @@ func (p *Programs) run(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
+// buildCaller installs the dependencies of a language's caller and returns its command line. The Go caller needs no
+// case of its own, because Build has already compiled it.
 func (p *Programs) buildCaller(ctx context.Context, language string) ([]string, error) {
 	switch language {
 	case Python:
@@ -116,8 +119,8 @@ func (p *Programs) classPath() string {
 	return strings.Join([]string{filepath.Join(p.dir, "jars", "*"), p.dir, p.source}, ":")
 }
 
-// Compile builds a program from a single source file and returns its command line. The program can use the same
-// dependencies as the caller for its language.
+// PrepareCommand returns the command line that runs a single source file. A Go file is compiled first, and other
+// languages use an interpreter. The program can use the same dependencies as the caller for its language.
 func (p *Programs) Compile(ctx context.Context, language, file string) ([]string, error) {
 	if language == Go {
 		binary := strings.TrimSuffix(file, ".go")
@@ -126,6 +129,7 @@ func (p *Programs) Compile(ctx context.Context, language, file string) ([]string
 	return p.interpreterCommand(language, file), nil
 }
 
+// interpreterCommand returns the command line that runs file with Python, Node or, for Java, jshell.
 func (p *Programs) interpreterCommand(language, file string) []string {
 	switch language {
 	case Python:
