@@ -193,7 +193,7 @@ func isAnswered(h *harness, built *callers.Programs, language string) {
 	source := codeBlockWith(h.t, grpcPage, block, "xds:///")
 	file := filepath.Join(h.t.TempDir(), "client."+block)
 	must(h.t, 0, os.WriteFile(file, []byte(source), 0o600))
-	command := mustFunc(built.Compile(h.t.Context(), language, file))(h.t)
+	command := mustFunc(built.PrepareCommand(h.t.Context(), language, file))(h.t)
 	h.eventually("an endpoint of payments", func(ctx context.Context) error {
 		if payments, err := h.API.Service(ctx, "payments"); err != nil || len(payments.Hosts) == 0 || !payments.Hosts[0].Served {
 			return fmt.Errorf("it has %v, %w", payments.Hosts, err)

@@ -121,7 +121,7 @@ func (p *Programs) classPath() string {
 
 // PrepareCommand returns the command line that runs a single source file. A Go file is compiled first, and other
 // languages use an interpreter. The program can use the same dependencies as the caller for its language.
-func (p *Programs) Compile(ctx context.Context, language, file string) ([]string, error) {
+func (p *Programs) PrepareCommand(ctx context.Context, language, file string) ([]string, error) {
 	if language == Go {
 		binary := strings.TrimSuffix(file, ".go")
 		return []string{binary}, p.run(ctx, "go", "build", "-o", binary, file)
