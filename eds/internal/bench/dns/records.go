@@ -23,7 +23,8 @@ func endpointAddr(service, endpoint int) netip.Addr {
 	return netip.AddrFrom4([4]byte{10, byte(service / 250), byte(service % 250), byte(endpoint + 1)})
 }
 
-// writeFiles writes CoreDNS's zone file and configuration, and the queries for dnsperf.
+// writeFiles writes CoreDNS's zone file and configuration, and the queries for dnsperf. CoreDNS listens on the second
+// of serverPorts.
 func writeFiles(dir string) error {
 	var zone, queries strings.Builder
 	zone.WriteString("$ORIGIN rollcall.\n$TTL 1\n@ SOA rollcall. hostmaster.rollcall. 1 60 60 60 1\n@ NS rollcall.\n")
