@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	services            = 1000
+	serviceCount        = 1000
 	endpointsPerService = 10
 	rounds              = 5
 	latencyQueryRate    = 10_000 // Queries per second while latency is measured.
@@ -85,7 +85,7 @@ func compare(ctx context.Context) error {
 func printResults(servers []*server) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "answers/s\tprocessor for each\t99 %% at %d/s\t  medians of %d rounds, %d records\n",
-		latencyQueryRate, rounds, services*endpointsPerService)
+		latencyQueryRate, rounds, serviceCount*endpointsPerService)
 	for _, s := range servers {
 		fmt.Fprintf(w, "%.0f\t%v\t%v\t  %s\n", median(s.answersPerSecond),
 			median(s.cpuPerAnswer).Round(100*time.Nanosecond), median(s.p99Latency), s.name)

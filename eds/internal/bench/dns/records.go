@@ -28,7 +28,7 @@ func endpointAddr(service, endpoint int) netip.Addr {
 func writeFiles(dir string) error {
 	var zone, queries strings.Builder
 	zone.WriteString("$ORIGIN rollcall.\n$TTL 1\n@ SOA rollcall. hostmaster.rollcall. 1 60 60 60 1\n@ NS rollcall.\n")
-	for s := range services {
+	for s := range serviceCount {
 		for e := range endpointsPerService {
 			fmt.Fprintf(&zone, "svc-%d A %s\n", s, endpointAddr(s, e))
 		}
@@ -63,7 +63,7 @@ func serveRollcall(ctx context.Context, addr string) error {
 		return err
 	}
 	var list []registry.Service
-	for i := range services {
+	for i := range serviceCount {
 		svc := registry.Service{Name: fmt.Sprintf("svc-%d", i)}
 		for e := range endpointsPerService {
 			endpoint := registrytest.Endpoint(netip.AddrPortFrom(endpointAddr(i, e), 80).String())
