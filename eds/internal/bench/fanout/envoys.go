@@ -12,6 +12,10 @@ import (
 )
 
 // measureEnvoys measures how long real Envoys take to acknowledge a change, which means that they have applied it.
+//
+// It loads 1 service with 100 endpoints into a server process and connects the Envoys to it. Each round then sends two
+// commands. doChange makes a change, identified by a number (its mark), and replies with the time of the change.
+// doAcked blocks until every Envoy has acknowledged it, and replies with the time of the last acknowledgement.
 func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 	path, err := envoy.Find("")
 	if err != nil {
