@@ -21,12 +21,12 @@ func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	c, err := b.start("rollcall")
+	server, err := b.start("rollcall")
 	if err != nil {
 		return err
 	}
-	defer c.stop()
-	if _, err := c.send(command{Do: doLoad, Load: load{1, 100}}); err != nil {
+	defer server.stop()
+	if _, err := server.send(command{Do: doLoad, Load: load{1, 100}}); err != nil {
 		return err
 	}
 	n := 20
@@ -42,7 +42,7 @@ func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 	for i := range n {
 		bootstrap, err := envoy.Bootstrap(envoy.Options{
 			API:      apis[i%len(apis)],
-			EDS:      []string{c.hello.GRPC},
+			EDS:      []string{server.hello.GRPC},
 			Services: []string{serviceName(0)},
 			NodeID:   fmt.Sprint("envoy-", i),
 			Listener: anyPort,
@@ -53,29 +53,29 @@ func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 		}
 		wg.Go(func() { _ = envoy.Run(ctx, envoy.RunOptions{Path: path, Bootstrap: bootstrap, LogLevel: "error"}) })
 	}
-	if err := awaitAcks(c, n); err != nil {
+	if err := awaitAcks(server, n); err != nil {
 		return err
 	}
-	var all []time.Duration
+	var latencies []time.Duration
 	for mark := 1; mark <= scaled(b, 100); mark++ {
-		a, err := c.send(command{Do: doChange, Mark: mark})
+		change, err := server.send(command{Do: doChange, Mark: mark})
 		if err != nil {
 			return err
 		}
-		acked, err := c.send(command{Do: doAcked, Clients: n})
+		acked, err := server.send(command{Do: doAcked, Clients: n})
 		if err != nil {
 			return err
 		}
-		all = append(all, acked.Acked.Sub(a.At))
+		latencies = append(latencies, acked.Acked.Sub(change.At))
 		time.Sleep(settleDelay)
 	}
 	fmt.Fprintf(w, "\n%d Envoys over gRPC, delta, ADS and delta ADS, 1 service of 100 endpoints\n  change to last "+
-		"acknowledgement %s\n", n, formatPercentiles(all))
+		"acknowledgement %s\n", n, formatPercentiles(latencies))
 	return nil
 }
 
 // awaitAcks waits until n clients have acknowledged the current resources.
-func awaitAcks(c *serverProcess, n int) error {
-	_, err := c.send(command{Do: doAcked, Clients: n})
+func awaitAcks(server *serverProcess, n int) error {
+	_, err := server.send(command{Do: doAcked, Clients: n})
 	return err
 }
