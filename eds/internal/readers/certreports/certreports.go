@@ -42,8 +42,8 @@ type Envoy struct {
 }
 
 type report struct {
-	problems []Problem
-	at       time.Time
+	problems   []Problem
+	receivedAt time.Time
 }
 
 // Table contains the latest report of each Envoy. The zero value is ready to use, and it is safe for concurrent use.
@@ -66,10 +66,10 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 		delete(t.reports, e)
 		return nil
 	}
-	if !known && (len(t.reports) >= maxEnvoys || t.countAt(from) >= maxEnvoysPerAddr) {
+	if !known && (len(t.reports) >= maxEnvoys || t.countByAddr(from) >= maxEnvoysPerAddr) {
 		return fmt.Errorf("%w: at most %d, %d of them at one address", ErrFull, maxEnvoys, maxEnvoysPerAddr)
 	}
-	next := report{at: now}
+	next := report{receivedAt: now}
 	for _, reported := range r.Problems {
 		p := Problem{
 			e, client.CertificateProblem{
@@ -89,8 +89,8 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 	return nil
 }
 
-// countAt returns the number of Envoys at an address. The caller must hold mu.
-func (t *Table) countAt(from netip.Addr) (n int) {
+// countByAddr returns the number of Envoys at an address. The caller must hold mu.
+func (t *Table) countByAddr(from netip.Addr) (n int) {
 	for e := range t.reports {
 		if fleet.Party(e.From) == fleet.Party(from) {
 			n++
@@ -101,7 +101,7 @@ func (t *Table) countAt(from netip.Addr) (n int) {
 
 // expire removes the reports that have not been repeated within reportTTL. The caller must hold mu.
 func (t *Table) expire(now time.Time) {
-	maps.DeleteFunc(t.reports, func(_ Envoy, r report) bool { return now.Sub(r.at) > reportTTL })
+	maps.DeleteFunc(t.reports, func(_ Envoy, r report) bool { return now.Sub(r.receivedAt) > reportTTL })
 }
 
 // Problems returns all current problems, sorted by Envoy.
