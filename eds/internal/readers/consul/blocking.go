@@ -10,7 +10,7 @@ import (
 const writeTimeout = 30 * time.Second // How long a reader may take to receive its response.
 
 // block implements a blocking query. It returns when e is superseded or the query's wait time has passed.
-func (s *Server) block(w http.ResponseWriter, r *http.Request, q query, e listVersion) *apiError {
+func (s *Server) block(w http.ResponseWriter, r *http.Request, q query, version listVersion) *apiError {
 	party := fleet.PartyOf(r.RemoteAddr)
 	if !s.blockingSlots.TryAcquire(party) {
 		s.opts.Refused(RefusedBlocking)
@@ -24,8 +24,8 @@ func (s *Server) block(w http.ResponseWriter, r *http.Request, q query, e listVe
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
-	case <-e.superseded:
-	case <-e.namesChanged:
+	case <-version.superseded:
+	case <-version.namesChanged:
 	case <-timer.C:
 	case <-s.closed.Done():
 	case <-r.Context().Done(): // The reader has disconnected, or is no longer authorized.

@@ -63,23 +63,23 @@ func (s *Server) serviceHandler(render renderFunc) http.HandlerFunc {
 
 // listHandler returns the handler for queries of one list. It responds immediately, unless the reader already has the
 // current index. In that case it blocks until the list changes.
-func (s *Server) listHandler(a listKey, render renderFunc) http.HandlerFunc {
+func (s *Server) listHandler(key listKey, render renderFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q, err := parseQuery(r.URL.RawQuery, s.opts.Datacenter)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		snap, e, apiErr := s.awaitVersion(w, r, a, q)
+		snap, version, apiErr := s.awaitVersion(w, r, key, q)
 		var answer *payload
 		if apiErr == nil {
-			answer, apiErr = s.buildResponse(r, q, e, func() []byte { return render(snap, q, e) })
+			answer, apiErr = s.buildResponse(r, q, version, func() []byte { return render(snap, q, version) })
 		}
 		if apiErr != nil {
 			http.Error(w, apiErr.text, apiErr.status)
 			return
 		}
-		setIndex(w, e.index)
+		setIndex(w, version.index)
 		answer.write(w)
 	}
 }
@@ -114,10 +114,10 @@ func (s *Server) handleKV(w http.ResponseWriter, r *http.Request) {
 // buildResponse returns the response to a query. Responses without a tag filter are shared between readers. There are
 // too many combinations of tags to share, so those responses are built for each reader. That is expensive for a large
 // service, so addresses take turns.
-func (s *Server) buildResponse(r *http.Request, q query, e listVersion, render func() []byte) (*payload, *apiError) {
+func (s *Server) buildResponse(r *http.Request, q query, version listVersion, render func() []byte) (*payload, *apiError) {
 	acceptsGzip := middleware.AcceptsGzip(r.Header)
 	if len(q.tags) == 0 {
-		return e.responses.get(r.Pattern+strconv.FormatBool(q.passing), acceptsGzip, render), nil
+		return version.responses.get(r.Pattern+strconv.FormatBool(q.passing), acceptsGzip, render), nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
 	if err := s.renderSlots.Acquire(r.Context(), party, 1); err != nil {
@@ -133,34 +133,34 @@ func (s *Server) buildResponse(r *http.Request, q query, e listVersion, render f
 func (s *Server) awaitVersion(
 	w http.ResponseWriter,
 	r *http.Request,
-	a listKey,
+	key listKey,
 	q query,
 ) (*registry.Snapshot, listVersion, *apiError) {
-	snap, e := s.versions.lookup(a)
-	switch err := fleet.CheckService(a.service); {
-	case a == listKey{}:
-		return nil, e, errNoService
-	case a.all == 0 && err != nil:
-		return nil, e, &apiError{http.StatusBadRequest, err.Error()}
+	snap, version := s.versions.lookup(key)
+	switch err := fleet.CheckService(key.service); {
+	case key == listKey{}:
+		return nil, version, errNoService
+	case key.all == 0 && err != nil:
+		return nil, version, &apiError{http.StatusBadRequest, err.Error()}
 	case !snap.Settled, !s.opts.Snapshot().Ready(): // An empty list would cause an outage.
-		return nil, e, errNoLeader
+		return nil, version, errNoLeader
 	}
-	reader := s.readers.recordQuery(r, cmp.Or(e.service, a.service), q)
+	reader := s.readers.recordQuery(r, cmp.Or(version.service, key.service), q)
 	if q.ack {
 		s.opts.OnAck()
 	}
-	if q.index == e.index {
+	if q.index == version.index {
 		reader.addBlocking(1)
-		apiErr := s.block(w, r, q, e)
+		apiErr := s.block(w, r, q, version)
 		reader.addBlocking(-1)
 		if apiErr != nil {
 			reader.stopAcking()
-			return nil, e, apiErr
+			return nil, version, apiErr
 		}
-		snap, e = s.versions.lookup(a)
+		snap, version = s.versions.lookup(key)
 	}
-	reader.recordSent(e.index)
-	return snap, e, nil
+	reader.recordSent(version.index)
+	return snap, version, nil
 }
 
 // renderServiceNames lists all services with the tags of their endpoints. A service without endpoints is listed for as
@@ -177,30 +177,30 @@ func (s *Server) newConverter(index uint64) converter {
 	return converter{datacenter: s.opts.Datacenter, indexes: indexes{index, index}, serviceID: s.opts.Agent.ServiceID}
 }
 
-func (s *Server) renderHealth(snap *registry.Snapshot, q query, e listVersion) []byte {
-	svc, _ := snap.Find(e.service)
-	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(e.index).toHealthEntry)
+func (s *Server) renderHealth(snap *registry.Snapshot, q query, version listVersion) []byte {
+	svc, _ := snap.Find(version.service)
+	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(version.index).toHealthEntry)
 	return marshal(list, len(list))
 }
 
 // renderCatalog lists only the endpoints that are in service, because this format has no checks by which readers could
 // filter out the others.
-func (s *Server) renderCatalog(snap *registry.Snapshot, q query, e listVersion) []byte {
-	svc, _ := snap.Find(e.service)
+func (s *Server) renderCatalog(snap *registry.Snapshot, q query, version listVersion) []byte {
+	svc, _ := snap.Find(version.service)
 	q.passing = true
-	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(e.index).toCatalogEntry)
+	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(version.index).toCatalogEntry)
 	return marshal(list, len(list))
 }
 
 // renderChecks returns a renderFunc that lists the checks of all endpoints in the given state, which may be "any".
 func (s *Server) renderChecks(state string) renderFunc {
-	return func(snap *registry.Snapshot, _ query, e listVersion) []byte {
+	return func(snap *registry.Snapshot, _ query, version listVersion) []byte {
 		list := []check{}
 		for _, svc := range snap.Services {
-			in := slices.DeleteFunc(visibleEndpoints(svc), func(h *registry.Endpoint) bool {
-				return state != "any" && state != statusOf(h)
+			matching := slices.DeleteFunc(visibleEndpoints(svc), func(e *registry.Endpoint) bool {
+				return state != "any" && state != statusOf(e)
 			})
-			list = append(list, convertAll(svc.Name, in, s.newConverter(e.index).toCheck)...)
+			list = append(list, convertAll(svc.Name, matching, s.newConverter(version.index).toCheck)...)
 		}
 		return marshal(list, len(list))
 	}

@@ -100,87 +100,87 @@ type converter struct {
 }
 
 // id returns an endpoint's service ID, which Consul requires to be unique within a node.
-func (e converter) id(service string, h *registry.Endpoint) string {
-	if h.ID == uuid.Nil {
-		return service + "-" + h.Addr.String()
+func (conv converter) id(service string, ep *registry.Endpoint) string {
+	if ep.ID == uuid.Nil {
+		return service + "-" + ep.Addr.String()
 	}
-	return cmp.Or(e.serviceID(probe.Key{ID: h.ID, Addr: h.Addr}), h.ID.String())
+	return cmp.Or(conv.serviceID(probe.Key{ID: ep.ID, Addr: ep.Addr}), ep.ID.String())
 }
 
-func (e converter) toHealthEntry(svc string, h *registry.Endpoint) healthEntry {
-	c := e.toCheck(svc, h)
+func (conv converter) toHealthEntry(svc string, ep *registry.Endpoint) healthEntry {
+	c := conv.toCheck(svc, ep)
 	return healthEntry{
 		Node: node{
 			Node:       c.Node,
 			Address:    c.Node,
-			Datacenter: e.datacenter,
+			Datacenter: conv.datacenter,
 			Meta:       emptyObject,
-			indexes:    e.indexes,
+			indexes:    conv.indexes,
 		},
 		Service: service{
 			ID:       c.ServiceID,
 			Service:  svc,
 			Tags:     c.ServiceTags,
-			Meta:     metaOf(h),
+			Meta:     metaOf(ep),
 			Address:  c.Node,
-			Port:     h.Addr.Port(),
-			Weights:  weights{h.Weight, 1},
-			Locality: localityOf(h.Locality),
-			indexes:  e.indexes,
+			Port:     ep.Addr.Port(),
+			Weights:  weights{ep.Weight, 1},
+			Locality: localityOf(ep.Locality),
+			indexes:  conv.indexes,
 		},
 		Checks: []check{c},
 	}
 }
 
-func (e converter) toCheck(svc string, h *registry.Endpoint) check {
-	id := e.id(svc, h)
+func (conv converter) toCheck(svc string, ep *registry.Endpoint) check {
+	id := conv.id(svc, ep)
 	return check{
-		Node:        h.Addr.Addr().Unmap().String(),
+		Node:        ep.Addr.Addr().Unmap().String(),
 		CheckID:     "service:" + id,
 		Name:        "rollcall",
-		Status:      statusOf(h),
-		Output:      h.State,
+		Status:      statusOf(ep),
+		Output:      ep.State,
 		ServiceID:   id,
 		ServiceName: svc,
-		ServiceTags: formatTags(h),
+		ServiceTags: formatTags(ep),
 		Type:        "rollcall",
-		indexes:     e.indexes,
+		indexes:     conv.indexes,
 	}
 }
 
-func (e converter) toCatalogEntry(svc string, h *registry.Endpoint) catalogEntry {
-	c := e.toCheck(svc, h)
+func (conv converter) toCatalogEntry(svc string, ep *registry.Endpoint) catalogEntry {
+	c := conv.toCheck(svc, ep)
 	return catalogEntry{
 		Node:            c.Node,
 		Address:         c.Node,
-		Datacenter:      e.datacenter,
+		Datacenter:      conv.datacenter,
 		NodeMeta:        emptyObject,
 		ServiceID:       c.ServiceID,
 		ServiceName:     svc,
 		ServiceTags:     c.ServiceTags,
-		ServiceMeta:     metaOf(h),
+		ServiceMeta:     metaOf(ep),
 		ServiceAddress:  c.Node,
-		ServicePort:     h.Addr.Port(),
-		ServiceWeights:  weights{h.Weight, 1},
-		ServiceLocality: localityOf(h.Locality),
-		indexes:         e.indexes,
+		ServicePort:     ep.Addr.Port(),
+		ServiceWeights:  weights{ep.Weight, 1},
+		ServiceLocality: localityOf(ep.Locality),
+		indexes:         conv.indexes,
 	}
 }
 
 var emptyObject = map[string]string{} // Readers expect an object, not null.
 
-func metaOf(h *registry.Endpoint) map[string]string {
-	if h.Tags == nil {
+func metaOf(e *registry.Endpoint) map[string]string {
+	if e.Tags == nil {
 		return emptyObject
 	}
-	return h.Tags
+	return e.Tags
 }
 
 // convertAll converts each endpoint with element.
 func convertAll[T any](svc string, endpoints []*registry.Endpoint, element func(string, *registry.Endpoint) T) []T {
 	list := make([]T, len(endpoints))
-	for i, h := range endpoints {
-		list[i] = element(svc, h)
+	for i, e := range endpoints {
+		list[i] = element(svc, e)
 	}
 	return list
 }

@@ -64,16 +64,16 @@ func (t *readerTable) recordQuery(r *http.Request, service string, q query) *rea
 	k.name = sanitize.Clean(sanitize.Clip(k.name, maxReaderNameLen))
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	known := t.known[k]
-	if known == nil {
-		known = &reader{table: t, party: fleet.PartyOf(r.RemoteAddr), firstSeen: now}
-		t.add(k, known)
+	entry := t.known[k]
+	if entry == nil {
+		entry = &reader{table: t, party: fleet.PartyOf(r.RemoteAddr), firstSeen: now}
+		t.add(k, entry)
 	}
-	known.peer, known.lastSeen, known.ack = r.RemoteAddr, now, q.ack
-	if q.index == known.sentIndex {
-		known.ackedIndex = q.index
+	entry.peer, entry.lastSeen, entry.ack = r.RemoteAddr, now, q.ack
+	if q.index == entry.sentIndex {
+		entry.ackedIndex = q.index
 	}
-	return known
+	return entry
 }
 
 // add tracks a reader if there is room. A full table is swept at most once a second, because that scans all readers.
@@ -132,17 +132,17 @@ func (s *Server) Clients() []ledger.Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sweep(time.Now())
-	at, list := make(map[readerKey]int), []ledger.Client{}
+	positions, list := make(map[readerKey]int), []ledger.Client{}
 	keys := slices.SortedFunc(maps.Keys(t.known), func(a, b readerKey) int {
 		return cmp.Or(strings.Compare(a.peer, b.peer),
 			strings.Compare(a.name, b.name), strings.Compare(a.service, b.service))
 	})
 	for _, k := range keys {
-		r, one := t.known[k], readerKey{peer: k.peer, name: k.name}
-		i, known := at[one]
+		r, clientKey := t.known[k], readerKey{peer: k.peer, name: k.name}
+		i, known := positions[clientKey]
 		if !known {
 			i = len(list)
-			at[one], list = i, append(list, ledger.Client{
+			positions[clientKey], list = i, append(list, ledger.Client{
 				Node:      k.name,
 				Transport: ledger.TransportConsul,
 				Peer:      r.peer,
@@ -198,10 +198,10 @@ func (d *DrainTracker) DrainProgress(service string) func(netip.AddrPort) (acked
 	ackedIndexes := d.readers.ackedIndexes(service)
 	return func(addr netip.AddrPort) (acked int, behind []string) {
 		index, leftRecently := left[addr]
-		for name, at := range ackedIndexes {
+		for name, ackedIndex := range ackedIndexes {
 			switch {
 			case !leftRecently:
-			case at >= index:
+			case ackedIndex >= index:
 				acked++
 			default:
 				behind = append(behind, name)

@@ -30,18 +30,18 @@ func newResponseCache() *responseCache {
 
 // get returns the response for key, compressed if the reader accepts gzip. A nil cache builds it every time, and is
 // only used for short responses.
-func (s *responseCache) get(key string, acceptsGzip bool, render func() []byte) *payload {
-	if s == nil {
+func (c *responseCache) get(key string, acceptsGzip bool, render func() []byte) *payload {
+	if c == nil {
 		return encode(render(), acceptsGzip)
 	}
 	key += strconv.FormatBool(acceptsGzip)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if p := s.byKey[key].Value(); p != nil {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := c.byKey[key].Value(); p != nil {
 		return p
 	}
 	p := encode(render(), acceptsGzip)
-	s.byKey[key] = weak.Make(p)
+	c.byKey[key] = weak.Make(p)
 	return p
 }
 

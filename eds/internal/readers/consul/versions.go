@@ -69,51 +69,51 @@ const (
 
 // lookup returns the latest Snapshot and the list's version in it. An unknown service has the version of the list of
 // names, so that its readers wake up when it appears.
-func (l *versionTable) lookup(a listKey) (*registry.Snapshot, listVersion) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.advance()
-	switch a.all {
+func (t *versionTable) lookup(key listKey) (*registry.Snapshot, listVersion) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.advance()
+	switch key.all {
 	case namesList:
-		return l.current, l.names
+		return t.current, t.names
 	case checksList:
-		return l.current, l.checks
+		return t.current, t.checks
 	}
-	if e, known := l.services[a.service]; known {
-		return l.current, e
+	if version, known := t.services[key.service]; known {
+		return t.current, version
 	}
-	if e, known := l.services[l.findIgnoringCase(a.service)]; known {
-		e.namesChanged = l.names.superseded
-		return l.current, e
+	if version, known := t.services[t.findIgnoringCase(key.service)]; known {
+		version.namesChanged = t.names.superseded
+		return t.current, version
 	}
-	e := l.names
-	e.responses = nil // Caching would be unbounded, because readers can query any name.
-	return l.current, e
+	version := t.names
+	version.responses = nil // Caching would be unbounded, because readers can query any name.
+	return t.current, version
 }
 
 // findIgnoringCase returns the service whose name matches case-insensitively, as in Consul. It returns "" unless there
 // is exactly one. The caller must hold mu.
-func (l *versionTable) findIgnoringCase(name string) string {
-	if l.byLowerName == nil {
-		l.byLowerName = make(map[string]string, len(l.services))
-		for name := range l.services {
+func (t *versionTable) findIgnoringCase(name string) string {
+	if t.byLowerName == nil {
+		t.byLowerName = make(map[string]string, len(t.services))
+		for name := range t.services {
 			lower := strings.ToLower(name)
-			if _, several := l.byLowerName[lower]; several {
+			if _, several := t.byLowerName[lower]; several {
 				name = ""
 			}
-			l.byLowerName[lower] = name
+			t.byLowerName[lower] = name
 		}
 	}
-	return l.byLowerName[strings.ToLower(name)]
+	return t.byLowerName[strings.ToLower(name)]
 }
 
 // update supersedes the versions that the latest Snapshot changes. It returns how much longer a drain may wait for
 // readers to acknowledge the oldest recent departure.
-func (l *versionTable) update(now time.Time) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.advance()
-	for _, d := range l.recentDepartures {
+func (t *versionTable) update(now time.Time) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.advance()
+	for _, d := range t.recentDepartures {
 		if remaining := maxAckWait - now.Sub(d.at); remaining > 0 {
 			return remaining
 		}
@@ -122,70 +122,70 @@ func (l *versionTable) update(now time.Time) time.Duration {
 }
 
 // advance compares the latest Snapshot with the previous one, and creates new versions. The caller must hold mu.
-func (l *versionTable) advance() {
-	now := l.snapshot()
-	if now == l.current || !now.Ready() {
+func (t *versionTable) advance() {
+	snap := t.snapshot()
+	if snap == t.current || !snap.Ready() {
 		return
 	}
-	at, first := time.Now(), l.index == 0
-	index := l.index + 1 + rand.Uint64N(maxIndexStep)
+	at, first := time.Now(), t.index == 0
+	index := t.index + 1 + rand.Uint64N(maxIndexStep)
 	if first {
 		index = uint64(at.UnixMilli())
 	}
-	l.recentDepartures = slices.DeleteFunc(l.recentDepartures, func(d departure) bool {
+	t.recentDepartures = slices.DeleteFunc(t.recentDepartures, func(d departure) bool {
 		return at.Sub(d.at) >= maxAckWait
 	})
-	changed, renamed := first, first
-	registry.ForEachChange(l.current.Services, now.Services, func(a, b *registry.Service) {
+	changed, namesChanged := first, first
+	registry.ForEachChange(t.current.Services, snap.Services, func(a, b *registry.Service) {
 		if a != nil && b != nil && slices.EqualFunc(visibleEndpoints(*a), visibleEndpoints(*b), sameForReaders) {
 			return
 		}
-		changed, renamed = true, renamed || a == nil || b == nil || !slices.Equal(serviceTags(*a), serviceTags(*b))
-		l.replaceService(a, b, index, at)
+		changed, namesChanged = true, namesChanged || a == nil || b == nil || !slices.Equal(serviceTags(*a), serviceTags(*b))
+		t.replaceService(a, b, index, at)
 	})
 	if changed {
-		l.index, l.checks = index, l.checks.next("", index)
+		t.index, t.checks = index, t.checks.next("", index)
 	}
-	if renamed {
-		l.names, l.byLowerName = l.names.next("", index), nil
+	if namesChanged {
+		t.names, t.byLowerName = t.names.next("", index), nil
 	}
-	l.current = now
+	t.current = snap
 }
 
 // replaceService creates a new version of a service's list. If now is nil, the service no longer exists.
-func (l *versionTable) replaceService(was, now *registry.Service, index uint64, at time.Time) {
-	if now == nil {
-		l.services[was.Name].supersede()
-		delete(l.services, was.Name)
-		now = &registry.Service{}
+func (t *versionTable) replaceService(was, current *registry.Service, index uint64, at time.Time) {
+	if current == nil {
+		t.services[was.Name].supersede()
+		delete(t.services, was.Name)
+		current = &registry.Service{}
 	} else {
-		l.services[now.Name] = l.services[now.Name].next(now.Name, index)
+		t.services[current.Name] = t.services[current.Name].next(current.Name, index)
 	}
 	if was != nil {
-		l.recordDepartures(was, now, index, at)
+		t.recordDepartures(was, current, index, at)
 	}
 }
 
 // recordDepartures records the endpoints that are no longer in service.
-func (l *versionTable) recordDepartures(was, now *registry.Service, index uint64, at time.Time) {
-	served := make(map[netip.AddrPort]bool, len(now.Endpoints))
-	for h := range now.EachServed() {
-		served[h.Addr] = true
+func (t *versionTable) recordDepartures(was, current *registry.Service, index uint64, at time.Time) {
+	served := make(map[netip.AddrPort]bool, len(current.Endpoints))
+	for e := range current.EachServed() {
+		served[e.Addr] = true
 	}
-	for h := range was.EachServed() {
-		if !served[h.Addr] {
-			l.recentDepartures = append(l.recentDepartures, departure{was.Name, h.Addr, index, at})
+	for e := range was.EachServed() {
+		if !served[e.Addr] {
+			t.recentDepartures = append(t.recentDepartures, departure{was.Name, e.Addr, index, at})
 		}
 	}
 }
 
 // departures returns the endpoints that recently left a service, each with the first index that no longer includes it.
-func (l *versionTable) departures(service string, now time.Time) map[netip.AddrPort]uint64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.advance()
+func (t *versionTable) departures(service string, now time.Time) map[netip.AddrPort]uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.advance()
 	left := make(map[netip.AddrPort]uint64)
-	for _, d := range l.recentDepartures { // A later departure overwrites an earlier one.
+	for _, d := range t.recentDepartures { // A later departure overwrites an earlier one.
 		if d.service == service && now.Sub(d.at) < maxAckWait {
 			left[d.addr] = d.index
 		}
@@ -194,8 +194,8 @@ func (l *versionTable) departures(service string, now time.Time) map[netip.AddrP
 }
 
 // next supersedes e and returns the following version.
-func (e listVersion) next(service string, index uint64) listVersion {
-	e.supersede()
+func (v listVersion) next(service string, index uint64) listVersion {
+	v.supersede()
 	return listVersion{
 		service:    service,
 		index:      index,
@@ -204,9 +204,9 @@ func (e listVersion) next(service string, index uint64) listVersion {
 	}
 }
 
-func (e listVersion) supersede() {
-	if e.superseded != nil {
-		close(e.superseded)
+func (v listVersion) supersede() {
+	if v.superseded != nil {
+		close(v.superseded)
 	}
 }
 
