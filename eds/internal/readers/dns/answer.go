@@ -127,14 +127,14 @@ func (z *zone) find(labels [3][]byte, n int) (found recordSet, exists bool) {
 	return found, exists
 }
 
-func (n *recordSet) recordsOfType(kind uint16) recordList {
+func (set *recordSet) recordsOfType(kind uint16) recordList {
 	switch kind {
 	case dns.TypeA:
-		return recordList{records: n.a}
+		return recordList{records: set.a}
 	case dns.TypeAAAA:
-		return recordList{records: n.aaaa}
+		return recordList{records: set.aaaa}
 	case dns.TypeSRV:
-		return recordList{records: n.srv, preferred: n.preferred}
+		return recordList{records: set.srv, preferred: set.preferred}
 	default:
 		return recordList{}
 	}
@@ -180,10 +180,10 @@ func (r *reply) addAll(l recordList, from requester) {
 	}
 	target := len(r.b) + pointerSize + targetOffset
 	for i := range fit {
-		r.add(answerSection, headerSize, l.at(from.position, (from.rotation+i)%fit).body)
+		r.add(answerSection, headerSize, l.recordForClient(from.position, (from.rotation+i)%fit).body)
 	}
 	for i := range fit {
-		rec := l.at(from.position, i)
+		rec := l.recordForClient(from.position, i)
 		if rec.target == nil || target > maxPointer || len(r.b)+pointerSize+len(rec.target) > r.maxSize {
 			break
 		}

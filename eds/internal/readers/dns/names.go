@@ -26,7 +26,7 @@ type Truncation struct {
 // label for as long as the registry knows it, even across restarts, as recorded in owners. While the owner is vacant,
 // another service may use the label.
 func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) map[string]*registry.Service {
-	byLabel, lost := make(map[string]*registry.Service, len(snap.Services)), []*registry.Service(nil)
+	byLabel, losers := make(map[string]*registry.Service, len(snap.Services)), []*registry.Service(nil)
 	for i := range snap.Services {
 		s := &snap.Services[i]
 		if !isLabel(s.Name) {
@@ -38,11 +38,11 @@ func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) m
 			if winsLabel(rival, s, owners[label]) {
 				s, rival = rival, s
 			}
-			lost = append(lost, rival)
+			losers = append(losers, rival)
 		}
 		byLabel[label] = s
 	}
-	for _, s := range lost {
+	for _, s := range losers {
 		if !s.IsRetired() { // A retired service may just have been renamed.
 			z.Conflicts = append(z.Conflicts, Conflict{Service: s.Name, Owner: byLabel[strings.ToLower(s.Name)].Name})
 		}
@@ -63,9 +63,9 @@ func winsLabel(a, b *registry.Service, owner string) bool {
 	if a.Name == owner || b.Name == owner {
 		return a.Name == owner
 	}
-	inA, _ := a.Count()
-	inB, _ := b.Count()
-	return inA > inB
+	servedA, _ := a.Count()
+	servedB, _ := b.Count()
+	return servedA > servedB
 }
 
 // isVacant reports whether a service has no endpoints for a benign reason: only operators have mentioned it, or all its

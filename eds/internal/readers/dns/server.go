@@ -149,10 +149,10 @@ func (s *Server) rebuildZone(snap *registry.Snapshot) {
 				"service", name)
 		}
 	}
-	for _, t := range next.Conflicts {
-		if !slices.Contains(last.Conflicts, t) {
+	for _, conflict := range next.Conflicts {
+		if !slices.Contains(last.Conflicts, conflict) {
 			s.Logger.Warn("service is not in DNS, because its name differs from another only in case: "+
-				"rename one of them", "service", t.Service, "other", t.Owner)
+				"rename one of them", "service", conflict.Service, "other", conflict.Owner)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []by
 		return truncatedAnswer(b, msg)
 	}
 	b = s.answer(b, msg, client, false)
-	if b != nil && b[2]&truncatedBit != 0 && !s.tcpRetries.shouldSetTruncated(client, now) {
+	if b != nil && b[2]&truncatedBit != 0 && !s.tcpRetries.recordTruncation(client, now) {
 		b[2] &^= truncatedBit
 	}
 	return b

@@ -16,8 +16,8 @@ type recordList struct {
 	preferred int // The number of leading records that have priority, and come first for every client.
 }
 
-// at returns the ith record for a client. The client's position is a fraction of 2^64.
-func (l recordList) at(position uint64, i int) record {
+// recordForClient returns the ith record for a client. The client's position is a fraction of 2^64.
+func (l recordList) recordForClient(position uint64, i int) record {
 	group := l.records[:l.preferred]
 	if i >= l.preferred {
 		group, i = l.records[l.preferred:], i-l.preferred
@@ -29,7 +29,7 @@ func (l recordList) at(position uint64, i int) record {
 // countFitting returns how many records fit in bytesLeft.
 func (l recordList) countFitting(position uint64, bytesLeft int) int {
 	for i := range l.records {
-		if bytesLeft -= pointerSize + len(l.at(position, i).body); bytesLeft < 0 {
+		if bytesLeft -= pointerSize + len(l.recordForClient(position, i).body); bytesLeft < 0 {
 			return i
 		}
 	}

@@ -24,8 +24,8 @@ type tcpRetryTracker struct {
 	lastSweep   time.Time
 }
 
-// shouldSetTruncated reports whether a truncated response to client should have the truncation bit.
-func (r *tcpRetryTracker) shouldSetTruncated(client netip.Addr, now time.Time) bool {
+// recordTruncation reports whether a truncated response to client should have the truncation bit.
+func (r *tcpRetryTracker) recordTruncation(client netip.Addr, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if since, pending := r.truncatedAt[client]; pending && now.Sub(since) < tcpRetryTTL {

@@ -41,11 +41,11 @@ func TestClientThatDoesNotAskOverTCPGetsAnswersWithoutTheMark(t *testing.T) {
 func TestClientsThatDoNotAskOverTCPAreBounded(t *testing.T) {
 	r, now := tcpRetryTracker{truncatedAt: make(map[netip.Addr]time.Time)}, time.Now()
 	for i := range 2 * maxTrackedClients {
-		if got := r.shouldSetTruncated(clientAddr(i), now); got != (i < maxTrackedClients) {
+		if got := r.recordTruncation(clientAddr(i), now); got != (i < maxTrackedClients) {
 			t.Fatalf("client %d is told: %t", i, got)
 		}
 	}
-	if !r.shouldSetTruncated(clientAddr(0), now.Add(time.Hour)) || !r.shouldSetTruncated(clientAddr(2*maxTrackedClients), now.Add(time.Hour)) || len(r.truncatedAt) > 2 {
+	if !r.recordTruncation(clientAddr(0), now.Add(time.Hour)) || !r.recordTruncation(clientAddr(2*maxTrackedClients), now.Add(time.Hour)) || len(r.truncatedAt) > 2 {
 		t.Errorf("%d clients are known after an hour", len(r.truncatedAt))
 	}
 }

@@ -183,12 +183,12 @@ func (d domain) newService(label string, s registry.Service) *service {
 
 // findTruncations returns the record types of a name that do not fit even in a TCP response. The name is before
 // followed by the domain.
-func (d domain) findTruncations(service, before string, n *recordSet) (cut []Truncation) {
-	room := maxTCP - headerSize - len(before) - len(d.origin) - questionTailSize - optSize
+func (d domain) findTruncations(service, prefix string, set *recordSet) (truncations []Truncation) {
+	room := maxTCP - headerSize - len(prefix) - len(d.origin) - questionTailSize - optSize
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
-		l := n.recordsOfType(kind)
+		l := set.recordsOfType(kind)
 		if fit := l.countFitting(0, room); fit < len(l.records) {
-			cut = append(cut, Truncation{
+			truncations = append(truncations, Truncation{
 				Service: service,
 				Type:    dns.TypeToString[kind],
 				Fit:     fit,
@@ -196,7 +196,7 @@ func (d domain) findTruncations(service, before string, n *recordSet) (cut []Tru
 			})
 		}
 	}
-	return cut
+	return truncations
 }
 
 // weightScale returns the factor by which all weights of s are multiplied. HAProxy 2.6 divides SRV weights by 256, so
@@ -233,11 +233,11 @@ func newAddress(addr netip.Addr) record {
 }
 
 // add adds an A or AAAA record.
-func (n *recordSet) add(address record) {
+func (set *recordSet) add(address record) {
 	if address.body[1] == byte(dns.TypeA) {
-		n.a = append(n.a, address)
+		set.a = append(set.a, address)
 	} else {
-		n.aaaa = append(n.aaaa, address)
+		set.aaaa = append(set.aaaa, address)
 	}
 }
 
