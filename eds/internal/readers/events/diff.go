@@ -20,26 +20,26 @@ type pendingEvent struct {
 }
 
 // diffSnapshots lists what changed between two Snapshots.
-func diffSnapshots(was, now *registry.Snapshot) []pendingEvent {
+func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Shared(was.Members, now.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
+	slicediff.Shared(was.Members, current.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
 		if change := changeOf(a, b, func() bool { return sameMember(a, b) }); change != "" {
 			pending = append(pending, pendingEvent{KindMember, memberEvent(change, newerOf(a, b))})
 		}
 	})
-	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
+	registry.ForEachChange(was.Services, current.Services, func(a, b *registry.Service) {
 		pending = append(pending, diffEndpoints(newerOf(a, b).Name, endpointsOf(a), endpointsOf(b))...)
 		pending = append(pending, diffGuards(a, b)...)
 	})
-	if was.Isolated != now.Isolated {
-		pending = append(pending, pendingEvent{KindGuard, Guard{Change: onOff(now.Isolated)}})
+	if was.Isolated != current.Isolated {
+		pending = append(pending, pendingEvent{KindGuard, Guard{Change: onOff(current.Isolated)}})
 	}
 	return pending
 }
 
-func diffEndpoints(service string, was, now []*registry.Endpoint) []pendingEvent {
+func diffEndpoints(service string, was, current []*registry.Endpoint) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Shared(addressOwners(was), addressOwners(now),
+	slicediff.Shared(addressOwners(was), addressOwners(current),
 		func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 			if change := changeOf(a, b, func() bool { return sameEndpoint(a, b) }); change != "" {
 				pending = append(pending, pendingEvent{KindEndpoint, endpointEvent(change, service, newerOf(a, b))})
@@ -65,19 +65,19 @@ func addressOwners(endpoints []*registry.Endpoint) []*registry.Endpoint {
 	return endpoints
 }
 
-func diffGuards(was, now *registry.Service) []pendingEvent {
+func diffGuards(was, current *registry.Service) []pendingEvent {
 	var a, b *registry.Guard
 	if was != nil {
 		a = was.Guard
 	}
-	if now != nil {
-		b = now.Guard
+	if current != nil {
+		b = current.Guard
 	}
 	change := changeOf(a, b, func() bool { return *a == *b })
 	if change == "" {
 		return nil
 	}
-	g := Guard{Change: change, Service: newerOf(was, now).Name}
+	g := Guard{Change: change, Service: newerOf(was, current).Name}
 	if b != nil {
 		g.Held, g.Until = b.Held, b.Until
 	}
@@ -85,9 +85,9 @@ func diffGuards(was, now *registry.Service) []pendingEvent {
 }
 
 // diffOverrides lists what changed between two lists of active overrides.
-func diffOverrides(was, now []override.Override, at time.Time) []pendingEvent {
+func diffOverrides(was, current []override.Override, at time.Time) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Sorted(was, now, func(a, b *override.Override) int { return a.Compare(b.Key) },
+	slicediff.Sorted(was, current, func(a, b *override.Override) int { return a.Compare(b.Key) },
 		func(a, b *override.Override) {
 			change := changeOf(a, b, func() bool { return a.Stamp == b.Stamp && a.Step == b.Step })
 			if change == Removed && !a.IsActive(at) {
@@ -102,24 +102,24 @@ func diffOverrides(was, now []override.Override, at time.Time) []pendingEvent {
 
 // diffClients lists which xDS clients connected, left or rejected a response. Both lists
 // are sorted by compareClients.
-func diffClients(was, now []ledger.Client) []pendingEvent {
+func diffClients(was, current []ledger.Client) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Sorted(was, now, compareClients, func(a, b *ledger.Client) {
+	slicediff.Sorted(was, current, compareClients, func(a, b *ledger.Client) {
 		change := changeOf(a, b, func() bool { return b.NACK == nil || a.NACK != nil && *a.NACK == *b.NACK })
 		if change == "" {
 			return
 		}
 		c := newerOf(a, b)
-		f := Client{
+		event := Client{
 			Change:    change,
 			Node:      c.Node,
 			Transport: c.Transport,
 			Peer:      c.Peer,
 		}
 		if b != nil && b.NACK != nil {
-			f.Refused = b.NACK.Detail
+			event.Refused = b.NACK.Detail
 		}
-		pending = append(pending, pendingEvent{KindClient, f})
+		pending = append(pending, pendingEvent{KindClient, event})
 	})
 	return pending
 }

@@ -118,7 +118,7 @@ type Guard struct {
 // Progress reports how many of a service's xDS clients have acknowledged its latest change.
 type Progress struct {
 	Service string   `json:"service"`
-	Have    int      `json:"have"`
-	Of      int      `json:"of"`
+	Acked   int      `json:"have"`
+	Total   int      `json:"of"`
 	Behind  []string `json:"behind"` // The node IDs of up to five clients that have not.
 }

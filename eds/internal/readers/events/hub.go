@@ -101,7 +101,7 @@ func (h *Hub) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case snap := <-h.latest:
-			h.add(append(h.overrideChanges(), diffSnapshots(h.snap, snap)...))
+			h.add(append(h.takeOverrideChanges(), diffSnapshots(h.snap, snap)...))
 			h.snap = snap
 		case <-tick.C:
 			h.pollClients()
@@ -126,8 +126,8 @@ func (h *Hub) pollClients() {
 	}
 }
 
-// overrideChanges lists the overrides that changed since the last call.
-func (h *Hub) overrideChanges() []pendingEvent {
+// takeOverrideChanges lists the overrides that changed since the last call.
+func (h *Hub) takeOverrideChanges() []pendingEvent {
 	list, revision := h.Overrides()
 	if revision == h.overridesRevision {
 		return nil
@@ -150,12 +150,12 @@ func (h *Hub) add(pending []pendingEvent) {
 		return
 	}
 	encoded := make([]Event, len(pending))
-	for i, f := range pending {
-		data, err := json.Marshal(f.data)
+	for i, event := range pending {
+		data, err := json.Marshal(event.data)
 		if err != nil { // Structs of plain values always encode.
 			data = []byte("{}")
 		}
-		encoded[i] = Event{Kind: f.kind, Data: data}
+		encoded[i] = Event{Kind: event.kind, Data: data}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -260,7 +260,7 @@ func (r *Reader) Take() ([]Event, error) {
 		r.lastEvent++
 	}
 	var progress []Event
-	progress, r.lastProgress = h.progress.after(r.lastProgress, maxBatch-len(taken))
+	progress, r.lastProgress = h.progress.eventsAfter(r.lastProgress, maxBatch-len(taken))
 	if taken = append(taken, progress...); len(taken) == maxBatch {
 		r.wake()
 	}

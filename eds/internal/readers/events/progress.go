@@ -34,30 +34,30 @@ func (h *Hub) pollProgress() {
 	if h.Rollouts == nil {
 		return
 	}
-	p := &h.rollouts
-	changed, last := h.Rollouts.ChangedSince(p.last)
+	tracker := &h.rollouts
+	changed, last := h.Rollouts.ChangedSince(tracker.last)
 	switch active := h.clearProgressIfUnread(); {
 	case !active:
-		*p = rolloutTracker{last: last}
+		*tracker = rolloutTracker{last: last}
 		return
-	case !p.active:
-		p.active, p.baseline = true, p.last
+	case !tracker.active:
+		tracker.active, tracker.baseline = true, tracker.last
 		changed, last = h.Rollouts.ChangedSince(0) // Clients may be behind on any service.
 	}
-	p.last = last
+	tracker.last = last
 	slices.Sort(changed)
-	open := slices.Concat(changed, slices.DeleteFunc(p.pending, func(name string) bool {
+	unchecked := slices.Concat(changed, slices.DeleteFunc(tracker.pending, func(name string) bool {
 		_, alsoChanged := slices.BinarySearch(changed, name)
 		return alsoChanged
 	}))
 	var found []ledger.Rollout
 	var behind []string
-	for start := time.Now(); len(open) > 0 && time.Since(start) < progressTimeBudget; open = open[1:] {
-		r := h.Rollouts.Rollout(open[0])
+	for start := time.Now(); len(unchecked) > 0 && time.Since(start) < progressTimeBudget; unchecked = unchecked[1:] {
+		r := h.Rollouts.Rollout(unchecked[0])
 		if found = append(found, r); r.Have < r.Of {
 			behind = append(behind, r.Service)
 		}
 	}
-	p.pending = append(open, behind...)
-	h.postProgress(found, p.baseline)
+	tracker.pending = append(unchecked, behind...)
+	h.postProgress(found, tracker.baseline)
 }

@@ -96,7 +96,7 @@ func wantProgress(t *testing.T, r *Reader, want ...string) {
 		if err := json.Unmarshal(e.Data, &p); err != nil {
 			t.Fatal(err)
 		}
-		got = append(got, fmt.Sprintf("%s %d/%d", p.Service, p.Have, p.Of))
+		got = append(got, fmt.Sprintf("%s %d/%d", p.Service, p.Acked, p.Total))
 	}
 	if strings.Join(got, ", ") != strings.Join(want, ", ") {
 		t.Errorf("got %q, want %q", got, want)

@@ -22,9 +22,9 @@ type progressBoard struct {
 
 type progressEntry struct {
 	ledger.Rollout
-	number uint64
-	at     time.Time
-	event  Event
+	number   uint64
+	postedAt time.Time
+	event    Event
 }
 
 // clearProgressIfUnread discards all progress if there are no readers, and reports whether there are any.
@@ -45,7 +45,7 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 	defer h.mu.Unlock()
 	b := &h.progress
 	b.entries = slices.DeleteFunc(b.entries, func(p progressEntry) bool {
-		return p.Have == p.Of && now.Sub(p.at) > completedProgressTTL
+		return p.Have == p.Of && now.Sub(p.postedAt) > completedProgressTTL
 	})
 	was := b.last
 	for _, r := range found {
@@ -72,10 +72,10 @@ func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 	}
 	b.last++
 	b.entries = append(b.entries, progressEntry{
-		Rollout: r,
-		number:  b.last,
-		at:      now,
-		event:   Event{Kind: KindProgress, Data: data},
+		Rollout:  r,
+		number:   b.last,
+		postedAt: now,
+		event:    Event{Kind: KindProgress, Data: data},
 	})
 }
 
@@ -83,9 +83,9 @@ func (p progressEntry) same(r ledger.Rollout) bool {
 	return p.Push == r.Push && p.Have == r.Have && p.Of == r.Of && slices.Equal(p.Behind, r.Behind)
 }
 
-// after returns up to limit events with sequence numbers after the given one, and the number of the last event
+// eventsAfter returns up to limit events with sequence numbers after the given one, and the number of the last event
 // returned.
-func (b *progressBoard) after(number uint64, limit int) ([]Event, uint64) {
+func (b *progressBoard) eventsAfter(number uint64, limit int) ([]Event, uint64) {
 	i := sort.Search(len(b.entries), func(i int) bool { return b.entries[i].number > number })
 	var events []Event
 	for _, p := range b.entries[i:min(len(b.entries), i+limit)] {
