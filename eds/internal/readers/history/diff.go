@@ -11,47 +11,47 @@ import (
 
 // diffSnapshots lists the state changes between two Snapshots. Endpoint changes come before the service and guard
 // diffSnapshots that they cause.
-func diffSnapshots(was, now *registry.Snapshot) []client.StateChange {
+func diffSnapshots(was, current *registry.Snapshot) []client.StateChange {
 	var list []client.StateChange
-	registry.ForEachChange(was.Services, now.Services, func(a, b *registry.Service) {
+	registry.ForEachChange(was.Services, current.Services, func(a, b *registry.Service) {
 		switch {
 		case a == nil:
 			a = &registry.Service{Name: b.Name}
 		case b == nil:
 			b = &registry.Service{Name: a.Name}
 		}
-		endpoints := endpointChanges(now, a, b)
+		endpoints := endpointChanges(current, a, b)
 		list = append(list, endpoints...)
 		list = append(list, serviceChange(a, b, endpoints)...)
 		list = append(list, guardChange(a, b)...)
 	})
-	if was.Isolated != now.Isolated {
-		list = append(list, isolationChange(now.Isolated))
+	if was.Isolated != current.Isolated {
+		list = append(list, isolationChange(current.Isolated))
 	}
 	return list
 }
 
-func endpointChanges(snap *registry.Snapshot, was, now *registry.Service) []client.StateChange {
+func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []client.StateChange {
 	var list []client.StateChange
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
-	slicediff.Shared(was.Endpoints, now.Endpoints, byAddr, func(a, b *registry.Endpoint) {
+	slicediff.Shared(was.Endpoints, current.Endpoints, byAddr, func(a, b *registry.Endpoint) {
 		if b != nil {
 			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {
 				list = append(list, client.StateChange{
-					Service: now.Name,
+					Service: current.Name,
 					Host:    b.Addr,
 					ID:      b.IDText(),
 					Kind:    KindEndpoint,
 					State:   b.State,
 					Served:  b.Served,
-					Cause:   now.Cause(b),
+					Cause:   current.Cause(b),
 				})
 			}
 		}
-		if a != nil && a.Served && findSameProcess(now, a) == nil {
-			state, cause := snap.CurrentState(now.Name, a)
+		if a != nil && a.Served && findSameProcess(current, a) == nil {
+			state, cause := snap.CurrentState(current.Name, a)
 			list = append(list, client.StateChange{
-				Service: now.Name,
+				Service: current.Name,
 				Host:    a.Addr,
 				ID:      a.IDText(),
 				Kind:    KindEndpoint,
@@ -74,13 +74,13 @@ func findSameProcess(s *registry.Service, e *registry.Endpoint) *registry.Endpoi
 }
 
 // serviceChange returns an entry if the service has gained its first served endpoint or lost its last one.
-func serviceChange(was, now *registry.Service, endpoints []client.StateChange) []client.StateChange {
-	before, after := isUp(was), isUp(now)
+func serviceChange(was, current *registry.Service, endpoints []client.StateChange) []client.StateChange {
+	before, after := isUp(was), isUp(current)
 	if before == after {
 		return nil
 	}
 	e := client.StateChange{
-		Service: now.Name,
+		Service: current.Name,
 		Kind:    KindService,
 		State:   Down,
 		Served:  after,
@@ -98,8 +98,8 @@ func serviceChange(was, now *registry.Service, endpoints []client.StateChange) [
 
 // servedBy reports whether s serves the endpoint that e describes. An endpoint that was already dead can also have an
 // entry, because it is listed again when no other is left.
-func servedBy(s *registry.Service, e client.StateChange) bool {
-	return slices.ContainsFunc(s.At(e.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == e.ID })
+func servedBy(s *registry.Service, change client.StateChange) bool {
+	return slices.ContainsFunc(s.At(change.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == change.ID })
 }
 
 func isUp(s *registry.Service) bool {
@@ -109,23 +109,23 @@ func isUp(s *registry.Service) bool {
 	return false
 }
 
-func guardChange(was, now *registry.Service) []client.StateChange {
+func guardChange(was, current *registry.Service) []client.StateChange {
 	switch {
-	case was.Guard == nil && now.Guard != nil:
+	case was.Guard == nil && current.Guard != nil:
 		return []client.StateChange{{
-			Service: now.Name,
+			Service: current.Name,
 			Kind:    KindGuard,
 			State:   Active,
 			Served:  true,
-			Cause:   activeCause(now),
+			Cause:   activeCause(current),
 		}}
-	case was.Guard != nil && now.Guard == nil:
+	case was.Guard != nil && current.Guard == nil:
 		return []client.StateChange{{
-			Service: now.Name,
+			Service: current.Name,
 			Kind:    KindGuard,
 			State:   Released,
-			Served:  isUp(now),
-			Cause:   releasedCause(now),
+			Served:  isUp(current),
+			Cause:   releasedCause(current),
 		}}
 	default:
 		return nil

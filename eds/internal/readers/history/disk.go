@@ -25,8 +25,8 @@ const Unreadable = "history"
 
 // load reads the ring from db, along with the last entry for each process. Unreadable entries are skipped, and deleted
 // by the next write.
-func load(db database.Transactor, skip func(error)) (r *ring, p lastEntries, err error) {
-	r, p, allReadable := newRing(), make(lastEntries), true
+func load(db database.Transactor, skip func(error)) (r *ring, last lastEntries, err error) {
+	r, last, allReadable := newRing(), make(lastEntries), true
 	err = db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(bucket)
 		if b == nil {
@@ -42,7 +42,7 @@ func load(db database.Transactor, skip func(error)) (r *ring, p lastEntries, err
 			r.last = binary.BigEndian.Uint64(k)
 			r.saved = r.last
 			r.put(e, r.last, slices.Clone(v))
-			p[processKeyOf(e)] = e
+			last[processKeyOf(e)] = e
 			return nil
 		})
 	})
@@ -52,7 +52,7 @@ func load(db database.Transactor, skip func(error)) (r *ring, p lastEntries, err
 	if !allReadable {
 		r.markAllUnsaved()
 	}
-	return r, p, nil
+	return r, last, nil
 }
 
 func decodeEntry(k, v []byte) (*client.StateChange, error) {

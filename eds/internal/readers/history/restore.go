@@ -17,7 +17,7 @@ type lastEntries map[processKey]*client.StateChange
 
 // snapshot reconstructs the fleet as it was before the restart, for comparison with now. An endpoint whose entries have
 // been evicted is assumed to be unchanged if its state began before the latest entry.
-func (p lastEntries) snapshot(now *registry.Snapshot) *registry.Snapshot {
+func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapshot {
 	was := &registry.Snapshot{}
 	services := make(map[string]*registry.Service)
 	serviceNamed := func(name string) *registry.Service {
@@ -27,7 +27,7 @@ func (p lastEntries) snapshot(now *registry.Snapshot) *registry.Snapshot {
 		return services[name]
 	}
 	var latest time.Time
-	for key, e := range p {
+	for key, e := range entries {
 		if e.At.After(latest) {
 			latest = e.At
 		}
@@ -51,9 +51,9 @@ func (p lastEntries) snapshot(now *registry.Snapshot) *registry.Snapshot {
 				})
 		}
 	}
-	for _, s := range now.Services {
+	for _, s := range current.Services {
 		for _, e := range s.Endpoints {
-			if p[processKey{subject{service: s.Name, endpoint: e.Addr}, e.ID}] == nil && e.Since.Before(latest) {
+			if entries[processKey{subject{service: s.Name, endpoint: e.Addr}, e.ID}] == nil && e.Since.Before(latest) {
 				serviceNamed(s.Name).Endpoints = append(serviceNamed(s.Name).Endpoints, e)
 			}
 		}

@@ -137,9 +137,9 @@ func (r *ring) evictOldest() {
 		}
 	}
 	slices.Sort(all)
-	first := all[min(len(all)/evictDivisor+1, len(all)-1)]
+	firstKept := all[min(len(all)/evictDivisor+1, len(all)-1)]
 	for s, records := range r.subjects {
-		n, _ := slices.BinarySearchFunc(records, first, func(old record, seq uint64) int {
+		n, _ := slices.BinarySearchFunc(records, firstKept, func(old record, seq uint64) int {
 			return cmp.Compare(old.seq, seq)
 		})
 		for _, old := range records[:n] {
