@@ -61,13 +61,13 @@ func openStatus(
 	}
 	notificationMetrics, sent := notify.Messages()
 	notifier, err := openNotifier(base.opts.Notifications, notify.Options{
-		Files:   base.reloader,
-		Self:    base.self.ID,
-		Server:  cluster.pool.Self().Gossip.String(),
-		Fleet:   base.opts.Fleet,
-		Members: cluster.pool.Members,
-		Ask:     cluster.pool.Ask,
-		DB:      base.db,
+		Files:     base.reloader,
+		Self:      base.self.ID,
+		Server:    cluster.pool.Self().Gossip.String(),
+		Fleet:     base.opts.Fleet,
+		Members:   cluster.pool.Members,
+		QueryPeer: cluster.pool.Ask,
+		DB:        base.db,
 		Status: func(now time.Time) client.Status {
 			in := notifierInput(now)
 			in.ListAll = true

@@ -53,25 +53,25 @@ var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "
 type sender struct{ fleet, server string }
 
 // templateValues returns the variables for a message. All except alerts are escaped for use inside a JSON string.
-func (s sender) templateValues(notes []Note, now time.Time) map[string]string {
-	text, state := s.text(notes), "resolved"
-	if len(notes) > 0 && notes[0].Ended.IsZero() { // Firing alerts are sorted first.
-		state = "firing"
+func (s sender) templateValues(notifications []Notification, now time.Time) map[string]string {
+	text, status := s.text(notifications), "resolved"
+	if len(notifications) > 0 && notifications[0].Ended.IsZero() { // Firing alerts are sorted first.
+		status = "firing"
 	}
 	return map[string]string{
 		"text": escapeJSON(text), "slack": escapeJSON(slackEscaper.Replace(text)),
-		"status": state, "server": escapeJSON(s.server),
-		"fleet": escapeJSON(s.fleet), "alerts": string(encode(s.alerts(notes, now))),
+		"status": status, "server": escapeJSON(s.server),
+		"fleet": escapeJSON(s.fleet), "alerts": string(encode(s.alerts(notifications, now))),
 	}
 }
 
 // text formats one line per alert, followed by the sender.
-func (s sender) text(notes []Note) string {
+func (s sender) text(notifications []Notification) string {
 	var b strings.Builder
-	for _, n := range notes[:min(len(notes), maxLines)] {
+	for _, n := range notifications[:min(len(notifications), maxLines)] {
 		b.WriteString(n.line() + "\n")
 	}
-	if more := len(notes) - maxLines; more > 0 {
+	if more := len(notifications) - maxLines; more > 0 {
 		fmt.Fprintf(&b, "and %d more: rollcall status\n", more)
 	}
 	fmt.Fprintf(&b, "EDS server %s, fleet %s", s.server, s.fleet)
@@ -80,7 +80,7 @@ func (s sender) text(notes []Note) string {
 
 // line describes a firing alert with a suggested command. A resolved alert is only identified, because its text is no
 // longer true.
-func (n Note) line() string {
+func (n Notification) line() string {
 	if n.Ended.IsZero() {
 		line := "FIRING " + n.Alert + ": " + sanitize.Clean(n.Text)
 		if n.Command != "" {
@@ -106,9 +106,9 @@ type alertJSON struct {
 }
 
 // alerts converts notes to Alertmanager's format. A firing alert expires after alertTTL unless it is resent.
-func (s sender) alerts(notes []Note, now time.Time) []alertJSON {
-	alerts := make([]alertJSON, 0, len(notes)) // Encode an empty list as [], not null.
-	for _, n := range notes {
+func (s sender) alerts(notifications []Notification, now time.Time) []alertJSON {
+	alerts := make([]alertJSON, 0, len(notifications)) // Encode an empty list as [], not null.
+	for _, n := range notifications {
 		a := alertJSON{
 			Status:      "firing",
 			Fingerprint: n.fingerprint(),
@@ -129,7 +129,7 @@ func (s sender) alerts(notes []Note, now time.Time) []alertJSON {
 				a.Labels[label] = sanitize.Clean(value)
 			}
 		}
-		for name, value := range map[string]string{"command": n.Command, "because": n.Because} {
+		for name, value := range map[string]string{"command": n.Command, "because": n.Cause} {
 			if value != "" {
 				a.Annotations[name] = sanitize.Clean(value)
 			}

@@ -18,8 +18,8 @@ import (
 )
 
 func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
-	odd := State{Alert: "RollcallMembersRefused", Severity: "warning", Service: "a\"b\\", Text: "<!channel> @all \"a\"\n\x1b[1m & }} {{alerts}}", Command: "rollcall members"}
-	notes := []Note{{State: odd, Began: start}, {State: emptyServiceState("web"), Began: start, Ended: start.Add(90 * time.Second)}}
+	odd := Condition{Alert: "RollcallMembersRefused", Severity: "warning", Service: "a\"b\\", Text: "<!channel> @all \"a\"\n\x1b[1m & }} {{alerts}}", Command: "rollcall members"}
+	notes := []Notification{{Condition: odd, Began: start}, {Condition: emptyServiceState("web"), Began: start, Ended: start.Add(90 * time.Second)}}
 	from := sender{fleet: "shop", server: "10.0.0.5:7946"}
 	for template, want := range map[string]string{
 		"": `{"text":"FIRING RollcallMembersRefused: &lt;!channel&gt; @` + "\u200b" + `all \"a\" �[1m &amp; }} {{alerts}} (rollcall members)\n` +
@@ -50,16 +50,16 @@ func TestBodiesStayJSONWhateverMembersCallThemselves(t *testing.T) {
 
 // Alertmanager refuses alerts that end before they start.
 func TestAlertsOfAServerWhoseClockIsAheadStartNow(t *testing.T) {
-	a := sender{}.alerts([]Note{{State: emptyServiceState("web"), Began: start.Add(time.Hour)}}, start)[0]
+	a := sender{}.alerts([]Notification{{Condition: emptyServiceState("web"), Began: start.Add(time.Hour)}}, start)[0]
 	if !a.StartsAt.Equal(start) || !a.EndsAt.After(start) {
 		t.Errorf("it lasts from %s to %s", a.StartsAt, a.EndsAt)
 	}
 }
 
 func TestManyStatesAreOneMessageOfReadableLength(t *testing.T) {
-	var notes []Note
+	var notes []Notification
 	for i := range 50 {
-		notes = append(notes, Note{State: emptyServiceState(fmt.Sprint("s", i)), Began: start})
+		notes = append(notes, Notification{Condition: emptyServiceState(fmt.Sprint("s", i)), Began: start})
 	}
 	said := sender{}.text(notes)
 	if strings.Count(said, "\n") != maxLines+1 || !strings.Contains(said, "and 30 more") {
@@ -120,7 +120,7 @@ func TestStatesOfTwoServers(t *testing.T) {
 		var ids [2]string
 		for i, server := range []string{"10.0.0.5:7946", "10.0.0.6:7946"} {
 			s := client.Status{Settled: true, Problems: []client.Finding{{Kind: string(kind), Service: "web", Name: subject, Text: "seen by " + server}}}
-			ids[i] = statesOf(s, server)[0].fingerprint()
+			ids[i] = conditionsOf(s, server)[0].fingerprint()
 		}
 		return ids
 	}
@@ -136,7 +136,7 @@ func TestStatesOfTwoServers(t *testing.T) {
 	for _, kind := range []status.Kind{status.KindUnsettled, status.KindEmpty, status.KindNotifyFailed} {
 		s.Problems = append(s.Problems, client.Finding{Kind: string(kind), Service: "web"})
 	}
-	if states := statesOf(s, ""); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {
+	if states := conditionsOf(s, ""); len(states) != 1 || states[0].Alert != "RollcallServerNotSettled" {
 		t.Errorf("a server that does not know the fleet yet sees %+v", states)
 	}
 }

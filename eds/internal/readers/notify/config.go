@@ -37,7 +37,7 @@ type file struct {
 
 	AuthorizationFile string `json:"authorization_file"` // A file that contains the Authorization header's value.
 	CAFile            string `json:"ca_file"`
-	For               string `json:"for"`
+	PendingFor        string `json:"for"`
 }
 
 // config is a validated file, together with the contents of the files that it refers to.
@@ -118,15 +118,15 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 	if root.Kind != yaml.MappingNode {
 		return yamlfile.ErrorAt(root, "want lines such as webhook_file: slack-url")
 	}
-	into := make(map[string]any) // Pointers to the fields, by key.
+	target := make(map[string]any) // Pointers to the fields, by key.
 	for field, v := range reflect.ValueOf(&c.file).Elem().Fields() {
-		into[field.Tag.Get("json")] = v.Addr().Interface()
+		target[field.Tag.Get("json")] = v.Addr().Interface()
 	}
 	for name, value := range yamlfile.Fields(root) {
 		key := strings.ToLower(name.Value) // Keys are case-insensitive.
 		switch {
-		case into[key] == nil:
-			return unknownKey(name, slices.Sorted(maps.Keys(into)))
+		case target[key] == nil:
+			return unknownKey(name, slices.Sorted(maps.Keys(target)))
 		case c.lines[key] > 0:
 			return yamlfile.ErrorAt(name, "%s is given twice, first in line %d", key, c.lines[key])
 		}
@@ -134,18 +134,18 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 		if yamlfile.IsNull(value) {
 			continue
 		}
-		switch into := into[key].(type) {
+		switch target := target[key].(type) {
 		case *[]string:
 			urls, err := readURLs(name, value)
 			if err != nil {
 				return err
 			}
-			*into = urls
+			*target = urls
 		case *string:
 			if value.Kind != yaml.ScalarNode {
 				return yamlfile.ErrorAt(name, "%s must be a string: put it in quotes if it begins with a bracket", key)
 			}
-			*into = value.Value
+			*target = value.Value
 		}
 	}
 	for _, file := range []*string{&c.WebhookFile, &c.AuthorizationFile, &c.CAFile} {
@@ -192,10 +192,10 @@ func (c *config) check() (err error) {
 	if len(c.Alertmanagers) > 0 && c.Body != "" {
 		return c.keyError("body", errors.New("it only applies to webhooks: leave it out with alertmanagers"))
 	}
-	if c.For != "" {
-		if c.pendingFor, err = userinput.Duration(c.For); err != nil ||
+	if c.PendingFor != "" {
+		if c.pendingFor, err = userinput.Duration(c.PendingFor); err != nil ||
 			c.pendingFor < time.Second || c.pendingFor > time.Hour {
-			return c.keyError("for", fmt.Errorf("%q: want 1s to 1h, such as 30s", c.For))
+			return c.keyError("for", fmt.Errorf("%q: want 1s to 1h, such as 30s", c.PendingFor))
 		}
 	}
 	if c.body, err = parseBody(c.Body); err != nil {

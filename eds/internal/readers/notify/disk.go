@@ -13,7 +13,7 @@ import (
 // server neither repeats notifications nor forgets to resolve them.
 const Bucket = "notifications"
 
-var notesTable = database.Table[Note]{Bucket: Bucket}
+var notificationsTable = database.Table[Notification]{Bucket: Bucket}
 
 // Unreadable is the kind passed to Options.Unreadable for a corrupt note.
 const Unreadable = "notification"
@@ -21,11 +21,11 @@ const Unreadable = "notification"
 // load reads the stored notes, and skips any that cannot be read.
 func (n *Notifier) load() error {
 	err := n.DB.View(func(tx *bbolt.Tx) error {
-		return notesTable.Read(tx, func(key string, note Note) error {
-			if note.fingerprint() != key || note.At <= 0 {
+		return notificationsTable.Read(tx, func(key string, notification Notification) error {
+			if notification.fingerprint() != key || notification.SentAt <= 0 {
 				return errors.New("the record does not match its key")
 			}
-			n.tracker.notes[key] = note
+			n.tracker.notifications[key] = notification
 			return nil
 		}, func(err error) {
 			n.Logger.Warn("ignoring a stored notification that cannot be read from disk", "err", err)
@@ -40,7 +40,7 @@ func (n *Notifier) load() error {
 
 // save writes the notes if they have changed. After a failure, they are written with the next change.
 func (n *Notifier) save() {
-	notes, changed := n.takeDirtyNotes()
+	notifications, changed := n.takeUnsaved()
 	if !changed {
 		return
 	}
@@ -50,11 +50,11 @@ func (n *Notifier) save() {
 				return err
 			}
 		}
-		all := make(map[string]Note, len(notes))
-		for _, note := range notes {
-			all[note.fingerprint()] = note
+		all := make(map[string]Notification, len(notifications))
+		for _, notification := range notifications {
+			all[notification.fingerprint()] = notification
 		}
-		return notesTable.Write(tx, all, nil)
+		return notificationsTable.Write(tx, all, nil)
 	})
 	if err != nil {
 		n.Logger.Warn("sent notifications could not be saved for the next start: check the disk of --data-dir",
@@ -62,13 +62,13 @@ func (n *Notifier) save() {
 	}
 }
 
-// takeDirtyNotes returns all notes if any have changed since the last call.
-func (n *Notifier) takeDirtyNotes() (notes []Note, changed bool) {
+// takeUnsaved returns all notes if any have changed since the last call.
+func (n *Notifier) takeUnsaved() (notifications []Notification, changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.tracker.dirty {
 		return nil, false
 	}
 	n.tracker.dirty = false
-	return n.tracker.allNotes(nil), true
+	return n.tracker.allNotifications(nil), true
 }

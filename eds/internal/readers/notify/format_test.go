@@ -14,5 +14,5 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		Marshal:   func(v any) ([]byte, error) { return encode(v), nil },
 		Unmarshal: json.Unmarshal,
 	}
-	golden.Formats(t, "testdata/structs.golden", codec, alertJSON{}, Note{}, file{}, syncMessage{}, State{})
+	golden.Formats(t, "testdata/structs.golden", codec, alertJSON{}, Notification{}, file{}, syncMessage{}, Condition{})
 }

@@ -40,7 +40,7 @@ type Options struct {
 	Fleet      string
 	Status     func(now time.Time) client.Status // Must include every problem.
 	Members    func() []*fleet.Member
-	Ask        func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	QueryPeer  func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Sent       func(err error) // Called after each attempt to send a message.
 	DB         database.Transactor
 	Unreadable func(kind string) // Called for each stored record that cannot be read.
@@ -96,7 +96,7 @@ func (n *Notifier) Run(ctx context.Context) {
 		now := time.Now()
 		s := n.Status(now)
 		n.mu.Lock()
-		n.tracker.observe(now, s.Settled && !s.Isolated, statesOf(s, n.Server))
+		n.tracker.observe(now, s.Settled && !s.Isolated, conditionsOf(s, n.Server))
 		n.mu.Unlock()
 		wait = max(min(checkInterval, cmp.Or(n.config().pendingFor, checkInterval)), checkCostFactor*time.Since(now))
 		n.deliver(ctx, now)
@@ -112,16 +112,16 @@ func (n *Notifier) deliver(ctx context.Context, now time.Time) {
 	}
 	c := n.config()
 	n.mu.Lock()
-	due := n.tracker.dueNotes(now)
-	notes := due
+	due := n.tracker.dueNotifications(now)
+	notifications := due
 	if len(c.Alertmanagers) > 0 && (len(due) > 0 || now.Sub(n.lastResend) >= resendInterval) {
-		notes = n.tracker.allNotes(due)
+		notifications = n.tracker.allNotifications(due)
 	}
 	n.mu.Unlock()
-	if len(notes) == 0 || !n.limit.AllowN(now, 1) {
+	if len(notifications) == 0 || !n.limit.AllowN(now, 1) {
 		return
 	}
-	accepted, err := c.send(ctx, sender{n.Fleet, n.Server}, notes, now)
+	accepted, err := c.send(ctx, sender{n.Fleet, n.Server}, notifications, now)
 	if ctx.Err() != nil {
 		return
 	}

@@ -123,7 +123,7 @@ func (n *notifier) sees(services ...string) {
 
 func (n *notifier) run(t *testing.T, d time.Duration) {
 	for end := n.now.Add(d); n.now.Before(end); n.now = n.now.Add(time.Second) {
-		n.tracker.observe(n.now, true, statesOf(n.status, n.Server))
+		n.tracker.observe(n.now, true, conditionsOf(n.status, n.Server))
 		n.deliver(t.Context(), n.now)
 		n.save()
 	}
@@ -172,8 +172,8 @@ func TestWhatWasSentIsKnownAfterARestart(t *testing.T) {
 	if got := r.take(); len(got) != 1 || !strings.Contains(got[0], "RESOLVED") || strings.Contains(got[0], "web") || after.unreadable != 1 {
 		t.Errorf("it is sent %q, want that pay is resolved; %d records cannot be read", got, after.unreadable)
 	}
-	if again := reopened(t, before.File, db); len(again.tracker.notes) != 1 {
-		t.Errorf("%d notes are on disk, want one", len(again.tracker.notes))
+	if again := reopened(t, before.File, db); len(again.tracker.notifications) != 1 {
+		t.Errorf("%d notes are on disk, want one", len(again.tracker.notifications))
 	}
 }
 
@@ -270,7 +270,7 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 	first.sees("web")
 	first.run(t, 2*time.Minute)
 	old := &fleet.Member{ID: uuid.UUID{3}, Role: fleet.RoleEDS}
-	first.Ask = func(_ context.Context, m *fleet.Member, q []byte) ([]byte, error) {
+	first.QueryPeer = func(_ context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 		if m == old {
 			return []byte(`{"acked":false,"reason":"it has not settled"}`), nil // what else an EDS server answers
 		}
@@ -282,13 +282,13 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 	}
 	first.exchange(t.Context(), old)
 	first.exchange(t.Context(), &fleet.Member{ID: second.Self, Role: fleet.RoleEDS})
-	if !second.tracker.notes[emptyServiceState("web").fingerprint()].isFiring() || len(second.tracker.peers) != 1 || len(first.tracker.peers) != 1 {
-		t.Errorf("the other one knows %+v", second.tracker.notes)
+	if !second.tracker.notifications[emptyServiceState("web").fingerprint()].isFiring() || len(second.tracker.peers) != 1 || len(first.tracker.peers) != 1 {
+		t.Errorf("the other one knows %+v", second.tracker.notifications)
 	}
 	first.Members = func() []*fleet.Member {
 		return []*fleet.Member{{ID: first.Self, Role: fleet.RoleEDS, Liveness: fleet.Alive}, {ID: second.Self, Role: fleet.RoleEDS, Liveness: fleet.Dead}}
 	}
-	if list := first.livePeers(); len(list) > 0 || len(first.tracker.peers) > 0 {
+	if list := first.refreshPeers(); len(list) > 0 || len(first.tracker.peers) > 0 {
 		t.Errorf("%v is asked, and what %v saw counts, though it is dead", list, first.tracker.peers)
 	}
 	for _, q := range []string{"", "{", `{"peer":"state"}`} {

@@ -30,15 +30,15 @@ type statusError struct {
 	retryAfter time.Duration // From the Retry-After header.
 }
 
-func (r *statusError) Error() string { return r.message }
+func (e *statusError) Error() string { return e.message }
 
 // send sends notes to every receiver, and reports whether at least one accepted them. The error lists those that did
 // not. Every Alertmanager in a cluster needs all alerts, because they only replicate which notifications they have
 // sent.
-func (c *config) send(ctx context.Context, from sender, notes []Note, now time.Time) (accepted bool, err error) {
-	message := c.body.render(from.templateValues(notes, now))
+func (c *config) send(ctx context.Context, from sender, notifications []Notification, now time.Time) (accepted bool, err error) {
+	message := c.body.render(from.templateValues(notifications, now))
 	if len(c.Alertmanagers) > 0 {
-		message = encode(from.alerts(notes, now))
+		message = encode(from.alerts(notifications, now))
 	}
 	for _, u := range c.urls {
 		if failed := post(ctx, c.client, u, c.authorization, message, now); failed != nil {
@@ -51,8 +51,8 @@ func (c *config) send(ctx context.Context, from sender, notes []Note, now time.T
 }
 
 // post sends one message. Its errors omit the URL, which may be secret.
-func post(ctx context.Context, client *http.Client, to, authorization string, message []byte, now time.Time) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(message))
+func post(ctx context.Context, client *http.Client, target, authorization string, message []byte, now time.Time) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(message))
 	if err != nil {
 		return errors.New("its URL cannot be used")
 	}

@@ -12,27 +12,27 @@ import (
 
 const maxTextLen = 500 // In bytes. An Envoy's NACK message can have thousands.
 
-// State is a condition that needs an operator's attention. Its text may change while it lasts, but the fields that
+// Condition is a condition that needs an operator's attention. Its text may change while it lasts, but the fields that
 // identify it do not.
-type State struct {
+type Condition struct {
 	Alert    string `json:"alert"` // The alert's name, which is its heading in docs/alerts.md.
 	Severity string `json:"severity"`
 	Service  string `json:"service,omitempty"`
 	Subject  string `json:"subject,omitempty"` // The endpoint, Envoy or EDS server that is affected.
 	Text     string `json:"text"`
 	Command  string `json:"command,omitempty"` // A command that shows more detail.
-	Because  string `json:"because,omitempty"` // The underlying problem, as reported by GET /status.
+	Cause    string `json:"because,omitempty"` // The underlying problem, as reported by GET /status.
 }
 
 // fingerprint identifies a state across servers and over time.
-func (s State) fingerprint() string {
+func (s Condition) fingerprint() string {
 	sum := sha256.Sum256([]byte(s.Alert + "\x00" + s.Service + "\x00" + s.Subject))
 	return hex.EncodeToString(sum[:8])
 }
 
-func (s State) size() int {
+func (s Condition) size() int {
 	return len(s.Alert) + len(s.Severity) + len(s.Service) +
-		len(s.Subject) + len(s.Text) + len(s.Command) + len(s.Because)
+		len(s.Subject) + len(s.Text) + len(s.Command) + len(s.Cause)
 }
 
 // alertRule gives a kind of problem its alert name and severity, and how long it must last before it fires.
@@ -85,9 +85,9 @@ func defaultPendingFor(name string) time.Duration {
 	return time.Minute // The alert comes from a newer release.
 }
 
-// statesOf converts the problems in a server's status to states. Until the server has settled, it only reports that it
+// conditionsOf converts the problems in a server's status to states. Until the server has settled, it only reports that it
 // has not. Disagreement and clock skew have no subject, so that both servers involved report the same state.
-func statesOf(s client.Status, server string) (states []State) {
+func conditionsOf(s client.Status, server string) (conditions []Condition) {
 	for _, p := range s.Problems {
 		kind := status.Kind(p.Kind)
 		if !s.Settled && kind != status.KindUnsettled {
@@ -106,15 +106,15 @@ func statesOf(s client.Status, server string) (states []State) {
 		case status.KindFile, status.KindCertExpired, status.KindCertExpiring:
 			subject = server + " " + p.Name
 		}
-		states = append(states, State{
+		conditions = append(conditions, Condition{
 			Alert:    a.name,
 			Severity: a.severity,
 			Service:  p.Service,
 			Subject:  subject,
 			Text:     sanitize.Clip(p.Text, maxTextLen),
 			Command:  p.Command,
-			Because:  p.Because,
+			Cause:    p.Because,
 		})
 	}
-	return states
+	return conditions
 }

@@ -20,10 +20,10 @@ const (
 
 // syncMessage is both the request and the response of an exchange between two EDS servers.
 type syncMessage struct {
-	Peer  string    `json:"peer,omitempty"` // Set to "notes" in a request.
-	From  uuid.UUID `json:"from"`
-	Sees  []string  `json:"sees"` // The fingerprints of the states that the sender observes.
-	Notes []Note    `json:"notes"`
+	Peer          string         `json:"peer,omitempty"` // Set to "notes" in a request.
+	From          uuid.UUID      `json:"from"`
+	Observed      []string       `json:"sees"` // The fingerprints of the states that the sender observes.
+	Notifications []Notification `json:"notes"`
 }
 
 // syncLoop exchanges observations and notes with every other EDS server (push-pull anti-entropy) until ctx is done.
@@ -33,7 +33,7 @@ func (n *Notifier) syncLoop(ctx context.Context) {
 	for {
 		var group errgroup.Group
 		group.SetLimit(maxConcurrentSyncs)
-		for _, m := range n.livePeers() {
+		for _, m := range n.refreshPeers() {
 			group.Go(func() error { n.exchange(ctx, m); return nil })
 		}
 		_ = group.Wait() // The goroutines never return an error.
@@ -46,8 +46,8 @@ func (n *Notifier) syncLoop(ctx context.Context) {
 	}
 }
 
-// livePeers returns the other live EDS servers, and forgets the observations of those that are gone.
-func (n *Notifier) livePeers() (list []*fleet.Member) {
+// refreshPeers returns the other live EDS servers, and forgets the observations of those that are gone.
+func (n *Notifier) refreshPeers() (list []*fleet.Member) {
 	alive := make(map[uuid.UUID]bool)
 	for _, m := range n.Members() {
 		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" && m.ID != n.Self {
@@ -64,10 +64,10 @@ func (n *Notifier) livePeers() (list []*fleet.Member) {
 func (n *Notifier) exchange(ctx context.Context, m *fleet.Member) {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-	question := n.localView()
-	question.Peer = "notes"
+	request := n.localView()
+	request.Peer = "notes"
 	// After a failure, the next exchange sends everything again.
-	if b, err := n.Ask(ctx, m, encode(question)); err == nil {
+	if b, err := n.QueryPeer(ctx, m, encode(request)); err == nil {
 		n.mergeMessage(b)
 	}
 }
@@ -89,10 +89,10 @@ func (n *Notifier) localView() syncMessage {
 	defer n.mu.Unlock()
 	m := syncMessage{From: n.Self}
 	for id := range n.tracker.observed {
-		m.Sees = append(m.Sees, id)
+		m.Observed = append(m.Observed, id)
 	}
-	for _, note := range n.tracker.notes {
-		m.Notes = append(m.Notes, note)
+	for _, notification := range n.tracker.notifications {
+		m.Notifications = append(m.Notifications, notification)
 	}
 	return m
 }
@@ -106,5 +106,5 @@ func (n *Notifier) mergeMessage(b []byte) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.tracker.mergePeer(time.Now(), m.From, m.Sees, m.Notes)
+	n.tracker.mergePeer(time.Now(), m.From, m.Observed, m.Notifications)
 }

@@ -31,11 +31,11 @@ func newPool(servers int) *pool {
 	return p
 }
 
-func emptyServiceState(service string) State {
-	return State{Alert: "RollcallServiceHasNoEndpoint", Severity: "critical", Service: service, Text: service + " is empty"}
+func emptyServiceState(service string) Condition {
+	return Condition{Alert: "RollcallServiceHasNoEndpoint", Severity: "critical", Service: service, Text: service + " is empty"}
 }
 
-func statesNamed(services []string) (states []State) {
+func statesNamed(services []string) (states []Condition) {
 	for _, service := range services {
 		states = append(states, emptyServiceState(service))
 	}
@@ -50,7 +50,7 @@ func (p *pool) run(d time.Duration) {
 				continue
 			}
 			b.observe(p.now, p.unfit&(1<<i) == 0, statesNamed(strings.Fields(p.sees[i])))
-			due := b.dueNotes(p.now)
+			due := b.dueNotifications(p.now)
 			for _, n := range due {
 				what := "firing"
 				if !n.Ended.IsZero() {
@@ -70,7 +70,7 @@ func (p *pool) share(from int) {
 	b := p.books[from]
 	for i, o := range p.books {
 		if i != from && p.away&(1<<i) == 0 {
-			o.mergePeer(p.now, b.self, slices.Collect(maps.Keys(b.observed)), slices.Collect(maps.Values(b.notes)))
+			o.mergePeer(p.now, b.self, slices.Collect(maps.Keys(b.observed)), slices.Collect(maps.Values(b.notifications)))
 		}
 	}
 }
@@ -175,62 +175,62 @@ func TestWhatIsRememberedIsBounded(t *testing.T) {
 		b.pendingFor = func(string) time.Duration { return time.Second }
 	}
 	var many []string
-	for i := range 3 * maxStates {
+	for i := range 3 * maxConditions {
 		many = append(many, fmt.Sprint("s", i))
 	}
 	p.sees[0] = strings.Join(many, " ")
 	p.run(10 * time.Second)
 	for i, b := range p.books {
-		if n := len(b.observed); n > maxStates || len(b.notes) != maxStates/2 {
-			t.Errorf("server %d sees %d states and has %d notes, want %d", i, n, len(b.notes), maxStates/2)
+		if n := len(b.observed); n > maxConditions || len(b.notifications) != maxConditions/2 {
+			t.Errorf("server %d sees %d states and has %d notes, want %d", i, n, len(b.notifications), maxConditions/2)
 		}
 	}
-	other, b := State{Alert: "RollcallServerIsolated"}, newPool(1).books[0]
-	for _, states := range [][]State{statesNamed(many), append(statesNamed(many), other)} {
+	other, b := Condition{Alert: "RollcallServerIsolated"}, newPool(1).books[0]
+	for _, states := range [][]Condition{statesNamed(many), append(statesNamed(many), other)} {
 		b.observe(p.now, true, states)
 	}
 	if !b.isObserved(other.fingerprint()) {
 		t.Error("many states of one kind hide another one")
 	}
-	var forged []Note
-	for i := range 10 * maxStates {
-		forged = append(forged, Note{State: emptyServiceState(fmt.Sprint("f", i)), At: 1})
+	var forged []Notification
+	for i := range 10 * maxConditions {
+		forged = append(forged, Notification{Condition: emptyServiceState(fmt.Sprint("f", i)), SentAt: 1})
 	}
 	p.books[1].mergePeer(p.now, uuid.UUID{9}, nil, forged)
-	if n := len(p.books[1].notes); n > 2*maxStates {
+	if n := len(p.books[1].notifications); n > 2*maxConditions {
 		t.Errorf("%d notes", n)
 	}
-	long := Note{State: emptyServiceState(strings.Repeat("x", maxNoteSize)), At: 1}
+	long := Notification{Condition: emptyServiceState(strings.Repeat("x", maxNotificationSize)), SentAt: 1}
 	for i := range 2 * maxPeers {
-		p.books[0].mergePeer(p.now, uuid.UUID{9, byte(i)}, []string{strings.Repeat("x", maxNoteSize)}, []Note{long})
+		p.books[0].mergePeer(p.now, uuid.UUID{9, byte(i)}, []string{strings.Repeat("x", maxNotificationSize)}, []Notification{long})
 	}
-	if b := p.books[0]; len(b.peers) > maxPeers || len(b.peers[uuid.UUID{9}].observed) > 0 || len(b.notes) > maxStates {
-		t.Errorf("%d servers are heard, one of them sees %v; %d notes", len(b.peers), b.peers[uuid.UUID{9}].observed, len(b.notes))
+	if b := p.books[0]; len(b.peers) > maxPeers || len(b.peers[uuid.UUID{9}].observed) > 0 || len(b.notifications) > maxConditions {
+		t.Errorf("%d servers are heard, one of them sees %v; %d notes", len(b.peers), b.peers[uuid.UUID{9}].observed, len(b.notifications))
 	}
 	clear(p.books[0].peers)
 	p.sees[0] = ""
 	p.run(10 * time.Second)
 	p.now = p.now.Add(resolvedRetention)
 	p.run(time.Second)
-	if b := p.books[0]; len(b.observed)+len(b.unseenSince) > 0 || len(b.notes) > 0 {
-		t.Errorf("%d notes are left long after all states have ended", len(b.notes))
+	if b := p.books[0]; len(b.observed)+len(b.unseenSince) > 0 || len(b.notifications) > 0 {
+		t.Errorf("%d notes are left long after all states have ended", len(b.notifications))
 	}
 }
 
 // A clock that is ahead must not keep later messages from being known.
 func TestNotesOfAServerWhoseClockIsAhead(t *testing.T) {
 	b := newPool(1).books[0]
-	web := Note{State: emptyServiceState("web"), Began: start}
-	ahead, faraway := web, Note{State: emptyServiceState("pay"), At: start.Add(48 * time.Hour).UnixMilli()}
-	ahead.At = start.Add(time.Hour).UnixMilli()
-	b.mergePeer(start, uuid.UUID{2}, nil, []Note{ahead, faraway})
-	if len(b.notes) != 1 {
-		t.Errorf("%v is known, want web alone", b.notes)
+	web := Notification{Condition: emptyServiceState("web"), Began: start}
+	ahead, faraway := web, Notification{Condition: emptyServiceState("pay"), SentAt: start.Add(48 * time.Hour).UnixMilli()}
+	ahead.SentAt = start.Add(time.Hour).UnixMilli()
+	b.mergePeer(start, uuid.UUID{2}, nil, []Notification{ahead, faraway})
+	if len(b.notifications) != 1 {
+		t.Errorf("%v is known, want web alone", b.notifications)
 	}
 	web.Ended = start.Add(time.Minute)
-	b.markSent(start.Add(time.Minute), []Note{web})
-	b.mergePeer(start.Add(time.Minute), uuid.UUID{2}, nil, []Note{ahead})
-	if b.notes[web.fingerprint()].isFiring() {
+	b.markSent(start.Add(time.Minute), []Notification{web})
+	b.mergePeer(start.Add(time.Minute), uuid.UUID{2}, nil, []Notification{ahead})
+	if b.notifications[web.fingerprint()].isFiring() {
 		t.Error("the earlier message replaces the later one")
 	}
 }
