@@ -93,10 +93,10 @@ func (ac accessControl) certificates() (list []status.Certificate) {
 		if port.tls != nil && port.file != "" {
 			from, until := certs.Validity(port.tls)
 			list = append(list, status.Certificate{
-				Flag:  port.flag,
-				File:  port.file,
-				From:  from,
-				Until: until,
+				Flag:      port.flag,
+				File:      port.file,
+				NotBefore: from,
+				NotAfter:  until,
 			})
 		}
 	}

@@ -26,12 +26,12 @@ func warnAboutCertificates(ctx context.Context, certificates func() []status.Cer
 	for {
 		for _, c := range certificates() {
 			now := time.Now()
-			next := line{c.Kind(now), c.Until}
+			next := line{c.Kind(now), c.NotAfter}
 			if next == last[c.Flag] && now.Sub(loggedAt[c.Flag]) < certReminderInterval {
 				continue
 			}
 			last[c.Flag], loggedAt[c.Flag] = next, now
-			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.Until.UTC().Format(time.RFC3339))
+			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.NotAfter.UTC().Format(time.RFC3339))
 			switch next.kind {
 			case status.KindCertExpired:
 				logger.Warn(

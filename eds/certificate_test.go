@@ -68,9 +68,9 @@ func TestTheEndOfACertificateIsLoggedDaily(t *testing.T) {
 		const day = 24 * time.Hour
 		began := time.Now()
 		shown := func() []status.Certificate { // one that ends after 36 hours, and is renewed after 3 days
-			cert := status.Certificate{Flag: "--http-cert", File: "eds.pem", From: began.Add(-30 * day), Until: began.Add(36 * time.Hour)}
+			cert := status.Certificate{Flag: "--http-cert", File: "eds.pem", NotBefore: began.Add(-30 * day), NotAfter: began.Add(36 * time.Hour)}
 			if time.Since(began) >= 3*day {
-				cert.From, cert.Until = began.Add(3*day), began.Add(300*day)
+				cert.NotBefore, cert.NotAfter = began.Add(3*day), began.Add(300*day)
 			}
 			return []status.Certificate{cert}
 		}

@@ -267,7 +267,7 @@ func (o Options) CheckFiles() error {
 		if c.Kind(time.Now()) == status.KindCertExpired {
 			err = errors.Join(err,
 				fmt.Errorf("%s %s expired on %s, and clients cannot connect: replace the certificate",
-					c.Flag, c.File, c.Until.UTC().Format(time.RFC3339)))
+					c.Flag, c.File, c.NotAfter.UTC().Format(time.RFC3339)))
 		}
 	}
 	err = errors.Join(err, admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))

@@ -45,7 +45,7 @@ func TestWhatIsKeptKeepsItsFormOnDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := netip.MustParseAddrPort("10.0.0.2:80")
-	loss := &status.Loss{Since: at, Before: 3, Gone: []netip.AddrPort{m.Endpoint.Addr}, Out: []netip.AddrPort{out}, IsMajor: true}
+	loss := &status.Loss{Since: at, PreviousSize: 3, LostAddrs: []netip.AddrPort{m.Endpoint.Addr}, RemovedAddrs: []netip.AddrPort{out}, IsMajor: true}
 	if err := NewLosses(db, func(string) {}, slog.New(slog.DiscardHandler)).write(map[string]*status.Loss{"shop": loss}); err != nil {
 		t.Fatal(err)
 	}

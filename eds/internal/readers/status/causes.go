@@ -76,11 +76,11 @@ type machineID struct {
 	ip   netip.Addr
 }
 
-func (p machineID) String() string {
-	if p.ip.IsValid() {
-		return p.ip.String()
+func (m machineID) String() string {
+	if m.ip.IsValid() {
+		return m.ip.String()
 	}
-	return p.name
+	return m.name
 }
 
 func machineOf(_ string, e *registry.Endpoint) machineID {

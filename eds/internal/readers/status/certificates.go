@@ -17,10 +17,10 @@ const maxExpiryWarning = 14 * 24 * time.Hour
 // Kind returns KindCertExpiring once the certificate is due for renewal, KindCertExpired once it has expired, and ""
 // otherwise.
 func (c Certificate) Kind(now time.Time) Kind {
-	switch left := c.Until.Sub(now); {
+	switch left := c.NotAfter.Sub(now); {
 	case left <= 0:
 		return KindCertExpired
-	case left < min(c.Until.Sub(c.From)/10, maxExpiryWarning):
+	case left < min(c.NotAfter.Sub(c.NotBefore)/10, maxExpiryWarning):
 		return KindCertExpiring
 	default:
 		return ""
@@ -33,7 +33,7 @@ func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
 		if c.Kind(in.Now) != kind {
 			continue
 		}
-		format, left := "the %s certificate expired %s ago, so clients cannot connect; replace %s", c.Until.Sub(in.Now)
+		format, left := "the %s certificate expired %s ago, so clients cannot connect; replace %s", c.NotAfter.Sub(in.Now)
 		if kind == KindCertExpiring {
 			format = "the %s certificate expires in %s, after which clients cannot connect; replace %s"
 		}

@@ -114,7 +114,7 @@ func (s *statusBuilder) addNote(n int, kind Kind, f client.Finding) {
 // checkEmptyServices counts services and endpoints, and reports services with no endpoint in service. Such a service is
 // a problem if a client depends on it, and a note otherwise.
 func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subscriberCount) {
-	missed, unused := 0, 0
+	needed, unused := 0, 0
 	for _, svc := range in.Snapshot.Services {
 		served, known := svc.Count()
 		s.Services.Known++
@@ -142,7 +142,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 				Since:   svc.OutSince,
 			})
 		default:
-			missed++
+			needed++
 			s.addProblem(KindEmpty, client.Finding{
 				Service: svc.Name,
 				Text:    fmt.Sprintf("%s; %s it", text, plural.Phrase(n.total, "Envoy asks for", "Envoys ask for")),
@@ -152,7 +152,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 			})
 		}
 	}
-	s.Services.Empty = missed + unused
+	s.Services.Empty = needed + unused
 }
 
 // checkGuards reports services whose guard is active. The guard keeps unresponsive endpoints in service when so many

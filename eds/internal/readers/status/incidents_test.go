@@ -175,7 +175,7 @@ func TestDrainNeitherWorsensNorEndsALoss(t *testing.T) {
 	}
 	see(0, 0)
 	for _, drained := range []int{0, 1, 0} {
-		if l := see(1, drained); l == nil || l.IsMajor || l.Before != 4-drained {
+		if l := see(1, drained); l == nil || l.IsMajor || l.PreviousSize != 4-drained {
 			t.Fatalf("with %d drained the loss is %+v", drained, l)
 		}
 	}

@@ -38,12 +38,12 @@ type Losses struct {
 
 // Loss describes the endpoints that one service lost at about the same time.
 type Loss struct {
-	Since  time.Time        `json:"Since"`  // When the first endpoint went down.
-	Before int              `json:"Before"` // Number of endpoints in service before the loss, excluding Out.
-	Gone   []netip.AddrPort `json:"Gone"`   // Lost endpoints that have not returned.
+	Since        time.Time        `json:"Since"`  // When the first endpoint went down.
+	PreviousSize int              `json:"Before"` // Number of endpoints in service before the loss, excluding Out.
+	LostAddrs    []netip.AddrPort `json:"Gone"`   // Lost endpoints that have not returned.
 	// Endpoints removed on purpose since the loss. They are added back to Before when they return.
-	Out     []netip.AddrPort `json:"Out"`
-	IsMajor bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
+	RemovedAddrs []netip.AddrPort `json:"Out"`
+	IsMajor      bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
 }
 
 // Departed returns the lost endpoints of s that are no longer in s.Endpoints and have not been replaced.
@@ -52,7 +52,7 @@ func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.E
 	if lost == nil || now.Sub(lost.Since) > lossNotePeriod {
 		return nil
 	}
-	for _, addr := range lost.Gone {
+	for _, addr := range lost.LostAddrs {
 		if e := findByAddr(s.Departed, addr); e != nil && len(s.At(addr)) == 0 {
 			list = append(list, e)
 		}
@@ -61,37 +61,37 @@ func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.E
 }
 
 // Observe compares snap with the previous Snapshot and returns the current losses.
-func (m *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
+func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 	if !snap.Ready() || snap.Isolated {
-		return m.losses
+		return t.losses
 	}
-	lost := maps.Clone(m.losses.ByService) // Copy on write, because readers may still hold the previous map.
-	if m.last == nil {
-		m.last, m.losses.TrackedSince = new(registry.Snapshot), now
+	lost := maps.Clone(t.losses.ByService) // Copy on write, because readers may still hold the previous map.
+	if t.last == nil {
+		t.last, t.losses.TrackedSince = new(registry.Snapshot), now
 		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
 	}
-	registry.ForEachChange(m.last.Services, snap.Services, func(was, is *registry.Service) {
+	registry.ForEachChange(t.last.Services, snap.Services, func(was, current *registry.Service) {
 		switch {
-		case is == nil:
+		case current == nil:
 			delete(lost, was.Name)
 		default:
-			before := lost[is.Name]
+			before := lost[current.Name]
 			known := before != nil
 			if !known {
 				before = new(Loss)
 			}
-			if l, isMissing := before.update(now, known, workingEndpoints(was), is); isMissing {
+			if l, isMissing := before.update(now, known, workingEndpoints(was), current); isMissing {
 				if lost == nil {
 					lost = make(map[string]*Loss)
 				}
-				lost[is.Name] = &l
+				lost[current.Name] = &l
 			} else {
-				delete(lost, is.Name)
+				delete(lost, current.Name)
 			}
 		}
 	})
-	m.last, m.losses.ByService = snap, lost
-	return m.losses
+	t.last, t.losses.ByService = snap, lost
+	return t.losses
 }
 
 // update returns the loss after the service's working endpoints changed from previous to those of current. The argument
@@ -100,10 +100,10 @@ func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, c
 	serving := workingEndpoints(current)
 	var removed []netip.AddrPort
 	serves := func(addr netip.AddrPort) bool { return findByAddr(serving, addr) != nil }
-	gone := slices.DeleteFunc(slices.Clone(l.Gone), serves)
-	out := slices.DeleteFunc(slices.Clone(l.Out), serves)
-	l.Before += len(l.Out) - len(out)
-	first := true
+	gone := slices.DeleteFunc(slices.Clone(l.LostAddrs), serves)
+	removedEarlier := slices.DeleteFunc(slices.Clone(l.RemovedAddrs), serves)
+	l.PreviousSize += len(l.RemovedAddrs) - len(removedEarlier)
+	noNewLoss := true
 	slicediff.Shared(previous, serving, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
 		func(e, still *registry.Endpoint) {
 			switch {
@@ -111,16 +111,16 @@ func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, c
 			case wasRemovedOnPurpose(current, e):
 				removed = append(removed, e.Addr)
 			default:
-				if age := now.Sub(l.Since); first &&
+				if age := now.Sub(l.Since); noNewLoss &&
 					(!known || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
-					l, gone, out = Loss{Since: now, Before: len(previous)}, nil, nil
+					l, gone, removedEarlier = Loss{Since: now, PreviousSize: len(previous)}, nil, nil
 				}
-				first, known, gone = false, true, append(gone, e.Addr)
+				noNewLoss, known, gone = false, true, append(gone, e.Addr)
 			}
 		})
-	l.Gone, l.Out, l.Before = gone, append(out, removed...), l.Before-len(removed)
-	missing := min(l.Before-len(serving), len(gone))
-	l.IsMajor = l.IsMajor || !first && 3*missing >= l.Before
+	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = gone, append(removedEarlier, removed...), l.PreviousSize-len(removed)
+	missing := min(l.PreviousSize-len(serving), len(gone))
+	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize
 	return l, known && missing > 0
 }
 

@@ -25,19 +25,19 @@ type lostEndpoint struct {
 func (s *statusBuilder) checkLostEndpoints(in Input) {
 	all := findLostEndpoints(in)
 	slices.SortFunc(all, func(a, b lostEndpoint) int { return cmp.Or(b.since.Compare(a.since), a.addr.Compare(b.addr)) })
-	for i, c := range all[:min(len(all), maxListedPerKind)] {
+	for i, lost := range all[:min(len(all), maxListedPerKind)] {
 		text := fmt.Sprintf("%s: %s has been down for %s: %s",
-			c.service, c.addr, roundDuration(in.Now.Sub(c.since)), c.cause)
-		if !in.Losses.isStillMissing(c.service, c.since) {
+			lost.service, lost.addr, roundDuration(in.Now.Sub(lost.since)), lost.cause)
+		if !in.Losses.isStillMissing(lost.service, lost.since) {
 			text += "; the service is back to its previous size"
 		}
 		s.addNote(i+1, KindEndpointLost, client.Finding{
-			Service: c.service,
-			Name:    c.addr.String(),
+			Service: lost.service,
+			Name:    lost.addr.String(),
 			Text:    text,
-			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(c.service), c.addr),
-			Since:   c.since,
-			Because: s.causes.keyForEndpoint(c.service, c.addr),
+			Command: fmt.Sprintf("rollcall why %s %s", shellQuote(lost.service), lost.addr),
+			Since:   lost.since,
+			Because: s.causes.keyForEndpoint(lost.service, lost.addr),
 		})
 	}
 	s.Endpoints.Lost = len(all)
@@ -65,12 +65,12 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		if !ok || len(svc.At(m.Endpoint.Addr)) > 0 {
 			continue
 		}
-		c := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
+		lost := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}
 		// Health checks noticed the failure before gossip did.
-		if e := findByAddr(svc.Departed, c.addr); e != nil && e.ID == m.ID && e.IsDown() {
-			c.cause, c.since = downReason(&svc, e), e.Since
+		if e := findByAddr(svc.Departed, lost.addr); e != nil && e.ID == m.ID && e.IsDown() {
+			lost.cause, lost.since = downReason(&svc, e), e.Since
 		}
-		all = append(all, c)
+		all = append(all, lost)
 	}
 	return all
 }

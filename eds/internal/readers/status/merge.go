@@ -27,9 +27,9 @@ type Report struct {
 	// A hash of each client's node ID and IP address, used to deduplicate clients across servers.
 	Envoys []uint32 `json:"envoys,omitempty"`
 	// Sorted names of the services that its clients subscribe to.
-	Asked []string `json:"asked,omitempty"`
+	SubscribedServices []string `json:"asked,omitempty"`
 	// Whether any of its clients subscribes to all services.
-	AskedAll bool `json:"asked_all,omitempty"`
+	HasWildcard bool `json:"asked_all,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now       time.Time
@@ -56,8 +56,8 @@ func ReportOf(in Input) Report {
 		host, _, _ := net.SplitHostPort(e.Peer)
 		r.Envoys = append(r.Envoys, crc32.ChecksumIEEE([]byte(e.Node+"\x00"+host)))
 	}
-	r.Asked = slices.Sorted(maps.Keys(countSubscribers(in.Envoys)))
-	r.AskedAll = slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return e.All })
+	r.SubscribedServices = slices.Sorted(maps.Keys(countSubscribers(in.Envoys)))
+	r.HasWildcard = slices.ContainsFunc(in.Envoys, func(e ledger.Envoy) bool { return e.All })
 	for _, svc := range in.Snapshot.Services {
 		if served, _ := svc.Count(); served > 0 {
 			r.served = append(r.served, svc.Name)
@@ -90,13 +90,13 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services,
 			reports[i].Endpoints, reports[i].Refused, reports[i].Overrides
 	}
-	fail := mergeClientStats(&v, reports, local)
-	found, notes := mergeFindings(reports, local.now)
+	failing := mergeClientStats(&v, reports, local)
+	problems, notes := mergeFindings(reports, local.now)
 	// These cover one server's clients only, so the fleet-wide results replace them.
-	found.list = slices.DeleteFunc(found.list, func(s client.Seen) bool { return s.Kind == string(KindFailing) })
-	found.list = append(found.list, fail...)
+	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool { return s.Kind == string(KindFailing) })
+	problems.list = append(problems.list, failing...)
 	for _, s := range unreachable {
-		found.addUnreachable(s, local.Server.ID)
+		problems.addUnreachable(s, local.Server.ID)
 	}
 	for _, name := range findUnrequestedServices(local.served, reports) {
 		notes.list = append(notes.list, client.Seen{
@@ -111,7 +111,7 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 		})
 	}
 	v.Status.Problems, v.Status.Notes = nil, nil
-	v.Problems = problemList[client.Seen]{found.list, findingOf}.sortByCause()
+	v.Problems = problemList[client.Seen]{problems.list, findingOf}.sortByCause()
 	problemList[client.Seen]{v.Problems, findingOf}.linkNotes(notes.list)
 	// Drop notes that another server reports as problems.
 	v.Notes = slices.DeleteFunc(notes.list, func(n client.Seen) bool {
@@ -127,7 +127,7 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 
 // mergeClientStats fills in v with the client counts, subscriptions and request totals of all servers. It returns a
 // finding for each service whose fleet-wide error rate is too high.
-func mergeClientStats(v *client.Verdict, reports []Report, local Report) (fail []client.Seen) {
+func mergeClientStats(v *client.Verdict, reports []Report, local Report) (failing []client.Seen) {
 	v.Clients, v.AskedOnly = client.Followers{}, nil
 	// Request totals, and the servers that saw failures, by service.
 	sum, reporters := make(map[string]loadstats.Requests), make(map[string][]string)
@@ -147,22 +147,22 @@ func mergeClientStats(v *client.Verdict, reports []Report, local Report) (fail [
 	v.AskedOnly = slices.Compact(v.AskedOnly)
 	v.Requests.Failed = failureRatio(sum)
 	for _, f := range findFailingServices(sum, local.maxFailed, local.causes) {
-		fail = append(fail, client.Seen{Finding: f, SeenBy: reporters[f.Service]})
+		failing = append(failing, client.Seen{Finding: f, SeenBy: reporters[f.Service]})
 	}
-	return fail
+	return failing
 }
 
 // mergeFindings merges the problems and notes of all servers. A server that is still discovering the fleet contributes
 // only that fact, unless no server has settled yet.
-func mergeFindings(reports []Report, now time.Time) (found, notes findingSet) {
+func mergeFindings(reports []Report, now time.Time) (problems, notes findingSet) {
 	gossipAddrs, settled := make(map[string]string, len(reports)), false
 	for _, r := range reports {
 		gossipAddrs[r.Server.ID], settled = r.GossipAddr, settled || r.Settled
 	}
-	found, notes = findingSet{gossipAddrs: gossipAddrs}, findingSet{gossipAddrs: gossipAddrs}
+	problems, notes = findingSet{gossipAddrs: gossipAddrs}, findingSet{gossipAddrs: gossipAddrs}
 	for _, r := range reports {
 		if r.Settled || !settled {
-			found.add(r, r.Problems)
+			problems.add(r, r.Problems)
 			notes.add(r, r.Notes)
 			continue
 		}
@@ -172,11 +172,11 @@ func mergeFindings(reports []Report, now time.Time) (found, notes findingSet) {
 			case now.Sub(f.Since) < startupGracePeriod:
 				notes.add(r, []client.Finding{f}) // Clients can use another server in the meantime.
 			default:
-				found.add(r, []client.Finding{f})
+				problems.add(r, []client.Finding{f})
 			}
 		}
 	}
-	return found, notes
+	return problems, notes
 }
 
 // targetCommands adds --at to a problem's suggested commands where necessary. Clients and guards are local to each
@@ -242,10 +242,10 @@ func failureRatio(traffic map[string]loadstats.Requests) *float64 {
 func findUnrequestedServices(served []string, reports []Report) (names []string) {
 	asked := make(map[string]bool)
 	for _, r := range reports {
-		if r.AskedAll || r.Clients.Connected > 0 && len(r.Asked) == 0 {
+		if r.HasWildcard || r.Clients.Connected > 0 && len(r.SubscribedServices) == 0 {
 			return nil
 		}
-		for _, name := range r.Asked {
+		for _, name := range r.SubscribedServices {
 			asked[name] = true
 		}
 	}
@@ -277,7 +277,7 @@ var perServerKinds = []Kind{
 }
 
 // add merges one server's findings into the set, rewording texts that only make sense from that server's point of view.
-func (p *findingSet) add(r Report, found []client.Finding) {
+func (set *findingSet) add(r Report, found []client.Finding) {
 	for _, f := range found {
 		switch kind := Kind(f.Kind); {
 		case slices.Contains(perServerKinds, kind):
@@ -292,10 +292,10 @@ func (p *findingSet) add(r Report, found []client.Finding) {
 		case kind == KindUnused:
 			f.Text = strings.Replace(f.Text, " of this server", "", 1)
 		}
-		if i := slices.IndexFunc(p.list, func(s client.Seen) bool {
-			return isSameFinding(s.Finding, f) || p.isMirrorFinding(s, r, f)
+		if i := slices.IndexFunc(set.list, func(s client.Seen) bool {
+			return isSameFinding(s.Finding, f) || set.isMirrorFinding(s, r, f)
 		}); i >= 0 {
-			known := &p.list[i]
+			known := &set.list[i]
 			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
 			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) {
 				known.Finding = f // Keep the earliest time. The other server may have started later.
@@ -303,27 +303,27 @@ func (p *findingSet) add(r Report, found []client.Finding) {
 			known.Because = because
 			continue
 		}
-		p.list = append(p.list, client.Seen{Finding: f, SeenBy: []string{r.Server.ID}})
+		set.list = append(set.list, client.Seen{Finding: f, SeenBy: []string{r.Server.ID}})
 	}
 }
 
 // isMirrorFinding reports whether s and f describe the same disagreement or clock skew from opposite sides: s is what
 // another server says about r, and f is what r says about that server.
-func (p *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
+func (set *findingSet) isMirrorFinding(s client.Seen, r Report, f client.Finding) bool {
 	return (f.Kind == string(KindServerDisagrees) || f.Kind == string(KindClockSkew)) &&
-		s.Kind == f.Kind && s.Name == r.GossipAddr && p.gossipAddrs[s.SeenBy[0]] == f.Name
+		s.Kind == f.Kind && s.Name == r.GossipAddr && set.gossipAddrs[s.SeenBy[0]] == f.Name
 }
 
 // addUnreachable adds a problem for a server that did not send its report, unless the set already has one.
-func (p *findingSet) addUnreachable(server client.Server, by string) {
+func (set *findingSet) addUnreachable(server client.Server, reporterID string) {
 	f := client.Finding{
 		Kind:    string(KindServerUnreachable),
 		Name:    server.Address,
 		Text:    unreachableText(server.Address),
 		Command: "rollcall members",
 	}
-	if !slices.ContainsFunc(p.list, func(s client.Seen) bool { return isSameFinding(s.Finding, f) }) {
-		p.list = append(p.list, client.Seen{Finding: f, SeenBy: []string{by}})
+	if !slices.ContainsFunc(set.list, func(s client.Seen) bool { return isSameFinding(s.Finding, f) }) {
+		set.list = append(set.list, client.Seen{Finding: f, SeenBy: []string{reporterID}})
 	}
 }
 

@@ -99,11 +99,11 @@ func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
 		}
 	}
 	said("") // it is read by DNS alone
-	b.Asked, b.Clients.Connected = []string{"web"}, 1
+	b.SubscribedServices, b.Clients.Connected = []string{"web"}, 1
 	said("cart")
-	b.AskedAll = true
+	b.HasWildcard = true
 	said("")
-	b.AskedAll, b.Asked = false, nil // it is of an earlier release
+	b.HasWildcard, b.SubscribedServices = false, nil // it is of an earlier release
 	said("")
 }
 

@@ -27,11 +27,11 @@ func (s *statusBuilder) checkPins(in Input) {
 		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"),
 			roundDuration(in.Now.Sub(svc.List.Since)), reasonSuffix(svc.List))
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + shellQuote(svc.Name)}
-		gone, up := downEndpoints(svc)
-		kept := slices.DeleteFunc(slices.Clone(gone), func(d downEndpoint) bool { return !d.Served || !d.IsDown() })
+		down, up := downEndpoints(svc)
+		kept := slices.DeleteFunc(slices.Clone(down), func(d downEndpoint) bool { return !d.Served || !d.IsDown() })
 		switch {
-		case len(gone) > 0 && up == 0:
-			f.Since = latestDownTime(gone)
+		case len(down) > 0 && up == 0:
+			f.Since = latestDownTime(down)
 			f.Text = fmt.Sprintf("%s: every endpoint in %s has been down for %s",
 				svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
 		case len(kept) > 0:
@@ -181,8 +181,8 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Command: "rollcall hosts " + shellQuote(svc.Name),
 			Because: s.causes.keyForService(svc.Name),
 		}
-		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.Gone),
-			plural.Count(l.Before, "endpoint"), roundDuration(age), plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
+		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.LostAddrs),
+			plural.Count(l.PreviousSize, "endpoint"), roundDuration(age), plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
 			s.addProblem(KindPartialLoss, f)
 		} else {

@@ -57,18 +57,18 @@ type problemList[T any] struct {
 	finding func(*T) *client.Finding
 }
 
-func (p problemList[T]) at(i int) *client.Finding { return p.finding(&p.list[i]) }
+func (p problemList[T]) findingAt(i int) *client.Finding { return p.finding(&p.list[i]) }
 
 // sortByCause sets each problem's Because to its root cause, and returns the problems ordered so that each root cause
 // is followed by its effects.
 func (p problemList[T]) sortByCause() []T {
 	causes := p.rootCauses()
-	rank := func(i int) int { return rankOf(Kind(p.at(i).Kind)) }
+	rank := func(i int) int { return rankOf(Kind(p.findingAt(i).Kind)) }
 	order := make([]int, len(p.list))
 	for i, cause := range causes {
-		f := p.at(i)
+		f := p.findingAt(i)
 		if order[i], f.Because = i, ""; cause != i {
-			f.Because = keyOf(p.at(cause))
+			f.Because = keyOf(p.findingAt(cause))
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int {
@@ -90,7 +90,7 @@ func (p problemList[T]) sortByCause() []T {
 func (p problemList[T]) linkNotes(notes []T) {
 	causes := make(map[string]string) // Maps a finding's key to the key of its root cause.
 	for i := range p.list {
-		f := p.at(i)
+		f := p.findingAt(i)
 		causes[keyOf(f)] = cmp.Or(f.Because, keyOf(f))
 	}
 	for i := range notes {
@@ -115,7 +115,7 @@ func (p problemList[T]) linkNotes(notes []T) {
 func (p problemList[T]) rootCauses() []int {
 	byKey, ofService := make(map[string]int, len(p.list)), make(map[[2]string]int, len(p.list))
 	for i := range p.list {
-		f := p.at(i)
+		f := p.findingAt(i)
 		byKey[keyOf(f)] = i
 		if _, known := ofService[[2]string{f.Kind, f.Service}]; !known {
 			ofService[[2]string{f.Kind, f.Service}] = i
@@ -123,7 +123,7 @@ func (p problemList[T]) rootCauses() []int {
 	}
 	next := make([]int, len(p.list))
 	for i := range p.list {
-		f := p.at(i)
+		f := p.findingAt(i)
 		if cause, known := byKey[f.Because]; known {
 			next[i] = cause
 			continue

@@ -21,30 +21,30 @@ func (s *statusBuilder) checkOutliers(in Input) {
 	// For each zone, the number of endpoints that only its clients cannot reach.
 	unreachableByZone := make(map[fleet.Locality]int)
 	for _, svc := range in.Snapshot.Services {
-		for _, d := range svc.Outliers {
-			command := "rollcall why " + shellQuote(svc.Name) + " " + d.Addr.String()
-			if d.Zone == (fleet.Locality{}) {
+		for _, outlier := range svc.Outliers {
+			command := "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String()
+			if outlier.Zone == (fleet.Locality{}) {
 				s.addProblem(KindLying, client.Finding{
 					Service: svc.Name,
-					Name:    d.Addr.String(),
+					Name:    outlier.Addr.String(),
 					Command: command,
-					Because: s.causes.keyForEndpoint(svc.Name, d.Addr),
+					Because: s.causes.keyForEndpoint(svc.Name, outlier.Addr),
 					Text: fmt.Sprintf("%s: all requests%s to %s fail even though its health check passes%s",
-						svc.Name, in.describeFailingClients(svc.Name, d.Addr),
-						d.Addr, ifEjected(d, "; it has been taken out of service")),
+						svc.Name, in.describeFailingClients(svc.Name, outlier.Addr),
+						outlier.Addr, ifEjected(outlier, "; it has been taken out of service")),
 				})
 				continue
 			}
-			unreachableByZone[d.Zone]++
-			zone := sanitize.Clean(cmp.Or(d.Zone.Zone, d.Zone.Region))
+			unreachableByZone[outlier.Zone]++
+			zone := sanitize.Clean(cmp.Or(outlier.Zone.Zone, outlier.Zone.Region))
 			s.addProblem(KindPartition, client.Finding{
 				Service: svc.Name,
-				Name:    d.Addr.String() + " from " + zone,
+				Name:    outlier.Addr.String() + " from " + zone,
 				Command: command,
-				Because: findingKey(string(KindZoneDown), "", zoneaware.NameOf(d.Zone)),
+				Because: findingKey(string(KindZoneDown), "", zoneaware.NameOf(outlier.Zone)),
 				Text: fmt.Sprintf(
 					"%s: all requests from zone %s to %s fail, but requests from other zones succeed%s", svc.Name,
-					zone, d.Addr, ifEjected(d, "; clients in that zone now use it only as a last resort")),
+					zone, outlier.Addr, ifEjected(outlier, "; clients in that zone now use it only as a last resort")),
 			})
 		}
 	}
@@ -76,8 +76,8 @@ func (in *Input) describeFailingClients(service string, endpoint netip.AddrPort)
 }
 
 // ifEjected returns text if the outlier has been ejected, and "" otherwise.
-func ifEjected(d registry.Outlier, text string) string {
-	if d.Ejected {
+func ifEjected(outlier registry.Outlier, text string) string {
+	if outlier.Ejected {
 		return text
 	}
 	return ""

@@ -25,22 +25,22 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		switch e := snap.ServedEndpoint(m); {
 		case e == nil:
 		case m.Registered.Watched:
-			at := machineOf(m.Service, e)
-			if viaAgent[at] == nil {
-				machines = append(machines, at)
+			machine := machineOf(m.Service, e)
+			if viaAgent[machine] == nil {
+				machines = append(machines, machine)
 			}
-			viaAgent[at] = append(viaAgent[at], m)
+			viaAgent[machine] = append(viaAgent[machine], m)
 		default:
 			direct = append(direct, m)
 		}
 	}
-	for i, at := range machines {
+	for i, machine := range machines {
 		s.addNote(1+i, KindRenewalOverdue, client.Finding{
-			Name: at.String(),
+			Name: machine.String(),
 			Text: fmt.Sprintf("lost contact with the agent on machine %s; %s, but new endpoints will not be registered; "+
 				"check that rollcall agent is running there",
-				at, plural.Phrase(len(viaAgent[at]), "endpoint still responds", "endpoints still respond")),
-			Command: whyCommand(viaAgent[at][0]),
+				machine, plural.Phrase(len(viaAgent[machine]), "endpoint still responds", "endpoints still respond")),
+			Command: whyCommand(viaAgent[machine][0]),
 		})
 	}
 	for i, m := range direct {

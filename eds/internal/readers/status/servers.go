@@ -12,39 +12,39 @@ import (
 // checkServers lists the other EDS servers, and reports those that are unreachable, serve different endpoints or have
 // clock skew.
 func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) {
-	for _, o := range servers {
+	for _, peer := range servers {
 		s.Servers = append(s.Servers, client.Peer{
-			ID:      o.ID.String(),
-			Address: o.Address,
-			API:     o.API,
-			Reached: o.Reached,
-			Agrees:  o.Agrees,
-			Offset:  o.Offset.Milliseconds(),
+			ID:      peer.ID.String(),
+			Address: peer.Address,
+			API:     peer.API,
+			Reached: peer.Reached,
+			Agrees:  peer.Agrees,
+			Offset:  peer.Offset.Milliseconds(),
 		})
 		switch {
-		case !o.Reached:
+		case !peer.Reached:
 			s.addProblem(KindServerUnreachable, client.Finding{
-				Name:    o.Address,
-				Because: s.causes.keyForMachineAt(o.Address),
+				Name:    peer.Address,
+				Because: s.causes.keyForMachineAt(peer.Address),
 				Text: fmt.Sprintf("EDS server %s does not respond: it is down, cut off from the network, "+
-					"or running an older version", o.Address),
+					"or running an older version", peer.Address),
 				Command: "rollcall members",
 			})
-		case !o.Agrees:
-			text := fmt.Sprintf("EDS server %s sends its Envoys different endpoints than this server does", o.Address)
-			if o.IsLegacy && slices.ContainsFunc(snap.Members, func(m *fleet.Member) bool {
+		case !peer.Agrees:
+			text := fmt.Sprintf("EDS server %s sends its Envoys different endpoints than this server does", peer.Address)
+			if peer.IsLegacy && slices.ContainsFunc(snap.Members, func(m *fleet.Member) bool {
 				return m.Registered.By != ""
 			}) {
 				text += ": it runs an older release that does not support HTTP registration; upgrade it"
 			}
 			s.addProblem(KindServerDisagrees,
-				client.Finding{Name: o.Address, Text: text, Command: "rollcall status --at " + o.ID.String()})
+				client.Finding{Name: peer.Address, Text: text, Command: "rollcall status --at " + peer.ID.String()})
 		}
-		if o.Reached && o.Offset.Abs() > maxClockOffset {
+		if peer.Reached && peer.Offset.Abs() > maxClockOffset {
 			s.addProblem(KindClockSkew, client.Finding{
-				Name: o.Address,
+				Name: peer.Address,
 				Text: fmt.Sprintf("the clock of EDS server %s is off by %s, so overrides will expire at different "+
-					"times; check NTP", o.Address, roundDuration(o.Offset.Abs())),
+					"times; check NTP", peer.Address, roundDuration(peer.Offset.Abs())),
 			})
 		}
 	}

@@ -74,8 +74,8 @@ type Server struct {
 
 // Certificate describes a TLS certificate that one of this server's ports presents.
 type Certificate struct {
-	Flag, File  string // The flag that configures the certificate, and the file that it points to.
-	From, Until time.Time
+	Flag, File          string // The flag that configures the certificate, and the file that it points to.
+	NotBefore, NotAfter time.Time
 }
 
 // CARotation says when the fleet's CA expires and when its successor starts signing. It is zero if there is no

@@ -18,10 +18,10 @@ type UnreadyEndpoint struct {
 }
 
 // Describe explains why the endpoint is not registered.
-func (p UnreadyEndpoint) Describe(now time.Time) string {
+func (e UnreadyEndpoint) Describe(now time.Time) string {
 	return fmt.Sprintf(
 		"%s %s will not be registered until its health check passes during a PUT; the last attempt, %s ago, failed: %s",
-		p.Service, p.Addr, roundDuration(now.Sub(p.Last)), sanitize.Clean(p.Failure))
+		e.Service, e.Addr, roundDuration(now.Sub(e.Last)), sanitize.Clean(e.Failure))
 }
 
 // checkUnready adds notes about endpoints that have never passed their health check, because they appear in no other

@@ -17,55 +17,55 @@ import (
 // a zone that has no endpoints at all.
 func (s *statusBuilder) checkZones(in Input) {
 	clients := make(map[fleet.Locality]int)
-	asked := make(map[string]map[fleet.Locality]bool) // The zones of the subscribed clients, by service.
+	clientZones := make(map[string]map[fleet.Locality]bool) // The zones of the subscribed clients, by service.
 	for _, e := range in.Envoys {
 		if e.Locality == (fleet.Locality{}) {
 			continue
 		}
 		clients[e.Locality]++
 		for _, svc := range e.Services {
-			if asked[svc.Name] == nil {
-				asked[svc.Name] = make(map[fleet.Locality]bool)
+			if clientZones[svc.Name] == nil {
+				clientZones[svc.Name] = make(map[fleet.Locality]bool)
 			}
-			asked[svc.Name][e.Locality] = true
+			clientZones[svc.Name][e.Locality] = true
 		}
 	}
 	if len(clients) == 0 {
 		return
 	}
-	leaving, ranked, served := 0, false, make(map[fleet.Locality]bool)
+	leaving, zoneAware, served := 0, false, make(map[fleet.Locality]bool)
 	for _, svc := range in.Snapshot.Services {
 		groups := svc.Localities()
 		for _, g := range groups {
 			served[g.Locality] = true
 		}
 		scope := cmp.Or(svc.Near, in.Near)
-		ranked = ranked || scope.IsEnabled()
-		for _, at := range slices.SortedFunc(maps.Keys(asked[svc.Name]), fleet.Locality.Compare) {
-			if text := (zoneaware.Client{Scope: scope, Locality: at}).DescribeSpread(groups); text != "" {
+		zoneAware = zoneAware || scope.IsEnabled()
+		for _, zone := range slices.SortedFunc(maps.Keys(clientZones[svc.Name]), fleet.Locality.Compare) {
+			if text := (zoneaware.Client{Scope: scope, Locality: zone}).DescribeSpread(groups); text != "" {
 				leaving++
 				s.addNote(leaving, KindLeavesZone, client.Finding{
 					Service: svc.Name,
-					Name:    sanitize.Clean(zoneaware.NameOf(at)),
+					Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 					Text:    svc.Name + ": " + sanitize.Clean(text),
 					Command: "rollcall hosts " + shellQuote(svc.Name),
 				})
 			}
 		}
 	}
-	if !ranked {
+	if !zoneAware {
 		return
 	}
 	unmatched := 0
-	for _, at := range slices.SortedFunc(maps.Keys(clients), fleet.Locality.Compare) {
-		if !served[at] {
+	for _, zone := range slices.SortedFunc(maps.Keys(clients), fleet.Locality.Compare) {
+		if !served[zone] {
 			unmatched++
 			s.addNote(unmatched, KindNoZone, client.Finding{
-				Name:    sanitize.Clean(zoneaware.NameOf(at)),
+				Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 				Command: "rollcall clients",
 				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
 					"check that the clients' --region and --zone match the upstreams' --region and --az",
-					sanitize.Clean(zoneaware.NameOf(at)), plural.Phrase(clients[at], "Envoy runs", "Envoys run")),
+					sanitize.Clean(zoneaware.NameOf(zone)), plural.Phrase(clients[zone], "Envoy runs", "Envoys run")),
 			})
 		}
 	}
