@@ -29,7 +29,7 @@ func openTimeSeries(
 	f := timeseries.New(timeseries.Options{
 		TakeRequests: reports.DrainCounts,
 		Servers:      otherServers.Alive,
-		Ask:          pool.Ask,
+		QueryPeer:    pool.Ask,
 		MaxFailed:    opts.MaxFailed,
 		PastOutages:  priorOutages,
 		SaveOutages:  outages.Update,

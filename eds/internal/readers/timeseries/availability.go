@@ -50,44 +50,44 @@ type Zone struct {
 
 // AvailabilityOf returns the availability of s at the given time.
 func AvailabilityOf(s registry.Service, now time.Time) Availability {
-	var st Availability
+	var result Availability
 	missed, hasDoubtful := 0, false // hasDoubtful means that an endpoint is in service but may be failing.
 	for rest := s.Endpoints; len(rest) > 0; {
-		at := sameAddress(rest)
-		rest = rest[len(at):]
-		h := at[max(0, slices.IndexFunc(at, func(h *registry.Endpoint) bool { return h.Served }))]
-		serves := h.Served && (h.Held || !h.IsDown())
-		hasDoubtful = hasDoubtful || serves && (h.Held || h.State == registry.StateLying)
+		atAddress := sameAddress(rest)
+		rest = rest[len(atAddress):]
+		e := atAddress[max(0, slices.IndexFunc(atAddress, func(e *registry.Endpoint) bool { return e.Served }))]
+		serves := e.Served && (e.Held || !e.IsDown())
+		hasDoubtful = hasDoubtful || serves && (e.Held || e.State == registry.StateLying)
 		one := Counts{Total: 1}
 		switch {
-		case serves && h.State == registry.StateUnprobed:
+		case serves && e.State == registry.StateUnprobed:
 			one.Served, one.Unproven = 1, 1
 		case serves:
 			one.Served = 1
-		case s.IsOutOnPurpose(h):
+		case s.IsOutOnPurpose(e):
 			one.Out = 1
 		default:
 			missed++
 		}
-		st.add(h.Locality, one)
+		result.add(e.Locality, one)
 	}
-	for _, h := range unreplacedEndpoints(s, now) {
+	for _, e := range unreplacedEndpoints(s, now) {
 		missed++
-		st.add(h.Locality, Counts{Total: 1})
+		result.add(e.Locality, Counts{Total: 1})
 	}
 	switch {
-	case st.Served == 0 && missed > 0:
-		st.State = Down
-	case st.Served == 0 && st.Total == 0 && s.Last == nil:
-		st.State = Unknown
-	case st.Served == 0:
-		st.State = Out
+	case result.Served == 0 && missed > 0:
+		result.State = Down
+	case result.Served == 0 && result.Total == 0 && s.Last == nil:
+		result.State = Unknown
+	case result.Served == 0:
+		result.State = Out
 	case missed > 0 || hasDoubtful:
-		st.State = Degraded
+		result.State = Degraded
 	default:
-		st.State = Up
+		result.State = Up
 	}
-	return st
+	return result
 }
 
 // sameAddress returns the leading endpoints of list that share an address. The list must be sorted by address.
@@ -99,12 +99,12 @@ func sameAddress(list []*registry.Endpoint) []*registry.Endpoint {
 	return list[:n]
 }
 
-func (st *Availability) add(at fleet.Locality, one Counts) {
-	i, known := slices.BinarySearchFunc(st.Zones, at, func(z Zone, at fleet.Locality) int { return z.Compare(at) })
+func (a *Availability) add(locality fleet.Locality, one Counts) {
+	i, known := slices.BinarySearchFunc(a.Zones, locality, func(z Zone, locality fleet.Locality) int { return z.Compare(locality) })
 	if !known {
-		st.Zones = slices.Insert(st.Zones, i, Zone{Locality: at})
+		a.Zones = slices.Insert(a.Zones, i, Zone{Locality: locality})
 	}
-	for _, p := range []*Counts{&st.Counts, &st.Zones[i].Counts} {
+	for _, p := range []*Counts{&a.Counts, &a.Zones[i].Counts} {
 		p.Served, p.Total, p.Out, p.Unproven = p.Served+one.Served, p.Total+
 			one.Total, p.Out+one.Out, p.Unproven+one.Unproven
 	}
@@ -113,19 +113,19 @@ func (st *Availability) add(at fleet.Locality, one Counts) {
 // unreplacedEndpoints returns the endpoints that died recently, are no longer listed, and have not been replaced. Each
 // endpoint that has started since then replaces one, preferably in its own zone.
 func unreplacedEndpoints(s registry.Service, now time.Time) (list []*registry.Endpoint) {
-	for _, h := range s.Departed {
-		if !s.IsOutOnPurpose(h) && now.Sub(h.Since) < missingTTL {
-			list = append(list, h)
+	for _, e := range s.Departed {
+		if !s.IsOutOnPurpose(e) && now.Sub(e.Since) < missingTTL {
+			list = append(list, e)
 		}
 	}
 	if len(list) == 0 {
 		return nil
 	}
-	for h := range s.EachServed() {
-		since := func(old *registry.Endpoint) bool { return h.Started.After(old.Since) }
-		i := slices.IndexFunc(list, func(old *registry.Endpoint) bool { return since(old) && old.Locality == h.Locality })
+	for e := range s.EachServed() {
+		startedAfter := func(old *registry.Endpoint) bool { return e.Started.After(old.Since) }
+		i := slices.IndexFunc(list, func(old *registry.Endpoint) bool { return startedAfter(old) && old.Locality == e.Locality })
 		if i < 0 {
-			i = slices.IndexFunc(list, since)
+			i = slices.IndexFunc(list, startedAfter)
 		}
 		if i >= 0 {
 			list = slices.Delete(list, i, i+1)

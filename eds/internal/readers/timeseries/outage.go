@@ -40,16 +40,16 @@ type outage struct {
 
 // trackEmpty starts an outage when a service loses its last endpoint, and records when it has one again. If the
 // endpoints were removed on purpose, it is only an outage if the service was receiving requests.
-func (r *serviceSeries) trackEmpty(s registry.Service, last int, now time.Time) {
-	empty := r.state == Down || r.state == Out
-	switch o := r.outage; {
-	case empty && o == nil && r.everServed:
+func (series *serviceSeries) trackEmpty(s registry.Service, last int, now time.Time) {
+	empty := series.state == Down || series.state == Out
+	switch o := series.outage; {
+	case empty && o == nil && series.everServed:
 		since := now
 		if !s.OutSince.IsZero() {
 			since = s.OutSince
 		}
-		if o := r.newOutage(s, last, since); r.state == Down || o.baselineRate > 0 {
-			o.emptySince, r.outage = since, o
+		if o := series.newOutage(s, last, since); series.state == Down || o.baselineRate > 0 {
+			o.emptySince, series.outage = since, o
 		}
 	case o == nil:
 	case empty && o.emptySince.IsZero():
@@ -59,10 +59,10 @@ func (r *serviceSeries) trackEmpty(s registry.Service, last int, now time.Time) 
 	}
 }
 
-func (r *serviceSeries) newOutage(s registry.Service, last int, at time.Time) *outage {
+func (series *serviceSeries) newOutage(s registry.Service, last int, at time.Time) *outage {
 	requests := uint64(0)
 	for i := range baselinePoints {
-		requests += getPoint(r.done, (last-i+Points)%Points)
+		requests += getPoint(series.done, (last-i+Points)%Points)
 	}
 	return &outage{
 		service:      s.Name,
@@ -75,16 +75,16 @@ func (r *serviceSeries) newOutage(s registry.Service, last int, at time.Time) *o
 
 // updateOutage starts or updates the service's outage at the end of a point that started at began. It returns the
 // outage once it has ended.
-func (r *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
-	fails := r.pending.FailsAtLeast(maxFailed)
-	if fails && r.outage == nil {
-		r.outage = r.newOutage(s, last, began)
+func (series *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
+	fails := series.pending.FailsAtLeast(maxFailed)
+	if fails && series.outage == nil {
+		series.outage = series.newOutage(s, last, began)
 	}
-	o := r.outage
+	o := series.outage
 	if o == nil {
 		return nil
 	}
-	o.requests = o.requests.Plus(r.pending)
+	o.requests = o.requests.Plus(series.pending)
 	if fails || !o.emptySince.IsZero() {
 		o.lastBad = now
 	}
@@ -94,7 +94,7 @@ func (r *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last
 	if now.Sub(o.lastBad) < recoveryTime {
 		return nil
 	}
-	r.outage = nil
+	series.outage = nil
 	return o
 }
 
@@ -122,9 +122,9 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 // causeOf describes why the endpoints of s are not serving properly.
 func causeOf(s registry.Service, now time.Time) string {
 	var faulty []*registry.Endpoint
-	for _, h := range s.Endpoints {
-		if !s.IsOutOnPurpose(h) && (!h.Served || h.IsDown() || h.State == registry.StateLying) {
-			faulty = append(faulty, h)
+	for _, e := range s.Endpoints {
+		if !s.IsOutOnPurpose(e) && (!e.Served || e.IsDown() || e.State == registry.StateLying) {
+			faulty = append(faulty, e)
 		}
 	}
 	faulty = append(faulty, unreplacedEndpoints(s, now)...)
@@ -142,30 +142,30 @@ func causeOf(s registry.Service, now time.Time) string {
 }
 
 // archiveOutage stores a finished outage. The caller must hold mu.
-func (f *Store) archiveOutage(o *outage, end, now time.Time) {
+func (store *Store) archiveOutage(o *outage, end, now time.Time) {
 	v := o.view(Up, now)
 	v.End = end.UTC().Truncate(time.Millisecond)
-	past := maps.Clone(f.pastOutages)
+	past := maps.Clone(store.pastOutages)
 	past[v.Begin.Format("2006-01-02T15:04:05.000Z ")+v.Service] = v
 	maps.DeleteFunc(past, func(_ string, o client.Outage) bool { return now.Sub(o.End) > outageRetention })
 	if keys := slices.Sorted(maps.Keys(past)); len(keys) > maxOutages {
 		delete(past, keys[0])
 	}
-	f.pastOutages = past
-	f.SaveOutages(past)
+	store.pastOutages = past
+	store.SaveOutages(past)
 }
 
 // Outages returns the outages that were ongoing at or after since, newest first. An empty service selects all services.
-func (f *Store) Outages(service string, since time.Time) []client.Outage {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (store *Store) Outages(service string, since time.Time) []client.Outage {
+	store.mu.Lock()
+	defer store.mu.Unlock()
 	list := []client.Outage{}
-	for name, r := range f.series {
-		if r.outage != nil && (service == "" || name == service) {
-			list = append(list, r.outage.view(r.state, time.Now()))
+	for name, series := range store.series {
+		if series.outage != nil && (service == "" || name == service) {
+			list = append(list, series.outage.view(series.state, time.Now()))
 		}
 	}
-	for _, o := range f.pastOutages {
+	for _, o := range store.pastOutages {
 		if (service == "" || o.Service == service) && !o.End.Before(since) {
 			list = append(list, o)
 		}

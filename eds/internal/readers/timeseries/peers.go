@@ -28,16 +28,16 @@ const (
 type peerRequest struct {
 	Peer string `json:"peer"` // Always "figures".
 	// Requests a page of history, sorted by service name, instead of counters.
-	Hour  bool   `json:"hour,omitempty"`
-	After string `json:"after,omitempty"` // The page starts after this service.
+	WantHistory bool   `json:"hour,omitempty"`
+	After       string `json:"after,omitempty"` // The page starts after this service.
 }
 
 // peerResponse is the response to a peerRequest.
 type peerResponse struct {
-	Points int                           `json:"points"` // The number of points that the server has.
-	Counts map[string]loadstats.Requests `json:"counts"` // The cumulative requests of the server's own clients.
-	Hour   []encodedSeries               `json:"hour,omitempty"`
-	More   bool                          `json:"more,omitempty"` // Whether another page follows.
+	Points  int                           `json:"points"` // The number of points that the server has.
+	Counts  map[string]loadstats.Requests `json:"counts"` // The cumulative requests of the server's own clients.
+	History []encodedSeries               `json:"hour,omitempty"`
+	More    bool                          `json:"more,omitempty"` // Whether another page follows.
 }
 
 // encodedSeries is the last hour of one service, summed over all servers, oldest point first.
@@ -85,33 +85,33 @@ type peerState struct {
 }
 
 // Answer handles a request from another EDS server. It returns false if the request is not meant for this package.
-func (f *Store) Answer(b []byte) ([]byte, bool) {
+func (store *Store) Answer(b []byte) ([]byte, bool) {
 	var q peerRequest
 	if json.Unmarshal(b, &q) != nil || q.Peer != "figures" {
 		return nil, false
 	}
-	return encode(f.respond(q)), true
+	return encode(store.respond(q)), true
 }
 
-func (f *Store) respond(q peerRequest) peerResponse {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	a := peerResponse{Points: f.knownPoints}
-	if q.Hour {
-		a.Hour, a.More = f.seriesPage(q.After)
+func (store *Store) respond(q peerRequest) peerResponse {
+	store.mu.Lock()
+	defer store.mu.Unlock()
+	resp := peerResponse{Points: store.knownPoints}
+	if q.WantHistory {
+		resp.History, resp.More = store.seriesPage(q.After)
 	} else {
-		a.Counts = f.localCounts()
+		resp.Counts = store.localCounts()
 	}
-	return a
+	return resp
 }
 
 // localCounts returns the cumulative requests that this server's clients have reported. The caller must hold mu.
-func (f *Store) localCounts() map[string]loadstats.Requests {
-	f.collect()
-	counts, room := make(map[string]loadstats.Requests, len(f.series)), maxNameBytes
-	for name, r := range f.series {
-		if room -= len(name); r.localTotal != (loadstats.Requests{}) && room >= 0 {
-			counts[name] = r.localTotal
+func (store *Store) localCounts() map[string]loadstats.Requests {
+	store.takeLocalRequests()
+	counts, room := make(map[string]loadstats.Requests, len(store.series)), maxNameBytes
+	for name, series := range store.series {
+		if room -= len(name); series.localTotal != (loadstats.Requests{}) && room >= 0 {
+			counts[name] = series.localTotal
 		}
 	}
 	return counts
@@ -119,108 +119,108 @@ func (f *Store) localCounts() map[string]loadstats.Requests {
 
 // seriesPage returns the history of the services that sort after the given name, and whether more follow. The caller
 // must hold mu.
-func (f *Store) seriesPage(after string) (list []encodedSeries, more bool) {
-	names := slices.Sorted(maps.Keys(f.series))
+func (store *Store) seriesPage(after string) (list []encodedSeries, more bool) {
+	names := slices.Sorted(maps.Keys(store.series))
 	i, found := slices.BinarySearch(names, after)
 	if found {
 		i++
 	}
 	names = names[i:]
 	for _, name := range names[:min(len(names), servicesPerPage)] {
-		r, states := f.series[name], make([]byte, Points)
+		series, states := store.series[name], make([]byte, Points)
 		for i := range states {
-			states[i] = stateLetters[r.states[(f.last+1+i)%Points]]
+			states[i] = stateLetters[series.states[(store.last+1+i)%Points]]
 		}
 		list = append(list, encodedSeries{
-			name, encodeVarints(latestPoints(r.done, f.last, Points)),
-			encodeVarints(latestPoints(r.failed, f.last, Points)), string(states),
+			name, encodeVarints(latestPoints(series.done, store.last, Points)),
+			encodeVarints(latestPoints(series.failed, store.last, Points)), string(states),
 		})
 	}
 	return list, len(names) > servicesPerPage
 }
 
 // queryPeers fetches the request counters of the other servers. A server of an earlier release returns none.
-func (f *Store) queryPeers(ctx context.Context) []peerReply {
-	return peerquery.Map(f.Servers(), func(m *fleet.Member) peerReply {
-		return peerReply{f.queryPeer(ctx, m, peerRequest{}), m}
+func (store *Store) queryPeers(ctx context.Context) []peerReply {
+	return peerquery.Map(store.Servers(), func(m *fleet.Member) peerReply {
+		return peerReply{store.queryPeer(ctx, m, peerRequest{}), m}
 	})
 }
 
 // queryPeer sends q to another server. It returns an empty response if the request fails.
-func (f *Store) queryPeer(ctx context.Context, m *fleet.Member, q peerRequest) peerResponse {
+func (store *Store) queryPeer(ctx context.Context, m *fleet.Member, q peerRequest) peerResponse {
 	q.Peer = "figures"
-	return peerquery.One[peerResponse](ctx, f.Ask, m, peerTimeout, q).Value
+	return peerquery.One[peerResponse](ctx, store.QueryPeer, m, peerTimeout, q).Value
 }
 
 // addPeerCounts adds the requests that the other servers have counted since their previous response. The caller must
 // hold mu.
-func (f *Store) addPeerCounts(answers []peerReply) {
-	for _, h := range f.peers {
-		h.missed++
+func (store *Store) addPeerCounts(replies []peerReply) {
+	for _, peer := range store.peers {
+		peer.missed++
 	}
-	for _, a := range answers {
-		if a.Counts == nil {
+	for _, reply := range replies {
+		if reply.Counts == nil {
 			continue
 		}
-		h := f.peers[a.from.ID]
-		if h == nil {
-			h = &peerState{missed: 1, backfilled: a.Points <= f.knownPoints}
-			f.peers[a.from.ID] = h
-			if a.Points > 1 || !h.backfilled { // The peer's history already includes these requests.
-				h.counts = a.Counts
+		peer := store.peers[reply.from.ID]
+		if peer == nil {
+			peer = &peerState{missed: 1, backfilled: reply.Points <= store.knownPoints}
+			store.peers[reply.from.ID] = peer
+			if reply.Points > 1 || !peer.backfilled { // The peer's history already includes these requests.
+				peer.counts = reply.Counts
 			}
 		}
-		for name, n := range a.Counts {
-			last := h.counts[name]
+		for name, n := range reply.Counts {
+			last := peer.counts[name]
 			if n.Done < last.Done || n.Failed < last.Failed { // The peer's counters were reset.
 				last = loadstats.Requests{}
 			}
-			if r := f.series[name]; r != nil && n != last {
-				r.addLate(n.Minus(last), f.last, h.missed)
+			if series := store.series[name]; series != nil && n != last {
+				series.addLate(n.Minus(last), store.last, peer.missed)
 			}
 		}
-		h.counts, h.missed = a.Counts, 0
+		peer.counts, peer.missed = reply.Counts, 0
 	}
-	maps.DeleteFunc(f.peers, func(_ uuid.UUID, h *peerState) bool { return h.missed > maxMissed })
+	maps.DeleteFunc(store.peers, func(_ uuid.UUID, peer *peerState) bool { return peer.missed > maxMissed })
 }
 
 // backfillSource returns the peer with the most history from before this server started, or nil if there is none. The
 // caller must hold mu.
-func (f *Store) backfillSource(answers []peerReply) (source *fleet.Member) {
+func (store *Store) backfillSource(replies []peerReply) (source *fleet.Member) {
 	points := 0
-	for _, a := range answers {
-		if h := f.peers[a.from.ID]; h != nil && !h.backfilled && a.Points > points {
-			source, points = a.from, a.Points
+	for _, reply := range replies {
+		if peer := store.peers[reply.from.ID]; peer != nil && !peer.backfilled && reply.Points > points {
+			source, points = reply.from, reply.Points
 		}
 	}
 	return source
 }
 
 // backfill copies the history of another server. One server is enough, because each has the totals of all.
-func (f *Store) backfill(ctx context.Context, m *fleet.Member) {
+func (store *Store) backfill(ctx context.Context, m *fleet.Member) {
 	for after, more := "", true; more; {
-		a := f.queryPeer(ctx, m, peerRequest{Hour: true, After: after})
-		if len(a.Hour) == 0 { // The peer did not respond. It is queried again after the next point.
+		page := store.queryPeer(ctx, m, peerRequest{WantHistory: true, After: after})
+		if len(page.History) == 0 { // The peer did not respond. It is queried again after the next point.
 			return
 		}
-		last := a.Hour[len(a.Hour)-1].Name
-		more, after = a.More && last > after, last
-		f.mergePage(a, !more)
+		last := page.History[len(page.History)-1].Name
+		more, after = page.More && last > after, last
+		store.mergePage(page, !more)
 	}
 }
 
 // mergePage merges one page of a peer's history. The caller sets last for the final page.
-func (f *Store) mergePage(a peerResponse, last bool) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, h := range a.Hour {
-		if r := f.series[h.Name]; r != nil {
-			r.merge(h, f.last, f.localPoints)
+func (store *Store) mergePage(page peerResponse, isFinal bool) {
+	store.mu.Lock()
+	defer store.mu.Unlock()
+	for _, h := range page.History {
+		if series := store.series[h.Name]; series != nil {
+			series.merge(h, store.last, store.localPoints)
 		}
 	}
-	if last {
-		f.knownPoints = min(max(f.knownPoints, a.Points), Points)
-		for _, h := range f.peers {
+	if isFinal {
+		store.knownPoints = min(max(store.knownPoints, page.Points), Points)
+		for _, h := range store.peers {
 			h.backfilled = true
 		}
 	}
@@ -228,21 +228,21 @@ func (f *Store) mergePage(a peerResponse, last bool) {
 
 // merge copies a peer's points from before this server started. This server has made some points since then. The first
 // of those is copied too, because it covers only part of its interval.
-func (r *serviceSeries) merge(h encodedSeries, last, made int) {
-	done, failed := h.Done.decode(), h.Failed.decode()
-	for i := range max(0, len(done)-made+1) {
-		n, at := uint64(done[i]), (last+1+i-len(done)+Points)%Points
-		if n > getPoint(r.done, at) {
-			setPoint(&r.done, at, n)
+func (series *serviceSeries) merge(remote encodedSeries, last, localPoints int) {
+	done, failed := remote.Done.decode(), remote.Failed.decode()
+	for i := range max(0, len(done)-localPoints+1) {
+		n, index := uint64(done[i]), (last+1+i-len(done)+Points)%Points
+		if n > getPoint(series.done, index) {
+			setPoint(&series.done, index, n)
 			if len(failed) == len(done) {
-				setPoint(&r.failed, at, uint64(failed[i]))
+				setPoint(&series.failed, index, uint64(failed[i]))
 			}
 		}
 	}
-	states := h.States[max(0, len(h.States)-Points):]
+	states := remote.States[max(0, len(remote.States)-Points):]
 	for i := range len(states) {
-		if at := (last + 1 + i - len(states) + Points) % Points; r.states[at] == Unknown {
-			r.states[at] = State(max(0, strings.IndexByte(stateLetters, states[i])))
+		if index := (last + 1 + i - len(states) + Points) % Points; series.states[index] == Unknown {
+			series.states[index] = State(max(0, strings.IndexByte(stateLetters, states[i])))
 		}
 	}
 }

@@ -32,31 +32,31 @@ type serviceSeries struct {
 }
 
 // setState records the service's current state.
-func (r *serviceSeries) setState(s State) {
-	r.state, r.worst, r.everServed = s, max(r.worst, s), r.everServed || s == Up || s == Degraded
+func (series *serviceSeries) setState(s State) {
+	series.state, series.worst, series.everServed = s, max(series.worst, s), series.everServed || s == Up || s == Degraded
 }
 
 // closePoints completes the current point. If this process was paused, it spreads the requests over several points.
-func (r *serviceSeries) closePoints(last, points int) {
+func (series *serviceSeries) closePoints(last, points int) {
 	for i := 1; i <= points; i++ {
 		index := (last + i) % Points
-		part := takeShare(&r.pending, points-i+1)
-		setPoint(&r.done, index, part.Done)
-		setPoint(&r.failed, index, part.Failed)
-		r.states[index] = r.worst
+		part := takeShare(&series.pending, points-i+1)
+		setPoint(&series.done, index, part.Done)
+		setPoint(&series.failed, index, part.Failed)
+		series.states[index] = series.worst
 	}
-	r.worst = r.state
+	series.worst = series.state
 }
 
 // addLate spreads requests over the given number of recent points, including the current, incomplete one.
-func (r *serviceSeries) addLate(n loadstats.Requests, last, points int) {
+func (series *serviceSeries) addLate(n loadstats.Requests, last, points int) {
 	for i := range points - 1 {
 		index := (last - i + Points) % Points
 		part := takeShare(&n, points-i)
-		setPoint(&r.done, index, getPoint(r.done, index)+part.Done)
-		setPoint(&r.failed, index, getPoint(r.failed, index)+part.Failed)
+		setPoint(&series.done, index, getPoint(series.done, index)+part.Done)
+		setPoint(&series.failed, index, getPoint(series.failed, index)+part.Failed)
 	}
-	r.pending = r.pending.Plus(n)
+	series.pending = series.pending.Plus(n)
 }
 
 // takeShare subtracts and returns one point's share of requests that span several points.
@@ -98,13 +98,13 @@ func latestPoints(ring []uint32, last, points int) []uint32 {
 
 // statusBar returns the last half hour as a string with the worst state of every three points. The last letter includes
 // the current, incomplete point.
-func (r *serviceSeries) statusBar(last int) string {
+func (series *serviceSeries) statusBar(last int) string {
 	bar, open := make([]byte, barLength), (last+1)%Points
 	for i := range bar {
 		first := (open/pointsPerLetter - (barLength - 1 - i) + lettersPerHour) % lettersPerHour * pointsPerLetter
-		states, worst := r.states[first:first+pointsPerLetter], Unknown
+		states, worst := series.states[first:first+pointsPerLetter], Unknown
 		if i == barLength-1 {
-			states, worst = r.states[first:open], r.worst
+			states, worst = series.states[first:open], series.worst
 		}
 		for _, s := range states {
 			worst = max(worst, s)

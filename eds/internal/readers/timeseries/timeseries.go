@@ -27,7 +27,7 @@ type Options struct {
 	// Returns the requests that this server's clients have reported since the last call, by service.
 	TakeRequests func() map[string]loadstats.Requests
 	Servers      func() []*fleet.Member // Returns the other live EDS servers.
-	Ask          func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	QueryPeer    func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 
 	MaxFailed   float64                  // The fraction of failed requests at which a service has an outage.
 	PastOutages map[string]client.Outage // The outages from before the restart.
@@ -67,23 +67,23 @@ func New(opts Options) *Store {
 }
 
 // Update passes a new Snapshot to Run. It never blocks.
-func (f *Store) Update(snap *registry.Snapshot) { f.latest.Put(snap) }
+func (store *Store) Update(snap *registry.Snapshot) { store.latest.Put(snap) }
 
 // Run observes Snapshots and adds points until ctx is done. Points are aligned to the wall clock, so servers with
 // synchronized clocks add them at the same time.
-func (f *Store) Run(ctx context.Context) {
+func (store *Store) Run(ctx context.Context) {
 	next := time.NewTimer(untilNext(time.Now()))
 	defer next.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case snap := <-f.latest:
+		case snap := <-store.latest:
 			if snap.Settled {
-				f.Observe(snap, time.Now())
+				store.Observe(snap, time.Now())
 			}
 		case <-next.C:
-			f.AddPoint(ctx)
+			store.AddPoint(ctx)
 			next.Reset(untilNext(time.Now()))
 		}
 	}
@@ -95,71 +95,71 @@ func untilNext(now time.Time) time.Duration {
 
 // Observe records the states of the services that have changed. Run calls Observe and AddPoint, and they must not be
 // called concurrently.
-func (f *Store) Observe(snap *registry.Snapshot, now time.Time) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
+	store.mu.Lock()
+	defer store.mu.Unlock()
 	var was []registry.Service
-	first := f.snap == nil
+	first := store.snap == nil
 	if !first {
-		was = f.snap.Services
+		was = store.snap.Services
 	}
-	f.snap = snap
+	store.snap = snap
 	registry.ForEachChange(was, snap.Services, func(a, b *registry.Service) {
 		switch {
 		case b == nil:
 			// The service is being removed, so its outage ends.
-			if r := f.series[a.Name]; r.outage != nil && r.state == Down {
-				f.archiveOutage(r.outage, now, now)
+			if series := store.series[a.Name]; series.outage != nil && series.state == Down {
+				store.archiveOutage(series.outage, now, now)
 			}
-			delete(f.series, a.Name)
+			delete(store.series, a.Name)
 			return
 		case a == nil:
-			f.series[b.Name] = &serviceSeries{everServed: first}
+			store.series[b.Name] = &serviceSeries{everServed: first}
 		}
-		r := f.series[b.Name]
-		r.setState(AvailabilityOf(*b, now).State)
-		r.trackEmpty(*b, f.last, now)
+		series := store.series[b.Name]
+		series.setState(AvailabilityOf(*b, now).State)
+		series.trackEmpty(*b, store.last, now)
 	})
 }
 
 // AddPoint completes the current point with the requests that the clients of all servers have reported.
-func (f *Store) AddPoint(ctx context.Context) {
-	if source := f.closePoint(f.queryPeers(ctx), time.Now()); source != nil {
-		f.backfill(ctx, source)
+func (store *Store) AddPoint(ctx context.Context) {
+	if source := store.closePoint(store.queryPeers(ctx), time.Now()); source != nil {
+		store.backfill(ctx, source)
 	}
 }
 
 // closePoint completes the current point. It returns a server to backfill from, or nil.
-func (f *Store) closePoint(answers []peerReply, now time.Time) *fleet.Member {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	began, points := f.lastPointAt, min(max(1, int((now.Sub(f.lastPointAt)+Interval/2)/Interval)), Points)
-	f.lastPointAt = now
-	if f.snap == nil {
+func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member {
+	store.mu.Lock()
+	defer store.mu.Unlock()
+	began, points := store.lastPointAt, min(max(1, int((now.Sub(store.lastPointAt)+Interval/2)/Interval)), Points)
+	store.lastPointAt = now
+	if store.snap == nil {
 		return nil
 	}
-	f.collect()
-	f.addPeerCounts(answers)
-	for _, s := range f.snap.Services {
-		r := f.series[s.Name]
+	store.takeLocalRequests()
+	store.addPeerCounts(replies)
+	for _, s := range store.snap.Services {
+		series := store.series[s.Name]
 		if len(s.Departed) > 0 { // Dead endpoints stop counting as missing as time passes.
-			r.state = AvailabilityOf(s, now).State
+			series.state = AvailabilityOf(s, now).State
 		}
-		if o := r.updateOutage(s, f.MaxFailed, f.last, began, now); o != nil {
-			f.archiveOutage(o, o.lastBad, now)
+		if o := series.updateOutage(s, store.MaxFailed, store.last, began, now); o != nil {
+			store.archiveOutage(o, o.lastBad, now)
 		}
-		r.closePoints(f.last, points)
+		series.closePoints(store.last, points)
 	}
-	f.last, f.localPoints, f.knownPoints = (f.last+points)%Points,
-		min(f.localPoints+points, Points), min(f.knownPoints+points, Points)
-	return f.backfillSource(answers)
+	store.last, store.localPoints, store.knownPoints = (store.last+points)%Points,
+		min(store.localPoints+points, Points), min(store.knownPoints+points, Points)
+	return store.backfillSource(replies)
 }
 
-// collect adds the requests that this server's clients have reported. The caller must hold mu.
-func (f *Store) collect() {
-	for name, n := range f.TakeRequests() {
-		if r := f.series[name]; r != nil {
-			r.localTotal, r.pending = r.localTotal.Plus(n), r.pending.Plus(n)
+// takeLocalRequests adds the requests that this server's clients have reported. The caller must hold mu.
+func (store *Store) takeLocalRequests() {
+	for name, n := range store.TakeRequests() {
+		if series := store.series[name]; series != nil {
+			series.localTotal, series.pending = series.localTotal.Plus(n), series.pending.Plus(n)
 		}
 	}
 }
@@ -182,19 +182,19 @@ func (s Series) Latest() (n loadstats.Requests) {
 }
 
 // Read returns the given number of recent points for each service, and when the last point ended.
-func (f *Store) Read(points int, services []string) (at time.Time, list []Series) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (store *Store) Read(points int, services []string) (at time.Time, list []Series) {
+	store.mu.Lock()
+	defer store.mu.Unlock()
 	list = slices.Repeat([]Series{{Bar: strings.Repeat(stateLetters[:1], barLength)}}, len(services))
 	for i, name := range services {
-		if r := f.series[name]; r != nil {
+		if series := store.series[name]; series != nil {
 			list[i] = Series{
-				latestPoints(r.done, f.last, points), latestPoints(r.failed, f.last, points), r.statusBar(f.last),
+				latestPoints(series.done, store.last, points), latestPoints(series.failed, store.last, points), series.statusBar(store.last),
 			}
 			if list[i].Done != nil && list[i].Failed == nil {
 				list[i].Failed = make([]uint32, points)
 			}
 		}
 	}
-	return f.lastPointAt, list
+	return store.lastPointAt, list
 }

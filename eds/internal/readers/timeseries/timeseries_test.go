@@ -71,7 +71,7 @@ func (p *pool) start(t *testing.T, each loadstats.Requests, snap *registry.Snaps
 			defer p.mu.Unlock()
 			return slices.DeleteFunc(slices.Clone(p.members), func(m *fleet.Member) bool { return m == self })
 		},
-		Ask: func(_ context.Context, m *fleet.Member, question []byte) ([]byte, error) {
+		QueryPeer: func(_ context.Context, m *fleet.Member, question []byte) ([]byte, error) {
 			p.mu.Lock()
 			other := p.servers[m.ID]
 			silent := s.silent || other != nil && other.silent
@@ -209,7 +209,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 	before := heapInUse()
 	f := New(Options{
 		TakeRequests: func() map[string]loadstats.Requests { return requests }, Servers: func() []*fleet.Member { return peers },
-		Ask: func(context.Context, *fleet.Member, []byte) ([]byte, error) { return encoded, nil },
+		QueryPeer: func(context.Context, *fleet.Member, []byte) ([]byte, error) { return encoded, nil },
 	})
 	f.Observe(&snap, time.Now())
 	f.AddPoint(t.Context())
@@ -220,15 +220,15 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 		t.Errorf("want %d bytes at most", most)
 	}
 	for after, n := "", 0; ; {
-		b, _ := f.Answer(encode(peerRequest{Peer: "figures", Hour: true, After: after}))
+		b, _ := f.Answer(encode(peerRequest{Peer: "figures", WantHistory: true, After: after}))
 		if len(b) > 4<<20-1024 {
 			t.Errorf("an answer has %d bytes, more than can be sent", len(b))
 		}
 		var a peerResponse
-		if err := json.Unmarshal(b, &a); err != nil || len(a.Hour) == 0 {
+		if err := json.Unmarshal(b, &a); err != nil || len(a.History) == 0 {
 			t.Fatalf("after %d services: %v", n, err)
 		}
-		n, after = n+len(a.Hour), a.Hour[len(a.Hour)-1].Name
+		n, after = n+len(a.History), a.History[len(a.History)-1].Name
 		if !a.More {
 			if n != services {
 				t.Errorf("the answers have %d services", n)
