@@ -12,10 +12,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// candidate is an endpoint that could be served, together with the proposal that follows from its own gossip state and
-// probe results. When either of those changes, a new candidate replaces it.
+// candidate is an endpoint that could be served, that is, sent to clients. It is either a gossip member's endpoint or a
+// manual endpoint, which an operator has listed by hand. Each decision takes a candidate through three steps:
+//   - Its own gossip state and probe results give a proposal: serve it or remove it (proposal.go).
+//   - serviceCandidates.rank compares it with the other candidates for its address, and attaches the operators'
+//     overrides.
+//   - The guard, flap damping and outlier detection may overrule the proposal, which gives the outcome (registry.go).
+//
+// When the gossip state or the probe results change, a new candidate replaces the old candidate.
 type candidate struct {
-	key     probe.Key
+	key probe.Key
+	// The service that the candidate belongs to.
 	service *serviceCandidates
 	// The endpoint before overrides are applied, with Served set. Most Snapshots share this pointer.
 	base        *Endpoint
@@ -28,8 +35,9 @@ type candidate struct {
 	proposal        proposal
 	recoveredAt     time.Time // When client requests to the endpoint began to succeed again. Zero if they never failed.
 
-	alive            bool // Gossip reports the member as alive.
-	onBehalf         bool // Another process registered the endpoint on its behalf.
+	alive bool // Gossip reports the member as alive.
+	// A registrar, such as "rollcall run", registered the endpoint on behalf of another process.
+	onBehalf         bool
 	reportsUnhealthy bool // The member reports a health other than healthy.
 	evidenceIsFinal  bool // The endpoint is no longer probed, so evidence holds its last results.
 	stale            bool // The inputs have changed, and a new candidate replaces this one.
@@ -54,7 +62,8 @@ type rankedCandidate struct {
 	evaluated bool      // endpoint is up to date, provided that the service has no serviceState.
 	group     int       // Index of the endpoint's group in the service's traffic split.
 
-	// served and hidden are copied here so that scanning thousands of candidates does not follow a pointer for each.
+	// served (the endpoint gets traffic) and hidden (see proposal.hidden) are copied here so that scanning thousands of
+	// candidates does not follow a pointer for each.
 	served, hidden bool
 	onTrial        bool // The endpoint is an outlier on trial, and gets a reduced weight.
 }
@@ -272,24 +281,25 @@ func (c *serviceCandidates) rank(from, to int) {
 	}
 }
 
-// outcome is the decision for one endpoint.
+// outcome is the final decision for one endpoint.
 type outcome struct {
 	served, held bool
+	// The endpoint passes its health check, but clients' requests to it fail.
 	lying        bool
 	basis        stateBasis // The basis of StateLying. It is only used if lying is set.
 	onTrial      bool       // The endpoint is an outlier on trial, and gets a reduced weight.
 	since, until time.Time  // The start and end of the state, for a damped or lying endpoint.
 }
 
-// matches reports whether h already reflects o.
+// matches reports whether the Snapshot entry ep already reflects the outcome.
 func (o outcome) matches(h *Endpoint) bool {
 	lying := h.State == StateLying
 	return h.Served == o.served && h.Held == o.held && lying == o.lying && (!lying || h.basis == o.basis) &&
 		h.Until.Equal(o.until) && (!lying && o.until.IsZero() || h.Since.Equal(o.since))
 }
 
-// applyOutcome sets c.endpoint to reflect o. It keeps the existing pointer if nothing changed, because readers compare
-// Snapshots by pointer.
+// applyOutcome updates c.endpoint to reflect the outcome. It keeps the existing pointer if nothing changed, because
+// readers compare Snapshots by pointer.
 func (c *rankedCandidate) applyOutcome(o outcome) {
 	c.served, c.hidden, c.onTrial = o.served, c.proposal.hidden, o.onTrial
 	if c.endpoint != nil && o.matches(c.endpoint) {

@@ -24,8 +24,9 @@ const (
 	basisTooManyOutliers                     // Lying: kept in service because too many of the service's endpoints fail.
 )
 
-// Cause explains in one sentence why the endpoint h of s is in its state and why it is or is not served. It names the
-// override, probe result, guard or competing process that decided. The result depends only on the Snapshot.
+// Cause explains in one sentence why an endpoint of the service is in its state, and why it is or is not served. It
+// reports whatever decided: an operator's override or manual list, a probe result, another process at the same address,
+// or the guard (see Guard). The result depends only on the Snapshot.
 func (s Service) Cause(h *Endpoint) string {
 	o := h.Override
 	switch {
@@ -55,7 +56,7 @@ func (s Service) Cause(h *Endpoint) string {
 	}
 }
 
-// WhyNotServed explains why the endpoint of m is not in service.
+// WhyNotServed explains why a member's endpoint is not in service.
 func (snap *Snapshot) WhyNotServed(m *fleet.Member) string {
 	_, cause := snap.CurrentState(m.Service, &Endpoint{Endpoint: m.Endpoint, ID: m.ID, Source: Gossip})
 	return cause
@@ -80,7 +81,8 @@ func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause
 	return "unknown", "it is no longer in the gossip pool"
 }
 
-// ownsAddress reports whether h is the first candidate for its address, or no endpoint of s has that address.
+// ownsAddress reports whether ep is the owner of its address. Several processes can register one address, but only the
+// first in Service.Endpoints can be served. It also returns true if the service has no endpoint at that address.
 func (s Service) ownsAddress(h *Endpoint) bool {
 	at := s.At(h.Addr)
 	return len(at) == 0 || at[0].ID == h.ID && at[0].Source == h.Source
@@ -88,7 +90,7 @@ func (s Service) ownsAddress(h *Endpoint) bool {
 
 const registerAgainHint = "its registration has expired: the application must send PUT /register again"
 
-// describeState describes what was observed about h.
+// describeState describes what was observed about ep.
 func (h *Endpoint) describeState() string {
 	switch h.State {
 	case StateHealthy:
@@ -144,7 +146,7 @@ func (h *Endpoint) describeState() string {
 	}
 }
 
-// IsDown reports whether h should be serving but cannot, because it does not answer or is unhealthy.
+// IsDown reports whether ep should be serving but cannot, because it does not answer or is unhealthy.
 func (h *Endpoint) IsDown() bool {
 	switch h.State {
 	case StateHealthy, StateUnprobed, StateDraining:
@@ -158,7 +160,7 @@ func (h *Endpoint) IsDown() bool {
 	}
 }
 
-// IsOutOnPurpose reports whether h is out of service because an operator took it out or its process is shutting down.
+// IsOutOnPurpose reports whether ep is out of service because an operator took it out or its process is shutting down.
 func (s Service) IsOutOnPurpose(h *Endpoint) bool {
 	switch o := h.Override; {
 	case h.Served:
@@ -195,8 +197,8 @@ func attribution(o *override.Override) string {
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// Refusal summarizes the live members of a service that are quarantined. Reason is that of the member that joined
-// first.
+// Refusal summarizes the live members of a service that are quarantined, which means that their registration was
+// rejected. Reason is the rejection reason of the member that joined first.
 type Refusal struct {
 	Members int
 	Reason  string

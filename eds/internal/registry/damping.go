@@ -12,12 +12,16 @@ const (
 	maxDampingDelay     = time.Minute // The limit of the exponential backoff.
 )
 
-// dampingTable holds the flap damping state of a service's recently removed endpoints. It is keyed by address, so that
-// a process in a crash loop is damped even though each restart has a new ID.
+// dampingTable implements flap damping for one service: an endpoint that is removed repeatedly must stay healthy for an
+// exponentially growing delay before it gets traffic again. For example, an endpoint that crashes every few seconds
+// returns immediately after the first crash, but must wait 1 s after the second, 2 s after the third, and so on up to a
+// minute.
+//
+// The table holds the recently removed endpoints. It is keyed by address, so that a process in a crash loop is damped
+// even though each restart has a new ID.
 type dampingTable map[netip.AddrPort]*dampingState
 
-// dampingState implements flap damping for one address. An endpoint that is removed repeatedly must stay healthy for an
-// exponentially growing delay before it is served again.
+// dampingState is the flap damping state of one address.
 type dampingState struct {
 	removals     int       // Number of consecutive removals.
 	lastRemoval  time.Time // Time of the latest removal.
@@ -56,8 +60,8 @@ func (ds dampingTable) markUnhealthy(addr netip.AddrPort) {
 	}
 }
 
-// waiveExcess ends the delay early for some endpoints of c, so that at most the given share of the usable endpoints is
-// damped, and never all of them. Endpoints with the shortest remaining delay go first. An endpoint that is only in
+// waiveExcess ends the delay early for some endpoints of svc, so that at most the given share of the usable endpoints
+// is damped, and never all of them. Endpoints with the shortest remaining delay go first. An endpoint that is only in
 // service because the guard holds it or an operator forces it does not count as usable, because it may be unable to
 // serve.
 func (ds dampingTable) waiveExcess(now time.Time, c *serviceCandidates, share float64) {
@@ -88,8 +92,8 @@ func (ds dampingTable) waiveExcess(now time.Time, c *serviceCandidates, share fl
 	}
 }
 
-// mustWait reports whether the endpoint, which is fit to serve, is still within its delay. It starts the delay if
-// necessary.
+// advanceDelay starts the delay of an endpoint that has just become fit to serve, or ends the delay if its time is up.
+// It reports whether the endpoint must still wait.
 func (d *dampingState) mustWait(now time.Time) bool {
 	if d.healthySince.IsZero() {
 		d.healthySince = now

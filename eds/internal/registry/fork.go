@@ -2,9 +2,9 @@ package registry
 
 import "maps"
 
-// Fork returns a copy of r that makes the same decisions for the same Input and may be used by another goroutine. The
-// copy has r's state but not its index. Its first Decide rebuilds the index, so that r's goroutine does not pay for
-// copying it.
+// Fork returns a copy of the Registry that makes the same decisions for the same Input, and may be used by another
+// goroutine, for example to preview a change. It copies the guard, damping and outlier state, but not the index of
+// candidates. The copy's first Decide rebuilds the index, so that the decision loop does not pay for copying it.
 func (r *Registry) Fork() *Registry {
 	f := *r
 	f.index, f.states = newIndex(), make(map[string]*serviceState, len(r.states))

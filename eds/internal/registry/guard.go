@@ -39,8 +39,10 @@ func (g *Guard) addHeld(c *candidate) {
 // HoldsSilent reports whether g holds endpoints that do not answer at all. g may be nil.
 func (g *Guard) HoldsSilent() bool { return g != nil && g.Held > g.Contradicted }
 
-// silenceState tracks an endpoint that would be removed on inconclusive evidence: timeouts, or refused connections that
-// do not prove that its process has exited.
+// silenceState tracks a silent endpoint: an endpoint that would be removed on inconclusive evidence, such as timeouts,
+// or refused connections that do not prove that its process has exited. A silent endpoint is either held (kept in
+// service) or released (removed). It is contradicted if connections to it fail although its process has recently proved
+// that it is alive.
 type silenceState struct {
 	contradicted bool // Held because the process recently proved that it is alive, and not by the guard.
 	// When the endpoint was removed, if it is not held. Zero means that the guard does not count it.
@@ -80,28 +82,34 @@ func (m *silenceState) isHeld() bool { return m != nil && m.held }
 
 func (m *silenceState) isReleased() bool { return m != nil && m.released }
 
-// wasRemovedRecently reports whether m was removed within guardWindow, so that it belongs to the same incident as an
-// endpoint that stops answering now.
+// wasRemovedRecently reports whether the endpoint was removed within guardWindow, so that it belongs to the same
+// incident as an endpoint that stops answering now.
 func (m *silenceState) wasRemovedRecently(now time.Time) bool {
 	return now.Sub(m.removedAt) < guardWindow
 }
 
-// canHold reports whether hold would leave m in service.
+// canHold reports whether the endpoint would be in service after a call to hold.
 func (m *silenceState) canHold(now time.Time) bool {
 	return m.held || (!m.cannotHold && m.wasRemovedRecently(now))
 }
 
-// hold keeps m in service, or returns it to service if it was removed recently.
+// hold keeps the endpoint in service, or returns it to service if it was removed recently.
 func (m *silenceState) hold(now time.Time) { m.held = m.canHold(now) }
 
-// release removes m from service.
+// release stops holding the endpoint, which removes it from service.
 func (m *silenceState) release(now time.Time) {
 	if m.held {
 		m.held, m.removedAt = false, now
 	}
 }
 
-// guardState is the state machine of one service's guard.
+// guardState is the state machine of one service's guard. An endpoint is missing if it is held, or was removed for
+// silence within guardWindow. The guard turns on when the missing share of the service exceeds Options.Guard. It turns
+// off when nothing is held any more, when Options.GuardHold has passed, or when the share has stayed at or below the
+// limit for guardCooldown.
+//
+// For example, with the default limit of 50%, suppose that 4 of 10 endpoints stop answering. They are removed. If 2
+// more stop answering 10 s later, 6 are missing, so the guard holds those 2 and returns the first 4 to service.
 type guardState struct {
 	active    bool
 	since     time.Time
@@ -150,6 +158,7 @@ func (g *guardState) update(now time.Time, opts Options, t guardTally) {
 	}
 }
 
+// count returns how many of the silent endpoints are missing, how many are held, and how many could be held.
 func (t guardTally) count(now time.Time) (missing, held, holdable int) {
 	for _, m := range t.silences {
 		if m.held {

@@ -19,11 +19,13 @@ type PriorState struct {
 	Served bool      `json:"Served"`
 }
 
-// history holds what the Registry knows about endpoints' earlier states. It is kept outside the index, which can be
-// rebuilt at any time.
+// history holds what the Registry knows about endpoints' earlier states, so that the time that it shows for a state
+// survives a restart. For example, an endpoint that has been healthy for a week should not appear to have become
+// healthy when this server started. The history is kept outside the index, which can be rebuilt at any time.
 type history struct {
-	prior     PriorStates
-	settledAt time.Time // When this server's view of the gossip pool settled after its start. Zero until then.
+	prior PriorStates
+	// When this server settled, that is, finished discovering the gossip pool after its start. Zero until then.
+	settledAt time.Time
 
 	// Endpoints that have recovered from being outliers. The map is replaced, never modified.
 	recoveries map[probe.Key]recovery
@@ -57,7 +59,8 @@ func (c history) stateSince(id uuid.UUID, state string, seen time.Time) time.Tim
 // settled.
 func (c history) wasServed(id uuid.UUID) bool { return c.settledAt.IsZero() && c.prior[id].Served }
 
-// recovery records when requests to a former outlier began to succeed again.
+// recovery records when requests to a former outlier (an endpoint on which clients' requests failed) began to succeed
+// again.
 type recovery struct {
 	service string
 	at      time.Time

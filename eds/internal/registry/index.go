@@ -11,8 +11,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// index keeps the candidates of every service from one Snapshot to the next. It compares each Input with the previous
-// one, and marks the services that have changed.
+// index keeps the candidates of every service from one Snapshot to the next. A candidate is an endpoint that could be
+// served. It comes either from a gossip member or from a manual list, in which an operator lists endpoints by hand.
+//
+// The index makes a decision incremental. Its update method compares each Input with the previous Input, replaces only
+// the candidates whose member or probe results (evidence) differ, and marks their services as changed. The other
+// services can then reuse their previous result.
 type index struct {
 	services  map[string]*serviceCandidates
 	sorted    []*serviceCandidates // The values of services, sorted by name.
@@ -36,7 +40,7 @@ type index struct {
 
 func newIndex() index { return index{services: make(map[string]*serviceCandidates), routesStale: true} }
 
-// update brings the candidates up to date with in. The members must be sorted by ID.
+// update brings the candidates up to date with a new Input. The members must be sorted by ID.
 func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 	evidenceChanged := in.EvidenceRevision == 0 || in.EvidenceRevision != x.evidenceRevision
 	found := make([]*candidate, len(members))
@@ -129,14 +133,15 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 	}
 }
 
-// isCurrent reports whether c, which may be nil, still reflects m and its probe results. The probe results are only
-// compared if evidenceChanged is set.
+// isCurrent reports whether the candidate, which may be nil and was built from the member prev, still reflects the
+// member m and its probe results. The probe results are only compared if evidenceChanged is set.
 func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged bool) bool {
 	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence ||
 		c.evidenceIsFinal && in.evidence(m, c.key) == c.evidence)
 }
 
-// add creates a candidate for m. It returns nil if m is not an upstream or is quarantined.
+// add creates a candidate for a member. It returns nil if the member is not an upstream, or is quarantined because its
+// registration was rejected.
 func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 		return nil
@@ -152,6 +157,7 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 	return cand
 }
 
+// drop marks a candidate for removal by the next call to rank. It ignores nil.
 func (x *index) drop(cand *candidate) {
 	if cand != nil {
 		cand.stale, cand.service.changed = true, true

@@ -1,8 +1,12 @@
 package registry
 
-// updateIsolation records whether this server reaches any endpoint. While it reaches none, and just after a pause or
-// the end of an isolation, the fault may be its own. It then removes no endpoint for silence until each one has had
-// time to answer a probe, and distrusts gossip until gossip has had time to recover.
+// updateIsolation records whether this server is isolated, which means that it reaches no endpoint at all. The fault is
+// then more likely in its own network than in every endpoint, so it removes no endpoint for silence (for failing to
+// answer).
+//
+// Its observations are also unreliable just after an isolation ends, and after the process resumes from a pause. It
+// then removes no endpoint for silence until each endpoint has had time to answer a probe, and distrusts gossip until
+// gossip has had time to recover.
 func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 	wasIsolated := r.isolated
 	r.isolated = isIsolated(in, services)

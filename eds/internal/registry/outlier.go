@@ -19,7 +19,13 @@ const (
 	suspicionTimeout = 30 * time.Second
 )
 
-// Outlier is an endpoint that passes its health check although clients' requests to it fail.
+// Outlier is an endpoint that passes its health check although clients' requests to it fail. The API calls this state
+// "lying".
+//
+// Outlier detection works from clients' load reports. An endpoint is suspected as soon as a client reports failures,
+// and ejected (taken out of service) once enough clients confirm them. When the ejection ends, the endpoint goes on
+// trial with a reduced weight. If its requests then succeed, it is cleared. Otherwise it is ejected again for twice as
+// long.
 type Outlier struct {
 	Addr netip.AddrPort
 	Zone fleet.Locality // The zone whose clients cannot reach the endpoint. Zero if all clients are affected.
@@ -80,7 +86,7 @@ func (d outlierState) countsAsFailing(now time.Time, report clientReport) bool {
 	}
 }
 
-// next returns the state that follows d, given the current report. It is idempotent: a second call with the same
+// next returns the state that follows, given the current report. It is idempotent: a second call with the same
 // arguments changes nothing.
 func (d outlierState) next(now time.Time, report clientReport, mayEject bool) outlierState {
 	switch {
@@ -107,7 +113,7 @@ func (d outlierState) next(now time.Time, report clientReport, mayEject bool) ou
 	return d
 }
 
-// outcome returns the effect of d on an endpoint that is otherwise fit to serve.
+// outcome returns the effect of the outlier state on an endpoint that is otherwise fit to serve.
 func (d outlierState) outcome() outcome {
 	o := outcome{
 		served:  d.phase != phaseEjected,
@@ -257,8 +263,8 @@ func matchReports(cand *rankedCandidate, states []outlierState, reports []loadst
 	return list
 }
 
-// globalOutlierState returns the endpoint's outlier state for all clients, as opposed to those of one zone. m may be
-// nil.
+// globalOutlierState returns the endpoint's outlier state for all clients, as opposed to the clients of one zone. The
+// receiver may be nil.
 func (m *serviceState) globalOutlierState(key probe.Key) (d outlierState) {
 	if m == nil {
 		return outlierState{}

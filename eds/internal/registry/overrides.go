@@ -14,8 +14,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// mergedOverride is the combined effect of the operators' overrides on one endpoint. One override may target the
-// process by its UUID, and another its address. If both set a field, the later one wins.
+// mergedOverride is the combined effect of the operators' overrides on one endpoint. An override is an instruction that
+// takes precedence over what rollcall observes, such as draining an endpoint or changing its weight.
+//
+// Up to three overrides can apply. One may target the process by its UUID, and another its address. If both set a
+// field, the later override wins. The third is a selection, which matches endpoints across all services by conditions
+// such as their zone. A selection only sets the state, and only if the other two do not.
 type mergedOverride struct {
 	state     override.State
 	weight    uint32
@@ -75,18 +79,18 @@ func (m overrideSources) mergeDirect() *mergedOverride {
 	return r
 }
 
-// setsState reports whether r sets a state. r may be nil.
+// setsState reports whether the overrides drain, exclude or force the endpoint. The receiver may be nil.
 func (r *mergedOverride) setsState() bool { return r != nil && r.state != "" }
 
-// takesOut reports whether r keeps the endpoint out of service. r may be nil.
+// takesOut reports whether the overrides keep the endpoint out of service. The receiver may be nil.
 func (r *mergedOverride) takesOut() bool {
 	return r != nil && (r.state == override.Drain || r.state == override.Exclude)
 }
 
-// forces reports whether r forces the endpoint into service. r may be nil.
+// forces reports whether the overrides force the endpoint into service. The receiver may be nil.
 func (r *mergedOverride) forces() bool { return r != nil && r.state == override.Force }
 
-// apply returns h with the weight and tags that r sets. r may be nil.
+// apply returns the endpoint with the weight and tags that the overrides set. The receiver may be nil.
 func (r *mergedOverride) apply(h Endpoint) Endpoint {
 	if r == nil {
 		return h
@@ -163,7 +167,8 @@ func (r *serviceOverrides) update(overrides []override.Override) bool {
 				continue
 			}
 		}
-		r.set(d.Endpoint, new(*d)) // not at its place in a list that would be kept for it
+		// Copy the override, because a pointer into the slice would keep the whole slice alive.
+		r.set(d.Endpoint, new(*d))
 	}
 	for _, gone := range old {
 		r.set(gone.Endpoint, nil)
@@ -172,8 +177,8 @@ func (r *serviceOverrides) update(overrides []override.Override) bool {
 	return true
 }
 
-// set indexes o under endpoint, which is a member's UUID, an address, override.Settings or override.Split. A nil o
-// removes the entry.
+// set indexes an override under endpoint, which is a member's UUID, an address, override.SettingsKey or
+// override.SplitKey. A nil override removes the entry.
 func (r *serviceOverrides) set(endpoint string, o *override.Override) {
 	if endpoint == override.SettingsKey {
 		r.settings = o
@@ -226,7 +231,7 @@ func parseSelections(overrides []override.Override) []selection {
 	return list
 }
 
-// latestMatching returns the latest override that selects h, or nil.
+// latestMatching returns the latest override that selects ep, or nil.
 func latestMatching(selections []selection, h Endpoint) (latest *override.Override) {
 	for _, s := range selections {
 		if s.conditions.Matches(&h.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
@@ -236,7 +241,7 @@ func latestMatching(selections []selection, h Endpoint) (latest *override.Overri
 	return latest
 }
 
-// isBuiltFrom reports whether r already indexes exactly these overrides.
+// isBuiltFrom reports whether exactly these overrides are already indexed.
 func (r *serviceOverrides) isBuiltFrom(overrides []override.Override) bool {
 	return sameOverrides(r.indexed, overrides)
 }

@@ -50,13 +50,17 @@ func (r removalReason) isInvoluntary() bool { return r > reasonGraceful }
 // isInconclusive reports whether the evidence is weak enough that the endpoint may be held in service.
 func (r removalReason) isInconclusive() bool { return r >= reasonSilent }
 
-// proposal is what should happen to an endpoint according to its gossip state and probe results. The guard, damping and
-// overrides are applied afterwards, and may overrule it.
+// proposal is what should happen to an endpoint according to its own gossip state and probe results (the evidence): its
+// state, and the reason for removing it, if there is any. It is only a proposal because later steps may overrule it.
+// The guard may keep a silent endpoint in service, flap damping may delay a healthy endpoint's return, and an
+// operator's override may do either.
 type proposal struct {
-	state      string
-	reason     removalReason // reasonNone means that the endpoint should be served.
-	since      time.Time
-	hidden     bool // The endpoint is left out of Service.Endpoints unless it is served.
+	state  string
+	reason removalReason // reasonNone means that the endpoint should be served.
+	since  time.Time
+	// The process has left, has died or was lost by gossip, so the endpoint is omitted from Service.Endpoints unless it
+	// is served.
+	hidden     bool
 	gossipOnly bool // Gossip is the only evidence that the member is dead.
 	basis      stateBasis
 
@@ -95,10 +99,12 @@ func proposalFromProbes(e probe.Evidence) proposal {
 	return p
 }
 
-// proposalForMember combines a member's own report, its gossip state and its probe results. A request to leave takes
-// precedence over everything else. A probe response that carries the member's UUID takes precedence over gossip,
-// because a member that gossip cannot reach may still be serving. The same goes for an application that outlives its
-// wrapper or registrar.
+// proposalForMember combines a member's own report, its gossip state and its probe results. A member is lost if gossip
+// has declared it dead.
+//
+// A request to leave takes precedence over everything else. A probe response that carries the member's UUID takes
+// precedence over gossip, because a member that gossip cannot reach may still be serving. The same goes for an
+// application that outlives the member that registered it, such as "rollcall run" or an agent.
 func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	p := proposalFromProbes(e)
 	lost := m.Liveness == fleet.Dead
@@ -144,10 +150,11 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	return p
 }
 
-// outlivesMember reports whether probes show that the endpoint still serves although gossip has lost its member m. An
-// application that m registered or wrapped has no UUID of its own. It is only trusted if its probes have succeeded
-// without interruption since before m was lost, because after a failure another process may have taken its address. An
-// endpoint that was registered over HTTP is trusted whenever it answers, because its port has not refused a connection.
+// outlivesMember reports whether probes show that an endpoint still serves although gossip has lost its member. An
+// application that the member registered or wrapped has no UUID of its own. It is only trusted if its probes have
+// succeeded without interruption since before the member was lost, because after a failure another process may have
+// taken its address. An endpoint that was registered over HTTP is trusted whenever it answers, because its port has not
+// refused a connection.
 func outlivesMember(m *fleet.Member, e probe.Evidence) bool {
 	checked := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
 	unbroken := (e.WrapperGone || checked) && !e.Since.After(m.Since) || checked && m.Registered != (fleet.Registered{})

@@ -40,13 +40,15 @@ type Options struct {
 // Input holds everything that a decision is based on. Decide retains Members and the values in the other fields, so
 // callers must not modify them afterwards.
 type Input struct {
-	Now       time.Time // Must not be earlier than in the previous call.
+	Now time.Time // Must not be earlier than in the previous call.
+	// The server has finished discovering the gossip pool after its start. See Snapshot.Settled.
 	Settled   bool
 	Paused    bool   // See Snapshot.Paused.
 	Revision  uint64 // The revision of Overrides.
 	Members   []*fleet.Member
 	Overrides []override.Override // Sorted by key, without duplicates.
-	Evidence  map[probe.Key]probe.Evidence
+	// The probe results of each endpoint.
+	Evidence map[probe.Key]probe.Evidence
 	// FinalEvidence holds the last probe results of lost members that are no longer probed.
 	FinalEvidence map[probe.Key]probe.Evidence
 	// EvidenceRevision changes whenever Evidence or FinalEvidence does. Zero means unknown, and forces a full
@@ -56,12 +58,13 @@ type Input struct {
 
 	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
 
-	// Which service may claim which route. The pointer changes whenever the content does.
+	// Which routes each service may claim. The pointer changes whenever the content does.
 	Rights *route.Permissions
-	Claims []override.Override // The holders of contested routes. See override.Store.Claims.
+	// For each route that several services claim, the record of which service holds it. See override.Store.Claims.
+	Claims []override.Override
 }
 
-// evidence returns the probe results for the endpoint of m.
+// evidence returns the probe results for a member's endpoint.
 func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
 	e, probed := in.Evidence[key]
 	if !probed && m.Liveness != fleet.Alive {
@@ -73,9 +76,13 @@ func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
 // Registry decides which endpoints get traffic. It is a deterministic state machine: its only clock is Input.Now, and
 // it does no I/O. It must be used by one goroutine at a time.
 //
-// Three mechanisms depend on its state. The guard keeps endpoints in service when most of a service stops answering at
-// once. Damping delays the return of an endpoint that flaps. Outlier detection ejects an endpoint on which clients'
-// requests fail.
+// Every endpoint that could be served is a candidate. A candidate's own gossip state and probe results give a proposal
+// to serve or remove it, and three mechanisms with state may overrule that proposal:
+//   - The guard holds silent endpoints in service when most of a service stops answering at once.
+//   - Damping delays the return of an endpoint that flaps.
+//   - Outlier detection ejects an endpoint on which clients' requests fail.
+//
+// Operators' overrides take precedence over all of these.
 type Registry struct {
 	opts Options
 
@@ -83,9 +90,9 @@ type Registry struct {
 	index  index                    // The candidates from which last was built.
 	states map[string]*serviceState // Guard, damping and outlier state by service. Services without any are absent.
 
-	rights  *route.Permissions  // Input.Rights when the routes were last resolved.
-	claims  []override.Override // Input.Claims when the routes were last resolved.
-	holders []route.Holder      // The parsed form of claims.
+	rights  *route.Permissions  // Input.RoutePermissions when the routes were last resolved.
+	claims  []override.Override // Input.HolderRecords when the routes were last resolved.
+	holders []route.Holder      // The parsed form of holderRecords.
 	// The first route table, which was resolved from the members remembered from before a restart.
 	initialRoutes *route.Table
 
@@ -210,9 +217,9 @@ func missingMembers(prev, current []*fleet.Member) (gone []*fleet.Member) {
 	return gone
 }
 
-// countRemovals records for damping which endpoints this decision removes involuntarily. A contradicted endpoint is not
-// counted, because its process is alive. It is only removed by an operator or by another process at its address, and
-// that is not flapping.
+// recordRemovals records for damping which endpoints this decision removes involuntarily. A contradicted endpoint is
+// not recorded, because its process is alive. It is only removed by an operator or by another process at its address,
+// and that is not flapping.
 func (r *Registry) countRemovals(now time.Time, c *serviceCandidates) {
 	if c.numFailing == 0 {
 		return
@@ -254,8 +261,8 @@ func (r *Registry) buildService(in *Input, c *serviceCandidates, due *earliestDe
 	return c.result
 }
 
-// evaluate decides which candidates are served and assembles the Service. If m is nil, as it was the last time,
-// unchanged candidates are not evaluated again.
+// evaluate decides which candidates are served and assembles the Service. If the service has no guard, damping or
+// outlier state, and had none the last time, unchanged candidates are not evaluated again.
 func (c *serviceCandidates) evaluate(
 	now time.Time,
 	m *serviceState,

@@ -11,15 +11,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// routeCounts aggregates the routes and protocols that a service's members announce. It uses reference counts, so that
-// a member that announces the same as the others does not cause the routes to be resolved again.
+// routeCounts aggregates the routes and protocols that a service's members announce.
+//
+// A route is a host name and path prefix. A member claims a route by announcing it, which asks for the route's requests
+// to go to the member's service. If several services claim one route, route.Resolve gives it to one of them, called its
+// holder. Resolving is done for the whole fleet, so it should be rare. The claims are therefore reference-counted, and
+// a member that claims the same routes as the rest of its service causes no work.
 type routeCounts struct {
 	alive   int // Number of live members.
 	healthy int // Number of live members that report themselves healthy.
 	h2      int // Number of healthy members that use HTTP/2.
+	// The number of members that claim each route.
 	claims  map[fleet.Route]claimants
-	changed bool // The result of routes has changed since the routes were last resolved.
-	present bool // At that time, the service had a live member or an endpoint in service.
+	changed bool // The result of claimedRoutes may have changed since the last call to resolveRoutes.
+	present bool // In the last call to resolveRoutes, the service had a live member or an endpoint in service.
 }
 
 // claimants counts the members that claim a route.
@@ -29,7 +34,15 @@ type claimants struct{ alive, all int }
 // Resolve can report the excess.
 const maxRouteClaims = 2 * route.MaxRoutesPerService
 
-// count adds a member to the counts if n is 1, and removes it if n is -1.
+// adjust adds a member's endpoint (a candidate for being served) to the counts if delta is 1, and removes it if delta
+// is -1. Endpoints that an operator listed by hand announce nothing, and are ignored.
+//
+// If adding the candidate's routes could exceed maxRouteClaims, adjust clears them in the candidate, so that its
+// removal later subtracts exactly what was added.
+//
+// It sets changed if a route gains its first claimant or loses its last, counting either live members or all members.
+// It also does so if the service gains its first live member or loses its last, because claimedRoutes then switches
+// between those two counts.
 func (r *routeCounts) count(cand *candidate, n int) {
 	if cand.base.Source != Gossip {
 		return
@@ -61,14 +74,16 @@ func (r *routeCounts) count(cand *candidate, n int) {
 	}
 }
 
-// routes returns the routes that live members claim. If no member is alive, it returns those of all known members.
+// claimedRoutes returns the routes that live members claim. If no member is alive, it returns the routes of all known
+// members.
 func (r *routeCounts) routes() []fleet.Route {
 	list := slices.SortedFunc(maps.Keys(r.claims), fleet.Route.Compare)
 	return slices.DeleteFunc(list, func(route fleet.Route) bool { return r.alive > 0 && r.claims[route].alive == 0 })
 }
 
-// protocol returns the protocol of the service's healthy members. They agree, because admission rejects members that
-// differ. If none is healthy, it returns the protocol of the member that started last.
+// protocol returns the protocol of the service's healthy members: fleet.ProtocolH2, or "" for HTTP/1.1. They agree,
+// because package admit rejects a member whose protocol differs from the rest of its service. If no member is healthy,
+// it returns the protocol of the member that started last.
 func (c *serviceCandidates) protocol() string {
 	switch {
 	case c.routeCounts.h2 > 0:
@@ -103,7 +118,10 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 		services[i] = route.Service{Name: c.name, Alive: c.routeCounts.present, Routes: c.routeCounts.routes()}
 	}
 	before := r.last.Routes
-	if !r.last.Settled { // The order in which members are discovered at startup must not decide who gets a route.
+	// Resolve favours the service that had a route in the previous table. While this server is still discovering
+	// members at startup, that would favour whichever member it happens to find first, so each attempt starts again
+	// from the first table.
+	if !r.last.Settled {
 		before = r.initialRoutes
 	}
 	table := route.Resolve(route.Input{
@@ -120,8 +138,8 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	return table
 }
 
-// updateClaims stores the holders of contested routes, and reports whether they have changed. The override store
-// returns the same slice for as long as nothing has changed.
+// updateHolders stores the replicated records that say which service holds each route that several services claim. It
+// reports whether they have changed. The override store returns the same slice for as long as nothing has changed.
 func (r *Registry) updateClaims(claims []override.Override) bool {
 	if slicediff.Same(r.claims, claims) {
 		return false

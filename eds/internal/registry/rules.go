@@ -9,8 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// Rules lists the steps that determined the state of the endpoint h of s and whether it is served. They are in the
-// order in which they applied, so a later rule overrules an earlier one. Rules that had no bearing on h are omitted.
+// Rules explains to an operator why an endpoint of the service is in its state, and why it is or is not served. It
+// lists each step of the decision with its result, in the order in which the steps applied, so a later rule overrules
+// an earlier rule. Steps that had no bearing on the endpoint are omitted.
 func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 	add := func(rule, result string) { rules = append(rules, client.Rule{Rule: rule, Result: result}) }
 	switch h.State {
@@ -59,7 +60,8 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 	return rules
 }
 
-// describeListEffect describes how the manual list of s affects h. s must have a manual list.
+// describeListEffect describes how the service's manual list, in which an operator pinned or added endpoints, affects
+// an endpoint. The service must have such a list.
 func (s Service) describeListEffect(h *Endpoint) string {
 	switch {
 	case h.Source == Manual:

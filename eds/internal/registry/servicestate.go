@@ -6,8 +6,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
-// serviceState is the guard, damping and outlier state of one service. The guard keeps silent endpoints in service when
-// most of a service stops answering at once (see guard.go).
+// serviceState is what the Registry remembers about one service between decisions: its guard, flap damping and outlier
+// state.
+//
+// An endpoint is silent if it would be removed on inconclusive evidence, such as timeouts. Each decision first calls
+// updateSilences, which gives every silent endpoint a silenceState. It then calls applyGuard, which decides whether
+// each of them is held (kept in service) or released (removed). The guard holds them when most of a service stops
+// answering at once, because a network fault is then more likely than many crashes (see guard.go).
 type serviceState struct {
 	guard    guardState
 	silences map[probe.Key]*silenceState // Rebuilt by each Decide and never modified afterwards, so forks can share it.
@@ -25,7 +30,7 @@ func (r *Registry) ensureState(service string) *serviceState {
 	return m
 }
 
-// prune drops what no longer matters.
+// prune drops the state that no longer affects any decision.
 func (r *Registry) prune(now time.Time) {
 	r.pruneRecoveries()
 	for name, m := range r.states {
@@ -101,7 +106,11 @@ func (r *Registry) updateSilences(c *serviceCandidates) {
 	}
 }
 
-// applyGuard decides which of a service's silent endpoints stay in service.
+// applyGuard decides which of a service's silent endpoints stay in service. It tallies the endpoints and lets the guard
+// judge them together, with these exceptions:
+//   - An endpoint that hangs, or whose process has proved that it is alive, is decided individually.
+//   - While this server is isolated (reaches no endpoint), it holds every endpoint that can be held.
+//   - An endpoint stays as it is if an override excludes it, or if the evidence against it cannot be trusted yet.
 func (r *Registry) applyGuard(now time.Time, c *serviceCandidates, due *earliestDeadline) {
 	m := r.states[c.name]
 	if m == nil {
@@ -114,7 +123,8 @@ func (r *Registry) applyGuard(now time.Time, c *serviceCandidates, due *earliest
 			cand.silence.updateHanging(now, others)
 		}
 		distrusted := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
-		early := cand.evidence.Early && others != someAnswering // No other endpoint can take over yet.
+		// The endpoint has been silent for less than a second, and no other endpoint can take over.
+		early := cand.evidence.Early && others != someAnswering
 		switch {
 		case cand.silence != nil &&
 			(cand.silence.contradicted || cand.proposal.reason == reasonHanging) && !cand.excluded:

@@ -59,15 +59,18 @@ func (s *Snapshot) Ready() bool { return s.Settled && !s.Paused }
 
 // Service corresponds to one EDS resource. It lists the endpoints under a name, whether each one is served, and why.
 type Service struct {
-	Name      string
-	Mode      override.Mode
-	List      *override.Override // the manual list, without its endpoints; nil with override.Auto
-	Protocol  string             // The endpoints' protocol: "" for HTTP/1.1, or fleet.ProtocolH2.
-	Settings  *override.Override // The override that holds the service's settings. May be nil.
-	Split     *Split             // The traffic split that an operator has set. May be nil.
-	Endpoints []*Endpoint        // Sorted by address. If several share an address, its owner comes first.
-	Guard     *Guard             // Nil unless endpoints are being held in service.
-	Outliers  []Outlier          // Endpoints on which clients' requests fail, sorted by address.
+	Name string
+	// Whether an operator's manual list replaces the registered endpoints (a pin), adds to them, or is absent.
+	Mode override.Mode
+	// The override in which an operator listed endpoints by hand, without its Endpoints. Nil if Mode is override.Auto.
+	List     *override.Override
+	Protocol string             // The endpoints' protocol: "" for HTTP/1.1, or fleet.ProtocolH2.
+	Settings *override.Override // The override that holds the service's settings. May be nil.
+	Split    *Split             // The traffic split that an operator has set. May be nil.
+	// Sorted by address. If several share an address, its owner, which alone can be served, comes first.
+	Endpoints []*Endpoint
+	Guard     *Guard    // Nil unless endpoints are being held in service.
+	Outliers  []Outlier // Endpoints on which clients' requests fail, sorted by address.
 
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
 	// the effective one.
@@ -120,13 +123,13 @@ type Endpoint struct {
 	basis stateBasis // Why the endpoint is in State.
 }
 
-// SameForClients reports whether h and o produce the same configuration for clients.
+// SameForClients reports whether two endpoints produce the same configuration for clients.
 func (h *Endpoint) SameForClients(o *Endpoint) bool {
 	return h == o || h.Addr == o.Addr && h.ID == o.ID && h.Weight == o.Weight &&
 		h.Canary == o.Canary && h.Locality == o.Locality && maps.Equal(h.Tags, o.Tags)
 }
 
-// IDText returns the ID of h as the HTTP API shows it, which is "" for a manual endpoint.
+// IDText returns the ID of ep as the HTTP API shows it, which is "" for a manual endpoint.
 func (h *Endpoint) IDText() string {
 	if h.ID == uuid.Nil {
 		return ""

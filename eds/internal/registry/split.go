@@ -12,6 +12,10 @@ import (
 )
 
 // Split is a traffic split that an operator has set for a service, together with the shares that it actually achieves.
+//
+// A split divides the endpoints into groups by the value of a tag, and gives each group a share of the requests, for
+// example 90% to version=1 and 10% to version=2. Clients know nothing about groups. The registry implements the split
+// by scaling the endpoints' weights, so a group can miss its share, for example if it has no endpoint in service.
 type Split struct {
 	Override     *override.Override
 	Served       []int // Number of served endpoints in each group.
@@ -135,7 +139,7 @@ func (c *rankedCandidate) setWeight(w uint32, warmth uint8) {
 	}
 }
 
-// isExcludedBySplit reports whether h gets no requests because of the split of s.
+// isExcludedBySplit reports whether ep gets no requests because of the split of s.
 func (s Service) isExcludedBySplit(h *Endpoint) bool {
 	if s.Split == nil || h.Served {
 		return false
@@ -145,7 +149,7 @@ func (s Service) isExcludedBySplit(h *Endpoint) bool {
 	return g < 0 || spec.Groups[g].Share == 0
 }
 
-// describeShare describes h's group in the split, the group's share, and who set it. s must have a split.
+// describeShare describes ep's group in the split, the group's share, and who set it. s must have a split.
 func (s Service) describeShare(h *Endpoint) string {
 	spec := s.Split.Override.Split
 	text := spec.GroupName(noGroup) + " gets no requests"

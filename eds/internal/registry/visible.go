@@ -7,9 +7,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 )
 
-// partitionVisible returns the values for Service.Endpoints and Service.Departed. If includeLost is set, endpoints that
-// died or were lost by gossip stay visible, because the service has no others. Endpoints that shut down normally are
-// not expected back, so they always count as departed.
+// partitionVisible sorts the service's candidates (the endpoints that could be served) into the two lists that a
+// Snapshot shows to operators: Service.Endpoints and Service.Departed. It does not decide which endpoints get traffic.
+//
+// A candidate is hidden if its process has left, has died or was lost by gossip. Hidden candidates are listed as
+// departed, and all others as visible, with three exceptions:
+//   - A hidden candidate that still gets traffic, for example because an operator forces it, stays visible.
+//   - Any other hidden candidate is omitted from both lists if another candidate owns its address. svc.ranked is sorted
+//     by address, with the owner first.
+//   - If includeLost is set, hidden candidates stay visible unless they shut down normally. The caller sets it when
+//     failures have left the service without traffic, so that operators can see what failed.
 func (c *serviceCandidates) partitionVisible(includeLost bool) (shown, departed []*Endpoint) {
 	shown = make([]*Endpoint, 0, len(c.ranked))
 	for i := range c.ranked {
@@ -29,8 +36,11 @@ func (c *serviceCandidates) partitionVisible(includeLost bool) (shown, departed 
 	return shown, departed
 }
 
-// lastToLeave returns the endpoint that was the last to leave a service with no served endpoints, and when it left. It
-// returns nil if there is none. If only an override keeps that endpoint out, an operator has caused the outage.
+// lastToLeave explains an outage, and is only called when the service has no served endpoint. It returns the endpoint
+// that most recently stopped getting traffic, and when it stopped, or nil if the service has no candidates.
+//
+// In a tie, it prefers an endpoint that only an override keeps out, because the caller then attributes the outage to
+// the operator.
 func (c *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Time) {
 	withheld := slices.ContainsFunc(c.ranked, func(cand rankedCandidate) bool { return cand.isWithheld() })
 	for i := range c.ranked {
@@ -49,12 +59,19 @@ func (c *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Tim
 	return last, since
 }
 
-// isWithheld reports whether c would be served if no override kept it out.
+// isOutOnlyByOverride reports whether the endpoint would be served if no override kept it out. That requires that no
+// other process has taken its address (superseded), and that its own gossip state and probes give no reason to remove
+// it.
 func (c *candidate) isWithheld() bool {
 	return c.excluded && !c.superseded && c.proposal.reason == reasonNone
 }
 
-// outSince returns when an unserved endpoint left service, which is the earliest start of anything that keeps it out.
+// outSince returns when an endpoint stopped getting traffic. Several causes may keep it out at once, and the earliest
+// counts. In the order of the code, the causes are:
+//   - The endpoint's own state, such as a failed health check.
+//   - An override that drains or excludes the endpoint.
+//   - A traffic split that gives the endpoint's group no requests.
+//   - A pin, which replaces all registered endpoints with an operator's manual list.
 func (c *serviceCandidates) outSince(cand *rankedCandidate) time.Time {
 	var since []time.Time
 	if !cand.isWithheld() {

@@ -6,7 +6,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// fullWarmth is the weight of an endpoint that has finished warming up, in tenths of its base weight.
+// fullWarmth is the warmth of an endpoint that has finished warming up. Warm-up (slow start) gives a new endpoint a
+// reduced weight, so that it is not overloaded while its caches are cold. Its warmth is how many tenths of its
+// configured weight it gets. For example, a warm-up of 50 s gives it 1, 3, 5, 7 and 9 tenths for 10 s each.
 const fullWarmth = 10
 
 // warmthAt returns how many tenths of its weight an endpoint of the given age gets. It starts with one tenth and

@@ -9,9 +9,13 @@ import (
 // maxZones limits the number of localities for which adjustForZones does its work, because the cost is quadratic.
 const maxZones = 100
 
-// adjustForZones computes the share that each group of a split gets when clients prefer endpoints in their own zone. It
-// assumes that all zones send the same number of requests. Weights are set for the whole service, so a zone that only
-// has endpoints of a small group has too little weight to keep its requests local.
+// adjustForZones estimates the share that each group of a traffic split really gets when clients prefer endpoints in
+// their own zone. A group is the set of endpoints with one value of the split's tag. The estimate only updates Shares
+// and Uneven, for operators to see, and changes no weight.
+//
+// It assumes that all zones send the same number of requests. The shares can differ from the split because weights are
+// set for the whole service. For example, a zone that only has endpoints of a small group has too little weight to keep
+// its requests local.
 func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate) {
 	if !scope.IsEnabled() {
 		return
