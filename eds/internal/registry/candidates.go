@@ -103,8 +103,8 @@ const (
 	someAnswering                     // At least one endpoint answers, or is served without being probed.
 )
 
-func (c *serviceCandidates) reachability() (r reachability) {
-	for _, cand := range c.ranked {
+func (svc *serviceCandidates) reachability() (r reachability) {
+	for _, cand := range svc.ranked {
 		p := &cand.proposal
 		switch {
 		case p.reason != reasonNone || cand.excluded:
@@ -123,58 +123,58 @@ const maxIncrementalChanges = 16
 
 // refresh removes the stale candidates from ranked, inserts the pending ones, and attaches the current overrides to
 // each candidate.
-func (c *serviceCandidates) refresh(overrides []override.Override, selected []selection) {
-	overridesChanged := c.overrides.update(overrides)
-	if !slices.EqualFunc(c.overrides.selections, selected, selection.same) {
-		c.overrides.selections, overridesChanged = selected, true
+func (svc *serviceCandidates) refresh(overrides []override.Override, selected []selection) {
+	overridesChanged := svc.overrides.update(overrides)
+	if !slices.EqualFunc(svc.overrides.selections, selected, selection.same) {
+		svc.overrides.selections, overridesChanged = selected, true
 	}
-	for _, cand := range c.pending {
-		cand.ownOverride = c.overrides.mergedFor(cand)
-		c.updateCounts(cand, 1)
+	for _, cand := range svc.pending {
+		cand.ownOverride = svc.overrides.mergedFor(cand)
+		svc.updateCounts(cand, 1)
 	}
-	for _, cand := range c.stale {
-		c.updateCounts(cand, -1)
+	for _, cand := range svc.stale {
+		svc.updateCounts(cand, -1)
 	}
-	rankAll := overridesChanged || c.mode != c.rankedMode
-	if len(c.pending)+len(c.stale) <= maxIncrementalChanges {
-		c.mergeIncrementally()
+	rankAll := overridesChanged || svc.mode != svc.rankedMode
+	if len(svc.pending)+len(svc.stale) <= maxIncrementalChanges {
+		svc.mergeIncrementally()
 	} else {
-		c.mergeBySorting()
+		svc.mergeBySorting()
 		rankAll = true
 	}
 	if overridesChanged {
-		for i := range c.ranked {
-			c.ranked[i].ownOverride = c.overrides.mergedFor(c.ranked[i].candidate)
+		for i := range svc.ranked {
+			svc.ranked[i].ownOverride = svc.overrides.mergedFor(svc.ranked[i].candidate)
 		}
 	}
 	if rankAll {
-		c.rank(0, len(c.ranked))
+		svc.rank(0, len(svc.ranked))
 	}
-	c.pending, c.stale, c.rankedMode = nil, nil, c.mode
+	svc.pending, svc.stale, svc.rankedMode = nil, nil, svc.mode
 }
 
 // updateCounts adds cand to the service's counters if n is 1, and removes it if n is -1.
-func (c *serviceCandidates) updateCounts(cand *candidate, n int) {
-	c.routeCounts.count(cand, n)
+func (svc *serviceCandidates) updateCounts(cand *candidate, n int) {
+	svc.routeCounts.adjust(cand, n)
 	if cand.proposal.reason.isInvoluntary() {
-		c.numFailing += n
+		svc.numFailing += n
 	}
 }
 
 // mergeIncrementally removes the stale candidates from ranked and inserts the pending ones, one at a time.
-func (c *serviceCandidates) mergeIncrementally() {
-	for _, cand := range c.stale {
-		i, _ := c.search(cand)
-		for c.ranked[i].candidate != cand {
+func (svc *serviceCandidates) mergeIncrementally() {
+	for _, cand := range svc.stale {
+		i, _ := svc.search(cand)
+		for svc.ranked[i].candidate != cand {
 			i++
 		}
-		c.ranked = slices.Delete(c.ranked, i, i+1)
-		c.rank(i-1, i+1)
+		svc.ranked = slices.Delete(svc.ranked, i, i+1)
+		svc.rank(i-1, i+1)
 	}
-	for _, cand := range c.pending {
-		i, _ := c.search(cand)
-		c.ranked = slices.Insert(c.ranked, i, rankedCandidate{candidate: cand})
-		c.rank(i-1, i+2)
+	for _, cand := range svc.pending {
+		i, _ := svc.search(cand)
+		svc.ranked = slices.Insert(svc.ranked, i, rankedCandidate{candidate: cand})
+		svc.rank(i-1, i+2)
 	}
 }
 
@@ -222,9 +222,9 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 
 // manualCandidate returns the candidate for an endpoint on a manual list. It is served unconditionally unless the
 // operator asked for it to be probed.
-func manualCandidate(since time.Time, h *override.Endpoint, evidence map[probe.Key]probe.Evidence) *candidate {
-	c := &candidate{key: probe.Key{Addr: h.Addr}, proposal: proposal{state: StateUnprobed}}
-	if h.Probe {
+func manualCandidate(since time.Time, ep *override.Endpoint, evidence map[probe.Key]probe.Evidence) *candidate {
+	c := &candidate{key: probe.Key{Addr: ep.Addr}, proposal: proposal{state: StateUnprobed}}
+	if ep.Probe {
 		c.evidence = evidence[c.key]
 		c.proposal = proposalFromProbes(c.evidence)
 	}
@@ -232,9 +232,9 @@ func manualCandidate(since time.Time, h *override.Endpoint, evidence map[probe.K
 		c.proposal.since = since
 	}
 	c.base = &Endpoint{
-		Endpoint: h.Endpoint,
+		Endpoint: ep.Endpoint,
 		Source:   Manual,
-		Probe:    h.Probe,
+		Probe:    ep.Probe,
 		State:    c.proposal.state,
 		Served:   true,
 		Since:    c.proposal.since,
@@ -256,27 +256,27 @@ func (c *candidate) isUnprobedManual() bool { return c.base.Source == Manual && 
 // rank works out which of the candidates in ranked[from:to] are excluded, forced or superseded. The result depends on a
 // candidate's neighbours, because only the first candidate for an address can be served. An override for a single
 // endpoint takes precedence over the manual list.
-func (c *serviceCandidates) rank(from, to int) {
-	for i := max(from, 0); i < min(to, len(c.ranked)); i++ {
-		cand := &c.ranked[i]
-		isDuplicate := i > 0 && c.ranked[i-1].key.Addr == cand.key.Addr
-		cand.superseded = isDuplicate && c.ranked[i-1].base.Source == Gossip
+func (svc *serviceCandidates) rank(from, to int) {
+	for i := max(from, 0); i < min(to, len(svc.ranked)); i++ {
+		cand := &svc.ranked[i]
+		isDuplicate := i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr
+		cand.superseded = isDuplicate && svc.ranked[i-1].base.Source == Gossip
 		applied, member := cand.ownOverride, (*candidate)(nil)
-		if cand.base.Source == Manual && i+1 < len(c.ranked) && c.ranked[i+1].key.Addr == cand.key.Addr {
-			if own := c.ranked[i+1].ownOverride; own.setsState() || !applied.setsState() {
+		if cand.base.Source == Manual && i+1 < len(svc.ranked) && svc.ranked[i+1].key.Addr == cand.key.Addr {
+			if own := svc.ranked[i+1].ownOverride; own.setsState() || !applied.setsState() {
 				applied = own // An override for the process also applies to the manual entry at its address.
 			}
 			if cand.isUnprobedManual() {
-				member = c.ranked[i+1].candidate
+				member = svc.ranked[i+1].candidate
 			}
 		}
 		if cand.appliedOverride != applied || cand.memberAtAddr != member {
 			cand.appliedOverride, cand.memberAtAddr, cand.endpoint = applied, member, nil
 		}
-		cand.group = c.groupOf(cand)
+		cand.group = svc.groupOf(cand)
 		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
 		cand.excluded = isDuplicate || applied.takesOut() || cand.group == noGroup ||
-			(c.mode == override.Pin && cand.base.Source == Gossip && !cand.forced)
+			(svc.mode == override.Pin && cand.base.Source == Gossip && !cand.forced)
 		cand.evaluated = false
 	}
 }
@@ -292,10 +292,10 @@ type outcome struct {
 }
 
 // matches reports whether the Snapshot entry ep already reflects the outcome.
-func (o outcome) matches(h *Endpoint) bool {
-	lying := h.State == StateLying
-	return h.Served == o.served && h.Held == o.held && lying == o.lying && (!lying || h.basis == o.basis) &&
-		h.Until.Equal(o.until) && (!lying && o.until.IsZero() || h.Since.Equal(o.since))
+func (o outcome) matches(ep *Endpoint) bool {
+	lying := ep.State == StateLying
+	return ep.Served == o.served && ep.Held == o.held && lying == o.lying && (!lying || ep.basis == o.basis) &&
+		ep.Until.Equal(o.until) && (!lying && o.until.IsZero() || ep.Since.Equal(o.since))
 }
 
 // applyOutcome updates c.endpoint to reflect the outcome. It keeps the existing pointer if nothing changed, because
@@ -309,23 +309,23 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 		c.endpoint = c.base
 		return
 	}
-	h := c.appliedOverride.apply(*c.base)
-	if w := c.memberAtAddr; w != nil {
-		h.State, h.Since, h.Started, h.basis = w.base.State, w.base.Since, w.base.Started, w.base.basis
+	ep := c.appliedOverride.apply(*c.base)
+	if member := c.memberAtAddr; member != nil {
+		ep.State, ep.Since, ep.Started, ep.basis = member.base.State, member.base.Since, member.base.Started, member.base.basis
 	}
-	h.Served, h.Held = o.served, o.held
-	if h.Held && c.proposal.reason == reasonHanging {
-		h.State = StateContradicted
+	ep.Served, ep.Held = o.served, o.held
+	if ep.Held && c.proposal.reason == reasonHanging {
+		ep.State = StateContradicted
 	}
 	switch {
 	case o.lying:
-		h.State, h.Since, h.Until, h.basis = StateLying, o.since, o.until, o.basis
+		ep.State, ep.Since, ep.Until, ep.basis = StateLying, o.since, o.until, o.basis
 	case !o.until.IsZero():
-		h.State, h.Since, h.Until = StateDamped, o.since, o.until
-	case h.State == StateHealthy && c.recoveredAt.After(h.Since):
-		h.Since = c.recoveredAt
+		ep.State, ep.Since, ep.Until = StateDamped, o.since, o.until
+	case ep.State == StateHealthy && c.recoveredAt.After(ep.Since):
+		ep.Since = c.recoveredAt
 	}
-	c.endpoint = &h
+	c.endpoint = &ep
 }
 
 // compareCandidates orders candidates by address, and then by their right to that address. The rules apply in this

@@ -27,32 +27,32 @@ const (
 // Cause explains in one sentence why an endpoint of the service is in its state, and why it is or is not served. It
 // reports whatever decided: an operator's override or manual list, a probe result, another process at the same address,
 // or the guard (see Guard). The result depends only on the Snapshot.
-func (s Service) Cause(h *Endpoint) string {
-	o := h.Override
+func (s Service) Cause(ep *Endpoint) string {
+	o := ep.Override
 	switch {
-	case !s.ownsAddress(h) && s.At(h.Addr)[0].Source == Manual:
+	case !s.ownsAddress(ep) && s.At(ep.Addr)[0].Source == Manual:
 		return "its address is in the list " +
 			map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + attribution(s.List)
-	case !s.ownsAddress(h):
+	case !s.ownsAddress(ep):
 		return "another process has its address"
 	case o != nil && o.State == override.Drain:
 		return "drained" + attribution(o)
 	case o != nil && o.State == override.Exclude:
 		return "excluded" + attribution(o)
-	case s.isExcludedBySplit(h) && !h.IsDown():
-		return s.describeShare(h)
+	case s.isExcludedBySplit(ep) && !ep.IsDown():
+		return s.describeShare(ep)
 	case o != nil && o.State == override.Force:
-		return "forced into service" + attribution(o) + "; " + h.describeState()
-	case s.Mode == override.Pin && h.Source == Gossip:
+		return "forced into service" + attribution(o) + "; " + ep.describeState()
+	case s.Mode == override.Pin && ep.Source == Gossip:
 		return "not in the list pinned" + attribution(s.List)
 	case s.Mode == override.Pin:
-		return "pinned" + attribution(s.List) + "; " + h.describeState()
-	case h.Source == Manual:
-		return "added" + attribution(s.List) + "; " + h.describeState()
-	case h.Held && h.State != StateContradicted:
-		return h.describeState() + "; kept in service by the guard"
+		return "pinned" + attribution(s.List) + "; " + ep.describeState()
+	case ep.Source == Manual:
+		return "added" + attribution(s.List) + "; " + ep.describeState()
+	case ep.Held && ep.State != StateContradicted:
+		return ep.describeState() + "; kept in service by the guard"
 	default:
-		return h.describeState()
+		return ep.describeState()
 	}
 }
 
@@ -83,20 +83,20 @@ func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause
 
 // ownsAddress reports whether ep is the owner of its address. Several processes can register one address, but only the
 // first in Service.Endpoints can be served. It also returns true if the service has no endpoint at that address.
-func (s Service) ownsAddress(h *Endpoint) bool {
-	at := s.At(h.Addr)
-	return len(at) == 0 || at[0].ID == h.ID && at[0].Source == h.Source
+func (s Service) ownsAddress(ep *Endpoint) bool {
+	sameAddr := s.At(ep.Addr)
+	return len(sameAddr) == 0 || sameAddr[0].ID == ep.ID && sameAddr[0].Source == ep.Source
 }
 
 const registerAgainHint = "its registration has expired: the application must send PUT /register again"
 
 // describeState describes what was observed about ep.
-func (h *Endpoint) describeState() string {
-	switch h.State {
+func (ep *Endpoint) describeState() string {
+	switch ep.State {
 	case StateHealthy:
 		return "it answers"
 	case StateUnhealthy:
-		if h.basis == basisSelfReported {
+		if ep.basis == basisSelfReported {
 			return "it reports that it is unhealthy"
 		}
 		return "its health check fails"
@@ -105,7 +105,7 @@ func (h *Endpoint) describeState() string {
 	case StateLeft:
 		return "it has left"
 	case StateDead:
-		switch h.basis {
+		switch ep.basis {
 		case basisReplaced:
 			return "another process answers at its address"
 		case basisAgentReported:
@@ -117,15 +117,15 @@ func (h *Endpoint) describeState() string {
 	case StateRefusing:
 		return "its port refuses connections, but its process may still be running"
 	case StateHanging:
-		if h.basis == basisSelfReported {
+		if ep.basis == basisSelfReported {
 			return "it reports that its application does not answer in time"
 		}
 		return "its port does not answer, but its gossip port does"
 	case StateSilent:
-		if h.basis == basisLostByGossip {
+		if ep.basis == basisLostByGossip {
 			return "gossip has lost it, and no probe has reached it"
 		}
-		if h.basis == basisRegistrationEnded {
+		if ep.basis == basisRegistrationEnded {
 			return registerAgainHint
 		}
 		return "none of its ports answer"
@@ -133,44 +133,44 @@ func (h *Endpoint) describeState() string {
 		return "connections to it fail, but its process answers"
 	case StateLying:
 		return "all requests to it fail while its health check passes" + map[stateBasis]string{
-			basisEjected:         ": out of service until the next trial at " + formatTime(h.Until),
+			basisEjected:         ": out of service until the next trial at " + formatTime(ep.Until),
 			basisOnTrial:         ": back in service on trial",
 			basisTooManyOutliers: ": kept in service, because too many endpoints of its service are failing",
-		}[h.basis]
+		}[ep.basis]
 	case StateDamped:
-		return "it failed repeatedly: back in service at " + formatTime(h.Until)
+		return "it failed repeatedly: back in service at " + formatTime(ep.Until)
 	case StateUnprobed:
 		return "nothing checks it"
 	default:
-		return h.State
+		return ep.State
 	}
 }
 
 // IsDown reports whether ep should be serving but cannot, because it does not answer or is unhealthy.
-func (h *Endpoint) IsDown() bool {
-	switch h.State {
+func (ep *Endpoint) IsDown() bool {
+	switch ep.State {
 	case StateHealthy, StateUnprobed, StateDraining:
 		return false
 	case StateLeft:
-		return h.Served // An operator keeps the endpoint in service, so requests to it fail.
+		return ep.Served // An operator keeps the endpoint in service, so requests to it fail.
 	case StateLying:
-		return !h.Served
+		return !ep.Served
 	default:
 		return true
 	}
 }
 
 // IsOutOnPurpose reports whether ep is out of service because an operator took it out or its process is shutting down.
-func (s Service) IsOutOnPurpose(h *Endpoint) bool {
-	switch o := h.Override; {
-	case h.Served:
+func (s Service) IsOutOnPurpose(ep *Endpoint) bool {
+	switch o := ep.Override; {
+	case ep.Served:
 		return false
-	case h.State == StateDraining, h.State == StateLeft:
+	case ep.State == StateDraining, ep.State == StateLeft:
 		return true
 	case o != nil && (o.State == override.Drain || o.State == override.Exclude):
 		return true
 	default:
-		return s.isExcludedBySplit(h) || s.Mode == override.Pin && h.Source == Gossip
+		return s.isExcludedBySplit(ep) || s.Mode == override.Pin && ep.Source == Gossip
 	}
 }
 
@@ -223,8 +223,8 @@ func (s *Snapshot) Refusals() map[string]Refusal {
 
 // Count returns the number of addresses of s that are in service, and the number that are known.
 func (s Service) Count() (served, known int) {
-	for i, h := range s.Endpoints {
-		if i == 0 || s.Endpoints[i-1].Addr != h.Addr {
+	for i, ep := range s.Endpoints {
+		if i == 0 || s.Endpoints[i-1].Addr != ep.Addr {
 			known++
 		}
 	}

@@ -64,20 +64,20 @@ func (ds dampingTable) markUnhealthy(addr netip.AddrPort) {
 // is damped, and never all of them. Endpoints with the shortest remaining delay go first. An endpoint that is only in
 // service because the guard holds it or an operator forces it does not count as usable, because it may be unable to
 // serve.
-func (ds dampingTable) waiveExcess(now time.Time, c *serviceCandidates, share float64) {
+func (ds dampingTable) waiveExcess(now time.Time, svc *serviceCandidates, share float64) {
 	if len(ds) == 0 {
 		return
 	}
 	usable := 0
 	var waiting []*dampingState
-	for _, cand := range c.ranked {
+	for _, cand := range svc.ranked {
 		switch {
 		case cand.excluded:
 		case cand.proposal.reason == reasonContradicted && cand.silence.isHeld():
 			usable++
 		case cand.proposal.reason == reasonNone:
 			usable++
-			if d := ds[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.mustWait(now) {
+			if d := ds[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.advanceDelay(now) {
 				waiting = append(waiting, d)
 			}
 		}
@@ -94,7 +94,7 @@ func (ds dampingTable) waiveExcess(now time.Time, c *serviceCandidates, share fl
 
 // advanceDelay starts the delay of an endpoint that has just become fit to serve, or ends the delay if its time is up.
 // It reports whether the endpoint must still wait.
-func (d *dampingState) mustWait(now time.Time) bool {
+func (d *dampingState) advanceDelay(now time.Time) bool {
 	if d.healthySince.IsZero() {
 		d.healthySince = now
 	}
@@ -109,7 +109,7 @@ func (ds dampingTable) apply(now time.Time, addr netip.AddrPort, due *earliestDe
 	if d == nil {
 		return outcome{served: true}
 	}
-	if !d.mustWait(now) {
+	if !d.advanceDelay(now) {
 		return outcome{served: true}
 	}
 	due.add(d.delayEnd())

@@ -8,12 +8,12 @@ import "maps"
 func (r *Registry) Fork() *Registry {
 	f := *r
 	f.index, f.states = newIndex(), make(map[string]*serviceState, len(r.states))
-	for service, m := range r.states {
+	for service, state := range r.states {
 		f.states[service] = &serviceState{
-			guard:    m.guard,
-			silences: m.silences,
-			damping:  m.damping.clone(),
-			outliers: m.outliers,
+			guard:    state.guard,
+			silences: state.silences,
+			damping:  state.damping.clone(),
+			outliers: state.outliers,
 		}
 	}
 	return &f

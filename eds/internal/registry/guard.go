@@ -65,41 +65,41 @@ func newSilenceState(inService bool) *silenceState {
 // the service answers, that proves that this one hangs, and it is removed. Otherwise a firewall may be dropping packets
 // to all of their ports, so the endpoint stays as it is. If the service has no usable endpoint at all, a recently
 // removed endpoint returns to service.
-func (m *silenceState) updateHanging(now time.Time, others reachability) {
+func (s *silenceState) updateHanging(now time.Time, others reachability) {
 	switch others {
 	case someAnswering:
-		m.contradicted = false
-		m.release(now)
+		s.contradicted = false
+		s.release(now)
 		return
 	case noneUsable:
-		m.hold(now)
+		s.hold(now)
 	case noneAnswering:
 	}
-	m.contradicted = m.contradicted || m.held
+	s.contradicted = s.contradicted || s.held
 }
 
-func (m *silenceState) isHeld() bool { return m != nil && m.held }
+func (s *silenceState) isHeld() bool { return s != nil && s.held }
 
-func (m *silenceState) isReleased() bool { return m != nil && m.released }
+func (s *silenceState) isReleased() bool { return s != nil && s.released }
 
 // wasRemovedRecently reports whether the endpoint was removed within guardWindow, so that it belongs to the same
 // incident as an endpoint that stops answering now.
-func (m *silenceState) wasRemovedRecently(now time.Time) bool {
-	return now.Sub(m.removedAt) < guardWindow
+func (s *silenceState) wasRemovedRecently(now time.Time) bool {
+	return now.Sub(s.removedAt) < guardWindow
 }
 
 // canHold reports whether the endpoint would be in service after a call to hold.
-func (m *silenceState) canHold(now time.Time) bool {
-	return m.held || (!m.cannotHold && m.wasRemovedRecently(now))
+func (s *silenceState) canHold(now time.Time) bool {
+	return s.held || (!s.cannotHold && s.wasRemovedRecently(now))
 }
 
 // hold keeps the endpoint in service, or returns it to service if it was removed recently.
-func (m *silenceState) hold(now time.Time) { m.held = m.canHold(now) }
+func (s *silenceState) hold(now time.Time) { s.held = s.canHold(now) }
 
 // release stops holding the endpoint, which removes it from service.
-func (m *silenceState) release(now time.Time) {
-	if m.held {
-		m.held, m.removedAt = false, now
+func (s *silenceState) release(now time.Time) {
+	if s.held {
+		s.held, s.removedAt = false, now
 	}
 }
 
@@ -127,47 +127,47 @@ type guardTally struct {
 // update turns the guard on or off, and holds or releases the silent endpoints accordingly. Endpoints whose last probe
 // timed out count as silent, so that failures that begin together are judged together. Otherwise half of them would be
 // removed before they formed a majority.
-func (g *guardState) update(now time.Time, opts Options, t guardTally) {
-	missing, held, holdable := t.count(now)
-	all := t.serving + missing
-	majority := opts.Guard > 0 && float64(missing+t.timedOut) > opts.Guard*float64(all)
+func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
+	missing, held, holdable := tally.count(now)
+	total := tally.serving + missing
+	majority := opts.Guard > 0 && float64(missing+tally.timedOut) > opts.Guard*float64(total)
 	if g.active && g.until.IsZero() {
 		g.until = now.Add(opts.GuardHold)
 	}
 	switch {
-	case !g.active && majority && holdable > 0 && all >= minGuardEndpoints:
+	case !g.active && majority && holdable > 0 && total >= minGuardEndpoints:
 		*g = guardState{active: true, since: now, until: now.Add(opts.GuardHold)}
 	case !g.active:
 	case held == 0:
 		g.active = false
 	case !now.Before(g.until):
-		g.release(time.Time{}, t.silences)
+		g.release(time.Time{}, tally.silences)
 	case majority:
 		g.calmSince = time.Time{}
 	case g.calmSince.IsZero():
 		g.calmSince = now
 	case now.Sub(g.calmSince) >= guardCooldown:
-		g.release(now, t.silences)
+		g.release(now, tally.silences)
 	}
-	for _, m := range t.silences {
+	for _, silence := range tally.silences {
 		if g.active {
-			m.hold(now)
+			silence.hold(now)
 		} else {
-			m.release(now)
+			silence.release(now)
 		}
 	}
 }
 
 // count returns how many of the silent endpoints are missing, how many are held, and how many could be held.
 func (t guardTally) count(now time.Time) (missing, held, holdable int) {
-	for _, m := range t.silences {
-		if m.held {
+	for _, silence := range t.silences {
+		if silence.held {
 			held++
 		}
-		if m.canHold(now) {
+		if silence.canHold(now) {
 			holdable++
 		}
-		if m.held || m.wasRemovedRecently(now) {
+		if silence.held || silence.wasRemovedRecently(now) {
 			missing++
 		}
 	}
@@ -176,11 +176,11 @@ func (t guardTally) count(now time.Time) (missing, held, holdable int) {
 
 // release turns the guard off and removes the held endpoints until they answer again. They count as removed at the
 // given time.
-func (g *guardState) release(at time.Time, silences []*silenceState) {
+func (g *guardState) release(removedAt time.Time, silences []*silenceState) {
 	g.active = false
-	for _, m := range silences {
-		if m.held {
-			*m = silenceState{removedAt: at, cannotHold: true}
+	for _, silence := range silences {
+		if silence.held {
+			*silence = silenceState{removedAt: removedAt, cannotHold: true}
 		}
 	}
 }
@@ -190,10 +190,10 @@ func (g *guardState) release(at time.Time, silences []*silenceState) {
 func (g *guardState) confirm(silences map[probe.Key]*silenceState) bool {
 	g.active = false
 	anyHeld := false
-	for _, m := range silences {
-		if m.held {
+	for _, silence := range silences {
+		if silence.held {
 			anyHeld = true
-			*m = silenceState{contradicted: m.contradicted, cannotHold: true, released: true}
+			*silence = silenceState{contradicted: silence.contradicted, cannotHold: true, released: true}
 		}
 	}
 	return anyHeld
@@ -203,7 +203,7 @@ func (g *guardState) confirm(silences map[probe.Key]*silenceState) bool {
 func (g *guardState) suspend() { g.until, g.calmSince = time.Time{}, time.Time{} }
 
 // nextDeadline returns when update would decide differently even if nothing else changes, or zero if it never would.
-func (g *guardState) nextDeadline(now time.Time, t guardTally) time.Time {
+func (g *guardState) nextDeadline(now time.Time, tally guardTally) time.Time {
 	if !g.active {
 		return time.Time{}
 	}
@@ -211,12 +211,12 @@ func (g *guardState) nextDeadline(now time.Time, t guardTally) time.Time {
 	due.add(g.until)
 	if !g.calmSince.IsZero() {
 		due.add(g.calmSince.Add(guardCooldown))
-		return due.at
+		return due.earliest
 	}
-	for _, m := range t.silences {
-		if !m.held {
-			due.add(m.removedAt.Add(guardWindow)) // The endpoint stops counting as missing then.
+	for _, silence := range tally.silences {
+		if !silence.held {
+			due.add(silence.removedAt.Add(guardWindow)) // The endpoint stops counting as missing then.
 		}
 	}
-	return due.at
+	return due.earliest
 }

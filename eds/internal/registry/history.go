@@ -47,9 +47,9 @@ func (r *Registry) AdoptPriorStates(states PriorStates) {
 
 // stateSince returns when an endpoint's state began, given when this server first saw it. If the server saw it before
 // it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
-func (c history) stateSince(id uuid.UUID, state string, seen time.Time) time.Time {
-	prior, known := c.prior[id]
-	if !known || prior.State != state || !prior.Since.Before(seen) || !c.settledAt.IsZero() && seen.After(c.settledAt) {
+func (hist history) stateSince(id uuid.UUID, state string, seen time.Time) time.Time {
+	prior, known := hist.prior[id]
+	if !known || prior.State != state || !prior.Since.Before(seen) || !hist.settledAt.IsZero() && seen.After(hist.settledAt) {
 		return seen
 	}
 	return prior.Since
@@ -57,7 +57,9 @@ func (c history) stateSince(id uuid.UUID, state string, seen time.Time) time.Tim
 
 // wasServed reports whether the endpoint was in service before the restart. It returns false once the server has
 // settled.
-func (c history) wasServed(id uuid.UUID) bool { return c.settledAt.IsZero() && c.prior[id].Served }
+func (hist history) wasServed(id uuid.UUID) bool {
+	return hist.settledAt.IsZero() && hist.prior[id].Served
+}
 
 // recovery records when requests to a former outlier (an endpoint on which clients' requests failed) began to succeed
 // again.
@@ -77,12 +79,12 @@ func (r *Registry) recordRecovery(service string, cand *candidate, now time.Time
 
 // pruneRecoveries forgets the recoveries of endpoints that no longer exist.
 func (r *Registry) pruneRecoveries() {
-	gone := func(k probe.Key, w recovery) bool {
-		h, _ := r.last.findEndpoint(w.service, k)
-		return !h.Addr.IsValid()
+	gone := func(k probe.Key, rec recovery) bool {
+		ep, _ := r.last.findEndpoint(rec.service, k)
+		return !ep.Addr.IsValid()
 	}
-	for k, w := range r.history.recoveries {
-		if gone(k, w) {
+	for k, rec := range r.history.recoveries {
+		if gone(k, rec) {
 			r.history.recoveries = maps.Clone(r.history.recoveries)
 			maps.DeleteFunc(r.history.recoveries, gone)
 			return

@@ -88,13 +88,13 @@ func (x *index) updateOverrides(overrides []override.Override) {
 	x.updateSelections(selecting)
 	x.overridesByService = groupByService(rest)
 	for name := range before {
-		if c := x.services[name]; c != nil && !c.overrides.isBuiltFrom(x.overridesByService[name]) {
-			c.changed = true
+		if svc := x.services[name]; svc != nil && !svc.overrides.isBuiltFrom(x.overridesByService[name]) {
+			svc.changed = true
 		}
 	}
 	for name := range x.overridesByService {
-		if c := x.getOrCreate(name); !c.overrides.isBuiltFrom(x.overridesByService[name]) {
-			c.changed = true
+		if svc := x.getOrCreate(name); !svc.overrides.isBuiltFrom(x.overridesByService[name]) {
+			svc.changed = true
 		}
 	}
 }
@@ -114,8 +114,8 @@ func (x *index) updateSelections(overrides []override.Override) {
 		return
 	}
 	x.selectionOverrides, x.selections = overrides, parseSelections(overrides)
-	for _, c := range x.services {
-		c.changed = true
+	for _, svc := range x.services {
+		svc.changed = true
 	}
 }
 
@@ -166,13 +166,13 @@ func (x *index) drop(cand *candidate) {
 }
 
 func (x *index) getOrCreate(name string) *serviceCandidates {
-	c := x.services[name]
-	if c == nil {
-		c = &serviceCandidates{name: name, mode: override.Auto}
-		x.services[name] = c
+	svc := x.services[name]
+	if svc == nil {
+		svc = &serviceCandidates{name: name, mode: override.Auto}
+		x.services[name] = svc
 		x.needsSort = true
 	}
-	return c
+	return svc
 }
 
 // updateManualLists applies the manual lists. A list whose endpoints are the same slice as before keeps its candidates.
@@ -184,61 +184,61 @@ func (x *index) updateManualLists(in *Input, hist history) {
 		if o.Kind() != override.KindList {
 			continue
 		}
-		c := x.getOrCreate(o.Service)
-		same := c.list != nil && c.list.Since.Equal(o.Since) && slicediff.Same(prev[c], o.Endpoints)
-		c.mode, c.list, c.changed = o.Mode, new(*o), true
-		c.list.Endpoints, x.manualLists[c] = nil, o.Endpoints
+		svc := x.getOrCreate(o.Service)
+		same := svc.list != nil && svc.list.Since.Equal(o.Since) && slicediff.Same(prev[svc], o.Endpoints)
+		svc.mode, svc.list, svc.changed = o.Mode, new(*o), true
+		svc.list.Endpoints, x.manualLists[svc] = nil, o.Endpoints
 		if same {
 			continue
 		}
-		x.dropManual(c)
+		x.dropManual(svc)
 		for i := range o.Endpoints {
-			c.manual = append(c.manual, c.addManual(&o.Endpoints[i], in, hist))
+			svc.manual = append(svc.manual, svc.addManual(&o.Endpoints[i], in, hist))
 		}
 	}
-	for c := range prev {
-		if _, still := x.manualLists[c]; !still {
-			x.dropManual(c)
-			c.mode, c.list, c.changed = override.Auto, nil, true
+	for svc := range prev {
+		if _, still := x.manualLists[svc]; !still {
+			x.dropManual(svc)
+			svc.mode, svc.list, svc.changed = override.Auto, nil, true
 		}
 	}
 }
 
-func (x *index) dropManual(c *serviceCandidates) {
-	for _, cand := range c.manual {
+func (x *index) dropManual(svc *serviceCandidates) {
+	for _, cand := range svc.manual {
 		x.drop(cand)
 	}
-	c.manual = nil
+	svc.manual = nil
 }
 
 // updateManualEvidence replaces the candidates of manual endpoints whose probe results have changed.
 func (x *index) updateManualEvidence(in *Input, hist history) {
-	for c, endpoints := range x.manualLists {
+	for svc, endpoints := range x.manualLists {
 		for i := range endpoints {
-			if h := &endpoints[i]; h.Probe && in.Evidence[c.manual[i].key] != c.manual[i].evidence {
-				x.drop(c.manual[i])
-				c.manual[i] = c.addManual(h, in, hist)
+			if ep := &endpoints[i]; ep.Probe && in.Evidence[svc.manual[i].key] != svc.manual[i].evidence {
+				x.drop(svc.manual[i])
+				svc.manual[i] = svc.addManual(ep, in, hist)
 			}
 		}
 	}
 }
 
 // addManual creates a candidate for an endpoint on the manual list.
-func (c *serviceCandidates) addManual(h *override.Endpoint, in *Input, hist history) *candidate {
-	cand := manualCandidate(c.list.Since, h, in.Evidence)
-	cand.service, cand.recoveredAt = c, hist.recoveries[cand.key].at
-	c.pending = append(c.pending, cand)
+func (svc *serviceCandidates) addManual(ep *override.Endpoint, in *Input, hist history) *candidate {
+	cand := manualCandidate(svc.list.Since, ep, in.Evidence)
+	cand.service, cand.recoveredAt = svc, hist.recoveries[cand.key].at
+	svc.pending = append(svc.pending, cand)
 	return cand
 }
 
 // rank ranks the candidates of the changed services again, and removes empty services.
 func (x *index) rank() {
-	for name, c := range x.services {
-		if !c.changed {
+	for name, svc := range x.services {
+		if !svc.changed {
 			continue
 		}
-		c.refresh(x.overridesByService[name], x.selections)
-		if len(c.ranked) == 0 && c.mode == override.Auto && len(x.overridesByService[name]) == 0 {
+		svc.refresh(x.overridesByService[name], x.selections)
+		if len(svc.ranked) == 0 && svc.mode == override.Auto && len(x.overridesByService[name]) == 0 {
 			delete(x.services, name)
 			x.needsSort = true
 		}
@@ -247,8 +247,8 @@ func (x *index) rank() {
 		return
 	}
 	x.needsSort, x.sorted, x.routesStale = false, x.sorted[:0], true
-	for _, c := range x.services {
-		x.sorted = append(x.sorted, c)
+	for _, svc := range x.services {
+		x.sorted = append(x.sorted, svc)
 	}
 	slices.SortFunc(x.sorted, func(a, b *serviceCandidates) int { return strings.Compare(a.name, b.name) })
 }

@@ -30,8 +30,8 @@ func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 // unreachable.
 func isIsolated(in Input, services []*serviceCandidates) bool {
 	silent, probed, aliveInGossip := 0, 0, 0
-	for _, c := range services {
-		for _, cand := range c.ranked {
+	for _, svc := range services {
+		for _, cand := range svc.ranked {
 			switch p := &cand.proposal; {
 			case p.answered:
 				return false

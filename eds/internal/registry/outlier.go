@@ -56,16 +56,16 @@ type outlierState struct {
 	keptByLimit bool      // The endpoint stays in service because too many of the service's endpoints are outliers.
 }
 
-func (d outlierState) ejectionTime() time.Duration {
-	if d.ejections == 0 {
+func (s outlierState) ejectionTime() time.Duration {
+	if s.ejections == 0 {
 		return 0
 	}
-	return min(baseEjectionTime<<min(d.ejections-1, 5), maxEjectionTime)
+	return min(baseEjectionTime<<min(s.ejections-1, 5), maxEjectionTime)
 }
 
 // isPhaseOver reports whether the current phase has run its time.
-func (d outlierState) isPhaseOver(now time.Time) bool {
-	return !d.until.IsZero() && !now.Before(d.until)
+func (s outlierState) isPhaseOver(now time.Time) bool {
+	return !s.until.IsZero() && !now.Before(s.until)
 }
 
 // clientReport is what clients currently report about an endpoint.
@@ -75,66 +75,66 @@ type clientReport struct {
 }
 
 // countsAsFailing reports whether the endpoint counts towards the limit on how much of a service may be ejected.
-func (d outlierState) countsAsFailing(now time.Time, report clientReport) bool {
+func (s outlierState) countsAsFailing(now time.Time, report clientReport) bool {
 	switch {
 	case report.works:
 		return false
-	case report.fails && report.confirmed, d.phase == phaseEjected:
+	case report.fails && report.confirmed, s.phase == phaseEjected:
 		return true
 	default:
-		return d.phase == phaseTrial && (report.fails || !d.isPhaseOver(now))
+		return s.phase == phaseTrial && (report.fails || !s.isPhaseOver(now))
 	}
 }
 
 // next returns the state that follows, given the current report. It is idempotent: a second call with the same
 // arguments changes nothing.
-func (d outlierState) next(now time.Time, report clientReport, mayEject bool) outlierState {
+func (s outlierState) next(now time.Time, report clientReport, mayEject bool) outlierState {
 	switch {
-	case d.phase == phaseCleared && report.fails:
-		d.phase, d.since, d.until = phaseSuspected, now, time.Time{}
-	case d.phase == phaseCleared:
-		return d
-	case report.works, d.phase != phaseEjected && !report.fails && d.isPhaseOver(now):
-		d.phase, d.until = phaseCleared, now.Add(d.ejectionTime())
-		return d
-	case d.phase == phaseEjected && (d.isPhaseOver(now) || !mayEject):
-		d.phase, d.until = phaseTrial, time.Time{}
+	case s.phase == phaseCleared && report.fails:
+		s.phase, s.since, s.until = phaseSuspected, now, time.Time{}
+	case s.phase == phaseCleared:
+		return s
+	case report.works, s.phase != phaseEjected && !report.fails && s.isPhaseOver(now):
+		s.phase, s.until = phaseCleared, now.Add(s.ejectionTime())
+		return s
+	case s.phase == phaseEjected && (s.isPhaseOver(now) || !mayEject):
+		s.phase, s.until = phaseTrial, time.Time{}
 	}
 	switch {
-	case d.phase == phaseEjected:
+	case s.phase == phaseEjected:
 	case report.fails && report.confirmed && mayEject:
-		d.phase, d.ejections = phaseEjected, d.ejections+1
-		d.until = now.Add(d.ejectionTime())
+		s.phase, s.ejections = phaseEjected, s.ejections+1
+		s.until = now.Add(s.ejectionTime())
 	case report.fails:
-		d.until = time.Time{}
-	case d.until.IsZero():
-		d.until = now.Add(suspicionTimeout)
+		s.until = time.Time{}
+	case s.until.IsZero():
+		s.until = now.Add(suspicionTimeout)
 	}
-	return d
+	return s
 }
 
 // outcome returns the effect of the outlier state on an endpoint that is otherwise fit to serve.
-func (d outlierState) outcome() outcome {
+func (s outlierState) outcome() outcome {
 	o := outcome{
-		served:  d.phase != phaseEjected,
-		lying:   d.phase != phaseCleared,
-		onTrial: d.onTrial,
-		since:   d.since,
+		served:  s.phase != phaseEjected,
+		lying:   s.phase != phaseCleared,
+		onTrial: s.onTrial,
+		since:   s.since,
 	}
 	switch {
-	case d.phase == phaseEjected:
-		o.until, o.basis = d.until, basisEjected
-	case d.keptByLimit:
+	case s.phase == phaseEjected:
+		o.until, o.basis = s.until, basisEjected
+	case s.keptByLimit:
 		o.basis = basisTooManyOutliers
-	case d.phase == phaseTrial:
+	case s.phase == phaseTrial:
 		o.basis = basisOnTrial
 	}
 	return o
 }
 
 // zoneScope returns the service's setting for zone-aware routing, or the fleet's default if it has none.
-func (c *serviceCandidates) zoneScope(fleetDefault zoneaware.Scope) zoneaware.Scope {
-	if s := c.overrides.settings; s != nil {
+func (svc *serviceCandidates) zoneScope(fleetDefault zoneaware.Scope) zoneaware.Scope {
+	if s := svc.overrides.settings; s != nil {
 		return cmp.Or(s.Near, fleetDefault)
 	}
 	return fleetDefault
@@ -150,63 +150,63 @@ type suspect struct {
 // detectOutliers updates the outlier state of a service's endpoints from clients' load reports. If ejection is enabled,
 // an endpoint that fails for all clients is taken out of service. Nothing is ejected if that would remove more of the
 // service than the guard allows, or all of it, because a shared dependency is then the more likely cause.
-func (r *Registry) detectOutliers(in *Input, c *serviceCandidates, due *earliestDeadline) {
-	reports, m := in.Reports[c.name], r.states[c.name]
+func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earliestDeadline) {
+	reports, state := in.Reports[svc.name], r.states[svc.name]
 	isFailure := func(v loadstats.Verdict) bool { return v.Fails }
-	if (m == nil || len(m.outliers) == 0) && !slices.ContainsFunc(reports, isFailure) {
+	if (state == nil || len(state.outliers) == 0) && !slices.ContainsFunc(reports, isFailure) {
 		return
 	}
-	m = r.ensureState(c.name)
-	list, usable, out := m.findSuspects(in.Now, c, func(cand *rankedCandidate) []loadstats.Verdict {
-		return r.trustedReports(in.Now, m, cand, reports, due)
+	state = r.ensureState(svc.name)
+	suspects, usable, unavailable := state.findSuspects(in.Now, svc, func(cand *rankedCandidate) []loadstats.Verdict {
+		return r.trustedReports(in.Now, state, cand, reports, due)
 	})
-	for _, a := range list {
-		if a.zone == (fleet.Locality{}) && a.countsAsFailing(in.Now, a.report) {
-			out++
+	for _, suspected := range suspects {
+		if suspected.zone == (fleet.Locality{}) && suspected.countsAsFailing(in.Now, suspected.report) {
+			unavailable++
 		}
 	}
-	tooMany := out > min(int(r.maxExcludedShare()*float64(usable)), usable-1)
-	m.outliers = nil
-	for _, a := range list {
-		mayEject := r.opts.EjectOutliers && !tooMany && !a.forced && !a.isUnprobedManual()
-		if a.zone != (fleet.Locality{}) {
-			mayEject = c.zoneScope(r.opts.Near).IsEnabled()
+	tooMany := unavailable > min(int(r.maxExcludedShare()*float64(usable)), usable-1)
+	state.outliers = nil
+	for _, suspected := range suspects {
+		mayEject := r.opts.EjectOutliers && !tooMany && !suspected.forced && !suspected.isUnprobedManual()
+		if suspected.zone != (fleet.Locality{}) {
+			mayEject = svc.zoneScope(r.opts.Near).IsEnabled()
 		}
-		d := a.next(in.Now, a.report, mayEject)
-		if a.zone == (fleet.Locality{}) && a.phase != phaseCleared && d.phase == phaseCleared {
-			r.recordRecovery(c.name, a.candidate, in.Now)
+		next := suspected.next(in.Now, suspected.report, mayEject)
+		if suspected.zone == (fleet.Locality{}) && suspected.phase != phaseCleared && next.phase == phaseCleared {
+			r.recordRecovery(svc.name, suspected.candidate, in.Now)
 		}
-		if d.phase == phaseCleared && d.isPhaseOver(in.Now) {
+		if next.phase == phaseCleared && next.isPhaseOver(in.Now) {
 			continue
 		}
-		due.add(d.until)
-		d.onTrial, d.keptByLimit = d.phase == phaseTrial && mayEject, r.opts.EjectOutliers && tooMany
-		if m.outliers == nil {
-			m.outliers = make(map[probe.Key][]outlierState)
+		due.add(next.until)
+		next.onTrial, next.keptByLimit = next.phase == phaseTrial && mayEject, r.opts.EjectOutliers && tooMany
+		if state.outliers == nil {
+			state.outliers = make(map[probe.Key][]outlierState)
 		}
-		m.outliers[a.key] = append(m.outliers[a.key], d)
+		state.outliers[suspected.key] = append(state.outliers[suspected.key], next)
 	}
 }
 
 // findSuspects returns the healthy endpoints for which clients report failures, or recently did. It also counts the
 // endpoints that are fit to serve, and how many of those are damped.
-func (m *serviceState) findSuspects(
+func (state *serviceState) findSuspects(
 	now time.Time,
-	c *serviceCandidates,
+	svc *serviceCandidates,
 	reportsOf func(*rankedCandidate) []loadstats.Verdict,
 ) (list []suspect, usable, waiting int) {
-	for i := range c.ranked {
-		cand := &c.ranked[i]
+	for i := range svc.ranked {
+		cand := &svc.ranked[i]
 		if cand.excluded || cand.proposal.reason != reasonNone {
 			continue
 		}
 		usable++
-		if d := m.damping[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.mustWait(now) {
+		if d := state.damping[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.advanceDelay(now) {
 			waiting++
 			continue
 		}
 		if cand.health() == StateHealthy {
-			list = append(list, matchReports(cand, m.outliers[cand.key], reportsOf(cand))...)
+			list = append(list, matchReports(cand, state.outliers[cand.key], reportsOf(cand))...)
 		}
 	}
 	return list, usable, waiting
@@ -217,13 +217,13 @@ func (m *serviceState) findSuspects(
 // endpoint was out of service.
 func (r *Registry) trustedReports(
 	now time.Time,
-	m *serviceState,
+	state *serviceState,
 	cand *rankedCandidate,
 	reports []loadstats.Verdict,
 	due *earliestDeadline,
 ) []loadstats.Verdict {
 	matching, from := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.ReportWindow)
-	if len(matching) == 0 || len(m.outliers[cand.key]) > 0 || !now.Before(from) {
+	if len(matching) == 0 || len(state.outliers[cand.key]) > 0 || !now.Before(from) {
 		return matching
 	}
 	due.add(from)
@@ -247,45 +247,45 @@ func reportsFor(reports []loadstats.Verdict, addr netip.AddrPort) []loadstats.Ve
 func matchReports(cand *rankedCandidate, states []outlierState, reports []loadstats.Verdict) (list []suspect) {
 	states = slices.Clip(states)
 	for _, v := range reports {
-		if v.Fails && !slices.ContainsFunc(states, func(d outlierState) bool { return d.zone == v.Zone }) {
+		if v.Fails && !slices.ContainsFunc(states, func(state outlierState) bool { return state.zone == v.Zone }) {
 			states = append(states, outlierState{zone: v.Zone})
 		}
 	}
-	for _, d := range states {
-		a := suspect{rankedCandidate: cand, outlierState: d}
+	for _, state := range states {
+		suspected := suspect{rankedCandidate: cand, outlierState: state}
 		for _, v := range reports {
-			if v.Zone == d.zone {
-				a.report = clientReport{fails: v.Fails, works: !v.Fails, confirmed: v.Corroborated}
+			if v.Zone == state.zone {
+				suspected.report = clientReport{fails: v.Fails, works: !v.Fails, confirmed: v.Corroborated}
 			}
 		}
-		list = append(list, a)
+		list = append(list, suspected)
 	}
 	return list
 }
 
 // globalOutlierState returns the endpoint's outlier state for all clients, as opposed to the clients of one zone. The
 // receiver may be nil.
-func (m *serviceState) globalOutlierState(key probe.Key) (d outlierState) {
-	if m == nil {
+func (state *serviceState) globalOutlierState(key probe.Key) (outlier outlierState) {
+	if state == nil {
 		return outlierState{}
 	}
-	for _, d := range m.outliers[key] {
-		if d.zone == (fleet.Locality{}) {
-			return d
+	for _, outlier := range state.outliers[key] {
+		if outlier.zone == (fleet.Locality{}) {
+			return outlier
 		}
 	}
 	return outlierState{}
 }
 
 // listOutliers returns the service's current outliers, sorted by address.
-func (c *serviceCandidates) listOutliers(m *serviceState) (list []Outlier) {
-	if m == nil || len(m.outliers) == 0 {
+func (svc *serviceCandidates) listOutliers(state *serviceState) (list []Outlier) {
+	if state == nil || len(state.outliers) == 0 {
 		return nil
 	}
-	for _, cand := range c.ranked {
-		for _, d := range m.outliers[cand.key] {
-			if d.phase != phaseCleared && !cand.excluded {
-				list = append(list, Outlier{Addr: cand.key.Addr, Zone: d.zone, Ejected: d.phase == phaseEjected})
+	for _, cand := range svc.ranked {
+		for _, outlier := range state.outliers[cand.key] {
+			if outlier.phase != phaseCleared && !cand.excluded {
+				list = append(list, Outlier{Addr: cand.key.Addr, Zone: outlier.zone, Ejected: outlier.phase == phaseEjected})
 			}
 		}
 	}

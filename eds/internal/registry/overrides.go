@@ -36,73 +36,73 @@ type overrideSources struct {
 }
 
 // merge combines the sources. It returns nil if there are none.
-func (m overrideSources) merge() *mergedOverride {
-	r := m.mergeDirect()
-	if m.selected != nil && !r.setsState() {
-		if r == nil {
-			r = &mergedOverride{}
+func (src overrideSources) merge() *mergedOverride {
+	merged := src.mergeDirect()
+	if src.selected != nil && !merged.setsState() {
+		if merged == nil {
+			merged = &mergedOverride{}
 		}
-		r.state, r.decidedBy = m.selected.State, m.selected
+		merged.state, merged.decidedBy = src.selected.State, src.selected
 	}
-	if r != nil {
-		r.sources = m
+	if merged != nil {
+		merged.sources = src
 	}
-	return r
+	return merged
 }
 
 // mergeDirect combines the overrides that target only this endpoint. They take precedence over a selection.
-func (m overrideSources) mergeDirect() *mergedOverride {
-	a, b := m.addr, m.id
+func (src overrideSources) mergeDirect() *mergedOverride {
+	newer, older := src.addr, src.id
 	switch {
-	case a == nil && b == nil:
+	case newer == nil && older == nil:
 		return nil
-	case a == nil:
-		a, b = b, &override.Override{}
-	case b == nil:
-		b = &override.Override{}
-	case a.Stamp.Compare(b.Stamp) < 0:
-		a, b = b, a
+	case newer == nil:
+		newer, older = older, &override.Override{}
+	case older == nil:
+		older = &override.Override{}
+	case newer.Stamp.Compare(older.Stamp) < 0:
+		newer, older = older, newer
 	}
-	r := &mergedOverride{
-		state:     a.State,
-		weight:    cmp.Or(a.Weight, b.Weight),
-		tags:      a.Tags,
-		decidedBy: a,
+	merged := &mergedOverride{
+		state:     newer.State,
+		weight:    cmp.Or(newer.Weight, older.Weight),
+		tags:      newer.Tags,
+		decidedBy: newer,
 	}
-	if r.state == "" && b.State != "" {
-		r.state, r.decidedBy = b.State, b
+	if merged.state == "" && older.State != "" {
+		merged.state, merged.decidedBy = older.State, older
 	}
-	if len(b.Tags) > 0 {
-		r.tags = maps.Clone(b.Tags)
-		maps.Copy(r.tags, a.Tags)
+	if len(older.Tags) > 0 {
+		merged.tags = maps.Clone(older.Tags)
+		maps.Copy(merged.tags, newer.Tags)
 	}
-	return r
+	return merged
 }
 
 // setsState reports whether the overrides drain, exclude or force the endpoint. The receiver may be nil.
-func (r *mergedOverride) setsState() bool { return r != nil && r.state != "" }
+func (mo *mergedOverride) setsState() bool { return mo != nil && mo.state != "" }
 
 // takesOut reports whether the overrides keep the endpoint out of service. The receiver may be nil.
-func (r *mergedOverride) takesOut() bool {
-	return r != nil && (r.state == override.Drain || r.state == override.Exclude)
+func (mo *mergedOverride) takesOut() bool {
+	return mo != nil && (mo.state == override.Drain || mo.state == override.Exclude)
 }
 
 // forces reports whether the overrides force the endpoint into service. The receiver may be nil.
-func (r *mergedOverride) forces() bool { return r != nil && r.state == override.Force }
+func (mo *mergedOverride) forces() bool { return mo != nil && mo.state == override.Force }
 
 // apply returns the endpoint with the weight and tags that the overrides set. The receiver may be nil.
-func (r *mergedOverride) apply(h Endpoint) Endpoint {
-	if r == nil {
-		return h
+func (mo *mergedOverride) apply(ep Endpoint) Endpoint {
+	if mo == nil {
+		return ep
 	}
-	h.Override = r.decidedBy
-	if r.weight != 0 {
-		h.Weight = r.weight
+	ep.Override = mo.decidedBy
+	if mo.weight != 0 {
+		ep.Weight = mo.weight
 	}
-	if len(r.tags) > 0 {
-		h.Endpoint = withTags(h.Endpoint, r.tags)
+	if len(mo.tags) > 0 {
+		ep.Endpoint = withTags(ep.Endpoint, mo.tags)
 	}
-	return h
+	return ep
 }
 
 // withTags returns e with the given tags set. As in the HTTP API, the tags "az", "region" and "canary" stand for fields
@@ -147,49 +147,49 @@ type serviceOverrides struct {
 
 // update replaces the indexed overrides, and reports whether any have changed. An unchanged override keeps its pointer,
 // so that the mergedOverrides built from it stay valid.
-func (r *serviceOverrides) update(overrides []override.Override) bool {
-	if r.isBuiltFrom(overrides) {
+func (so *serviceOverrides) update(overrides []override.Override) bool {
+	if so.isBuiltFrom(overrides) {
 		return false
 	}
-	if r.byID == nil {
-		r.byID, r.byAddr = make(map[uuid.UUID]*override.Override), make(map[netip.AddrPort]*override.Override)
+	if so.byID == nil {
+		so.byID, so.byAddr = make(map[uuid.UUID]*override.Override), make(map[netip.AddrPort]*override.Override)
 	}
-	old := r.indexed
+	old := so.indexed
 	for i := range overrides {
-		d := &overrides[i]
-		for len(old) > 0 && old[0].Endpoint < d.Endpoint {
-			r.set(old[0].Endpoint, nil)
+		o := &overrides[i]
+		for len(old) > 0 && old[0].Endpoint < o.Endpoint {
+			so.set(old[0].Endpoint, nil)
 			old = old[1:]
 		}
-		if len(old) > 0 && old[0].Endpoint == d.Endpoint {
-			kept := old[0].Stamp == d.Stamp && old[0].Step == d.Step
+		if len(old) > 0 && old[0].Endpoint == o.Endpoint {
+			kept := old[0].Stamp == o.Stamp && old[0].Step == o.Step
 			if old = old[1:]; kept {
 				continue
 			}
 		}
 		// Copy the override, because a pointer into the slice would keep the whole slice alive.
-		r.set(d.Endpoint, new(*d))
+		so.set(o.Endpoint, new(*o))
 	}
 	for _, gone := range old {
-		r.set(gone.Endpoint, nil)
+		so.set(gone.Endpoint, nil)
 	}
-	r.indexed = overrides
+	so.indexed = overrides
 	return true
 }
 
 // set indexes an override under endpoint, which is a member's UUID, an address, override.SettingsKey or
 // override.SplitKey. A nil override removes the entry.
-func (r *serviceOverrides) set(endpoint string, o *override.Override) {
+func (so *serviceOverrides) set(endpoint string, o *override.Override) {
 	if endpoint == override.SettingsKey {
-		r.settings = o
+		so.settings = o
 	} else if endpoint == override.SplitKey {
-		if r.split = o; o != nil {
+		if so.split = o; o != nil {
 			o.Split = o.CurrentSplit()
 		}
 	} else if addr, err := netip.ParseAddrPort(endpoint); err == nil {
-		setOrDelete(r.byAddr, addr, o)
+		setOrDelete(so.byAddr, addr, o)
 	} else if id, err := uuid.Parse(endpoint); err == nil {
-		setOrDelete(r.byID, id, o)
+		setOrDelete(so.byID, id, o)
 	}
 }
 
@@ -203,15 +203,15 @@ func setOrDelete[K comparable](m map[K]*override.Override, k K, o *override.Over
 
 // mergedFor returns the merged overrides for cand, or nil if there are none. It ignores other candidates at the same
 // address, and reuses cand's cached result if the sources are unchanged.
-func (r *serviceOverrides) mergedFor(cand *candidate) *mergedOverride {
-	m := overrideSources{addr: r.byAddr[cand.key.Addr], id: r.byID[cand.key.ID]}
-	if len(r.selections) > 0 {
-		m.selected = latestMatching(r.selections, m.mergeDirect().apply(*cand.base))
+func (so *serviceOverrides) mergedFor(cand *candidate) *mergedOverride {
+	sources := overrideSources{addr: so.byAddr[cand.key.Addr], id: so.byID[cand.key.ID]}
+	if len(so.selections) > 0 {
+		sources.selected = latestMatching(so.selections, sources.mergeDirect().apply(*cand.base))
 	}
-	if cand.ownOverride != nil && cand.ownOverride.sources == m {
+	if cand.ownOverride != nil && cand.ownOverride.sources == sources {
 		return cand.ownOverride
 	}
-	return m.merge()
+	return sources.merge()
 }
 
 // selection is an override that selects endpoints across all services, with its conditions parsed.
@@ -232,9 +232,9 @@ func parseSelections(overrides []override.Override) []selection {
 }
 
 // latestMatching returns the latest override that selects ep, or nil.
-func latestMatching(selections []selection, h Endpoint) (latest *override.Override) {
+func latestMatching(selections []selection, ep Endpoint) (latest *override.Override) {
 	for _, s := range selections {
-		if s.conditions.Matches(&h.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
+		if s.conditions.Matches(&ep.Endpoint) && (latest == nil || latest.Stamp.Compare(s.Stamp) < 0) {
 			latest = s.Override
 		}
 	}
@@ -242,8 +242,8 @@ func latestMatching(selections []selection, h Endpoint) (latest *override.Overri
 }
 
 // isBuiltFrom reports whether exactly these overrides are already indexed.
-func (r *serviceOverrides) isBuiltFrom(overrides []override.Override) bool {
-	return sameOverrides(r.indexed, overrides)
+func (so *serviceOverrides) isBuiltFrom(overrides []override.Override) bool {
+	return sameOverrides(so.indexed, overrides)
 }
 
 // sameOverrides reports whether two lists of overrides for the same service are equal.

@@ -59,9 +59,9 @@ type Input struct {
 	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
 
 	// Which routes each service may claim. The pointer changes whenever the content does.
-	Rights *route.Permissions
+	RoutePermissions *route.Permissions
 	// For each route that several services claim, the record of which service holds it. See override.Store.Claims.
-	Claims []override.Override
+	HolderRecords []override.Override
 }
 
 // evidence returns the probe results for a member's endpoint.
@@ -90,9 +90,9 @@ type Registry struct {
 	index  index                    // The candidates from which last was built.
 	states map[string]*serviceState // Guard, damping and outlier state by service. Services without any are absent.
 
-	rights  *route.Permissions  // Input.RoutePermissions when the routes were last resolved.
-	claims  []override.Override // Input.HolderRecords when the routes were last resolved.
-	holders []route.Holder      // The parsed form of holderRecords.
+	routePermissions *route.Permissions  // Input.RoutePermissions when the routes were last resolved.
+	holderRecords    []override.Override // Input.HolderRecords when the routes were last resolved.
+	holders          []route.Holder      // The parsed form of holderRecords.
 	// The first route table, which was resolved from the members remembered from before a restart.
 	initialRoutes *route.Table
 
@@ -116,16 +116,16 @@ func New(opts Options) *Registry {
 // Confirm records that an operator knows the silent endpoints of a service to be dead. The next Decide removes the
 // endpoints that are currently held. Confirm reports whether there are any.
 func (r *Registry) Confirm(service string) bool {
-	m := r.states[service]
-	if m == nil {
+	state := r.states[service]
+	if state == nil {
 		return false
 	}
-	silences := make(map[probe.Key]*silenceState, len(m.silences))
-	for key, s := range m.silences {
+	silences := make(map[probe.Key]*silenceState, len(state.silences))
+	for key, s := range state.silences {
 		silences[key] = new(*s)
 	}
-	m.silences = silences
-	return m.guard.confirm(silences)
+	state.silences = silences
+	return state.guard.confirm(silences)
 }
 
 // Decide returns the Snapshot for in.Now, and the time at which it must be called again even if nothing changes, or
@@ -153,22 +153,22 @@ func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
 	}
 	r.index.update(&in, snap.Members, r.history)
 	services := r.index.sorted
-	for _, c := range services {
-		r.updateSilences(c)
+	for _, svc := range services {
+		r.updateSilences(svc)
 	}
 	r.updateIsolation(in, services)
 	snap.Isolated = r.isolated
 	due := earliestDeadline{now: in.Now}
 	snap.Services = make([]Service, 0, len(services))
-	for _, c := range services {
-		r.applyGuard(in.Now, c, &due)
-		r.countRemovals(in.Now, c)
-		snap.Services = append(snap.Services, r.buildService(&in, c, &due))
+	for _, svc := range services {
+		r.applyGuard(in.Now, svc, &due)
+		r.recordRemovals(in.Now, svc)
+		snap.Services = append(snap.Services, r.buildService(&in, svc, &due))
 	}
 	snap.Routes = r.resolveRoutes(&in)
 	r.last = snap
 	r.prune(in.Now)
-	return snap, due.at
+	return snap, due.earliest
 }
 
 // withForgottenMembers returns the members sorted by ID, plus those that gossip has forgotten but that are still
@@ -180,8 +180,8 @@ func (r *Registry) withForgottenMembers(members []*fleet.Member) []*fleet.Member
 		fleet.SortMembers(members)
 	}
 	forgotten := slices.DeleteFunc(missingMembers(r.last.Members, members), func(m *fleet.Member) bool {
-		h, _ := r.last.findEndpoint(m.Service, probe.KeyOf(m))
-		return m.Liveness != fleet.Dead || !h.Served
+		ep, _ := r.last.findEndpoint(m.Service, probe.KeyOf(m))
+		return m.Liveness != fleet.Dead || !ep.Served
 	})
 	if len(forgotten) > 0 {
 		members = slices.Concat(members, forgotten)
@@ -220,17 +220,17 @@ func missingMembers(prev, current []*fleet.Member) (gone []*fleet.Member) {
 // recordRemovals records for damping which endpoints this decision removes involuntarily. A contradicted endpoint is
 // not recorded, because its process is alive. It is only removed by an operator or by another process at its address,
 // and that is not flapping.
-func (r *Registry) countRemovals(now time.Time, c *serviceCandidates) {
-	if c.numFailing == 0 {
+func (r *Registry) recordRemovals(now time.Time, svc *serviceCandidates) {
+	if svc.numFailing == 0 {
 		return
 	}
-	for _, cand := range c.ranked {
+	for _, cand := range svc.ranked {
 		if !cand.proposal.reason.isInvoluntary() || cand.proposal.reason == reasonContradicted ||
 			cand.silence.isHeld() || cand.forced || cand.isDecliningRegistrar() && cand.superseded {
 			continue
 		}
-		if prev, _ := r.last.findEndpoint(c.name, cand.key); prev.Served {
-			r.ensureState(c.name).damping.recordRemoval(now, prev.Addr)
+		if prev, _ := r.last.findEndpoint(svc.name, cand.key); prev.Served {
+			r.ensureState(svc.name).damping.recordRemoval(now, prev.Addr)
 		}
 	}
 }
@@ -246,89 +246,89 @@ func (r *Registry) maxExcludedShare() float64 {
 
 // buildService returns the Snapshot's entry for a service. It reuses the previous entry if the candidates are
 // unchanged, the service has no state and no warm-up step is due.
-func (r *Registry) buildService(in *Input, c *serviceCandidates, due *earliestDeadline) Service {
+func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliestDeadline) Service {
 	now := in.Now
-	if m := r.states[c.name]; m != nil {
-		m.damping.waiveExcess(now, c, r.maxExcludedShare())
+	if state := r.states[svc.name]; state != nil {
+		state.damping.waiveExcess(now, svc, r.maxExcludedShare())
 	}
-	r.detectOutliers(in, c, due)
-	m := r.states[c.name]
-	if c.changed || !c.stateless || m != nil || !c.nextWarmupStep.IsZero() && !now.Before(c.nextWarmupStep) {
-		c.result = c.evaluate(now, m, due, r.opts.Near)
-		c.changed, c.stateless = false, m == nil
+	r.detectOutliers(in, svc, due)
+	state := r.states[svc.name]
+	if svc.changed || !svc.stateless || state != nil || !svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep) {
+		svc.result = svc.evaluate(now, state, due, r.opts.Near)
+		svc.changed, svc.stateless = false, state == nil
 	}
-	due.add(c.nextWarmupStep)
-	return c.result
+	due.add(svc.nextWarmupStep)
+	return svc.result
 }
 
 // evaluate decides which candidates are served and assembles the Service. If the service has no guard, damping or
 // outlier state, and had none the last time, unchanged candidates are not evaluated again.
-func (c *serviceCandidates) evaluate(
+func (svc *serviceCandidates) evaluate(
 	now time.Time,
-	m *serviceState,
+	state *serviceState,
 	due *earliestDeadline,
 	scope zoneaware.Scope,
 ) Service {
 	s := Service{
-		Name:     c.name,
-		Mode:     c.mode,
-		List:     c.list,
-		Protocol: c.protocol(),
+		Name:     svc.name,
+		Mode:     svc.mode,
+		List:     svc.list,
+		Protocol: svc.protocol(),
 	}
-	s.applySettings(c.overrides.settings)
-	var kept Guard
-	served := false
-	c.anyOnTrial = false
-	for i := range c.ranked {
-		cand := &c.ranked[i]
-		if m != nil || !c.stateless || !cand.evaluated {
-			o := cand.decideOutcome(now, m, due)
+	s.applySettings(svc.overrides.settings)
+	var guard Guard
+	anyServed := false
+	svc.anyOnTrial = false
+	for i := range svc.ranked {
+		cand := &svc.ranked[i]
+		if state != nil || !svc.stateless || !cand.evaluated {
+			o := cand.decideOutcome(now, state, due)
 			cand.evaluated = true
 			cand.applyOutcome(o)
 			if o.held {
-				kept.addHeld(cand.candidate)
+				guard.addHeld(cand.candidate)
 			}
 		}
-		served, c.anyOnTrial = served || cand.served, c.anyOnTrial || cand.onTrial
+		anyServed, svc.anyOnTrial = anyServed || cand.served, svc.anyOnTrial || cand.onTrial
 	}
-	c.serving = served
-	s.Split, s.Outliers = c.assignWeights(now, cmp.Or(s.Near, scope)), c.listOutliers(m)
-	withheld := false
-	if !served {
-		if last, out := c.lastToLeave(); last != nil {
-			s.Last, s.OutSince, withheld = last.endpoint, out, last.isWithheld()
+	svc.serving = anyServed
+	s.Split, s.Outliers = svc.assignWeights(now, cmp.Or(s.Near, scope)), svc.listOutliers(state)
+	operatorCausedOutage := false
+	if !anyServed {
+		if last, leftAt := svc.lastToLeave(); last != nil {
+			s.Last, s.OutSince, operatorCausedOutage = last.endpoint, leftAt, last.isOutOnlyByOverride()
 		}
 	}
-	s.Endpoints, s.Departed = c.partitionVisible(!served && !withheld)
-	if m != nil && m.guard.active {
-		kept.Since, kept.Until = m.guard.since, m.guard.until
+	s.Endpoints, s.Departed = svc.partitionVisible(!anyServed && !operatorCausedOutage)
+	if state != nil && state.guard.active {
+		guard.Since, guard.Until = state.guard.since, state.guard.until
 	}
-	if m != nil && (m.guard.active || kept.Contradicted > 0) {
-		s.Guard = &kept
+	if state != nil && (state.guard.active || guard.Contradicted > 0) {
+		s.Guard = &guard
 	}
 	return s
 }
 
 // decideOutcome decides whether c is served. Damping keeps tracking a forced endpoint, so that its state is correct
 // when the override ends.
-func (c *candidate) decideOutcome(now time.Time, m *serviceState, due *earliestDeadline) outcome {
+func (c *candidate) decideOutcome(now time.Time, state *serviceState, due *earliestDeadline) outcome {
 	if c.excluded {
 		return outcome{}
 	}
 	o := outcome{served: true}
 	switch {
-	case c.proposal.reason == reasonNone && m != nil:
+	case c.proposal.reason == reasonNone && state != nil:
 		if !c.isUnprobedManual() {
-			o = m.damping.apply(now, c.key.Addr, due)
+			o = state.damping.apply(now, c.key.Addr, due)
 		}
-		if d := m.globalOutlierState(c.key); o.served && d.phase != phaseCleared {
-			o = d.outcome()
+		if outlier := state.globalOutlierState(c.key); o.served && outlier.phase != phaseCleared {
+			o = outlier.outcome()
 		}
 	case c.proposal.reason != reasonNone:
 		held := c.silence.isHeld()
 		o = outcome{served: held, held: held}
-		if m != nil {
-			m.damping.markUnhealthy(c.key.Addr)
+		if state != nil {
+			state.damping.markUnhealthy(c.key.Addr)
 		}
 	}
 	if c.forced {
@@ -338,10 +338,10 @@ func (c *candidate) decideOutcome(now time.Time, m *serviceState, due *earliestD
 }
 
 // earliestDeadline tracks the earliest of the times that are added to it, ignoring those that are not after now.
-type earliestDeadline struct{ now, at time.Time }
+type earliestDeadline struct{ now, earliest time.Time }
 
-func (s *earliestDeadline) add(t time.Time) {
-	if t.After(s.now) && (s.at.IsZero() || t.Before(s.at)) {
-		s.at = t
+func (d *earliestDeadline) add(t time.Time) {
+	if t.After(d.now) && (d.earliest.IsZero() || t.Before(d.earliest)) {
+		d.earliest = t
 	}
 }

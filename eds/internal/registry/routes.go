@@ -18,13 +18,13 @@ import (
 // holder. Resolving is done for the whole fleet, so it should be rare. The claims are therefore reference-counted, and
 // a member that claims the same routes as the rest of its service causes no work.
 type routeCounts struct {
-	alive   int // Number of live members.
-	healthy int // Number of live members that report themselves healthy.
-	h2      int // Number of healthy members that use HTTP/2.
+	numAlive   int // Number of live members.
+	numHealthy int // Number of live members that report themselves healthy.
+	numH2      int // Number of healthy members that use HTTP/2.
 	// The number of members that claim each route.
-	claims  map[fleet.Route]claimants
-	changed bool // The result of claimedRoutes may have changed since the last call to resolveRoutes.
-	present bool // In the last call to resolveRoutes, the service had a live member or an endpoint in service.
+	claims       map[fleet.Route]claimants
+	changed      bool // The result of claimedRoutes may have changed since the last call to resolveRoutes.
+	wasAvailable bool // In the last call to resolveRoutes, the service had a live member or an endpoint in service.
 }
 
 // claimants counts the members that claim a route.
@@ -43,58 +43,58 @@ const maxRouteClaims = 2 * route.MaxRoutesPerService
 // It sets changed if a route gains its first claimant or loses its last, counting either live members or all members.
 // It also does so if the service gains its first live member or loses its last, because claimedRoutes then switches
 // between those two counts.
-func (r *routeCounts) count(cand *candidate, n int) {
+func (counts *routeCounts) adjust(cand *candidate, delta int) {
 	if cand.base.Source != Gossip {
 		return
 	}
-	alive, was := 0, r.alive
+	aliveDelta, before := 0, counts.numAlive
 	if cand.alive {
-		alive = n
+		aliveDelta = delta
 	}
-	r.alive += alive
+	counts.numAlive += aliveDelta
 	if !cand.reportsUnhealthy {
-		if r.healthy += alive; cand.protocol == fleet.ProtocolH2 {
-			r.h2 += alive
+		if counts.numHealthy += aliveDelta; cand.protocol == fleet.ProtocolH2 {
+			counts.numH2 += aliveDelta
 		}
 	}
-	if n > 0 && len(r.claims)+len(cand.routes) > maxRouteClaims {
+	if delta > 0 && len(counts.claims)+len(cand.routes) > maxRouteClaims {
 		cand.routes = nil
 	}
-	if len(cand.routes) > 0 && r.claims == nil {
-		r.claims = make(map[fleet.Route]claimants)
+	if len(cand.routes) > 0 && counts.claims == nil {
+		counts.claims = make(map[fleet.Route]claimants)
 	}
-	r.changed = r.changed || len(r.claims) > 0 && (was == 0) != (r.alive == 0)
+	counts.changed = counts.changed || len(counts.claims) > 0 && (before == 0) != (counts.numAlive == 0)
 	for _, route := range cand.routes {
-		was := r.claims[route]
-		now := claimants{was.alive + alive, was.all + n}
-		r.changed = r.changed || (was.alive == 0) != (now.alive == 0) || (was.all == 0) != (now.all == 0)
-		if r.claims[route] = now; now.all == 0 {
-			delete(r.claims, route)
+		before := counts.claims[route]
+		after := claimants{before.alive + aliveDelta, before.all + delta}
+		counts.changed = counts.changed || (before.alive == 0) != (after.alive == 0) || (before.all == 0) != (after.all == 0)
+		if counts.claims[route] = after; after.all == 0 {
+			delete(counts.claims, route)
 		}
 	}
 }
 
 // claimedRoutes returns the routes that live members claim. If no member is alive, it returns the routes of all known
 // members.
-func (r *routeCounts) routes() []fleet.Route {
-	list := slices.SortedFunc(maps.Keys(r.claims), fleet.Route.Compare)
-	return slices.DeleteFunc(list, func(route fleet.Route) bool { return r.alive > 0 && r.claims[route].alive == 0 })
+func (counts *routeCounts) claimedRoutes() []fleet.Route {
+	list := slices.SortedFunc(maps.Keys(counts.claims), fleet.Route.Compare)
+	return slices.DeleteFunc(list, func(route fleet.Route) bool { return counts.numAlive > 0 && counts.claims[route].alive == 0 })
 }
 
 // protocol returns the protocol of the service's healthy members: fleet.ProtocolH2, or "" for HTTP/1.1. They agree,
 // because package admit rejects a member whose protocol differs from the rest of its service. If no member is healthy,
 // it returns the protocol of the member that started last.
-func (c *serviceCandidates) protocol() string {
+func (svc *serviceCandidates) protocol() string {
 	switch {
-	case c.routeCounts.h2 > 0:
+	case svc.routeCounts.numH2 > 0:
 		return fleet.ProtocolH2
-	case c.routeCounts.healthy > 0:
+	case svc.routeCounts.numHealthy > 0:
 		return ""
 	}
-	protocol, last := "", time.Time{}
-	for _, cand := range c.ranked {
-		if cand.base.Source == Gossip && cand.base.Started.After(last) {
-			protocol, last = cand.protocol, cand.base.Started
+	protocol, latestStart := "", time.Time{}
+	for _, cand := range svc.ranked {
+		if cand.base.Source == Gossip && cand.base.Started.After(latestStart) {
+			protocol, latestStart = cand.protocol, cand.base.Started
 		}
 	}
 	return protocol
@@ -103,34 +103,34 @@ func (c *serviceCandidates) protocol() string {
 // resolveRoutes returns the table that maps hosts and paths to services. It returns the previous table if none of its
 // inputs has changed.
 func (r *Registry) resolveRoutes(in *Input) *route.Table {
-	stale := r.updateClaims(in.Claims) || r.last.Routes == nil || r.index.routesStale || in.Rights != r.rights
-	for _, c := range r.index.sorted {
-		present := c.routeCounts.alive > 0 || c.serving
-		stale = stale || c.routeCounts.changed || present != c.routeCounts.present
-		c.routeCounts.changed, c.routeCounts.present = false, present
+	stale := r.updateHolders(in.HolderRecords) || r.last.Routes == nil || r.index.routesStale || in.RoutePermissions != r.routePermissions
+	for _, svc := range r.index.sorted {
+		available := svc.routeCounts.numAlive > 0 || svc.serving
+		stale = stale || svc.routeCounts.changed || available != svc.routeCounts.wasAvailable
+		svc.routeCounts.changed, svc.routeCounts.wasAvailable = false, available
 	}
 	if !stale {
 		return r.last.Routes
 	}
-	r.index.routesStale, r.rights = false, in.Rights
+	r.index.routesStale, r.routePermissions = false, in.RoutePermissions
 	services := make([]route.Service, len(r.index.sorted))
-	for i, c := range r.index.sorted {
-		services[i] = route.Service{Name: c.name, Alive: c.routeCounts.present, Routes: c.routeCounts.routes()}
+	for i, svc := range r.index.sorted {
+		services[i] = route.Service{Name: svc.name, Alive: svc.routeCounts.wasAvailable, Routes: svc.routeCounts.claimedRoutes()}
 	}
-	before := r.last.Routes
+	previous := r.last.Routes
 	// Resolve favours the service that had a route in the previous table. While this server is still discovering
 	// members at startup, that would favour whichever member it happens to find first, so each attempt starts again
 	// from the first table.
 	if !r.last.Settled {
-		before = r.initialRoutes
+		previous = r.initialRoutes
 	}
 	table := route.Resolve(route.Input{
 		Now:         in.Now,
 		Services:    services,
 		Operator:    r.index.operatorRoutes,
-		Permissions: in.Rights,
+		Permissions: in.RoutePermissions,
 		Holders:     r.holders,
-		Previous:    before,
+		Previous:    previous,
 	})
 	if r.initialRoutes == nil {
 		r.initialRoutes = table
@@ -140,10 +140,10 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 
 // updateHolders stores the replicated records that say which service holds each route that several services claim. It
 // reports whether they have changed. The override store returns the same slice for as long as nothing has changed.
-func (r *Registry) updateClaims(claims []override.Override) bool {
-	if slicediff.Same(r.claims, claims) {
+func (r *Registry) updateHolders(records []override.Override) bool {
+	if slicediff.Same(r.holderRecords, records) {
 		return false
 	}
-	r.claims, r.holders = claims, route.HoldersOf(claims)
+	r.holderRecords, r.holders = records, route.HoldersOf(records)
 	return true
 }

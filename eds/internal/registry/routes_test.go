@@ -92,7 +92,7 @@ func TestRoutesFollowTheRightsToClaimThem(t *testing.T) {
 	r := New(Options{})
 	in := Input{Now: epoch, Settled: true, Members: []*fleet.Member{claimant(1, "a", "h")}}
 	for _, local := range []bool{true, false, true} {
-		in.Rights = &route.Permissions{Local: local, HasKeys: func(string) bool { return false }}
+		in.RoutePermissions = &route.Permissions{Local: local, HasKeys: func(string) bool { return false }}
 		if snap, _ := r.Decide(in); len(snap.Routes.Rules) == 2 != local {
 			t.Errorf("allowed is %t, and the routes are %q", local, routesOf(snap))
 		}

@@ -12,49 +12,49 @@ import (
 // Rules explains to an operator why an endpoint of the service is in its state, and why it is or is not served. It
 // lists each step of the decision with its result, in the order in which the steps applied, so a later rule overrules
 // an earlier rule. Steps that had no bearing on the endpoint are omitted.
-func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
+func (s Service) Rules(ep *Endpoint) (rules []client.Rule) {
 	add := func(rule, result string) { rules = append(rules, client.Rule{Rule: rule, Result: result}) }
-	switch h.State {
+	switch ep.State {
 	case StateDamped:
 		add("evidence", "it answers again")
-		add("damping", h.describeState())
+		add("damping", ep.describeState())
 	case StateLying:
 		add("evidence", "it answers")
-		add("requests", h.describeState())
+		add("requests", ep.describeState())
 	default:
-		add("evidence", h.describeState())
+		add("evidence", ep.describeState())
 	}
-	if h.Held {
+	if ep.Held {
 		add("guard", "kept in service: there is no proof that its process has exited")
 	}
-	switch owns := s.ownsAddress(h); {
+	switch owns := s.ownsAddress(ep); {
 	case !owns:
 		add("address", "another process has its address")
-	case len(s.At(h.Addr)) > 1:
+	case len(s.At(ep.Addr)) > 1:
 		add("address", "it takes precedence over the other processes at its address")
 	}
 	if s.List != nil {
-		add("list", s.describeListEffect(h))
+		add("list", s.describeListEffect(ep))
 	}
 	if s.Split != nil {
-		add("split", s.describeShare(h))
+		add("split", s.describeShare(ep))
 	}
-	if o := h.Override; o != nil {
+	if o := ep.Override; o != nil {
 		state := string(o.State)
 		if state == "" {
 			state = "changed"
 		}
 		add("override", state+attribution(o))
 	}
-	if h.Warmth > 0 && h.basis != basisOnTrial {
+	if ep.Warmth > 0 && ep.basis != basisOnTrial {
 		add("warmup", fmt.Sprintf("it is new: it gets %d %% of its weight during warm-up, as set%s",
-			100*int(h.Warmth)/fullWarmth, attribution(s.Settings)))
+			100*int(ep.Warmth)/fullWarmth, attribution(s.Settings)))
 	}
-	for _, d := range s.Outliers {
-		if d.Addr == h.Addr && d.Zone != (fleet.Locality{}) {
-			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(d.Zone))+
+	for _, outlier := range s.Outliers {
+		if outlier.Addr == ep.Addr && outlier.Zone != (fleet.Locality{}) {
+			add("near", "all requests from zone "+sanitize.Clean(zoneaware.NameOf(outlier.Zone))+
 				" to it fail, but those from other zones succeed"+
-				map[bool]string{true: ": clients in that zone only use it as a last resort"}[d.Ejected])
+				map[bool]string{true: ": clients in that zone only use it as a last resort"}[outlier.Ejected])
 		}
 	}
 	return rules
@@ -62,9 +62,9 @@ func (s Service) Rules(h *Endpoint) (rules []client.Rule) {
 
 // describeListEffect describes how the service's manual list, in which an operator pinned or added endpoints, affects
 // an endpoint. The service must have such a list.
-func (s Service) describeListEffect(h *Endpoint) string {
+func (s Service) describeListEffect(ep *Endpoint) string {
 	switch {
-	case h.Source == Manual:
+	case ep.Source == Manual:
 		return string(s.Mode) + " list includes it" + attribution(s.List)
 	case s.Mode == "pin":
 		return "pin leaves it out" + attribution(s.List)

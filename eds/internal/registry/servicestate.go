@@ -22,23 +22,23 @@ type serviceState struct {
 
 // ensureState returns the state of a service, creating it if necessary.
 func (r *Registry) ensureState(service string) *serviceState {
-	m := r.states[service]
-	if m == nil {
-		m = &serviceState{}
-		r.states[service] = m
+	state := r.states[service]
+	if state == nil {
+		state = &serviceState{}
+		r.states[service] = state
 	}
-	return m
+	return state
 }
 
 // prune drops the state that no longer affects any decision.
 func (r *Registry) prune(now time.Time) {
 	r.pruneRecoveries()
-	for name, m := range r.states {
+	for name, state := range r.states {
 		if _, known := r.index.services[name]; !known {
-			m.silences, m.guard, m.outliers = nil, guardState{}, nil
+			state.silences, state.guard, state.outliers = nil, guardState{}, nil
 		}
-		m.damping.prune(now)
-		if len(m.silences) == 0 && len(m.damping)+len(m.outliers) == 0 && !m.guard.active {
+		state.damping.prune(now)
+		if len(state.silences) == 0 && len(state.damping)+len(state.outliers) == 0 && !state.guard.active {
 			delete(r.states, name)
 		}
 	}
@@ -47,8 +47,8 @@ func (r *Registry) prune(now time.Time) {
 // nextSilenceState returns the state for an endpoint that is currently silent. The guard can only hold an endpoint that
 // was in service when it stopped answering. An endpoint whose process has just proved that it is alive is served even
 // if it was removed before the proof arrived, and damping does not count that removal.
-func (m *serviceState) nextSilenceState(cand *candidate, inService func() bool) *silenceState {
-	prev := m.silences[cand.key]
+func (state *serviceState) nextSilenceState(cand *candidate, inService func() bool) *silenceState {
+	prev := state.silences[cand.key]
 	if prev.isReleased() {
 		return prev
 	}
@@ -62,7 +62,7 @@ func (m *serviceState) nextSilenceState(cand *candidate, inService func() bool) 
 	}
 	if prev == nil || !prev.contradicted {
 		if !inService() {
-			m.damping.undoRemoval(cand.key.Addr)
+			state.damping.undoRemoval(cand.key.Addr)
 		}
 		return &silenceState{held: true, contradicted: true}
 	}
@@ -77,32 +77,32 @@ func (r *Registry) wasInService(service string, key probe.Key) bool {
 }
 
 // updateSilences rebuilds the silence state of a service's endpoints.
-func (r *Registry) updateSilences(c *serviceCandidates) {
-	m := r.states[c.name]
-	if c.numFailing == 0 && m == nil {
+func (r *Registry) updateSilences(svc *serviceCandidates) {
+	state := r.states[svc.name]
+	if svc.numFailing == 0 && state == nil {
 		return
 	}
 	silences := make(map[probe.Key]*silenceState)
-	for _, cand := range c.ranked {
+	for _, cand := range svc.ranked {
 		if cand.silence = nil; !cand.proposal.reason.isInconclusive() {
-			if cand.proposal.reason.isInvoluntary() && m != nil && m.silences[cand.key].isReleased() {
+			if cand.proposal.reason.isInvoluntary() && state != nil && state.silences[cand.key].isReleased() {
 				// An operator's release also lasts while the endpoint is dead.
-				silences[cand.key] = m.silences[cand.key]
+				silences[cand.key] = state.silences[cand.key]
 			}
 			continue
 		}
-		if m == nil {
-			m = r.ensureState(c.name)
+		if state == nil {
+			state = r.ensureState(svc.name)
 		}
 		if cand.superseded {
 			cand.silence = &silenceState{cannotHold: true}
 		} else {
-			cand.silence = m.nextSilenceState(cand.candidate, func() bool { return r.wasInService(c.name, cand.key) })
+			cand.silence = state.nextSilenceState(cand.candidate, func() bool { return r.wasInService(svc.name, cand.key) })
 		}
 		silences[cand.key] = cand.silence
 	}
-	if m != nil {
-		m.silences = silences
+	if state != nil {
+		state.silences = silences
 	}
 }
 
@@ -111,51 +111,51 @@ func (r *Registry) updateSilences(c *serviceCandidates) {
 //   - An endpoint that hangs, or whose process has proved that it is alive, is decided individually.
 //   - While this server is isolated (reaches no endpoint), it holds every endpoint that can be held.
 //   - An endpoint stays as it is if an override excludes it, or if the evidence against it cannot be trusted yet.
-func (r *Registry) applyGuard(now time.Time, c *serviceCandidates, due *earliestDeadline) {
-	m := r.states[c.name]
-	if m == nil {
+func (r *Registry) applyGuard(now time.Time, svc *serviceCandidates, due *earliestDeadline) {
+	state := r.states[svc.name]
+	if state == nil {
 		return
 	}
 	distrustSilence := r.isolated || now.Before(r.distrustSilenceUntil)
-	t, others := guardTally{}, c.reachability()
-	for _, cand := range c.ranked {
+	tally, others := guardTally{}, svc.reachability()
+	for _, cand := range svc.ranked {
 		if cand.silence != nil && cand.proposal.reason == reasonHanging {
 			cand.silence.updateHanging(now, others)
 		}
-		distrusted := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
+		distrustGossip := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
 		// The endpoint has been silent for less than a second, and no other endpoint can take over.
-		early := cand.evidence.Early && others != someAnswering
+		tooEarly := cand.evidence.Early && others != someAnswering
 		switch {
 		case cand.silence != nil &&
 			(cand.silence.contradicted || cand.proposal.reason == reasonHanging) && !cand.excluded:
 			if cand.silence.held {
-				t.serving++
+				tally.serving++
 			}
 		case cand.silence != nil && r.isolated:
 			cand.silence.hold(now)
 		case cand.silence != nil && (distrustSilence || cand.excluded): // Leave the endpoint as it is.
-		case cand.silence != nil && (distrusted || early): // Leave the endpoint as it is.
+		case cand.silence != nil && (distrustGossip || tooEarly): // Leave the endpoint as it is.
 			due.add(r.distrustGossipUntil)
 			if !cand.silence.held {
 				// It still counts as missing.
-				t.silences = append(t.silences, &silenceState{removedAt: cand.silence.removedAt, cannotHold: true})
+				tally.silences = append(tally.silences, &silenceState{removedAt: cand.silence.removedAt, cannotHold: true})
 			}
 		case cand.silence != nil:
-			t.silences = append(t.silences, cand.silence)
+			tally.silences = append(tally.silences, cand.silence)
 		case cand.proposal.reason == reasonNone && !cand.excluded:
-			t.serving++
+			tally.serving++
 			if cand.proposal.timedOut {
-				t.timedOut++
+				tally.timedOut++
 			}
 		}
 	}
 	if distrustSilence {
-		m.guard.suspend()
-		if !r.isolated && (len(m.silences) > 0 || m.guard.active) {
+		state.guard.suspend()
+		if !r.isolated && (len(state.silences) > 0 || state.guard.active) {
 			due.add(r.distrustSilenceUntil)
 		}
 		return
 	}
-	m.guard.update(now, r.opts, t)
-	due.add(m.guard.nextDeadline(now, t))
+	state.guard.update(now, r.opts, tally)
+	due.add(state.guard.nextDeadline(now, tally))
 }

@@ -124,17 +124,17 @@ type Endpoint struct {
 }
 
 // SameForClients reports whether two endpoints produce the same configuration for clients.
-func (h *Endpoint) SameForClients(o *Endpoint) bool {
-	return h == o || h.Addr == o.Addr && h.ID == o.ID && h.Weight == o.Weight &&
-		h.Canary == o.Canary && h.Locality == o.Locality && maps.Equal(h.Tags, o.Tags)
+func (ep *Endpoint) SameForClients(o *Endpoint) bool {
+	return ep == o || ep.Addr == o.Addr && ep.ID == o.ID && ep.Weight == o.Weight &&
+		ep.Canary == o.Canary && ep.Locality == o.Locality && maps.Equal(ep.Tags, o.Tags)
 }
 
 // IDText returns the ID of ep as the HTTP API shows it, which is "" for a manual endpoint.
-func (h *Endpoint) IDText() string {
-	if h.ID == uuid.Nil {
+func (ep *Endpoint) IDText() string {
+	if ep.ID == uuid.Nil {
 		return ""
 	}
-	return h.ID.String()
+	return ep.ID.String()
 }
 
 // Find returns the service called name.
@@ -163,9 +163,9 @@ func (s *Snapshot) Serves(m *fleet.Member) bool { return s.ServedEndpoint(m) != 
 // ServedEndpoint returns the endpoint of a member, or nil if it is not in service.
 func (s *Snapshot) ServedEndpoint(m *fleet.Member) *Endpoint {
 	svc, _ := s.Find(m.Service)
-	for _, h := range svc.At(m.Endpoint.Addr) {
-		if h.Served && h.ID == m.ID {
-			return h
+	for _, ep := range svc.At(m.Endpoint.Addr) {
+		if ep.Served && ep.ID == m.ID {
+			return ep
 		}
 	}
 	return nil
@@ -175,9 +175,9 @@ func (s *Snapshot) ServedEndpoint(m *fleet.Member) *Endpoint {
 func (s *Snapshot) InService() map[uuid.UUID]bool {
 	ids := make(map[uuid.UUID]bool)
 	for _, svc := range s.Services {
-		for _, h := range svc.Endpoints {
-			if h.ID != uuid.Nil && h.Served {
-				ids[h.ID] = true
+		for _, ep := range svc.Endpoints {
+			if ep.ID != uuid.Nil && ep.Served {
+				ids[ep.ID] = true
 			}
 		}
 	}
@@ -186,14 +186,14 @@ func (s *Snapshot) InService() map[uuid.UUID]bool {
 
 // findEndpoint returns the endpoint with the given key, or the zero value. It also reports whether the endpoint is in
 // service, or would be if no override kept it out.
-func (s *Snapshot) findEndpoint(service string, key probe.Key) (h Endpoint, inService bool) {
+func (s *Snapshot) findEndpoint(service string, key probe.Key) (ep Endpoint, inService bool) {
 	svc, _ := s.Find(service)
 	superseded := false
-	for _, h := range svc.At(key.Addr) {
-		if h.ID == key.ID {
-			return *h, h.Served || ((h.State == StateHealthy || h.State == StateUnprobed) && !superseded)
+	for _, ep := range svc.At(key.Addr) {
+		if ep.ID == key.ID {
+			return *ep, ep.Served || ((ep.State == StateHealthy || ep.State == StateUnprobed) && !superseded)
 		}
-		superseded = superseded || h.Source == Gossip
+		superseded = superseded || ep.Source == Gossip
 	}
 	return Endpoint{}, false
 }
@@ -230,11 +230,11 @@ func (s Service) Served() []*Endpoint {
 func (s Service) EachServed() iter.Seq[*Endpoint] {
 	return func(yield func(*Endpoint) bool) {
 		var last *Endpoint
-		for _, h := range s.Endpoints {
-			if !h.Served || last != nil && last.Addr == h.Addr {
+		for _, ep := range s.Endpoints {
+			if !ep.Served || last != nil && last.Addr == ep.Addr {
 				continue
 			}
-			if last = h; !yield(h) {
+			if last = ep; !yield(ep) {
 				return
 			}
 		}
@@ -245,8 +245,8 @@ func (s Service) EachServed() iter.Seq[*Endpoint] {
 func (s Service) Each() iter.Seq[*Endpoint] {
 	return func(yield func(*Endpoint) bool) {
 		for _, list := range [][]*Endpoint{s.Endpoints, s.Departed} {
-			for _, h := range list {
-				if !yield(h) {
+			for _, ep := range list {
+				if !yield(ep) {
 					return
 				}
 			}
@@ -257,9 +257,9 @@ func (s Service) Each() iter.Seq[*Endpoint] {
 // FindCurrent returns the current version of prev, an endpoint from an earlier Snapshot, or nil if s no longer has it.
 func (s Service) FindCurrent(prev *Endpoint) *Endpoint {
 	for _, list := range [][]*Endpoint{s.At(prev.Addr), (Service{Endpoints: s.Departed}).At(prev.Addr)} {
-		for _, h := range list {
-			if h.ID == prev.ID && h.Source == prev.Source {
-				return h
+		for _, ep := range list {
+			if ep.ID == prev.ID && ep.Source == prev.Source {
+				return ep
 			}
 		}
 	}
@@ -269,15 +269,15 @@ func (s Service) FindCurrent(prev *Endpoint) *Endpoint {
 // Localities returns the number and total weight of the served endpoints in each locality, sorted by locality.
 func (s Service) Localities() []zoneaware.Group {
 	var groups []zoneaware.Group
-	for h := range s.EachServed() {
-		i, known := slices.BinarySearchFunc(groups, h.Locality, func(g zoneaware.Group, l fleet.Locality) int {
+	for ep := range s.EachServed() {
+		i, known := slices.BinarySearchFunc(groups, ep.Locality, func(g zoneaware.Group, l fleet.Locality) int {
 			return g.Locality.Compare(l)
 		})
 		if !known {
-			groups = slices.Insert(groups, i, zoneaware.Group{Locality: h.Locality})
+			groups = slices.Insert(groups, i, zoneaware.Group{Locality: ep.Locality})
 		}
 		groups[i].Endpoints++
-		groups[i].Weight += uint64(h.Weight)
+		groups[i].Weight += uint64(ep.Weight)
 	}
 	return groups
 }
@@ -290,15 +290,15 @@ func (s Service) NumAccountedFor() int {
 		return math.MaxInt32
 	}
 	n := 0
-	for _, h := range s.Departed {
-		if h.State != StateSilent && h.basis != basisReplaced {
+	for _, ep := range s.Departed {
+		if ep.State != StateSilent && ep.basis != basisReplaced {
 			n++
 		}
 	}
 	var last netip.AddrPort // The last address that was counted.
-	for _, h := range s.Endpoints {
-		if h.Addr != last && (h.Served || h.Override != nil || h.State != StateSilent) {
-			n, last = n+1, h.Addr
+	for _, ep := range s.Endpoints {
+		if ep.Addr != last && (ep.Served || ep.Override != nil || ep.State != StateSilent) {
+			n, last = n+1, ep.Addr
 		}
 	}
 	return n

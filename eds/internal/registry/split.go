@@ -30,17 +30,17 @@ func (s *Split) Problem() string {
 	}
 	spec := s.Override.Split
 	var empty []string
-	off, served := "", 0
+	mismatch, served := "", 0
 	for i, g := range spec.Groups {
 		served += s.Served[i]
 		switch {
 		case g.Share > 0 && s.Served[i] == 0:
 			empty = append(empty, spec.GroupName(i))
-		case g.Share > 0 && s.Imprecise && off == "":
-			off = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few",
+		case g.Share > 0 && s.Imprecise && mismatch == "":
+			mismatch = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few",
 				spec.GroupName(i), s.Shares[i], g.Share)
-		case s.Uneven && off == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
-			off = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
+		case s.Uneven && mismatch == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
+			mismatch = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
 				"clients prefer nearby endpoints, and its endpoints are spread unevenly across zones",
 				spec.GroupName(i), s.Shares[i], g.Share)
 		}
@@ -51,7 +51,7 @@ func (s *Split) Problem() string {
 	case len(empty) > 0 && served > 0:
 		return fmt.Sprintf("%s has no endpoint in service: the others get its requests", strings.Join(empty, ", "))
 	}
-	return off
+	return mismatch
 }
 
 // Dropped returns the share of the service's requests that no endpoint may receive. Clients answer those requests with
@@ -67,11 +67,11 @@ func (s Service) Dropped() split.Share {
 const noGroup = -1
 
 // groupOf returns the index of cand's group in the split, or 0 if there is no split.
-func (c *serviceCandidates) groupOf(cand *rankedCandidate) int {
-	if c.overrides.split == nil {
+func (svc *serviceCandidates) groupOf(cand *rankedCandidate) int {
+	if svc.overrides.split == nil {
 		return 0
 	}
-	s := c.overrides.split.Split
+	s := svc.overrides.split.Split
 	value, set := "", false
 	if cand.appliedOverride != nil {
 		value, set = cand.appliedOverride.tags[s.Tag]
@@ -87,22 +87,22 @@ func (c *serviceCandidates) groupOf(cand *rankedCandidate) int {
 
 // assignWeights adjusts the weights of the served endpoints for a split, warm-up or trial, and restores their base
 // weights once none applies. It returns nil if there is no split.
-func (c *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope) *Split {
-	splitOverride := c.overrides.split
-	reweight := splitOverride != nil || c.anyOnTrial || c.overrides.settings != nil && c.overrides.settings.Warmup > 0
-	if !reweight && !c.reweighted {
+func (svc *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope) *Split {
+	splitOverride := svc.overrides.split
+	reweight := splitOverride != nil || svc.anyOnTrial || svc.overrides.settings != nil && svc.overrides.settings.Warmup > 0
+	if !reweight && !svc.reweighted {
 		return nil
 	}
-	c.reweighted = reweight
+	svc.reweighted = reweight
 	var serving []*rankedCandidate
-	for i := range c.ranked {
-		if cand := &c.ranked[i]; cand.served {
+	for i := range svc.ranked {
+		if cand := &svc.ranked[i]; cand.served {
 			serving = append(serving, cand)
 		} else {
 			cand.setWeight(cand.baseWeight(), 0)
 		}
 	}
-	weights, tenths := c.warmupWeights(now, serving)
+	weights, tenths := svc.warmupWeights(now, serving)
 	var s *Split
 	if splitOverride != nil {
 		s = &Split{Override: splitOverride, Served: make([]int, len(splitOverride.Split.Groups))}
@@ -140,20 +140,20 @@ func (c *rankedCandidate) setWeight(w uint32, warmth uint8) {
 }
 
 // isExcludedBySplit reports whether ep gets no requests because of the split of s.
-func (s Service) isExcludedBySplit(h *Endpoint) bool {
-	if s.Split == nil || h.Served {
+func (s Service) isExcludedBySplit(ep *Endpoint) bool {
+	if s.Split == nil || ep.Served {
 		return false
 	}
 	spec := s.Split.Override.Split
-	g := spec.GroupOf(spec.TagValue(&h.Endpoint))
+	g := spec.GroupOf(spec.TagValue(&ep.Endpoint))
 	return g < 0 || spec.Groups[g].Share == 0
 }
 
 // describeShare describes ep's group in the split, the group's share, and who set it. s must have a split.
-func (s Service) describeShare(h *Endpoint) string {
+func (s Service) describeShare(ep *Endpoint) string {
 	spec := s.Split.Override.Split
 	text := spec.GroupName(noGroup) + " gets no requests"
-	if g := spec.GroupOf(spec.TagValue(&h.Endpoint)); g >= 0 {
+	if g := spec.GroupOf(spec.TagValue(&ep.Endpoint)); g >= 0 {
 		text = spec.GroupName(g) + " gets " + spec.Groups[g].Share.String() + " of the requests"
 	}
 	if set := attribution(s.Split.Override); set != "" {

@@ -17,23 +17,23 @@ import (
 //     by address, with the owner first.
 //   - If includeLost is set, hidden candidates stay visible unless they shut down normally. The caller sets it when
 //     failures have left the service without traffic, so that operators can see what failed.
-func (c *serviceCandidates) partitionVisible(includeLost bool) (shown, departed []*Endpoint) {
-	shown = make([]*Endpoint, 0, len(c.ranked))
-	for i := range c.ranked {
-		cand := &c.ranked[i]
+func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, departed []*Endpoint) {
+	visible = make([]*Endpoint, 0, len(svc.ranked))
+	for i := range svc.ranked {
+		cand := &svc.ranked[i]
 		if cand.served || !cand.hidden {
-			shown = append(shown, cand.endpoint)
+			visible = append(visible, cand.endpoint)
 			continue
 		}
-		switch first := i == 0 || c.ranked[i-1].key.Addr != cand.key.Addr; {
-		case !first:
+		switch ownsAddress := i == 0 || svc.ranked[i-1].key.Addr != cand.key.Addr; {
+		case !ownsAddress:
 		case includeLost && cand.proposal.reason != reasonGraceful:
-			shown = append(shown, cand.endpoint)
+			visible = append(visible, cand.endpoint)
 		default:
 			departed = append(departed, cand.endpoint)
 		}
 	}
-	return shown, departed
+	return visible, departed
 }
 
 // lastToLeave explains an outage, and is only called when the service has no served endpoint. It returns the endpoint
@@ -41,19 +41,19 @@ func (c *serviceCandidates) partitionVisible(includeLost bool) (shown, departed 
 //
 // In a tie, it prefers an endpoint that only an override keeps out, because the caller then attributes the outage to
 // the operator.
-func (c *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Time) {
-	withheld := slices.ContainsFunc(c.ranked, func(cand rankedCandidate) bool { return cand.isWithheld() })
-	for i := range c.ranked {
-		cand := &c.ranked[i]
-		if i > 0 && c.ranked[i-1].key.Addr == cand.key.Addr {
+func (svc *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Time) {
+	overridesMatter := slices.ContainsFunc(svc.ranked, func(cand rankedCandidate) bool { return cand.isOutOnlyByOverride() })
+	for i := range svc.ranked {
+		cand := &svc.ranked[i]
+		if i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr {
 			continue // Another candidate owns this address.
 		}
-		out := cand.endpoint.Since
-		if withheld { // Overrides only matter if an endpoint would be served without them.
-			out = c.outSince(cand)
+		leftAt := cand.endpoint.Since
+		if overridesMatter { // Overrides only matter if an endpoint would be served without them.
+			leftAt = svc.outSince(cand)
 		}
-		if last == nil || out.After(since) || out.Equal(since) && cand.isWithheld() {
-			last, since = cand, out
+		if last == nil || leftAt.After(since) || leftAt.Equal(since) && cand.isOutOnlyByOverride() {
+			last, since = cand, leftAt
 		}
 	}
 	return last, since
@@ -62,7 +62,7 @@ func (c *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Tim
 // isOutOnlyByOverride reports whether the endpoint would be served if no override kept it out. That requires that no
 // other process has taken its address (superseded), and that its own gossip state and probes give no reason to remove
 // it.
-func (c *candidate) isWithheld() bool {
+func (c *candidate) isOutOnlyByOverride() bool {
 	return c.excluded && !c.superseded && c.proposal.reason == reasonNone
 }
 
@@ -72,19 +72,19 @@ func (c *candidate) isWithheld() bool {
 //   - An override that drains or excludes the endpoint.
 //   - A traffic split that gives the endpoint's group no requests.
 //   - A pin, which replaces all registered endpoints with an operator's manual list.
-func (c *serviceCandidates) outSince(cand *rankedCandidate) time.Time {
-	var since []time.Time
-	if !cand.isWithheld() {
-		since = append(since, cand.endpoint.Since)
+func (svc *serviceCandidates) outSince(cand *rankedCandidate) time.Time {
+	var starts []time.Time
+	if !cand.isOutOnlyByOverride() {
+		starts = append(starts, cand.endpoint.Since)
 	}
 	if cand.appliedOverride.takesOut() {
-		since = append(since, cand.appliedOverride.decidedBy.Since)
+		starts = append(starts, cand.appliedOverride.decidedBy.Since)
 	}
 	if cand.group == noGroup {
-		since = append(since, c.overrides.split.Since)
+		starts = append(starts, svc.overrides.split.Since)
 	}
-	if c.mode == override.Pin && cand.base.Source == Gossip {
-		since = append(since, c.list.Since)
+	if svc.mode == override.Pin && cand.base.Source == Gossip {
+		starts = append(starts, svc.list.Since)
 	}
-	return slices.MinFunc(since, time.Time.Compare)
+	return slices.MinFunc(starts, time.Time.Compare)
 }

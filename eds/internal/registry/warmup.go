@@ -34,21 +34,21 @@ func (c *candidate) warmupStart() time.Time {
 // warmupWeights returns the weight of each served endpoint, and how many tenths of its base weight that is. New
 // endpoints start with one tenth, and outliers on trial get one tenth. If most endpoints are new, none is slowed down,
 // because no other endpoint could take their requests.
-func (c *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCandidate) (weights, tenths []uint32) {
+func (svc *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCandidate) (weights, tenths []uint32) {
 	weights, tenths = make([]uint32, len(serving)), make([]uint32, len(serving))
 	maxWeight := uint32(0)
 	for i, cand := range serving {
 		weights[i], tenths[i] = cand.baseWeight(), fullWarmth
 		maxWeight = max(maxWeight, weights[i])
 	}
-	c.nextWarmupStep = time.Time{}
-	s := c.overrides.settings
-	hasWarmup := s != nil && s.Warmup > 0
-	if !hasWarmup && !c.anyOnTrial {
+	svc.nextWarmupStep = time.Time{}
+	settings := svc.overrides.settings
+	hasWarmup := settings != nil && settings.Warmup > 0
+	if !hasWarmup && !svc.anyOnTrial {
 		return weights, tenths
 	}
 	if hasWarmup {
-		c.nextWarmupStep = applyWarmup(now, s.Warmup, serving, tenths)
+		svc.nextWarmupStep = applyWarmup(now, settings.Warmup, serving, tenths)
 	}
 	for i, cand := range serving {
 		if cand.onTrial {
@@ -63,21 +63,21 @@ func (c *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCandid
 
 // applyWarmup sets each endpoint's entry in tenths according to its age, and returns when the next step is due.
 func applyWarmup(now time.Time, warmup time.Duration, serving []*rankedCandidate, tenths []uint32) time.Time {
-	due, cold := earliestDeadline{now: now}, 0
+	due, numWarming := earliestDeadline{now: now}, 0
 	for i, cand := range serving {
 		if cand.base.Source != Gossip {
 			continue
 		}
 		var next time.Duration
 		if tenths[i], next = warmthAt(now.Sub(cand.warmupStart()), warmup); next > 0 {
-			cold++
+			numWarming++
 			due.add(cand.warmupStart().Add(next))
 		}
 	}
-	if 2*cold > len(serving) {
+	if 2*numWarming > len(serving) {
 		for i := range tenths {
 			tenths[i] = fullWarmth
 		}
 	}
-	return due.at
+	return due.earliest
 }

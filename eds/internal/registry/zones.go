@@ -24,32 +24,32 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 	var zones []zoneaware.Group
 	var groupWeights [][]uint64 // The weight of each zone, broken down by group.
 	for _, cand := range serving {
-		h := cand.endpoint
-		i, known := zoneIndex[h.Locality]
+		ep := cand.endpoint
+		i, known := zoneIndex[ep.Locality]
 		if !known {
 			if i = len(zones); i == maxZones {
 				return
 			}
-			zoneIndex[h.Locality] = i
-			zones, groupWeights = append(zones, zoneaware.Group{Locality: h.Locality}),
+			zoneIndex[ep.Locality] = i
+			zones, groupWeights = append(zones, zoneaware.Group{Locality: ep.Locality}),
 				append(groupWeights, make([]uint64, len(s.Served)))
 		}
 		zones[i].Endpoints++
-		zones[i].Weight += uint64(h.Weight)
-		groupWeights[i][cand.group] += uint64(h.Weight)
+		zones[i].Weight += uint64(ep.Weight)
+		groupWeights[i][cand.group] += uint64(ep.Weight)
 	}
 	if len(zones) < 2 {
 		return
 	}
 	shares := make([]float64, len(s.Served))
 	for _, zone := range zones {
-		places := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Placements(zones)
+		placements := zoneaware.Client{Scope: scope, Locality: zone.Locality}.Placements(zones)
 		preferred := uint64(0) // Total weight of the zones that this zone's clients prefer.
 		for i := range zones {
-			preferred += preferredWeight(places, zones, i)
+			preferred += preferredWeight(placements, zones, i)
 		}
 		for i := range zones {
-			sharePerWeight := float64(preferredWeight(places, zones, i)) / float64(
+			sharePerWeight := float64(preferredWeight(placements, zones, i)) / float64(
 				preferred) / float64(zones[i].Weight) / float64(len(zones))
 			for g, w := range groupWeights[i] {
 				shares[g] += sharePerWeight * float64(w)
@@ -63,20 +63,20 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 	for g, share := range shares {
 		s.Shares[g] = split.Share(share*float64(split.Whole-s.Dropped) + 0.5)
 		want := s.Override.Split.Groups[g].Share
-		off := max(s.Shares[g], want) - min(s.Shares[g], want)
-		s.Uneven = s.Uneven || allGroupsServed && !s.Imprecise && off > want/10
+		deviation := max(s.Shares[g], want) - min(s.Shares[g], want)
+		s.Uneven = s.Uneven || allGroupsServed && !s.Imprecise && deviation > want/10
 	}
 }
 
 // preferredWeight returns the weight that clients with the given placement give to zone i, or 0 if they prefer other
 // zones. A nil placement means that they have no preference.
-func preferredWeight(places []zoneaware.Placement, zones []zoneaware.Group, i int) uint64 {
+func preferredWeight(placements []zoneaware.Placement, zones []zoneaware.Group, i int) uint64 {
 	switch {
-	case places == nil:
+	case placements == nil:
 		return zones[i].Weight
-	case places[i].Priority > 0:
+	case placements[i].Priority > 0:
 		return 0
 	default:
-		return uint64(places[i].Weight)
+		return uint64(placements[i].Weight)
 	}
 }
