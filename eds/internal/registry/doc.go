@@ -1,5 +1,5 @@
 // Package registry decides which endpoints get traffic. It turns gossip state, operators' overrides, probe results and
-// clients' load reports into an immutable Snapshot. Package decide calls it from its loop, and the rest of the EDS
+// clients' load reports into an immutable Snapshot. The decision loop (decide.Loop) calls it, and the rest of the EDS
 // server reads the Snapshots.
 //
 // The package reads no clock, starts no goroutine and does no I/O, so every rule can be tested with a table of events.
@@ -24,5 +24,5 @@
 //
 // All the way from gossip to the xDS streams, lists of members and endpoints hold pointers to immutable values.
 // Comparing two lists compares the pointers, and only reads the values where they differ (see package slicediff). As a
-// result, updating one member out of 10,000 takes the loop about 1 ms.
+// result, updating one member out of 10,000 takes the decision loop about 1 ms.
 package registry
