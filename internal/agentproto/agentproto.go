@@ -1,6 +1,9 @@
 // Package agentproto defines the protocol between a machine's agent and an EDS server: newline-delimited JSON in both
-// directions of a long-lived HTTP request. The agent first sends every endpoint on its machine, then an end-of-snapshot
-// marker, and after that only changes.
+// directions of a long-lived HTTP request.
+//
+// The agent sends Entry lines: first every endpoint on its machine, then an end-of-snapshot marker, and after that only
+// changes. The server sends Reply lines, which say whether an endpoint is in service and, while it drains, whether
+// clients are still using it.
 package agentproto
 
 import (
@@ -80,11 +83,13 @@ type Reply struct {
 	Instance string         `json:"instance,omitempty"`
 	Served   bool           `json:"served,omitempty"`
 	Cause    string         `json:"cause,omitempty"` // Why the endpoint is not served.
-	// Set with Cause if this instance was told to drain. Only a new instance will be served again.
+	// Ended is set, together with Cause, if this instance (this run of the process) was told to drain. Only a new
+	// instance will be served again.
 	Ended bool `json:"ended,omitempty"`
-	// According to their reports, no client has a request in flight to the endpoint.
+	// Gone means that the drain has finished, as far as the server knows: no client reports a request in flight to the
+	// endpoint.
 	Gone   bool   `json:"gone,omitempty"`
-	Behind string `json:"behind,omitempty"` // Describes the clients that the drain is still waiting for.
+	Behind string `json:"behind,omitempty"` // Behind describes the clients that the drain is still waiting for.
 
 	// Session is set in a reply that is not about an endpoint. It is a session number higher than the agent's current
 	// one, which can happen if the machine's clock was set back.
@@ -114,8 +119,8 @@ func (w *Writer) Write(v any) error {
 	return err
 }
 
-// Read decodes the lines of r and calls each for every one. It stops at the end of r, at an invalid line, or when each
-// returns an error.
+// Read decodes the lines of r and passes each one to handle. It stops at the end of r, at an invalid line, or when
+// handle returns an error.
 func Read[T any](r io.Reader, each func(T) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 1<<10), maxLine)
