@@ -130,7 +130,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 	running.Go(func() { hears.Run(ctx) })
 	for range n {
 		lines, to := io.Pipe()
-		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{To: to}}
+		a := &watchedMachine{ip: w.program().Addr(), services: min(agentServices, 10*n), table: agentproto.Writer{Out: to}}
 		r := httptest.NewRequestWithContext(agentserver.WithConn(ctx, a), http.MethodPost, agentproto.Path+"?"+agentproto.ParamSession+"=1", lines)
 		r.RemoteAddr = netip.AddrPortFrom(a.ip, 1).String()
 		running.Go(func() { hears.ServeHTTP(unheard{httptest.NewRecorder()}, r) })

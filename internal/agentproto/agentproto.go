@@ -102,7 +102,7 @@ type Reply struct {
 
 // Writer writes JSON lines. It is safe for concurrent use.
 type Writer struct {
-	To io.Writer
+	Out io.Writer
 
 	mu sync.Mutex
 }
@@ -115,13 +115,13 @@ func (w *Writer) Write(v any) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, err = w.To.Write(append(line, '\n'))
+	_, err = w.Out.Write(append(line, '\n'))
 	return err
 }
 
 // Read decodes the lines of r and passes each one to handle. It stops at the end of r, at an invalid line, or when
 // handle returns an error.
-func Read[T any](r io.Reader, each func(T) error) error {
+func Read[T any](r io.Reader, handle func(T) error) error {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 0, 1<<10), maxLine)
 	for lines.Scan() {
@@ -129,7 +129,7 @@ func Read[T any](r io.Reader, each func(T) error) error {
 		if err := json.Unmarshal(lines.Bytes(), &v); err != nil {
 			return fmt.Errorf("decode a line of the agent stream: %w", err)
 		}
-		if err := each(v); err != nil {
+		if err := handle(v); err != nil {
 			return err
 		}
 	}

@@ -187,7 +187,7 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 
 // writeUpdates sends the whole table and then each change.
 func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
-	out, sent, sentAll := agentproto.Writer{To: w}, make(map[netip.AddrPort]agentproto.Entry), false
+	out, sent, sentAll := agentproto.Writer{Out: w}, make(map[netip.AddrPort]agentproto.Entry), false
 	for {
 		current, complete := r.table.entries()
 		for _, line := range diffEntries(sent, current) {

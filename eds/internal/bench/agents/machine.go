@@ -44,7 +44,7 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 	}
 	lines, to := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = to.Close() })
-	m := &machine{gossip: at(1, gossip.DefaultPort), tableReader: lines, table: agentproto.Writer{To: to}}
+	m := &machine{gossip: at(1, gossip.DefaultPort), tableReader: lines, table: agentproto.Writer{Out: to}}
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
 			Role:    fleet.RoleUpstream,

@@ -70,7 +70,7 @@ func (m *Server) newAgent(ctx context.Context, from netip.Addr, engine string, s
 		registrar:       from.String(),
 		engine:          name,
 		session:         session,
-		replyQueue:      replyQueue{out: agentproto.Writer{To: out}, pending: make(map[netip.AddrPort]agentproto.Reply)},
+		replyQueue:      replyQueue{out: agentproto.Writer{Out: out}, pending: make(map[netip.AddrPort]agentproto.Reply)},
 		agentRetrySlots: semaphore.NewWeighted(maxRetriesPerAgent),
 		endpoints:       make(map[netip.AddrPort]*endpoint),
 		undecided:       make(map[netip.AddrPort]string),

@@ -47,7 +47,7 @@ func TestAgentBringsSoManyEndpoints(t *testing.T) {
 	cancel() // nothing is tried
 	a := &agent{
 		Server: New(Options{MaxEndpoints: 1, Logger: slog.New(slog.DiscardHandler)}), ctx: ctx, cancel: cancel, from: netip.MustParseAddr("10.0.0.7"),
-		replyQueue: replyQueue{out: agentproto.Writer{To: &said}, pending: make(map[netip.AddrPort]agentproto.Reply)}, endpoints: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
+		replyQueue: replyQueue{out: agentproto.Writer{Out: &said}, pending: make(map[netip.AddrPort]agentproto.Reply)}, endpoints: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
 	}
 	a.onRunning(entry(t, "10.0.0.7:9001"))
 	a.work.Wait()
