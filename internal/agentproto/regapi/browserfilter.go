@@ -34,9 +34,9 @@ func NewBrowserFilter(listen netip.Addr, names []string) *BrowserFilter {
 }
 
 // AllowsHost reports whether a Host header, with or without a port, refers to this listener.
-func (p *BrowserFilter) AllowsHost(host string) bool {
+func (f *BrowserFilter) AllowsHost(host string) bool {
 	name := normalizeHost(HostOf(host))
-	if name == "localhost" || p.allowedHosts[name] || p.allowedHosts["*"] {
+	if name == "localhost" || f.allowedHosts[name] || f.allowedHosts["*"] {
 		return true
 	}
 	ip, err := netip.ParseAddr(name)
@@ -46,13 +46,13 @@ func (p *BrowserFilter) AllowsHost(host string) bool {
 	ip = ip.Unmap()
 	// A listener on every interface does not know its own addresses. Accepting any IP address is safe, because DNS
 	// rebinding needs a host name.
-	return ip.IsLoopback() || ip == p.listen || p.listen.IsUnspecified()
+	return ip.IsLoopback() || ip == f.listen || f.listen.IsUnspecified()
 }
 
 // CheckOrigin returns an error if r is a state-changing request from a page of another site.
-func (p *BrowserFilter) CheckOrigin(r *http.Request) error {
-	err := p.crossOrigin.Check(r)
-	if err != nil && r.Header.Get("Sec-Fetch-Site") == "" && p.isAllowedOrigin(r.Header.Get("Origin")) {
+func (f *BrowserFilter) CheckOrigin(r *http.Request) error {
+	err := f.crossOrigin.Check(r)
+	if err != nil && r.Header.Get("Sec-Fetch-Site") == "" && f.isAllowedOrigin(r.Header.Get("Origin")) {
 		return nil
 	}
 	return err
@@ -60,9 +60,9 @@ func (p *BrowserFilter) CheckOrigin(r *http.Request) error {
 
 // isAllowedOrigin reports whether the operator has allowed the origin's host. A reverse proxy on that host may have
 // replaced the Host header, so that it no longer matches the origin.
-func (p *BrowserFilter) isAllowedOrigin(origin string) bool {
+func (f *BrowserFilter) isAllowedOrigin(origin string) bool {
 	u, err := url.Parse(origin)
-	return err == nil && p.allowedHosts[normalizeHost(u.Hostname())]
+	return err == nil && f.allowedHosts[normalizeHost(u.Hostname())]
 }
 
 // HostOf returns a Host header without its port.
