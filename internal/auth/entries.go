@@ -6,7 +6,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-// entries lists each ID and each pair of ID and service, so that a reload can detect that one is missing.
+// entries lists each client ID and each pair of ID and service. Package reload compares these lists to notice that a
+// changed file has lost an entry, which may mean that it is only half written.
 func (p *Policy) entries() (all []string) {
 	for id, list := range p.services {
 		all = append(all, id)

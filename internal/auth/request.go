@@ -29,7 +29,8 @@ type Options struct {
 	Files *reload.Watcher // Reloads TokenFile when it changes.
 }
 
-// Authenticator identifies the client of a request. It is safe for concurrent use.
+// Authenticator identifies the client of an HTTP request by its bearer token or its client certificate, and looks up
+// the client's role. It is safe for concurrent use.
 type Authenticator struct {
 	tokens          *reload.Value[Tokens] // Nil without a token file.
 	certRoles       map[string]Role
