@@ -1,8 +1,9 @@
 // Package certs configures TLS from certificate files, and reloads them without dropping connections. It also
 // identifies clients by their certificates, and issues certificates.
 //
-// A changed certificate applies only to new connections, because a disconnected Envoy would be left with stale
-// configuration. PEM files may contain text between certificates, indentation and byte order marks.
+// A changed certificate applies only to new connections. Existing ones are deliberately left open, because an Envoy
+// that failed to reconnect would be left with stale configuration. PEM files may contain text between certificates,
+// indentation and byte order marks.
 package certs
 
 import (
@@ -30,8 +31,8 @@ type Files struct {
 // Given reports whether TLS is configured.
 func (f Files) Given() bool { return f.Cert != "" || f.Key != "" || f.PeerCA != "" }
 
-// Check returns an error if a required file is not specified. The port is the prefix of the flags in the message: http
-// or xds.
+// Check returns an error if a required file is not specified. The error refers to flags that start with flagPrefix,
+// which is "http" or "xds".
 func (f Files) Check(port string) error {
 	switch {
 	case !f.Given(), f.Cert != "" && f.Key != "":
@@ -53,6 +54,8 @@ type caBundle struct {
 	certs []*x509.Certificate // The certificates in pool.
 }
 
+// entries lists the certificates in the bundle. Package reload compares these lists to notice that a changed file has
+// lost a CA, which may mean that it is only half written.
 func (a caBundle) entries() (all []string) {
 	for _, c := range a.certs {
 		all = append(all, string(c.Raw))
@@ -69,7 +72,8 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...s
 	if err != nil {
 		return nil, err
 	}
-	var peers *reload.Value[caBundle] // Nil if client certificates are not used.
+	// peers stays nil if client certificates are not used. Its Get method then returns an empty bundle.
+	var peers *reload.Value[caBundle]
 	if f.PeerCA == "" {
 		auth = tls.NoClientCert
 	} else if peers, err = reload.Watch(files, reload.Source[caBundle]{
@@ -186,8 +190,8 @@ func Expired(state *tls.ConnectionState, now time.Time) error {
 }
 
 // ClientExpiry returns when the client certificate of a verified connection stops being valid. A chain is valid until
-// its first certificate expires, and the longest-lived chain is used. It returns the zero time if there is no
-// certificate.
+// the earliest expiry of any certificate in it. If there are several chains, the longest-lived one is used. It returns
+// the zero time if there is no certificate.
 func ClientExpiry(state *tls.ConnectionState) (end time.Time) {
 	if state == nil {
 		return end
