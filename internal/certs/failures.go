@@ -44,12 +44,12 @@ func (f *Failures) Add(address, err string) {
 		return
 	}
 	f.onFailure()
-	check := hintFor(err)
-	ok, suppressed := f.logLimits[check].Allow(fleet.PartyOf(address), time.Now())
+	hint := hintFor(err)
+	ok, suppressed := f.logLimits[hint].Allow(fleet.PartyOf(address), time.Now())
 	if !ok {
 		return
 	}
-	attrs := []any{"port", f.port, "peer", address, "err", err, "check", check}
+	attrs := []any{"port", f.port, "peer", address, "err", err, "check", hint}
 	if suppressed > 0 {
 		attrs = append(attrs, "left_out", suppressed)
 	}

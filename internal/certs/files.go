@@ -33,14 +33,14 @@ func (f Files) Given() bool { return f.Cert != "" || f.Key != "" || f.PeerCA != 
 
 // Check returns an error if a required file is not specified. The error refers to flags that start with flagPrefix,
 // which is "http" or "xds".
-func (f Files) Check(port string) error {
+func (f Files) Check(flagPrefix string) error {
 	switch {
 	case !f.Given(), f.Cert != "" && f.Key != "":
 		return nil
 	case f.Cert == "" && f.Key == "":
-		return fmt.Errorf("--%s-client-ca has no effect without TLS: pass --%s-cert and --%s-key too", port, port, port)
+		return fmt.Errorf("--%s-client-ca has no effect without TLS: pass --%s-cert and --%s-key too", flagPrefix, flagPrefix, flagPrefix)
 	default:
-		return fmt.Errorf("--%s-cert and --%s-key belong together: pass both", port, port)
+		return fmt.Errorf("--%s-cert and --%s-key belong together: pass both", flagPrefix, flagPrefix)
 	}
 }
 
@@ -56,8 +56,8 @@ type caBundle struct {
 
 // entries lists the certificates in the bundle. Package reload compares these lists to notice that a changed file has
 // lost a CA, which may mean that it is only half written.
-func (a caBundle) entries() (all []string) {
-	for _, c := range a.certs {
+func (b caBundle) entries() (all []string) {
+	for _, c := range b.certs {
 		all = append(all, string(c.Raw))
 	}
 	return all
@@ -120,12 +120,12 @@ func (f Files) Pair() (tls.Certificate, error) {
 		return tls.Certificate{}, fmt.Errorf("read the key: %w", err)
 	}
 	pair, err := tls.X509KeyPair(cert, key)
-	_, damaged := parseCertificates(cert)
+	_, parseErr := parseCertificates(cert)
 	switch {
-	case damaged != nil && err == nil:
-		return pair, &reload.Incomplete{Err: fmt.Errorf("%s: %w", f.Cert, damaged)}
+	case parseErr != nil && err == nil:
+		return pair, &reload.Incomplete{Err: fmt.Errorf("%s: %w", f.Cert, parseErr)}
 	case err != nil:
-		return pair, fmt.Errorf("%s with %s: %w", f.Cert, f.Key, cmp.Or(damaged, err))
+		return pair, fmt.Errorf("%s with %s: %w", f.Cert, f.Key, cmp.Or(parseErr, err))
 	}
 	return pair, nil
 }
@@ -133,11 +133,11 @@ func (f Files) Pair() (tls.Certificate, error) {
 // readPeerCAs reads the PeerCA file. If the error is a reload.Incomplete, the result is still usable.
 func (f Files) readPeerCAs() (caBundle, error) {
 	certs, err := Read(f.PeerCA)
-	a := caBundle{x509.NewCertPool(), certs}
+	bundle := caBundle{x509.NewCertPool(), certs}
 	for _, c := range certs {
-		a.pool.AddCert(c)
+		bundle.pool.AddCert(c)
 	}
-	return a, err
+	return bundle, err
 }
 
 // Client returns a TLS client configuration that trusts f.PeerCA, or the system's CAs if that is empty, and presents
@@ -197,9 +197,9 @@ func ClientExpiry(state *tls.ConnectionState) (end time.Time) {
 		return end
 	}
 	for _, chain := range state.VerifiedChains {
-		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-		if first.NotAfter.After(end) {
-			end = first.NotAfter
+		earliest := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if earliest.NotAfter.After(end) {
+			end = earliest.NotAfter
 		}
 	}
 	return end

@@ -59,31 +59,31 @@ func parseCertificates(text []byte) (certs []*x509.Certificate, err error) {
 	var block []byte                            // The current block, or nil between blocks.
 	startLine, lineNumber, badBlocks := 0, 0, 0 // startLine is where the current block starts.
 	finish := func() {
-		cert, failed := parseBlock(block)
+		cert, blockErr := parseBlock(block)
 		if cert != nil {
 			certs = append(certs, cert)
 		}
-		if failed != nil {
+		if blockErr != nil {
 			if badBlocks++; badBlocks == 1 {
-				err = fmt.Errorf("line %d: the certificate there cannot be read: %w", startLine, failed)
+				err = fmt.Errorf("line %d: the certificate there cannot be read: %w", startLine, blockErr)
 			}
 		}
 		block = nil
 	}
 	for line := range bytes.Lines(text) {
 		lineNumber++
-		first, last := bytes.HasPrefix(bytes.TrimLeft(line, quotes),
+		isBegin, isEnd := bytes.HasPrefix(bytes.TrimLeft(line, quotes),
 			[]byte("-----BEGIN ")), bytes.HasPrefix(line, []byte("-----END "))
-		if first {
+		if isBegin {
 			finish() // The previous block may have had no END line.
 		}
 		if block == nil {
 			startLine = lineNumber
 		}
-		if first || last || block != nil {
+		if isBegin || isEnd || block != nil {
 			block = append(block, line...)
 		}
-		if last {
+		if isEnd {
 			finish()
 		}
 	}
