@@ -47,6 +47,10 @@ type Certificate struct {
 }
 
 // Dir tracks the certificates in a directory. It is not safe for concurrent use.
+//
+// The caller calls Scan periodically, and Certificates whenever Scan reports a change. Dir keeps an entry for each pair
+// of certificate and key files, with the last version that was usable. A renewal that is half finished therefore never
+// takes a certificate away.
 type Dir struct {
 	path     string
 	logger   *slog.Logger
