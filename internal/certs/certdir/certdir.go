@@ -88,8 +88,8 @@ func New(path string, logger *slog.Logger) *Dir {
 
 // Certificates returns the usable certificates, sorted by file. If several cover the same host name, only the one that
 // expires last lists it.
-func (f *Dir) Certificates() (all []Certificate) {
-	for _, e := range f.entries {
+func (d *Dir) Certificates() (all []Certificate) {
+	for _, e := range d.entries {
 		if e.current != nil {
 			all = append(all, *e.current)
 		}
@@ -113,69 +113,69 @@ func (f *Dir) Certificates() (all []Certificate) {
 
 // Scan reads the files that have changed, and reports whether the result of Certificates has changed. It logs problems
 // immediately on the first scan, and after that only if they outlast renewalGrace.
-func (f *Dir) Scan(now time.Time) (changed bool) {
-	pairs, problems := findPairs(f.path)
+func (d *Dir) Scan(now time.Time) (changed bool) {
+	pairs, problems := findPairs(d.path)
 	found := make(map[string]bool, len(pairs))
 	for _, p := range pairs {
 		found[p.cert] = true
-		e := f.entries[p.cert]
+		e := d.entries[p.cert]
 		if e == nil {
 			e = &entry{pair: p}
-			f.entries[p.cert] = e
+			d.entries[p.cert] = e
 		}
-		changed = e.refresh(f.scanned) || changed
+		changed = e.refresh(d.scanned) || changed
 		if err := e.check(now); err != nil {
 			problems[p.cert] = err
 		}
 	}
-	for path, e := range f.entries {
-		changed = f.removeIfGone(path, e, found, now) || changed
+	for path, e := range d.entries {
+		changed = d.removeIfGone(path, e, found, now) || changed
 	}
-	f.recordProblems(problems, now)
-	f.scanned = true
+	d.recordProblems(problems, now)
+	d.scanned = true
 	return changed
 }
 
 // removeIfGone forgets a pair that has been missing for renewalGrace. If the directory has no pairs at all, it is
 // probably not mounted, so everything is kept.
-func (f *Dir) removeIfGone(path string, e *entry, found map[string]bool, now time.Time) (changed bool) {
+func (d *Dir) removeIfGone(path string, e *entry, found map[string]bool, now time.Time) (changed bool) {
 	switch {
 	case found[path] || len(found) == 0:
 		e.missingSince = time.Time{}
 	case e.missingSince.IsZero():
 		e.missingSince = now
 	case now.Sub(e.missingSince) >= renewalGrace:
-		delete(f.entries, path)
-		f.logger.Info("certificate removed", "file", path)
+		delete(d.entries, path)
+		d.logger.Info("certificate removed", "file", path)
 		return e.current != nil
 	}
 	return false
 }
 
 // recordProblems replaces the set of current problems, and logs each one once.
-func (f *Dir) recordProblems(problems map[string]error, now time.Time) {
-	for path := range f.problems {
+func (d *Dir) recordProblems(problems map[string]error, now time.Time) {
+	for path := range d.problems {
 		if problems[path] == nil {
-			delete(f.problems, path)
+			delete(d.problems, path)
 		}
 	}
 	for path, err := range problems {
-		c := f.problems[path]
+		c := d.problems[path]
 		if c == nil || c.text != err.Error() {
 			c = &problem{text: err.Error(), since: now}
-			f.problems[path] = c
+			d.problems[path] = c
 		}
-		if !c.logged && (!f.scanned || now.Sub(c.since) >= renewalGrace) {
+		if !c.logged && (!d.scanned || now.Sub(c.since) >= renewalGrace) {
 			c.logged = true
-			f.logger.Warn("certificate needs attention", "file", path, "err", c.text)
+			d.logger.Warn("certificate needs attention", "file", path, "err", c.text)
 		}
 	}
 }
 
 // Err returns all problems found by the last Scan.
-func (f *Dir) Err() error {
+func (d *Dir) Err() error {
 	var all []error
-	for path, c := range f.problems {
+	for path, c := range d.problems {
 		all = append(all, fmt.Errorf("%s: %s", path, c.text))
 	}
 	slices.SortFunc(all, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
@@ -183,9 +183,9 @@ func (f *Dir) Err() error {
 }
 
 // LoggedProblems returns the problems that Scan has logged and that still exist, by path.
-func (f *Dir) LoggedProblems() map[string]string {
+func (d *Dir) LoggedProblems() map[string]string {
 	logged := make(map[string]string)
-	for path, c := range f.problems {
+	for path, c := range d.problems {
 		if c.logged {
 			logged[path] = c.text
 		}
@@ -251,7 +251,7 @@ func (p pair) read() (*Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	read, err := certs.Files{Cert: p.cert, Key: key}.Pair()
+	loaded, err := certs.Files{Cert: p.cert, Key: key}.Pair()
 	if !reload.Usable(err) {
 		return nil, err
 	}
@@ -260,11 +260,11 @@ func (p pair) read() (*Certificate, error) {
 			fmt.Errorf("%s is indented, or has a byte order mark, UTF-16 or non-breaking spaces: "+
 				"Envoy skips such a key, so save the file as plain ASCII", p.key))
 	}
-	if !envoySupportsKey(read.Leaf.PublicKey) {
+	if !envoySupportsKey(loaded.Leaf.PublicKey) {
 		return nil, errors.New("Envoy does not support its key type: " +
 			"want RSA with 2048 bits or more, or ECDSA with P-256, P-384 or P-521")
 	}
-	return p.certificate(key, read)
+	return p.certificate(key, loaded)
 }
 
 // envoySupportsKey reports whether Envoy can load a certificate with this key. One unsupported certificate would make
@@ -279,18 +279,18 @@ func envoySupportsKey(public crypto.PublicKey) bool {
 	return false
 }
 
-func (p pair) certificate(key string, read tls.Certificate) (*Certificate, error) {
+func (p pair) certificate(key string, loaded tls.Certificate) (*Certificate, error) {
 	c := &Certificate{
 		File:        p.cert,
 		Key:         p.key,
 		ResolvedKey: key,
-		IP:          len(read.Leaf.IPAddresses) > 0,
-		NotAfter:    read.Leaf.NotAfter,
+		IP:          len(loaded.Leaf.IPAddresses) > 0,
+		NotAfter:    loaded.Leaf.NotAfter,
 	}
-	for _, der := range read.Certificate {
+	for _, der := range loaded.Certificate {
 		c.Chain = append(c.Chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
-	for _, name := range read.Leaf.DNSNames {
+	for _, name := range loaded.Leaf.DNSNames {
 		name = strings.ToLower(strings.TrimSuffix(name, "."))
 		if fleet.IsHostName(strings.TrimPrefix(name, "*.")) {
 			c.Names = append(c.Names, name)
