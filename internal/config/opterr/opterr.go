@@ -1,5 +1,8 @@
 // Package opterr provides errors about invalid options. Each error records the option fields that it mentions, so that
 // a caller can replace them with its own names, such as flags.
+//
+// For example, a library returns Errorf("%s is in use", Name("HTTP")), which reads "option HTTP is in use". A command
+// passes that to Rename with {"HTTP": "--http"}, and the user sees "--http is in use".
 package opterr
 
 import (
