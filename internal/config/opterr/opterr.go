@@ -132,5 +132,5 @@ type hiddenCauseError struct {
 	cause   error
 }
 
-func (b hiddenCauseError) Error() string   { return b.message.Error() }
-func (b hiddenCauseError) Unwrap() []error { return []error{b.message, b.cause} }
+func (e hiddenCauseError) Error() string   { return e.message.Error() }
+func (e hiddenCauseError) Unwrap() []error { return []error{e.message, e.cause} }
