@@ -64,6 +64,12 @@ type Source[T any] struct {
 }
 
 // Value is a T that is reloaded from files. Get is safe for concurrent use.
+//
+// A Watcher polls the files' metadata. When that changes, the files are read, and one of three things happens:
+//   - If the new value keeps every entry of the current one (see Source.Entries), it becomes active at once.
+//   - If it lacks an entry, the files may be half written. It becomes active once they have settled, which means that
+//     they have not changed for settleTime.
+//   - If the files are invalid, the current value stays active, and a Problem is reported once they have settled.
 type Value[T any] struct {
 	source  Source[T]
 	logger  *slog.Logger
@@ -80,8 +86,8 @@ type Value[T any] struct {
 	entryCountSince        time.Time // When entryCount last changed.
 }
 
-// Watch reads a value and registers it with f, which reloads it when its files change. If it returns an error, the
-// Value contains whatever Read returned until the files become usable.
+// Watch reads a value and registers it with watcher, which reloads it when its files change. If Watch returns an error,
+// the Value contains whatever Read returned until the files become usable.
 func Watch[T any](f *Watcher, s Source[T]) (*Value[T], error) {
 	now := time.Now()
 	v := &Value[T]{
@@ -114,6 +120,8 @@ func (v *Value[T]) Get() (value T) {
 	return value
 }
 
+// activate makes value the current one. statsBeforeRead is the files' metadata from before the value was read, so that
+// a change during the read is noticed by the next poll.
 func (v *Value[T]) activate(value T, before fileStats) {
 	v.current.Store(&value)
 	v.loadedStats = statFiles(v.paths()) // This includes files that only the new value refers to.
@@ -166,8 +174,8 @@ func (v *Value[T]) canReplace(next T, err error) bool {
 	return err == nil || v.incomplete && Usable(err) && !(v.dropsEntries(next) && len(v.source.Entries(next)) == 0)
 }
 
-// hasStableEntryCount reports whether the files have had the same number of entries as next for maxUnsettledTime. A
-// file that is being written line by line has more at each poll.
+// trackEntryCount records the number of entries in next, and reports whether the files have had that number for
+// maxUnsettledTime. A file that is being written line by line has more at each poll.
 func (v *Value[T]) hasStableEntryCount(next T, now time.Time) bool {
 	n := len(v.source.Entries(next))
 	if v.entryCount != 0 && v.entryCount != n {
