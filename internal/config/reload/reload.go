@@ -88,18 +88,18 @@ type Value[T any] struct {
 
 // Watch reads a value and registers it with watcher, which reloads it when its files change. If Watch returns an error,
 // the Value contains whatever Read returned until the files become usable.
-func Watch[T any](f *Watcher, s Source[T]) (*Value[T], error) {
+func Watch[T any](watcher *Watcher, s Source[T]) (*Value[T], error) {
 	now := time.Now()
 	v := &Value[T]{
 		source:          s,
-		logger:          f.Logger,
+		logger:          watcher.Logger,
 		changedAt:       now,
 		unsettledSince:  now,
 		entryCountSince: now,
 	}
 	before := statFiles(s.Paths)
 	value, err := s.Read()
-	if err != nil && Usable(err) && !f.Strict {
+	if err != nil && Usable(err) && !watcher.Strict {
 		v.warnIncomplete(err)
 		v.incomplete, err = true, nil
 	}
@@ -108,7 +108,7 @@ func Watch[T any](f *Watcher, s Source[T]) (*Value[T], error) {
 	}
 	v.activate(value, before)
 	v.lastStats = v.loadedStats
-	f.add(v)
+	watcher.add(v)
 	return v, err
 }
 
@@ -122,10 +122,10 @@ func (v *Value[T]) Get() (value T) {
 
 // activate makes value the current one. statsBeforeRead is the files' metadata from before the value was read, so that
 // a change during the read is noticed by the next poll.
-func (v *Value[T]) activate(value T, before fileStats) {
+func (v *Value[T]) activate(value T, statsBeforeRead fileStats) {
 	v.current.Store(&value)
 	v.loadedStats = statFiles(v.paths()) // This includes files that only the new value refers to.
-	maps.Copy(v.loadedStats, before)
+	maps.Copy(v.loadedStats, statsBeforeRead)
 }
 
 func (v *Value[T]) paths() []string {
@@ -158,7 +158,7 @@ func (v *Value[T]) poll(now time.Time) {
 	usable, settled, unsettledFor := v.canReplace(value,
 		err), now.Sub(v.changedAt) >= settleTime, now.Sub(v.unsettledSince)
 	switch {
-	case usable && (settled || !v.dropsEntries(value) || v.hasStableEntryCount(value, now)):
+	case usable && (settled || !v.dropsEntries(value) || v.trackEntryCount(value, now)):
 		v.incomplete = err != nil
 		v.activate(value, stats)
 		v.announceChange(err)
@@ -176,7 +176,7 @@ func (v *Value[T]) canReplace(next T, err error) bool {
 
 // trackEntryCount records the number of entries in next, and reports whether the files have had that number for
 // maxUnsettledTime. A file that is being written line by line has more at each poll.
-func (v *Value[T]) hasStableEntryCount(next T, now time.Time) bool {
+func (v *Value[T]) trackEntryCount(next T, now time.Time) bool {
 	n := len(v.source.Entries(next))
 	if v.entryCount != 0 && v.entryCount != n {
 		v.entryCountSince = now

@@ -32,21 +32,21 @@ type Problem struct {
 	Text  string // What is wrong with the files.
 }
 
-func (f *Watcher) add(v watchedValue) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.values = append(f.values, v)
+func (w *Watcher) add(v watchedValue) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.values = append(w.values, v)
 }
 
-func (f *Watcher) all() []watchedValue {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clone(f.values)
+func (w *Watcher) all() []watchedValue {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.values)
 }
 
 // Run polls the files until ctx is done.
-func (f *Watcher) Run(ctx context.Context) {
-	if len(f.all()) == 0 {
+func (w *Watcher) Run(ctx context.Context) {
+	if len(w.all()) == 0 {
 		return
 	}
 	tick := time.NewTicker(pollInterval)
@@ -56,21 +56,21 @@ func (f *Watcher) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			f.Poll()
+			w.Poll()
 		}
 	}
 }
 
 // Poll checks the files once.
-func (f *Watcher) Poll() {
-	for _, v := range f.all() {
+func (w *Watcher) Poll() {
+	for _, v := range w.all() {
 		v.poll(time.Now())
 	}
 }
 
 // Problems returns the changed files that cannot be used. Their previous contents remain active.
-func (f *Watcher) Problems() (problems []Problem) {
-	for _, v := range f.all() {
+func (w *Watcher) Problems() (problems []Problem) {
+	for _, v := range w.all() {
 		if p := v.currentProblem(); p != nil {
 			problems = append(problems, *p)
 		}
