@@ -14,8 +14,8 @@ const nbsp = "\u00a0"
 // syntaxSpaces matches the places where YAML requires ordinary spaces: at the start of a line and after a separator.
 var syntaxSpaces = regexp.MustCompile(`(?m)^[ \x{a0}]*(?:-[ \x{a0}]+)*|[:,[{][ \x{a0}]+`)
 
-// unspacedComment matches a comment that directly follows punctuation. go-yaml v2 accepted that, so existing policy
-// files may rely on it.
+// hashAfterPunctuation matches a comment that directly follows punctuation, with no space before its "#". go-yaml v2
+// accepted that, so existing policy files may rely on it.
 var unspacedComment = regexp.MustCompile(`([\[\]{}"',])#`)
 
 const unspacedCommentMessage = "found a comment without preceding whitespace"
@@ -29,11 +29,14 @@ func replaceNBSP(text []byte) []byte {
 	})
 }
 
-// cleaner maps each anchored node to the number of values that it contains. The count is 0 while the node is being
+// normalizer simplifies a parsed document, so that its readers need not deal with merge keys, cyclic aliases or stray
+// characters from copy and paste.
+//
+// It maps each anchored node to the number of values that the node contains. The count is 0 while the node is being
 // visited, which detects cycles.
 type cleaner map[*yaml.Node]int
 
-// clean normalizes n in place and returns the number of values in it, with aliases expanded. Afterwards, merge keys
+// normalize simplifies n in place and returns the number of values in it, with aliases expanded. Afterwards, merge keys
 // (<<) are resolved, every key is a scalar, and no value contains itself.
 func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 	n = Resolve(n)

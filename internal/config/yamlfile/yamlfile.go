@@ -1,5 +1,10 @@
-// Package yamlfile parses hand-written YAML, and therefore also JSON. Scalars are kept as written, so that no, 007 and
-// 1.10 are not converted, and every value has a line number. Errors are a *textfile.LineError with a plain explanation.
+// Package yamlfile parses hand-written YAML, and therefore also JSON. Scalars stay text, so values such as "no", "007"
+// and "1.10" are not converted to booleans or numbers. Every value has a line number. Errors are a *textfile.LineError
+// with a plain explanation.
+//
+// Some mistakes are reported with a reload.Incomplete error, which here means that part of the file was ignored but the
+// result is usable. Earlier releases accepted those mistakes in the file of --xds-policy, and a server must still start
+// with such a file.
 package yamlfile
 
 import (
@@ -21,11 +26,14 @@ import (
 // exceed it.
 const maxValues = 4 << 20
 
-// ErrDocuments means that a file has more than one document.
+// ErrMultipleDocuments means that a file has more than one document.
 var ErrDocuments = errors.New("a second document begins here: want one in a file")
 
-// Parse returns the root value of a file, or an empty mapping if the file has none. If the error is ErrDocuments, it
-// also returns the first document.
+// Parse returns the root value of a file, or an empty mapping if the file has none. If the error is
+// ErrMultipleDocuments, it also returns the first document.
+//
+// If the file is not valid YAML, Parse tries two repairs. It adds a missing space before a comment. And if the file is
+// a JSON object followed by other text, it treats that text as a second document.
 func Parse(file []byte) (*yaml.Node, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
@@ -141,8 +149,11 @@ type List struct {
 	Texts []*yaml.Node
 }
 
-// listItems returns the scalars of a list. It skips an item such as "!web", which YAML reads as a tag, or "web:", and
-// returns it as invalid. Earlier releases ignored such items, so a server must still start with them.
+// listItems returns the scalars of a list. ok is false if n is not a list of scalars.
+//
+// Two common typos do not fail the whole list, because earlier releases ignored them: "!web", which YAML reads as a
+// tag, and "web:", which it reads as a mapping. Such items are left out of the result, and the last one is returned as
+// invalid so that the caller can warn about it.
 func listItems(n *yaml.Node) (texts []*yaml.Node, invalid *yaml.Node, ok bool) {
 	if n.Kind != yaml.SequenceNode {
 		return nil, nil, false
