@@ -28,8 +28,8 @@ func parsePolicy(file []byte) (Policy, error) {
 	p := Policy{make(map[string]map[string]bool, len(lists))}
 	for _, l := range lists {
 		id := l.Name.Value
-		p.services[id] = make(map[string]bool, len(l.Texts))
-		for _, service := range l.Texts {
+		p.services[id] = make(map[string]bool, len(l.Items))
+		for _, service := range l.Items {
 			if service.Value != everyService {
 				if err := fleet.CheckService(service.Value); err != nil {
 					return Policy{}, yamlfile.ErrorAt(service, "%q: %w", id, err)

@@ -16,7 +16,7 @@ var syntaxSpaces = regexp.MustCompile(`(?m)^[ \x{a0}]*(?:-[ \x{a0}]+)*|[:,[{][ \
 
 // hashAfterPunctuation matches a comment that directly follows punctuation, with no space before its "#". go-yaml v2
 // accepted that, so existing policy files may rely on it.
-var unspacedComment = regexp.MustCompile(`([\[\]{}"',])#`)
+var hashAfterPunctuation = regexp.MustCompile(`([\[\]{}"',])#`)
 
 const unspacedCommentMessage = "found a comment without preceding whitespace"
 
@@ -34,11 +34,11 @@ func replaceNBSP(text []byte) []byte {
 //
 // It maps each anchored node to the number of values that the node contains. The count is 0 while the node is being
 // visited, which detects cycles.
-type cleaner map[*yaml.Node]int
+type normalizer map[*yaml.Node]int
 
 // normalize simplifies n in place and returns the number of values in it, with aliases expanded. Afterwards, merge keys
 // (<<) are resolved, every key is a scalar, and no value contains itself.
-func (c cleaner) clean(n *yaml.Node) (values int, err error) {
+func (c normalizer) normalize(n *yaml.Node) (values int, err error) {
 	n = Resolve(n)
 	if known, ok := c[n]; ok {
 		if known == 0 {
@@ -64,7 +64,7 @@ func (c cleaner) clean(n *yaml.Node) (values int, err error) {
 				return 0, err
 			}
 		}
-		more, err := c.clean(v)
+		more, err := c.normalize(v)
 		if err != nil {
 			return 0, err
 		}
@@ -91,7 +91,7 @@ func checkName(n *yaml.Node) error {
 }
 
 // merge resolves merge keys (<<) by copying the referenced fields into n. The fields of n take precedence.
-func (c cleaner) merge(n *yaml.Node) error {
+func (c normalizer) merge(n *yaml.Node) error {
 	var fields, sources []*yaml.Node
 	names := make(map[string]bool)
 	for name, value := range Fields(n) {
@@ -113,7 +113,7 @@ func (c cleaner) merge(n *yaml.Node) error {
 			continue
 		}
 		seen[other] = true
-		if _, err := c.clean(other); err != nil {
+		if _, err := c.normalize(other); err != nil {
 			return err
 		}
 		for name, value := range Fields(other) {

@@ -93,13 +93,13 @@ func isTabIndented(text []byte, line int) bool {
 
 // findNonYAMLLine looks for a Markdown fence or a // comment, and returns its line number and a hint. It checks the
 // line with the error, and also the first line, where a mistake can cause errors further down.
-func findNonYAMLLine(text []byte, line int) (at int, hint string) {
-	for _, at := range []int{1, line} {
-		switch begin := bytes.TrimSpace(lineAt(text, at)); {
+func findNonYAMLLine(text []byte, line int) (lineNumber int, hint string) {
+	for _, lineNumber := range []int{1, line} {
+		switch begin := bytes.TrimSpace(lineAt(text, lineNumber)); {
 		case bytes.HasPrefix(begin, []byte("```")):
-			return at, "the line with ``` is a Markdown code fence: remove it"
+			return lineNumber, "the line with ``` is a Markdown code fence: remove it"
 		case bytes.HasPrefix(begin, []byte("//")):
-			return at, "a comment begins with #, and not with //"
+			return lineNumber, "a comment begins with #, and not with //"
 		}
 	}
 	return 0, ""

@@ -27,7 +27,7 @@ import (
 const maxValues = 4 << 20
 
 // ErrMultipleDocuments means that a file has more than one document.
-var ErrDocuments = errors.New("a second document begins here: want one in a file")
+var ErrMultipleDocuments = errors.New("a second document begins here: want one in a file")
 
 // Parse returns the root value of a file, or an empty mapping if the file has none. If the error is
 // ErrMultipleDocuments, it also returns the first document.
@@ -42,20 +42,20 @@ func Parse(file []byte) (*yaml.Node, error) {
 	text = replaceNBSP(text)
 	root, err := firstDocument(text)
 	if e, ok := errors.AsType[*yaml.LoadError](err); ok && e.Message == unspacedCommentMessage {
-		text = unspacedComment.ReplaceAll(text, []byte("$1 #"))
+		text = hashAfterPunctuation.ReplaceAll(text, []byte("$1 #"))
 		root, err = firstDocument(text)
 	}
 	if end := jsonEnd(text); err != nil && root == nil && end > 0 {
 		if root, _ = firstDocument(text[:end]); root != nil {
 			err = extraDocumentError(1+bytes.Count(text[:end], []byte("\n")),
-				fmt.Errorf("%w: %w", ErrDocuments, explain(text, err).Err))
+				fmt.Errorf("%w: %w", ErrMultipleDocuments, explain(text, err).Err))
 		}
 	}
-	if err != nil && !errors.Is(err, ErrDocuments) {
+	if err != nil && !errors.Is(err, ErrMultipleDocuments) {
 		return nil, explain(text, err)
 	}
-	if _, cleanErr := (cleaner{}).clean(root); cleanErr != nil {
-		return nil, cleanErr
+	if _, normalizeErr := (normalizer{}).normalize(root); normalizeErr != nil {
+		return nil, normalizeErr
 	}
 	return root, err
 }
@@ -85,10 +85,10 @@ func firstDocument(text []byte) (root *yaml.Node, err error) {
 			return nil, err
 		case err != nil:
 			e := explain(text, err)
-			return root, extraDocumentError(e.Line, fmt.Errorf("%w: %w", ErrDocuments, e.Err))
+			return root, extraDocumentError(e.Line, fmt.Errorf("%w: %w", ErrMultipleDocuments, e.Err))
 		case IsNull(&d): // The document has only comments, or follows a final "---".
 		case root != nil:
-			return root, extraDocumentError(Resolve(&d).Line, ErrDocuments)
+			return root, extraDocumentError(Resolve(&d).Line, ErrMultipleDocuments)
 		default:
 			root = Resolve(&d)
 		}
@@ -130,7 +130,7 @@ func Fields(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 }
 
 // Scalars returns the items of a list. It returns false if n is not a list of scalars.
-func Scalars(n *yaml.Node) (texts []*yaml.Node, ok bool) {
+func Scalars(n *yaml.Node) (items []*yaml.Node, ok bool) {
 	if n = Resolve(n); n.Kind != yaml.SequenceNode {
 		return nil, false
 	}
@@ -138,15 +138,15 @@ func Scalars(n *yaml.Node) (texts []*yaml.Node, ok bool) {
 		if v = Resolve(v); v.Kind != yaml.ScalarNode {
 			return nil, false
 		}
-		texts = append(texts, v)
+		items = append(items, v)
 	}
-	return texts, true
+	return items, true
 }
 
 // List is a named list of scalars.
 type List struct {
 	Name  *yaml.Node
-	Texts []*yaml.Node
+	Items []*yaml.Node
 }
 
 // listItems returns the scalars of a list. ok is false if n is not a list of scalars.
@@ -154,21 +154,21 @@ type List struct {
 // Two common typos do not fail the whole list, because earlier releases ignored them: "!web", which YAML reads as a
 // tag, and "web:", which it reads as a mapping. Such items are left out of the result, and the last one is returned as
 // invalid so that the caller can warn about it.
-func listItems(n *yaml.Node) (texts []*yaml.Node, invalid *yaml.Node, ok bool) {
+func listItems(n *yaml.Node) (items []*yaml.Node, invalid *yaml.Node, ok bool) {
 	if n.Kind != yaml.SequenceNode {
 		return nil, nil, false
 	}
 	for _, v := range n.Content {
 		switch v = Resolve(v); {
 		case v.Kind == yaml.ScalarNode && (v.Value != "" || v.Style&yaml.TaggedStyle == 0):
-			texts = append(texts, v)
+			items = append(items, v)
 		case v.Kind == yaml.ScalarNode, v.Kind == yaml.MappingNode && len(v.Content) == 2 && IsNull(v.Content[1]):
 			invalid = v
 		default:
 			return nil, nil, false
 		}
 	}
-	return texts, invalid, true
+	return items, invalid, true
 }
 
 // Lists parses a file that maps names to lists of scalars, such as a policy. The description says in error messages
@@ -184,7 +184,7 @@ func Lists(file []byte, description string) ([]List, error) {
 	var lists []List
 	lines := make(map[string]int)
 	for name, value := range Fields(root) {
-		texts, invalid, ok := listItems(value)
+		items, invalid, ok := listItems(value)
 		if !ok && !IsNull(value) {
 			return nil, ErrorAt(name, "%q must be a list of %s", name.Value, description)
 		}
@@ -199,7 +199,7 @@ func Lists(file []byte, description string) ([]List, error) {
 			return nil, ErrorAt(name, "%q is given twice, first in line %d", name.Value, line)
 		}
 		lines[name.Value] = name.Line
-		lists = append(lists, List{name, texts})
+		lists = append(lists, List{name, items})
 	}
 	return lists, err
 }

@@ -18,8 +18,8 @@ func lists(file string) (string, error) {
 	list, err := Lists([]byte(file), ofServices)
 	said := make([]string, len(list))
 	for i, l := range list {
-		texts := make([]string, len(l.Texts))
-		for j, text := range l.Texts {
+		texts := make([]string, len(l.Items))
+		for j, text := range l.Items {
 			texts[j] = text.Value
 		}
 		said[i] = l.Name.Value + "=" + strings.Join(texts, ",")
@@ -101,7 +101,7 @@ func TestValuesThatStandForNothingAreLeftOutWithAMistake(t *testing.T) {
 func TestTheFirstOfSeveralDocumentsIsReturnedToo(t *testing.T) {
 	for _, second := range []string{"c: [d]", "c: [d", "c: *d"} {
 		got, err := lists("a: [b]\n---\n" + second + "\n")
-		if got != "a=b" || !errors.Is(err, ErrDocuments) || !strings.HasPrefix(err.Error(), "line 3: "+ErrDocuments.Error()) {
+		if got != "a=b" || !errors.Is(err, ErrMultipleDocuments) || !strings.HasPrefix(err.Error(), "line 3: "+ErrMultipleDocuments.Error()) {
 			t.Errorf("%s: %q, %v", second, got, err)
 		}
 	}
@@ -130,7 +130,7 @@ func FuzzParse(f *testing.F) {
 func TestWhatFollowsAnObjectIsAMistakeAndTheObjectCounts(t *testing.T) {
 	for _, text := range []string{`{"a":"b"} x`, "{\"a\":\"b\"}\n}", `{"a":"b"}{"a":"c"}`} {
 		root, err := Parse([]byte(text))
-		if !errors.Is(err, ErrDocuments) || !reload.Usable(err) || root == nil || len(root.Content) != 2 || root.Content[1].Value != "b" {
+		if !errors.Is(err, ErrMultipleDocuments) || !reload.Usable(err) || root == nil || len(root.Content) != 2 || root.Content[1].Value != "b" {
 			t.Errorf("%s: %+v, %v", text, root, err)
 		}
 	}

@@ -64,7 +64,7 @@ func ParseHostPolicy(file []byte) (*HostPolicy, error) {
 			}
 		}
 		p.hosts[service] = nil // An empty list still counts as an entry.
-		for _, host := range l.Texts {
+		for _, host := range l.Items {
 			if name := strings.TrimPrefix(host.Value, "*."); host.Value != wildcard && !fleet.IsHostName(name) {
 				return nil, yamlfile.ErrorAt(host, "service %q: %q is not a host: want one such as shop.example.org "+
 					"or *.example.org", service, host.Value)
