@@ -34,12 +34,16 @@ var byteOrder = binary.NativeEndian
 // meta is the content of a meta page. bbolt has two, and writes them alternately.
 type meta struct {
 	pageSize             uint64
-	root, freelist, high uint64 // high is the first page after those in use.
+	root, freelist, high uint64 // Page numbers. pageCount is the first page after those in use.
 	transaction          uint64
 }
 
-// checker walks the trees of a file. It reads each page at most once and keeps one
-// bit for each, so time and memory are bounded by the size of the file.
+// checker validates a bbolt file before bbolt opens it, because bbolt panics on a damaged file.
+//
+// The file is an array of pages. A meta page points to the root of a B+tree, whose branch pages point to further pages
+// and whose leaf pages hold keys and values. A value can be a bucket, which is the root of another tree. The checker
+// walks all these trees, and then verifies that none of their pages is on the free list. It reads each page at most
+// once, so time and memory are bounded by the size of the file.
 type checker struct {
 	file io.ReaderAt
 	meta
@@ -209,7 +213,7 @@ func (c *checker) checkBranch(b []byte, at subtree) error {
 	return nil
 }
 
-// checkKeyOrder checks that key sorts after before and is within the range of its page.
+// checkKeyOrder checks that key sorts after previous and is within the range of its page.
 func checkKeyOrder(before, key []byte, at subtree) error {
 	switch {
 	case len(key) == 0:
