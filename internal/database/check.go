@@ -33,9 +33,9 @@ var byteOrder = binary.NativeEndian
 
 // meta is the content of a meta page. bbolt has two, and writes them alternately.
 type meta struct {
-	pageSize             uint64
-	root, freelist, high uint64 // Page numbers. pageCount is the first page after those in use.
-	transaction          uint64
+	pageSize                  uint64
+	root, freelist, pageCount uint64 // Page numbers. pageCount is the first page after those in use.
+	transaction               uint64
 }
 
 // checker validates a bbolt file before bbolt opens it, because bbolt panics on a damaged file.
@@ -64,13 +64,13 @@ func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	if err != nil {
 		return oneHeader, err
 	}
-	if m.high < firstPage || m.high > uint64(size)/m.pageSize {
-		return oneHeader, fmt.Errorf("%d bytes are missing at its end", int64(m.high*m.pageSize)-size)
+	if m.pageCount < firstPage || m.pageCount > uint64(size)/m.pageSize {
+		return oneHeader, fmt.Errorf("%d bytes are missing at its end", int64(m.pageCount*m.pageSize)-size)
 	}
 	c := &checker{
 		file: file,
 		meta: m,
-		seen: make([]bool, m.high),
+		seen: make([]bool, m.pageCount),
 		todo: []subtree{{page: m.root}},
 	}
 	for len(c.todo) > 0 {
@@ -90,28 +90,28 @@ func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 // one.
 func readMeta(file io.ReaderAt, size int64) (best meta, one bool, err error) {
 	first, err := metaAt(file, 0)
-	good := 0
+	validCount := 0
 	if err == nil {
-		best, good = first, 1
+		best, validCount = first, 1
 	}
-	for page := int64(1024); page <= 1024<<14 && page+headerSize+metaSize <= size; page <<= 1 {
-		if good > 0 && first.pageSize != uint64(page) {
+	for pageSize := int64(1024); pageSize <= 1024<<14 && pageSize+headerSize+metaSize <= size; pageSize <<= 1 {
+		if validCount > 0 && first.pageSize != uint64(pageSize) {
 			continue
 		}
-		second, err2 := metaAt(file, page)
-		if err2 != nil || second.pageSize != uint64(page) {
+		second, err2 := metaAt(file, pageSize)
+		if err2 != nil || second.pageSize != uint64(pageSize) {
 			continue
 		}
-		if good == 0 || second.transaction > best.transaction {
+		if validCount == 0 || second.transaction > best.transaction {
 			best = second
 		}
-		good++
+		validCount++
 		break
 	}
-	if good == 0 {
+	if validCount == 0 {
 		return best, false, err
 	}
-	return best, good == 1, nil
+	return best, validCount == 1, nil
 }
 
 func metaAt(file io.ReaderAt, offset int64) (meta, error) {
@@ -125,7 +125,7 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 		pageSize:    uint64(byteOrder.Uint32(b[8:])),
 		root:        byteOrder.Uint64(b[16:]),
 		freelist:    byteOrder.Uint64(b[32:]),
-		high:        byteOrder.Uint64(b[40:]),
+		pageCount:   byteOrder.Uint64(b[40:]),
 		transaction: byteOrder.Uint64(b[48:]),
 	}
 	switch {
@@ -143,8 +143,8 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 
 // readPage reads a page with its overflow pages. It fails if any of them has been read before.
 func (c *checker) readPage(id uint64) ([]byte, error) {
-	if id < firstPage || id >= c.high {
-		return nil, fmt.Errorf("it is outside of the file's %d pages", c.high)
+	if id < firstPage || id >= c.pageCount {
+		return nil, fmt.Errorf("it is outside of the file's %d pages", c.pageCount)
 	}
 	header := make([]byte, headerSize)
 	if _, err := c.file.ReadAt(header, int64(id*c.pageSize)); err != nil {
@@ -154,7 +154,7 @@ func (c *checker) readPage(id uint64) ([]byte, error) {
 		return nil, fmt.Errorf("its header names page %d", headerID)
 	}
 	pages := uint64(byteOrder.Uint32(header[12:])) + 1
-	if pages > c.high-id {
+	if pages > c.pageCount-id {
 		return nil, fmt.Errorf("its %d pages reach beyond the end", pages)
 	}
 	for i := id; i < id+pages; i++ {
@@ -169,22 +169,22 @@ func (c *checker) readPage(id uint64) ([]byte, error) {
 }
 
 // visit checks one page of a tree, and queues its children.
-func (c *checker) visit(at subtree) error {
-	b, err := c.readPage(at.page)
+func (c *checker) visit(tree subtree) error {
+	b, err := c.readPage(tree.page)
 	if err != nil {
 		return err
 	}
 	switch byteOrder.Uint16(b[8:]) {
 	case branchPage:
-		return c.checkBranch(b, at)
+		return c.checkBranch(b, tree)
 	case leafPage:
-		return c.checkLeaf(b, at)
+		return c.checkLeaf(b, tree)
 	default:
 		return fmt.Errorf("its type is %#x", byteOrder.Uint16(b[8:]))
 	}
 }
 
-func (c *checker) checkBranch(b []byte, at subtree) error {
+func (c *checker) checkBranch(b []byte, tree subtree) error {
 	count := int(byteOrder.Uint16(b[10:]))
 	if count == 0 {
 		return errors.New("it has no pages below it")
@@ -193,7 +193,7 @@ func (c *checker) checkBranch(b []byte, at subtree) error {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
 	children := make([]subtree, 0, count)
-	var before []byte
+	var previous []byte
 	for i := range count {
 		e := b[headerSize+i*elementSize:]
 		key, err := entryData(e, uint64(byteOrder.Uint32(e)), byteOrder.Uint32(e[4:]))
@@ -203,36 +203,36 @@ func (c *checker) checkBranch(b []byte, at subtree) error {
 		if i > 0 {
 			children[i-1].to = key
 		}
-		if err := checkKeyOrder(before, key, at); err != nil {
+		if err := checkKeyOrder(previous, key, tree); err != nil {
 			return err
 		}
-		before = key
-		children = append(children, subtree{page: byteOrder.Uint64(e[8:]), from: key, to: at.to})
+		previous = key
+		children = append(children, subtree{page: byteOrder.Uint64(e[8:]), from: key, to: tree.to})
 	}
 	c.todo = append(c.todo, children...)
 	return nil
 }
 
 // checkKeyOrder checks that key sorts after previous and is within the range of its page.
-func checkKeyOrder(before, key []byte, at subtree) error {
+func checkKeyOrder(previous, key []byte, tree subtree) error {
 	switch {
 	case len(key) == 0:
 		return errors.New("a key is empty")
-	case before != nil && bytes.Compare(before, key) >= 0,
-		at.from != nil && bytes.Compare(key, at.from) < 0,
-		at.to != nil && bytes.Compare(key, at.to) >= 0:
+	case previous != nil && bytes.Compare(previous, key) >= 0,
+		tree.from != nil && bytes.Compare(key, tree.from) < 0,
+		tree.to != nil && bytes.Compare(key, tree.to) >= 0:
 		return errors.New("its keys are not in order")
 	default:
 		return nil
 	}
 }
 
-func (c *checker) checkLeaf(b []byte, at subtree) error {
+func (c *checker) checkLeaf(b []byte, tree subtree) error {
 	count := int(byteOrder.Uint16(b[10:]))
 	if headerSize+count*elementSize > len(b) {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
-	var before []byte
+	var previous []byte
 	for i := range count {
 		e := b[headerSize+i*elementSize:]
 		flags, pos, keySize, valueSize := byteOrder.Uint32(e),
@@ -241,10 +241,10 @@ func (c *checker) checkLeaf(b []byte, at subtree) error {
 		if err != nil {
 			return err
 		}
-		if err := checkKeyOrder(before, key, at); err != nil {
+		if err := checkKeyOrder(previous, key, tree); err != nil {
 			return err
 		}
-		before = key
+		previous = key
 		value, err := entryData(e, pos+uint64(keySize), valueSize)
 		if err != nil {
 			return err
@@ -308,7 +308,7 @@ func (c *checker) checkFreelist() error {
 	}
 	for i := range count {
 		id := byteOrder.Uint64(ids[8*i:])
-		if id < firstPage || id >= c.high || c.seen[id] {
+		if id < firstPage || id >= c.pageCount || c.seen[id] {
 			return fmt.Errorf("page %d is in use, listed twice or outside of the file", id)
 		}
 		c.seen[id] = true

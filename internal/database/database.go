@@ -84,13 +84,13 @@ func (d *DB) update(fn func(*bbolt.Tx) error) error {
 // checkNotReplaced returns an error if the open file has been deleted or replaced, because writes to it would be lost
 // at the next start.
 func (d *DB) checkNotReplaced() error {
-	now, err := os.Stat(d.bolt.Path())
+	current, err := os.Stat(d.bolt.Path())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("the database %s was deleted while in use: restart this server", d.bolt.Path())
 	case err != nil:
 		return fmt.Errorf("stat the database: %w", err)
-	case !os.SameFile(d.file, now):
+	case !os.SameFile(d.file, current):
 		return fmt.Errorf("the database %s was replaced while in use: restart this server", d.bolt.Path())
 	}
 	return nil
