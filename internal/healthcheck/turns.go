@@ -7,8 +7,11 @@ import (
 	"time"
 )
 
-// Turn is one process's slot in a round-robin schedule: it is number Index of Count processes that check the same
-// application. The zero value means that it is the only one.
+// Turn is one process's slot in a round-robin schedule, which lets several processes check the same application without
+// multiplying its load. The process is number Index of Count. The zero value means that it is the only one.
+//
+// The processes do not coordinate, but derive their slots from the clock. For example, with three processes and an
+// interval of one second, each checks every three seconds, one second after the previous one.
 type Turn struct{ Index, Count int }
 
 // Next returns when this process should next check the application at addr, after a check that has just finished.
