@@ -83,7 +83,7 @@ func (f Dir) Joined() bool {
 	return err == nil
 }
 
-// IsSystem reports whether f is the system-wide directory.
+// IsSystem reports whether d is the system-wide directory.
 func (f Dir) IsSystem() bool { return f == systemDir }
 
 func (f Dir) path(name string) string { return filepath.Join(string(f), name) }

@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
+// staleAfter is the time without a renewal after which IsStale reports true.
 const staleAfter = 24 * time.Hour
 
 // ErrNotJoined means that the machine has not joined a fleet, so there is nothing to renew.
@@ -35,7 +36,9 @@ func (f Dir) Renew(ctx context.Context) (Report, error) {
 	return r.renew(ctx)
 }
 
-// renewer performs renewals, and reuses its connection between them.
+// renewer keeps a joined machine's credentials up to date. A renewal asks the EDS servers, in order until one answers,
+// for the current CA certificates, gossip keys and server addresses, and saves any changes. It also requests a new
+// machine certificate once a third of the old one's lifetime has passed. The connection is reused between renewals.
 type renewer struct {
 	dir       Dir
 	transport *http.Transport
@@ -151,8 +154,8 @@ func (f Dir) certRenewalTime() time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3)
 }
 
-// save writes the changes in a response to the directory. key is the machine key that the request used. Unless first is
-// true, the machine must still be joined.
+// save writes the changes in a response to the directory. key is the machine key that the request used. isJoin is true
+// for a join, and false for a renewal, which requires that the machine is still joined.
 func (f Dir) save(a Response, key []byte, address string, first bool) error {
 	unlock, err := f.lock()
 	if err != nil {
@@ -219,8 +222,8 @@ func (f Dir) saveCertificate(chain string, key []byte) error {
 	return f.write(certFile, []byte(chain))
 }
 
-// saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. since is the version of
-// this machine's keys, and the result is the version that it has afterwards.
+// saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. keysVersion is the version
+// of this machine's keys, and the result is the version that it has afterwards.
 func (f Dir) saveGossipKeys(a Response, since int64) (int64, error) {
 	current, err := f.read(gossipKeyFile)
 	missing := errors.Is(err, fs.ErrNotExist)

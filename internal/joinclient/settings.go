@@ -143,8 +143,8 @@ func (s Settings) marshal() []byte {
 	return b.Bytes()
 }
 
-// newSettings returns the settings that result from a server's response. before holds the previous settings, and since
-// is the version of the machine's gossip keys.
+// newSettings returns the settings that result from a server's response. before holds the previous settings, and
+// keysVersion is the version of the machine's gossip keys.
 func newSettings(a Response, before Settings, address string, since int64) Settings {
 	s := Settings{
 		nameSetting:  {a.Name},
