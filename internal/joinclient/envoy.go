@@ -46,9 +46,9 @@ func (f Dir) envoyFiles(s Settings) map[string][]byte {
 // EnvoyFiles returns the paths of the xDS files for Envoy to watch. ok is false unless ca, cert and key are the
 // certificate files in the directory of a joined machine.
 func EnvoyFiles(ca, cert, key string) (servers, certificate, authorities string, ok bool) {
-	f := Dir(filepath.Dir(ca))
-	if ca != f.path(caFile) || cert != f.path(certFile) || key != f.path(keyFile) || !f.Joined() {
+	dir := Dir(filepath.Dir(ca))
+	if ca != dir.path(caFile) || cert != dir.path(certFile) || key != dir.path(keyFile) || !dir.Joined() {
 		return "", "", "", false
 	}
-	return f.path(envoyServersFile), f.path(envoyCertFile), f.path(envoyCAFile), true
+	return dir.path(envoyServersFile), dir.path(envoyCertFile), dir.path(envoyCAFile), true
 }

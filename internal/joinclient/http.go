@@ -32,18 +32,18 @@ func newRequest(ctx context.Context, server, path string, r Request) (*http.Requ
 
 // readResponse decodes and validates a server's response. If the server rejected the request, the error is a
 // *client.Problem.
-func readResponse(server string, resp *http.Response) (a Response, err error) {
+func readResponse(server string, resp *http.Response) (response Response, err error) {
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
 	switch {
 	case err != nil:
-		return a, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
+		return response, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
 	case resp.StatusCode == http.StatusOK:
-		if err := json.Unmarshal(b, &a); err != nil {
-			return a, fmt.Errorf("cannot parse the response from the EDS server at %s: %w", server, err)
+		if err := json.Unmarshal(b, &response); err != nil {
+			return response, fmt.Errorf("cannot parse the response from the EDS server at %s: %w", server, err)
 		}
-		a.Servers = slices.DeleteFunc(a.Servers, func(s Server) bool { return !s.isValid() })
-		return a, a.validate()
+		response.Servers = slices.DeleteFunc(response.Servers, func(s Server) bool { return !s.isValid() })
+		return response, response.validate()
 	}
 	p := &client.Problem{}
 	if json.Unmarshal(b, p) != nil || p.Detail == "" {
@@ -51,7 +51,7 @@ func readResponse(server string, resp *http.Response) (a Response, err error) {
 			"it may be running an older version", server, resp.Status)
 	}
 	p.Status, p.Server, p.Detail = resp.StatusCode, server, client.Printable(p.Detail)
-	return a, p
+	return response, p
 }
 
 // errNoResponse means that no response arrived, although the server may have processed the request.

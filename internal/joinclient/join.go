@@ -84,7 +84,7 @@ func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
 	if err := f.create(); err != nil {
 		return Report{}, fmt.Errorf("create the directory for this machine's credentials: %w", err)
 	}
-	key, text, err := f.loadOrCreateKey()
+	key, keyPEM, err := f.loadOrCreateKey()
 	if err != nil {
 		return Report{}, err
 	}
@@ -94,15 +94,15 @@ func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	j := joiner{invitation, net.JoinHostPort(host, strconv.Itoa(int(port))), host, o.Address}
-	response, from, err := j.send(ctx, request)
+	response, sourceAddr, err := j.send(ctx, request)
 	if errors.Is(err, errNoResponse) && ctx.Err() == nil {
-		response, from, err = j.send(ctx, request)
+		response, sourceAddr, err = j.send(ctx, request)
 	}
 	if err != nil {
 		return Report{}, err
 	}
-	err = f.save(response, text, from.String(), true)
-	report := response.report(j.server, from.String())
+	err = f.save(response, keyPEM, sourceAddr.String(), true)
+	report := response.report(j.server, sourceAddr.String())
 	report.CertExpiry = f.certExpiry()
 	return report, err
 }
@@ -162,36 +162,36 @@ type joiner struct {
 }
 
 // send sends r, and returns the response and this machine's source address on the connection.
-func (j joiner) send(ctx context.Context, r Request) (a Response, from netip.Addr, err error) {
+func (j joiner) send(ctx context.Context, r Request) (response Response, sourceAddr netip.Addr, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout+responseTimeout)
 	defer cancel()
 	conn, err := j.dial(ctx)
 	if err != nil {
-		return a, from, err
+		return response, sourceAddr, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	from = conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	listener, err := net.Listen("tcp", netip.AddrPortFrom(from, 0).String())
+	sourceAddr = conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
+	listener, err := net.Listen("tcp", netip.AddrPortFrom(sourceAddr, 0).String())
 	if err != nil {
-		return a, from, fmt.Errorf("listen on %s for the server's reachability test: %w", from, err)
+		return response, sourceAddr, fmt.Errorf("listen on %s for the server's reachability test: %w", sourceAddr, err)
 	}
 	defer listener.Close() // Accept is not needed, because the kernel completes the server's test connection.
 	r.Port = listener.Addr().(*net.TCPAddr).AddrPort().Port()
 	req, err := newRequest(ctx, j.server, JoinPath, r)
 	if err != nil {
-		return a, from, err
+		return response, sourceAddr, err
 	}
 	req.Close = true
 	if err := req.Write(conn); err != nil {
-		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
+		return response, sourceAddr, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
 	if err != nil {
-		return a, from, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
+		return response, sourceAddr, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
 	}
-	a, err = readResponse(j.server, resp)
-	return a, from, err
+	response, err = readResponse(j.server, resp)
+	return response, sourceAddr, err
 }
 
 // dial opens a TLS connection, and verifies that the server's certificate is from the invitation's CA.
@@ -259,18 +259,18 @@ func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now tim
 }
 
 // report builds the Report for a response from server to the machine at address.
-func (a Response) report(server, address string) Report {
+func (resp Response) report(server, address string) Report {
 	r := Report{
-		Name:              client.Printable(a.Name),
-		Fleet:             client.Printable(a.Fleet),
-		Role:              a.Role,
+		Name:              client.Printable(resp.Name),
+		Fleet:             client.Printable(resp.Fleet),
+		Role:              resp.Role,
 		Server:            server,
 		Address:           address,
-		SeenAddress:       client.Printable(a.Address),
-		UnreachableReason: client.Printable(a.UnreachableReason),
+		SeenAddress:       client.Printable(resp.Address),
+		UnreachableReason: client.Printable(resp.UnreachableReason),
 	}
-	if !a.Now.IsZero() {
-		r.ClockSkew = time.Since(a.Now)
+	if !resp.Now.IsZero() {
+		r.ClockSkew = time.Since(resp.Now)
 	}
 	return r
 }

@@ -45,15 +45,15 @@ type renewer struct {
 	key       []byte // The machine key with which the connection was opened.
 }
 
-func newRenewer(f Dir) *renewer {
+func newRenewer(dir Dir) *renewer {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		config, err := certs.Client(certs.Files{PeerCA: f.path(caFile), Cert: f.path(certFile), Key: f.path(keyFile)})
+		config, err := certs.Client(certs.Files{PeerCA: dir.path(caFile), Cert: dir.path(certFile), Key: dir.path(keyFile)})
 		if !reload.Usable(err) {
 			return nil, err
 		}
-		return (&tls.Dialer{Config: config, NetDialer: f.dialer()}).DialContext(ctx, network, addr)
+		return (&tls.Dialer{Config: config, NetDialer: dir.dialer()}).DialContext(ctx, network, addr)
 	}
-	return &renewer{dir: f, transport: &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewInterval}}
+	return &renewer{dir: dir, transport: &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewInterval}}
 }
 
 // dialer returns a dialer that connects from the machine's registered address, if the machine still has it. A machine
@@ -75,13 +75,13 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	key, text, err := r.dir.loadOrCreateKey()
+	key, keyPEM, err := r.dir.loadOrCreateKey()
 	if err != nil {
 		return Report{}, err
 	}
-	if !bytes.Equal(text, r.key) { // The machine has left and joined again.
+	if !bytes.Equal(keyPEM, r.key) { // The machine has left and joined again.
 		r.transport.CloseIdleConnections()
-		r.key = text
+		r.key = keyPEM
 	}
 	var request Request
 	if r.dir.certRenewalTime().Before(time.Now()) {
@@ -102,29 +102,29 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 		}
 		address := settings.Get(addrSetting)
 		report := response.report(server, address)
-		err = r.dir.save(response, text, address, false)
+		err = r.dir.save(response, keyPEM, address, false)
 		report.CertExpiry = r.dir.certExpiry()
 		return report, err
 	}
 	return Report{}, errors.Join(errs...)
 }
 
-func (r *renewer) send(ctx context.Context, server string, request Request) (a Response, err error) {
+func (r *renewer) send(ctx context.Context, server string, request Request) (response Response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	req, err := newRequest(ctx, server, RenewPath, request)
 	if err != nil {
-		return a, err
+		return response, err
 	}
 	// An empty value is not sent, but makes net/http retry if the idle connection was closed.
 	req.Header["Idempotency-Key"] = []string{}
 	resp, err := r.transport.RoundTrip(req)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // This is a TLS alert.
-		return a, fmt.Errorf("the EDS server at %s rejected this machine's certificate (%w): "+
+		return response, fmt.Errorf("the EDS server at %s rejected this machine's certificate (%w): "+
 			"it was revoked or has expired: run `rollcall leave`, and join again", server, err)
 	}
 	if err != nil {
-		return a, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
+		return response, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
 	}
 	return readResponse(server, resp)
 }
@@ -156,7 +156,7 @@ func (f Dir) certRenewalTime() time.Time {
 
 // save writes the changes in a response to the directory. key is the machine key that the request used. isJoin is true
 // for a join, and false for a renewal, which requires that the machine is still joined.
-func (f Dir) save(a Response, key []byte, address string, first bool) error {
+func (f Dir) save(response Response, key []byte, address string, isJoin bool) error {
 	unlock, err := f.lock()
 	if err != nil {
 		return err
@@ -166,27 +166,27 @@ func (f Dir) save(a Response, key []byte, address string, first bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !bytes.Equal(current, key) || !first && !f.Joined() {
+	if !bytes.Equal(current, key) || !isJoin && !f.Joined() {
 		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
 	}
 	before, err := f.Settings()
-	if err != nil && !first {
+	if err != nil && !isJoin {
 		return err
 	}
-	if a.Certificate != "" || first {
-		if err := f.saveCertificate(a.Certificate, key); err != nil {
+	if response.Certificate != "" || isJoin {
+		if err := f.saveCertificate(response.Certificate, key); err != nil {
 			return err
 		}
 	}
-	since := before.keysVersion()
-	if a.Role.HasGossipKeys() {
-		if since, err = f.saveGossipKeys(a, since); err != nil {
+	keysVersion := before.keysVersion()
+	if response.Role.HasGossipKeys() {
+		if keysVersion, err = f.saveGossipKeys(response, keysVersion); err != nil {
 			return err
 		}
 	}
-	settings := newSettings(a, before, address, since)
+	settings := newSettings(response, before, address, keysVersion)
 	files := f.envoyFiles(settings)
-	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(a.CA), joinLines(a.EDSPublic), a.Authority
+	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA), joinLines(response.EDSPublic), response.Authority
 	for name, content := range files {
 		if err := f.write(name, content); err != nil {
 			return err
@@ -224,21 +224,21 @@ func (f Dir) saveCertificate(chain string, key []byte) error {
 
 // saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. keysVersion is the version
 // of this machine's keys, and the result is the version that it has afterwards.
-func (f Dir) saveGossipKeys(a Response, since int64) (int64, error) {
+func (f Dir) saveGossipKeys(response Response, keysVersion int64) (int64, error) {
 	current, err := f.read(gossipKeyFile)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
-		return since, err
+		return keysVersion, err
 	}
-	if !missing && a.Keys.Version < since {
-		return since, nil
+	if !missing && response.Keys.Version < keysVersion {
+		return keysVersion, nil
 	}
-	if slices.Equal(parseKeyLines(current), a.Keys.Keys) {
-		return a.Keys.Version, nil
+	if slices.Equal(parseKeyLines(current), response.Keys.Keys) {
+		return response.Keys.Version, nil
 	}
 	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" +
-		string(joinLines(a.Keys.Keys))
-	return a.Keys.Version, f.write(gossipKeyFile, []byte(text))
+		string(joinLines(response.Keys.Keys))
+	return response.Keys.Version, f.write(gossipKeyFile, []byte(text))
 }
 
 func parseKeyLines(text []byte) (keys []string) {

@@ -145,23 +145,23 @@ func (s Settings) marshal() []byte {
 
 // newSettings returns the settings that result from a server's response. before holds the previous settings, and
 // keysVersion is the version of the machine's gossip keys.
-func newSettings(a Response, before Settings, address string, since int64) Settings {
+func newSettings(response Response, before Settings, address string, keysVersion int64) Settings {
 	s := Settings{
-		nameSetting:  {a.Name},
-		roleSetting:  {string(a.Role)},
-		fleetSetting: {a.Fleet},
+		nameSetting:  {response.Name},
+		roleSetting:  {string(response.Role)},
+		fleetSetting: {response.Fleet},
 		addrSetting:  {address},
 	}
 	for name, file := range fileSettings {
 		s[name] = []string{file}
 	}
-	for _, server := range a.Servers {
+	for _, server := range response.Servers {
 		s[serverSetting] = append(s[serverSetting], "https://"+server.HTTP)
 		s[edsSetting] = append(s[edsSetting], server.XDS)
 		s[joinSetting] = append(s[joinSetting], server.Gossip)
 	}
 	// The server may have just started and not know its peers yet, so keep the previous ones.
-	if len(a.Servers) == 1 {
+	if len(response.Servers) == 1 {
 		for i, api := range before[serverSetting] {
 			for _, name := range serverLists {
 				if api != s[serverSetting][0] && i < len(before[name]) {
@@ -170,14 +170,14 @@ func newSettings(a Response, before Settings, address string, since int64) Setti
 			}
 		}
 	}
-	if len(a.EDSPublic) == 0 {
+	if len(response.EDSPublic) == 0 {
 		delete(s, "eds-pub")
 	}
-	if a.Role == EDS {
+	if response.Role == EDS {
 		s["ip"] = []string{address}
 	}
-	if a.Role.HasGossipKeys() {
-		s[keysVersionSetting] = []string{strconv.FormatInt(since, 10)}
+	if response.Role.HasGossipKeys() {
+		s[keysVersionSetting] = []string{strconv.FormatInt(keysVersion, 10)}
 	} else {
 		delete(s, joinSetting)
 		delete(s, "gossip-key-file")
@@ -195,11 +195,11 @@ func (s Server) isValid() bool {
 }
 
 // validate returns an error if the response lacks a field that the machine needs.
-func (a Response) validate() error {
-	if a.Name == "" || a.Fleet == "" || !slices.Contains(Roles, a.Role) || len(a.Servers) == 0 || a.CA == "" {
+func (resp Response) validate() error {
+	if resp.Name == "" || resp.Fleet == "" || !slices.Contains(Roles, resp.Role) || len(resp.Servers) == 0 || resp.CA == "" {
 		return errors.New("the EDS server's response is incomplete: it may be running a different version")
 	}
-	if a.Role.HasGossipKeys() && (a.Keys == nil || len(a.Keys.Keys) == 0) {
+	if resp.Role.HasGossipKeys() && (resp.Keys == nil || len(resp.Keys.Keys) == 0) {
 		return errors.New("the EDS server sent no gossip key: start it with --ip, or with --gossip-key-file")
 	}
 	return nil
