@@ -22,30 +22,30 @@ func New(maxTotal, maxPerParty int) *Limiter {
 }
 
 // InUse returns the number of acquired slots.
-func (p *Limiter) InUse() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.inUse
+func (l *Limiter) InUse() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.inUse
 }
 
 // TryAcquire takes a slot for party, and reports whether one was available. The caller must return it with Release.
-func (p *Limiter) TryAcquire(party netip.Addr) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.inUse >= p.maxTotal || p.byParty[party] >= p.maxPerParty {
+func (l *Limiter) TryAcquire(party netip.Addr) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.inUse >= l.maxTotal || l.byParty[party] >= l.maxPerParty {
 		return false
 	}
-	p.inUse++
-	p.byParty[party]++
+	l.inUse++
+	l.byParty[party]++
 	return true
 }
 
 // Release returns a slot that was taken by TryAcquire.
-func (p *Limiter) Release(party netip.Addr) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.inUse--
-	if p.byParty[party]--; p.byParty[party] == 0 {
-		delete(p.byParty, party)
+func (l *Limiter) Release(party netip.Addr) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inUse--
+	if l.byParty[party]--; l.byParty[party] == 0 {
+		delete(l.byParty, party)
 	}
 }
