@@ -21,6 +21,9 @@ const (
 )
 
 // Debouncer is the debounce state of one goroutine. The zero value is ready to use.
+//
+// When a change arrives, the goroutine calls Wait and sleeps for the result. It then handles all pending changes
+// together, which is called a flush, and calls Flushed.
 type Debouncer struct {
 	lastFlush        time.Time // When Flushed was last called.
 	delay            time.Duration
@@ -29,7 +32,8 @@ type Debouncer struct {
 	flushesSinceIdle int  // The number of flushes since the last idle period.
 }
 
-// Wait returns how long a change that is pending now must wait, or 0 if it can be handled immediately.
+// Wait returns how long a change that is pending now must wait, or 0 if it can be handled immediately. It does not
+// block. It records whether a change had to wait, which lengthens the delay after the next flush.
 func (p *Debouncer) Wait(now time.Time, urgent bool) time.Duration {
 	delay := p.delay
 	if p.flushesSinceIdle < FastChanges || urgent && p.urgentBurst < MaxUrgentBurst {
