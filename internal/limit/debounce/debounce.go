@@ -34,30 +34,30 @@ type Debouncer struct {
 
 // Wait returns how long a change that is pending now must wait, or 0 if it can be handled immediately. It does not
 // block. It records whether a change had to wait, which lengthens the delay after the next flush.
-func (p *Debouncer) Wait(now time.Time, urgent bool) time.Duration {
-	delay := p.delay
-	if p.flushesSinceIdle < FastChanges || urgent && p.urgentBurst < MaxUrgentBurst {
+func (d *Debouncer) Wait(now time.Time, urgent bool) time.Duration {
+	delay := d.delay
+	if d.flushesSinceIdle < FastChanges || urgent && d.urgentBurst < MaxUrgentBurst {
 		delay = min(delay, UrgentDelay)
 	}
-	wait := max(p.lastFlush.Add(delay).Sub(now), 0)
-	p.waited = p.waited || wait > 0
+	wait := max(d.lastFlush.Add(delay).Sub(now), 0)
+	d.waited = d.waited || wait > 0
 	return wait
 }
 
 // Flushed records that all pending changes have been handled.
-func (p *Debouncer) Flushed(now time.Time) {
-	since := now.Sub(p.lastFlush)
+func (d *Debouncer) Flushed(now time.Time) {
+	since := now.Sub(d.lastFlush)
 	if since >= IdleTime {
-		p.flushesSinceIdle = 0
+		d.flushesSinceIdle = 0
 	}
-	p.flushesSinceIdle++
-	if since < p.delay && p.flushesSinceIdle > FastChanges {
-		p.urgentBurst++
+	d.flushesSinceIdle++
+	if since < d.delay && d.flushesSinceIdle > FastChanges {
+		d.urgentBurst++
 	} else {
-		p.urgentBurst = max(p.urgentBurst-1, 0)
+		d.urgentBurst = max(d.urgentBurst-1, 0)
 	}
-	if p.lastFlush, p.delay = now, NormalDelay; p.waited {
-		p.delay = BusyDelay
+	if d.lastFlush, d.delay = now, NormalDelay; d.waited {
+		d.delay = BusyDelay
 	}
-	p.waited = false
+	d.waited = false
 }
