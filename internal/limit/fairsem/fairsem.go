@@ -54,99 +54,99 @@ func New(o Options) *Semaphore {
 }
 
 // Acquire blocks until it has taken n units for party. The caller must return them with Release.
-func (b *Semaphore) Acquire(ctx context.Context, party netip.Addr, n int64) error {
-	b.mu.Lock()
+func (s *Semaphore) Acquire(ctx context.Context, party netip.Addr, n int64) error {
+	s.mu.Lock()
 	switch {
-	case n > b.Total:
-		b.mu.Unlock()
+	case n > s.Total:
+		s.mu.Unlock()
 		return ErrTooLarge
-	case b.queued >= b.MaxWaiters, !isExempt(party) && len(b.queues[party]) >= b.MaxWaitersPerParty:
-		b.mu.Unlock()
+	case s.queued >= s.MaxWaiters, !isExempt(party) && len(s.queues[party]) >= s.MaxWaitersPerParty:
+		s.mu.Unlock()
 		return ErrFull
 	}
-	t := &waiter{n: n, granted: make(chan struct{})}
-	if len(b.queues[party]) == 0 {
-		b.order = append(b.order, party)
+	w := &waiter{n: n, granted: make(chan struct{})}
+	if len(s.queues[party]) == 0 {
+		s.order = append(s.order, party)
 	}
-	b.queues[party] = append(b.queues[party], t)
-	b.queued++
-	b.grantWaiters()
-	b.mu.Unlock()
-	timer := time.NewTimer(b.MaxWait)
+	s.queues[party] = append(s.queues[party], w)
+	s.queued++
+	s.grantWaiters()
+	s.mu.Unlock()
+	timer := time.NewTimer(s.MaxWait)
 	defer timer.Stop()
 	select {
-	case <-t.granted:
+	case <-w.granted:
 		return nil
 	case <-timer.C:
-		return b.cancelWait(party, t, ErrTimeout)
+		return s.cancelWait(party, w, ErrTimeout)
 	case <-ctx.Done():
-		return b.cancelWait(party, t, ctx.Err())
+		return s.cancelWait(party, w, ctx.Err())
 	}
 }
 
 // cancelWait withdraws a request and returns cause. It returns nil if the request has just been granted.
-func (b *Semaphore) cancelWait(party netip.Addr, t *waiter, cause error) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	i := slices.Index(b.queues[party], t)
+func (s *Semaphore) cancelWait(party netip.Addr, w *waiter, cause error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.Index(s.queues[party], w)
 	if i < 0 {
 		return nil
 	}
-	b.removeWaiter(party, i)
-	b.grantWaiters() // The withdrawn request may have been blocking others.
+	s.removeWaiter(party, i)
+	s.grantWaiters() // The withdrawn request may have been blocking others.
 	return cause
 }
 
 // Release returns n units that party acquired.
-func (b *Semaphore) Release(party netip.Addr, n int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.used -= n
-	if b.usedByParty[party] -= n; b.usedByParty[party] == 0 {
-		delete(b.usedByParty, party)
+func (s *Semaphore) Release(party netip.Addr, n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.used -= n
+	if s.usedByParty[party] -= n; s.usedByParty[party] == 0 {
+		delete(s.usedByParty, party)
 	}
-	b.grantWaiters()
+	s.grantWaiters()
 }
 
 // grantWaiters grants the requests that fit. It stops at the first that exceeds the free capacity, so that small
 // requests cannot starve large ones. The caller must hold mu.
-func (b *Semaphore) grantWaiters() {
-	for i := 0; i < len(b.order); {
-		party := b.order[i]
-		t := b.queues[party][0]
+func (s *Semaphore) grantWaiters() {
+	for i := 0; i < len(s.order); {
+		party := s.order[i]
+		w := s.queues[party][0]
 		switch {
-		case !b.fitsPartyLimit(party, t.n):
+		case !s.fitsPartyLimit(party, w.n):
 			i++
-		case b.used+t.n > b.Total:
+		case s.used+w.n > s.Total:
 			return
 		default:
-			b.used += t.n
-			b.usedByParty[party] += t.n
-			b.removeWaiter(party, 0)
-			if len(b.queues[party]) > 0 { // Move this party to the back of the line.
-				j := slices.Index(b.order, party)
-				b.order = append(slices.Delete(b.order, j, j+1), party)
+			s.used += w.n
+			s.usedByParty[party] += w.n
+			s.removeWaiter(party, 0)
+			if len(s.queues[party]) > 0 { // Move this party to the back of the line.
+				j := slices.Index(s.order, party)
+				s.order = append(slices.Delete(s.order, j, j+1), party)
 			}
-			close(t.granted)
+			close(w.granted)
 			i = 0
 		}
 	}
 }
 
 // fitsPartyLimit reports whether n more units are within the party's own limit. The caller must hold mu.
-func (b *Semaphore) fitsPartyLimit(party netip.Addr, n int64) bool {
-	return isExempt(party) || b.usedByParty[party] == 0 || b.usedByParty[party]+n <= b.Total/4
+func (s *Semaphore) fitsPartyLimit(party netip.Addr, n int64) bool {
+	return isExempt(party) || s.usedByParty[party] == 0 || s.usedByParty[party]+n <= s.Total/4
 }
 
 // isExempt reports whether party is a loopback address or unknown.
 func isExempt(party netip.Addr) bool { return party.IsLoopback() || !party.IsValid() }
 
 // removeWaiter removes a request from the party's queue. The caller must hold mu.
-func (b *Semaphore) removeWaiter(party netip.Addr, i int) {
-	b.queued--
-	if b.queues[party] = slices.Delete(b.queues[party], i, i+1); len(b.queues[party]) == 0 {
-		delete(b.queues, party)
-		j := slices.Index(b.order, party)
-		b.order = slices.Delete(b.order, j, j+1)
+func (s *Semaphore) removeWaiter(party netip.Addr, i int) {
+	s.queued--
+	if s.queues[party] = slices.Delete(s.queues[party], i, i+1); len(s.queues[party]) == 0 {
+		delete(s.queues, party)
+		j := slices.Index(s.order, party)
+		s.order = slices.Delete(s.order, j, j+1)
 	}
 }
