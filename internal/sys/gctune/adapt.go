@@ -9,15 +9,20 @@ import (
 	"time"
 )
 
-// A large heap needs less headroom for garbage than serverGCPercent gives it. An idle server with a 400 MB heap would
-// take minutes to fill another 200 MB. Long-lived objects also fragment all the space that the heap has used, so the
-// runtime cannot return it to the OS.
+// Headroom is how much garbage the heap may accumulate before the next collection. GOGC sets it as a percentage of the
+// live heap.
+//
+// For a large heap, serverGCPercent gives more headroom than is useful: an idle server with a 400 MB heap would take
+// minutes to fill another 200 MB. The excess is also hard to get back. Long-lived objects end up scattered over all the
+// space that the heap has ever used, so the runtime cannot return that space to the OS. A lower GOGC keeps the space
+// small.
 const (
-	// GOGC changes in coarse steps, because setting it stops the world. This is also the minimum while idle.
+	// GOGC changes in steps of this size, because setting it stops the world. One step is also the lowest GOGC, which
+	// only an idle process gets.
 	percentStep    = 10
 	minBusyPercent = 20        // The minimum GOGC while the process allocates heavily.
-	busyHeadroom   = 100 << 20 // The approximate headroom in bytes while busy, if that is more than the minimum.
-	idleHeadroom   = 32 << 20  // The same while idle.
+	busyHeadroom   = 100 << 20 // The headroom to aim for while the process is busy, in bytes.
+	idleHeadroom   = 32 << 20  // The headroom to aim for while the process is idle, in bytes.
 	sampleInterval = time.Second
 	idleSamples    = 30 // The process is idle if it allocates less than the busy headroom during this many samples.
 )
@@ -54,7 +59,8 @@ func adaptLoop(ctx context.Context) {
 		}
 		debug.SetGCPercent(next)
 		if next < percent && r.idle {
-			// The runtime would only do this after two more collections, which take minutes when idle.
+			// Return the freed memory to the OS now. The runtime would wait for two more collections, which take
+			// minutes in an idle process.
 			debug.FreeOSMemory()
 		}
 		percent = next
@@ -69,8 +75,12 @@ type headroom struct {
 	samples          int
 }
 
-// percent returns the GOGC value for a heap with live bytes in use. It must be called every sampleInterval with the
-// cumulative number of bytes allocated.
+// update takes a sample and returns the GOGC value to use. It must be called every sampleInterval with the size of the
+// live heap and the cumulative number of bytes allocated.
+//
+// The process becomes busy as soon as it has allocated more than its busy headroom within one run of samples, and idle
+// if a whole run passes without that. The result is the target headroom as a percentage of the live heap, rounded down
+// to a multiple of percentStep and clamped. For example, a 400 MB heap gets 20 while busy and 10 while idle.
 func (r *headroom) percent(live, allocated uint64) int {
 	r.samples++
 	if busy := allocated-r.allocatedAtStart > max(busyHeadroom, live*minBusyPercent/100); busy ||
