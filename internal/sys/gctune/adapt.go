@@ -45,7 +45,7 @@ func adaptLoop(ctx context.Context) {
 	tick := time.NewTicker(sampleInterval)
 	defer tick.Stop()
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
-	var r headroom
+	var h headroom
 	for percent := serverGCPercent; ; {
 		select {
 		case <-tick.C:
@@ -53,12 +53,12 @@ func adaptLoop(ctx context.Context) {
 			return
 		}
 		metrics.Read(samples)
-		next := r.percent(samples[0].Value.Uint64(), samples[1].Value.Uint64())
+		next := h.update(samples[0].Value.Uint64(), samples[1].Value.Uint64())
 		if next == percent {
 			continue
 		}
 		debug.SetGCPercent(next)
-		if next < percent && r.idle {
+		if next < percent && h.idle {
 			// Return the freed memory to the OS now. The runtime would wait for two more collections, which take
 			// minutes in an idle process.
 			debug.FreeOSMemory()
@@ -81,15 +81,15 @@ type headroom struct {
 // The process becomes busy as soon as it has allocated more than its busy headroom within one run of samples, and idle
 // if a whole run passes without that. The result is the target headroom as a percentage of the live heap, rounded down
 // to a multiple of percentStep and clamped. For example, a 400 MB heap gets 20 while busy and 10 while idle.
-func (r *headroom) percent(live, allocated uint64) int {
-	r.samples++
-	if busy := allocated-r.allocatedAtStart > max(busyHeadroom, live*minBusyPercent/100); busy ||
-		r.samples >= idleSamples {
-		*r = headroom{idle: !busy, allocatedAtStart: allocated}
+func (h *headroom) update(liveBytes, allocated uint64) int {
+	h.samples++
+	if busy := allocated-h.allocatedAtStart > max(busyHeadroom, liveBytes*minBusyPercent/100); busy ||
+		h.samples >= idleSamples {
+		*h = headroom{idle: !busy, allocatedAtStart: allocated}
 	}
-	bytes, minPercent := uint64(busyHeadroom), uint64(minBusyPercent)
-	if r.idle {
-		bytes, minPercent = idleHeadroom, percentStep
+	targetBytes, minPercent := uint64(busyHeadroom), uint64(minBusyPercent)
+	if h.idle {
+		targetBytes, minPercent = idleHeadroom, percentStep
 	}
-	return int(min(max(100*bytes/max(live, 1)/percentStep*percentStep, minPercent), serverGCPercent))
+	return int(min(max(100*targetBytes/max(liveBytes, 1)/percentStep*percentStep, minPercent), serverGCPercent))
 }

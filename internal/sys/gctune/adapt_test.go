@@ -14,15 +14,15 @@ func TestLargeHeapHasLessRoomAndLeastAtRest(t *testing.T) {
 	} {
 		var r headroom
 		allocated := uint64(5000 * mb) // while it was filled
-		got := r.percent(c.live, allocated)
+		got := r.update(c.live, allocated)
 		for range 2 * idleSamples {
 			allocated += c.eachSecond
-			got = r.percent(c.live, allocated)
+			got = r.update(c.live, allocated)
 		}
 		if got != c.want {
 			t.Errorf("%s: it may grow by %d %%, want %d", name, got, c.want)
 		}
-		if got := r.percent(c.live, allocated+c.live+100*mb); got < minBusyPercent {
+		if got := r.update(c.live, allocated+c.live+100*mb); got < minBusyPercent {
 			t.Errorf("%s: it may grow by %d %% when there is work again", name, got)
 		}
 	}
@@ -32,7 +32,7 @@ func TestLargeHeapHasLessRoomAndLeastAtRest(t *testing.T) {
 func TestHeapDoesNotComeToRestBetweenChangesThatFollowEachOther(t *testing.T) {
 	var r headroom
 	for second := range uint64(10 * idleSamples) {
-		if got := r.percent(500*mb, second/5*30*mb); got != minBusyPercent {
+		if got := r.update(500*mb, second/5*30*mb); got != minBusyPercent {
 			t.Fatalf("after %d s it may grow by %d %%", second, got)
 		}
 	}
