@@ -42,9 +42,9 @@ type Clients struct {
 	Machines fleet.Machines `json:"machines"`
 }
 
-// mayInclude reports whether a connection from the address from to the address local may belong to one of these
-// clients. A client that reaches the EDS server over loopback runs on that server's machine. A client that reaches it
-// from local runs on this machine, and may connect over loopback.
+// mayInclude reports whether a connection from the remote address to the local address may belong to one of these
+// clients. A client that reaches the EDS server over loopback runs on that server's machine. A client that reaches the
+// EDS server from the local address runs on this machine, and may connect over loopback.
 func (u Clients) mayInclude(from, local netip.Addr) bool {
 	loopback := netip.IPv6Loopback()
 	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) ||
@@ -69,8 +69,8 @@ func Published(endpoint netip.AddrPort, pid int, inner netip.AddrPort) *Connecti
 	}}
 }
 
-// rewriteLocalSources replaces the source address of connections from this machine with local, because a container sees
-// them as coming from its gateway.
+// rewriteLocalSources gives connections from this machine the source address in the local argument, because a container
+// sees them as coming from its gateway.
 func rewriteLocalSources(list []netip.AddrPort, local netip.Addr) []netip.AddrPort {
 	all, _ := net.InterfaceAddrs()
 	here := make(map[netip.Addr]bool, len(all))
