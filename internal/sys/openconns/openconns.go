@@ -45,10 +45,10 @@ type Clients struct {
 // mayInclude reports whether a connection from the remote address to the local address may belong to one of these
 // clients. A client that reaches the EDS server over loopback runs on that server's machine. A client that reaches the
 // EDS server from the local address runs on this machine, and may connect over loopback.
-func (u Clients) mayInclude(from, local netip.Addr) bool {
+func (c Clients) mayInclude(remote, local netip.Addr) bool {
 	loopback := netip.IPv6Loopback()
-	return u.Machines.Has(from) || fleet.Party(from) == fleet.Party(u.Server) && u.Machines.Has(loopback) ||
-		from.IsLoopback() && u.Machines.Has(local)
+	return c.Machines.Has(remote) || fleet.Party(remote) == fleet.Party(c.Server) && c.Machines.Has(loopback) ||
+		remote.IsLoopback() && c.Machines.Has(local)
 }
 
 // New returns a tracker for an endpoint on this machine.
@@ -63,9 +63,9 @@ func New(endpoint netip.AddrPort) *Connections {
 // proxy. The kernel forwards the others, and lists them only in the container's network namespace.
 func Published(endpoint netip.AddrPort, pid int, inner netip.AddrPort) *Connections {
 	return &Connections{endpoint: endpoint, list: func(netip.AddrPort) ([]netip.AddrPort, error) {
-		here, failed := listConnections("self", endpoint)
-		there, err := listConnections(strconv.Itoa(pid), inner)
-		return append(here, rewriteLocalSources(there, endpoint.Addr())...), errors.Join(failed, err)
+		onHost, hostErr := listConnections("self", endpoint)
+		inContainer, err := listConnections(strconv.Itoa(pid), inner)
+		return append(onHost, rewriteLocalSources(inContainer, endpoint.Addr())...), errors.Join(hostErr, err)
 	}}
 }
 
@@ -90,27 +90,27 @@ func rewriteLocalSources(list []netip.AddrPort, local netip.Addr) []netip.AddrPo
 // Poll returns the IP addresses from which the given clients still have connections. It ignores connections opened
 // after the first poll, because clients that have removed the endpoint open no new ones. If the kernel's list is
 // unavailable, it returns nothing.
-func (u *Connections) Poll(from []Clients, now time.Time) (addrs []string) {
-	if len(from) == 0 {
+func (tracker *Connections) Poll(clients []Clients, now time.Time) (addrs []string) {
+	if len(clients) == 0 {
 		return nil
 	}
-	first := !slices.Equal(u.clients, from)
-	if first || !now.Before(u.nextPoll) {
+	first := !slices.Equal(tracker.clients, clients)
+	if first || !now.Before(tracker.nextPoll) {
 		began := time.Now()
-		list, _ := u.list(u.endpoint)
+		list, _ := tracker.list(tracker.endpoint)
 		open := make(map[netip.AddrPort]bool)
 		for _, c := range list {
-			if (first || u.open[c]) && slices.ContainsFunc(from, func(f Clients) bool {
-				return f.mayInclude(c.Addr(), u.endpoint.Addr())
+			if (first || tracker.open[c]) && slices.ContainsFunc(clients, func(f Clients) bool {
+				return f.mayInclude(c.Addr(), tracker.endpoint.Addr())
 			}) {
 				open[c] = true
 			}
 		}
-		u.clients, u.open = from, open
-		u.polls++ // A poll can be slow with 100,000 connections, so polls back off.
-		u.nextPoll = now.Add(time.Duration(u.polls) * time.Since(began))
+		tracker.clients, tracker.open = clients, open
+		tracker.polls++ // A poll can be slow with 100,000 connections, so polls back off.
+		tracker.nextPoll = now.Add(time.Duration(tracker.polls) * time.Since(began))
 	}
-	for c := range u.open {
+	for c := range tracker.open {
 		addrs = append(addrs, c.Addr().String())
 	}
 	slices.Sort(addrs)
@@ -118,8 +118,8 @@ func (u *Connections) Poll(from []Clients, now time.Time) (addrs []string) {
 }
 
 // WaitReasons describes the connections that a drain is still waiting for.
-func (u *Connections) WaitReasons(from []Clients) []string {
-	addrs := u.Poll(from, time.Now())
+func (tracker *Connections) WaitReasons(clients []Clients) []string {
+	addrs := tracker.Poll(clients, time.Now())
 	if len(addrs) == 0 {
 		return nil
 	}
@@ -133,7 +133,7 @@ const (
 )
 
 // listConnections returns the remote addresses of the connections to an endpoint in the network namespace of a process.
-func listConnections(process string, to netip.AddrPort) (list []netip.AddrPort, err error) {
+func listConnections(process string, endpoint netip.AddrPort) (list []netip.AddrPort, err error) {
 	var all []socket
 	for _, name := range []string{"tcp", "tcp6"} {
 		file := "/proc/" + process + "/net/" + name
@@ -141,7 +141,7 @@ func listConnections(process string, to netip.AddrPort) (list []netip.AddrPort, 
 		if err != nil { // The system is not Linux, or has no IPv6.
 			continue
 		}
-		some, err := socketsOf(f, to.Port())
+		some, err := socketsOf(f, endpoint.Port())
 		_ = f.Close()
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", file, err)
@@ -151,10 +151,10 @@ func listConnections(process string, to netip.AddrPort) (list []netip.AddrPort, 
 	// If the application listens only on the endpoint's address, another application may use the same port on a
 	// different address.
 	boundToAddr := slices.ContainsFunc(all, func(s socket) bool {
-		return s.state == tcpListen && s.local == to.Addr().Unmap()
+		return s.state == tcpListen && s.local == endpoint.Addr().Unmap()
 	})
 	for _, s := range all {
-		if s.state == tcpEstablished && (!boundToAddr || s.local == to.Addr().Unmap()) {
+		if s.state == tcpEstablished && (!boundToAddr || s.local == endpoint.Addr().Unmap()) {
 			list = append(list, s.remote)
 		}
 	}
