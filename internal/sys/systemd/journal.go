@@ -38,7 +38,7 @@ func IsJournal(f *os.File) bool {
 
 // NewHandler wraps the handler created by newHandler, so that each line goes to w with its priority prefix.
 func NewHandler(w io.Writer, newHandler func(io.Writer) slog.Handler) slog.Handler {
-	l := &prefixWriter{to: w}
+	l := &prefixWriter{out: w}
 	return handler{newHandler(l), l}
 }
 
@@ -63,13 +63,13 @@ func (h handler) WithGroup(name string) slog.Handler {
 
 // prefixWriter adds the priority prefix to each Write. It relies on slog's handlers writing one whole line at a time.
 type prefixWriter struct {
-	to    io.Writer
+	out   io.Writer
 	mu    sync.Mutex // Held while a record is written.
 	level string
 }
 
-func (l *prefixWriter) Write(line []byte) (int, error) {
-	if _, err := l.to.Write(append([]byte(l.level), line...)); err != nil {
+func (w *prefixWriter) Write(line []byte) (int, error) {
+	if _, err := w.out.Write(append([]byte(w.level), line...)); err != nil {
 		return 0, err
 	}
 	return len(line), nil
