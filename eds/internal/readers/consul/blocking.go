@@ -9,7 +9,8 @@ import (
 
 const writeTimeout = 30 * time.Second // How long a reader may take to receive its response.
 
-// block implements a blocking query. It returns when e is superseded or the query's wait time has passed.
+// block implements a blocking query, which is Consul's term for long polling. It returns when the given version of the
+// list is superseded, or when the query's wait time has passed.
 func (s *Server) block(w http.ResponseWriter, r *http.Request, q query, version listVersion) *apiError {
 	party := fleet.PartyOf(r.RemoteAddr)
 	if !s.blockingSlots.TryAcquire(party) {

@@ -14,8 +14,9 @@ const (
 	critical = "critical"
 )
 
-// visibleEndpoints returns the endpoints that readers can see, one per address. They include those that are in service,
-// may recover or have died. As in Consul, an endpoint that has left or whose registration was rejected is not listed.
+// visibleEndpoints returns the endpoints that readers (the tools that query this Consul API) can see, one per address.
+// They include those that are in service, may recover or have died. As in Consul, an endpoint that has left or whose
+// registration was rejected is not listed.
 func visibleEndpoints(s registry.Service) []*registry.Endpoint {
 	list := make([]*registry.Endpoint, 0, len(s.Endpoints)+len(s.Departed))
 	for _, e := range s.Endpoints {

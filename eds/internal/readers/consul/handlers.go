@@ -61,8 +61,10 @@ func (s *Server) serviceHandler(render renderFunc) http.HandlerFunc {
 	}
 }
 
-// listHandler returns the handler for queries of one list. It responds immediately, unless the reader already has the
-// current index. In that case it blocks until the list changes.
+// listHandler returns the handler for queries of one list, such as a service's endpoints or the names of all services.
+// Each version of a list has a number, which Consul calls its index. The reader (the tool that sends the query) passes
+// the index of its previous response. If that index is still current, the handler blocks until the list changes.
+// Otherwise it responds immediately.
 func (s *Server) listHandler(key listKey, render renderFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		q, err := parseQuery(r.URL.RawQuery, s.opts.Datacenter)
@@ -113,7 +115,7 @@ func (s *Server) handleKV(w http.ResponseWriter, r *http.Request) {
 
 // buildResponse returns the response to a query. Responses without a tag filter are shared between readers. There are
 // too many combinations of tags to share, so those responses are built for each reader. That is expensive for a large
-// service, so addresses take turns.
+// service, so a fair semaphore keeps the readers at one IP address from starving the others.
 func (s *Server) buildResponse(r *http.Request, q query, version listVersion, render func() []byte) (*payload, *apiError) {
 	acceptsGzip := middleware.AcceptsGzip(r.Header)
 	if len(q.tags) == 0 {

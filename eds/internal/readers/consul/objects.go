@@ -12,8 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// These types contain the fields of Consul's objects that readers use, in Consul's order. rollcall has no nodes, so
-// each IP address is presented as a node.
+// These types contain the fields of Consul's objects that Consul clients use, in Consul's order. rollcall has no nodes,
+// so each IP address is presented as a node.
 type (
 	indexes struct {
 		CreateIndex uint64 `json:"CreateIndex"`

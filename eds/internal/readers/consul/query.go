@@ -25,7 +25,8 @@ const maxTags = 64
 // not notice that it received the wrong endpoints. Other unknown parameters are ignored, as in Consul.
 var unsupportedFilters = []string{"filter", "node-meta", "ns", "partition", "peer", "sg"}
 
-// query contains the parameters of a request for a list.
+// query contains the parameters of a request for a list of endpoints, checks or services. The tool that sends the
+// request is called the reader.
 type query struct {
 	passing bool     // Return only endpoints that are in service.
 	tags    []string // Return only endpoints that have all of these tags.

@@ -19,14 +19,19 @@ import (
 
 const (
 	maxAckWait = 5 * time.Second // The longest that a drain waits for readers.
-	// Limits tracked pairs of reader and list. One address may use as many as remain free. Additional readers are
-	// served but not shown.
+	// Limits tracked pairs of reader and list. An IP address can add pairs only while it has fewer than remain free, so
+	// it cannot fill the table. Additional readers are served but not shown.
 	maxReaders       = 10_000
 	maxReaderNameLen = 200             // In bytes.
 	readerTTL        = 2 * time.Minute // How long a reader is remembered after its last query.
 )
 
-// readerTable tracks which readers query which lists, so that operators can see them and drains can wait for them.
+// readerTable tracks which readers query which lists. A reader is a tool that reads this Consul API, such as
+// consul-template. The table lets operators see the readers, and lets a draining endpoint wait until they have stopped
+// using it.
+//
+// Consul's protocol has no acknowledgements, so they are inferred from the index that numbers each version of a list. A
+// reader that was sent index 42 and then queries with index=42 has acknowledged that version.
 type readerTable struct {
 	mu           sync.Mutex
 	known        map[readerKey]*reader

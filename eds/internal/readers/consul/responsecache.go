@@ -11,8 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 )
 
-// responseCache shares the responses for one version of a list. All blocked readers wake at the same moment and need
-// the same response, so only one of them builds it. Weak pointers keep it in memory only while it is being sent.
+// responseCache shares the responses for one version of a list. All queries that are long-polling the list wake at the
+// same moment and need the same response, so only one of them builds it. Weak pointers keep it in memory only while it
+// is being sent.
 type responseCache struct {
 	mu    sync.Mutex
 	byKey map[string]weak.Pointer[payload]

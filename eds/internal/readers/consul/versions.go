@@ -16,9 +16,13 @@ import (
 // the reader misses no change.
 const maxIndexStep = 1024
 
-// versionTable assigns a Consul index to each version of the lists that readers can query: each service, the names of
-// all services, and all checks. Indexes start at the Unix time in milliseconds of the first Snapshot, and only
-// increase.
+// versionTable assigns a Consul index (a version number) to each version of the lists that Consul clients, called
+// readers, can query: each service, the names of all services, and all checks. Indexes start at the Unix time in
+// milliseconds of the first Snapshot, and only increase.
+//
+// The table compares each Snapshot with the previous one. A list that has changed gets a new listVersion, and its old
+// version is marked as superseded, which wakes the queries that are blocking on it. The table also remembers the index
+// at which each endpoint left its service, so that a drain can wait for readers to reach that index.
 type versionTable struct {
 	snapshot func() *registry.Snapshot
 
@@ -152,7 +156,7 @@ func (t *versionTable) advance() {
 	t.current = snap
 }
 
-// replaceService creates a new version of a service's list. If now is nil, the service no longer exists.
+// replaceService creates a new version of a service's list. If current is nil, the service no longer exists.
 func (t *versionTable) replaceService(was, current *registry.Service, index uint64, at time.Time) {
 	if current == nil {
 		t.services[was.Name].supersede()
@@ -193,7 +197,7 @@ func (t *versionTable) departures(service string, now time.Time) map[netip.AddrP
 	return left
 }
 
-// next supersedes e and returns the following version.
+// next supersedes v and returns the following version.
 func (v listVersion) next(service string, index uint64) listVersion {
 	v.supersede()
 	return listVersion{
