@@ -22,6 +22,10 @@ type requester struct {
 }
 
 // answer writes the response to msg into b and returns it. It returns nil if the message should be ignored.
+//
+// The response is built directly in DNS wire format (RFC 1035): startResponse copies the header and the question,
+// addRecords appends the zone's pre-encoded records, and an EDNS record comes last if the query had one. Bytes 2 and 3
+// of the header hold the flags and the response code.
 func (z *zone) answer(b, msg []byte, from requester) []byte {
 	var q query
 	b, rcode := q.startResponse(b, msg)

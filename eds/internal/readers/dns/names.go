@@ -22,9 +22,12 @@ type Truncation struct {
 	Fit, Total    int // Numbers of records.
 }
 
-// assignLabels returns the service that uses each label, and records the services that get none. A service owns its
-// label for as long as the registry knows it, even across restarts, as recorded in owners. While the owner is vacant,
-// another service may use the label.
+// assignLabels returns the service that uses each DNS label, and records the services that get none. A label is the
+// lower-case service name, so the services "Web" and "web" compete for the label "web".
+//
+// To keep DNS stable, the first service to use a label becomes its owner, and stays the owner for as long as the
+// registry knows the service. The owners map preserves this across restarts. Another service may borrow the label only
+// while the owner has no endpoints for a benign reason (see isVacant).
 func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) map[string]*registry.Service {
 	byLabel, losers := make(map[string]*registry.Service, len(snap.Services)), []*registry.Service(nil)
 	for i := range snap.Services {
@@ -43,11 +46,12 @@ func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) m
 		byLabel[label] = s
 	}
 	for _, s := range losers {
-		if !s.IsRetired() { // A retired service may just have been renamed.
+		if !s.IsRetired() { // A retired service, whose endpoints all left gracefully, may just have been renamed.
 			z.Conflicts = append(z.Conflicts, Conflict{Service: s.Name, Owner: byLabel[strings.ToLower(s.Name)].Name})
 		}
 	}
-	if z.owners = owners; snap.Settled { // Until then, the owner may not have been discovered yet.
+	// Until the server has settled (finished discovering the fleet), the owner may simply not be known yet.
+	if z.owners = owners; snap.Settled {
 		z.owners = ownersOf(snap, byLabel, owners)
 	}
 	return byLabel

@@ -80,7 +80,8 @@ func CheckDomain(text string) error {
 	return err
 }
 
-// New returns a Server that answers SERVFAIL until a Snapshot has settled.
+// New returns a Server. It answers SERVFAIL until the EDS server has settled, that is, finished discovering the fleet
+// after startup.
 func New(opts Options) (*Server, error) {
 	d, err := newDomain(opts.Domain, opts.Zone)
 	if err != nil {

@@ -19,8 +19,10 @@ import (
 // ttl is how long a resolver may cache any response, including a negative one, in seconds.
 const ttl = 1
 
-// zone is the DNS view of a Snapshot. It is immutable, and its records are already in wire format.
+// zone is a DNS zone built from a Snapshot. It is immutable, and its records are already in wire format, so answering a
+// query only copies bytes. It is unrelated to availability zones, which only affect the priority of SRV records.
 type zone struct {
+	// Whether the Snapshot is complete enough to answer from. Until then, queries get SERVFAIL.
 	settled bool
 	domain
 	services map[string]*service // Keyed by lower-case label.
@@ -181,8 +183,8 @@ func (d domain) newService(label string, s registry.Service) *service {
 	return built
 }
 
-// findTruncations returns the record types of a name that do not fit even in a TCP response. The name is before
-// followed by the domain.
+// findTruncations returns the record types of a name that do not fit even in a TCP response. The prefix is the part of
+// the name that precedes the domain.
 func (d domain) findTruncations(service, prefix string, set *recordSet) (truncations []Truncation) {
 	room := maxTCP - headerSize - len(prefix) - len(d.origin) - questionTailSize - optSize
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
