@@ -19,7 +19,11 @@ type pendingEvent struct {
 	data any
 }
 
-// diffSnapshots lists what changed between two Snapshots.
+// diffSnapshots lists what changed between two Snapshots: members, endpoints and guards. A guard keeps a service's
+// endpoints in service when too many stop responding at once.
+//
+// All diff functions in this file walk two sorted lists in step. Their callbacks receive the old and the new version of
+// an item, and one of them is nil if the item was added or removed.
 func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 	var pending []pendingEvent
 	slicediff.Shared(was.Members, current.Members, fleet.CompareIDs, func(a, b *fleet.Member) {

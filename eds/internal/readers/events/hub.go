@@ -48,8 +48,12 @@ type Options struct {
 	MaxReaders int // Zero means DefaultMaxReaders.
 }
 
-// Hub stores recent events and delivers them to readers. It is safe for concurrent use, except that Run and Update must
-// each have one caller at a time.
+// Hub turns state changes into events and delivers them to readers, which are the subscribers of the HTTP API's event
+// stream. Run compares each Snapshot with the previous one, and appends the differences to a ring buffer. Each Reader
+// keeps its own position in that ring. Progress events, which say how many xDS clients have acknowledged a change,
+// bypass the ring because only the latest one per service matters.
+//
+// A Hub is safe for concurrent use, except that Run and Update must each have one caller at a time.
 type Hub struct {
 	Options
 	epoch  string // A random prefix of each event ID, so that IDs from other processes are not accepted.

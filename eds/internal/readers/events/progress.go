@@ -19,7 +19,9 @@ type Rollouts interface {
 	Rollout(service string) ledger.Rollout
 }
 
-// rolloutTracker is Hub.Run's state about the changes that clients are still acknowledging.
+// rolloutTracker is the state that Hub.Run keeps about rollouts. A rollout is the delivery of a service's latest change
+// to its xDS clients, and is complete once all of them have acknowledged it. The xDS server numbers each update that it
+// pushes, so a push number identifies a point in time.
 type rolloutTracker struct {
 	last   uint64 // The number of the last push that changed a service.
 	active bool   // Whether there is a reader.

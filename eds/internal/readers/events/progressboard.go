@@ -13,8 +13,10 @@ import (
 // receive earlier events.
 const completedProgressTTL = 15 * time.Second
 
-// progressBoard contains the latest progress event of each service, ordered by sequence number. Readers take the
-// entries that are newer than their last one, so a slow reader only misses progress that has been superseded.
+// progressBoard contains the latest progress event of each service, ordered by sequence number. A progress event says
+// how many xDS clients have acknowledged the service's latest change, whose delivery is called a rollout. The Hub's
+// readers take the entries that are newer than their last one, so a slow reader only misses progress that has been
+// superseded.
 type progressBoard struct {
 	entries []progressEntry
 	last    uint64
@@ -58,6 +60,7 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 	}
 }
 
+// put replaces a service's entry and gives it a new sequence number, unless there is nothing new to report.
 func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 	i := slices.IndexFunc(b.entries, func(p progressEntry) bool { return p.Service == r.Service })
 	switch {
