@@ -9,8 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// diffSnapshots lists the state changes between two Snapshots. Endpoint changes come before the service and guard
-// diffSnapshots that they cause.
+// diffSnapshots lists the state changes between two Snapshots: those of endpoints, of whole services, and of guards. A
+// guard keeps a service's endpoints in service when too many stop responding at once. Endpoint changes come before the
+// service and guard changes that they cause.
 func diffSnapshots(was, current *registry.Snapshot) []client.StateChange {
 	var list []client.StateChange
 	registry.ForEachChange(was.Services, current.Services, func(a, b *registry.Service) {
@@ -96,8 +97,8 @@ func serviceChange(was, current *registry.Service, endpoints []client.StateChang
 	return []client.StateChange{e}
 }
 
-// servedBy reports whether s serves the endpoint that e describes. An endpoint that was already dead can also have an
-// entry, because it is listed again when no other is left.
+// servedBy reports whether the service was sending traffic to the endpoint in change. The check is needed because an
+// endpoint that was already dead can also have a change: it is listed again when no other endpoint is left.
 func servedBy(s *registry.Service, change client.StateChange) bool {
 	return slices.ContainsFunc(s.At(change.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == change.ID })
 }

@@ -18,7 +18,7 @@ import (
 const (
 	writeInterval   = time.Second      // New entries are written in one transaction per interval.
 	writeRetryDelay = 30 * time.Second // After a failed write, everything is rewritten after this delay.
-	maxSlowClients  = 3                // The most clients that an exposure lists.
+	maxSlowClients  = 3                // The most slow clients that are listed for one removal.
 )
 
 // Options provide the dependencies of a History.
@@ -30,14 +30,18 @@ type Options struct {
 	Logger     *slog.Logger
 }
 
-// History records the differences between successive Snapshots. List is safe for concurrent use. Update and Run must
-// each be called from only one goroutine.
+// History records the differences between successive Snapshots as entries. It keeps them in a bounded buffer in memory,
+// and saves them to disk in the background. An entry for a removed endpoint later gains an exposure, which says how
+// long xDS clients took to acknowledge the removal.
+//
+// List is safe for concurrent use. Update and Run must each be called from only one goroutine.
 type History struct {
 	Options
 	latest latest.Value[*registry.Snapshot]
 
 	// Owned by Run.
-	restored  lastEntries        // The state from before the restart, kept until the first settled Snapshot.
+	// The state from before the restart, kept until the server has finished discovering the fleet.
+	restored  lastEntries
 	snap      *registry.Snapshot // The last Snapshot that was recorded.
 	writeDone <-chan error       // Nil unless a write is in progress.
 	retryAt   time.Time          // When to retry after a failed write. Zero if the last write succeeded.

@@ -15,7 +15,8 @@ import (
 // lastEntries contains the last entry for each process, service and guard from before this server started.
 type lastEntries map[processKey]*client.StateChange
 
-// snapshot reconstructs the fleet as it was before the restart, for comparison with now. An endpoint whose entries have
+// snapshot reconstructs the fleet as it was before the restart. Comparing the result with the current Snapshot shows
+// what changed while the server was down, instead of recording every endpoint as new. An endpoint whose entries have
 // been evicted is assumed to be unchanged if its state began before the latest entry.
 func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapshot {
 	was := &registry.Snapshot{}

@@ -25,8 +25,8 @@ const (
 	subjectOverhead = 272
 )
 
-// subject is the unit to which maxEntriesPerSubject applies. It excludes the process ID, because a process in a crash
-// loop has a new ID each time.
+// subject is what an entry is about: an endpoint address, a service, or a service's guard. maxEntriesPerSubject applies
+// to each subject. It excludes the process ID, because a process in a crash loop has a new ID each time.
 type subject struct {
 	service  string
 	endpoint netip.AddrPort // The zero value for a service or its guard.
@@ -43,7 +43,9 @@ type record struct {
 
 func (r record) size() int { return recordOverhead + len(r.body) + len(r.body)/8 }
 
-// ring keeps the latest entries in memory, and tracks which changes have not been saved yet.
+// ring keeps the latest history entries in memory, grouped by subject, and tracks which changes have not been saved
+// yet. It has two limits: one per subject, so that a flapping endpoint cannot evict everything else, and one on total
+// memory.
 type ring struct {
 	last     uint64 // The sequence number of the latest entry.
 	saved    uint64 // No entry after this number is on disk.
@@ -108,7 +110,8 @@ func (r *ring) drop(old record) {
 	r.unsaved.entries[old.seq] = nil
 }
 
-// attachExposure adds an exposure to the first entry, at or after since, in which the process is not served.
+// attachExposure records how long clients took to acknowledge the removal of a process. It adds this exposure to the
+// first entry, at or after since, in which the process is not served.
 func (r *ring) attachExposure(s subject, id uuid.UUID, since time.Time, exposure *client.Exposure) {
 	records := r.subjects[s]
 	for i, rec := range records {
