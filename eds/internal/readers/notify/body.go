@@ -13,12 +13,12 @@ import (
 // slackBody is the default webhook body, which Slack and compatible services accept.
 const slackBody = `{"text":"{{slack}}"}`
 
-const maxLines = 20 // The most alerts listed in one message. The rest are only counted.
+const maxLines = 20 // The most notifications listed in one message. The rest are only counted.
 
 var variablePattern = regexp.MustCompile(`\{\{\s*(\w*)\s*\}\}`)
 
-// bodyTemplate is a JSON document with {{variables}}. It does not use text/template, which would make the linker keep
-// every exported method.
+// bodyTemplate is a JSON document with {{variables}}. It does not use text/template, which would enlarge the binary by
+// making the linker keep every exported method.
 type bodyTemplate string
 
 // parseBody validates a body template. An empty string selects slackBody.
@@ -65,7 +65,7 @@ func (s sender) templateValues(notifications []Notification, now time.Time) map[
 	}
 }
 
-// text formats one line per alert, followed by the sender.
+// text formats one line per notification, followed by the sender.
 func (s sender) text(notifications []Notification) string {
 	var b strings.Builder
 	for _, n := range notifications[:min(len(notifications), maxLines)] {
@@ -78,8 +78,9 @@ func (s sender) text(notifications []Notification) string {
 	return b.String()
 }
 
-// line describes a firing alert with a suggested command. A resolved alert is only identified, because its text is no
-// longer true.
+// line formats a notification as one line. If the alert is firing, the line has its description and a suggested
+// command. If it has resolved, the line has only its name and what it affected, because the description is no longer
+// true.
 func (n Notification) line() string {
 	if n.Ended.IsZero() {
 		line := "FIRING " + n.Alert + ": " + sanitize.Clean(n.Text)
@@ -95,7 +96,7 @@ func (n Notification) line() string {
 	return line
 }
 
-// alertJSON is an alert as it appears in Alertmanager's API and in its own webhooks.
+// alertJSON is an alert in the format that Alertmanager accepts in its API and sends in its webhooks.
 type alertJSON struct {
 	Status      string            `json:"status"`
 	Labels      map[string]string `json:"labels"`
@@ -105,7 +106,7 @@ type alertJSON struct {
 	Fingerprint string            `json:"fingerprint"`
 }
 
-// alerts converts notes to Alertmanager's format. A firing alert expires after alertTTL unless it is resent.
+// alerts converts notifications to Alertmanager's format. A firing alert expires after alertTTL unless it is resent.
 func (s sender) alerts(notifications []Notification, now time.Time) []alertJSON {
 	alerts := make([]alertJSON, 0, len(notifications)) // Encode an empty list as [], not null.
 	for _, n := range notifications {

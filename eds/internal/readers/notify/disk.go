@@ -9,16 +9,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
-// Bucket is the database bucket that contains the notes, keyed by fingerprint. They are stored so that a restarted
-// server neither repeats notifications nor forgets to resolve them.
+// Bucket is the database bucket that contains the last notification sent about each alert, keyed by the alert's
+// fingerprint. They are stored so that a restarted server neither repeats notifications nor forgets to resolve them.
 const Bucket = "notifications"
 
 var notificationsTable = database.Table[Notification]{Bucket: Bucket}
 
-// Unreadable is the kind passed to Options.Unreadable for a corrupt note.
+// Unreadable is the kind passed to Options.Unreadable for a corrupt notification.
 const Unreadable = "notification"
 
-// load reads the stored notes, and skips any that cannot be read.
+// load reads the stored notifications, and skips any that cannot be read.
 func (n *Notifier) load() error {
 	err := n.DB.View(func(tx *bbolt.Tx) error {
 		return notificationsTable.Read(tx, func(key string, notification Notification) error {
@@ -38,7 +38,7 @@ func (n *Notifier) load() error {
 	return nil
 }
 
-// save writes the notes if they have changed. After a failure, they are written with the next change.
+// save writes the notifications if they have changed. After a failure, they are written with the next change.
 func (n *Notifier) save() {
 	notifications, changed := n.takeUnsaved()
 	if !changed {

@@ -33,13 +33,14 @@ const (
 
 // Options configure a Notifier. All are required.
 type Options struct {
-	File       string          // The path of the YAML configuration.
-	Files      *reload.Watcher // Reloads File and the files that it refers to.
-	Self       uuid.UUID
-	Server     string // This server's name in notifications.
-	Fleet      string
-	Status     func(now time.Time) client.Status // Must include every problem.
-	Members    func() []*fleet.Member
+	File    string          // The path of the YAML configuration.
+	Files   *reload.Watcher // Reloads File and the files that it refers to.
+	Self    uuid.UUID
+	Server  string // This server's name in notifications.
+	Fleet   string
+	Status  func(now time.Time) client.Status // Must include every problem.
+	Members func() []*fleet.Member
+	// Sends a request to another EDS server, whose Notifier handles it in Answer, and returns the response.
 	QueryPeer  func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Sent       func(err error) // Called after each attempt to send a message.
 	DB         database.Transactor
@@ -47,11 +48,17 @@ type Options struct {
 	Logger     *slog.Logger
 }
 
-// Notifier sends notifications. It is safe for concurrent use, except that Run must only be called once.
+// Notifier tells operators about problems. Every few seconds it:
+//   - converts the problems in this server's status to Conditions
+//   - asks the tracker which Notifications are due: one when a Condition has lasted long enough for its alert to fire,
+//     and another when it has resolved
+//   - sends all due Notifications in one message to the receiver, which is a webhook or Alertmanager
+//
+// A Notifier is safe for concurrent use, except that Run must only be called once.
 type Notifier struct {
 	Options
 	config  func() *config
-	syncNow latest.Signal // Set when there are new notes for the other servers.
+	syncNow latest.Signal // Set when there are newly sent notifications to tell the other servers about.
 
 	mu        sync.Mutex
 	tracker   *tracker
@@ -82,7 +89,11 @@ func New(opts Options) (*Notifier, error) {
 	return n, n.load()
 }
 
-// Run checks the fleet and sends notifications until ctx is done.
+// Run checks the fleet and sends notifications until ctx is done. It checks every checkInterval, more often if alerts
+// are configured to fire sooner than that, and less often if a check is slow.
+//
+// A server that is still discovering the fleet (not settled) or that cannot reach any endpoint (isolated) may overlook
+// problems, so it does not resolve alerts.
 func (n *Notifier) Run(ctx context.Context) {
 	var sharing sync.WaitGroup
 	sharing.Go(func() { n.syncLoop(ctx) })
@@ -104,8 +115,9 @@ func (n *Notifier) Run(ctx context.Context) {
 	}
 }
 
-// deliver sends the notes that are due. There is no queue: a note that could not be sent is either still due at the
-// next check or no longer relevant.
+// deliver sends the notifications that are due. Alertmanager expires alerts that are not repeated, so it is sent all
+// earlier notifications along with the due ones. There is no queue: a notification that could not be sent is either
+// still due at the next check or no longer relevant.
 func (n *Notifier) deliver(ctx context.Context, now time.Time) {
 	if now.Before(n.nextAttempt) {
 		return
@@ -173,7 +185,7 @@ func (n *Notifier) recordResult(err error) {
 	}
 }
 
-// Failure returns the error of the last send, or "" if it succeeded. The receiver may be nil.
+// Failure returns the error of the last send, or "" if it succeeded. It may be called on a nil Notifier.
 func (n *Notifier) Failure() string {
 	if n == nil {
 		return ""

@@ -21,10 +21,11 @@ type Condition struct {
 	Subject  string `json:"subject,omitempty"` // The endpoint, Envoy or EDS server that is affected.
 	Text     string `json:"text"`
 	Command  string `json:"command,omitempty"` // A command that shows more detail.
-	Cause    string `json:"because,omitempty"` // The underlying problem, as reported by GET /status.
+	// The key of the problem that is the root cause of this one, as reported by GET /status.
+	Cause string `json:"because,omitempty"`
 }
 
-// fingerprint identifies a state across servers and over time.
+// fingerprint identifies a condition across servers and over time.
 func (s Condition) fingerprint() string {
 	sum := sha256.Sum256([]byte(s.Alert + "\x00" + s.Service + "\x00" + s.Subject))
 	return hex.EncodeToString(sum[:8])
@@ -75,7 +76,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindFailing:           {"RollcallRequestsFail", "critical", time.Minute},
 }
 
-// defaultPendingFor returns how long the named alert's state must last before it fires.
+// defaultPendingFor returns how long a condition must last before the named alert fires.
 func defaultPendingFor(name string) time.Duration {
 	for _, a := range alertRules {
 		if a.name == name {

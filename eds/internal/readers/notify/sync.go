@@ -22,11 +22,13 @@ const (
 type syncMessage struct {
 	Peer          string         `json:"peer,omitempty"` // Set to "notes" in a request.
 	From          uuid.UUID      `json:"from"`
-	Observed      []string       `json:"sees"` // The fingerprints of the states that the sender observes.
+	Observed      []string       `json:"sees"` // The fingerprints of the conditions that the sender observes.
 	Notifications []Notification `json:"notes"`
 }
 
-// syncLoop exchanges observations and notes with every other EDS server (push-pull anti-entropy) until ctx is done.
+// syncLoop exchanges state with every other EDS server (push-pull anti-entropy) until ctx is done. Each side says which
+// conditions (problems) it observes and which notifications have been sent, so that only one server sends each
+// notification.
 func (n *Notifier) syncLoop(ctx context.Context) {
 	tick := time.NewTicker(syncInterval)
 	defer tick.Stop()

@@ -11,14 +11,16 @@ import (
 )
 
 const (
-	// Limits tracked states. One alert name may use as many as remain free. Additional states wait until others end.
-	maxConditions       = 1000
-	maxNotificationSize = 1500 // Limits a note from a peer, in bytes, so that all notes fit in one message.
-	maxPeers            = 100  // Limits the tracked EDS servers.
+	// Limits tracked conditions. An alert name can add conditions only while it has fewer than remain free, so it
+	// cannot fill the table. Additional conditions wait until others end.
+	maxConditions = 1000
+	// Limits a notification from a peer, in bytes, so that all notifications fit in one sync message.
+	maxNotificationSize = 1500
+	maxPeers            = 100 // Limits the tracked EDS servers.
 	// The delay per server that is ahead in the sending order. It is longer than a send can take.
 	peerDelay         = 15 * time.Second
 	peerTTL           = time.Minute      // How long a peer's observations remain valid.
-	resolvedRetention = 15 * time.Minute // How long a resolved note is remembered.
+	resolvedRetention = 15 * time.Minute // How long a resolved alert is remembered.
 	maxClockSkew      = 24 * time.Hour   // How far a peer's timestamp may be ahead of this server's clock.
 )
 
@@ -27,29 +29,37 @@ type Notification struct {
 	Condition
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended,omitzero"` // Zero while the alert is firing.
-	// Unix milliseconds. Notes about the same State are merged by last-writer-wins.
+	// When it was sent, in Unix milliseconds. Notifications about the same Condition are merged by last-writer-wins.
 	SentAt int64 `json:"at"`
 }
 
 func (n Notification) isFiring() bool { return n.SentAt > 0 && n.Ended.IsZero() }
 
-// tracker decides which notifications are due, from the states that the EDS servers observe and the notes that were
-// already sent. It has no clock, goroutines or I/O.
+// tracker decides which notifications are due. It compares the conditions (problems) that the EDS servers observe with
+// the notifications that were already sent. An alert fires once this server has observed its condition for pendingFor,
+// and resolves once no server has observed it for equally long.
+//
+// Servers take turns in the order of their IDs, to avoid duplicates. For example, if servers A and B both observe a
+// condition and pendingFor is 60 seconds, A sends after 60 seconds. B would send after 75, but by then it has normally
+// learned that A did.
+//
+// The tracker has no clock, goroutines or I/O.
 type tracker struct {
-	self       uuid.UUID
-	pendingFor func(alert string) time.Duration // How long a state must be present to fire, or absent to resolve.
+	self uuid.UUID
+	// How long a condition must be present to fire, or absent to resolve.
+	pendingFor func(alert string) time.Duration
 
 	observed      map[string]observation  // Keyed by fingerprint.
 	notifications map[string]Notification // Keyed by fingerprint.
-	dirty         bool                    // Whether notes differs from what is on disk.
-	unseenSince   map[string]time.Time    // For each firing note, since when no server has observed its state.
+	dirty         bool                    // Whether notifications differs from what is on disk.
+	unseenSince   map[string]time.Time    // For each firing alert, since when no server has observed its condition.
 	peers         map[uuid.UUID]peerView
 }
 
-// observation is a state that this server currently observes.
+// observation is a condition that this server currently observes.
 type observation struct {
 	Condition
-	since time.Time // When the state was first observed without interruption.
+	since time.Time // When the condition was first observed without interruption.
 }
 
 // peerView is the latest report from another EDS server.
@@ -69,8 +79,8 @@ func newTracker(self uuid.UUID, pendingFor func(alert string) time.Duration) *tr
 	}
 }
 
-// observe replaces the states that this server observes. Alerts only move towards being resolved if canResolve is set,
-// which requires that this server has a complete view of the fleet.
+// observe replaces the conditions that this server observes. Alerts only move towards being resolved if canResolve is
+// set, which requires that this server has a complete view of the fleet.
 func (t *tracker) observe(now time.Time, canResolve bool, conditions []Condition) {
 	current := make(map[string]Condition, len(conditions))
 	for _, s := range conditions {
@@ -87,7 +97,7 @@ func (t *tracker) observe(now time.Time, canResolve bool, conditions []Condition
 		if known, ok := t.observed[id]; ok {
 			t.observed[id] = observation{s, known.since}
 		} else if countByAlert[s.Alert] < maxConditions-len(t.observed) {
-			// One faulty Envoy can cause many states with the same alert name.
+			// One faulty Envoy can cause many conditions with the same alert name.
 			t.observed[id] = observation{s, now}
 			countByAlert[s.Alert]++
 		}
@@ -154,7 +164,7 @@ func (t *tracker) isTurn(now, since time.Time, alert string, couldSend func(peer
 	return now.Sub(since) >= wait
 }
 
-// markSent records that notes were sent.
+// markSent records that notifications were sent.
 func (t *tracker) markSent(now time.Time, notifications []Notification) {
 	for _, n := range notifications {
 		id := n.fingerprint()
@@ -181,7 +191,7 @@ func (t *tracker) allNotifications(due []Notification) (notifications []Notifica
 	return notifications
 }
 
-// mergePeer records the states that another server observes, and merges the notes that it knows were sent.
+// mergePeer records the conditions that another server observes, and merges the notifications that it knows were sent.
 func (t *tracker) mergePeer(now time.Time, from uuid.UUID, observed []string, notifications []Notification) {
 	o := peerView{receivedAt: now, observed: make(map[string]bool)}
 	for _, id := range observed[:min(len(observed), maxConditions)] {
