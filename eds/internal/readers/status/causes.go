@@ -24,8 +24,11 @@ type causeKey struct {
 }
 
 // causeIndex holds the likely root causes of an outage. A cause is a zone, machine or version whose endpoints are all
-// down while endpoints elsewhere are up. Findings refer to their cause by its key, so that one incident is shown as one
-// problem.
+// down while endpoints elsewhere are up.
+//
+// Each line of the status is a finding: either a problem, which needs attention, or an informational note. A finding
+// refers to its cause by a key in its Because field, so that one incident is shown as one problem. For example, if a
+// machine fails and three services lose endpoints, their three findings are all listed under that machine.
 type causeIndex struct {
 	found         []*cause
 	byEndpoint    map[*registry.Endpoint]*cause

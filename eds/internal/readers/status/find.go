@@ -26,7 +26,9 @@ const (
 // Evaluate returns this server's status at in.Now. The caller fills in Status.You.
 func Evaluate(in Input) client.Status { return findAll(in).Status }
 
-// findAll runs every check, then orders the problems by root cause and links each note to the problem behind it.
+// findAll runs every check. Each check adds findings of two sorts: problems, which need an operator's attention now,
+// and notes, which are only informational. findAll then orders the problems by root cause, shortens long lists, and
+// links each note to the problem behind it.
 func findAll(in Input) statusBuilder {
 	s := statusBuilder{causes: findCauses(in.Snapshot)}
 	s.Server, s.Version = in.Server, in.Version
@@ -71,7 +73,8 @@ func findAll(in Input) statusBuilder {
 	return s
 }
 
-// checkSelf reports problems with this EDS server itself.
+// checkSelf reports problems with this EDS server itself. A server is settled once it has finished discovering the
+// fleet after startup, and isolated if it cannot reach any endpoint.
 func (s *statusBuilder) checkSelf(in Input) {
 	if !s.Settled {
 		s.addProblem(KindUnsettled, client.Finding{

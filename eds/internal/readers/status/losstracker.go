@@ -17,8 +17,14 @@ const (
 	lossNotePeriod = time.Hour
 )
 
-// LossTracker compares successive Snapshots to find out which endpoints each service has lost. It has no clock of its
-// own, and is not safe for concurrent use.
+// LossTracker compares successive Snapshots to find out which endpoints each service has lost. An endpoint is lost if
+// it goes down unexpectedly, rather than shutting down or being removed by an operator. A loss ends when the service is
+// back to its previous size, whether or not the addresses are the same.
+//
+// For example, if 4 of 10 endpoints crash, the service has a major Loss with a PreviousSize of 10. If an operator then
+// drains another, PreviousSize becomes 9, so the loss ends once 9 endpoints are working.
+//
+// A LossTracker has no clock of its own, and is not safe for concurrent use.
 type LossTracker struct {
 	last   *registry.Snapshot // The latest Snapshot that was ready and not isolated.
 	losses Losses
@@ -38,10 +44,11 @@ type Losses struct {
 
 // Loss describes the endpoints that one service lost at about the same time.
 type Loss struct {
-	Since        time.Time        `json:"Since"`  // When the first endpoint went down.
-	PreviousSize int              `json:"Before"` // Number of endpoints in service before the loss, excluding Out.
-	LostAddrs    []netip.AddrPort `json:"Gone"`   // Lost endpoints that have not returned.
-	// Endpoints removed on purpose since the loss. They are added back to Before when they return.
+	Since time.Time `json:"Since"` // When the first endpoint went down.
+	// Number of endpoints in service before the loss, excluding RemovedAddrs.
+	PreviousSize int              `json:"Before"`
+	LostAddrs    []netip.AddrPort `json:"Gone"` // Lost endpoints that have not returned.
+	// Endpoints removed on purpose since the loss. They are added back to PreviousSize when they return.
 	RemovedAddrs []netip.AddrPort `json:"Out"`
 	IsMajor      bool             `json:"Part"` // Whether at least a third of the endpoints went down within a minute.
 }
@@ -95,7 +102,8 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 }
 
 // update returns the loss after the service's working endpoints changed from previous to those of current. The argument
-// known says whether l is an existing loss. The second result is false if no endpoint is missing any more.
+// known says whether l is an existing loss. Newly lost endpoints are added to an existing loss if it is recent, and
+// otherwise start a new one. The second result is false if no endpoint is missing any more.
 func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, current *registry.Service) (Loss, bool) {
 	serving := workingEndpoints(current)
 	var removed []netip.AddrPort

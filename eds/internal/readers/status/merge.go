@@ -80,6 +80,11 @@ const startupGracePeriod = 15 * time.Second
 
 // MergeReports combines the reports of all EDS servers into one verdict. reports[0] must be the local server's report,
 // and unreachable lists the servers that did not respond.
+//
+// A report consists of totals and findings, which are either problems or informational notes. A finding that several
+// servers report becomes one client.Seen that lists those servers. Error rates are recomputed from the requests of all
+// servers. The totals of services and endpoints come from the local server, unless it has not settled (finished
+// discovering the fleet) and another has.
 func MergeReports(reports []Report, unreachable []client.Server) client.Verdict {
 	local, v := reports[0], client.Verdict{Status: reports[0].Status, Unheard: unreachable}
 	// A fixed order makes every server give the same verdict.

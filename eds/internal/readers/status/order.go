@@ -50,8 +50,12 @@ func findingKey(kind, service, name string) string {
 
 func keyOf(f *client.Finding) string { return findingKey(f.Kind, f.Service, f.Name) }
 
-// problemList orders problems by root cause. T is client.Finding for one server's problems, or client.Seen for the
-// merged problems of all servers.
+// problemList orders problems by root cause. A problem's cause is the finding whose key is in its Because field, or
+// else a problem of the same service whose kind is in causedByKinds. Following the causes leads to the root. For
+// example, requests fail because a service is empty, which is because it is pinned to dead endpoints, so the pin is
+// listed first and the other two refer to it.
+//
+// T is client.Finding for one server's problems, or client.Seen for the merged problems of all servers.
 type problemList[T any] struct {
 	list    []T
 	finding func(*T) *client.Finding
