@@ -24,7 +24,11 @@ const (
 	unexplainedCause = "requests fail, while the health checks of all endpoints pass"
 )
 
-// outage is an ongoing outage of one service.
+// outage is an ongoing outage of one service. It starts when the service loses its last endpoint or too many of its
+// requests fail, and ends after recoveryTime without either.
+//
+// Outages are updated once per point, which is one ten-second sample of the service's time series. Throughout this
+// file, the parameter last is the ring buffer index of the latest point.
 type outage struct {
 	service  string
 	cause    string

@@ -25,6 +25,10 @@ const (
 )
 
 // peerRequest is a request from one EDS server to another. docs/internals/wire.md documents its JSON.
+//
+// There are two kinds. For each point (a ten-second sample), a server fetches the cumulative request counters of its
+// peers, and adds their increase to its own counts. After a restart it also backfills, which means that it copies the
+// last hour of points from one peer.
 type peerRequest struct {
 	Peer string `json:"peer"` // Always "figures".
 	// Requests a page of history, sorted by service name, instead of counters.
@@ -209,7 +213,7 @@ func (store *Store) backfill(ctx context.Context, m *fleet.Member) {
 	}
 }
 
-// mergePage merges one page of a peer's history. The caller sets last for the final page.
+// mergePage merges one page of a peer's history. After the final page, no more backfilling is needed.
 func (store *Store) mergePage(page peerResponse, isFinal bool) {
 	store.mu.Lock()
 	defer store.mu.Unlock()
@@ -226,8 +230,8 @@ func (store *Store) mergePage(page peerResponse, isFinal bool) {
 	}
 }
 
-// merge copies a peer's points from before this server started. This server has made some points since then. The first
-// of those is copied too, because it covers only part of its interval.
+// merge copies a peer's points from before this server started, and leaves the newest localPoints, which this server
+// recorded itself. The oldest of those is copied too, because it covers only part of its interval.
 func (series *serviceSeries) merge(remote encodedSeries, last, localPoints int) {
 	done, failed := remote.Done.decode(), remote.Failed.decode()
 	for i := range max(0, len(done)-localPoints+1) {

@@ -16,8 +16,9 @@ const (
 	lettersPerHour  = Points / pointsPerLetter
 )
 
-// serviceSeries is the last hour of one service. Its points are in ring buffers, which use the same indexes for all
-// services.
+// serviceSeries is the last hour of one service, as one point (a sample of its requests and its state) per Interval.
+// The points are in ring buffers, which use the same indexes for all services. The Store therefore keeps the index of
+// the latest point, and passes it to these methods as the parameter last.
 type serviceSeries struct {
 	localTotal loadstats.Requests // Cumulative requests of this server's clients. Peers compute their deltas from it.
 	pending    loadstats.Requests // Requests of all servers' clients since the last point.

@@ -27,7 +27,8 @@ type Options struct {
 	// Returns the requests that this server's clients have reported since the last call, by service.
 	TakeRequests func() map[string]loadstats.Requests
 	Servers      func() []*fleet.Member // Returns the other live EDS servers.
-	QueryPeer    func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	// Sends a request to another EDS server, whose Store handles it in Answer, and returns the response.
+	QueryPeer func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 
 	MaxFailed   float64                  // The fraction of failed requests at which a service has an outage.
 	PastOutages map[string]client.Outage // The outages from before the restart.
@@ -41,8 +42,9 @@ type Store struct {
 	Options
 	latest latest.Value[*registry.Snapshot]
 
-	mu          sync.Mutex
-	snap        *registry.Snapshot        // The last Snapshot observed. Nil until one has settled.
+	mu sync.Mutex
+	// The last Snapshot observed. Nil until the server has finished discovering the fleet.
+	snap        *registry.Snapshot
 	series      map[string]*serviceSeries // Keyed by service.
 	last        int                       // The ring index of the latest point.
 	lastPointAt time.Time                 // When the latest point ended.
