@@ -101,7 +101,8 @@ func (p *Pool) Refused() Refused {
 	}
 }
 
-// admission holds the limits and keys that decide which members the memberTable accepts.
+// admission holds the limits and keys that decide which members the memberTable accepts. It protects this process from
+// a flood of invented members, and from members that falsely claim to be EDS servers.
 type admission struct {
 	Bounds
 	fleet      string

@@ -24,7 +24,8 @@ const maxQuerySize = MaxShare - nonceSize
 // errNoAnswer means that the other member did not answer a query in time. Members running older versions never answer.
 var errNoAnswer = errors.New("no answer")
 
-// pendingQueries tracks the queries that are waiting for an answer from another member, by nonce.
+// pendingQueries tracks the queries that are waiting for an answer from another member. A query and its answer are
+// separate one-way TCP messages, so the query starts with a random value, the nonce, which the answer repeats.
 type pendingQueries struct {
 	mu      sync.Mutex
 	byNonce map[[nonceSize]byte]pendingQuery

@@ -21,7 +21,9 @@ const nonceSize = 16
 // lost, and because a member that has just joined may not know the challenger yet.
 var challengeRetryDelays = []time.Duration{0, 3 * time.Millisecond, 22 * time.Millisecond, 75 * time.Millisecond}
 
-// pendingChallenges tracks the challenges that are waiting for a reply, by nonce.
+// pendingChallenges tracks the challenges that are waiting for a reply, by nonce. A challenge is a UDP message with a
+// random value, the nonce, that the receiver must send back. A correct reply proves that the member is running and
+// receives packets at the address that it claims.
 type pendingChallenges struct {
 	mu      sync.Mutex
 	byNonce map[[nonceSize]byte]pendingChallenge

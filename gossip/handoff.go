@@ -25,8 +25,8 @@ const (
 	// others gossip on its behalf.
 	exitGracePeriod = 100 * time.Millisecond
 
-	// These incarnation numbers are higher than any that a member reaches by itself, but leave room for it to refute
-	// the messages if the leave request was forged.
+	// memberlist orders the messages about a member by their incarnation number. These numbers are higher than any that
+	// a member reaches by itself, but leave room for it to refute the messages if the leave request was forged.
 	drainingIncarnation, leftIncarnation = 1 << 31, 1<<31 + 1<<20
 )
 
@@ -98,6 +98,8 @@ func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 }
 
 // finishLeave gossips that m is draining and then, once that has had time to reach every member, that m has left.
+// memberlist has no API for gossiping on behalf of another member, so the messages are injected into the local
+// memberlist as if m had sent them, and it passes them on.
 func (p *Pool) finishLeave(injector packetInjector, m *fleet.Member, meta []byte) {
 	label, name := p.envelopes.Fleet, m.ID.String()
 	drains, left := swimwire.Alive(label, name, m.Gossip, drainingIncarnation,

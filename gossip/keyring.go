@@ -49,8 +49,12 @@ func ParseFingerprint(s string) (Fingerprint, error) {
 // String returns the fingerprint as 16 hexadecimal digits.
 func (f Fingerprint) String() string { return hex.EncodeToString(f[:]) }
 
-// keyring holds this member's gossip keys and keeps them in sync with the key file. Except for fingerprints, its
-// methods must be called with Pool.keyMu held.
+// keyring holds this member's gossip keys and keeps them in sync with the key file. The primary key encrypts, and all
+// keys decrypt. A rotation therefore has three steps: the operator adds the new key to every member's file, an EDS
+// server tells all members to make it primary (UseKey), and then tells them to remove the old key (RemoveKey). Such an
+// instruction is a KeyQuery.
+//
+// Except for fingerprints, the methods must be called with Pool.keyMu held.
 type keyring struct {
 	ring *memberlist.Keyring // Nil if gossip is not encrypted.
 	file string              // Path of the key file. Empty if there is none to reload or write.

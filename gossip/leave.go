@@ -75,7 +75,11 @@ func (p *Pool) Leave(ctx context.Context) error {
 }
 
 // propagateLeave returns once the pool knows that this process has left, or once other members have agreed to spread
-// the news.
+// the news, which is called a handoff.
+//
+// It tries both ways at once. The handoff runs in the background, while this goroutine takes the slow path: it waits
+// for the draining announcement to propagate, gossips the leave message, and lingers to retransmit it. A successful
+// handoff cancels untilHandoff, which cuts the slow path short.
 func (p *Pool) propagateLeave(ctx context.Context) error {
 	stay, handedOver := context.WithCancel(ctx)
 	defer handedOver()
@@ -204,8 +208,9 @@ func (p *Pool) handoffCandidates() (servers, others []*fleet.Member) {
 }
 
 // sendLeave gossips memberlist's leave message and returns once it has been sent. It returns early if no other member
-// remains, or if stay is done because the leave was handed off. memberlist itself would wait for the whole leaveTimeout
-// when it has nobody to send to, as it does when its queue loses the message (hashicorp/memberlist#263).
+// remains, or if untilHandoff is done because other members have taken over the leave. memberlist itself would wait for
+// the whole leaveTimeout when it has nobody to send to, as it does when its queue loses the message
+// (hashicorp/memberlist#263).
 //
 // A deadlocked memberlist is not asked to leave. The abandoned goroutine might resume after shutdown, and memberlist
 // panics if Leave is called then.

@@ -27,8 +27,11 @@ const (
 // noDeadline clears a connection's deadline.
 var noDeadline time.Time
 
-// linkTable tracks links, the long-lived connections that EDS servers open to members. On a member it holds the
-// incoming links and handshakes. On an EDS server it also records which members accept links.
+// linkTable tracks links. A link is a long-lived TCP connection that an EDS server opens to a member, over which the
+// member reports its health and announcements. Each end notices immediately when the other exits.
+//
+// On a member, the table holds the incoming links and their handshakes. On an EDS server, it also records which members
+// are capable of links, which older versions are not.
 type linkTable struct {
 	link.Identity
 
@@ -39,7 +42,8 @@ type linkTable struct {
 }
 
 type handshake struct {
-	conn  net.Conn
+	conn net.Conn
+	// The peer's IP address, grouped by fleet.Party for the per-address limit.
 	party netip.Addr
 }
 
@@ -188,7 +192,7 @@ func (p *Pool) acceptLink(conn net.Conn) {
 	}
 }
 
-// report returns the state that this process reports over its links.
+// report returns the revision and health that this process reports over its links.
 func (p *Pool) report() Report { return *p.currentReport.Load() }
 
 // sendUpdateOverLink sends the metadata over the server's link. It returns false if there is no link or the write

@@ -15,8 +15,8 @@ import (
 // each of them twice.
 const lookupTimeout = 30 * time.Second
 
-// seedResolver resolves the host names of seeds in the background, so that a slow or unresponsive nameserver does not
-// delay other lookups.
+// seedResolver resolves the host names of seeds, the configured addresses to join the pool through. It does so in the
+// background, so that a slow or unresponsive nameserver does not delay other lookups.
 type seedResolver struct {
 	lookup  lookupFunc
 	changed latest.Signal // Set when a lookup returns a different result than before.

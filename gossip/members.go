@@ -22,16 +22,25 @@ const (
 )
 
 // memberTable is this process's view of the pool. It is built from memberlist's events and from direct updates, which
-// are metadata that a member sends ahead of gossip. The Notify methods run under memberlist's write lock, so they copy
-// their arguments, never wait for a reader, and never call back into memberlist.
+// are metadata that a member sends ahead of gossip. When the two disagree, the metadata with the higher revision wins,
+// but the address and liveness come from gossip. For example, if an upstream sends revision 5 (draining) directly and
+// gossip then delivers revision 4, the table keeps revision 5. If gossip has not caught up within directUpdateTTL, the
+// table reverts to revision 4.
+//
+// A member with invalid metadata is quarantined: it stays in the table with the reason, but its metadata is discarded.
+//
+// The Notify methods run under memberlist's write lock, so they copy their arguments, never wait for a reader, and
+// never call back into memberlist.
 type memberTable struct {
 	selfName string // This process's memberlist name.
 	log      *slog.Logger
 	throttle *logThrottle
 	panics   panics.Catcher // Catches panics caused by other members' metadata.
 	admission
-	changed     latest.Signal
-	urgent      latest.Signal
+	changed latest.Signal
+	// Set when a healthy member reports directly that it is no longer healthy.
+	urgent latest.Signal
+	// Closed when the first other member is seen.
 	joined      chan struct{}
 	serverLost  latest.Signal   // Wakes the rejoin loop after an EDS server is lost.
 	lostServers chan lostServer // Lost servers to notify. They are dropped when the buffer is full.
@@ -41,8 +50,8 @@ type memberTable struct {
 	byName       map[string]*memberRecord
 	roster       roster
 	disruptedAt  time.Time          // Time of the latest disruption. See lastDisruption.
-	departed     int                // Number of records that are not alive.
-	perAddr      map[netip.Addr]int // Number of live members by fleet.Party of their gossip address.
+	departed     int                // Number of members that have left or died.
+	perAddr      map[netip.Addr]int // Number of live members at each IP address, grouped by fleet.Party.
 	hasSeenOther bool               // True once joined is closed.
 	closed       bool               // Needed because memberlist can deliver events after its shutdown.
 }

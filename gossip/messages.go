@@ -119,9 +119,9 @@ func (p *Pool) Heard(ctx context.Context) bool {
 // falls behind, new receipts are dropped.
 func (p *Pool) Receipts() <-chan fleet.Receipt { return p.receipts }
 
-// receive verifies and dispatches a direct message from another member. It must not block. memberlist starts listening
-// before it has added this process to the member list, so messages that arrive during startup are dropped as if the
-// packet had been lost.
+// receive verifies and dispatches a direct message, which is one that another member sent to this process rather than
+// gossiping it. It must not block. memberlist starts listening before it has added this process to the member list, so
+// messages that arrive during startup are dropped as if the packet had been lost.
 func (p *Pool) receive(b []byte) {
 	if !p.started.Load() {
 		return
@@ -143,7 +143,8 @@ func (p *Pool) receive(b []byte) {
 	}
 }
 
-// messageHandler handles one kind of message. Exactly one of its fields is set.
+// messageHandler handles one kind of direct message. Each message has a Member field, which says which member it
+// concerns. Exactly one of the handler's fields is set.
 type messageHandler struct {
 	forSelf func(message.Message) error // Called only if the message's Member is this process.
 	forAny  func(message.Message) error // Called regardless of the message's Member.

@@ -27,8 +27,16 @@ const (
 // member list, and whatever one member finds spreads to all, so members of a large pool can each try less often.
 const poolJoinSpacing = 50 * time.Millisecond
 
-// rejoiner periodically joins the seeds and dead members, which heals partitions. memberlist does not retry seeds, and
-// gives up on a member that has been dead for half a minute. Only the goroutine that calls run accesses the fields.
+// rejoiner heals partitions by periodically joining addresses at which no live member is known. memberlist does not do
+// this: it never retries seeds, and gives up on a member that has been dead for half a minute.
+//
+// Each round of attempts draws on three sources:
+//   - seeds, which are the configured addresses to join the pool through
+//   - dead members, which may only be on the other side of a partition
+//   - remembered members, whose addresses were saved before a restart
+//
+// Rounds are more frequent while this process is alone or has just lost an EDS server. Only the goroutine that calls
+// run accesses the fields.
 type rejoiner struct {
 	seeds        []seed
 	remembered   []netip.AddrPort
@@ -42,7 +50,7 @@ type rejoiner struct {
 
 	recovering  bool      // Set from the loss of an EDS server until the interval has grown back to normal.
 	backoffStep int       // Backoff exponent: the number of shortened intervals so far.
-	disruptedAt time.Time // memberTable.lastDisruption as of the previous round.
+	disruptedAt time.Time // When this process last lost a member or first found one, as of the previous round.
 	backoffs    seedBackoffs
 	lastOutcome map[string]string // The outcome that was logged for each seed in the previous round.
 }
@@ -86,7 +94,7 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 	}
 }
 
-// nextInterval returns the time until the next round, and advances the backoff.
+// advanceBackoff returns the time until the next round, and increases the backoff for the round after that.
 func (r *rejoiner) nextInterval() time.Duration {
 	if r.members.countOthers() > 0 && !r.recovering {
 		r.backoffStep = 0

@@ -16,10 +16,10 @@ const (
 	settlingPeriod = time.Minute
 )
 
-// seedBackoffs holds an exponential backoff for each seed that can be joined but is not the gossip address of any
-// member, such as a load balancer's virtual address or a NAT address. Such a seed never appears as a live member, so it
-// would otherwise be joined in every round. Each join exchanges the full member list, and gains nothing unless a member
-// has been lost.
+// seedBackoffs holds an exponential backoff for each seed (a configured address to join the pool through) that can be
+// joined but is not the gossip address of any member, such as a load balancer's virtual address or a NAT address. Such
+// a seed never appears as a live member, so the rejoin loop would otherwise join it in every round. Each join exchanges
+// the full member list, and gains nothing unless a member has been lost.
 type seedBackoffs map[netip.AddrPort]seedBackoff
 
 type seedBackoff struct {
@@ -27,7 +27,7 @@ type seedBackoff struct {
 	delay time.Duration
 }
 
-// expedite reschedules every seed to a random time no later than within after lost, unless it is due sooner.
+// expedite reschedules every seed to a random time between lostAt and lostAt+maxDelay, unless it is due sooner.
 func (r seedBackoffs) expedite(lost time.Time, within time.Duration) {
 	for addr, old := range r {
 		if next := lost.Add(rand.N(within)); next.Before(old.next) {
@@ -41,8 +41,8 @@ func (r seedBackoffs) isDue(addr netip.AddrPort, now time.Time) bool {
 	return !now.Before(r[addr].next)
 }
 
-// recordJoin schedules the next attempt after a successful join through addr. During the settlingPeriod the delay is
-// random, with pause as its average. After that it doubles each time.
+// recordJoin schedules the next attempt after a successful join through addr. For the settlingPeriod after disruptedAt
+// the delay is random, and its average is the given pause. After that it doubles each time.
 func (r seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time, pause time.Duration) {
 	if now.Sub(disruptedAt) < settlingPeriod {
 		r[addr] = seedBackoff{next: now.Add(rand.N(2 * pause))}

@@ -15,7 +15,7 @@ import (
 // lookupFunc resolves a host name to all of its IP addresses.
 type lookupFunc func(ctx context.Context, host string) ([]netip.Addr, error)
 
-// seed is a parsed entry of Options.Seeds.
+// seed is a parsed entry of Options.Seeds: the address of an existing member through which to join the pool.
 type seed struct {
 	text string
 	host string         // Host name to resolve. Empty if the seed is an IP address.

@@ -39,8 +39,8 @@ const (
 	joinWorkerPause           = 20 * time.Millisecond // Pause between one worker's joins, which limits the cost of a message flood.
 )
 
-// lostServer is an EDS server whose link to this process has closed, or that gossip no longer considers alive. It may
-// have stopped or crashed, or only the connection may have broken.
+// lostServer is an EDS server that gossip no longer considers alive, or whose link (its long-lived TCP connection to
+// this process) has closed. It may have stopped or crashed, or only the connection may have broken.
 type lostServer struct {
 	id     uuid.UUID
 	gossip netip.AddrPort // Its last gossip address.

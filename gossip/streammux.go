@@ -56,11 +56,15 @@ const (
 // connected, or it was only checking whether the port is open.
 var errNoData = errors.New("connection closed before any data was sent")
 
-// streamMux wraps a transport and routes each incoming TCP connection, by its first bytes, to memberlist or to the
-// handler for links or tunnels.
+// streamMux wraps a transport and routes each incoming TCP connection, by its first bytes, to one of three users of the
+// gossip port:
+//   - memberlist itself
+//   - links, the long-lived connections that EDS servers open to members to watch their health
+//   - tunnels, the connections that agents open to EDS servers
 //
 // It also limits resource use before authentication. memberlist reads a whole message before it decrypts it, so
-// streamMux limits both the number of connections and the total size of the messages being read.
+// streamMux has two budgets: the number of connections, and the total size of the messages being read. Both are shared
+// fairly between parties, where a party is roughly one IP address (see fleet.Party).
 type streamMux struct {
 	memberlist.Transport
 	streamMuxOptions

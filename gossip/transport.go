@@ -152,8 +152,8 @@ func (s *socketTransport) Inject(b []byte) {
 	}
 }
 
-// shouldStop reports whether the socket has been closed. For any other error, it logs err and sleeps briefly, because
-// an immediate retry would probably fail in the same way.
+// backOffAfterError logs a socket error and sleeps briefly, because an immediate retry would probably fail in the same
+// way. It returns true if the socket has been closed, in which case the caller must stop.
 func (s *socketTransport) shouldStop(err error, what string) bool {
 	if errors.Is(err, net.ErrClosed) {
 		return true

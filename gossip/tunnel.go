@@ -43,8 +43,8 @@ func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, erro
 	return t, nil
 }
 
-// tunnelHandshake is the agent's side of the handshake. It sends this member's ID and then responds to the server as it
-// would on a link.
+// tunnelHandshake is the agent's side of the handshake. It sends this member's ID. The server then starts the same
+// authentication that it uses when it opens a connection to a member (see package link), and the agent responds.
 func (p *Pool) tunnelHandshake(conn net.Conn, server uuid.UUID) (net.Conn, error) {
 	if _, err := conn.Write(append([]byte(link.TunnelPreamble), p.id[:]...)); err != nil {
 		return nil, err
