@@ -102,12 +102,12 @@ func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
 // memberlist as if m had sent them, and it passes them on.
 func (p *Pool) finishLeave(injector packetInjector, m *fleet.Member, meta []byte) {
 	label, name := p.envelopes.Fleet, m.ID.String()
-	drains, left := swimwire.Alive(label, name, m.Gossip, drainingIncarnation,
+	drainingPacket, leftPacket := swimwire.Alive(label, name, m.Gossip, drainingIncarnation,
 		meta), swimwire.Death(label, name, name, leftIncarnation)
 	for _, step := range []struct {
 		after  time.Duration
 		packet []byte
-	}{{exitGracePeriod, drains}, {propagationDelay, left}, {propagationDelay, left}} {
+	}{{exitGracePeriod, drainingPacket}, {propagationDelay, leftPacket}, {propagationDelay, leftPacket}} {
 		// The last packet is sent twice, because memberlist drops packets when it is overloaded.
 		select {
 		case <-time.After(step.after):

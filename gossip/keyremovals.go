@@ -37,7 +37,7 @@ func (r *keyRemovalLog) add(key Fingerprint, servers []*fleet.Member) {
 // refreshUninformed processes the acknowledgements that have arrived, and returns the servers in alive that have not
 // yet acknowledged the removals. It forgets the acknowledgements of servers that are not in alive, so a server that was
 // lost and has returned is informed again.
-func (r *keyRemovalLog) uninformed(alive []*fleet.Member) (uninformed []*fleet.Member) {
+func (r *keyRemovalLog) refreshUninformed(alive []*fleet.Member) (uninformed []*fleet.Member) {
 	for len(r.answers) > 0 {
 		r.informed[(<-r.answers).Member] = true
 	}
@@ -71,7 +71,7 @@ func (p *Pool) resendKeyRemovals() {
 		p.keyMu.Unlock()
 		return
 	}
-	uninformed, keys := p.keyRemovals.uninformed(p.otherServers()), slices.Clone(p.keyRemovals.keys)
+	uninformed, keys := p.keyRemovals.refreshUninformed(p.otherServers()), slices.Clone(p.keyRemovals.keys)
 	p.keyMu.Unlock()
 	for _, m := range uninformed {
 		if err := p.sendKeyRemovals(m, keys); err != nil {

@@ -81,24 +81,24 @@ func (p *Pool) Leave(ctx context.Context) error {
 // for the draining announcement to propagate, gossips the leave message, and lingers to retransmit it. A successful
 // handoff cancels untilHandoff, which cuts the slow path short.
 func (p *Pool) propagateLeave(ctx context.Context) error {
-	stay, handedOver := context.WithCancel(ctx)
-	defer handedOver()
+	untilHandoff, markHandedOff := context.WithCancel(ctx)
+	defer markHandedOff()
 	p.inBackground(func() {
-		if p.handOffLeave(stay) {
-			handedOver()
+		if p.handOffLeave(untilHandoff) {
+			markHandedOff()
 		}
 	})
 	p.announceMu.Lock()
-	settled := p.announcedAt.Add(propagationDelay)
+	propagatedAt := p.announcedAt.Add(propagationDelay)
 	p.announceMu.Unlock()
-	p.sleepWhileLeaving(stay, time.Until(settled))
-	if stay.Err() != nil && ctx.Err() == nil {
+	p.sleepWhileLeaving(untilHandoff, time.Until(propagatedAt))
+	if untilHandoff.Err() != nil && ctx.Err() == nil {
 		return nil
 	}
 	p.broadcastDraining(ctx)
-	left := time.Now()
-	err := p.sendLeave(ctx, stay)
-	p.sleepWhileLeaving(stay, time.Until(left.Add(leaveLinger)))
+	leaveSentAt := time.Now()
+	err := p.sendLeave(ctx, untilHandoff)
+	p.sleepWhileLeaving(untilHandoff, time.Until(leaveSentAt.Add(leaveLinger)))
 	return err
 }
 
@@ -130,11 +130,11 @@ func (p *Pool) handOffLeave(ctx context.Context) bool {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	defer cancel()
-	finished, answered := make(chan struct{}, len(servers)), make(chan bool, len(others))
+	serverAnswers, peerAnswers := make(chan struct{}, len(servers)), make(chan bool, len(others))
 	for _, m := range servers {
 		asking.Go(func() {
 			if _, err := p.requestHandoff(ctx, m); err == nil {
-				finished <- struct{}{}
+				serverAnswers <- struct{}{}
 			}
 		})
 	}
@@ -142,20 +142,20 @@ func (p *Pool) handOffLeave(ctx context.Context) bool {
 		asking.Go(func() {
 			// A refused connection means that the member has exited.
 			if agrees, err := p.requestHandoff(ctx, m); err == nil || errors.Is(err, syscall.ECONNREFUSED) {
-				answered <- agrees
+				peerAnswers <- agrees
 			}
 		})
 	}
 	for range servers {
 		select {
-		case <-finished:
+		case <-serverAnswers:
 		case <-ctx.Done():
 			return false
 		}
 	}
 	for agreed := 0; agreed < handoffQuorum && len(others) > 0; others = others[1:] {
 		select {
-		case agrees := <-answered:
+		case agrees := <-peerAnswers:
 			if agrees {
 				agreed++
 			}
@@ -214,7 +214,7 @@ func (p *Pool) handoffCandidates() (servers, others []*fleet.Member) {
 //
 // A deadlocked memberlist is not asked to leave. The abandoned goroutine might resume after shutdown, and memberlist
 // panics if Leave is called then.
-func (p *Pool) sendLeave(ctx, stay context.Context) error {
+func (p *Pool) sendLeave(ctx, untilHandoff context.Context) error {
 	select {
 	case <-p.wedged:
 		return ErrWedged
@@ -234,9 +234,9 @@ func (p *Pool) sendLeave(ctx, stay context.Context) error {
 		case <-p.wedged:
 			return ErrWedged
 		case <-poll.C:
-			handedOver := stay.Err() != nil && ctx.Err() == nil
+			handedOff := untilHandoff.Err() != nil && ctx.Err() == nil
 			// Once this member is marked as gone, memberlist's Leave is past its shutdown check and cannot panic.
-			if p.Self().Liveness != fleet.Alive && (handedOver || p.members.countOthers() == 0) {
+			if p.Self().Liveness != fleet.Alive && (handedOff || p.members.countOthers() == 0) {
 				return nil
 			}
 		}

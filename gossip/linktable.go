@@ -81,16 +81,16 @@ func (l *linkTable) beginHandshake(conn net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	perParty := make(map[netip.Addr]int)
-	for _, s := range l.handshakes {
-		perParty[s.party]++
+	for _, h := range l.handshakes {
+		perParty[h.party]++
 	}
 	if l.open == nil || party.IsValid() && perParty[party] >= maxHandshakesPerAddr {
 		return false
 	}
 	if len(l.handshakes) >= maxHandshakes {
 		oldest := 0
-		for i, s := range l.handshakes {
-			if perParty[s.party] > perParty[l.handshakes[oldest].party] {
+		for i, h := range l.handshakes {
+			if perParty[h.party] > perParty[l.handshakes[oldest].party] {
 				oldest = i
 			}
 		}
@@ -107,7 +107,7 @@ func (l *linkTable) beginHandshake(conn net.Conn) bool {
 func (l *linkTable) endHandshake(conn net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.handshakes = slices.DeleteFunc(l.handshakes, func(s handshake) bool { return s.conn == conn })
+	l.handshakes = slices.DeleteFunc(l.handshakes, func(h handshake) bool { return h.conn == conn })
 }
 
 // add registers c, replacing any earlier link from the same server. It returns false if the table is full or closed.
@@ -147,8 +147,8 @@ func (l *linkTable) forServer(server uuid.UUID) *link.Conn {
 func (l *linkTable) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.handshakes {
-		_ = s.conn.Close()
+	for _, h := range l.handshakes {
+		_ = h.conn.Close()
 	}
 	for _, c := range l.open {
 		_ = c.Close()

@@ -40,58 +40,58 @@ func newSeedResolver(lookup lookupFunc) *seedResolver {
 }
 
 // start begins a lookup of host, unless one is already in progress.
-func (n *seedResolver) start(ctx context.Context, host string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	h := n.byHost[host]
-	if h == nil {
-		h = &lookupState{}
-		n.byHost[host] = h
+func (r *seedResolver) start(ctx context.Context, host string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	state := r.byHost[host]
+	if state == nil {
+		state = &lookupState{}
+		r.byHost[host] = state
 	}
-	if !h.startedAt.IsZero() {
+	if !state.startedAt.IsZero() {
 		return
 	}
-	h.startedAt = time.Now()
-	n.wg.Go(func() {
+	state.startedAt = time.Now()
+	r.wg.Go(func() {
 		bounded, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
-		addrs, err := n.lookup(bounded, host)
+		addrs, err := r.lookup(bounded, host)
 		if ctx.Err() == nil {
-			n.storeResult(h, addrs, err)
+			r.storeResult(state, addrs, err)
 		}
 	})
 }
 
 // storeResult records the result of a lookup. After a failure the previous addresses remain valid, unless the name no
 // longer exists.
-func (n *seedResolver) storeResult(h *lookupState, addrs []netip.Addr, err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (r *seedResolver) storeResult(state *lookupState, addrs []netip.Addr, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if dns, ok := errors.AsType[*net.DNSError](err); err != nil && (!ok || !dns.IsNotFound) {
-		addrs = h.addrs
+		addrs = state.addrs
 	}
-	changed := !h.completed || (err == nil) != (h.err == nil) || !sameAddrs(addrs, h.addrs)
-	*h = lookupState{addrs: addrs, err: err, completed: true}
+	changed := !state.completed || (err == nil) != (state.err == nil) || !sameAddrs(addrs, state.addrs)
+	*state = lookupState{addrs: addrs, err: err, completed: true}
 	if changed {
-		n.changed.Set()
+		r.changed.Set()
 	}
 }
 
 // result returns the latest result for host. start must have been called for it.
-func (n *seedResolver) result(host string) lookupState {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return *n.byHost[host]
+func (r *seedResolver) result(host string) lookupState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return *r.byHost[host]
 }
 
 // sameAddrs reports whether a and b contain the same addresses. It ignores the order, because nameservers rotate it.
 func sameAddrs(a, b []netip.Addr) bool {
-	in := make(map[netip.Addr]bool, len(a))
+	inA := make(map[netip.Addr]bool, len(a))
 	for _, addr := range a {
-		in[addr] = true
+		inA[addr] = true
 	}
 	for _, addr := range b {
-		if !in[addr] {
+		if !inA[addr] {
 			return false
 		}
 	}

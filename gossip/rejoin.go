@@ -67,7 +67,7 @@ func (r *rejoiner) run(ctx context.Context) {
 	for lookUp := true; ctx.Err() == nil; {
 		began := time.Now()
 		r.round(ctx, lookUp)
-		pause := r.nextInterval()
+		pause := r.advanceBackoff()
 		lookUp = r.wait(ctx, began.Add(pause+rand.N(pause/2)))
 	}
 }
@@ -85,7 +85,7 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 			return false
 		case <-r.members.serverLost:
 			r.recovering, r.backoffStep = true, 0
-			if soon := time.Now().Add(rand.N(r.nextInterval())); soon.Before(next) {
+			if soon := time.Now().Add(rand.N(r.advanceBackoff())); soon.Before(next) {
 				next = soon
 			}
 		case <-time.After(time.Until(next)):
@@ -95,7 +95,7 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 }
 
 // advanceBackoff returns the time until the next round, and increases the backoff for the round after that.
-func (r *rejoiner) nextInterval() time.Duration {
+func (r *rejoiner) advanceBackoff() time.Duration {
 	if r.members.countOthers() > 0 && !r.recovering {
 		r.backoffStep = 0
 		return rejoinInterval

@@ -28,26 +28,26 @@ type seedBackoff struct {
 }
 
 // expedite reschedules every seed to a random time between lostAt and lostAt+maxDelay, unless it is due sooner.
-func (r seedBackoffs) expedite(lost time.Time, within time.Duration) {
-	for addr, old := range r {
-		if next := lost.Add(rand.N(within)); next.Before(old.next) {
-			r[addr] = seedBackoff{next: next}
+func (b seedBackoffs) expedite(lostAt time.Time, maxDelay time.Duration) {
+	for addr, old := range b {
+		if next := lostAt.Add(rand.N(maxDelay)); next.Before(old.next) {
+			b[addr] = seedBackoff{next: next}
 		}
 	}
 }
 
 // isDue reports whether addr should be tried now.
-func (r seedBackoffs) isDue(addr netip.AddrPort, now time.Time) bool {
-	return !now.Before(r[addr].next)
+func (b seedBackoffs) isDue(addr netip.AddrPort, now time.Time) bool {
+	return !now.Before(b[addr].next)
 }
 
 // recordJoin schedules the next attempt after a successful join through addr. For the settlingPeriod after disruptedAt
 // the delay is random, and its average is the given pause. After that it doubles each time.
-func (r seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time, pause time.Duration) {
+func (b seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time, pause time.Duration) {
 	if now.Sub(disruptedAt) < settlingPeriod {
-		r[addr] = seedBackoff{next: now.Add(rand.N(2 * pause))}
+		b[addr] = seedBackoff{next: now.Add(rand.N(2 * pause))}
 		return
 	}
-	wait := backoff.Next(r[addr].delay, 2*rejoinInterval, maxSeedBackoff)
-	r[addr] = seedBackoff{next: now.Add(wait), delay: wait}
+	wait := backoff.Next(b[addr].delay, 2*rejoinInterval, maxSeedBackoff)
+	b[addr] = seedBackoff{next: now.Add(wait), delay: wait}
 }

@@ -148,18 +148,18 @@ func (s *streamMux) run() {
 
 // admit waits until the connection limit allows conn, and then routes it.
 func (s *streamMux) admit(conn net.Conn) {
-	a := &admittedConn{Conn: conn, party: fleet.PartyOf(conn.RemoteAddr().String()), mux: s}
-	if err := s.connBudget.Acquire(s.ctx, a.party, 1); err != nil {
+	admitted := &admittedConn{Conn: conn, party: fleet.PartyOf(conn.RemoteAddr().String()), mux: s}
+	if err := s.connBudget.Acquire(s.ctx, admitted.party, 1); err != nil {
 		s.reject(conn, err)
 		_ = conn.Close()
 		<-s.slots
 		return
 	}
 	if !s.add(conn) {
-		_ = a.Close()
+		_ = admitted.Close()
 		return
 	}
-	s.route(a)
+	s.route(admitted)
 }
 
 func (s *streamMux) reject(conn net.Conn, why error) {
@@ -188,15 +188,15 @@ func (s *streamMux) remove(conn net.Conn) {
 
 // route identifies the connection's protocol from its first bytes, reserves the bytes that its message needs, and
 // passes it on.
-func (s *streamMux) route(a *admittedConn) {
-	_ = a.SetReadDeadline(time.Now().Add(headerTimeout))
-	size, err := a.readHeader()
-	s.remove(a.Conn)
+func (s *streamMux) route(conn *admittedConn) {
+	_ = conn.SetReadDeadline(time.Now().Add(headerTimeout))
+	size, err := conn.readHeader()
+	s.remove(conn.Conn)
 	if err == nil && size > 0 {
-		if err = s.byteBudget.Acquire(s.ctx, a.party, size); err == nil {
-			a.reserved = size
+		if err = s.byteBudget.Acquire(s.ctx, conn.party, size); err == nil {
+			conn.reserved = size
 		} else {
-			s.reject(a.Conn, err)
+			s.reject(conn.Conn, err)
 		}
 	}
 	switch {
@@ -204,16 +204,16 @@ func (s *streamMux) route(a *admittedConn) {
 		if errors.Is(err, io.EOF) {
 			err = errNoData
 		}
-		s.log.Debug("closed a connection to the gossip port", "from", a.RemoteAddr(), "reason", err)
-		_ = a.Close()
+		s.log.Debug("closed a connection to the gossip port", "from", conn.RemoteAddr(), "reason", err)
+		_ = conn.Close()
 	case size == linkStream:
-		a.release() // Links have their own limits.
-		s.onLink(a.Conn)
+		conn.release() // Links have their own limits.
+		s.onLink(conn.Conn)
 	case size == tunnelStream:
-		a.release()
-		s.onTunnel(a.Conn)
+		conn.release()
+		s.onTunnel(conn.Conn)
 	default:
-		s.passToMemberlist(a)
+		s.passToMemberlist(conn)
 	}
 }
 
@@ -238,13 +238,13 @@ type admittedConn struct {
 
 // readHeader reads just enough to identify the stream. For a link or tunnel, it consumes the preamble and returns
 // linkStream or tunnelStream. Otherwise it returns the number of bytes to reserve.
-func (a *admittedConn) readHeader() (size int64, err error) {
-	kind, err := a.peek(1)
+func (c *admittedConn) readHeader() (size int64, err error) {
+	kind, err := c.peek(1)
 	if err != nil {
 		return 0, err
 	}
 	if kind[0] == link.Preamble[0] {
-		rest, err := a.peek(len(link.Preamble) - 1)
+		rest, err := c.peek(len(link.Preamble) - 1)
 		switch {
 		case err != nil:
 			return 0, err
@@ -257,21 +257,21 @@ func (a *admittedConn) readHeader() (size int64, err error) {
 		}
 	}
 	if kind[0] == streamLabeled {
-		length, err := a.peek(1)
+		length, err := c.peek(1)
 		if err != nil {
 			return 0, err
 		}
-		if _, err := a.peek(int(length[0])); err != nil {
+		if _, err := c.peek(int(length[0])); err != nil {
 			return 0, err
 		}
-		if kind, err = a.peek(1); err != nil {
+		if kind, err = c.peek(1); err != nil {
 			return 0, err
 		}
 	}
 	if kind[0] != streamEncrypted {
 		return plainStreamCost, nil
 	}
-	length, err := a.peek(4)
+	length, err := c.peek(4)
 	if err != nil {
 		return 0, err
 	}
@@ -282,37 +282,37 @@ func (a *admittedConn) readHeader() (size int64, err error) {
 }
 
 // peek reads the next n bytes and saves them, so that Read returns them again.
-func (a *admittedConn) peek(n int) ([]byte, error) {
+func (c *admittedConn) peek(n int) ([]byte, error) {
 	b := make([]byte, n)
-	_, err := io.ReadFull(a.Conn, b)
-	a.peeked = append(a.peeked, b...)
+	_, err := io.ReadFull(c.Conn, b)
+	c.peeked = append(c.peeked, b...)
 	return b, err
 }
 
 // Read implements net.Conn.
-func (a *admittedConn) Read(p []byte) (int, error) {
-	if len(a.peeked) == 0 {
-		return a.Conn.Read(p)
+func (c *admittedConn) Read(p []byte) (int, error) {
+	if len(c.peeked) == 0 {
+		return c.Conn.Read(p)
 	}
-	n := copy(p, a.peeked)
-	a.peeked = a.peeked[n:]
+	n := copy(p, c.peeked)
+	c.peeked = c.peeked[n:]
 	return n, nil
 }
 
 // Close implements net.Conn.
-func (a *admittedConn) Close() error {
-	err := a.Conn.Close()
-	a.release()
+func (c *admittedConn) Close() error {
+	err := c.Conn.Close()
+	c.release()
 	return err
 }
 
 // release returns the connection's share of the budgets. It is idempotent.
-func (a *admittedConn) release() {
-	a.once.Do(func() {
-		if a.reserved > 0 {
-			a.mux.byteBudget.Release(a.party, a.reserved)
+func (c *admittedConn) release() {
+	c.once.Do(func() {
+		if c.reserved > 0 {
+			c.mux.byteBudget.Release(c.party, c.reserved)
 		}
-		a.mux.connBudget.Release(a.party, 1)
-		<-a.mux.slots
+		c.mux.connBudget.Release(c.party, 1)
+		<-c.mux.slots
 	})
 }

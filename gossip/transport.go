@@ -102,7 +102,7 @@ func (s *socketTransport) acceptLoop() {
 	for {
 		conn, err := s.tcp.Accept()
 		if err != nil {
-			if s.shouldStop(err, "accept a connection") {
+			if s.backOffAfterError(err, "accept a connection") {
 				return
 			}
 			continue
@@ -123,7 +123,7 @@ func (s *socketTransport) readLoop() {
 		n, from, err := s.udp.ReadFromUDPAddrPort(buf)
 		now := time.Now()
 		if err != nil {
-			if s.shouldStop(err, "read a packet") {
+			if s.backOffAfterError(err, "read a packet") {
 				return
 			}
 			continue
@@ -154,7 +154,7 @@ func (s *socketTransport) Inject(b []byte) {
 
 // backOffAfterError logs a socket error and sleeps briefly, because an immediate retry would probably fail in the same
 // way. It returns true if the socket has been closed, in which case the caller must stop.
-func (s *socketTransport) shouldStop(err error, what string) bool {
+func (s *socketTransport) backOffAfterError(err error, what string) bool {
 	if errors.Is(err, net.ErrClosed) {
 		return true
 	}

@@ -82,11 +82,11 @@ type tunnelListener struct {
 }
 
 func newTunnelListener(ctx context.Context, bind netip.AddrPort) *tunnelListener {
-	done, end := context.WithCancel(ctx)
+	listenerCtx, cancel := context.WithCancel(ctx)
 	return &tunnelListener{
 		incoming: make(chan net.Conn),
-		ctx:      done,
-		cancel:   end,
+		ctx:      listenerCtx,
+		cancel:   cancel,
 		address:  net.TCPAddrFromAddrPort(bind),
 		open:     make(map[uuid.UUID]*link.Tunnel),
 	}
