@@ -45,7 +45,12 @@ var (
 	ErrSignature     = errors.New("the peer did not sign with the EDS servers' key")
 )
 
-// Identity holds the credentials of the local end of a link or tunnel.
+// Identity holds the credentials of the local end of a link (a connection from an EDS server to a member) or a tunnel
+// (a connection in the other direction).
+//
+// The handshake has three messages: the server's hello, the member's reply, and the server's proof. Each side proves
+// that it has a gossip key by sending a MAC of the transcript, which is the hello followed by the member's nonce. The
+// same transcript yields the keys that encrypt the stream.
 type Identity struct {
 	Fleet string
 	ID    uuid.UUID

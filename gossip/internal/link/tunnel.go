@@ -9,8 +9,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// TunnelPreamble is the first bytes of a tunnel, which a member opens to an EDS server. It is followed by the member's
-// ID. The usual handshake comes next, with the server's hello first, and that hello also starts with TunnelPreamble.
+// TunnelPreamble identifies a tunnel, which is a connection that a member opens to an EDS server. Both sides send it.
+// The member sends it first, followed by its ID. The server then starts the handshake in handshake.go, with a hello
+// that begins with TunnelPreamble instead of Preamble.
 const TunnelPreamble = "ROLLCALL\x02"
 
 const (
@@ -31,13 +32,16 @@ type Tunnel struct {
 
 var _ net.Conn = (*Tunnel)(nil)
 
-// DialTunnel is like Dial, but for a tunnel. The EDS server calls it on a connection that the member opened.
+// DialTunnel is like Dial, but for a tunnel. The EDS server calls it even though the member opened the connection,
+// because Dial and Accept are the two roles in the handshake, and only the dialing role can prove that it is an EDS
+// server.
 func (i Identity) DialTunnel(conn net.Conn, member uuid.UUID) (*Tunnel, error) {
 	c, err := i.dial(conn, member, TunnelPreamble)
 	return &Tunnel{Conn: c}, err
 }
 
-// AcceptTunnel is like Accept, but for a tunnel. The member calls it on the connection that it opened.
+// AcceptTunnel is like Accept, but for a tunnel. The member calls it on the connection that it opened, to verify the
+// EDS server.
 func (i Identity) AcceptTunnel(conn net.Conn, known func(server uuid.UUID) bool) (*Tunnel, error) {
 	c, err := i.accept(conn, known, TunnelPreamble)
 	return &Tunnel{Conn: c}, err
