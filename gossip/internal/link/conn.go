@@ -47,13 +47,13 @@ type cipherState struct {
 	count uint64 // Number of frames so far, which is the nonce of the next frame.
 }
 
-func newConn(conn net.Conn, peer uuid.UUID, key, transcript []byte, out, in string) (*Conn, error) {
+func newConn(conn net.Conn, peer uuid.UUID, key, transcript []byte, sendLabel, receiveLabel string) (*Conn, error) {
 	c := &Conn{Peer: peer, conn: conn, r: bufio.NewReaderSize(conn, readBufferSize)}
 	var err error
-	if c.out.aead, err = newAEAD(computeMAC(key, out, transcript)); err != nil {
+	if c.out.aead, err = newAEAD(computeMAC(key, sendLabel, transcript)); err != nil {
 		return nil, err
 	}
-	if c.in.aead, err = newAEAD(computeMAC(key, in, transcript)); err != nil {
+	if c.in.aead, err = newAEAD(computeMAC(key, receiveLabel, transcript)); err != nil {
 		return nil, err
 	}
 	return c, nil
@@ -68,9 +68,9 @@ func newAEAD(key []byte) (cipher.AEAD, error) {
 }
 
 // nextNonce returns the nonce for the next frame and advances the counter.
-func (h *cipherState) nextNonce() []byte {
-	nonce := binary.BigEndian.AppendUint64(make([]byte, 4, 12), h.count)
-	h.count++
+func (s *cipherState) nextNonce() []byte {
+	nonce := binary.BigEndian.AppendUint64(make([]byte, 4, 12), s.count)
+	s.count++
 	return nonce
 }
 
