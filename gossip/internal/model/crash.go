@@ -6,12 +6,15 @@ import (
 	"time"
 )
 
-// A rumor about a crashed member is either dead or the index of a member that suspects it.
+// In a crash simulation, a rumor (a gossiped message) is either this constant, which says that the crashed member is
+// dead, or the index of a member that suspects it.
 const dead rumor = -1
 
 func suspectedBy(member int) rumor { return rumor(member) }
 
-// crashSim simulates how SWIM's suspicion mechanism detects one crashed member.
+// crashSim simulates how SWIM's suspicion mechanism detects one crashed member. A member whose probe fails suspects the
+// crashed member and gossips that. Each member that learns of a suspicion starts a timer, which shortens as other
+// members confirm the suspicion. When a timer expires, its member gossips that the crashed member is dead.
 type crashSim struct {
 	*pool
 	views                  []memberView
@@ -66,7 +69,8 @@ func (c *crashSim) scheduleFirstProbe(i int) {
 	c.schedule(c.views[i].roundStart+turn+c.Config.ProbeInterval, i, timerEvent, suspectedBy(i))
 }
 
-// onTimer handles a failed probe or, if the rumor is dead, an expired suspicion.
+// onTimer handles a timer of member i: either its suspicion has expired (msg is the constant dead), or its probe has
+// failed.
 func (c *crashSim) onTimer(i int, w rumor) {
 	m := &c.views[i]
 	switch {

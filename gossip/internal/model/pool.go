@@ -10,8 +10,12 @@ import (
 // rumor identifies a gossiped message. A change has only one rumor. For crashes, see crash.go.
 type rumor int32
 
-// pool is the state of a simulation. All rumors are about the same member, so each member gossips at most one at a
-// time: as in memberlist, a newer rumor replaces the older one.
+// pool is the state of a discrete-event simulation. Members spread a rumor in two ways: by gossiping it to a few random
+// members on each tick, and by push/pull, a periodic exchange of the full state with one member. The observer is a
+// random member that stands for an EDS server.
+//
+// All rumors are about the same member, so each member gossips at most one at a time: as in memberlist, a newer rumor
+// replaces the older one.
 type pool struct {
 	Options
 	rand        *rand.Rand
