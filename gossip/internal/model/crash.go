@@ -71,37 +71,37 @@ func (c *crashSim) scheduleFirstProbe(i int) {
 
 // onTimer handles a timer of member i: either its suspicion has expired (msg is the constant dead), or its probe has
 // failed.
-func (c *crashSim) onTimer(i int, w rumor) {
-	m := &c.views[i]
+func (c *crashSim) onTimer(i int, msg rumor) {
+	view := &c.views[i]
 	switch {
-	case m.dead:
-	case w != dead:
-		m.roundStart += c.roundDuration()
-		c.schedule(m.roundStart+c.randDuration(c.roundDuration())+c.Config.ProbeInterval, i, timerEvent, w)
-		c.deliver(i, w)
-	case m.deadline == c.now:
+	case view.dead:
+	case msg != dead:
+		view.roundStart += c.roundDuration()
+		c.schedule(view.roundStart+c.randDuration(c.roundDuration())+c.Config.ProbeInterval, i, timerEvent, msg)
+		c.deliver(i, msg)
+	case view.deadline == c.now:
 		c.deliver(i, dead)
 	}
 }
 
 // onRumor models memberlist's suspectNode and deadNode.
-func (c *crashSim) onRumor(i int, w rumor) bool {
-	m := &c.views[i]
+func (c *crashSim) onRumor(i int, msg rumor) bool {
+	view := &c.views[i]
 	switch {
-	case m.dead:
+	case view.dead:
 		return false
-	case w == dead:
-		m.dead = true
+	case msg == dead:
+		view.dead = true
 		c.markInformed(i)
 		return true
-	case len(m.suspicions) == 0:
-		m.since = c.now
-	case len(m.suspicions) > c.maxConfirmations || slices.Contains(m.suspicions, w):
+	case len(view.suspicions) == 0:
+		view.since = c.now
+	case len(view.suspicions) > c.maxConfirmations || slices.Contains(view.suspicions, msg):
 		return false
 	}
-	m.suspicions = append(m.suspicions, w)
-	m.deadline = max(c.now, m.since+c.suspicionTimeout(len(m.suspicions)-1))
-	c.schedule(m.deadline, i, timerEvent, dead)
+	view.suspicions = append(view.suspicions, msg)
+	view.deadline = max(c.now, view.since+c.suspicionTimeout(len(view.suspicions)-1))
+	c.schedule(view.deadline, i, timerEvent, dead)
 	return true
 }
 
@@ -117,8 +117,8 @@ func (c *crashSim) suspicionTimeout(confirmed int) time.Duration {
 // onPushPull makes each of the two members suspect the crashed member if the other one suspects it or considers it
 // dead.
 func (c *crashSim) onPushPull(i, j int) {
-	bad := func(m memberView) bool { return m.dead || len(m.suspicions) > 0 }
-	mine, theirs := bad(c.views[i]), bad(c.views[j])
+	suspects := func(m memberView) bool { return m.dead || len(m.suspicions) > 0 }
+	mine, theirs := suspects(c.views[i]), suspects(c.views[j])
 	if theirs {
 		c.deliver(i, suspectedBy(i))
 	}

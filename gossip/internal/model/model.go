@@ -72,10 +72,10 @@ func Median(o Options, runs int, f func(Options) Times) Times {
 		all[i] = f(o)
 		o.Seed++
 	}
-	median := func(of func(Times) time.Duration) time.Duration {
+	median := func(field func(Times) time.Duration) time.Duration {
 		figures := make([]time.Duration, runs)
 		for i, t := range all {
-			figures[i] = of(t)
+			figures[i] = field(t)
 		}
 		slices.Sort(figures)
 		return figures[runs/2]

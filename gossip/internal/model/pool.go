@@ -89,12 +89,12 @@ func (p *pool) randDuration(d time.Duration) time.Duration {
 	return time.Duration(p.rand.Int64N(int64(d)))
 }
 
-func (p *pool) schedule(t time.Duration, member int, k eventKind, w rumor) {
+func (p *pool) schedule(t time.Duration, member int, k eventKind, msg rumor) {
 	heap.Push(&p.queue, event{
 		at:     t,
 		member: int32(member),
 		kind:   k,
-		rumor:  w,
+		rumor:  msg,
 	})
 }
 
@@ -120,32 +120,32 @@ func (p *pool) run() {
 }
 
 // deliver gives member i a rumor. If it is new, the member gossips it from its next tick on.
-func (p *pool) deliver(i int, w rumor) {
-	if !p.onRumor(i, w) {
+func (p *pool) deliver(i int, msg rumor) {
+	if !p.onRumor(i, msg) {
 		return
 	}
-	m := &p.broadcasts[i]
-	m.rumor, m.remaining = w, p.retransmits
-	if !m.scheduled {
-		m.scheduled = true
+	b := &p.broadcasts[i]
+	b.rumor, b.remaining = msg, p.retransmits
+	if !b.scheduled {
+		b.scheduled = true
 		interval := p.Config.GossipInterval
-		p.schedule(m.phase+(p.now-m.phase+interval)/interval*interval, i, gossipEvent, 0)
+		p.schedule(b.phase+(p.now-b.phase+interval)/interval*interval, i, gossipEvent, 0)
 	}
 }
 
 // gossipTick sends member i's current rumor to a few random members.
 func (p *pool) gossipTick(i int) {
-	m := &p.broadcasts[i]
+	b := &p.broadcasts[i]
 	for _, j := range p.pickTargets(i) {
-		if m.remaining == 0 {
+		if b.remaining == 0 {
 			break
 		}
-		m.remaining--
+		b.remaining--
 		if j < p.alive {
-			p.deliver(j, m.rumor)
+			p.deliver(j, b.rumor)
 		}
 	}
-	if m.scheduled = m.remaining > 0; m.scheduled {
+	if b.scheduled = b.remaining > 0; b.scheduled {
 		p.schedule(p.now+p.Config.GossipInterval, i, gossipEvent, 0)
 	}
 }
