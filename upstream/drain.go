@@ -7,8 +7,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// drainTracker tracks one drain, using the receipts in which EDS servers confirm that their clients have removed the
-// endpoint.
+// drainTracker tracks one drain. The upstream announces that it is draining, and each announcement has a revision
+// number. Every EDS server replies with a receipt for that revision once its clients have removed the endpoint. The
+// embedded receiptLedger collects those receipts, and drainTracker adds the handling of a server that is lost in the
+// meantime.
 type drainTracker struct {
 	*receiptLedger
 	began       time.Time
@@ -20,9 +22,9 @@ type drainTracker struct {
 	reannounce func() (revision uint64, err error)
 }
 
-// progress returns the current state of the drain. If an EDS server was lost, it waits for that server's Envoys to fail
-// over and then requests new receipts, because the earlier ones did not account for the requests that those Envoys may
-// have in flight.
+// refreshProgress returns the current state of the drain, and may announce the drain again. If an EDS server was lost,
+// it waits for that server's Envoys to fail over and then requests new receipts, because the earlier ones did not
+// account for the requests that those Envoys may have in flight.
 func (d *drainTracker) progress(members []*fleet.Member) drainProgress {
 	st := d.receiptLedger.progress(members, d.revision, d.began)
 	due := d.failoverDeadline(members)

@@ -68,7 +68,7 @@ func (c *connTracker) set(conn net.Conn, open bool) {
 	c.closed.Set()
 }
 
-// noteRequest records whether the latest request on a connection is a health check.
+// recordRequestKind records whether the latest request on a connection is a health check.
 func noteRequest(req *http.Request, probe bool) {
 	if note, ok := req.Context().Value(connKey{}).(func(bool)); ok {
 		note(probe)

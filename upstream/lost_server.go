@@ -14,8 +14,12 @@ import (
 // maxClientSamples is how many client counts are kept for each EDS server.
 const maxClientSamples = 8
 
-// clientSample records how many clients an EDS server had at one time. When a server crashes, a drain uses these
-// samples to work out whether all of its clients have reconnected to other servers.
+// clientSample records how many clients an EDS server had at one time, according to a receipt (the server's report
+// about this upstream's announcement).
+//
+// When a server crashes, its clients keep sending requests to this endpoint until they reconnect to another server and
+// learn of the drain. The samples let a drain notice such clients. For example, if servers A and B had 3 and 2 Envoys
+// when A crashed, and B confirms the drain for only 4, then one Envoy is still missing.
 type clientSample struct {
 	at time.Time
 	fleet.Receipt
@@ -111,9 +115,10 @@ func (l *receiptLedger) missingClients(s serverSet, count func(fleet.Receipt) in
 // maxDetectionDelay is how long gossip may take to detect a crash.
 const maxDetectionDelay = 10 * time.Second
 
-// estimateCrashTime returns the latest time at which a lost server can have crashed. Gossip detects a crash seconds
-// later. By then the server's clients may already have moved to a new server at the same address, or to a server that
-// had no clients before, so the first sample from such a server gives an earlier limit.
+// estimateCrashTime returns the latest time at which a lost server can have crashed. Gossip detects a crash only
+// seconds later, and by then the server's clients may already have moved and would be counted twice. Two things show
+// that the crash was earlier: the first sample from a server that had no clients before, and the first sample from a
+// new server at the same address.
 func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Time {
 	first, at := l.samples[lost.id], lost.since
 	for _, id := range s.active {

@@ -45,7 +45,10 @@ const (
 var ErrNotDrained = errors.New("not every Envoy has confirmed the removal")
 
 // receiptLedger keeps the latest receipt from each EDS server. A receipt reports whether the server's clients have
-// acknowledged an announcement of this upstream.
+// acknowledged an announcement of this upstream, which it identifies by revision number.
+//
+// A drain is complete once every active server has sent fleet.ReceiptGone for the draining announcement or a later one.
+// If a server has crashed, the drain also waits for that server's clients to fail over to the others.
 type receiptLedger struct {
 	mu       sync.Mutex
 	receipts map[uuid.UUID]fleet.Receipt
@@ -162,8 +165,9 @@ func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began
 	return st
 }
 
-// awaitDrained waits until every EDS server has confirmed that all of its clients removed the endpoint. It returns the
-// number of those clients.
+// awaitDrained waits until every EDS server has confirmed that all of its clients removed the endpoint. It then gives
+// Envoy's worker threads time to apply the removal, and waits for the open connections of clients that may have
+// requests in flight but do not report them. It returns the number of clients that removed the endpoint.
 func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clients int, err error) {
 	if time.Since(r.registeredAt) < 2*joinGracePeriod && len(r.opts.seeds) > 0 {
 		select {

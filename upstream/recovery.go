@@ -39,9 +39,10 @@ const (
 	actionRejoin                    // Rejoin the pool under a new ID.
 )
 
-// recoveryPolicy decides how to respond when another member reports that it considers this one dead. It first announces
-// the member again, which repairs a lost update. If the reports continue, it escalates to a new ID, because an
-// announcement cannot refute a death message that has the highest possible incarnation number.
+// recoveryPolicy decides how to respond to a missing report, in which another member says that it considers this one
+// dead. It first announces the member again, which repairs a lost update. If the reports continue, it escalates to a
+// new ID. That is needed because memberlist orders messages about a member by incarnation number, so no announcement
+// can refute a death message that has the highest possible one.
 type recoveryPolicy struct {
 	// When each action was last taken. Zero means never, and reannouncedAt is reset along with the ID.
 	reannouncedAt, rejoinedAt time.Time
@@ -61,7 +62,8 @@ func (c *recoveryPolicy) onMissing(now time.Time) recoveryAction {
 	}
 }
 
-// eventLoop handles the pool's events from Register until Close.
+// eventLoop handles the pool's events from Register until Close: the first join, receipts (in which EDS servers confirm
+// announcements), missing reports, and a failure of the pool.
 func (r *Registration) eventLoop() {
 	var policy recoveryPolicy
 	joined := r.Joined() // Only the first pool's join is logged.
