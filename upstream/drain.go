@@ -25,11 +25,11 @@ type drainTracker struct {
 // refreshProgress returns the current state of the drain, and may announce the drain again. If an EDS server was lost,
 // it waits for that server's Envoys to fail over and then requests new receipts, because the earlier ones did not
 // account for the requests that those Envoys may have in flight.
-func (d *drainTracker) progress(members []*fleet.Member) drainProgress {
-	st := d.receiptLedger.progress(members, d.revision, d.began)
+func (d *drainTracker) refreshProgress(members []*fleet.Member) drainProgress {
+	progress := d.receiptLedger.progress(members, d.revision, d.began)
 	due := d.failoverDeadline(members)
 	if d.reannounce == nil || !due.After(d.announcedAt) {
-		return st
+		return progress
 	}
 	if now := time.Now(); !now.Before(due) {
 		if revision, err := d.reannounce(); err == nil { // After an error, the next call retries.
@@ -37,27 +37,27 @@ func (d *drainTracker) progress(members []*fleet.Member) drainProgress {
 			return d.receiptLedger.progress(members, d.revision, d.began)
 		}
 	}
-	st.waitingFor = append(st.waitingFor, "an EDS server was lost, and its Envoys may have requests in flight")
-	return st
+	progress.waitingFor = append(progress.waitingFor, "an EDS server was lost, and its Envoys may have requests in flight")
+	return progress
 }
 
 // failoverDeadline returns the time by which the Envoys of all lost EDS servers will have connected to another server.
 // It returns the zero time if no server remains for them to connect to. A server that confirmed the drain before it was
 // lost is ignored, because it knew of no requests in flight.
-func (d *drainTracker) failoverDeadline(members []*fleet.Member) (at time.Time) {
+func (d *drainTracker) failoverDeadline(members []*fleet.Member) (deadline time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !slices.ContainsFunc(members, func(m *fleet.Member) bool { return m.Role == fleet.RoleEDS && isActive(m) }) {
-		return at
+		return deadline
 	}
 	for _, m := range members {
 		if m.Role != fleet.RoleEDS || isActive(m) {
 			continue
 		}
 		r := d.receipts[m.ID]
-		if t := m.Since.Add(fastFailoverTime); t.After(at) && (r.State != fleet.ReceiptGone || r.Revision < d.revision) {
-			at = t
+		if t := m.Since.Add(fastFailoverTime); t.After(deadline) && (r.State != fleet.ReceiptGone || r.Revision < d.revision) {
+			deadline = t
 		}
 	}
-	return at
+	return deadline
 }

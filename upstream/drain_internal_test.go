@@ -56,7 +56,7 @@ func TestDrainOfAProgramWaitsForRequestsThatALostServerKnewOf(t *testing.T) {
 				if !tt.library {
 					d.reannounce = func() (uint64, error) { return d.revision + 1, nil }
 				}
-				for answer(d.revision); len(d.progress(members).waitingFor) > 0; answer(d.revision) {
+				for answer(d.revision); len(d.refreshProgress(members).waitingFor) > 0; answer(d.revision) {
 					time.Sleep(drainPollInterval)
 				}
 				if took := time.Since(since); took < tt.want || took > tt.want+2*drainPollInterval {

@@ -33,9 +33,9 @@ func (r *Registration) Handler(next http.Handler) http.Handler {
 	healthz := r.Healthz()
 	path := probePath(r.Member().Probe)
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		probe := path != "" && req.URL.Path == path
-		noteRequest(req, probe)
-		if probe {
+		isHealthCheck := path != "" && req.URL.Path == path
+		recordRequestKind(req, isHealthCheck)
+		if isHealthCheck {
 			healthz.ServeHTTP(w, req)
 			return
 		}

@@ -48,7 +48,7 @@ func trackConns(srv *http.Server) *connTracker {
 		}
 	}
 	srv.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
-		ctx = context.WithValue(ctx, connKey{}, func(probe bool) { c.set(conn, !probe) })
+		ctx = context.WithValue(ctx, connKey{}, func(isHealthCheck bool) { c.set(conn, !isHealthCheck) })
 		if connContext != nil {
 			ctx = connContext(ctx, conn)
 		}
@@ -69,9 +69,9 @@ func (c *connTracker) set(conn net.Conn, open bool) {
 }
 
 // recordRequestKind records whether the latest request on a connection is a health check.
-func noteRequest(req *http.Request, probe bool) {
-	if note, ok := req.Context().Value(connKey{}).(func(bool)); ok {
-		note(probe)
+func recordRequestKind(req *http.Request, isHealthCheck bool) {
+	if record, ok := req.Context().Value(connKey{}).(func(bool)); ok {
+		record(isHealthCheck)
 	}
 }
 

@@ -30,11 +30,11 @@ func countEnvoys(r fleet.Receipt) int { return r.Clients - r.Programs }
 func countGRPCClients(r fleet.Receipt) int { return r.Programs }
 
 // appendSample appends t to one server's samples, dropping the oldest if there are too many.
-func appendSample(samples []clientSample, t clientSample) []clientSample {
+func appendSample(samples []clientSample, sample clientSample) []clientSample {
 	if len(samples) == maxClientSamples {
 		samples = slices.Delete(samples, 0, 1)
 	}
-	return append(samples, t)
+	return append(samples, sample)
 }
 
 // serverSet classifies the EDS servers in the pool for a drain.
@@ -120,37 +120,37 @@ const maxDetectionDelay = 10 * time.Second
 // that the crash was earlier: the first sample from a server that had no clients before, and the first sample from a
 // new server at the same address.
 func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Time {
-	first, at := l.samples[lost.id], lost.since
+	lostSamples, crashedBy := l.samples[lost.id], lost.since
 	for _, id := range s.active {
-		next := l.samples[id]
-		if len(first) == 0 || len(next) == 0 || next[0].at.Before(lost.since.Add(-maxDetectionDelay)) ||
-			next[0].at.Sub(first[0].at) < time.Second {
+		otherSamples := l.samples[id]
+		if len(lostSamples) == 0 || len(otherSamples) == 0 || otherSamples[0].at.Before(lost.since.Add(-maxDetectionDelay)) ||
+			otherSamples[0].at.Sub(lostSamples[0].at) < time.Second {
 			// Servers that already had clients report a new endpoint at about the same time, so this is no sign of a
 			// failover.
 			continue
 		}
-		if t := next[0].at.Add(-1); t.Before(at) {
-			at = t
+		if t := otherSamples[0].at.Add(-1); t.Before(crashedBy) {
+			crashedBy = t
 		}
 	}
 	for _, id := range s.byAddress[lost.gossip] {
-		next := l.samples[id]
-		if id == lost.id || len(next) == 0 || len(first) > 0 && !next[0].at.After(first[0].at) {
+		otherSamples := l.samples[id]
+		if id == lost.id || len(otherSamples) == 0 || len(lostSamples) > 0 && !otherSamples[0].at.After(lostSamples[0].at) {
 			continue
 		}
-		if t := next[0].at.Add(-1); t.Before(at) {
-			at = t
+		if t := otherSamples[0].at.Add(-1); t.Before(crashedBy) {
+			crashedBy = t
 		}
 	}
-	return at
+	return crashedBy
 }
 
 // sampleAt returns the last ReceiptServing that a server sent at or before the given time, or the zero receipt if there
 // is none.
 func (l *receiptLedger) sampleAt(id uuid.UUID, then time.Time) (r fleet.Receipt) {
-	for _, t := range l.samples[id] {
-		if !t.at.After(then) {
-			r = t.Receipt
+	for _, sample := range l.samples[id] {
+		if !sample.at.After(then) {
+			r = sample.Receipt
 		}
 	}
 	return r

@@ -140,29 +140,29 @@ type drainProgress struct {
 }
 
 // progress returns the state of the drain that started at began and was announced with the given revision.
-func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began time.Time) (st drainProgress) {
+func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began time.Time) (progress drainProgress) {
 	s, now := classifyServers(members, began), time.Now()
-	st.waitingFor, st.clients, st.changed = l.unconfirmed(s.active, revision)
+	progress.waitingFor, progress.clients, progress.changed = l.unconfirmed(s.active, revision)
 	if now.Before(s.fastFailoverBy) {
-		st.waitingFor = append(st.waitingFor, "an EDS server was lost, and its Envoys have yet to find another")
+		progress.waitingFor = append(progress.waitingFor, "an EDS server was lost, and its Envoys have yet to find another")
 	}
-	if len(st.waitingFor) > 0 {
-		return st
+	if len(progress.waitingFor) > 0 {
+		return progress
 	}
 	if n := l.missingClients(s, countEnvoys); n > 0 {
 		why := fmt.Sprintf("an EDS server was lost, and %d of its Envoys have not reached another", n)
-		if st.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(s.slowFailoverBy) {
-			st.waitingFor = append(st.waitingFor, why)
+		if progress.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(s.slowFailoverBy) {
+			progress.waitingFor = append(progress.waitingFor, why)
 		}
 	}
 	// Do not wait for these. A gRPC client that has not failed over by now is not going to (see gRFC A71).
 	if n := l.missingClients(s, countGRPCClients); n > 0 {
-		st.unaccounted = errors.Join(st.unaccounted,
+		progress.unaccounted = errors.Join(progress.unaccounted,
 			fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may "+
 				"still call this endpoint "+
 				"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.lostGRPCClients(s)))
 	}
-	return st
+	return progress
 }
 
 // awaitDrained waits until every EDS server has confirmed that all of its clients removed the endpoint. It then gives
@@ -191,33 +191,33 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 	defer timeout.Stop()
 	poll := time.NewTicker(drainPollInterval)
 	defer poll.Stop()
-	open := openconns.New(r.Member().Endpoint.Addr)
-	for settled := false; ; {
+	conns := openconns.New(r.Member().Endpoint.Addr)
+	for workersApplied := false; ; {
 		members := r.pool.Load().Members()
-		st := d.progress(members)
-		if len(st.waitingFor) == 0 && !settled {
-			if err := r.awaitWorkers(ctx, st.clients); err != nil {
-				return st.clients, errors.Join(st.unaccounted, err)
+		progress := d.refreshProgress(members)
+		if len(progress.waitingFor) == 0 && !workersApplied {
+			if err := r.awaitWorkers(ctx, progress.clients); err != nil {
+				return progress.clients, errors.Join(progress.unaccounted, err)
 			}
-			settled = true
+			workersApplied = true
 			poll.Reset(openconns.PollInterval)
 		}
-		if len(st.waitingFor) == 0 {
-			st.waitingFor = open.WaitReasons(r.ledger.possiblyBusyClients(members))
+		if len(progress.waitingFor) == 0 {
+			progress.waitingFor = conns.WaitReasons(r.ledger.possiblyBusyClients(members))
 		}
-		r.drainWaitingFor.Store(&st.waitingFor)
-		if len(st.waitingFor) == 0 {
-			return st.clients, st.unaccounted
+		r.drainWaitingFor.Store(&progress.waitingFor)
+		if len(progress.waitingFor) == 0 {
+			return progress.clients, progress.unaccounted
 		}
 		if r.Member().Endpoint.Health != fleet.Draining {
 			return 0, fmt.Errorf("the drain was undone: %w", ErrNotDrained)
 		}
 		select {
-		case <-st.changed:
+		case <-progress.changed:
 		case <-poll.C:
 		case <-timeout.C:
 			return 0, fmt.Errorf("drained for %s: %w: %s",
-				r.opts.drainTimeout, ErrNotDrained, strings.Join(st.waitingFor, "; "))
+				r.opts.drainTimeout, ErrNotDrained, strings.Join(progress.waitingFor, "; "))
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case <-r.done:
@@ -273,13 +273,13 @@ func (r *Registration) onDenied(receipt fleet.Receipt) {
 
 // possiblyBusyClients returns, for each EDS server in members, the clients that may still have requests in flight
 // according to its receipt.
-func (l *receiptLedger) possiblyBusyClients(members []*fleet.Member) (from []openconns.Clients) {
+func (l *receiptLedger) possiblyBusyClients(members []*fleet.Member) (busy []openconns.Clients) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range members {
 		if r := l.receipts[m.ID]; r.State == fleet.ReceiptGone && r.Behind != "" {
-			from = append(from, openconns.Clients{Server: m.Gossip.Addr(), Machines: fleet.Machines(r.Behind)})
+			busy = append(busy, openconns.Clients{Server: m.Gossip.Addr(), Machines: fleet.Machines(r.Behind)})
 		}
 	}
-	return from
+	return busy
 }

@@ -48,16 +48,16 @@ type recoveryPolicy struct {
 	reannouncedAt, rejoinedAt time.Time
 }
 
-func (c *recoveryPolicy) onMissing(now time.Time) recoveryAction {
-	since := now.Sub(c.reannouncedAt)
+func (p *recoveryPolicy) onMissing(now time.Time) recoveryAction {
+	since := now.Sub(p.reannouncedAt)
 	switch {
-	case c.reannouncedAt.IsZero() || since >= incidentWindow:
-		c.reannouncedAt = now
+	case p.reannouncedAt.IsZero() || since >= incidentWindow:
+		p.reannouncedAt = now
 		return actionReannounce
-	case since < reannounceGrace || now.Sub(c.rejoinedAt) < minRejoinInterval:
+	case since < reannounceGrace || now.Sub(p.rejoinedAt) < minRejoinInterval:
 		return actionWait
 	default:
-		c.reannouncedAt, c.rejoinedAt = time.Time{}, now
+		p.reannouncedAt, p.rejoinedAt = time.Time{}, now
 		return actionRejoin
 	}
 }
