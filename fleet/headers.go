@@ -7,6 +7,7 @@ const (
 	IDHeader = "X-Rollcall-Id"
 	// ActorHeader carries the operator's name in an API request, for the audit log.
 	ActorHeader = "X-Rollcall-Actor"
-	// UnsettledHeader in an API response means that gossip has not settled yet, so the result may be incomplete.
+	// UnsettledHeader in an API response means that the EDS server has just started and is still discovering the fleet,
+	// so the result may be incomplete.
 	UnsettledHeader = "X-Rollcall-Unsettled"
 )

@@ -13,8 +13,9 @@ const (
 	maxMachines    = (maxBehindLen - 4) / machineHashLen // Four bytes of the receipt are reserved for Receipt.Programs.
 )
 
-// Machines is a set of machines (see [Party]) that is compact enough to fit in a [Receipt]. It stores a short hash of
-// each machine, so [Machines.Has] can return a false positive, at most about once in 100,000 lookups.
+// Machines is a set of machines that is compact enough to fit in a [Receipt], the message in which an EDS server
+// reports the progress of a drain. A machine is identified by the [Party] of its IP address. The set stores a short
+// hash of each machine, so [Machines.Has] can return a false positive, at most about once in 100,000 lookups.
 type Machines string
 
 // MachinesOf returns the set of the given machines, each of which must be a result of [Party]. If there are more than

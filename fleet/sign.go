@@ -9,14 +9,15 @@ import (
 	"slices"
 )
 
-// signatureFieldSize is the number of metadata bytes that a signature takes: the JSON key and 86 characters of base64.
+// signatureFieldSize is the number of metadata bytes that a signature takes: its JSON key, which is "x", and 86
+// characters of base64.
 const signatureFieldSize = len(`,"x":""`) + 86
 
 var signatureEncoding = base64.RawStdEncoding.Strict()
 
 // Sign returns a copy of m with an Ed25519 signature. The signature covers the fleet's name, m's ID and every announced
-// field, so each announcement must be signed separately. Sign returns an error if m is invalid, or does not fit in
-// [MaxMeta] bytes with the signature.
+// field, so you must sign m again after any change. Sign encodes the result to check its size, and returns an error if
+// m is invalid or does not fit in [MaxMeta] bytes with the signature.
 func Sign(fleetName string, m Member, key ed25519.PrivateKey) (Member, error) {
 	b, err := m.signedBytes(fleetName)
 	if err != nil {
