@@ -25,6 +25,9 @@ const (
 
 // certCoverage finds the hosts for which Envoy has a route but no certificate. Callers of such a host would be shown
 // another host's certificate.
+//
+// The EDS servers send the routes directly to Envoy, so certCoverage reads them from Envoy's admin interface. That is
+// expensive, so it caches the hosts until the version of the route configuration changes.
 type certCoverage struct {
 	routesVersion string   // Version of the route configuration that hosts was read from.
 	hosts         []string // Hosts that have a route.

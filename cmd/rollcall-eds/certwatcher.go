@@ -68,8 +68,12 @@ func makeLockedTempDir(pattern string) (dir string, dirLock *os.File, err error)
 	return dir, dirLock, nil
 }
 
-// certWatcher watches --tls-dir and keeps up to date the xDS files from which Envoy loads its HTTPS listeners and
-// certificates. This lets certificates be renewed or added without restarting Envoy.
+// certWatcher lets `rollcall envoy run` renew and add HTTPS certificates without restarting Envoy.
+//
+// Envoy cannot scan a directory, but it can reload its listeners and certificates from files in xDS format. So the
+// watcher polls --tls-dir and writes those files to a temporary directory: one for each certificate, and one for the
+// listeners. It also collects problems, such as an expired certificate, and reports them to an EDS server for `rollcall
+// status`.
 type certWatcher struct {
 	certificates        *certdir.Dir
 	logger              *slog.Logger
@@ -147,9 +151,9 @@ func (e *certWatcher) close() {
 	}
 }
 
-// listenerAddress returns the address at which Envoy accepts requests, for display. It returns an error if Envoy failed
-// to open a listener. That needs checking here because Envoy keeps running when a listener from a watched file fails,
-// whereas it exits when a listener from its bootstrap fails.
+// onEnvoyReady gives the watcher the address of Envoy's admin interface, and returns the address at which Envoy accepts
+// requests, for display. It returns an error if Envoy failed to open a listener. That needs checking here because Envoy
+// keeps running when a listener from a watched file fails, whereas it exits when a listener from its bootstrap fails.
 func (e *certWatcher) listenerAddress(ctx context.Context, admin string, o envoy.Options) (string, error) {
 	if e == nil {
 		return o.Listener.String(), nil

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// An Envoy that gets its endpoints is ready by then. Otherwise it waits for 15 s.
+	// diagnoseDelay is long enough for an Envoy that gets its endpoints to become ready. One that gets none waits for
+	// 15 s.
 	diagnoseDelay   = 2 * time.Second
 	diagnoseTimeout = time.Second // Covers all attempts against one EDS server.
 )

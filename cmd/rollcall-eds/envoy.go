@@ -77,7 +77,9 @@ service is reachable by using its name as the Host header.`,
 	return c
 }
 
-// envoyRunCommand holds the flags of rollcall envoy run and implements the command.
+// envoyRunCommand holds the flags of `rollcall envoy run` and implements the command. It generates a bootstrap, which
+// is Envoy's startup configuration file, and runs Envoy with it as a child process. With --tls-dir, a certWatcher runs
+// alongside.
 type envoyRunCommand struct {
 	flags bootstrapFlags
 	opts  envoy.RunOptions

@@ -94,8 +94,8 @@ func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 	return nil
 }
 
-// apiAddresses returns the HTTP API addresses of an Envoy's EDS servers, or nil if they are unknown. named is the value
-// of --server, and given is whether that flag was set.
+// apiAddresses returns the HTTP API addresses of an Envoy's EDS servers, or nil if they are unknown. flagServers is the
+// value of --server, and flagIsSet is whether that flag was set.
 func apiAddresses(o envoy.Options, named []string, given bool) []string {
 	switch {
 	case given:

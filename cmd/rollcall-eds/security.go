@@ -128,14 +128,17 @@ func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Comm
 	return command, cli.ResolveFlags(command, getenv)
 }
 
-// securityScan collects the findings of rollcall security check for one command.
+// securityScan implements `rollcall security check`. It inspects the parsed flags of another command without running
+// it, and collects findings about its addresses, unused protections, file permissions and certificates. Each finding is
+// one line of output.
 type securityScan struct {
 	flags   *pflag.FlagSet
 	command string
 	machine joinclient.Dir // Directory written by rollcall join. Its group is meant to have read access.
 	now     time.Time
 
-	findings                []string
+	findings []string
+	// The number of addresses, files and certificates that were checked, for the summary.
 	addresses, files, certs int
 }
 
