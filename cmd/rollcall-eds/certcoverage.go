@@ -37,13 +37,13 @@ type certCoverage struct {
 }
 
 // report returns the hosts without a certificate, and logs them whenever the list changes.
-func (u *certCoverage) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
-	hosts, err := u.uncoveredHosts(ctx, admin, certificates)
-	if err != nil || slices.Equal(hosts, u.reported) { // An unresponsive Envoy is reported elsewhere.
-		return u.reported
+func (cov *certCoverage) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
+	hosts, err := cov.uncoveredHosts(ctx, admin, certificates)
+	if err != nil || slices.Equal(hosts, cov.reported) { // An unresponsive Envoy is reported elsewhere.
+		return cov.reported
 	}
-	if u.reported = hosts; len(hosts) > 0 {
-		u.logger.Warn("hosts have a route but no certificate; browsers will reject them",
+	if cov.reported = hosts; len(hosts) > 0 {
+		cov.logger.Warn("hosts have a route but no certificate; browsers will reject them",
 			"hosts", sanitize.ShortList(hosts))
 	}
 	return hosts
@@ -51,7 +51,7 @@ func (u *certCoverage) report(ctx context.Context, admin string, certificates []
 
 // uncoveredHosts returns the sorted hosts that have a route but no certificate. admin is the address of Envoy's admin
 // interface.
-func (u *certCoverage) uncoveredHosts(
+func (cov *certCoverage) uncoveredHosts(
 	ctx context.Context,
 	admin string,
 	certificates []certdir.Certificate,
@@ -61,29 +61,29 @@ func (u *certCoverage) uncoveredHosts(
 	if err != nil {
 		return nil, err
 	}
-	if version != u.routesVersion {
-		u.routesVersion, u.hosts = version, nil
+	if version != cov.routesVersion {
+		cov.routesVersion, cov.hosts = version, nil
 		n := routeCount(version)
-		if n > maxComparedRoutes && !u.tooManyRoutes {
-			u.logger.Warn("too many routes to compare with the certificates; hosts without a certificate will not "+
+		if n > maxComparedRoutes && !cov.tooManyRoutes {
+			cov.logger.Warn("too many routes to compare with the certificates; hosts without a certificate will not "+
 				"be reported", "routes", n, "most", maxComparedRoutes)
 		}
-		if u.tooManyRoutes = n > maxComparedRoutes; !u.tooManyRoutes {
-			if u.hosts, err = routedHosts(ctx, admin); err != nil {
-				u.routesVersion = ""
+		if cov.tooManyRoutes = n > maxComparedRoutes; !cov.tooManyRoutes {
+			if cov.hosts, err = routedHosts(ctx, admin); err != nil {
+				cov.routesVersion = ""
 				return nil, err
 			}
 		}
 	}
-	has := make(map[string]bool)
+	hasCert := make(map[string]bool)
 	for _, c := range certificates {
 		for _, name := range c.Names {
-			has[name] = true
+			hasCert[name] = true
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(u.hosts), func(host string) bool {
+	return slices.DeleteFunc(slices.Clone(cov.hosts), func(host string) bool {
 		_, parent, _ := strings.Cut(host, ".")
-		return has[host] || has["*."+parent]
+		return hasCert[host] || hasCert["*."+parent]
 	}), nil
 }
 

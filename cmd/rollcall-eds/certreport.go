@@ -26,13 +26,13 @@ type certProblemReporter struct {
 // run sends each list of problems that it receives, and repeats it periodically while the problems persist. When ctx is
 // done, it clears the report and returns.
 func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.CertificateProblem) {
-	again := time.NewTicker(client.CertificatesEvery)
-	defer again.Stop()
+	repeat := time.NewTicker(client.CertificatesEvery)
+	defer repeat.Stop()
 	var problems []client.CertificateProblem
 	for {
 		select {
 		case problems = <-changed:
-		case <-again.C:
+		case <-repeat.C:
 			if len(problems) == 0 {
 				continue
 			}

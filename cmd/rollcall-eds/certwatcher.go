@@ -41,7 +41,7 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for Envoy's listeners: %w", err)
 	}
-	e := &certWatcher{
+	w := &certWatcher{
 		logger:      new(cli.LogFlags).Logger(),
 		dir:         files,
 		dirLock:     dirLock,
@@ -49,9 +49,9 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 		secretPaths: make(map[string]string),
 		stop:        func() {},
 	}
-	e.certificates = certdir.New(string(h.dir), e.logger)
-	o.HTTPS, o.Followed.Listeners = &h.https, e.listenersPath()
-	return e, nil
+	w.certificates = certdir.New(string(h.dir), w.logger)
+	o.HTTPS, o.Followed.Listeners = &h.https, w.listenersPath()
+	return w, nil
 }
 
 // makeLockedTempDir creates a temporary directory and locks it until dirLock is closed. systemd-tmpfiles removes old
@@ -87,28 +87,28 @@ type certWatcher struct {
 }
 
 // listenersPath returns the file from which Envoy loads its listeners.
-func (e *certWatcher) listenersPath() string { return filepath.Join(e.dir, "listeners.json") }
+func (w *certWatcher) listenersPath() string { return filepath.Join(w.dir, "listeners.json") }
 
 // writeFiles writes the files whose content has changed. Certificates come first, because the listeners refer to them.
-func (e *certWatcher) writeFiles(o envoy.Options) error {
+func (w *certWatcher) writeFiles(o envoy.Options) error {
 	var errs []error
 	put := func(path string, content []byte, err error) {
-		if err == nil && e.written[path] != string(content) {
+		if err == nil && w.written[path] != string(content) {
 			err = replaceFile(path, content)
 		}
 		if err != nil {
 			errs = append(errs, err)
 			return
 		}
-		e.written[path] = string(content)
+		w.written[path] = string(content)
 	}
 	https := *o.HTTPS
 	https.Certificates = nil
-	for _, c := range defaultCertFirst(e.certificates.Certificates()) {
-		name := e.secretPaths[c.File]
+	for _, c := range defaultCertFirst(w.certificates.Certificates()) {
+		name := w.secretPaths[c.File]
 		if name == "" {
-			name = filepath.Join(e.dir, strconv.Itoa(len(e.secretPaths)+1), "certificate.json")
-			e.secretPaths[c.File] = name
+			name = filepath.Join(w.dir, strconv.Itoa(len(w.secretPaths)+1), "certificate.json")
+			w.secretPaths[c.File] = name
 		}
 		content, err := envoy.CertificateFile(name, c.Chain, c.ResolvedKey)
 		put(name, content, err)
@@ -116,49 +116,49 @@ func (e *certWatcher) writeFiles(o envoy.Options) error {
 	}
 	o.HTTPS = &https
 	content, err := envoy.Listeners(o)
-	put(e.listenersPath(), content, err)
+	put(w.listenersPath(), content, err)
 	return errors.Join(errs...)
 }
 
 // start writes the files and keeps them up to date until close is called. It reports certificate problems to one of the
 // EDS server APIs that apis returns.
-func (e *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string) error {
-	if e == nil {
+func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string) error {
+	if w == nil {
 		return nil
 	}
-	e.certificates.Scan(time.Now())
-	e.startedWithoutCerts = len(e.certificates.Certificates()) == 0
-	if err := e.writeFiles(o); err != nil {
+	w.certificates.Scan(time.Now())
+	w.startedWithoutCerts = len(w.certificates.Certificates()) == 0
+	if err := w.writeFiles(o); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	problems := latest.New[[]client.CertificateProblem]()
-	wg.Go(func() { e.watch(ctx, o, problems.Put) })
-	wg.Go(func() { (&certProblemReporter{servers: apis, envoy: o, logger: e.logger}).run(ctx, problems) })
-	e.stop = func() { cancel(); wg.Wait() }
+	wg.Go(func() { w.watch(ctx, o, problems.Put) })
+	wg.Go(func() { (&certProblemReporter{servers: apis, envoy: o, logger: w.logger}).run(ctx, problems) })
+	w.stop = func() { cancel(); wg.Wait() }
 	return nil
 }
 
 // close stops the watcher and removes its files.
-func (e *certWatcher) close() {
-	if e == nil {
+func (w *certWatcher) close() {
+	if w == nil {
 		return
 	}
-	e.stop()
-	if err := errors.Join(os.RemoveAll(e.dir), e.dirLock.Close()); err != nil {
-		e.logger.Warn("could not remove Envoy's temporary files", "err", err)
+	w.stop()
+	if err := errors.Join(os.RemoveAll(w.dir), w.dirLock.Close()); err != nil {
+		w.logger.Warn("could not remove Envoy's temporary files", "err", err)
 	}
 }
 
 // onEnvoyReady gives the watcher the address of Envoy's admin interface, and returns the address at which Envoy accepts
 // requests, for display. It returns an error if Envoy failed to open a listener. That needs checking here because Envoy
 // keeps running when a listener from a watched file fails, whereas it exits when a listener from its bootstrap fails.
-func (e *certWatcher) listenerAddress(ctx context.Context, admin string, o envoy.Options) (string, error) {
-	if e == nil {
+func (w *certWatcher) onEnvoyReady(ctx context.Context, admin string, o envoy.Options) (string, error) {
+	if w == nil {
 		return o.Listener.String(), nil
 	}
-	defer e.admin.Store(admin)
+	defer w.admin.Store(admin)
 	list, err := httpGet(ctx, "http://"+admin+"/listeners")
 	if err != nil {
 		return "", fmt.Errorf("list Envoy's listeners: %w", err)
@@ -169,7 +169,7 @@ func (e *certWatcher) listenerAddress(ctx context.Context, admin string, o envoy
 	switch {
 	case strings.Contains(list, "https::"):
 		return "https://" + o.Listener.String(), nil
-	case e.startedWithoutCerts:
+	case w.startedWithoutCerts:
 		return fmt.Sprintf("https://%s once --tls-dir has a certificate", o.Listener), nil
 	}
 	return "", listenerError("--listen", o.Listener)
@@ -195,11 +195,11 @@ func httpGet(ctx context.Context, url string) (body string, err error) {
 }
 
 // watch passes changed certificates to Envoy until ctx is done. It calls report whenever the set of problems changes.
-func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]client.CertificateProblem)) {
+func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]client.CertificateProblem)) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
 	var (
-		coverage        = certCoverage{logger: e.logger}
+		coverage        = certCoverage{logger: w.logger}
 		dirty           bool // Whether there are changes that have not been written yet.
 		pollsUntilCheck int  // Polls left until Envoy's state is checked again.
 		envoyProblems   map[string]string
@@ -210,21 +210,21 @@ func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			dirty = e.certificates.Scan(now) || dirty
+			dirty = w.certificates.Scan(now) || dirty
 		}
-		problems := e.certificates.LoggedProblems()
+		problems := w.certificates.LoggedProblems()
 		if dirty {
-			if err := e.writeFiles(o); err != nil { // The disk may be full, for example. The next poll retries.
-				e.logger.Error("could not pass changed certificates to Envoy", "err", err)
+			if err := w.writeFiles(o); err != nil { // The disk may be full, for example. The next poll retries.
+				w.logger.Error("could not pass changed certificates to Envoy", "err", err)
 				problems["--tls-dir"] = "could not pass changed certificates to Envoy: " + err.Error()
 			} else {
 				dirty, pollsUntilCheck = false, pollsAfterReload
-				e.logger.Info("changed certificates loaded")
+				w.logger.Info("changed certificates loaded")
 			}
 		}
-		if admin, ready := e.admin.Load().(string); ready {
+		if admin, ready := w.admin.Load().(string); ready {
 			if pollsUntilCheck--; pollsUntilCheck < 0 {
-				pollsUntilCheck, envoyProblems = pollsPerCheck, e.findEnvoyProblems(ctx,
+				pollsUntilCheck, envoyProblems = pollsPerCheck, w.findEnvoyProblems(ctx,
 					admin, o, &coverage, envoyProblems)
 			}
 		}
@@ -238,19 +238,19 @@ func (e *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 
 // findEnvoyProblems compares Envoy's listeners and routes with the certificates. It returns the problems by flag or
 // host name, and logs only new ones.
-func (e *certWatcher) findEnvoyProblems(
+func (w *certWatcher) findEnvoyProblems(
 	ctx context.Context,
 	admin string,
 	o envoy.Options,
 	coverage *certCoverage,
-	before map[string]string,
+	previous map[string]string,
 ) map[string]string {
-	problems, certificates := make(map[string]string), e.certificates.Certificates()
+	problems, certificates := make(map[string]string), w.certificates.Certificates()
 	// The listener opens only once it has a certificate, and by then another process may have taken its port.
 	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil &&
 		len(certificates) > 0 && !strings.Contains(list, "https::") {
-		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); before["--listen"] == "" {
-			e.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it",
+		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); previous["--listen"] == "" {
+			w.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it",
 				"err", problems["--listen"])
 		}
 	}

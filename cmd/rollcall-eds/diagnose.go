@@ -24,7 +24,7 @@ const (
 
 // reportSlowStart explains what Envoy is waiting for if it is not ready after diagnoseDelay. The caller cancels ctx
 // once Envoy is ready.
-func reportSlowStart(ctx context.Context, o envoy.Options, say func(string)) {
+func reportSlowStart(ctx context.Context, o envoy.Options, report func(string)) {
 	select {
 	case <-ctx.Done():
 		return
@@ -39,7 +39,7 @@ func reportSlowStart(ctx context.Context, o envoy.Options, say func(string)) {
 	}
 	for _, server := range servers {
 		if why := diagnoseServer(ctx, server, o); ctx.Err() == nil {
-			say(fmt.Sprintf("Envoy is waiting for endpoints from the EDS server %s: %s", server, why))
+			report(fmt.Sprintf("Envoy is waiting for endpoints from the EDS server %s: %s", server, why))
 		}
 	}
 }

@@ -57,8 +57,8 @@ service is reachable by using its name as the Host header.`,
     --tls-ca ca.pem --tls-cert envoy.pem --tls-key envoy-key.pem`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if wrong := flags.https.loadCertsOnce(&flags.opts); wrong != nil {
-				fmt.Fprintf(c.ErrOrStderr(), "rollcall: %v\n", wrong)
+			if certErr := flags.https.loadCertsOnce(&flags.opts); certErr != nil {
+				fmt.Fprintf(c.ErrOrStderr(), "rollcall: %v\n", certErr)
 			}
 			yaml, err := flags.bootstrap(c.Flags())
 			if err != nil {
@@ -209,30 +209,30 @@ func runGeneratedBootstrap(
 	watcher *certWatcher,
 	out io.Writer,
 ) error {
-	watched, ready := context.WithCancel(ctx)
+	startupCtx, endStartup := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		reportSlowStart(watched, o, func(message string) { fmt.Fprintln(out, "rollcall: "+message) })
+		reportSlowStart(startupCtx, o, func(message string) { fmt.Fprintln(out, "rollcall: "+message) })
 	})
 	defer watching.Wait()
-	defer ready()
-	running, stop := context.WithCancelCause(ctx)
+	defer endStartup()
+	runCtx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	opts.Ready = func(admin string) {
-		ready()
-		at, err := watcher.listenerAddress(running, admin, o)
+		endStartup()
+		address, err := watcher.onEnvoyReady(runCtx, admin, o)
 		if err != nil {
 			stop(err)
 			return
 		}
-		fmt.Fprintf(out, "rollcall: Envoy takes requests at %s, its admin interface is at http://%s/\n", at, admin)
+		fmt.Fprintf(out, "rollcall: Envoy takes requests at %s, its admin interface is at http://%s/\n", address, admin)
 	}
-	err := runEnvoy(running, opts)
+	err := runEnvoy(runCtx, opts)
 	switch {
 	case ctx.Err() != nil:
 		return err
-	case running.Err() != nil:
-		return errors.Join(context.Cause(running), err)
+	case runCtx.Err() != nil:
+		return errors.Join(context.Cause(runCtx), err)
 	case err != nil:
 		return errors.Join(checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin), err)
 	}

@@ -96,10 +96,10 @@ func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 
 // apiAddresses returns the HTTP API addresses of an Envoy's EDS servers, or nil if they are unknown. flagServers is the
 // value of --server, and flagIsSet is whether that flag was set.
-func apiAddresses(o envoy.Options, named []string, given bool) []string {
+func apiAddresses(o envoy.Options, flagServers []string, flagIsSet bool) []string {
 	switch {
-	case given:
-		return named
+	case flagIsSet:
+		return flagServers
 	case o.Followed.Certificate != "": // This machine has joined a fleet, whose servers may change.
 		// If the settings cannot be read, no servers are known.
 		settings, _ := joinclient.Dir(filepath.Dir(o.Followed.Certificate)).Settings()

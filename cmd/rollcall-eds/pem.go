@@ -38,9 +38,9 @@ func (b *bootstrapFlags) normalizePEMFiles(strict bool, warn func(message string
 		if *f.path == "" {
 			continue
 		}
-		made, err := f.normalizedCopy()
-		if made != "" {
-			*f.path, copies = made, append(copies, made)
+		copyPath, err := f.normalizedCopy()
+		if copyPath != "" {
+			*f.path, copies = copyPath, append(copies, copyPath)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", f.flag, err))
@@ -57,7 +57,7 @@ func (b *bootstrapFlags) normalizePEMFiles(strict bool, warn func(message string
 
 // normalizedCopy returns the path of a cleaned-up copy of the file, or "" if it made none. The error describes a
 // problem with the file or with copying it, and may accompany a path.
-func (f pemFile) normalizedCopy() (made string, err error) {
+func (f pemFile) normalizedCopy() (copyPath string, err error) {
 	text, err := certs.NormalizedCopy(*f.path)
 	switch {
 	case f.secret && text != nil:
@@ -69,11 +69,11 @@ func (f pemFile) normalizedCopy() (made string, err error) {
 	if text == nil {
 		return "", err
 	}
-	made, failed := writeTemp(text)
-	if failed != nil {
-		return "", errors.Join(err, f.formatError(), fmt.Errorf("cannot create a corrected copy: %w", failed))
+	copyPath, writeErr := writeTemp(text)
+	if writeErr != nil {
+		return "", errors.Join(err, f.formatError(), fmt.Errorf("cannot create a corrected copy: %w", writeErr))
 	}
-	return made, err
+	return copyPath, err
 }
 
 func (f pemFile) formatError() error {

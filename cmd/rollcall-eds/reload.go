@@ -58,9 +58,9 @@ func reloadFlags(c *cobra.Command, logs *cli.LogFlags, args []string) {
 }
 
 // changedFlags returns the names of the flags whose values differ.
-func changedFlags(was, now *pflag.FlagSet) (names []string) {
-	now.VisitAll(func(f *pflag.Flag) {
-		if old := was.Lookup(f.Name); old != nil && old.Value.String() != f.Value.String() {
+func changedFlags(previous, current *pflag.FlagSet) (names []string) {
+	current.VisitAll(func(f *pflag.Flag) {
+		if old := previous.Lookup(f.Name); old != nil && old.Value.String() != f.Value.String() {
 			names = append(names, f.Name)
 		}
 	})

@@ -157,8 +157,8 @@ func (s *securityScan) flagValue(flag string) string {
 func (s *securityScan) hasFlag(flag string) bool { return s.flags.Lookup(flag) != nil }
 
 func (s *securityScan) run() {
-	open := s.checkAddresses()
-	if open && !s.usesFleetCA() {
+	reachable := s.checkAddresses()
+	if reachable && !s.usesFleetCA() {
 		s.checkOptionalProtections()
 	}
 	for _, f := range cli.Files(s.flags) {
@@ -180,7 +180,7 @@ func (s *securityScan) usesFleetCA() bool {
 // address returns the effective address of a flag, taking --ip into account.
 func (s *securityScan) address(flag string) (netip.AddrPort, error) {
 	addr, err := netip.ParseAddrPort(s.flagValue(flag))
-	if ip, none := netip.ParseAddr(s.flagValue("ip")); err == nil && none == nil &&
+	if ip, ipErr := netip.ParseAddr(s.flagValue("ip")); err == nil && ipErr == nil &&
 		slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
 		addr = netip.AddrPortFrom(ip, addr.Port())
 	}
@@ -191,7 +191,7 @@ func (s *securityScan) address(flag string) (netip.AddrPort, error) {
 // machines can reach any address, secured or not.
 func (s *securityScan) checkAddresses() (reachable bool) {
 	fleetCA := s.usesFleetCA()
-	gossip := fleetCA || s.flagValue("gossip-key-file") != ""
+	gossipSecured := fleetCA || s.flagValue("gossip-key-file") != ""
 	for _, a := range []struct {
 		flag, lock string
 		locked     bool
@@ -202,7 +202,7 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		},
 		{"xds", xdsAuthHint, fleetCA || s.flagValue("xds-client-ca") != ""},
 		{"dns", dnsAuthHint, s.flagValue("dns-allow-cidr") != "[]"},
-		{"gossip", member.GossipAuthHint, gossip}, {"advertise", member.GossipAuthHint, gossip},
+		{"gossip", member.GossipAuthHint, gossipSecured}, {"advertise", member.GossipAuthHint, gossipSecured},
 		{"admin", adminAuthHint, false},
 	} {
 		addr, err := s.address(a.flag)
@@ -211,13 +211,13 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		}
 		s.addresses++
 		reachable = reachable || !addr.Addr().Unmap().IsLoopback()
-		open, _ := exposure.Check(true, exposure.Address{
+		exposed, _ := exposure.Check(true, exposure.Address{
 			Flag:     "--" + a.flag,
 			Addr:     addr.Addr(),
 			Secured:  a.locked,
 			AuthHint: a.lock,
 		})
-		for _, o := range open {
+		for _, o := range exposed {
 			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s",
 				o.Flag, o.Addr, o.AuthHint)
 		}
@@ -228,19 +228,19 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 
 // checkOptionalProtections adds a finding for each additional protection that the command does not use.
 func (s *securityScan) checkOptionalProtections() {
-	for _, l := range []struct{ flag, without string }{
+	for _, protection := range []struct{ flag, without string }{
 		{"eds-key", "any member with the gossip key can claim to be an EDS server: rollcall keygen eds"},
 		{"service-keys", "any member may serve any service: rollcall keygen service NAME"},
 		{"xds-policy", "any Envoy may read any service"},
 		{"eds-pub", "any member can claim to be an EDS server: rollcall keygen eds"},
 		{"allow-cidr", "members may gossip from anywhere"},
 	} {
-		if l.flag == "allow-cidr" && s.machine != "" &&
+		if protection.flag == "allow-cidr" && s.machine != "" &&
 			filepath.Dir(s.flagValue("gossip-key-file")) == string(s.machine) {
 			continue // Only invited machines have this key.
 		}
-		if s.hasFlag(l.flag) && (s.flagValue(l.flag) == "" || s.flagValue(l.flag) == "[]") {
-			s.addFinding("not locked: without --%s %s", l.flag, l.without)
+		if s.hasFlag(protection.flag) && (s.flagValue(protection.flag) == "" || s.flagValue(protection.flag) == "[]") {
+			s.addFinding("not locked: without --%s %s", protection.flag, protection.without)
 		}
 	}
 }

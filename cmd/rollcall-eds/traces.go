@@ -34,16 +34,16 @@ func (o otelEnv) apply(opts *eds.Options) {
 	default:
 		opts.Traces = endpointURL
 	}
-	to := &opts.Collector
-	_, to.TLS.PeerCA = o.lookup("CERTIFICATE")
-	_, to.TLS.Cert = o.lookup("CLIENT_CERTIFICATE")
-	_, to.TLS.Key = o.lookup("CLIENT_KEY")
-	if (to.TLS.Cert == "") != (to.TLS.Key == "") {
+	collector := &opts.Collector
+	_, collector.TLS.PeerCA = o.lookup("CERTIFICATE")
+	_, collector.TLS.Cert = o.lookup("CLIENT_CERTIFICATE")
+	_, collector.TLS.Key = o.lookup("CLIENT_KEY")
+	if (collector.TLS.Cert == "") != (collector.TLS.Key == "") {
 		o.warn("traces are sent without a client certificate: set both OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE and " +
 			"OTEL_EXPORTER_OTLP_CLIENT_KEY")
-		to.TLS.Cert, to.TLS.Key = "", ""
+		collector.TLS.Cert, collector.TLS.Key = "", ""
 	}
-	to.Headers, to.Timeout = o.headers(), o.timeout()
+	collector.Headers, collector.Timeout = o.headers(), o.timeout()
 }
 
 // endpoint returns the collector's URL, or "" if tracing is off. tracesOnly reports whether the URL came from the
@@ -58,9 +58,9 @@ func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
 	if endpointURL == "" {
 		return false, "", nil
 	}
-	if by, protocol := o.lookup("PROTOCOL"); protocol == "grpc" {
+	if protocolVar, protocol := o.lookup("PROTOCOL"); protocol == "grpc" {
 		return false, "", fmt.Errorf("%s is %q: want http/json, and the collector's port for HTTP, usually 4318",
-			by, protocol)
+			protocolVar, protocol)
 	}
 	if err := (eds.Collector{URL: endpointURL}).Check(); err != nil {
 		return false, "", fmt.Errorf("%s is %w", name, err)

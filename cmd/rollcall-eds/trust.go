@@ -13,35 +13,35 @@ import (
 
 // edsTrustFlags holds an EDS server's flags for keys and for limits on what members may register.
 type edsTrustFlags struct {
-	t                eds.Trust
+	values           eds.Trust
 	keyFile, pubFile string
 }
 
 func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 	defaults := eds.DefaultOptions().Trust
-	member.AddBoundsFlags(fs, &e.t.Bounds)
-	cli.NetworksVar(fs, &e.t.AllowAddresses, "allow-address",
+	member.AddBoundsFlags(fs, &e.values.Bounds)
+	cli.NetworksVar(fs, &e.values.AllowAddresses, "allow-address",
 		"network whose endpoints may be registered from another machine; repeatable")
-	cli.FileVar(fs, &e.t.ServiceKeys, "service-keys",
+	cli.FileVar(fs, &e.values.ServiceKeys, "service-keys",
 		"file with the public keys of reserved services (see rollcall keygen service NAME); reloaded when it "+
 			"changes", cli.Plain)
-	cli.FileVar(fs, &e.t.RoutePolicy, "route-policy",
+	cli.FileVar(fs, &e.values.RoutePolicy, "route-policy",
 		"YAML file that lists the hosts that services without a key may claim, such as shop: "+
 			"[shop.example.org, \"*.shop.example.org\"]; reloaded when it changes", cli.Plain)
-	fs.StringSliceVar(&e.t.Reserved, "reserved-names", nil,
+	fs.StringSliceVar(&e.values.Reserved, "reserved-names", nil,
 		"comma-separated names that services may not use, because your Envoys have static clusters with "+
 			"those names; xds_cluster is always reserved")
 	cli.FileVar(fs, &e.keyFile, "eds-key",
 		"file with the private key shared by all EDS servers (see rollcall keygen eds)", cli.Secret)
 	member.AddEDSPublicFlag(fs, &e.pubFile)
-	fs.IntVar(&e.t.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints,
+	fs.IntVar(&e.values.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints,
 		"maximum number of endpoints that one agent may register")
-	fs.IntVar(&e.t.MaxServices, "max-services", defaults.MaxServices, "maximum number of services across all members")
-	fs.IntVar(&e.t.MaxEndpoints, "max-endpoints", defaults.MaxEndpoints, "maximum number of live endpoints per service")
+	fs.IntVar(&e.values.MaxServices, "max-services", defaults.MaxServices, "maximum number of services across all members")
+	fs.IntVar(&e.values.MaxEndpoints, "max-endpoints", defaults.MaxEndpoints, "maximum number of live endpoints per service")
 }
 
 func (e *edsTrustFlags) trust() (eds.Trust, error) {
-	t := e.t
+	t := e.values
 	for name, n := range map[string]int{
 		"max-members": t.Bounds.MaxMembers, "max-members-per-address": t.Bounds.MaxMembersPerAddr,
 		"max-gossip-connections": t.Bounds.MaxConnections,
