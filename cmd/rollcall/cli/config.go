@@ -60,7 +60,7 @@ func applyConfigFile(c *cobra.Command) error {
 }
 
 // yamlFlagValues converts a YAML scalar, list or mapping to flag values as they would be given on the command line. It
-// keeps their spelling, so that off does not become false and 1.10 does not become 1.1. It returns nil for a null
+// keeps their spelling, so that "off" does not become false and "1.10" does not become 1.1. It returns nil for a null
 // value.
 func yamlFlagValues(n *yaml.Node) ([]string, error) {
 	if yamlfile.IsNull(n) {

@@ -11,7 +11,7 @@ import (
 )
 
 // FromEnvironment sets each flag that is not on the command line from its environment variable (see EnvName). It
-// ignores empty variables, and those that a parent rollcall run process set to describe its application.
+// ignores empty variables, and those that a parent `rollcall run` process set to describe its application.
 func FromEnvironment(c *cobra.Command) error { return fromEnvironment(c, os.Getenv) }
 
 func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
@@ -40,9 +40,11 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 	return err
 }
 
-// valueFromRun returns the value that a parent rollcall run process put in a flag's variable for its application, or
-// "". rollcall run also stores a copy in ROLLCALL_RUN_*. That tells an inherited value apart from one that the
-// application's own script has set, which does count as a setting.
+// valueFromRun returns the value that a parent `rollcall run` process put in a flag's variable, or "".
+//
+// For example, `rollcall run` tells its application the service name in ROLLCALL_SERVICE. A rollcall command that the
+// application starts must not mistake that for its own --service. So the parent stores a copy in ROLLCALL_RUN_SERVICE,
+// and the variable only takes effect as a setting if it differs from the copy.
 func valueFromRun(getenv func(string) string, flag string) string {
 	return getenv(EnvName("run-" + flag))
 }

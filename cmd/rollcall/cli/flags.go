@@ -154,9 +154,9 @@ func (f aliasValue) Set(s string) error {
 	return nil
 }
 
-// Required returns a usage error for the first of the named flags that was not given. Under rollcall run, the
-// application's own service and address are the defaults, which makes it easy to register a second port or name for the
-// same application.
+// Required returns a usage error for the first of the named flags that was not given. Under `rollcall run`, it instead
+// sets a missing --service or --address to that of the supervised application, which makes it easy to register a second
+// port or name for the same application.
 func Required(c *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if c.Flags().Changed(name) {

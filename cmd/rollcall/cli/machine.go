@@ -44,12 +44,13 @@ var machineFlagGroups = [][]string{
 	{"eds", "tls-ca", "tls-cert", "tls-key"},                           // The xDS connection.
 }
 
-// FromMachine sets flags that were not given to the values that rollcall join saved on this machine. It does not mark
-// them as changed.
+// FromMachine sets flags that were not given to the values in the machine directory, where `rollcall join` saved the
+// fleet's addresses, keys and certificates. That is why commands on a joined machine need no flags. It does not mark
+// the flags as changed.
 //
-// If any flag in a group was given a different value, the saved values of the whole group are ignored. For example, if
-// --server points to another fleet, this machine's certificate is not sent there. Specifying a server that the machine
-// already knows does not count as a different value.
+// If any flag in one of machineFlagGroups was given a different value, the saved values of the whole group are ignored.
+// For example, if --server points to another fleet, this machine's certificate is not sent there. Specifying a server
+// that the machine already knows is not treated as a different value.
 func FromMachine(c *cobra.Command) {
 	dir := MachineDir(c)
 	if !dir.Joined() {

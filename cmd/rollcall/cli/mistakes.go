@@ -12,9 +12,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// mistakesAnnotation records problems with a flag's value that are tolerated, so that a configuration that worked with
-// an earlier version still starts. Each problem takes three strings: the flag or variable that gave the value, what is
-// wrong, and what to do.
+// A mistake is a problem with a flag's value that is tolerated, such as stray quotes, so that a configuration that
+// worked with an earlier version still starts. Mistakes are found while flags are parsed, before logging is configured.
+// They are therefore stored on the flag, and reportMistakes logs them later.
+//
+// mistakesAnnotation is the key under which they are stored. Each mistake takes three strings: the flag or variable
+// that gave the value, what is wrong, and what to do.
 const mistakesAnnotation = "rollcall-mistakes"
 
 func recordMistake(f *pflag.Flag, name, message, advice string) {
