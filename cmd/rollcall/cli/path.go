@@ -29,9 +29,9 @@ func isPathFlag(f *pflag.Flag) bool { return f.Annotations[pathAnnotation] != ni
 // MarkPathFlag makes an existing string flag treat its value as the path of a file or directory.
 func MarkPathFlag(flags *pflag.FlagSet, name string) { markPathFlag(flags, name, "") }
 
-func markPathFlag(flags *pflag.FlagSet, name, saved string) {
+func markPathFlag(flags *pflag.FlagSet, name, markerFile string) {
 	f := flags.Lookup(name)
-	f.Value = &pathValue{f.Value, f, saved}
+	f.Value = &pathValue{f.Value, f, markerFile}
 	_ = flags.SetAnnotation(name, pathAnnotation, []string{}) // This cannot fail, because the flag exists.
 }
 

@@ -37,36 +37,36 @@ type queuedLine struct {
 
 // newNonBlockingWriter starts a goroutine that runs for the life of the process.
 func newNonBlockingWriter(out io.Writer) *nonBlockingWriter {
-	u := &nonBlockingWriter{out: out, lines: make(chan queuedLine, maxQueuedLines)}
-	go u.run()
-	return u
+	w := &nonBlockingWriter{out: out, lines: make(chan queuedLine, maxQueuedLines)}
+	go w.run()
+	return w
 }
 
-func (u *nonBlockingWriter) run() {
-	for l := range u.lines {
-		_, _ = u.out.Write(l.text) // There is nowhere else to report an error.
-		u.blocked.Store(false)
+func (w *nonBlockingWriter) run() {
+	for l := range w.lines {
+		_, _ = w.out.Write(l.text) // There is nowhere else to report an error.
+		w.blocked.Store(false)
 		close(l.written)
-		if len(u.lines) > 0 {
+		if len(w.lines) > 0 {
 			continue
 		}
-		if n := u.dropped.Swap(0); n > 0 { // Report the dropped lines once the queue is empty.
-			fmt.Fprintln(u.out, withJournalLevel(slog.LevelWarn,
+		if n := w.dropped.Swap(0); n > 0 { // Report the dropped lines once the queue is empty.
+			fmt.Fprintln(w.out, withJournalLevel(slog.LevelWarn,
 				fmt.Sprintf("rollcall: %d log lines were dropped, because their reader was blocked", n)))
 		}
 	}
 }
 
 // Write queues text and never returns an error.
-func (u *nonBlockingWriter) Write(text []byte) (int, error) {
+func (w *nonBlockingWriter) Write(text []byte) (int, error) {
 	l := queuedLine{append([]byte(nil), text...), make(chan struct{})}
 	select {
-	case u.lines <- l:
+	case w.lines <- l:
 	default:
-		u.dropped.Add(1)
+		w.dropped.Add(1)
 		return len(text), nil
 	}
-	if u.blocked.Load() {
+	if w.blocked.Load() {
 		return len(text), nil
 	}
 	timer := time.NewTimer(stderrTimeout)
@@ -74,7 +74,7 @@ func (u *nonBlockingWriter) Write(text []byte) (int, error) {
 	select {
 	case <-l.written:
 	case <-timer.C:
-		u.blocked.Store(true)
+		w.blocked.Store(true)
 	}
 	return len(text), nil
 }
