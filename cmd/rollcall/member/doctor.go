@@ -96,7 +96,8 @@ func parseEndpointAddr(address string, port uint16) (netip.AddrPort, error) {
 		"or 10.0.0.7 and --port 9000", address, port)
 }
 
-// diagnose registers e briefly and prints the results.
+// diagnose implements `rollcall doctor`. It runs the health check once, registers e as unhealthy for a few seconds to
+// see whether an EDS server accepts it, and prints the results.
 func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	health, healthErr := runHealthCheck(ctx, e)
 	// The report below includes everything that would be logged.

@@ -84,8 +84,8 @@ first, so no request is lost.`,
 	return c
 }
 
-// listenAddrs returns the address to listen on and, if it differs, the address to advertise to Envoy. If listen is not
-// set, the upstream listens on address.
+// listenAddrs returns the address to listen on and, if it differs, the address to advertise to Envoy. The address and
+// listen arguments are the values of --address and --listen. Without --listen, the upstream listens on --address.
 func listenAddrs(address, listen netip.Addr, port uint16) (at, advertise netip.AddrPort, err error) {
 	switch {
 	case listen.IsValid():
