@@ -191,16 +191,16 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 
 // defaultGossipAddr returns the local address that this machine uses to reach the seeds, with port 0.
 func (a *agentFlags) defaultGossipAddr(ctx context.Context) (netip.AddrPort, error) {
-	to := netip.AddrPortFrom(a.address, gossip.DefaultPort)
+	target := netip.AddrPortFrom(a.address, gossip.DefaultPort)
 	for _, seed := range a.pool.Join {
-		if addr, ok := gossip.SeedAddr(seed); ok && !to.IsValid() {
-			to = addr
+		if addr, ok := gossip.SeedAddr(seed); ok && !target.IsValid() {
+			target = addr
 		}
 	}
-	if !to.IsValid() {
-		return to, cli.Usage(fmt.Errorf("--join lists only host names: set --gossip to this machine's IP address"))
+	if !target.IsValid() {
+		return target, cli.Usage(fmt.Errorf("--join lists only host names: set --gossip to this machine's IP address"))
 	}
-	return upstream.EndpointGossip(ctx, to, a.pool.Join)
+	return upstream.EndpointGossip(ctx, target, a.pool.Join)
 }
 
 // engineSocket returns the container engine's socket, or "" if containers are disabled.

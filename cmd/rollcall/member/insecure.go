@@ -24,11 +24,11 @@ func (i *InsecureFlag) Add(fs *pflag.FlagSet) {
 // Check rejects addresses that other machines can reach without authentication. With --insecure it allows them instead,
 // and logs a periodic warning until stop is called.
 func (i *InsecureFlag) Check(logger *slog.Logger, addrs ...exposure.Address) (stop func(), err error) {
-	open, err := exposure.Check(i.on, addrs...)
+	exposed, err := exposure.Check(i.on, addrs...)
 	if err != nil {
 		return nil, cli.Usage(err)
 	}
-	return exposure.Warn(logger, open), nil
+	return exposure.Warn(logger, exposed), nil
 }
 
 // GossipAddresses returns a member's bind and advertise addresses for InsecureFlag.Check. defaultIP is the bind address

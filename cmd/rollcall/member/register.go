@@ -129,13 +129,13 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 	if err := fleet.CheckAddr(addr); err != nil {
 		return e, nil, cli.Usage(fmt.Errorf("address of the endpoint: %w", err))
 	}
-	at := p.pool.Gossip
-	if !at.IsValid() {
-		if at, err = upstream.EndpointGossip(ctx, addr, p.pool.Join); err != nil {
+	gossipAddr := p.pool.Gossip
+	if !gossipAddr.IsValid() {
+		if gossipAddr, err = upstream.EndpointGossip(ctx, addr, p.pool.Join); err != nil {
 			return e, nil, opterr.Rename(err, poolFlagByOption)
 		}
 	}
-	stop, err = p.checkGossip(e.Logger, at)
-	e.Pool = append(e.Pool, upstream.WithGossip(at))
+	stop, err = p.checkGossip(e.Logger, gossipAddr)
+	e.Pool = append(e.Pool, upstream.WithGossip(gossipAddr))
 	return e, stop, err
 }

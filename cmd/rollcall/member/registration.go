@@ -70,9 +70,9 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 
 // checkGossip returns an error if the address cannot be used for gossip, or if other machines can reach it without a
 // key. --insecure turns the latter into a periodic warning, which continues until stop is called.
-func (r *registrationFlags) checkGossip(logger *slog.Logger, at netip.AddrPort) (stop func(), err error) {
-	if err := r.pool.Check(at); err != nil {
+func (r *registrationFlags) checkGossip(logger *slog.Logger, addr netip.AddrPort) (stop func(), err error) {
+	if err := r.pool.Check(addr); err != nil {
 		return nil, err
 	}
-	return r.insecure.Check(logger, GossipAddresses(&r.pool, at.Addr())...)
+	return r.insecure.Check(logger, GossipAddresses(&r.pool, addr.Addr())...)
 }

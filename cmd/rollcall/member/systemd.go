@@ -21,16 +21,16 @@ const (
 	readyServing = "serving"
 )
 
-func (m *systemdFlags) add(fs *pflag.FlagSet) {
-	cli.ChoiceVar(fs, &m.ready, "ready", readyJoined,
+func (s *systemdFlags) add(fs *pflag.FlagSet) {
+	cli.ChoiceVar(fs, &s.ready, "ready", readyJoined,
 		"when to notify systemd (Type=notify) of readiness: joined (the gossip pool) or serving (every Envoy "+
 			"has the endpoint)", readyJoined, readyServing)
-	fs.DurationVar(&m.timeout, "ready-timeout", run.DefaultReadyTimeout,
+	fs.DurationVar(&s.timeout, "ready-timeout", run.DefaultReadyTimeout,
 		"notify systemd of readiness after this long regardless; the unit's status shows what is still "+
 			"missing")
 }
 
 // open connects to the service manager that started this process. The caller must close the result.
-func (m *systemdFlags) open() run.Manager {
-	return run.Manager{Manager: systemd.Open(), Serving: m.ready == readyServing, Timeout: m.timeout}
+func (s *systemdFlags) open() run.Manager {
+	return run.Manager{Manager: systemd.Open(), Serving: s.ready == readyServing, Timeout: s.timeout}
 }

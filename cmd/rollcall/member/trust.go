@@ -37,29 +37,29 @@ type trustFlags struct {
 	serviceKey, edsPubFile string
 }
 
-func (m *trustFlags) add(fs *pflag.FlagSet) {
-	AddBoundsFlags(fs, &m.bounds)
-	cli.FileVar(fs, &m.serviceKey, "service-key",
+func (t *trustFlags) add(fs *pflag.FlagSet) {
+	AddBoundsFlags(fs, &t.bounds)
+	cli.FileVar(fs, &t.serviceKey, "service-key",
 		"file with the service's private key (see rollcall keygen service NAME)", cli.Secret)
-	AddEDSPublicFlag(fs, &m.edsPubFile)
+	AddEDSPublicFlag(fs, &t.edsPubFile)
 }
 
 // options reads the key files and returns the registration options for service.
-func (m *trustFlags) options(service, gossipKeyFile string) ([]upstream.Option, error) {
-	opts := []upstream.Option{upstream.WithBounds(m.bounds), upstream.WithKeyFile(gossipKeyFile)}
-	if m.serviceKey != "" {
-		name, key, err := keyfile.ReadService(m.serviceKey)
+func (t *trustFlags) options(service, gossipKeyFile string) ([]upstream.Option, error) {
+	opts := []upstream.Option{upstream.WithBounds(t.bounds), upstream.WithKeyFile(gossipKeyFile)}
+	if t.serviceKey != "" {
+		name, key, err := keyfile.ReadService(t.serviceKey)
 		if err != nil {
 			return nil, cli.Usage(err)
 		}
 		if name != service {
 			return nil, cli.Usage(fmt.Errorf("--service-key %s is for service %q: want one for %q",
-				m.serviceKey, name, service))
+				t.serviceKey, name, service))
 		}
 		opts = append(opts, upstream.WithServiceKey(key))
 	}
-	if m.edsPubFile != "" {
-		keys, err := keyfile.ReadEDSPublic(m.edsPubFile)
+	if t.edsPubFile != "" {
+		keys, err := keyfile.ReadEDSPublic(t.edsPubFile)
 		if err != nil {
 			return nil, cli.Usage(err)
 		}

@@ -43,7 +43,7 @@ first, so no request is lost.`,
 			if err != nil {
 				return err
 			}
-			at, advertise, err := listenAddrs(address, listen, port)
+			bind, advertise, err := listenAddrs(address, listen, port)
 			if err != nil {
 				return err
 			}
@@ -59,14 +59,14 @@ first, so no request is lost.`,
 			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise),
 				upstream.WithShutdownTimeout(shutdownTimeout))
 			if check {
-				free := netip.AddrPortFrom(at.Addr(), cmp.Or(port, math.MaxUint16))
+				free := netip.AddrPortFrom(bind.Addr(), cmp.Or(port, math.MaxUint16))
 				return reportCheckResult(c,
 					opterr.Rename(upstream.Check(free, flags.service, pool...), helloFlagByOption))
 			}
 			gctune.ForMember()
 			return opterr.Rename(hello.Run(c.Context(), hello.Options{
 				Service: flags.service,
-				Listen:  at,
+				Listen:  bind,
 				Logger:  logger,
 				Pool:    pool,
 			}), helloFlagByOption)
@@ -86,12 +86,12 @@ first, so no request is lost.`,
 
 // listenAddrs returns the address to listen on and, if it differs, the address to advertise to Envoy. The address and
 // listen arguments are the values of --address and --listen. Without --listen, the upstream listens on --address.
-func listenAddrs(address, listen netip.Addr, port uint16) (at, advertise netip.AddrPort, err error) {
+func listenAddrs(address, listen netip.Addr, port uint16) (bind, advertise netip.AddrPort, err error) {
 	switch {
 	case listen.IsValid():
 		return netip.AddrPortFrom(listen, port), netip.AddrPortFrom(address, 0), nil
 	case address.IsUnspecified():
-		return at, advertise, cli.Usage(fmt.Errorf("--address %s means every interface, to which Envoy cannot "+
+		return bind, advertise, cli.Usage(fmt.Errorf("--address %s means every interface, to which Envoy cannot "+
 			"connect: pass --address with the address for Envoy, and --listen %[1]s", address))
 	default:
 		return netip.AddrPortFrom(address, port), advertise, nil
