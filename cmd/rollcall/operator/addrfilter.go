@@ -15,6 +15,9 @@ import (
 )
 
 // addrFilter selects endpoints by address, as given on the command line: either an IP address or an ip:port.
+//
+// It lets commands such as `rollcall drain 10.0.0.7` work without a service name. The functions in this file find the
+// endpoints or overrides at such an address, and then change each of them.
 type addrFilter struct {
 	ip   netip.Addr
 	port uint16 // Zero matches any port.
@@ -39,10 +42,10 @@ func (p addrFilter) matches(addr netip.AddrPort) bool {
 	return addr.Addr() == p.ip && (p.port == 0 || addr.Port() == p.port)
 }
 
-// selector returns the selector for all endpoints at p's IP address, in all services.
+// selector returns the selector for all endpoints at the filter's IP address, in all services.
 func (p addrFilter) selector() client.Selector { return client.Selector{"ip": p.ip.String()} }
 
-// matchingAddrs returns the sorted, distinct addresses of the hosts that match p.
+// matchingAddrs returns the sorted, distinct addresses of the endpoints that match the filter.
 func (p addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
 	for _, h := range hosts {
 		if p.matches(h.Addr()) {
@@ -53,7 +56,7 @@ func (p addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
 	return slices.Compact(names)
 }
 
-// endpointsAt returns the addresses of the service's endpoints that match p, or an error if there are none.
+// endpointsAt returns the addresses of the service's endpoints that match filter, or an error if there are none.
 func endpointsAt(ctx context.Context, c *client.Client, service string, p addrFilter) ([]string, error) {
 	resp, err := findService(ctx, c, service)
 	if err != nil {
@@ -67,7 +70,7 @@ func endpointsAt(ctx context.Context, c *client.Client, service string, p addrFi
 	return names, nil
 }
 
-// drainAt drains the endpoints that match p, whichever service they belong to.
+// drainAt drains the endpoints that match filter, whichever service they belong to.
 func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
 	if p.port == 0 {
 		d.servicesImplied = true
@@ -135,7 +138,7 @@ func (d *overrideFlags) overrideEndpoints(
 	return err
 }
 
-// overridesAt returns the overrides of the endpoints that match p, or an error if there are none. An empty service
+// overridesAt returns the overrides of the endpoints that match filter, or an error if there are none. An empty service
 // means all services.
 func overridesAt(
 	ctx context.Context,
@@ -182,8 +185,8 @@ func overridesAt(
 	}
 }
 
-// undrainAt revokes the drain, exclude and force overrides of the endpoints that match p. An empty service means all
-// services.
+// undrainAt revokes the drain, exclude and force overrides of the endpoints that match filter. An empty service means
+// all services.
 func (d *overrideFlags) undrainAt(
 	ctx context.Context,
 	c *client.Client,
@@ -220,7 +223,7 @@ func (d *overrideFlags) undrainAt(
 	return nil
 }
 
-// undoAt revokes all overrides of the endpoints that match p. An empty service means all services.
+// undoAt revokes all overrides of the endpoints that match filter. An empty service means all services.
 func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, p addrFilter) error {
 	overrides, err := overridesAt(ctx, c, service, p)
 	if err != nil {

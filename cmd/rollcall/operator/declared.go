@@ -18,11 +18,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// declareFlags are the flags of apply, import and diff, which compare a file of declared overrides with the active
-// ones. Each declared override has an owner: the operator who applied the file.
+// declareFlags are the flags of the commands apply, import and diff, which manage overrides declaratively. An override
+// is an operator's instruction, such as a drain or a weight.
+//
+// The operator lists the desired overrides in a file. The EDS server compares the file with the active overrides and
+// returns a plan: the steps that would make them match. Whoever applies a file becomes the owner of its overrides, and
+// a later apply revokes only that owner's overrides. A conflict is an override in the file that another operator has
+// set differently.
 type declareFlags struct {
 	overrideFlags
-	file   string
+	file string
+	// How to treat overrides in the file that another operator has set.
 	others client.Others
 }
 

@@ -20,6 +20,10 @@ import (
 
 // overrideFlags holds the flags and state of a command that creates, changes or revokes an override. An override is an
 // operator's instruction, such as a drain, that takes precedence over what rollcall observes.
+//
+// Each such command resolves its arguments, passes its request to previewAndWrite, and prints the result. The request's
+// terms (client.Terms) are the options that all writes share, such as the expiry, the reason and the If-Match
+// precondition.
 type overrideFlags struct {
 	remoteFlags
 	terms    client.Terms

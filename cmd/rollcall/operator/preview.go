@@ -18,7 +18,7 @@ import (
 )
 
 // previewAndWrite calls write as a dry run and then for real, and reports whether the change was applied. With
-// --dry-run, it prints the preview and stops.
+// --dry-run, it prints the preview and stops. It records the replaced override and the outcome of --wait in flags.
 //
 // A dangerous change, such as taking a service's last endpoints out of service, must be confirmed. If the write only
 // becomes that dangerous because another operator acted after the dry run, the server rejects it (see
@@ -124,8 +124,8 @@ func describeTarget(p client.Preview) string {
 	return fmt.Sprintf("service %q", p.Service)
 }
 
-// confirm asks whether to continue if in is a terminal. Otherwise it continues without asking, or returns an error that
-// asks for --yes if requireYes is set.
+// confirm asks whether to continue if stdin is a terminal. Otherwise it continues without asking, or returns an error
+// that asks for --yes if requireYes is set.
 func confirm(ctx context.Context, in io.Reader, out io.Writer, message string, requireYes bool) error {
 	switch interactive := isTerminal(in); {
 	case !interactive && !requireYes:

@@ -28,7 +28,7 @@ import (
 // remoteFlags select the EDS server, the credentials and the output format.
 type remoteFlags struct {
 	servers      []string
-	at           string // The id of another EDS server that servers forward the request to, or "".
+	at           string // The value of --at: the ID of another EDS server to which the request is forwarded, or "".
 	actor        string
 	hasActorFlag bool // Whether the command has an --actor flag.
 	output       string
@@ -39,7 +39,8 @@ type remoteFlags struct {
 
 	timeout time.Duration // The request timeout. Zero means the client's default.
 
-	onUnsettled func(server string) // See client.Options.Unsettled.
+	// Called if a response comes from a server that may not know the whole fleet yet. See client.Options.Unsettled.
+	onUnsettled func(server string)
 
 	// These are set by withClient.
 	warn func(text string) // Prints to standard error.
@@ -88,7 +89,7 @@ func (r *remoteFlags) actorName() string {
 	return u.Username
 }
 
-// addAt adds --at, for commands whose result differs between EDS servers.
+// addAtFlag adds --at, for commands whose result differs between EDS servers.
 func (r *remoteFlags) addAt(c *cobra.Command) {
 	c.Flags().StringVar(&r.at, "at", "", "query the EDS server with this id, through --server (rollcall status -o "+
 		"json lists the ids)")

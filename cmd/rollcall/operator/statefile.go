@@ -24,8 +24,9 @@ const (
 	maxShownErrors = 100     // The largest number of validation errors to print.
 )
 
-// stateFile is a YAML file of declared overrides, together with its JSON form. The server validates the JSON and
-// identifies each error by a JSON pointer, which stateFile maps back to a line of the YAML.
+// stateFile is a YAML file that lists the desired overrides for `rollcall apply`, together with its JSON form. The
+// server validates the JSON and identifies each error by a JSON pointer, which stateFile maps back to a line of the
+// YAML.
 type stateFile struct {
 	path string
 	root *yaml.Node
@@ -52,8 +53,8 @@ func readStateFile(path string, stdin io.Reader) (*stateFile, error) {
 // stringFields are the fields whose values are always strings, even if they look like a number or a boolean.
 var stringFields = append([]string{"state", "reason", "until", "for", "tag", "service", "ip_address"}, settingNames...)
 
-// isStringField reports whether the field name inside the field parent always holds a string. That includes all tags
-// except canary and load_balancing_weight.
+// isStringField reports whether a field always holds a string. name is the field's key, and parent is the key of the
+// enclosing field. All tags are strings, except canary and load_balancing_weight.
 func isStringField(parent, name string) bool {
 	if parent == "services" || parent == "shares" { // These keys are chosen by users and have numeric values.
 		return false
@@ -62,8 +63,8 @@ func isStringField(parent, name string) bool {
 	return isStringTag || parent == "selector" || parent == "routes" || slices.Contains(stringFields, name)
 }
 
-// encodeJSON writes n as JSON. n is the value of the field name inside the field parent. Keys and string fields keep
-// their spelling, so that off does not become false and 1.10 does not become 1.1.
+// encodeJSON writes the YAML value n as JSON. name is its key, and parent is the key of the enclosing field. Keys and
+// string fields keep their spelling, so that "off" does not become false and "1.10" does not become 1.1.
 func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) error {
 	switch n = yamlfile.Resolve(n); {
 	case b.Len() > maxStateBytes:

@@ -52,7 +52,12 @@ current services in the field "state".`,
 	return c
 }
 
-// watcher implements rollcall watch. It subscribes to an EDS server's event stream, and prints or draws the changes.
+// watcher implements `rollcall watch`. It subscribes to an EDS server's event stream, and prints the changes line by
+// line or draws them on a full screen.
+//
+// A reset event means that earlier changes are unknown, so the watcher fetches the current state again. To show only
+// one service, it filters the events itself, which requires remembering the clients and routes that belong to that
+// service.
 type watcher struct {
 	client  *client.Client
 	server  string
@@ -116,7 +121,8 @@ func (w *watcher) fetchServices(ctx context.Context) (map[string]client.Service,
 	return map[string]client.Service{w.service: resp.Value}, err
 }
 
-// isRelevant reports whether e is about the watched service.
+// filterEvent reports whether e is about the watched service. It keeps the subscribers and routes fields up to date, so
+// it must see every event once.
 func (w *watcher) isRelevant(ctx context.Context, e client.Event) (bool, error) {
 	c, err := e.Changed()
 	switch {
@@ -131,8 +137,8 @@ func (w *watcher) isRelevant(ctx context.Context, e client.Event) (bool, error) 
 	}
 }
 
-// isRelevantClient reports whether an xDS client subscribes to the watched service, or did until it disconnected.
-// Client events do not list subscriptions, so the watcher caches them.
+// filterClientEvent reports whether an xDS client subscribes to the watched service, or did until it disconnected.
+// Client events do not list subscriptions, so it fetches and caches them.
 func (w *watcher) isRelevantClient(ctx context.Context, c client.Changed) (bool, error) {
 	key := xdsClient{c.Node, c.Transport, c.Peer}
 	if c.Change == "removed" {
@@ -147,8 +153,8 @@ func (w *watcher) isRelevantClient(ctx context.Context, c client.Changed) (bool,
 	return w.subscribers[key], nil
 }
 
-// isRelevantRoute reports whether an operator's route leads to the watched service, or may have done so before this
-// change. The event does not include the route's previous services.
+// filterRouteEvent reports whether an operator's route leads to the watched service, or may have done so before this
+// change. The event does not include the route's previous services, so it records the result for the next event.
 func (w *watcher) isRelevantRoute(c client.Changed) bool {
 	led, known := w.routes[c.Route]
 	_, leads := c.Services[w.service]
@@ -176,7 +182,7 @@ func (w *watcher) loadSubscribers(ctx context.Context) error {
 	return nil
 }
 
-// dispatch calls reset for a reset event and event for any other, dropping events about other services.
+// dispatch calls onReset for a reset event and onEvent for any other, dropping events about other services.
 func (w *watcher) dispatch(
 	ctx context.Context,
 	e client.Event,
