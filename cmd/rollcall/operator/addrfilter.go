@@ -23,7 +23,7 @@ type addrFilter struct {
 	port uint16 // Zero matches any port.
 }
 
-func parseAddrFilter(text string) (p addrFilter, ok bool) {
+func parseAddrFilter(text string) (filter addrFilter, ok bool) {
 	if ip, err := netip.ParseAddr(text); err == nil {
 		return addrFilter{ip: ip.Unmap()}, true
 	}
@@ -31,24 +31,24 @@ func parseAddrFilter(text string) (p addrFilter, ok bool) {
 	return addrFilter{addr.Addr().Unmap(), addr.Port()}, err == nil
 }
 
-func (p addrFilter) String() string {
-	if p.port == 0 {
-		return p.ip.String()
+func (filter addrFilter) String() string {
+	if filter.port == 0 {
+		return filter.ip.String()
 	}
-	return netip.AddrPortFrom(p.ip, p.port).String()
+	return netip.AddrPortFrom(filter.ip, filter.port).String()
 }
 
-func (p addrFilter) matches(addr netip.AddrPort) bool {
-	return addr.Addr() == p.ip && (p.port == 0 || addr.Port() == p.port)
+func (filter addrFilter) matches(addr netip.AddrPort) bool {
+	return addr.Addr() == filter.ip && (filter.port == 0 || addr.Port() == filter.port)
 }
 
 // selector returns the selector for all endpoints at the filter's IP address, in all services.
-func (p addrFilter) selector() client.Selector { return client.Selector{"ip": p.ip.String()} }
+func (filter addrFilter) selector() client.Selector { return client.Selector{"ip": filter.ip.String()} }
 
 // matchingAddrs returns the sorted, distinct addresses of the endpoints that match the filter.
-func (p addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
+func (filter addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
 	for _, h := range hosts {
-		if p.matches(h.Addr()) {
+		if filter.matches(h.Addr()) {
 			names = append(names, h.Addr().String())
 		}
 	}
@@ -57,24 +57,24 @@ func (p addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
 }
 
 // endpointsAt returns the addresses of the service's endpoints that match filter, or an error if there are none.
-func endpointsAt(ctx context.Context, c *client.Client, service string, p addrFilter) ([]string, error) {
+func endpointsAt(ctx context.Context, c *client.Client, service string, filter addrFilter) ([]string, error) {
 	resp, err := findService(ctx, c, service)
 	if err != nil {
 		return nil, err
 	}
-	names := p.matchingAddrs(resp.Value.Hosts)
+	names := filter.matchingAddrs(resp.Value.Hosts)
 	if len(names) == 0 {
 		return nil, cli.NotFound(fmt.Errorf("no endpoint of service %q is at %s: %s",
-			service, p, suggestEndpoints(p.String(), resp.Value.Hosts)))
+			service, filter, suggestEndpoints(filter.String(), resp.Value.Hosts)))
 	}
 	return names, nil
 }
 
 // drainAt drains the endpoints that match filter, whichever service they belong to.
-func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
-	if p.port == 0 {
-		d.servicesImplied = true
-		return d.drainSelected(ctx, c, out, p.selector())
+func (f *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Writer, filter addrFilter) error {
+	if filter.port == 0 {
+		f.servicesImplied = true
+		return f.drainSelected(ctx, c, out, filter.selector())
 	}
 	resp, err := c.Services(ctx)
 	if err != nil {
@@ -82,24 +82,24 @@ func (d *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Wr
 	}
 	var names []string
 	for name, s := range resp.Value {
-		if len(p.matchingAddrs(s.Hosts)) > 0 {
+		if len(filter.matchingAddrs(s.Hosts)) > 0 {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	switch len(names) {
 	case 0:
-		return cli.NotFound(fmt.Errorf("no service has an endpoint at %s: rollcall hosts lists them", p))
+		return cli.NotFound(fmt.Errorf("no service has an endpoint at %s: rollcall hosts lists them", filter))
 	case 1:
-		return d.overrideEndpoint(ctx, c, out, names[0], p.String(), client.Change{"state": client.Drain})
+		return f.overrideEndpoint(ctx, c, out, names[0], filter.String(), client.Change{"state": client.Drain})
 	default:
 		return cli.Usage(fmt.Errorf("%s is an endpoint of several services: name one of %s before it",
-			p, strings.Join(names, ", ")))
+			filter, strings.Join(names, ", ")))
 	}
 }
 
 // overrideEndpoints applies the same change to several endpoints of a service, with one combined preview.
-func (d *overrideFlags) overrideEndpoints(
+func (f *overrideFlags) overrideEndpoints(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
@@ -107,11 +107,11 @@ func (d *overrideFlags) overrideEndpoints(
 	names []string,
 	change client.Change,
 ) error {
-	if d.terms.IfMatch != "" {
+	if f.terms.IfMatch != "" {
 		return cli.Usage(fmt.Errorf("--if-match applies to a single endpoint: name one of %s", strings.Join(names, ", ")))
 	}
 	var all []client.Answer[client.HostOverride]
-	_, _, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+	_, _, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
 			if t.DryRun {
 				t.Also = strings.Join(names[1:], ",")
@@ -133,7 +133,7 @@ func (d *overrideFlags) overrideEndpoints(
 			return resp, nil
 		})
 	for _, resp := range all { // Print the successful writes even if a later one failed.
-		err = errors.Join(err, d.printHostOverride(out, resp))
+		err = errors.Join(err, f.printHostOverride(out, resp))
 	}
 	return err
 }
@@ -144,7 +144,7 @@ func overridesAt(
 	ctx context.Context,
 	c *client.Client,
 	service string,
-	p addrFilter,
+	filter addrFilter,
 ) (matched []client.Override, err error) {
 	services, err := c.Services(ctx)
 	if err != nil {
@@ -160,7 +160,7 @@ func overridesAt(
 		for _, h := range s.Hosts {
 			addrs[h.ID] = h.Addr()
 			if o := h.Override; o != nil && len(o.Selector) > 0 &&
-				p.matches(h.Addr()) && (service == "" || service == name) {
+				filter.matches(h.Addr()) && (service == "" || service == name) {
 				bySelector = o
 			}
 		}
@@ -170,7 +170,7 @@ func overridesAt(
 		if err != nil {
 			addr = addrs[o.Host]
 		}
-		if p.matches(addr) || p.port == 0 && maps.Equal(o.Selector, p.selector()) {
+		if filter.matches(addr) || filter.port == 0 && maps.Equal(o.Selector, filter.selector()) {
 			matched = append(matched, o)
 		}
 	}
@@ -178,44 +178,44 @@ func overridesAt(
 	case len(matched) > 0:
 		return matched, nil
 	case bySelector != nil:
-		return nil, drainedBySelectorError(p.String(), bySelector)
+		return nil, drainedBySelectorError(filter.String(), bySelector)
 	default:
 		return nil, cli.NotFound(fmt.Errorf("there is no override for an endpoint at %s: rollcall overrides lists the "+
-			"active ones", p))
+			"active ones", filter))
 	}
 }
 
 // undrainAt revokes the drain, exclude and force overrides of the endpoints that match filter. An empty service means
 // all services.
-func (d *overrideFlags) undrainAt(
+func (f *overrideFlags) undrainAt(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
 	service string,
-	p addrFilter,
+	filter addrFilter,
 ) error {
-	overrides, err := overridesAt(ctx, c, service, p)
+	overrides, err := overridesAt(ctx, c, service, filter)
 	if err != nil {
 		return err
 	}
 	overrides = slices.DeleteFunc(overrides, func(o client.Override) bool { return o.State == "" })
 	if len(overrides) == 0 {
 		return cli.NotFound(fmt.Errorf(
-			"no endpoint at %s is drained, excluded or forced: rollcall undo %[1]s revokes its other overrides", p))
+			"no endpoint at %s is drained, excluded or forced: rollcall undo %[1]s revokes its other overrides", filter))
 	}
 	for _, o := range overrides {
 		if len(o.Selector) > 0 {
-			if err := d.revoke(ctx, c, out, o.ID, o.Selector.String()); err != nil {
+			if err := f.revoke(ctx, c, out, o.ID, o.Selector.String()); err != nil {
 				return err
 			}
 			continue
 		}
-		resp, applied, err := d.patchEndpoint(ctx, c, out, o.Service, o.Host, client.Change{"state": nil})
+		resp, applied, err := f.patchEndpoint(ctx, c, out, o.Service, o.Host, client.Change{"state": nil})
 		if err != nil {
 			return err
 		}
 		if applied {
-			if err := d.printHostOverride(out, resp); err != nil {
+			if err := f.printHostOverride(out, resp); err != nil {
 				return err
 			}
 		}
@@ -224,8 +224,8 @@ func (d *overrideFlags) undrainAt(
 }
 
 // undoAt revokes all overrides of the endpoints that match filter. An empty service means all services.
-func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, p addrFilter) error {
-	overrides, err := overridesAt(ctx, c, service, p)
+func (f *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, filter addrFilter) error {
+	overrides, err := overridesAt(ctx, c, service, filter)
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (d *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Wri
 		if name == "" {
 			name = o.Service + " " + o.Host
 		}
-		if err := d.revoke(ctx, c, out, o.ID, name); err != nil {
+		if err := f.revoke(ctx, c, out, o.ID, name); err != nil {
 			return err
 		}
 	}

@@ -117,7 +117,7 @@ in service.`,
 // acceptSelectors lets c take selector flags or a single address in place of SERVICE ENDPOINT. It runs onSelector for
 // the flags and onAddress for the address. A single argument that parses as an address is never treated as a service
 // name.
-func (d *overrideFlags) acceptSelectors(
+func (f *overrideFlags) acceptSelectors(
 	c *cobra.Command,
 	onSelector func(context.Context, *client.Client, io.Writer, client.Selector) error,
 	onAddress func(context.Context, *client.Client, io.Writer, addrFilter) error,
@@ -126,7 +126,7 @@ func (d *overrideFlags) acceptSelectors(
 		flags    selectorFlags
 		selector client.Selector
 	)
-	flags.add(c, &d.remoteFlags)
+	flags.add(c, &f.remoteFlags)
 	checkArgs, runOne := c.Args, c.RunE
 	c.Args = func(c *cobra.Command, args []string) (err error) {
 		if selector, err = flags.selector(c.Flags()); err != nil {
@@ -139,17 +139,17 @@ func (d *overrideFlags) acceptSelectors(
 		}
 		return checkArgs(c, args)
 	}
-	runSelected := d.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+	runSelected := f.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
 		return onSelector(ctx, c, out, selector)
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
-		p, ok := soleAddressArg(c, args)
+		filter, ok := soleAddressArg(c, args)
 		switch {
 		case len(selector) > 0:
 			return runSelected(c, args)
 		case ok:
-			return d.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-				return onAddress(ctx, c, out, p)
+			return f.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
+				return onAddress(ctx, c, out, filter)
 			})(c, args)
 		default:
 			return runOne(c, args)
@@ -158,20 +158,20 @@ func (d *overrideFlags) acceptSelectors(
 }
 
 // soleAddressArg returns the only argument if it is an address. With --all, the argument is always a service name.
-func soleAddressArg(c *cobra.Command, args []string) (p addrFilter, ok bool) {
+func soleAddressArg(c *cobra.Command, args []string) (filter addrFilter, ok bool) {
 	if len(args) != 1 || c.Flags().Changed("all") {
-		return p, false
+		return filter, false
 	}
 	return parseAddrFilter(args[0])
 }
 
 // drainSelected drains the endpoints that match s, in all services.
-func (d *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
-	d.alwaysPreview = true
-	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+func (f *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
+	f.alwaysPreview = true
+	resp, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Selected], error) {
 			resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
-			if err == nil && t.DryRun && resp.Preview.Of == 0 && !d.ahead {
+			if err == nil && t.DryRun && resp.Preview.Of == 0 && !f.ahead {
 				return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; use --ahead to set the override in advance", s))
 			}
 			return resp, err
@@ -179,11 +179,11 @@ func (d *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out
 	if err != nil || !applied {
 		return err
 	}
-	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Selected(w, now, resp.Value) })
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Selected(w, now, resp.Value) })
 }
 
 // undrainSelected revokes the override that drainSelected created for the same selector.
-func (d *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
+func (f *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
 	all, err := c.Overrides(ctx, "")
 	if err != nil {
 		return err
@@ -193,5 +193,5 @@ func (d *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, o
 		return cli.NotFound(fmt.Errorf("there is no override for all endpoints with %s: rollcall overrides lists the "+
 			"active ones", s))
 	}
-	return d.revoke(ctx, c, out, all.Value[i].ID, s.String())
+	return f.revoke(ctx, c, out, all.Value[i].ID, s.String())
 }

@@ -28,7 +28,7 @@ is more likely than many crashes, so the guard keeps them in service for a
 while. This command lists the services whose guard is active.
 
 Each EDS server has its own guards. The list is that of the server you query.`
-	flags.addAt(c)
+	flags.addAtFlag(c)
 	c.AddCommand(newGuardsRelease())
 	return c
 }
@@ -65,7 +65,7 @@ the command asks for confirmation if no other endpoint would be left.`,
 		}),
 	}
 	flags.add(c)
-	flags.addAt(c)
+	flags.addAtFlag(c)
 	flags.addActor(c.Flags())
 	c.Flags().BoolVar(&yes, "yes", false, "skip the confirmation before taking a service's last endpoints out of service")
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)

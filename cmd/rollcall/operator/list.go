@@ -50,7 +50,7 @@ func newClients() *cobra.Command {
 			resp, err := c.Clients(ctx, query)
 			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Clients(w, now, resp.Value) }, err
 		})
-	flags.addAt(c)
+	flags.addAtFlag(c)
 	c.Flags().StringVar(&query.Node, "node", "", "show only Envoys with this node id")
 	c.Flags().StringVar(&query.Service, "service", "", "show only Envoys that subscribe to this service")
 	return c

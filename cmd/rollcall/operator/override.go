@@ -42,29 +42,29 @@ type overrideFlags struct {
 	waitFlags
 }
 
-func (d *overrideFlags) add(c *cobra.Command, hasDuration bool) {
-	d.addWrite(c, hasDuration,
+func (f *overrideFlags) add(c *cobra.Command, hasDuration bool) {
+	f.addWrite(c, hasDuration,
 		"skip the confirmation; required in scripts to take a service's last endpoints out of service")
-	d.waitFlags.add(c)
+	f.waitFlags.add(c)
 }
 
 // addWrite adds the flags that all override commands share. hasDuration adds --for, and yesUsage is the help text of
 // --yes.
-func (d *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage string) {
-	d.remoteFlags.add(c)
-	d.addActor(c.Flags())
+func (f *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage string) {
+	f.remoteFlags.add(c)
+	f.addActor(c.Flags())
 	fs := c.Flags()
-	d.replaceVerb = "revokes"
+	f.replaceVerb = "revokes"
 	if hasDuration {
-		d.replaceVerb = "replaces"
-		fs.StringVar(&d.terms.For, "for", "", "how long the override lasts, such as 90m, 12h, 7d or forever (default "+
+		f.replaceVerb = "replaces"
+		fs.StringVar(&f.terms.For, "for", "", "how long the override lasts, such as 90m, 12h, 7d or forever (default "+
 			"forever, or the expiry of the override being changed)")
 	}
-	fs.StringVar(&d.terms.Reason, "reason", "", "reason for the change, shown to other operators and in the audit log")
-	fs.StringVar(&d.terms.IfMatch, "if-match", "", "fail unless the ETag still has this value; auto fails if the "+
+	fs.StringVar(&f.terms.Reason, "reason", "", "reason for the change, shown to other operators and in the audit log")
+	fs.StringVar(&f.terms.IfMatch, "if-match", "", "fail unless the ETag still has this value; auto fails if the "+
 		"endpoint (or, for a list, the service) already has an override")
-	fs.BoolVar(&d.dryRun, "dry-run", false, "show what would change without changing anything")
-	fs.BoolVar(&d.yes, "yes", false, yesUsage)
+	fs.BoolVar(&f.dryRun, "dry-run", false, "show what would change without changing anything")
+	fs.BoolVar(&f.yes, "yes", false, yesUsage)
 	for _, name := range []string{"for", "reason", "if-match", "actor"} {
 		if fs.Lookup(name) != nil {
 			_ = c.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
@@ -72,13 +72,13 @@ func (d *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage st
 	}
 }
 
-func (d *overrideFlags) addAhead(c *cobra.Command) {
-	c.Flags().BoolVar(&d.ahead, "ahead", false, "accept a service or ip:port that has not registered yet")
+func (f *overrideFlags) addAhead(c *cobra.Command) {
+	c.Flags().BoolVar(&f.ahead, "ahead", false, "accept a service or ip:port that has not registered yet")
 }
 
 // requestTerms returns the terms of the write, with --if-match quoted as the If-Match header requires.
-func (d *overrideFlags) requestTerms() client.Terms {
-	t := d.terms
+func (f *overrideFlags) requestTerms() client.Terms {
+	t := f.terms
 	if m := t.IfMatch; m != "" && m != "*" && !strings.HasPrefix(m, `"`) && !strings.HasPrefix(m, "W/") {
 		t.IfMatch = `"` + m + `"`
 	}
@@ -162,55 +162,55 @@ shows the current weights.`,
 
 // overrideEndpoint applies change to an endpoint's override and prints the result. If host is a bare IP address, it
 // changes all of the service's endpoints at that address.
-func (d *overrideFlags) overrideEndpoint(
+func (f *overrideFlags) overrideEndpoint(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
 	service, host string,
 	change client.Change,
 ) error {
-	if p, ok := parseAddrFilter(host); ok && p.port == 0 {
-		names, err := endpointsAt(ctx, c, service, p)
+	if filter, ok := parseAddrFilter(host); ok && filter.port == 0 {
+		names, err := endpointsAt(ctx, c, service, filter)
 		if err != nil {
 			return err
 		}
 		if len(names) > 1 {
-			return d.overrideEndpoints(ctx, c, out, service, names, change)
+			return f.overrideEndpoints(ctx, c, out, service, names, change)
 		}
 	}
 	name, err := resolveEndpoint(ctx, c, service, host)
 	if err != nil {
 		return err
 	}
-	if !d.ahead {
+	if !f.ahead {
 		if err := requireEndpoint(ctx, c, service, name); err != nil {
-			if _, unknown := errors.AsType[cli.NotFoundError](err); unknown && !d.revoking {
+			if _, unknown := errors.AsType[cli.NotFoundError](err); unknown && !f.revoking {
 				err = fmt.Errorf("%w; use --ahead to set the override in advance", err)
 			}
 			return err
 		}
 	}
-	if d.revoking {
+	if f.revoking {
 		if err := requireEndpointOrOverride(ctx, c, service, name); err != nil {
 			return err
 		}
 	}
-	resp, applied, err := d.patchEndpoint(ctx, c, out, service, name, change)
+	resp, applied, err := f.patchEndpoint(ctx, c, out, service, name, change)
 	if err != nil || !applied {
 		return err
 	}
-	return d.printHostOverride(out, resp)
+	return f.printHostOverride(out, resp)
 }
 
 // patchEndpoint previews and writes a change to one endpoint's override, and reports whether it was applied.
-func (d *overrideFlags) patchEndpoint(
+func (f *overrideFlags) patchEndpoint(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
 	service, name string,
 	change client.Change,
 ) (client.Answer[client.HostOverride], bool, error) {
-	resp, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+	resp, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.HostOverride], error) {
 			return c.PatchHost(ctx, service, name, change, t)
 		})
@@ -222,8 +222,8 @@ func (d *overrideFlags) patchEndpoint(
 	return resp, applied, err
 }
 
-func (d *overrideFlags) printHostOverride(out io.Writer, resp client.Answer[client.HostOverride]) error {
-	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+func (f *overrideFlags) printHostOverride(out io.Writer, resp client.Answer[client.HostOverride]) error {
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 		if err := show.HostOverride(w, now, resp.Value); err != nil {
 			return err
 		}
@@ -266,5 +266,5 @@ type conflictError struct {
 	error
 }
 
-func (o conflictError) Error() string { return o.message }
-func (o conflictError) Unwrap() error { return o.error }
+func (e conflictError) Error() string { return e.message }
+func (e conflictError) Unwrap() error { return e.error }

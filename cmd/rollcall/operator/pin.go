@@ -77,7 +77,7 @@ func newManualListCommand(
 	return c
 }
 
-func (d *overrideFlags) pin(
+func (f *overrideFlags) pin(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
@@ -93,17 +93,17 @@ func (d *overrideFlags) pin(
 	if err != nil {
 		return err
 	}
-	terms, err := d.inheritListTerms(ctx, c, service)
+	terms, err := f.inheritListTerms(ctx, c, service)
 	if err != nil {
 		return err
 	}
 	terms.IfMatch = cmp.Or(terms.IfMatch, current.ETag)
-	return d.storeList(ctx, c, out, service, terms, func(t client.Terms) (client.Answer[client.Service], error) {
+	return f.storeList(ctx, c, out, service, terms, func(t client.Terms) (client.Answer[client.Service], error) {
 		return c.Pin(ctx, service, list, t)
 	})
 }
 
-func (d *overrideFlags) merge(
+func (f *overrideFlags) merge(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
@@ -115,14 +115,14 @@ func (d *overrideFlags) merge(
 	if err != nil {
 		return err
 	}
-	return d.storeList(ctx, c, out, service, d.requestTerms(),
+	return f.storeList(ctx, c, out, service, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Service], error) {
 			return c.Merge(ctx, service, list, t)
 		})
 }
 
 // storeList writes a manual list, and prints the service's resulting endpoints.
-func (d *overrideFlags) storeList(
+func (f *overrideFlags) storeList(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
@@ -130,7 +130,7 @@ func (d *overrideFlags) storeList(
 	terms client.Terms,
 	write func(client.Terms) (client.Answer[client.Service], error),
 ) error {
-	resp, applied, err := previewAndWrite(ctx, d, out, terms, write)
+	resp, applied, err := previewAndWrite(ctx, f, out, terms, write)
 	if err != nil {
 		return explainConflict(ctx, err, func(ctx context.Context) (*client.Override, error) {
 			return findLatestOverride(ctx, c, service)
@@ -140,17 +140,17 @@ func (d *overrideFlags) storeList(
 		return nil
 	}
 	for _, text := range resp.Value.Warnings {
-		d.warn("warning: " + client.Printable(text))
+		f.warn("warning: " + client.Printable(text))
 	}
-	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 		return show.Hosts(w, now, map[string]client.Service{service: resp.Value}, false)
 	})
 }
 
 // inheritListTerms returns the terms for writing a manual list. The expiry and the reason default to those of the list
 // being replaced.
-func (d *overrideFlags) inheritListTerms(ctx context.Context, c *client.Client, service string) (client.Terms, error) {
-	terms := d.requestTerms()
+func (f *overrideFlags) inheritListTerms(ctx context.Context, c *client.Client, service string) (client.Terms, error) {
+	terms := f.requestTerms()
 	overrides, err := c.Overrides(ctx, service)
 	if err != nil {
 		return terms, err

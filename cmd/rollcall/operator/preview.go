@@ -25,7 +25,7 @@ import (
 // minEndpointsLeft).
 func previewAndWrite[T any](
 	ctx context.Context,
-	d *overrideFlags,
+	flags *overrideFlags,
 	out io.Writer,
 	terms client.Terms,
 	write func(client.Terms) (client.Answer[T], error),
@@ -36,36 +36,36 @@ func previewAndWrite[T any](
 	}
 	planned := *resp.Preview
 	table := func(w io.Writer, _ time.Time) error { return show.Preview(w, planned) }
-	if d.dryRun {
-		return resp, false, d.print(out, resp.JSON, table)
+	if flags.dryRun {
+		return resp, false, flags.print(out, resp.JSON, table)
 	}
-	if d.alwaysPreview && d.output == "table" {
+	if flags.alwaysPreview && flags.output == "table" {
 		if err := table(out, time.Time{}); err != nil {
 			return resp, false, err
 		}
 	}
-	if message, dangerous := describeRisk(planned); (message != "" || d.alwaysPreview) && !d.yes {
+	if message, dangerous := describeRisk(planned); (message != "" || flags.alwaysPreview) && !flags.yes {
 		if message == "" {
 			message = "this changes " + describeTarget(planned)
 		}
-		if n := len(planned.Changes); d.servicesImplied && n > 1 && !dangerous {
+		if n := len(planned.Changes); flags.servicesImplied && n > 1 && !dangerous {
 			message, dangerous = fmt.Sprintf("%s, of %d services", message, n), true
 		}
-		if err := d.confirm(ctx, message, dangerous); err != nil {
+		if err := flags.confirm(ctx, message, dangerous); err != nil {
 			return resp, false, err
 		}
 	}
 	if planned.Replaces != nil {
-		d.warn("this " + d.replaceVerb + " what another operator has set: " + show.Override(time.Now(), planned.Replaces))
+		flags.warn("this " + flags.replaceVerb + " what another operator has set: " + show.Override(time.Now(), planned.Replaces))
 	}
-	terms.DryRun, terms.Keep, terms.Wait = false, minEndpointsLeft(planned), d.effectiveWait()
+	terms.DryRun, terms.Keep, terms.Wait = false, minEndpointsLeft(planned), flags.effectiveWait()
 	resp, err = write(terms)
 	// Do not hide an earlier write of this command that is still unacknowledged.
-	if d.waitResult == nil || d.waitResult.Acked {
-		d.waitResult = resp.Waited
+	if flags.waitResult == nil || flags.waitResult.Acked {
+		flags.waitResult = resp.Waited
 	}
 	if err == nil {
-		d.replaced = planned.Replaces
+		flags.replaced = planned.Replaces
 	}
 	return resp, err == nil, err
 }
@@ -76,13 +76,13 @@ func minEndpointsLeft(p client.Preview) int {
 	if len(p.Changes) == 0 {
 		return min(p.Served.After, 1)
 	}
-	left := 1
+	minimum := 1
 	for _, c := range p.Changes {
 		if c.Served.Before > 0 {
-			left = min(left, c.Served.After)
+			minimum = min(minimum, c.Served.After)
 		}
 	}
-	return left
+	return minimum
 }
 
 // describeRisk returns the warning to show before a write, or "" if there is none. If the write is dangerous, a script
@@ -126,8 +126,8 @@ func describeTarget(p client.Preview) string {
 
 // confirm asks whether to continue if stdin is a terminal. Otherwise it continues without asking, or returns an error
 // that asks for --yes if requireYes is set.
-func confirm(ctx context.Context, in io.Reader, out io.Writer, message string, requireYes bool) error {
-	switch interactive := isTerminal(in); {
+func confirm(ctx context.Context, stdin io.Reader, out io.Writer, message string, requireYes bool) error {
+	switch interactive := isTerminal(stdin); {
 	case !interactive && !requireYes:
 		return nil
 	case !interactive:
@@ -136,7 +136,7 @@ func confirm(ctx context.Context, in io.Reader, out io.Writer, message string, r
 	fmt.Fprintf(out, "%s. Continue? [y/N] ", message)
 	answered := make(chan string, 1)
 	go func() { // If the user never answers, this goroutine ends with the process.
-		line, _ := bufio.NewReader(in).ReadString('\n')
+		line, _ := bufio.NewReader(stdin).ReadString('\n')
 		answered <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {

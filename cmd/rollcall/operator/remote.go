@@ -28,7 +28,7 @@ import (
 // remoteFlags select the EDS server, the credentials and the output format.
 type remoteFlags struct {
 	servers      []string
-	at           string // The value of --at: the ID of another EDS server to which the request is forwarded, or "".
+	forwardTo    string // The value of --at: the ID of another EDS server to which the request is forwarded, or "".
 	actor        string
 	hasActorFlag bool // Whether the command has an --actor flag.
 	output       string
@@ -90,8 +90,8 @@ func (r *remoteFlags) actorName() string {
 }
 
 // addAtFlag adds --at, for commands whose result differs between EDS servers.
-func (r *remoteFlags) addAt(c *cobra.Command) {
-	c.Flags().StringVar(&r.at, "at", "", "query the EDS server with this id, through --server (rollcall status -o "+
+func (r *remoteFlags) addAtFlag(c *cobra.Command) {
+	c.Flags().StringVar(&r.forwardTo, "at", "", "query the EDS server with this id, through --server (rollcall status -o "+
 		"json lists the ids)")
 	_ = c.RegisterFlagCompletionFunc("at", cobra.NoFileCompletions)
 }
@@ -118,7 +118,7 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 	}
 	c, err := client.New(client.Options{
 		Servers:   r.servers,
-		At:        r.at,
+		At:        r.forwardTo,
 		Actor:     r.actorName(),
 		Timeout:   timeout,
 		Token:     token,

@@ -28,11 +28,11 @@ func resolveEndpoint(ctx context.Context, c *client.Client, service, host string
 	if id, err := uuid.Parse(name); err == nil && len(name) == len(id.String()) {
 		return name, nil
 	}
-	if p, ok := parseAddrFilter(name); ok {
-		names, err := endpointsAt(ctx, c, service, p)
+	if filter, ok := parseAddrFilter(name); ok {
+		names, err := endpointsAt(ctx, c, service, filter)
 		if err == nil && len(names) > 1 {
 			err = cli.Usage(fmt.Errorf("%s has several endpoints of service %q: name one of %s",
-				p, service, strings.Join(names, ", ")))
+				filter, service, strings.Join(names, ", ")))
 		}
 		if err != nil {
 			return "", err

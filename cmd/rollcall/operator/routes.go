@@ -111,7 +111,7 @@ func parseShares(args []string) (map[string]uint32, error) {
 	return services, nil
 }
 
-func (d *overrideFlags) setRoute(
+func (f *overrideFlags) setRoute(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
@@ -119,7 +119,7 @@ func (d *overrideFlags) setRoute(
 	services map[string]uint32,
 ) error {
 	for name := range services {
-		if err := d.requireServiceUnlessAhead(ctx, c, name); err != nil {
+		if err := f.requireServiceUnlessAhead(ctx, c, name); err != nil {
 			return err
 		}
 	}
@@ -127,11 +127,11 @@ func (d *overrideFlags) setRoute(
 	if err != nil {
 		return err
 	}
-	terms, err := d.replacementTerms(ctx, c, previous)
+	terms, err := f.replacementTerms(ctx, c, previous)
 	if err != nil {
 		return err
 	}
-	resp, applied, err := previewAndWrite(ctx, d, out, terms, func(t client.Terms) (client.Answer[client.Route], error) {
+	resp, applied, err := previewAndWrite(ctx, f, out, terms, func(t client.Terms) (client.Answer[client.Route], error) {
 		return c.SetRoute(ctx, r, services, t)
 	})
 	if err != nil {
@@ -142,15 +142,15 @@ func (d *overrideFlags) setRoute(
 	if !applied {
 		return nil
 	}
-	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 		_, err := fmt.Fprintf(w, "%s: %s\n", r, show.Override(now, resp.Value.Override))
 		return err
 	})
 }
 
 // requireServiceUnlessAhead returns an error for an unknown service, unless --ahead was given.
-func (d *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client.Client, service string) error {
-	if d.ahead {
+func (f *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client.Client, service string) error {
+	if f.ahead {
 		return nil
 	}
 	err := requireService(ctx, c, service)
@@ -162,13 +162,13 @@ func (d *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client
 
 // replacementTerms returns the terms for an override that replaces previous, which may be nil. The expiry and the
 // reason default to those of previous, and the write fails if another operator has changed it in the meantime.
-func (d *overrideFlags) replacementTerms(
+func (f *overrideFlags) replacementTerms(
 	ctx context.Context,
 	c *client.Client,
 	previous *client.Override,
 ) (client.Terms, error) {
-	terms := d.requestTerms()
-	terms.Ahead = d.ahead
+	terms := f.requestTerms()
+	terms.Ahead = f.ahead
 	if previous == nil {
 		terms.IfMatch = cmp.Or(terms.IfMatch, `"auto"`)
 		return terms, nil

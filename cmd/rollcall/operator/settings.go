@@ -84,13 +84,13 @@ on it. Otherwise Envoy keeps endpoints that have left its subset.`,
 // is in capitals, such as DURATION, it is a placeholder: any value is accepted, and the EDS server validates it.
 func newSetting(field string, values []string, short, long, example string) *cobra.Command {
 	var flags overrideFlags
-	message := strings.Join(values, "|")
+	valuesUsage := strings.Join(values, "|")
 	freeForm := values[0] == strings.ToUpper(values[0])
 	if freeForm {
 		values = values[1:]
 	}
 	c := &cobra.Command{
-		Use:     strings.ReplaceAll(field, "_", "-") + " SERVICE " + message,
+		Use:     strings.ReplaceAll(field, "_", "-") + " SERVICE " + valuesUsage,
 		Short:   short,
 		Long:    long,
 		Example: example,
@@ -122,20 +122,20 @@ func newSetting(field string, values []string, short, long, example string) *cob
 	return c
 }
 
-func (d *overrideFlags) changeSetting(
+func (f *overrideFlags) changeSetting(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
 	service string,
 	change client.Change,
 ) error {
-	if err := d.requireServiceUnlessAhead(ctx, c, service); err != nil {
+	if err := f.requireServiceUnlessAhead(ctx, c, service); err != nil {
 		return err
 	}
-	d.alwaysPreview = true
-	terms := d.requestTerms()
-	terms.Ahead = d.ahead
-	resp, applied, err := previewAndWrite(ctx, d, out, terms,
+	f.alwaysPreview = true
+	terms := f.requestTerms()
+	terms.Ahead = f.ahead
+	resp, applied, err := previewAndWrite(ctx, f, out, terms,
 		func(t client.Terms) (client.Answer[client.Service], error) {
 			return c.PatchService(ctx, service, change, t)
 		})
@@ -147,7 +147,7 @@ func (d *overrideFlags) changeSetting(
 	if !applied {
 		return nil
 	}
-	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 		text := "no override of its settings"
 		if resp.Value.Settings != nil {
 			text = show.Override(now, resp.Value.Settings)

@@ -143,28 +143,28 @@ func parseSplit(args []string) (client.Split, error) {
 // remainingPercent returns 100 - percent, rounded to remove floating-point error.
 func remainingPercent(percent float64) float64 { return math.Round((100-percent)*1000) / 1000 }
 
-func (d *overrideFlags) setSplit(
+func (f *overrideFlags) setSplit(
 	ctx context.Context,
 	c *client.Client,
 	out io.Writer,
 	service string,
 	s client.Split,
 ) error {
-	if err := d.requireServiceUnlessAhead(ctx, c, service); err != nil {
+	if err := f.requireServiceUnlessAhead(ctx, c, service); err != nil {
 		return err
 	}
 	previous, err := findSplitOverride(ctx, c, service)
 	if err != nil {
 		return err
 	}
-	terms, err := d.replacementTerms(ctx, c, previous)
+	terms, err := f.replacementTerms(ctx, c, previous)
 	if err != nil {
 		return err
 	}
 	if len(s.Ramp) > 0 {
 		terms.Until = time.Time{} // A ramp does not inherit the expiry of the previous split.
 	}
-	resp, applied, err := previewAndWrite(ctx, d, out, terms,
+	resp, applied, err := previewAndWrite(ctx, f, out, terms,
 		func(t client.Terms) (client.Answer[client.Service], error) {
 			return c.SetSplit(ctx, service, s, t)
 		})
@@ -176,14 +176,14 @@ func (d *overrideFlags) setSplit(
 	if !applied || resp.Value.Split == nil {
 		return nil
 	}
-	return d.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
 		_, err := fmt.Fprintf(w, "%s: %s\n", service, show.Override(now, resp.Value.Split.Override))
 		return err
 	})
 }
 
-func (d *overrideFlags) deleteSplit(ctx context.Context, c *client.Client, out io.Writer, service string) error {
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+func (f *overrideFlags) deleteSplit(ctx context.Context, c *client.Client, out io.Writer, service string) error {
+	_, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Done], error) {
 			return c.DeleteSplit(ctx, service, t)
 		})
@@ -195,7 +195,7 @@ func (d *overrideFlags) deleteSplit(ctx context.Context, c *client.Client, out i
 	if !applied {
 		return nil
 	}
-	return d.printDone(out, service+": split removed; endpoints share the requests by their own weights again")
+	return f.printDone(out, service+": split removed; endpoints share the requests by their own weights again")
 }
 
 // findSplitOverride returns the service's split override, or nil if there is none.

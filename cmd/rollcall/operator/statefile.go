@@ -117,8 +117,8 @@ func stringJSON(s string) []byte {
 }
 
 // lineOf returns the line of the value at a JSON pointer or, if that value does not exist, of its nearest ancestor.
-func (d *stateFile) lineOf(pointer string) int {
-	n, line := d.root, d.root.Line
+func (file *stateFile) lineOf(pointer string) int {
+	n, line := file.root, file.root.Line
 	for token := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
 		token = strings.NewReplacer("~1", "/", "~0", "~").Replace(token)
 		next := -1
@@ -144,19 +144,19 @@ func (d *stateFile) lineOf(pointer string) int {
 
 // withLineNumbers turns the server's validation errors into a usage error that gives the file and line of each. It
 // returns other errors unchanged.
-func (d *stateFile) withLineNumbers(err error) error {
+func (file *stateFile) withLineNumbers(err error) error {
 	p, ok := errors.AsType[*client.Problem](err)
 	if !ok || len(p.Errors) == 0 {
 		return err
 	}
 	errs := make([]*textfile.LineError, len(p.Errors))
 	for i, m := range p.Errors {
-		errs[i] = &textfile.LineError{Line: d.lineOf(m.Pointer), Err: errors.New(m.Detail)}
+		errs[i] = &textfile.LineError{Line: file.lineOf(m.Pointer), Err: errors.New(m.Detail)}
 	}
 	slices.SortStableFunc(errs, func(a, b *textfile.LineError) int { return a.Line - b.Line })
 	var shown []error
 	for _, e := range errs[:min(len(errs), maxShownErrors)] {
-		shown = append(shown, cli.FileError(d.path, e))
+		shown = append(shown, cli.FileError(file.path, e))
 	}
 	if more := len(errs) - maxShownErrors; more > 0 {
 		shown = append(shown, fmt.Errorf("and %d more", more))

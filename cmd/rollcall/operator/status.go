@@ -43,7 +43,7 @@ Exit codes:
 		}),
 	}
 	flags.add(c)
-	flags.addAt(c)
+	flags.addAtFlag(c)
 	return c
 }
 
@@ -73,6 +73,6 @@ which they were applied.`,
 		}),
 	}
 	flags.add(c)
-	flags.addAt(c)
+	flags.addAtFlag(c)
 	return c
 }

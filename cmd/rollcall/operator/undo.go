@@ -37,17 +37,17 @@ selector.`,
 	}
 	flags.add(c, false)
 	flags.acceptSelectors(c, flags.undrainSelected,
-		func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
-			return flags.undrainAt(ctx, c, out, "", p)
+		func(ctx context.Context, c *client.Client, out io.Writer, filter addrFilter) error {
+			return flags.undrainAt(ctx, c, out, "", filter)
 		})
 	return c
 }
 
 // undrain removes the state (drain, exclude or force) from an endpoint's override. An endpoint can have one override
 // for its UUID and another for its address, so undrain clears the other one too.
-func (d *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
-	if p, ok := parseAddrFilter(host); ok && p.port == 0 {
-		return d.undrainAt(ctx, c, out, service, p)
+func (f *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
+	if filter, ok := parseAddrFilter(host); ok && filter.port == 0 {
+		return f.undrainAt(ctx, c, out, service, filter)
 	}
 	name, err := resolveEndpoint(ctx, c, service, host)
 	if err != nil {
@@ -67,19 +67,19 @@ func (d *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Wr
 		return drainedBySelectorError(host, e.Override)
 	}
 	clearState := client.Change{"state": nil}
-	resp, applied, err := d.patchEndpoint(ctx, c, out, service, name, clearState)
+	resp, applied, err := f.patchEndpoint(ctx, c, out, service, name, clearState)
 	if err != nil || !applied {
 		return err
 	}
 	if e := resp.Value.Endpoint; e != nil && e.Override != nil && e.Override.State != "" && e.Override.Host != name {
 		other, err := c.PatchHost(ctx, service, e.Override.Host, clearState,
-			client.Terms{Reason: d.terms.Reason, Wait: d.effectiveWait()})
+			client.Terms{Reason: f.terms.Reason, Wait: f.effectiveWait()})
 		if err != nil {
 			return fmt.Errorf("the override of %s is still active: %w", e.Override.Host, err)
 		}
-		resp, d.waitResult = other, other.Waited
+		resp, f.waitResult = other, other.Waited
 	}
-	return d.printHostOverride(out, resp)
+	return f.printHostOverride(out, resp)
 }
 
 func newUndo() *cobra.Command {
@@ -121,21 +121,21 @@ pass the same selector.`,
 	flags.add(c, false)
 	c.Flags().BoolVar(&all, "all", false, "remove all overrides of the service")
 	flags.acceptSelectors(c, flags.undrainSelected,
-		func(ctx context.Context, c *client.Client, out io.Writer, p addrFilter) error {
-			return flags.undoAt(ctx, c, out, "", p)
+		func(ctx context.Context, c *client.Client, out io.Writer, filter addrFilter) error {
+			return flags.undoAt(ctx, c, out, "", filter)
 		})
 	return c
 }
 
-func (d *overrideFlags) undo(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
-	if p, ok := parseAddrFilter(host); ok && p.port == 0 {
-		return d.undoAt(ctx, c, out, service, p)
+func (f *overrideFlags) undo(ctx context.Context, c *client.Client, out io.Writer, service, host string) error {
+	if filter, ok := parseAddrFilter(host); ok && filter.port == 0 {
+		return f.undoAt(ctx, c, out, service, filter)
 	}
 	name, err := resolveEndpoint(ctx, c, service, host)
 	if err != nil {
 		return err
 	}
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+	_, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Done], error) {
 			return c.Undo(ctx, service, name, t)
 		})
@@ -147,16 +147,16 @@ func (d *overrideFlags) undo(ctx context.Context, c *client.Client, out io.Write
 	if !applied {
 		return nil
 	}
-	return d.printDone(out, fmt.Sprintf("%s %s: overrides revoked", service, name))
+	return f.printDone(out, fmt.Sprintf("%s %s: overrides revoked", service, name))
 }
 
 // undoAll revokes all overrides of a service, after showing what that will change.
-func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Writer, service string) error {
+func (f *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Writer, service string) error {
 	if err := requireService(ctx, c, service); err != nil {
 		return err
 	}
-	d.alwaysPreview = true
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+	f.alwaysPreview = true
+	_, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Done], error) {
 			return c.UndoAll(ctx, service, t)
 		})
@@ -168,12 +168,12 @@ func (d *overrideFlags) undoAll(ctx context.Context, c *client.Client, out io.Wr
 	if !applied {
 		return nil
 	}
-	return d.printDone(out, service+": no override is left")
+	return f.printDone(out, service+": no override is left")
 }
 
 // revoke revokes the override with this id. name is how the output refers to it.
-func (d *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Writer, id, name string) error {
-	_, applied, err := previewAndWrite(ctx, d, out, d.requestTerms(),
+func (f *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Writer, id, name string) error {
+	_, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Done], error) { return c.Revoke(ctx, id, t) })
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
 		if _, serviceErr := c.Service(ctx, id); serviceErr == nil {
@@ -193,5 +193,5 @@ func (d *overrideFlags) revoke(ctx context.Context, c *client.Client, out io.Wri
 	if !applied {
 		return nil
 	}
-	return d.printDone(out, name+": revoked")
+	return f.printDone(out, name+": revoked")
 }

@@ -52,43 +52,43 @@ func (w *waitFlags) effectiveWait() time.Duration {
 
 // withClient is like remoteFlags.withClient, but also validates the wait flags, and reports any replaced override and
 // the outcome of waiting.
-func (d *overrideFlags) withClient(
+func (f *overrideFlags) withClient(
 	run func(ctx context.Context, c *client.Client, out io.Writer, args []string) error,
 ) func(*cobra.Command, []string) error {
-	return d.remoteFlags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+	return f.remoteFlags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 		switch {
-		case d.waitTimeout < 0 || d.linger < 0:
+		case f.waitTimeout < 0 || f.linger < 0:
 			return cli.Usage(errors.New("--wait-timeout and --linger need a duration above 0, such as 5s"))
-		case d.dryRun && d.effectiveWait() > 0:
+		case f.dryRun && f.effectiveWait() > 0:
 			return cli.Usage(errors.New("--dry-run changes nothing, so it cannot be combined with --wait"))
 		}
 		err := run(ctx, c, out, args)
-		if err == nil && d.replaced != nil {
-			err = d.printDone(out, strings.TrimSuffix(d.replaceVerb, "s")+"d: "+show.Override(time.Now(), d.replaced))
+		if err == nil && f.replaced != nil {
+			err = f.printDone(out, strings.TrimSuffix(f.replaceVerb, "s")+"d: "+show.Override(time.Now(), f.replaced))
 		}
-		if err != nil || d.waitResult == nil {
+		if err != nil || f.waitResult == nil {
 			return err
 		}
-		return d.finishWait(ctx, out)
+		return f.finishWait(ctx, out)
 	})
 }
 
 // finishWait reports the outcome of waiting for ACKs, and then sleeps for --linger so that requests in flight can
 // finish.
-func (d *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
-	if !d.waitResult.Acked {
-		behind := cmp.Or(strings.Join(d.waitResult.Behind, "; "), "the timeout was too short to confirm it")
+func (f *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
+	if !f.waitResult.Acked {
+		behind := cmp.Or(strings.Join(f.waitResult.Behind, "; "), "the timeout was too short to confirm it")
 		return cli.ExitError{Code: cli.ExitProblem, Cause: fmt.Errorf("the change is active, but not every Envoy has "+
-			"acknowledged it within %v: %s", d.effectiveWait(), client.Printable(behind))}
+			"acknowledged it within %v: %s", f.effectiveWait(), client.Printable(behind))}
 	}
 	text := "acknowledged by every Envoy"
-	if d.waitResult.By == 0 {
+	if f.waitResult.By == 0 {
 		text = "nothing to wait for: no connected Envoy is affected"
 	}
-	if err := d.printDone(out, text); err != nil {
+	if err := f.printDone(out, text); err != nil {
 		return err
 	}
-	timer := time.NewTimer(d.linger)
+	timer := time.NewTimer(f.linger)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

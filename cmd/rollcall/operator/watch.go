@@ -123,15 +123,15 @@ func (w *watcher) fetchServices(ctx context.Context) (map[string]client.Service,
 
 // filterEvent reports whether e is about the watched service. It keeps the subscribers and routes fields up to date, so
 // it must see every event once.
-func (w *watcher) isRelevant(ctx context.Context, e client.Event) (bool, error) {
+func (w *watcher) filterEvent(ctx context.Context, e client.Event) (bool, error) {
 	c, err := e.Changed()
 	switch {
 	case w.service == "" || err != nil:
 		return true, nil
 	case e.Name == "client":
-		return w.isRelevantClient(ctx, c)
+		return w.filterClientEvent(ctx, c)
 	case c.Route != "":
-		return w.isRelevantRoute(c), nil
+		return w.filterRouteEvent(c), nil
 	default:
 		return c.Service == "" || c.Service == w.service, nil
 	}
@@ -139,7 +139,7 @@ func (w *watcher) isRelevant(ctx context.Context, e client.Event) (bool, error) 
 
 // filterClientEvent reports whether an xDS client subscribes to the watched service, or did until it disconnected.
 // Client events do not list subscriptions, so it fetches and caches them.
-func (w *watcher) isRelevantClient(ctx context.Context, c client.Changed) (bool, error) {
+func (w *watcher) filterClientEvent(ctx context.Context, c client.Changed) (bool, error) {
 	key := xdsClient{c.Node, c.Transport, c.Peer}
 	if c.Change == "removed" {
 		defer delete(w.subscribers, key)
@@ -155,7 +155,7 @@ func (w *watcher) isRelevantClient(ctx context.Context, c client.Changed) (bool,
 
 // filterRouteEvent reports whether an operator's route leads to the watched service, or may have done so before this
 // change. The event does not include the route's previous services, so it records the result for the next event.
-func (w *watcher) isRelevantRoute(c client.Changed) bool {
+func (w *watcher) filterRouteEvent(c client.Changed) bool {
 	led, known := w.routes[c.Route]
 	_, leads := c.Services[w.service]
 	w.routes[c.Route] = leads
@@ -186,21 +186,21 @@ func (w *watcher) loadSubscribers(ctx context.Context) error {
 func (w *watcher) dispatch(
 	ctx context.Context,
 	e client.Event,
-	reset func() error,
-	event func(client.Event) error,
+	onReset func() error,
+	onEvent func(client.Event) error,
 ) error {
 	if e.Name == client.Reset {
 		w.subscribers, w.routes = nil, make(map[string]bool)
 		if err := w.loadSubscribers(ctx); err != nil {
 			return err
 		}
-		return reset()
+		return onReset()
 	}
-	relevant, err := w.isRelevant(ctx, e)
+	relevant, err := w.filterEvent(ctx, e)
 	if err != nil || !relevant {
 		return err
 	}
-	return event(e)
+	return onEvent(e)
 }
 
 // eventPrinter prints changes line by line, for output that is not a full-screen terminal.
@@ -251,9 +251,9 @@ func (w *watcher) runScreen(ctx context.Context, tty *os.File) error {
 		select {
 		case err := <-ended:
 			return err
-		case n := <-updates:
-			n.applyTo(&s)
-			if n.streamErr == nil && refreshDue == nil {
+		case update := <-updates:
+			update.applyTo(&s)
+			if update.streamErr == nil && refreshDue == nil {
 				refreshDue = time.After(refreshDelay)
 			}
 		case <-refreshDue:
@@ -271,21 +271,21 @@ type screenUpdate struct {
 	streamErr error
 }
 
-func (n screenUpdate) applyTo(s *show.Screen) {
-	if n.streamErr != nil {
-		s.StaleReason = n.streamErr.Error()
+func (u screenUpdate) applyTo(s *show.Screen) {
+	if u.streamErr != nil {
+		s.StaleReason = u.streamErr.Error()
 	}
-	if n.line != "" {
-		s.Events = append(s.Events, n.line)
+	if u.line != "" {
+		s.Events = append(s.Events, u.line)
 		s.Events = s.Events[max(0, len(s.Events)-maxEventLines):]
 	}
 }
 
 // streamUpdates sends an update for each relevant event until ctx is done.
 func (w *watcher) streamUpdates(ctx context.Context, updates chan<- screenUpdate) error {
-	send := func(n screenUpdate) error {
+	send := func(update screenUpdate) error {
 		select {
-		case updates <- n:
+		case updates <- update:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
