@@ -40,23 +40,23 @@ directory.`,
 			return cli.NArgs(2, 2)(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			folder, out := cli.MachineDir(c), c.OutOrStdout()
+			dir, out := cli.MachineDir(c), c.OutOrStdout()
 			if len(args) == 0 {
-				r, err := folder.Renew(c.Context())
+				r, err := dir.Renew(c.Context())
 				if err != nil {
 					return err
 				}
 				return printJoinReport(out, r)
 			}
 			o.Server, o.Token = args[0], args[1]
-			r, err := folder.Join(c.Context(), o)
+			r, err := dir.Join(c.Context(), o)
 			if err != nil {
 				return err
 			}
 			if err := printJoinReport(out, r); err != nil {
 				return err
 			}
-			if folder.IsSystem() {
+			if dir.IsSystem() {
 				if err := systemd.Enable(c.Context(), renewTimer); err != nil {
 					fmt.Fprintf(c.ErrOrStderr(),
 						"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
@@ -103,11 +103,11 @@ func printJoinReport(out io.Writer, r joinclient.Report) error {
 }
 
 func formatClockSkew(ahead time.Duration) string {
-	by := ahead.Abs().Round(time.Minute).String() // Round, because the measurement includes the response's latency.
+	amount := ahead.Abs().Round(time.Minute).String() // Round, because the measurement includes the response's latency.
 	if ahead < 0 {
-		return by + " behind"
+		return amount + " behind"
 	}
-	return by + " ahead of"
+	return amount + " ahead of"
 }
 
 // printNextStep suggests the command to run next.
@@ -134,17 +134,17 @@ machines revoke.`,
 		Example: "  rollcall leave",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			folder := cli.MachineDir(c)
-			wasJoined := folder.Joined()
-			if wasJoined && folder.IsSystem() {
+			dir := cli.MachineDir(c)
+			wasJoined := dir.Joined()
+			if wasJoined && dir.IsSystem() {
 				_ = systemd.Disable(c.Context(), renewTimer) // The timer may not be installed.
 			}
-			if err := folder.Leave(); err != nil {
+			if err := dir.Leave(); err != nil {
 				return err
 			}
 			message := "this machine had not joined"
 			if wasJoined {
-				message = "this machine has left: its credentials were removed from " + string(folder)
+				message = "this machine has left: its credentials were removed from " + string(dir)
 			}
 			_, err := fmt.Fprintln(c.OutOrStdout(), message)
 			return err
