@@ -49,7 +49,11 @@ func Bootstrap(o Options) ([]byte, error) {
 	return out, nil
 }
 
-// builder converts validated options to Envoy's protobuf messages.
+// builder converts validated options to the protobuf messages of a bootstrap, which is the configuration file that
+// Envoy reads at startup. Its methods return no errors. They collect them in Err, which the caller checks at the end.
+//
+// A bootstrap has one cluster for reaching the EDS servers. It also has a cluster for each service and a listener that
+// routes to them, unless Dynamic is set, in which case the EDS servers supply those.
 type builder struct {
 	Options
 	envoyconfig.Packer

@@ -11,8 +11,9 @@ import (
 // Version is the Envoy version that make envoy downloads to the cache, and that the tests use.
 const Version = "1.40.0"
 
-// Find returns the Envoy binary to run. It tries explicit, $ENVOY, envoy on the PATH and the cache, in that order. If
-// explicit or $ENVOY is set but is not an executable, Find returns an error instead of moving on.
+// Find returns the Envoy binary to run. It tries the explicit argument, $ENVOY, "envoy" on the PATH, and the cache that
+// `make envoy` fills, in that order. If the argument or $ENVOY is set but is not an executable, Find returns an error
+// instead of moving on.
 func Find(explicit string) (string, error) {
 	if explicit != "" {
 		return lookUpBinary(opterr.Name("Path"), explicit)

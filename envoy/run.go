@@ -86,7 +86,7 @@ func (o RunOptions) check() error {
 	return nil
 }
 
-// run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to the path admin.
+// run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to adminAddrFile.
 func (o RunOptions) run(ctx context.Context, file, admin string) error {
 	if o.Ready != nil {
 		waiting, cancel := context.WithTimeout(ctx, readyTimeout)

@@ -77,7 +77,7 @@ func (b *builder) transportSocket() *corev3.TransportSocket {
 	}
 }
 
-// serverNameMatchers returns the names of which a server's certificate must contain at least one.
+// serverNameMatchers returns the names that Envoy accepts in an EDS server's certificate. One match is enough.
 func (b *builder) serverNameMatchers() (names []*tlsv3.SubjectAltNameMatcher) {
 	for _, host := range b.serverHosts() {
 		kind := tlsv3.SubjectAltNameMatcher_DNS
