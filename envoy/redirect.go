@@ -60,7 +60,7 @@ func redirectRouteWithPort(port uint32) *routev3.Route {
 }
 
 // acmeCluster returns the cluster for the process that responds to ACME challenges.
-func acmeCluster(at netip.AddrPort) *clusterv3.Cluster {
+func acmeCluster(addr netip.AddrPort) *clusterv3.Cluster {
 	return &clusterv3.Cluster{
 		Name:                 challengeCluster,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
@@ -70,7 +70,7 @@ func acmeCluster(at netip.AddrPort) *clusterv3.Cluster {
 				LbEndpoints: []*endpointv3.LbEndpoint{
 					{
 						HostIdentifier: &endpointv3.LbEndpoint_Endpoint{
-							Endpoint: &endpointv3.Endpoint{Address: socketAddress(at)},
+							Endpoint: &endpointv3.Endpoint{Address: socketAddress(addr)},
 						},
 					},
 				},

@@ -87,13 +87,13 @@ func (o RunOptions) check() error {
 }
 
 // run runs Envoy with the bootstrap in file. Envoy writes its admin interface's address to adminAddrFile.
-func (o RunOptions) run(ctx context.Context, file, admin string) error {
+func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
 	if o.Ready != nil {
 		waiting, cancel := context.WithTimeout(ctx, readyTimeout)
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		defer cancel()
-		wg.Go(func() { awaitReady(waiting, admin, o.Ready) })
+		wg.Go(func() { awaitReady(waiting, adminAddrFile, o.Ready) })
 	}
 	// The kernel sends Pdeathsig when the thread that started the child exits, so keep that thread alive.
 	runtime.LockOSThread()
@@ -101,7 +101,7 @@ func (o RunOptions) run(ctx context.Context, file, admin string) error {
 
 	// Hot restart is disabled because it would link all Envoys that have the same base ID.
 	cmd := exec.CommandContext(ctx, o.Path, "--config-path", file,
-		"--admin-address-path", admin, "--log-level", o.LogLevel, "--disable-hot-restart")
+		"--admin-address-path", adminAddrFile, "--log-level", o.LogLevel, "--disable-hot-restart")
 	cmd.Stdout, cmd.Stderr = o.Stdout, o.Stderr
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
