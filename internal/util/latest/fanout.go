@@ -2,7 +2,7 @@ package latest
 
 import "context"
 
-// FanOut sets every signal in to after each receive on from, until ctx is done.
+// FanOut sets all the target signals after each receive on source, until ctx is done.
 func FanOut(ctx context.Context, from <-chan struct{}, to ...Signal) {
 	for {
 		select {
