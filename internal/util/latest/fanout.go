@@ -3,14 +3,14 @@ package latest
 import "context"
 
 // FanOut sets all the target signals after each receive on source, until ctx is done.
-func FanOut(ctx context.Context, from <-chan struct{}, to ...Signal) {
+func FanOut(ctx context.Context, source <-chan struct{}, targets ...Signal) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-from:
+		case <-source:
 		}
-		for _, s := range to {
+		for _, s := range targets {
 			s.Set()
 		}
 	}
