@@ -8,9 +8,9 @@ func Count(n int, noun string) string { return Phrase(n, noun, noun+"s") }
 
 // Phrase returns n followed by the singular form if n is 1, and by the plural form otherwise. Use it when adding an "s"
 // is not enough: "1 Envoy runs", "2 Envoys run".
-func Phrase(n int, one, many string) string {
+func Phrase(n int, singular, plural string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + singular
 	}
-	return strconv.Itoa(n) + " " + many
+	return strconv.Itoa(n) + " " + plural
 }
