@@ -1,4 +1,8 @@
 // Package swimwire encodes messages of memberlist's SWIM protocol that memberlist has no API for sending.
+//
+// In memberlist's terms, a label names the gossip pool, and a node is a member's name. An incarnation is a version
+// number of a member's state: a message about a higher incarnation overrides one about a lower. Push/pull is the
+// exchange of whole member lists over TCP.
 package swimwire
 
 import (
@@ -21,9 +25,8 @@ const (
 	fixMap = 0x80 // Starts a msgpack map. The low bits are the number of fields.
 )
 
-// Death returns an unencrypted packet, for the gossip pool with the given label, in which the member from declares that
-// an incarnation of node is dead. If from equals node, the node has left gracefully. The sender does not have to be a
-// member.
+// Death returns an unencrypted packet in which sender declares that an incarnation of node is dead. If sender equals
+// node, the node has left gracefully. The sender does not have to be a member.
 func Death(label, node, from string, incarnation uint32) []byte {
 	b := append(labelHeader(label), deadMsg, fixMap|3)
 	b = binary.BigEndian.AppendUint32(append(appendString(b, "Incarnation"), 0xce), incarnation)
