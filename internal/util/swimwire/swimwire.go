@@ -27,16 +27,16 @@ const (
 
 // Death returns an unencrypted packet in which sender declares that an incarnation of node is dead. If sender equals
 // node, the node has left gracefully. The sender does not have to be a member.
-func Death(label, node, from string, incarnation uint32) []byte {
+func Death(label, node, sender string, incarnation uint32) []byte {
 	b := append(labelHeader(label), deadMsg, fixMap|3)
 	b = binary.BigEndian.AppendUint32(append(appendString(b, "Incarnation"), 0xce), incarnation)
 	b = appendString(appendString(b, "Node"), node)
-	return appendString(appendString(b, "From"), from)
+	return appendString(appendString(b, "From"), sender)
 }
 
 // Alive returns an unencrypted packet that announces a member.
-func Alive(label, node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
-	return slices.Concat(labelHeader(label), []byte{aliveMsg}, encodeMember("Node", node, at, incarnation, meta))
+func Alive(label, node string, addr netip.AddrPort, incarnation uint32, meta []byte) []byte {
+	return slices.Concat(labelHeader(label), []byte{aliveMsg}, encodeMember("Node", node, addr, incarnation, meta))
 }
 
 // Sealed encrypts a packet with the pool's key.
@@ -59,17 +59,17 @@ func PushPull(label string, key []byte, listed ...[]byte) ([]byte, error) {
 }
 
 // Listed encodes a live member for PushPull.
-func Listed(node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
-	return encodeMember("Name", node, at, incarnation, meta)
+func Listed(node string, addr netip.AddrPort, incarnation uint32, meta []byte) []byte {
+	return encodeMember("Name", node, addr, incarnation, meta)
 }
 
 // encodeMember encodes a member as a msgpack map. The key of the member's name differs between message types, so it is
 // passed as nameKey.
-func encodeMember(nameKey, node string, at netip.AddrPort, incarnation uint32, meta []byte) []byte {
+func encodeMember(nameKey, node string, addr netip.AddrPort, incarnation uint32, meta []byte) []byte {
 	b := binary.BigEndian.AppendUint32(append(appendString([]byte{fixMap | 6}, "Incarnation"), 0xce), incarnation)
 	b = appendString(appendString(b, nameKey), node)
-	b = appendString(appendString(b, "Addr"), string(at.Addr().AsSlice()))
-	b = binary.BigEndian.AppendUint16(append(appendString(b, "Port"), 0xcd), at.Port())
+	b = appendString(appendString(b, "Addr"), string(addr.Addr().AsSlice()))
+	b = binary.BigEndian.AppendUint16(append(appendString(b, "Port"), 0xcd), addr.Port())
 	b = appendString(appendString(b, "Meta"), string(meta))
 	return appendString(appendString(b, "Vsn"), "\x01\x05\x02\x00\x00\x00") // Supports protocol versions 1 to 5, and uses 2.
 }
