@@ -102,8 +102,8 @@ func (n *Network) nextDelay(addr netip.AddrPort) time.Duration {
 	return time.Duration(n.rand.Int64N(int64(n.lag[addr])))
 }
 
-// route returns the transport at to, nil if there is none. cut is true when from cannot reach
-// it, lost when this packet is lost.
+// route returns the transport at destAddr, or nil if there is none. cut reports whether a partition separates it from
+// source, and lost whether this packet is lost.
 func (n *Network) route(from netip.AddrPort, to string) (dest *transport, cut, lost bool) {
 	addr, err := netip.ParseAddrPort(to)
 	if err != nil {

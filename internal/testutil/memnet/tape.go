@@ -73,8 +73,7 @@ func (c *recordingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Replay sends everything that was recorded again through from, and returns the number of
-// packets and streams.
+// Replay sends everything that was recorded again through sender, and returns the number of packets and streams.
 func (t *Tape) Replay(from memberlist.Transport) (packets, streams int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
