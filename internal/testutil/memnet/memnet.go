@@ -104,14 +104,14 @@ func (n *Network) nextDelay(addr netip.AddrPort) time.Duration {
 
 // route returns the transport at destAddr, or nil if there is none. cut reports whether a partition separates it from
 // source, and lost whether this packet is lost.
-func (n *Network) route(from netip.AddrPort, to string) (dest *transport, cut, lost bool) {
-	addr, err := netip.ParseAddrPort(to)
+func (n *Network) route(source netip.AddrPort, destAddr string) (dest *transport, cut, lost bool) {
+	addr, err := netip.ParseAddrPort(destAddr)
 	if err != nil {
 		return nil, false, false
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.hosts[addr], n.partition[from] != n.partition[addr], n.rand.Float64() < n.loss[addr]
+	return n.hosts[addr], n.partition[source] != n.partition[addr], n.rand.Float64() < n.loss[addr]
 }
 
 type transport struct {

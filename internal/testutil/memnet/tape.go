@@ -74,14 +74,14 @@ func (c *recordingConn) Write(b []byte) (int, error) {
 }
 
 // Replay sends everything that was recorded again through sender, and returns the number of packets and streams.
-func (t *Tape) Replay(from memberlist.Transport) (packets, streams int) {
+func (t *Tape) Replay(sender memberlist.Transport) (packets, streams int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.packets {
-		_, _ = from.WriteTo(p.b, p.to)
+		_, _ = sender.WriteTo(p.b, p.to)
 	}
 	for _, s := range t.streams {
-		conn, err := from.DialTimeout(s.to, time.Second)
+		conn, err := sender.DialTimeout(s.to, time.Second)
 		if err != nil {
 			continue // The receiver has left.
 		}
