@@ -59,12 +59,12 @@ func newRenewer(dir Dir) *renewer {
 // dialer returns a dialer that connects from the machine's registered address, if the machine still has it. A machine
 // with several addresses might otherwise use a different one.
 func (f Dir) dialer() *net.Dialer {
-	d := &net.Dialer{}
+	netDialer := &net.Dialer{}
 	settings, _ := f.Settings() // After an error, the settings are empty.
 	if ip, err := netip.ParseAddr(settings.Get(addrSetting)); err == nil && localaddr.Has(ip) {
-		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
+		netDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
 	}
-	return d
+	return netDialer
 }
 
 func (r *renewer) renew(ctx context.Context) (Report, error) {
