@@ -75,64 +75,64 @@ func Find(given string) Dir {
 }
 
 // Joined reports whether the machine has joined a fleet. It returns false if this user cannot access the directory.
-func (f Dir) Joined() bool {
-	if f == "" {
+func (d Dir) Joined() bool {
+	if d == "" {
 		return false
 	}
-	_, err := os.Stat(f.path(settingsFile))
+	_, err := os.Stat(d.path(settingsFile))
 	return err == nil
 }
 
 // IsSystem reports whether d is the system-wide directory.
-func (f Dir) IsSystem() bool { return f == systemDir }
+func (d Dir) IsSystem() bool { return d == systemDir }
 
-func (f Dir) path(name string) string { return filepath.Join(string(f), name) }
+func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
 
-func (f Dir) read(name string) ([]byte, error) { return reload.ReadFile(f.path(name), maxFileSize) }
+func (d Dir) read(name string) ([]byte, error) { return reload.ReadFile(d.path(name), maxFileSize) }
 
 // Authority returns the CA secrets that an EDS server on this machine needs to admit other machines. It returns nil if
 // the machine has a different role.
-func (f Dir) Authority() ([]byte, error) { return f.readOptional(authorityFile) }
+func (d Dir) Authority() ([]byte, error) { return d.readOptional(authorityFile) }
 
 // GossipKeys returns the contents of the gossip key file, which an EDS server on this machine uses as its initial keys.
 // It returns nil if there is no such file.
-func (f Dir) GossipKeys() ([]byte, error) { return f.readOptional(gossipKeyFile) }
+func (d Dir) GossipKeys() ([]byte, error) { return d.readOptional(gossipKeyFile) }
 
-func (f Dir) readOptional(name string) ([]byte, error) {
-	b, err := f.read(name)
-	if f == "" || errors.Is(err, fs.ErrNotExist) {
+func (d Dir) readOptional(name string) ([]byte, error) {
+	b, err := d.read(name)
+	if d == "" || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return b, err
 }
 
 // create creates the directory if it does not exist. The OS packages create it at installation.
-func (f Dir) create() error {
-	if f == "" {
+func (d Dir) create() error {
+	if d == "" {
 		return errors.New("there is no directory for this machine's credentials: remove --joined " + None)
 	}
-	if info, err := os.Stat(string(f)); err == nil && info.IsDir() {
+	if info, err := os.Stat(string(d)); err == nil && info.IsDir() {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(string(f)), 0o755); err != nil { // #nosec G301 -- /etc/rollcall has files for all
+	if err := os.MkdirAll(filepath.Dir(string(d)), 0o755); err != nil { // #nosec G301 -- /etc/rollcall has files for all
 		return err
 	}
-	if err := os.Mkdir(string(f), 0o700); err != nil {
+	if err := os.Mkdir(string(d), 0o700); err != nil {
 		return err
 	}
 	g, err := user.LookupGroup(readerGroup)
 	if err != nil {
 		return nil // The group does not exist.
 	}
-	if id, err := strconv.Atoi(g.Gid); err != nil || os.Chown(string(f), -1, id) != nil {
+	if id, err := strconv.Atoi(g.Gid); err != nil || os.Chown(string(d), -1, id) != nil {
 		return nil // This user may not assign the group.
 	}
-	return os.Chmod(string(f), 0o750|fs.ModeSetgid) // #nosec G302 -- for the group
+	return os.Chmod(string(d), 0o750|fs.ModeSetgid) // #nosec G302 -- for the group
 }
 
 // fileMode returns the mode for new files. They are group-readable only if the directory was set up for the group.
-func (f Dir) fileMode() (fs.FileMode, error) {
-	info, err := os.Stat(string(f))
+func (d Dir) fileMode() (fs.FileMode, error) {
+	info, err := os.Stat(string(d))
 	if err != nil {
 		return 0, err
 	}
@@ -143,36 +143,36 @@ func (f Dir) fileMode() (fs.FileMode, error) {
 }
 
 // write replaces a file, unless it already has this content. Empty content removes the file.
-func (f Dir) write(name string, content []byte) error {
+func (d Dir) write(name string, content []byte) error {
 	if len(content) == 0 {
-		return f.remove(name)
+		return d.remove(name)
 	}
-	if current, err := f.read(name); err == nil && bytes.Equal(current, content) {
+	if current, err := d.read(name); err == nil && bytes.Equal(current, content) {
 		return nil
 	}
-	return f.replace(name, content)
+	return d.replace(name, content)
 }
 
 // touch sets a file's modification time to now. Only the owner may do that, so a file written by another user, such as
 // root, is rewritten instead.
-func (f Dir) touch(name string, content []byte) error {
+func (d Dir) touch(name string, content []byte) error {
 	now := time.Now()
-	if err := os.Chtimes(f.path(name), now, now); !errors.Is(err, fs.ErrPermission) {
+	if err := os.Chtimes(d.path(name), now, now); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	return f.replace(name, content)
+	return d.replace(name, content)
 }
 
-func (f Dir) replace(name string, content []byte) error {
-	mode, err := f.fileMode()
+func (d Dir) replace(name string, content []byte) error {
+	mode, err := d.fileMode()
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(f.path(name), content, func(temp *os.File) error { return temp.Chmod(mode) })
+	return atomicfile.Write(d.path(name), content, func(temp *os.File) error { return temp.Chmod(mode) })
 }
 
-func (f Dir) remove(name string) error {
-	if err := os.Remove(f.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (d Dir) remove(name string) error {
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -180,8 +180,8 @@ func (f Dir) remove(name string) error {
 
 // Leave removes the files that Join wrote. Running processes keep the credentials that they have already loaded until
 // they exit.
-func (f Dir) Leave() error {
-	unlock, err := f.lock()
+func (d Dir) Leave() error {
+	unlock, err := d.lock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -189,16 +189,16 @@ func (f Dir) Leave() error {
 		return err
 	}
 	defer unlock()
-	errs := []error{f.remove(settingsFile)}
-	entries, err := os.ReadDir(string(f))
+	errs := []error{d.remove(settingsFile)}
+	entries, err := os.ReadDir(string(d))
 	errs = append(errs, err)
 	for _, e := range entries {
 		if isManagedFile(e.Name()) {
-			errs = append(errs, f.remove(e.Name()))
+			errs = append(errs, d.remove(e.Name()))
 		}
 	}
 	// Remove the lock too, because a different user, such as an EDS server's, may join next.
-	return errors.Join(append(errs, f.remove(lockFile))...)
+	return errors.Join(append(errs, d.remove(lockFile))...)
 }
 
 // isManagedFile reports whether name is one of a Dir's files, or a temporary file left by an interrupted write.
@@ -216,9 +216,9 @@ func isManagedFile(name string) bool {
 
 // lock prevents other processes from writing the files until unlock is called. Users with read-only access cannot open
 // the lock file, so they cannot block writers.
-func (f Dir) lock() (unlock func(), err error) {
+func (d Dir) lock() (unlock func(), err error) {
 	for until := time.Now().Add(lockTimeout); ; time.Sleep(10 * time.Millisecond) {
-		file, err := f.openLock()
+		file, err := d.openLock()
 		if err != nil {
 			return nil, err
 		}
@@ -227,13 +227,13 @@ func (f Dir) lock() (unlock func(), err error) {
 		}
 		_ = file.Close()
 		if time.Now().After(until) {
-			return nil, fmt.Errorf("another process is writing to %s", f)
+			return nil, fmt.Errorf("another process is writing to %s", d)
 		}
 	}
 }
 
-func (f Dir) openLock() (*os.File, error) {
-	return os.OpenFile(f.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+func (d Dir) openLock() (*os.File, error) {
+	return os.OpenFile(d.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 }
 
 // isStillLinked reports whether an open file is still at its path. Leave may have removed the lock file since it was

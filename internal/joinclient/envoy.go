@@ -8,9 +8,9 @@ import (
 
 // envoyFiles returns the xDS files that Envoys on this machine watch (see envoy.Followed), by file name. They contain
 // the addresses of the EDS servers and the certificates.
-func (f Dir) envoyFiles(s Settings) map[string][]byte {
+func (d Dir) envoyFiles(s Settings) map[string][]byte {
 	type object = map[string]any
-	file := func(name string) object { return object{"filename": f.path(name)} }
+	file := func(name string) object { return object{"filename": d.path(name)} }
 	secret := func(name string) object {
 		return object{"@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret", "name": name}
 	}

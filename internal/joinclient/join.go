@@ -69,7 +69,7 @@ var ErrJoined = errors.New("this machine has joined a fleet already: run `rollca
 // Join redeems an invitation and stores the resulting credentials in the directory. It saves the machine's key before
 // it sends the request, so that it can retry if the response is lost: the server accepts a used invitation again for
 // the same key.
-func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
+func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 	invitation, err := ParseInvitation(o.Token)
 	if err != nil {
 		return Report{}, err
@@ -78,13 +78,13 @@ func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return Report{}, fmt.Errorf("invalid EDS server address %q: %w", o.Server, err)
 	}
-	if f.Joined() {
+	if d.Joined() {
 		return Report{}, ErrJoined
 	}
-	if err := f.create(); err != nil {
+	if err := d.create(); err != nil {
 		return Report{}, fmt.Errorf("create the directory for this machine's credentials: %w", err)
 	}
-	key, keyPEM, err := f.loadOrCreateKey()
+	key, keyPEM, err := d.loadOrCreateKey()
 	if err != nil {
 		return Report{}, err
 	}
@@ -101,24 +101,24 @@ func (f Dir) Join(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	err = f.save(response, keyPEM, sourceAddr.String(), true)
+	err = d.save(response, keyPEM, sourceAddr.String(), true)
 	report := response.report(j.server, sourceAddr.String())
-	report.CertExpiry = f.certExpiry()
+	report.CertExpiry = d.certExpiry()
 	return report, err
 }
 
 // loadOrCreateKey returns the machine's private key and the contents of its file. A new key is written to disk before
 // it is returned.
-func (f Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
-	unlock, err := f.lock() // Several processes may be joining at once with the same invitation.
+func (d Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
+	unlock, err := d.lock() // Several processes may be joining at once with the same invitation.
 	if err != nil {
 		return nil, nil, err
 	}
 	defer unlock()
-	text, err := f.read(keyFile)
+	text, err := d.read(keyFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		if text, err = newKey(); err == nil {
-			err = f.write(keyFile, text)
+			err = d.write(keyFile, text)
 		}
 	}
 	if err != nil {
@@ -131,7 +131,7 @@ func (f Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
 			}
 		}
 	}
-	return nil, nil, fmt.Errorf("%s is not a valid machine key: run `rollcall leave` to remove it", f.path(keyFile))
+	return nil, nil, fmt.Errorf("%s is not a valid machine key: run `rollcall leave` to remove it", d.path(keyFile))
 }
 
 func newKey() ([]byte, error) {

@@ -30,8 +30,8 @@ var ErrNotJoined = errors.New(
 	"this machine has not joined a fleet: run `rollcall invite` on an EDS server to get the join command")
 
 // Renew fetches the current certificates, gossip keys and EDS server addresses, and stores whatever has changed.
-func (f Dir) Renew(ctx context.Context) (Report, error) {
-	r := newRenewer(f)
+func (d Dir) Renew(ctx context.Context) (Report, error) {
+	r := newRenewer(d)
 	defer r.transport.CloseIdleConnections()
 	return r.renew(ctx)
 }
@@ -58,9 +58,9 @@ func newRenewer(dir Dir) *renewer {
 
 // dialer returns a dialer that connects from the machine's registered address, if the machine still has it. A machine
 // with several addresses might otherwise use a different one.
-func (f Dir) dialer() *net.Dialer {
+func (d Dir) dialer() *net.Dialer {
 	netDialer := &net.Dialer{}
-	settings, _ := f.Settings() // After an error, the settings are empty.
+	settings, _ := d.Settings() // After an error, the settings are empty.
 	if ip, err := netip.ParseAddr(settings.Get(addrSetting)); err == nil && localaddr.Has(ip) {
 		netDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
 	}
@@ -130,24 +130,24 @@ func (r *renewer) send(ctx context.Context, server string, request Request) (res
 }
 
 // certificate returns the machine's certificate, or nil if it cannot be read.
-func (f Dir) certificate() *x509.Certificate {
-	list, _ := certs.Read(f.path(certFile))
+func (d Dir) certificate() *x509.Certificate {
+	list, _ := certs.Read(d.path(certFile))
 	if len(list) == 0 {
 		return nil
 	}
 	return list[0]
 }
 
-func (f Dir) certExpiry() time.Time {
-	if c := f.certificate(); c != nil {
+func (d Dir) certExpiry() time.Time {
+	if c := d.certificate(); c != nil {
 		return c.NotAfter
 	}
 	return time.Time{}
 }
 
 // certRenewalTime returns when the certificate is due for renewal, which is after a third of its lifetime.
-func (f Dir) certRenewalTime() time.Time {
-	c := f.certificate()
+func (d Dir) certRenewalTime() time.Time {
+	c := d.certificate()
 	if c == nil {
 		return time.Time{}
 	}
@@ -156,56 +156,56 @@ func (f Dir) certRenewalTime() time.Time {
 
 // save writes the changes in a response to the directory. key is the machine key that the request used. isJoin is true
 // for a join, and false for a renewal, which requires that the machine is still joined.
-func (f Dir) save(response Response, key []byte, address string, isJoin bool) error {
-	unlock, err := f.lock()
+func (d Dir) save(response Response, key []byte, address string, isJoin bool) error {
+	unlock, err := d.lock()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	current, err := f.read(keyFile)
+	current, err := d.read(keyFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !bytes.Equal(current, key) || !isJoin && !f.Joined() {
+	if !bytes.Equal(current, key) || !isJoin && !d.Joined() {
 		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
 	}
-	before, err := f.Settings()
+	before, err := d.Settings()
 	if err != nil && !isJoin {
 		return err
 	}
 	if response.Certificate != "" || isJoin {
-		if err := f.saveCertificate(response.Certificate, key); err != nil {
+		if err := d.saveCertificate(response.Certificate, key); err != nil {
 			return err
 		}
 	}
 	keysVersion := before.keysVersion()
 	if response.Role.HasGossipKeys() {
-		if keysVersion, err = f.saveGossipKeys(response, keysVersion); err != nil {
+		if keysVersion, err = d.saveGossipKeys(response, keysVersion); err != nil {
 			return err
 		}
 	}
 	settings := newSettings(response, before, address, keysVersion)
-	files := f.envoyFiles(settings)
+	files := d.envoyFiles(settings)
 	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA), joinLines(response.EDSPublic), response.Authority
 	for name, content := range files {
-		if err := f.write(name, content); err != nil {
+		if err := d.write(name, content); err != nil {
 			return err
 		}
 	}
-	if err := f.write(settingsFile, settings.marshal()); err != nil {
+	if err := d.write(settingsFile, settings.marshal()); err != nil {
 		return err
 	}
-	return f.touch(settingsFile, settings.marshal())
+	return d.touch(settingsFile, settings.marshal())
 }
 
 // IsStale reports whether the credentials have not been renewed for a day, and this user could renew them. That happens
 // on a workstation that has no long-running rollcall process.
-func (f Dir) IsStale() bool { return f.notRenewedFor(staleAfter) && f.isWritable() }
+func (d Dir) IsStale() bool { return d.notRenewedFor(staleAfter) && d.isWritable() }
 
 // notRenewedFor reports whether the last renewal was longer ago than the given duration.
-func (f Dir) notRenewedFor(ago time.Duration) bool {
-	info, err := os.Stat(f.path(settingsFile))
-	return err == nil && f != "" && time.Since(info.ModTime()) > ago
+func (d Dir) notRenewedFor(ago time.Duration) bool {
+	info, err := os.Stat(d.path(settingsFile))
+	return err == nil && d != "" && time.Since(info.ModTime()) > ago
 }
 
 func joinLines(texts []string) []byte {
@@ -215,17 +215,17 @@ func joinLines(texts []string) []byte {
 	return []byte(strings.Join(texts, "\n") + "\n")
 }
 
-func (f Dir) saveCertificate(chain string, key []byte) error {
+func (d Dir) saveCertificate(chain string, key []byte) error {
 	if _, err := tls.X509KeyPair([]byte(chain), certs.NormalizePEM(key)); err != nil {
 		return fmt.Errorf("the EDS server issued an unusable certificate: %w", err)
 	}
-	return f.write(certFile, []byte(chain))
+	return d.write(certFile, []byte(chain))
 }
 
 // saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. keysVersion is the version
 // of this machine's keys, and the result is the version that it has afterwards.
-func (f Dir) saveGossipKeys(response Response, keysVersion int64) (int64, error) {
-	current, err := f.read(gossipKeyFile)
+func (d Dir) saveGossipKeys(response Response, keysVersion int64) (int64, error) {
+	current, err := d.read(gossipKeyFile)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err != nil && !missing {
 		return keysVersion, err
@@ -238,7 +238,7 @@ func (f Dir) saveGossipKeys(response Response, keysVersion int64) (int64, error)
 	}
 	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" +
 		string(joinLines(response.Keys.Keys))
-	return response.Keys.Version, f.write(gossipKeyFile, []byte(text))
+	return response.Keys.Version, d.write(gossipKeyFile, []byte(text))
 }
 
 func parseKeyLines(text []byte) (keys []string) {

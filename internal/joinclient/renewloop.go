@@ -17,17 +17,17 @@ const (
 
 // StartRenewing renews the machine's credentials periodically in the background. stop ends the renewals and waits for
 // them. It does nothing if the machine has not joined or this user cannot write to the directory.
-func (f Dir) StartRenewing(logger *slog.Logger) (stop func()) {
-	if !f.Joined() || !f.isWritable() {
+func (d Dir) StartRenewing(logger *slog.Logger) (stop func()) {
+	if !d.Joined() || !d.isWritable() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		r := newRenewer(f)
+		r := newRenewer(d)
 		defer r.transport.CloseIdleConnections()
 		// The machine was off. It cannot gossip until it has the pool's current key, so renew now.
-		if f.notRenewedFor(2 * renewInterval) {
+		if d.notRenewedFor(2 * renewInterval) {
 			_, _ = r.renew(ctx) // After an error, the loop retries shortly.
 		}
 		renewLoop(ctx, logger, func() error { _, err := r.renew(ctx); return err })
@@ -38,13 +38,13 @@ func (f Dir) StartRenewing(logger *slog.Logger) (stop func()) {
 // isWritable tests write access by trying it, because the file mode does not reflect a service's sandbox. It also
 // requires access to the lock file: if root joined, root's timer does the renewing, even if an EDS server's user can
 // write to the directory.
-func (f Dir) isWritable() bool {
-	lock, err := f.openLock()
+func (d Dir) isWritable() bool {
+	lock, err := d.openLock()
 	if err != nil {
 		return false
 	}
 	_ = lock.Close()
-	temp, err := os.CreateTemp(string(f), "."+settingsFile+"-*")
+	temp, err := os.CreateTemp(string(d), "."+settingsFile+"-*")
 	if err != nil {
 		return false
 	}

@@ -50,18 +50,18 @@ var fileSettings = map[string]string{
 }
 
 // Settings reads the directory's settings, and expands file names to absolute paths.
-func (f Dir) Settings() (Settings, error) {
-	text, err := f.read(settingsFile)
+func (d Dir) Settings() (Settings, error) {
+	text, err := d.read(settingsFile)
 	if err != nil {
 		return nil, err
 	}
 	s, err := parseSettings(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.path(settingsFile), err)
+		return nil, fmt.Errorf("%s: %w", d.path(settingsFile), err)
 	}
 	for name, file := range fileSettings {
 		if len(s[name]) > 0 {
-			s[name] = []string{f.path(file)}
+			s[name] = []string{d.path(file)}
 		}
 	}
 	return s, nil
