@@ -66,8 +66,8 @@ The role determines what the machine may do:
 	flags.add(c)
 	fs := c.Flags()
 	roles := make([]string, len(joinclient.Roles))
-	for invite, r := range joinclient.Roles {
-		roles[invite] = string(r)
+	for i, r := range joinclient.Roles {
+		roles[i] = string(r)
 	}
 	cli.ChoiceVar(fs, &invite.Role, "role", roles[0], "role of the machine: "+strings.Join(roles, ", "), roles...)
 	fs.DurationVar(&validFor, "for", 0, "how long the token is valid (default 1h; 10m for an EDS server)")
