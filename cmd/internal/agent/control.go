@@ -36,7 +36,7 @@ const (
 // disconnects before the last line, the endpoints go back into service.
 type Progress struct {
 	Blockers []string `json:"behind,omitempty"` // Descriptions of the clients that may still have requests in flight.
-	// Marks the last line: the container may be stopped. If Behind is not empty, the drain timed out.
+	// Done marks the last line: the container may be stopped. If Blockers is not empty, the drain timed out.
 	Done      bool `json:"done,omitempty"`
 	Cancelled bool `json:"undone,omitempty"` // Marks the last line: another request cancelled the drain.
 }
