@@ -239,7 +239,8 @@ func statFiles(paths []string) fileStats {
 	return seen
 }
 
-// unchangedFrom reports whether every file in f has the same identity, size and modification time in before.
+// unchangedFrom reports whether every file still has the identity, size and modification time that it has in the
+// earlier stats.
 func (f fileStats) unchangedFrom(before fileStats) bool {
 	for path, current := range f {
 		previous := before[path]
