@@ -241,9 +241,9 @@ func statFiles(paths []string) fileStats {
 
 // unchangedFrom reports whether every file still has the identity, size and modification time that it has in the
 // earlier stats.
-func (f fileStats) unchangedFrom(before fileStats) bool {
+func (f fileStats) unchangedFrom(earlier fileStats) bool {
 	for path, current := range f {
-		previous := before[path]
+		previous := earlier[path]
 		if (current == nil) != (previous == nil) {
 			return false
 		}
