@@ -16,7 +16,8 @@ import (
 )
 
 // changeLogger logs the differences between consecutive Snapshots: which endpoints were added or removed and why, and
-// when the guard keeps unresponsive endpoints in service. The Loop's goroutine owns it.
+// when the guard becomes active. The guard keeps endpoints in service if most of a service stops answering at once,
+// because a network fault is then more likely than many crashes. The decision loop's goroutine owns the changeLogger.
 type changeLogger struct {
 	logger     *slog.Logger
 	probeRound time.Duration // The time within which every endpoint is probed.
@@ -92,6 +93,8 @@ func (n *changeLogger) logRouteConflicts(at time.Time, t *route.Table) {
 	}
 }
 
+// logGuard logs when a service's guard starts or stops keeping endpoints in service. Contradicted endpoints are logged
+// at once. For silent ones, which do not answer at all, the start is logged after a probe round (see pendingGuards).
 func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
 	alive, before := numContradicted(next.Guard), numContradicted(prev.Guard)
 	switch {
@@ -149,6 +152,8 @@ func (n *changeLogger) logOutliers(prev, next registry.Service) {
 	}
 }
 
+// numContradicted returns how many endpoints g keeps although connections to them fail, because there is evidence that
+// their processes are alive. g may be nil.
 func numContradicted(g *registry.Guard) int {
 	if g == nil {
 		return 0

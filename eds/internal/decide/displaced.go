@@ -11,10 +11,17 @@ import (
 // maxGossipDetectionTime is how long gossip may take to notice that a process has died.
 const maxGossipDetectionTime = time.Minute
 
-// abandonDisplaced stops probing the applications of lost registrars whose address has since been registered for
-// another service, and returns their plans. Their checks still pass, but a different application answers them, because
-// a port can be reused between two checks. An application that was registered for both services all along is kept.
-// Within one service, the registry resolves competing claims to an address.
+// abandonDisplaced stops probing the endpoints whose address has been taken over by another service, and returns their
+// plans.
+//
+// A registrar is a member that registers an application on its behalf, such as "rollcall run". When gossip loses the
+// registrar, its application stays in service for as long as it passes health checks. But a port can be reused between
+// two checks. For example, a payments process at 10.0.0.7:9000 dies together with its registrar, and a search process
+// starts on that port. The checks for payments would keep passing, so the later registration for search is taken as
+// proof that payments is gone.
+//
+// An application that was registered for both services all along is kept. Within one service, the registry resolves
+// competing claims to an address.
 func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	var lost map[netip.AddrPort][]*probePlan
 	for i := range plans {

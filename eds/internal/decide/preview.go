@@ -12,10 +12,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// fork is a copy of the Loop's state, with which another goroutine can make the same decision as the Loop.
+// fork is a copy of the decision loop's state. Another goroutine uses it to preview what a change of overrides would
+// do, with the same logic as the loop and without blocking it.
 type fork struct {
 	registry *registry.Registry
 	input    registry.Input // The input of the latest Snapshot.
+	// The members before those with a different protocol than their service were rejected.
 	proposed []*fleet.Member
 	observed admit.Observations
 	before   *registry.Snapshot
@@ -57,7 +59,9 @@ func (l *Loop) Ping(ctx context.Context) error {
 	}
 }
 
-// decide returns the latest Snapshot, and the one that the Loop would compute next with the given overrides.
+// decide returns the latest Snapshot, and the one that the decision loop would compute next with the given overrides.
+// Like Loop.decide, it decides a second time if members were rejected for their protocol, because the endpoints that
+// kept them out may have just been taken out of service.
 func (f fork) decide(now time.Time, overrides []override.Override) (before, after *registry.Snapshot) {
 	f.input.Now, f.input.Overrides, f.observed.Snapshot = now, overrides, f.before
 	f.input.Members = admit.ResolveProtocols(f.proposed, overrides, f.observed)

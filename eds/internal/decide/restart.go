@@ -20,9 +20,12 @@ func (l *Loop) AdoptPriorStates(ctx context.Context, states registry.PriorStates
 	}
 }
 
-// poolWithRemembered returns the members of the gossip pool, plus the members from before a restart that have not
-// returned yet. Those are marked as dead, and are served again after one successful probe. Members that had already
-// left or died before the restart are not probed, but keep their services known.
+// poolWithRemembered returns the members of the gossip pool, plus the members from before this server's restart that
+// gossip has not reported again yet. There are two kinds. Remembered members were alive at the restart. They are marked
+// as dead, and are served again after one successful probe. Departed members had already left or died. They are not
+// probed, but keep their services known.
+//
+// It also drops the members of both kinds that have returned or have been kept for ForgetAfter.
 func (l *Loop) poolWithRemembered(now time.Time) []*fleet.Member {
 	members := l.Pool.Members()
 	if l.settle.settled && now.Sub(l.started) >= l.ForgetAfter {

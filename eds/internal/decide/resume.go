@@ -10,7 +10,8 @@ const (
 )
 
 // resumeTracker tracks whether this process has caught up after it was paused, for example by SIGSTOP or a suspended
-// virtual machine.
+// virtual machine. Its view of the fleet may be very old after a pause, so clients get no updates until it has resynced
+// with the gossip pool and the other servers.
 type resumeTracker struct {
 	resumedAt      time.Time // When the last pause ended.
 	noticedAt      time.Time // When the Loop noticed the last pause. Zero once the server has caught up.
@@ -29,9 +30,9 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 	return true
 }
 
-// isCatchingUp reports whether the server is still catching up, and when to check again. refreshed is when the last
-// full exchange with the gossip pool began. hasUnknowns reports whether challenges, first probes or overrides are still
-// outstanding.
+// checkCatchUp reports whether the server is still catching up, and when to check again. Once the server has caught up,
+// it forgets the pause. refreshed is when the last full exchange with the gossip pool began. hasUnknowns reports
+// whether address challenges, first probes or overrides are still outstanding.
 func (r *resumeTracker) isCatchingUp(now, refreshed time.Time, hasUnknowns func() bool) (bool, time.Time) {
 	earliest, latest := r.noticedAt.Add(minResumeWait), r.firstNoticedAt.Add(maxResumeWait)
 	switch {

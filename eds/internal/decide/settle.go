@@ -24,12 +24,15 @@ const (
 	reconnectGracePeriod = 4 * time.Second  // After an isolation, the time in which every endpoint can be reached again.
 )
 
-// settleTracker decides when gossip knows enough to be trusted after startup. That is the case once the server has
-// joined a seed or a remembered member and no further member has joined for a while, or after maxSettleTime. Members
-// that leave or change do not delay it, because draining members are waiting for this server. A server that expects no
-// members is settled at once.
+// settleTracker decides when a server that has just started has settled, meaning that it knows enough of the fleet to
+// answer clients. There are two phases:
+//   - It waits for gossip, until it has joined a seed or a member that it remembers from before a restart, and no
+//     further member has joined for a while, or at most for maxSettleTime. Members that leave or change do not delay
+//     this, because draining members are waiting for this server.
+//   - It then waits a limited time for what gossip cannot tell, such as the first probe results (see Loop.pendingWait).
 //
-// The tracker reads no clock. Once it has settled, it stays settled.
+// A server that expects no members is settled at once. The tracker reads no clock. Once it has settled, it stays
+// settled.
 type settleTracker struct {
 	hasRemembered  bool // The server remembers members from before a restart.
 	start          time.Time
@@ -65,9 +68,9 @@ func (s *settleTracker) observeMembers(now time.Time, members []*fleet.Member) {
 	}
 }
 
-// isSettled reports whether the server has settled, and if not, when to check again. extraWait is how much longer to
-// wait after gossip is done, and is zero if nothing is outstanding. isolated says that no endpoint answers, in which
-// case a server that remembers a fleet waits indefinitely.
+// trySettle marks the server as settled if its wait is over. It reports whether the server has settled, and if not,
+// when to try again. extraWait is how much longer to wait after gossip is done, and is zero if nothing is outstanding.
+// isolated says that no endpoint answers, in which case a server that remembers a fleet waits indefinitely.
 func (s *settleTracker) isSettled(now time.Time, extraWait time.Duration, isolated bool) (bool, time.Time) {
 	if s.settled {
 		return true, time.Time{}

@@ -20,8 +20,13 @@ import (
 const deadProbeTime = time.Minute
 
 // targetSet maintains the list of endpoints to probe: live members that allow it, lost members that may come back, and
-// manual endpoints for which an operator has requested probes. An unchanged member costs almost nothing to update. The
-// Loop's goroutine owns it.
+// manual endpoints for which an operator has requested probes.
+//
+// A member is lost if gossip considers it dead. Gossip can be wrong, so a lost member is still probed until it is clear
+// that its process is gone. It is then abandoned: probing stops, and only its last verdict is kept.
+//
+// Each member has a probePlan, and update walks the old and the new members side by side, so an unchanged member costs
+// almost nothing. The decision loop's goroutine owns the targetSet.
 type targetSet struct {
 	self   uuid.UUID
 	turn   healthcheck.Turn
@@ -133,8 +138,8 @@ func (t *targetSet) keepFinalEvidence(key probe.Key, evidence, final map[probe.K
 	}
 }
 
-// next returns the plan for m, given its previous plan a, which is zero for a new member. An unchanged target keeps its
-// pointer.
+// next returns the plan for m. The receiver is the previous plan, which is zero for a new member. An unchanged target
+// keeps its pointer, so that callers can detect changes by comparing pointers.
 func (a probePlan) next(
 	now time.Time,
 	m *fleet.Member,
@@ -167,9 +172,10 @@ func (a probePlan) activeTarget() *probe.Target {
 	return a.target
 }
 
-// targetOf returns how to probe m, or nil if it is not probed. If a registrar has registered the application, the
-// registrar and the EDS servers take turns checking it, unless the registrar reports its own results. An application
-// that registered itself over HTTP is only checked by the EDS servers.
+// targetOf returns how to probe m, or nil if it is not probed. A registrar is a member that registers an application on
+// its behalf, such as "rollcall run". The registrar and the EDS servers take turns checking that application, unless
+// the registrar reports its own results. An application that registered itself over HTTP is only checked by the EDS
+// servers.
 func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 	if m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Liveness == fleet.Left || m.Registered.Refused {
 		return nil
@@ -188,7 +194,8 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 		return nil
 	case m.Probe.Kind != fleet.ProbeNone && m.Probe.OnBehalf:
 		t.ThirdParty, t.Registered = true, m.Registered != (fleet.Registered{})
-		// If its agent found it unhealthy, an open port proves nothing.
+		// Vanished means that the machine of the endpoint's agent is unreachable. It is not passed on if the agent had
+		// found the endpoint unhealthy, because an open port then proves nothing.
 		if m.Registered.Vanished && m.Endpoint.Health == fleet.Healthy {
 			t.Vanished = m.Since
 		}

@@ -2,10 +2,10 @@ package decide
 
 import "time"
 
-// Each Snapshot makes the Loop and its readers visit every member. With more than throttleThreshold registered
+// Each Snapshot makes the decision loop and its readers visit every member. With more than throttleThreshold registered
 // endpoints, new registrations and probe results therefore wait after each Snapshot, for throttlePerEndpoint times the
-// number of endpoints. This leaves a server that is being filled enough CPU time to accept the registrations. Evidence
-// against a served endpoint is urgent and does not wait.
+// number of endpoints (200 ms for 50,000). This leaves a server enough CPU time to accept a flood of registrations.
+// Evidence against a served endpoint is urgent and does not wait.
 const (
 	throttleThreshold   = 10_000
 	throttlePerEndpoint = 4 * time.Microsecond
