@@ -37,86 +37,86 @@ const (
 
 // logChanges logs how next differs from prev. It returns when there will be more to log even if nothing changes, or
 // zero if there is no such time.
-func (n *changeLogger) logChanges(at time.Time, prev, next *registry.Snapshot) (due time.Time) {
+func (l *changeLogger) logChanges(now time.Time, prev, next *registry.Snapshot) (due time.Time) {
 	switch {
 	case next.Settled && !prev.Settled:
-		n.logger.Info("gossip has settled", "members", len(next.Members), "services", len(next.Services))
+		l.logger.Info("gossip has settled", "members", len(next.Members), "services", len(next.Services))
 	case !next.Settled:
 		return time.Time{}
 	}
 	switch {
 	case next.Isolated && !prev.Isolated:
-		n.logger.Error("no endpoint answers: this server may be partitioned; keeping all endpoints in service")
+		l.logger.Error("no endpoint answers: this server may be partitioned; keeping all endpoints in service")
 	case prev.Isolated && !next.Isolated:
-		n.logger.Info("endpoints answer again")
+		l.logger.Info("endpoints answer again")
 	}
 	if next.Routes != prev.Routes || !prev.Settled {
-		n.logRouteConflicts(at, next.Routes)
+		l.logRouteConflicts(now, next.Routes)
 	}
 	for _, s := range next.Services {
 		old, _ := prev.Find(s.Name)
-		n.logGuard(at, old, s)
-		n.logEndpoints(next, old, s)
-		n.logSplit(old.Split.Problem(), s)
-		n.logOutliers(old, s)
+		l.logGuard(now, old, s)
+		l.logEndpoints(next, old, s)
+		l.logSplit(old.Split.Problem(), s)
+		l.logOutliers(old, s)
 	}
 	for _, s := range prev.Services {
 		if _, ok := next.Find(s.Name); !ok {
-			n.logGuard(at, s, registry.Service{Name: s.Name})
-			n.logEndpoints(next, s, registry.Service{Name: s.Name})
+			l.logGuard(now, s, registry.Service{Name: s.Name})
+			l.logEndpoints(next, s, registry.Service{Name: s.Name})
 		}
 	}
-	for _, then := range n.pendingGuards {
+	for _, then := range l.pendingGuards {
 		due = sooner(due, then)
 	}
 	return due
 }
 
 // logRouteConflicts logs each rejected route claim, at most once per conflictLogInterval.
-func (n *changeLogger) logRouteConflicts(at time.Time, t *route.Table) {
-	maps.DeleteFunc(n.conflicts, func(_ route.Conflict, logged time.Time) bool {
-		return at.Sub(logged) > conflictLogInterval
+func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
+	maps.DeleteFunc(l.conflicts, func(_ route.Conflict, logged time.Time) bool {
+		return now.Sub(logged) > conflictLogInterval
 	})
 	logged := 0
 	for _, c := range t.Conflicts {
-		if _, known := n.conflicts[c]; known {
+		if _, known := l.conflicts[c]; known {
 			continue
 		}
-		if n.conflicts[c] = at; logged < maxLoggedConflicts {
-			n.logger.Warn("route claim rejected", "route", c.Route.String(), "service", c.Service,
+		if l.conflicts[c] = now; logged < maxLoggedConflicts {
+			l.logger.Warn("route claim rejected", "route", c.Route.String(), "service", c.Service,
 				"reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
 		}
 		logged++
 	}
 	if logged > maxLoggedConflicts {
-		n.logger.Warn("more route claims rejected: see rollcall routes", "routes", logged-maxLoggedConflicts)
+		l.logger.Warn("more route claims rejected: see rollcall routes", "routes", logged-maxLoggedConflicts)
 	}
 }
 
 // logGuard logs when a service's guard starts or stops keeping endpoints in service. Contradicted endpoints are logged
 // at once. For silent ones, which do not answer at all, the start is logged after a probe round (see pendingGuards).
-func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
+func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
 	alive, before := numContradicted(next.Guard), numContradicted(prev.Guard)
 	switch {
 	case alive > 0 && before == 0:
-		n.logger.Error("connections to endpoints fail, but their processes are alive: "+
+		l.logger.Error("connections to endpoints fail, but their processes are alive: "+
 			"check for a firewall, a broken link or a hung application; keeping them in service",
 			"service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
 	case alive == 0 && before > 0:
-		n.logger.Info("no endpoint is unreachable with a live process any more", "service", next.Name)
+		l.logger.Info("no endpoint is unreachable with a live process any more", "service", next.Name)
 	}
 	switch {
 	case !prev.Guard.HoldsSilent() && next.Guard.HoldsSilent():
-		n.pendingGuards[next.Name] = at.Add(n.probeRound)
+		l.pendingGuards[next.Name] = now.Add(l.probeRound)
 	case prev.Guard.HoldsSilent() && !next.Guard.HoldsSilent():
-		delete(n.pendingGuards, next.Name)
-		n.logger.Info("guard released", "service", next.Name, "kept", prev.Guard.Held-prev.Guard.Contradicted)
+		delete(l.pendingGuards, next.Name)
+		l.logger.Info("guard released", "service", next.Name, "kept", prev.Guard.Held-prev.Guard.Contradicted)
 	}
-	if then, pending := n.pendingGuards[next.Name]; !pending || at.Before(then) {
+	if then, pending := l.pendingGuards[next.Name]; !pending || now.Before(then) {
 		return
 	}
-	delete(n.pendingGuards, next.Name)
-	logger := n.logger
+	delete(l.pendingGuards, next.Name)
+	logger := l.logger
 	if !next.Guard.Until.IsZero() {
 		logger = logger.With("until", next.Guard.Until)
 	}
@@ -126,18 +126,18 @@ func (n *changeLogger) logGuard(at time.Time, prev, next registry.Service) {
 }
 
 // logSplit logs when a group of a traffic split stops getting its share, and when it gets it again.
-func (n *changeLogger) logSplit(prevProblem string, next registry.Service) {
+func (l *changeLogger) logSplit(prevProblem string, next registry.Service) {
 	switch problem := next.Split.Problem(); {
 	case problem == prevProblem:
 	case problem == "":
-		n.logger.Info("traffic split is achieved again", "service", next.Name)
+		l.logger.Info("traffic split is achieved again", "service", next.Name)
 	default:
-		n.logger.Warn("traffic split is not achieved", "service", next.Name, "reason", problem)
+		l.logger.Warn("traffic split is not achieved", "service", next.Name, "reason", problem)
 	}
 }
 
 // logOutliers logs when a service gets its first outlier, and when it has none any more.
-func (n *changeLogger) logOutliers(prev, next registry.Service) {
+func (l *changeLogger) logOutliers(prev, next registry.Service) {
 	switch {
 	case len(prev.Outliers) == 0 && len(next.Outliers) > 0:
 		first := next.Outliers[0]
@@ -145,10 +145,10 @@ func (n *changeLogger) logOutliers(prev, next registry.Service) {
 		if first.Zone != (fleet.Locality{}) {
 			where = slog.String("from_zone", zoneaware.NameOf(first.Zone))
 		}
-		n.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status",
+		l.logger.Warn("all requests to an endpoint fail while its health check passes: see rollcall status",
 			"service", next.Name, "address", first.Addr, where)
 	case len(prev.Outliers) > 0 && len(next.Outliers) == 0:
-		n.logger.Info("requests to healthy endpoints no longer fail", "service", next.Name)
+		l.logger.Info("requests to healthy endpoints no longer fail", "service", next.Name)
 	}
 }
 
@@ -162,7 +162,7 @@ func numContradicted(g *registry.Guard) int {
 }
 
 // logEndpoints logs the served endpoints that were added or removed between prev and next. next belongs to snap.
-func (n *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry.Service) {
+func (l *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry.Service) {
 	if prev.Same(next) {
 		return
 	}
@@ -172,11 +172,11 @@ func (n *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 		func(a, b *registry.Endpoint) {
 			switch {
 			case a == nil:
-				n.logger.Info("endpoint added",
+				l.logger.Info("endpoint added",
 					"service", next.Name, "address", b.Addr, idAttr(b), "source", b.Source, "cause", next.Cause(b))
 			case b == nil:
 				state, cause := snap.CurrentState(next.Name, a)
-				n.logger.Info("endpoint removed",
+				l.logger.Info("endpoint removed",
 					"service", next.Name, "address", a.Addr, idAttr(a), "state", state, "cause", cause)
 			}
 		})
@@ -186,7 +186,7 @@ func (n *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 			last = next.Last
 		}
 		_, cause := snap.CurrentState(next.Name, last)
-		n.logger.Warn("service has no endpoint left", "service", next.Name, "last", last.Addr, "cause", cause)
+		l.logger.Warn("service has no endpoint left", "service", next.Name, "last", last.Addr, "cause", cause)
 	}
 }
 

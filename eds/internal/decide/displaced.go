@@ -25,11 +25,11 @@ const maxGossipDetectionTime = time.Minute
 func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	var lost map[netip.AddrPort][]*probePlan
 	for i := range plans {
-		if a := &plans[i]; a.lost && !a.abandoned && a.target != nil && a.member.Probe.OnBehalf {
+		if plan := &plans[i]; plan.lost && !plan.abandoned && plan.target != nil && plan.member.Probe.OnBehalf {
 			if lost == nil {
 				lost = make(map[netip.AddrPort][]*probePlan)
 			}
-			lost[a.target.Addr] = append(lost[a.target.Addr], a)
+			lost[plan.target.Addr] = append(lost[plan.target.Addr], plan)
 		}
 	}
 	if lost == nil {
@@ -41,11 +41,11 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 			m.Quarantine != "" || m.Endpoint.Health != fleet.Healthy {
 			continue
 		}
-		for _, a := range lost[m.Endpoint.Addr] {
-			later := m.Started.After(a.member.Started) && m.Started.After(a.member.Since.Add(-maxGossipDetectionTime))
-			if later && !a.abandoned && m.Service != a.member.Service && !isRestartedRegistrar(m, plans) {
-				a.abandoned = true
-				displaced = append(displaced, a)
+		for _, plan := range lost[m.Endpoint.Addr] {
+			later := m.Started.After(plan.member.Started) && m.Started.After(plan.member.Since.Add(-maxGossipDetectionTime))
+			if later && !plan.abandoned && m.Service != plan.member.Service && !isRestartedRegistrar(m, plans) {
+				plan.abandoned = true
+				displaced = append(displaced, plan)
 			}
 		}
 	}
@@ -55,8 +55,8 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 // isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address. In
 // that case, its application already had the address.
 func isRestartedRegistrar(m *fleet.Member, plans []probePlan) bool {
-	return slices.ContainsFunc(plans, func(a probePlan) bool {
-		before := a.member
+	return slices.ContainsFunc(plans, func(plan probePlan) bool {
+		before := plan.member
 		return before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr && before.Started.Before(m.Started)
 	})
 }

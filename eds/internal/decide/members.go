@@ -11,17 +11,17 @@ import (
 // until either input changes.
 type memberMerger struct{ pool, registered, merged []*fleet.Member }
 
-func (e *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
+func (m *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
 	if len(registered) == 0 {
 		return pool
 	}
-	if !slicediff.Same(pool, e.pool) || !slicediff.Same(registered, e.registered) {
-		*e = memberMerger{
+	if !slicediff.Same(pool, m.pool) || !slicediff.Same(registered, m.registered) {
+		*m = memberMerger{
 			pool, registered,
 			slicediff.Merge(registered, slices.SortedFunc(slices.Values(pool), fleet.CompareIDs), fleet.CompareIDs),
 		}
 	}
-	return e.merged
+	return m.merged
 }
 
 // noRegistrations is a Registrations that is always empty.

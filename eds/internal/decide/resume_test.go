@@ -20,7 +20,7 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 		"an endpoint is silent": {refreshed: 1, known: 10_000, until: 3000},
 	} {
 		var r resumeTracker
-		if missing, _ := r.isCatchingUp(start, time.Time{}, func() bool { return true }); missing {
+		if missing, _ := r.checkCatchUp(start, time.Time{}, func() bool { return true }); missing {
 			t.Errorf("%s: something is missing before a pause", name)
 		}
 		if !r.observePause(at(0), at(0)) || r.observePause(at(0), at(1)) {
@@ -31,7 +31,7 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 			if tt.refreshed > 0 && now >= tt.refreshed {
 				refreshed = at(tt.refreshed)
 			}
-			missing, due := r.isCatchingUp(at(now), refreshed, func() bool { return now < tt.known })
+			missing, due := r.checkCatchUp(at(now), refreshed, func() bool { return now < tt.known })
 			if !missing {
 				if now != tt.until {
 					t.Errorf("%s: known after %d ms, want %d", name, now, tt.until)

@@ -71,7 +71,7 @@ func (s *settleTracker) observeMembers(now time.Time, members []*fleet.Member) {
 // trySettle marks the server as settled if its wait is over. It reports whether the server has settled, and if not,
 // when to try again. extraWait is how much longer to wait after gossip is done, and is zero if nothing is outstanding.
 // isolated says that no endpoint answers, in which case a server that remembers a fleet waits indefinitely.
-func (s *settleTracker) isSettled(now time.Time, extraWait time.Duration, isolated bool) (bool, time.Time) {
+func (s *settleTracker) trySettle(now time.Time, extraWait time.Duration, isolated bool) (bool, time.Time) {
 	if s.settled {
 		return true, time.Time{}
 	}

@@ -64,7 +64,7 @@ func TestSettlingWaitsForAQuietPool(t *testing.T) {
 				if e.untried {
 					untried = firstProbeTimeout
 				}
-				settled, due := s.isSettled(sec(e.at), untried, silent)
+				settled, due := s.trySettle(sec(e.at), untried, silent)
 				if settled != e.settle {
 					t.Fatalf("at %v s: settled %v, want %v", e.at, settled, e.settle)
 				}

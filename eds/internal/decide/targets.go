@@ -89,10 +89,10 @@ func (t *targetSet) update(
 		plans[i].abandoned = plans[i].abandoned || plans[i].target != nil && t.departed[m]
 		changed = changed || plans[i].activeTarget() != prev.activeTarget()
 	}
-	changed = changed || slices.ContainsFunc(old, func(a probePlan) bool { return a.activeTarget() != nil })
+	changed = changed || slices.ContainsFunc(old, func(plan probePlan) bool { return plan.activeTarget() != nil })
 	t.plans = plans
-	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool {
-		return *a == *b
+	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(plan, b *probe.Target) bool {
+		return *plan == *b
 	}) {
 		t.manual, changed = manual, true
 	}
@@ -101,15 +101,15 @@ func (t *targetSet) update(
 		return false
 	}
 	list, final := append(make([]*probe.Target, 0, len(t.list)+1), t.manual...), make(map[probe.Key]probe.Evidence)
-	for _, a := range plans {
-		if target := a.activeTarget(); target != nil {
+	for _, plan := range plans {
+		if target := plan.activeTarget(); target != nil {
 			list = append(list, target)
-		} else if a.abandoned {
-			t.keepFinalEvidence(a.target.Key, evidence, final)
+		} else if plan.abandoned {
+			t.keepFinalEvidence(plan.target.Key, evidence, final)
 		}
 	}
-	for _, a := range displaced {
-		final[a.target.Key] = probe.Evidence{Verdict: probe.Replaced, Since: now}
+	for _, plan := range displaced {
+		final[plan.target.Key] = probe.Evidence{Verdict: probe.Replaced, Since: now}
 	}
 	t.list, t.finalEvidence = list, final
 	return true
@@ -140,36 +140,36 @@ func (t *targetSet) keepFinalEvidence(key probe.Key, evidence, final map[probe.K
 
 // next returns the plan for m. The receiver is the previous plan, which is zero for a new member. An unchanged target
 // keeps its pointer, so that callers can detect changes by comparing pointers.
-func (a probePlan) next(
+func (p probePlan) next(
 	now time.Time,
 	m *fleet.Member,
 	turn healthcheck.Turn,
 	evidence map[probe.Key]probe.Evidence,
 ) probePlan {
-	if prev := a; a.member != m || a.turn != turn {
-		a = probePlan{
+	if prev := p; p.member != m || p.turn != turn {
+		p = probePlan{
 			member: m,
 			turn:   turn,
 			target: targetOf(m, turn),
 			lost:   m.Liveness == fleet.Dead,
 		}
-		if prev.target != nil && a.target != nil {
-			a.abandoned = prev.abandoned && a.target.Key == prev.target.Key
-			if *a.target == *prev.target {
-				a.target = prev.target
+		if prev.target != nil && p.target != nil {
+			p.abandoned = prev.abandoned && p.target.Key == prev.target.Key
+			if *p.target == *prev.target {
+				p.target = prev.target
 			}
 		}
 	}
-	a.abandoned = a.lost && a.target != nil && (a.abandoned || shouldAbandon(now, m, evidence[a.target.Key]))
-	return a
+	p.abandoned = p.lost && p.target != nil && (p.abandoned || shouldAbandon(now, m, evidence[p.target.Key]))
+	return p
 }
 
 // activeTarget returns the target, or nil if the member is not probed.
-func (a probePlan) activeTarget() *probe.Target {
-	if a.abandoned {
+func (p probePlan) activeTarget() *probe.Target {
+	if p.abandoned {
 		return nil
 	}
-	return a.target
+	return p.target
 }
 
 // targetOf returns how to probe m, or nil if it is not probed. A registrar is a member that registers an application on
@@ -214,10 +214,10 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 // services is probed once.
 func manualTargets(overrides []override.Override, turn healthcheck.Turn) (targets []*probe.Target) {
 	for i := range overrides {
-		for _, h := range overrides[i].Endpoints {
-			if h.Probe {
+		for _, e := range overrides[i].Endpoints {
+			if e.Probe {
 				targets = append(targets, &probe.Target{
-					Key:        probe.Key{Addr: h.Addr},
+					Key:        probe.Key{Addr: e.Addr},
 					Kind:       fleet.ProbeHTTP,
 					Path:       fleet.DefaultHealthPath,
 					ThirdParty: true,

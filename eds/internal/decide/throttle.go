@@ -17,15 +17,15 @@ type snapshotThrottle struct {
 }
 
 // start begins a delay if the fleet is large enough and none is running.
-func (l *snapshotThrottle) start(registered int) {
-	if registered > throttleThreshold && l.done == nil {
-		l.done = time.After(time.Duration(registered) * throttlePerEndpoint)
+func (t *snapshotThrottle) start(registered int) {
+	if registered > throttleThreshold && t.done == nil {
+		t.done = time.After(time.Duration(registered) * throttlePerEndpoint)
 	}
 }
 
 // mute returns nil channels during a delay, and its arguments otherwise.
-func (l *snapshotThrottle) mute(registered, probed <-chan struct{}) (_, _ <-chan struct{}) {
-	if l.done != nil {
+func (t *snapshotThrottle) mute(registered, probed <-chan struct{}) (_, _ <-chan struct{}) {
+	if t.done != nil {
 		return nil, nil
 	}
 	return registered, probed
@@ -33,8 +33,8 @@ func (l *snapshotThrottle) mute(registered, probed <-chan struct{}) (_, _ <-chan
 
 // whileActive returns urgent during a delay, and nil otherwise. Outside a delay, the ordinary change signal covers
 // urgent changes too.
-func (l *snapshotThrottle) whileActive(urgent <-chan struct{}) <-chan struct{} {
-	if l.done == nil {
+func (t *snapshotThrottle) whileActive(urgent <-chan struct{}) <-chan struct{} {
+	if t.done == nil {
 		return nil
 	}
 	return urgent
