@@ -57,8 +57,12 @@ type key struct {
 
 func keyOf(m *fleet.Member) key { return key{m.ID, m.Gossip} }
 
-// Challenger challenges members and records the results. Run does the work. The other methods never block and are safe
-// for concurrent use, except that calls to Watch must not overlap.
+// Challenger challenges members and records the results. A challenge is a message that the member must answer at its
+// gossip address, and an answer is the proof of that address. Each unproven member has a goroutine that retries. Its
+// first attempts use the fast lane and later ones the slow lane, which are separate concurrency limits.
+//
+// Run does the work. The other methods never block and are safe for concurrent use, except that calls to Watch must not
+// overlap.
 type Challenger struct {
 	challenge func(context.Context, *fleet.Member) bool
 	changed   latest.Signal
