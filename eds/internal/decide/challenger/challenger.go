@@ -151,17 +151,17 @@ func (c *Challenger) Run(ctx context.Context) {
 		var latest watchList
 		select {
 		case <-ctx.Done():
-			for _, a := range tasks {
-				a.stop()
+			for _, t := range tasks {
+				t.stop()
 			}
 			return
 		case <-c.renewed:
-			for _, a := range tasks { // An answer that is in flight may predate the removal of the key.
-				a.stop()
+			for _, t := range tasks { // An answer that is in flight may predate the removal of the key.
+				t.stop()
 			}
 			c.markAllStale()
-			for _, a := range tasks {
-				start(a.member)
+			for _, t := range tasks {
+				start(t.member)
 			}
 			continue
 		case latest = <-c.watched:
@@ -173,9 +173,9 @@ func (c *Challenger) Run(ctx context.Context) {
 				start(m)
 			}
 		}
-		for k, a := range tasks {
+		for k, t := range tasks {
 			if !wanted[k] {
-				a.stop()
+				t.stop()
 				delete(tasks, k)
 			}
 		}
