@@ -41,13 +41,15 @@ type Options struct {
 	// IsSoleMachine reports whether machine runs all of this server's clients in the zone.
 	IsSoleMachine func(zone fleet.Locality, machine netip.Addr) bool
 
-	// QueryPeers fetches the reports of all other EDS servers, which must cover at least the given endpoints. all
-	// reports whether every server answered.
+	// QueryPeers fetches the reports of all other EDS servers, which must cover at least the given endpoints. Its
+	// second result reports whether every server answered.
 	QueryPeers func(ctx context.Context, about loadstats.EndpointSet) (heard []loadstats.ServerEvidence, all bool)
 }
 
 // Detector combines what the clients of all EDS servers report about endpoints, and decides whether enough of them
-// agree.
+// agree. An outlier is an endpoint whose requests all fail although it passes its health check. One machine's reports
+// could be caused by that machine's own network, so a failing verdict is corroborated only if several machines report
+// it, or if that machine is the sole machine that runs clients.
 type Detector struct {
 	Options
 	verdicts atomic.Pointer[map[string][]loadstats.Verdict]
