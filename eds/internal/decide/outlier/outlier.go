@@ -108,27 +108,27 @@ func (d *Detector) Run(ctx context.Context) {
 // update merges the reports of all servers' clients into new verdicts. While any endpoint is suspected, it queries the
 // other servers every time.
 func (d *Detector) update(ctx context.Context, now time.Time) {
-	perServer, all := []loadstats.ServerEvidence{d.LocalReports(nil)}, false
+	perServer, allAnswered := []loadstats.ServerEvidence{d.LocalReports(nil)}, false
 	about := d.withOutliers(perServer[0].Truncated().Endpoints())
 	if len(about) > 0 || now.Sub(d.lastPeerQuery) >= idlePollInterval {
 		var others []loadstats.ServerEvidence
-		others, all = d.QueryPeers(ctx, about)
+		others, allAnswered = d.QueryPeers(ctx, about)
 		perServer, d.lastPeerQuery = append(perServer, others...), now
 	}
 	reports, machines := make(map[string][]loadstats.Evidence), []netip.Addr(nil)
-	for _, h := range perServer {
-		machines = append(machines, h.Machines...)
-		for service, list := range h.ByService {
+	for _, evidence := range perServer {
+		machines = append(machines, evidence.Machines...)
+		for service, list := range evidence.ByService {
 			reports[service] = slices.Concat(reports[service], list)
 		}
 	}
-	d.updateVerdicts(reports, d.soleMachine(machines, all, now))
+	d.updateVerdicts(reports, d.soleMachine(machines, allAnswered, now))
 }
 
 // soleMachine returns the machine that has run all clients of all servers for at least soleMachineDelay, or the zero
 // value if there is none.
-func (d *Detector) soleMachine(machines []netip.Addr, all bool, now time.Time) netip.Addr {
-	if !all || len(machines) == 0 || slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
+func (d *Detector) soleMachine(machines []netip.Addr, allAnswered bool, now time.Time) netip.Addr {
+	if !allAnswered || len(machines) == 0 || slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
 		d.soleMachineSince = time.Time{}
 		return netip.Addr{}
 	}
