@@ -37,8 +37,11 @@ type AdmissionOptions struct {
 	Logger      *slog.Logger
 }
 
-// Admission decides which members may have an endpoint. It combines the gate, which makes the decision, with its
-// inputs: the address challenges, the service keys and the route policy.
+// Admission decides which members may have an endpoint, and quarantines the others by setting the reason in a copy's
+// Quarantine field. It combines the gate, which makes the decision, with its inputs:
+//   - The challenges, by which members prove that they are at the addresses that they claim.
+//   - The service keys, with which the members of a protected service must sign their metadata.
+//   - The route policy, which lists the host names that each service may claim.
 type Admission struct {
 	challenger *challenger.Challenger
 	keyRemoved <-chan struct{}
@@ -145,8 +148,8 @@ func (a *Admission) Admit(
 	return r
 }
 
-// RefusalReason explains why by may not register any endpoint of the service, or returns "" if it may. It does not
-// consider the limits on services and endpoints. It is safe for concurrent use.
+// RefusalReason explains why the registrar may not register any endpoint of the service, or returns "" if it may. It
+// does not consider the limits on services and endpoints. It is safe for concurrent use.
 func (a *Admission) RefusalReason(service string, by fleet.Registered) string {
 	opts := a.gate.opts // The options never change, so reading them is safe.
 	if err := opts.Reserved.Check(service); err != nil {
@@ -182,6 +185,7 @@ func (a *Admission) Metrics() []prometheus.Collector {
 var descRefused = prometheus.NewDesc("rollcall_members_refused",
 	"Members that may have no endpoint now, by cause.", []string{"cause"}, nil)
 
+// nextRefusalLogLevel counts one rejection, and returns the level at which to log it.
 func (a *Admission) refusalLogLevel(now time.Time) slog.Level {
 	if now.Sub(a.logWindowStart) >= time.Minute {
 		a.logWindowStart, a.logged = now, 0

@@ -79,8 +79,12 @@ type Refusal struct {
 	Cause  Cause
 }
 
-// gate decides which members may have an endpoint. It caches its verdict on each member until the member, the service
-// keys or the address proofs change. It is not safe for concurrent use.
+// gate decides which members may have an endpoint, in two steps. It first checks each member on its own: its service's
+// name, its signature, and its proof, which is an answer to a challenge at its gossip address. A member that passes
+// then needs a slot, which is one place within the limits on services and on endpoints per service.
+//
+// The gate caches its verdict on each member until the member, the service keys or the proofs change. It is not safe
+// for concurrent use.
 type gate struct {
 	opts Options
 
@@ -120,8 +124,9 @@ type Result struct {
 	h2 int // Number of members that use HTTP/2.
 
 	// The remaining fields are set by Admission, not by the gate.
-	Rights   *route.Permissions // Which routes each service may claim.
-	Proposed []*fleet.Member    // Members before protocol conflicts were resolved.
+	Rights *route.Permissions // Which routes each service may claim.
+	// Members as the gate returned them, before those with a different protocol than their service were rejected.
+	Proposed []*fleet.Member
 }
 
 // Admit replaces each member that may not have an endpoint with a copy whose Quarantine field gives the reason. It

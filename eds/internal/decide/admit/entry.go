@@ -11,7 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// entry is the gate's cached state for one member.
+// entry is the gate's cached state for one member. To be admitted, a member must pass the checks on itself (see
+// checkMember), which include a proof: it has to answer a challenge at its gossip address. It must then get a slot,
+// which is one place within the limits on services and on endpoints per service (see assignSlots).
 type entry struct {
 	m     *fleet.Member // The member as of the last Admit.
 	index int32         // The member's position in the last list.
@@ -29,7 +31,7 @@ type entry struct {
 	hadSlot       bool  // The member had a slot after the last Admit.
 
 	// The result of the signature check is cached, because the check is slow.
-	signed bool // m is signed by one of keys.
+	signed bool // The member is signed by one of the keys below.
 	keys   []ed25519.PublicKey
 }
 
@@ -65,7 +67,8 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 		return verdict{Reserved, err.Error()}
 	}
 	keys, owned := g.owners.KeysFor(m.Service)
-	if m.Registered != (fleet.Registered{}) { // Its address was checked when it was registered.
+	// The endpoint was registered over HTTP or by an agent, and its address was checked then.
+	if m.Registered != (fleet.Registered{}) {
 		if owned && !(m.Registered.Named && g.opts.ServersSign) && !g.isSigned(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}
 		}
@@ -117,7 +120,8 @@ func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
 	}
 }
 
-// registeredReason explains what a registration lacks for a service that is protected by a key.
+// registeredReason explains what a registration over HTTP or by an agent lacks for a service that is protected by a
+// key.
 func registeredReason(m *fleet.Member, serversSign bool) string {
 	if m.Registered.Watched {
 		return fmt.Sprintf("service %q requires its key: pass --service-key to the agent of the machine %s",
@@ -131,7 +135,7 @@ func registeredReason(m *fleet.Member, serversSign bool) string {
 		"add the service to the line of its token", m.Service, m.Registered.By)
 }
 
-// isSigned reports whether m is signed by one of keys. It caches the result in e.
+// checkSignature reports whether m is signed by one of keys. It caches the result in e.
 func (g *gate) isSigned(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
 	if e.keys == nil || !slices.EqualFunc(e.keys, keys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
 		e.keys, e.signed = keys, false

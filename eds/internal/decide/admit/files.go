@@ -21,7 +21,7 @@ func watchFile[T any](f *reload.Watcher, path string, s reload.Source[*T]) (*rel
 	return reload.Watch(f, s)
 }
 
-// serviceKeyEntries lists each pair of service and key, plus "*" if services without a key are locked.
+// serviceKeyEntries lists each pair of service and key, plus "*" if services without a key are rejected.
 func serviceKeyEntries(s *keyfile.Services) (all []string) {
 	if s.All {
 		all = append(all, "*")

@@ -22,8 +22,9 @@ type Observations struct {
 	Evidence    map[probe.Key]probe.Evidence
 }
 
-// ResolveProtocols quarantines copies of the members whose protocol differs from their service's, because Envoy uses
-// one protocol for all endpoints of a cluster.
+// ResolveProtocols rejects the members whose protocol (HTTP/1.1 or HTTP/2) differs from their service's, because Envoy
+// uses one protocol for all endpoints of a cluster. It replaces each of them with a copy whose Quarantine field gives
+// the reason.
 //
 // If an operator has set the service's protocol, no member is rejected. Otherwise the service keeps its protocol until
 // none of its endpoints answers and an endpoint with the other protocol does, so a newcomer never displaces endpoints
@@ -40,7 +41,8 @@ type protocolResolver struct {
 	reported map[uuid.UUID]bool // The members that have already been reported as rejected.
 }
 
-// apply resolves the protocol conflicts in r, and adds the rejections to r.
+// apply resolves the protocol conflicts in r, and adds the rejections to r. It keeps the members from before that step
+// in r.Proposed.
 func (a *protocolResolver) apply(r *Result, overrides []override.Override, observed Observations) {
 	switch r.Proposed = r.Members; {
 	case r.h2 == 0: // Without HTTP/2 members there is no conflict, so skip the scan.
@@ -115,6 +117,7 @@ func (s *protocolGroup) add(m *fleet.Member, rank healthRank) {
 	}
 }
 
+// beats reports whether the service should use this group's protocol rather than the other group's.
 func (s *protocolGroup) beats(o *protocolGroup) bool {
 	switch {
 	case s.bestRank != o.bestRank:
@@ -174,6 +177,8 @@ func mixedServices(members []*fleet.Member) map[string]bool {
 	return services
 }
 
+// resolveProtocols implements ResolveProtocols for the mixed services, which have members with both protocols. It sorts
+// each one's members into two groups by protocol, and rejects the members of the group that loses.
 func resolveProtocols(
 	members []*fleet.Member,
 	mixed map[string]bool,
