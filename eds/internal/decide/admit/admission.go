@@ -139,24 +139,24 @@ func (a *Admission) Admit(
 	a.protocols.apply(&r, overrides, observed)
 	a.refused.Store(&r.Refused)
 	r.Rights = a.currentRights()
-	for _, n := range r.NewRefusals {
-		a.total.WithLabelValues(string(n.Cause)).Inc()
-		a.logger.Log(context.Background(), a.refusalLogLevel(now),
-			"member refused", "id", n.Member.ID, "service", n.Member.Service,
-			"gossip", n.Member.Gossip, "address", n.Member.Endpoint.Addr, "cause", n.Cause, "reason", n.Member.Quarantine)
+	for _, refusal := range r.NewRefusals {
+		a.total.WithLabelValues(string(refusal.Cause)).Inc()
+		a.logger.Log(context.Background(), a.nextRefusalLogLevel(now),
+			"member refused", "id", refusal.Member.ID, "service", refusal.Member.Service,
+			"gossip", refusal.Member.Gossip, "address", refusal.Member.Endpoint.Addr, "cause", refusal.Cause, "reason", refusal.Member.Quarantine)
 	}
 	return r
 }
 
 // RefusalReason explains why the registrar may not register any endpoint of the service, or returns "" if it may. It
 // does not consider the limits on services and endpoints. It is safe for concurrent use.
-func (a *Admission) RefusalReason(service string, by fleet.Registered) string {
+func (a *Admission) RefusalReason(service string, registrar fleet.Registered) string {
 	opts := a.gate.opts // The options never change, so reading them is safe.
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
 	}
-	if _, owned := a.keys.Get().KeysFor(service); owned && !(by.Named && opts.ServersSign) {
-		return registeredReason(&fleet.Member{Service: service, Registered: by}, opts.ServersSign)
+	if _, owned := a.keys.Get().KeysFor(service); owned && !(registrar.Named && opts.ServersSign) {
+		return registeredReason(&fleet.Member{Service: service, Registered: registrar}, opts.ServersSign)
 	}
 	return ""
 }
@@ -175,9 +175,9 @@ func (a *Admission) Refused() map[Cause]int { return *a.refused.Load() }
 func (a *Admission) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{a.total,
 		metric.Set{Descs: []*prometheus.Desc{descRefused}, Read: func(w metric.Writer) {
-			now := a.Refused()
+			refused := a.Refused()
 			for _, c := range Causes {
-				w.Gauge(descRefused, float64(now[c]), string(c))
+				w.Gauge(descRefused, float64(refused[c]), string(c))
 			}
 		}}}
 }
@@ -186,7 +186,7 @@ var descRefused = prometheus.NewDesc("rollcall_members_refused",
 	"Members that may have no endpoint now, by cause.", []string{"cause"}, nil)
 
 // nextRefusalLogLevel counts one rejection, and returns the level at which to log it.
-func (a *Admission) refusalLogLevel(now time.Time) slog.Level {
+func (a *Admission) nextRefusalLogLevel(now time.Time) slog.Level {
 	if now.Sub(a.logWindowStart) >= time.Minute {
 		a.logWindowStart, a.logged = now, 0
 	}

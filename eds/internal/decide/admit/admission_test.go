@@ -11,14 +11,14 @@ func TestFloodOfRefusalsIsLoggedInPart(t *testing.T) {
 	now := time.Now()
 	warnings := 0
 	for range 10_000 {
-		if a.refusalLogLevel(now) == slog.LevelWarn {
+		if a.nextRefusalLogLevel(now) == slog.LevelWarn {
 			warnings++
 		}
 	}
 	if warnings != maxWarningsPerMinute {
 		t.Errorf("%d warnings", warnings)
 	}
-	if a.refusalLogLevel(now.Add(time.Minute)) != slog.LevelWarn {
+	if a.nextRefusalLogLevel(now.Add(time.Minute)) != slog.LevelWarn {
 		t.Error("a minute later nothing is said")
 	}
 }

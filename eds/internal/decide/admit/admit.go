@@ -97,7 +97,7 @@ type gate struct {
 	result        Result
 
 	slotsUsed map[string]int // Number of endpoint slots in use, by service.
-	h2        int            // Number of members that use HTTP/2.
+	numH2     int            // Number of members that use HTTP/2.
 }
 
 // newGate returns a gate with no members.
@@ -121,7 +121,7 @@ type Result struct {
 	NewRefusals    []Refusal
 	Refused        map[Cause]int // Number of currently rejected members, by cause.
 
-	h2 int // Number of members that use HTTP/2.
+	numH2 int // Number of members that use HTTP/2.
 
 	// The remaining fields are set by Admission, not by the gate.
 	Rights *route.Permissions // Which routes each service may claim.
@@ -143,20 +143,20 @@ func (g *gate) Admit(members []*fleet.Member) Result {
 	next := 0 // The position in the previous list at which the next member is expected.
 	for i, m := range members {
 		e := g.findEntry(next, m)
-		if e.m != nil {
+		if e.member != nil {
 			next = int(e.index) + 1
 		}
 		entries[i], e.index = e, int32(i)
-		if recheckAll || e.m == nil || !m.Equal(e.m) {
+		if recheckAll || e.member == nil || !m.Equal(e.member) {
 			proveChanged = g.evaluate(e, m) || proveChanged
 		}
-		e.m, e.seen = m, true
+		e.member, e.seen = m, true
 	}
 	for _, e := range g.entries {
 		if !e.seen {
 			g.releaseSlot(e)
 			g.setH2(e, false)
-			delete(g.byID, e.m.ID)
+			delete(g.byID, e.member.ID)
 			proveChanged = proveChanged || e.needsProof
 		}
 	}
@@ -187,7 +187,7 @@ func (g *gate) buildResult(proveChanged bool) {
 		ToProve:        g.result.ToProve,
 		ToProveChanged: proveChanged,
 		Refused:        make(map[Cause]int),
-		h2:             g.h2,
+		numH2:          g.numH2,
 	}
 	if proveChanged {
 		r.ToProve = nil
@@ -195,9 +195,9 @@ func (g *gate) buildResult(proveChanged bool) {
 	for i, e := range g.entries {
 		e.seen = false
 		if proveChanged && e.needsProof {
-			r.ToProve = append(r.ToProve, e.m)
+			r.ToProve = append(r.ToProve, e.member)
 		}
-		if e.cause == Unproven && e.m.Liveness == fleet.Alive {
+		if e.cause == Unproven && e.member.Liveness == fleet.Alive {
 			r.Pending++
 		}
 		r.NewlyAdmitted = r.NewlyAdmitted || e.slotService != "" && !e.hadSlot
@@ -207,7 +207,7 @@ func (g *gate) buildResult(proveChanged bool) {
 				r.Members = slices.Clone(g.members)
 			}
 			r.Refused[e.cause]++
-			refused := *e.m
+			refused := *e.member
 			refused.Quarantine = e.reason
 			r.Members[i] = &refused
 			if e.reportedCause != e.cause && !e.unchallenged {

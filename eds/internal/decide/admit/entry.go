@@ -15,9 +15,9 @@ import (
 // checkMember), which include a proof: it has to answer a challenge at its gossip address. It must then get a slot,
 // which is one place within the limits on services and on endpoints per service (see assignSlots).
 type entry struct {
-	m     *fleet.Member // The member as of the last Admit.
-	index int32         // The member's position in the last list.
-	seen  bool          // The running Admit has found the member in its list.
+	member *fleet.Member // The member as of the last Admit.
+	index  int32         // The member's position in the last list.
+	seen   bool          // The running Admit has found the member in its list.
 
 	h2           bool // The member uses HTTP/2.
 	needsProof   bool // The member needs an address proof.
@@ -45,9 +45,9 @@ type verdict struct {
 func (g *gate) evaluate(e *entry, m *fleet.Member) bool {
 	g.setH2(e, m.Protocol == fleet.ProtocolH2)
 	neededProof := e.needsProof
-	proveChanged := e.m == nil || e.m.Gossip != m.Gossip
+	proveChanged := e.member == nil || e.member.Gossip != m.Gossip
 	e.needsProof, e.unchallenged = false, false
-	if e.m != nil && !sameMetadata(e.m, m) {
+	if e.member != nil && !sameMetadata(e.member, m) {
 		e.keys = nil
 	}
 	e.ownVerdict = verdict{}
@@ -69,12 +69,12 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	keys, owned := g.owners.KeysFor(m.Service)
 	// The endpoint was registered over HTTP or by an agent, and its address was checked then.
 	if m.Registered != (fleet.Registered{}) {
-		if owned && !(m.Registered.Named && g.opts.ServersSign) && !g.isSigned(e, m, keys) {
+		if owned && !(m.Registered.Named && g.opts.ServersSign) && !g.checkSignature(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}
 		}
 		return verdict{}
 	}
-	if owned && !g.isSigned(e, m, keys) {
+	if owned && !g.checkSignature(e, m, keys) {
 		return verdict{Signature, signatureReason(m, keys)}
 	}
 	endpoint := m.Endpoint.Addr.Addr()
@@ -136,7 +136,7 @@ func registeredReason(m *fleet.Member, serversSign bool) string {
 }
 
 // checkSignature reports whether m is signed by one of keys. It caches the result in e.
-func (g *gate) isSigned(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
+func (g *gate) checkSignature(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
 	if e.keys == nil || !slices.EqualFunc(e.keys, keys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
 		e.keys, e.signed = keys, false
 		if m.Registered == (fleet.Registered{}) {
@@ -152,9 +152,9 @@ func (g *gate) isSigned(e *entry, m *fleet.Member, keys []ed25519.PublicKey) boo
 func (g *gate) setH2(e *entry, h2 bool) {
 	switch {
 	case h2 && !e.h2:
-		g.h2++
+		g.numH2++
 	case !h2 && e.h2:
-		g.h2--
+		g.numH2--
 	}
 	e.h2 = h2
 }
@@ -174,7 +174,7 @@ func sameMetadata(a, b *fleet.Member) bool {
 // be trusted. Departed members occupy no slot.
 func (g *gate) assignSlots() {
 	for _, e := range g.entries {
-		m := e.m
+		m := e.member
 		if e.ownVerdict.cause != "" || e.slotService != "" ||
 			m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Service == "" {
 			e.cause, e.reason = e.ownVerdict.cause, e.ownVerdict.reason
@@ -192,7 +192,7 @@ func (g *gate) assignSlots() {
 
 // takeSlot gives e a slot in its service, or returns why there is none.
 func (g *gate) takeSlot(e *entry) (Cause, string) {
-	service := e.m.Service
+	service := e.member.Service
 	switch n := g.slotsUsed[service]; {
 	case n == 0 && len(g.slotsUsed) >= g.opts.MaxServices:
 		return Services, fmt.Sprintf("there are %d services already, see --max-services", len(g.slotsUsed))

@@ -43,25 +43,25 @@ type protocolResolver struct {
 
 // apply resolves the protocol conflicts in r, and adds the rejections to r. It keeps the members from before that step
 // in r.Proposed.
-func (a *protocolResolver) apply(r *Result, overrides []override.Override, observed Observations) {
+func (p *protocolResolver) apply(r *Result, overrides []override.Override, observed Observations) {
 	switch r.Proposed = r.Members; {
-	case r.h2 == 0: // Without HTTP/2 members there is no conflict, so skip the scan.
-		a.members, a.mixed = nil, nil
-	case !slicediff.Same(r.Proposed, a.members):
-		a.members, a.mixed = r.Proposed, mixedServices(r.Proposed)
+	case r.numH2 == 0: // Without HTTP/2 members there is no conflict, so skip the scan.
+		p.members, p.mixed = nil, nil
+	case !slicediff.Same(r.Proposed, p.members):
+		p.members, p.mixed = r.Proposed, mixedServices(r.Proposed)
 	}
-	r.Members = resolveProtocols(r.Proposed, a.mixed, overrides, observed)
-	reported := a.reported
-	if a.reported = nil; slicediff.Same(r.Members, r.Proposed) {
+	r.Members = resolveProtocols(r.Proposed, p.mixed, overrides, observed)
+	reported := p.reported
+	if p.reported = nil; slicediff.Same(r.Members, r.Proposed) {
 		return
 	}
-	a.reported = make(map[uuid.UUID]bool)
+	p.reported = make(map[uuid.UUID]bool)
 	r.NewRefusals, r.Refused = slices.Clone(r.NewRefusals), maps.Clone(r.Refused) // The gate still owns the originals.
 	for i, m := range r.Members {
 		if m == r.Proposed[i] || m.Liveness != fleet.Alive {
 			continue
 		}
-		if a.reported[m.ID] = true; !reported[m.ID] {
+		if p.reported[m.ID] = true; !reported[m.ID] {
 			r.NewRefusals = append(r.NewRefusals, Refusal{m, Protocol})
 		}
 		r.Refused[Protocol]++
@@ -101,33 +101,33 @@ const (
 type protocolGroup struct {
 	bestRank  healthRank    // The best rank of any member.
 	incumbent bool          // The service has used this protocol until now.
-	n         int           // Number of members with the best rank.
+	numBest   int           // Number of members with the best rank.
 	first     *fleet.Member // The member with the best rank that started first.
 }
 
-func (s *protocolGroup) add(m *fleet.Member, rank healthRank) {
-	if rank > s.bestRank {
-		s.bestRank, s.n = rank, 0
+func (g *protocolGroup) add(m *fleet.Member, rank healthRank) {
+	if rank > g.bestRank {
+		g.bestRank, g.numBest = rank, 0
 	}
-	if rank == rankUnusable || rank < s.bestRank {
+	if rank == rankUnusable || rank < g.bestRank {
 		return
 	}
-	if s.n++; s.n == 1 || startedBefore(m, s.first) {
-		s.first = m
+	if g.numBest++; g.numBest == 1 || startedBefore(m, g.first) {
+		g.first = m
 	}
 }
 
 // beats reports whether the service should use this group's protocol rather than the other group's.
-func (s *protocolGroup) beats(o *protocolGroup) bool {
+func (g *protocolGroup) beats(other *protocolGroup) bool {
 	switch {
-	case s.bestRank != o.bestRank:
-		return s.bestRank > o.bestRank
-	case s.incumbent != o.incumbent:
-		return s.incumbent
-	case s.n != o.n:
-		return s.n > o.n
+	case g.bestRank != other.bestRank:
+		return g.bestRank > other.bestRank
+	case g.incumbent != other.incumbent:
+		return g.incumbent
+	case g.numBest != other.numBest:
+		return g.numBest > other.numBest
 	default:
-		return s.n > 0 && startedBefore(s.first, o.first)
+		return g.numBest > 0 && startedBefore(g.first, other.first)
 	}
 }
 
@@ -230,8 +230,8 @@ func resolveProtocols(
 
 // rank returns the healthRank of m. e is its endpoint in the latest Snapshot, or nil if the member is new or was
 // rejected.
-func (s *Observations) rank(m *fleet.Member, e *registry.Endpoint) healthRank {
-	switch verdict := s.Evidence[probe.KeyOf(m)].Verdict; {
+func (o *Observations) rank(m *fleet.Member, e *registry.Endpoint) healthRank {
+	switch verdict := o.Evidence[probe.KeyOf(m)].Verdict; {
 	case !mayServe(m) || m.Endpoint.Health != fleet.Healthy:
 		return rankUnusable
 	case e != nil && e.Served && e.Held:
