@@ -22,7 +22,9 @@ const (
 	maxRetries             = 16  // Concurrent retries for all agents.
 )
 
-// candidate is an endpoint that must pass a health check from this server before it is registered.
+// candidate is an endpoint that must pass a health check from this server before it is registered, because the agent
+// cannot tell whether other machines can reach it. New candidates wait in their agent's queue for a few workers. A
+// candidate that fails leaves the queue and is retried by its own goroutine.
 type candidate struct {
 	ctx      context.Context // Canceled when newer information about the endpoint arrives.
 	endpoint *endpoint

@@ -24,19 +24,22 @@ const (
 	drainRetryDelay       = time.Second     // Delay before inconclusive load reports are queried again.
 )
 
-// agent is the state of one connected agent, including the table of its machine's endpoints.
+// agent is the state of one connected agent, including the table of its machine's endpoints. Each message from the
+// agent gives the state of one endpoint, and handleEntry passes it to the matching method, such as onRunning. While the
+// agent is connected, this server holds its registrations, which keeps their leases from expiring without renewals.
 type agent struct {
 	*Server
-	ctx           context.Context
-	cancel        context.CancelFunc
-	from          netip.Addr
-	registrar     string          // from as a string, shared by all of the agent's registrations.
-	engine        json.RawMessage // The container engine's name, which tells apart several agents on one machine.
-	session       int64           // See agentproto.ParamSession.
-	conn          Conn            // Nil in tests.
-	unreachable   bool            // The agent has timed out.
-	machineSeenAt time.Time       // When the agent's machine last responded while the agent did not.
-	work          sync.WaitGroup  // Goroutines that work on this agent's endpoints.
+	ctx       context.Context
+	cancel    context.CancelFunc
+	from      netip.Addr
+	registrar string          // from as a string, shared by all of the agent's registrations.
+	engine    json.RawMessage // The container engine's name, which tells apart several agents on one machine.
+	// The number of this connection among the agent's sessions. Later sessions have higher numbers.
+	session       int64
+	conn          Conn           // Nil in tests.
+	unreachable   bool           // The agent has timed out.
+	machineSeenAt time.Time      // When the agent's machine last responded while the agent did not.
+	work          sync.WaitGroup // Goroutines that work on this agent's endpoints.
 	replyQueue
 	agentRetrySlots *semaphore.Weighted // Limits this agent's retried health checks.
 	hasNewUndecided atomic.Bool         // Some endpoints in undecided have not been looked up in a Snapshot yet.
@@ -51,10 +54,12 @@ type agent struct {
 
 // endpoint is the state of one address that the agent has reported.
 type endpoint struct {
+	// The agent's ID for the process at this address.
 	instance string
 	stop     context.CancelFunc // Cancels the running health check or drain. Nil if there is none.
 	key      probe.Key          // Zero until the endpoint is registered.
-	release  func()
+	// Releases the hold on the registration. Nil while the endpoint is not registered.
+	release func()
 }
 
 func (m *Server) newAgent(ctx context.Context, from netip.Addr, engine string, session int64, out io.Writer) *agent {

@@ -40,17 +40,27 @@ const (
 	reconnectGracePeriod = 300 * time.Millisecond // Time for an agent to reconnect after a lost connection or a restart.
 )
 
-// Store is the part of regstore.Store that a Server uses.
+// Store is the part of regstore.Store that a Server uses. An agent is identified by its machine's IP address (the
+// registrar) and by the name of its container engine. That name is JSON because it is stored in Lease.Note, the field
+// for data that is specific to the registering protocol.
 type Store interface {
+	// DeregisterInstance starts to drain an endpoint, and MarkLeft completes the drain.
 	DeregisterInstance(c regstore.Request) (id uuid.UUID, known bool)
 	MarkLeft(endpoint probe.Key)
+	// MarkRefused ends a registration because its port refuses connections or its process has exited.
 	MarkRefused(endpoint probe.Key)
+	// Refusals is signaled when the registration of a connected agent has ended because the endpoint was presumed dead.
+	// DrainRefusals returns those endpoints, and RefusedRequest the request that registers one of them again.
 	Refusals() <-chan struct{}
 	DrainRefusals() []probe.Key
 	RefusedRequest(endpoint probe.Key) (c regstore.Request, refused bool)
+	// MarkAgentUnreachable makes the EDS servers check an endpoint themselves. vanished means that not only the agent
+	// but its whole machine is unreachable.
 	MarkAgentUnreachable(endpoint probe.Key, vanished bool)
 	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, stands bool)
+	// ExpelUnreachableAgents ends the registrations of agents that are not connected.
 	ExpelUnreachableAgents()
+	// Hold keeps a registration's lease from expiring until release is called.
 	Hold(endpoint probe.Key) (release func())
 	IsActive(service string, addr netip.AddrPort) bool
 	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
@@ -69,7 +79,8 @@ type Options struct {
 	MachineReachable func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool
 	// Reports whether this process has been paused since the given time.
 	WasPaused func(since time.Time) bool
-	// Signaled after a gossip key was removed.
+	// Signaled after a gossip key was removed. Agents that do not reconnect with a remaining key lose their
+	// registrations.
 	KeyRemoved <-chan struct{}
 	// Networks in which an agent may register addresses other than its own.
 	Allow []netip.Prefix
@@ -78,14 +89,17 @@ type Options struct {
 	Logger       *slog.Logger
 }
 
-// Server serves the long-lived streaming requests of agents.
+// Server serves the long-lived streaming requests of agents. An agent sends one entry for each change of an endpoint on
+// its machine. The Server turns the entries into registrations (agent.go), checks each new endpoint first (admit.go),
+// replies whether it is served or has drained (replies.go), and detects agents that stop responding (liveness.go).
 type Server struct {
 	Options
 	lifetime context.Context // Canceled by Close.
 	close    context.CancelFunc
 
-	latest          latest.Value[*registry.Snapshot]
-	firstCheckSlots *semaphore.Weighted // Limits the first health checks of all agents.
+	latest latest.Value[*registry.Snapshot]
+	// Limits how many new endpoints, of all agents, get their first health check at once.
+	firstCheckSlots *semaphore.Weighted
 	retrySlots      *semaphore.Weighted // Limits the retried health checks of all agents.
 
 	mu     sync.Mutex // Guards agents, and each agent's unreachable and machineSeenAt fields.

@@ -43,6 +43,10 @@ func WithConn(ctx context.Context, c net.Conn) context.Context {
 
 // Run tells agents whether their new endpoints are served, and acts as a failure detector for agents, until ctx is
 // done. The detector is needed because a connection stays open when the machine at its other end dies.
+//
+// When an agent has sent nothing for agentTimeout, this server probes its machine. If nothing responds, the machine has
+// vanished and all EDS servers start checking the agent's endpoints at once. Otherwise the agent gets until
+// extendedAgentTimeout.
 func (m *Server) Run(ctx context.Context) {
 	tick := time.NewTicker(livenessInterval)
 	defer tick.Stop()
@@ -88,8 +92,9 @@ func (m *Server) forEachAgent(do func(*agent)) {
 	}
 }
 
-// findTimedOut returns the agents that have just timed out, and restores those that respond again. If many agents are
-// quiet at once or this process was paused, the fault is probably here, so the longer timeout applies.
+// markTimedOut marks the agents that have just timed out as unreachable and returns them. It also restores those that
+// respond again. If many agents are quiet at once or this process was paused, the fault is probably here, so the longer
+// timeout applies.
 func (m *Server) findTimedOut(now time.Time) (list []*agent) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
