@@ -62,12 +62,12 @@ type endpoint struct {
 	release func()
 }
 
-func (m *Server) newAgent(ctx context.Context, from netip.Addr, engine string, session int64, out io.Writer) *agent {
+func (s *Server) newAgent(ctx context.Context, from netip.Addr, engine string, session int64, out io.Writer) *agent {
 	conn, _ := ctx.Value(connKey{}).(Conn)
 	ctx, end := context.WithCancel(ctx)
 	name, _ := json.Marshal(engine) // Marshaling a string never fails.
 	return &agent{
-		Server:          m,
+		Server:          s,
 		conn:            conn,
 		ctx:             ctx,
 		cancel:          end,

@@ -108,11 +108,11 @@ type Server struct {
 
 // New returns a Server. The caller must also call Run.
 func New(opts Options) *Server {
-	open, end := context.WithCancel(context.Background())
+	lifetime, cancel := context.WithCancel(context.Background())
 	return &Server{
 		Options:         opts,
-		lifetime:        open,
-		close:           end,
+		lifetime:        lifetime,
+		close:           cancel,
 		firstCheckSlots: semaphore.NewWeighted(maxFirstChecks),
 		retrySlots:      semaphore.NewWeighted(maxRetries),
 		latest:          latest.New[*registry.Snapshot](),
@@ -121,37 +121,37 @@ func New(opts Options) *Server {
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
-func (m *Server) Update(snap *registry.Snapshot) { m.latest.Put(snap) }
+func (s *Server) Update(snap *registry.Snapshot) { s.latest.Put(snap) }
 
 // Agents returns the number of agents that are connected to this server.
-func (m *Server) Agents() int {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return len(m.agents)
+func (s *Server) Agents() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.agents)
 }
 
 // addAgent tracks a connected agent until release is called. It closes earlier sessions of the same agent.
-func (m *Server) addAgent(a *agent) (release func()) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for other := range m.agents {
+func (s *Server) addAgent(a *agent) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for other := range s.agents {
 		if other.session < a.session && other.from == a.from && bytes.Equal(other.engine, a.engine) {
 			other.cancel()
 		}
 	}
-	m.agents[a] = true
+	s.agents[a] = true
 	return func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		delete(m.agents, a)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.agents, a)
 	}
 }
 
 // Close disconnects all agents, which then move to another EDS server.
-func (m *Server) Close() { m.close() }
+func (s *Server) Close() { s.close() }
 
 // ServeHTTP implements http.Handler. It processes an agent's messages until the agent disconnects.
-func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	from, err := sender.Address(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -168,14 +168,14 @@ func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("%s: %v", agentproto.ParamSession, err), http.StatusBadRequest)
 		return
 	}
-	a := m.newAgent(r.Context(), from, engine, session, stream.New(w, r, writeTimeout))
+	a := s.newAgent(r.Context(), from, engine, session, stream.New(w, r, writeTimeout))
 	defer a.cancel()
 	if http.NewResponseController(w).Flush() != nil { // The agent waits for the response headers.
 		return
 	}
-	release := m.addAgent(a)
-	m.Logger.Info("agent connected", "address", from)
-	defer context.AfterFunc(m.lifetime, a.cancel)()
+	release := s.addAgent(a)
+	s.Logger.Info("agent connected", "address", from)
+	defer context.AfterFunc(s.lifetime, a.cancel)()
 	closed := make(chan struct{})
 	context.AfterFunc(a.ctx, func() { // Closing the body interrupts a blocked read.
 		defer close(closed)
@@ -186,7 +186,7 @@ func (m *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	release()
 	a.cancel()
 	a.disconnect()
-	m.Logger.Info("agent disconnected; this server now checks its endpoints",
+	s.Logger.Info("agent disconnected; this server now checks its endpoints",
 		"address", from, "endpoints", len(a.endpoints), "reason", err)
 }
 

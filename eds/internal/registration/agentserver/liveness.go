@@ -47,7 +47,7 @@ func WithConn(ctx context.Context, c net.Conn) context.Context {
 // When an agent has sent nothing for agentTimeout, this server probes its machine. If nothing responds, the machine has
 // vanished and all EDS servers start checking the agent's endpoints at once. Otherwise the agent gets until
 // extendedAgentTimeout.
-func (m *Server) Run(ctx context.Context) {
+func (s *Server) Run(ctx context.Context) {
 	tick := time.NewTicker(livenessInterval)
 	defer tick.Stop()
 	expel := time.NewTimer(reauthTimeout)
@@ -60,23 +60,23 @@ func (m *Server) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case snap = <-m.latest:
-			m.forEachAgent(func(a *agent) { a.reportDecisions(snap) })
-		case <-m.Store.Refusals():
-			for _, endpoint := range m.Store.DrainRefusals() {
-				m.forEachAgent(func(a *agent) { a.onPortRefused(endpoint) })
+		case snap = <-s.latest:
+			s.forEachAgent(func(a *agent) { a.reportDecisions(snap) })
+		case <-s.Store.Refusals():
+			for _, endpoint := range s.Store.DrainRefusals() {
+				s.forEachAgent(func(a *agent) { a.onPortRefused(endpoint) })
 			}
-		case <-m.KeyRemoved: // The pool has closed all tunnels, and agents must reconnect with a remaining key.
+		case <-s.KeyRemoved: // The pool has closed all tunnels, and agents must reconnect with a remaining key.
 			expel.Reset(reauthTimeout)
 		case <-expel.C:
-			m.Store.ExpelUnreachableAgents()
+			s.Store.ExpelUnreachableAgents()
 		case now := <-tick.C:
-			m.forEachAgent(func(a *agent) {
+			s.forEachAgent(func(a *agent) {
 				if a.hasNewUndecided.Load() { // An unchanged registration produces no new Snapshot.
 					a.reportDecisions(snap)
 				}
 			})
-			for _, a := range m.findTimedOut(now) {
+			for _, a := range s.markTimedOut(now) {
 				probing.Go(func() { a.handleTimeout(ctx) })
 			}
 		}
@@ -84,10 +84,10 @@ func (m *Server) Run(ctx context.Context) {
 }
 
 // forEachAgent calls do for every connected agent.
-func (m *Server) forEachAgent(do func(*agent)) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for a := range m.agents {
+func (s *Server) forEachAgent(do func(*agent)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for a := range s.agents {
 		do(a)
 	}
 }
@@ -95,11 +95,11 @@ func (m *Server) forEachAgent(do func(*agent)) {
 // markTimedOut marks the agents that have just timed out as unreachable and returns them. It also restores those that
 // respond again. If many agents are quiet at once or this process was paused, the fault is probably here, so the longer
 // timeout applies.
-func (m *Server) findTimedOut(now time.Time) (list []*agent) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (s *Server) markTimedOut(now time.Time) (list []*agent) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	quiet := 0
-	for a := range m.agents {
+	for a := range s.agents {
 		switch ago := now.Sub(a.lastReceived()); {
 		case ago <= agentTimeout && a.unreachable:
 			a.unreachable = false
@@ -114,7 +114,7 @@ func (m *Server) findTimedOut(now time.Time) (list []*agent) {
 			}
 		}
 	}
-	if quiet > max(1, len(m.agents)/4) || m.WasPaused(now.Add(-agentTimeout)) {
+	if quiet > max(1, len(s.agents)/4) || s.WasPaused(now.Add(-agentTimeout)) {
 		kept := list[:0]
 		for _, a := range list {
 			if now.Sub(a.lastReceived()) > extendedAgentTimeout {
@@ -162,8 +162,8 @@ func (a *agent) lastReceived() time.Time {
 	if a.conn == nil {
 		return time.Now()
 	}
-	_, ep := a.conn.Heard()
-	return ep
+	_, at := a.conn.Heard()
+	return at
 }
 
 // handleTimeout makes all EDS servers check the endpoints of an agent that has timed out, and records whether its
