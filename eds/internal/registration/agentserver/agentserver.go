@@ -45,7 +45,7 @@ const (
 // for data that is specific to the registering protocol.
 type Store interface {
 	// DeregisterInstance starts to drain an endpoint, and MarkLeft completes the drain.
-	DeregisterInstance(c regstore.Request) (id uuid.UUID, known bool)
+	DeregisterInstance(req regstore.Request) (id uuid.UUID, known bool)
 	MarkLeft(endpoint probe.Key)
 	// MarkRefused ends a registration because its port refuses connections or its process has exited.
 	MarkRefused(endpoint probe.Key)
@@ -53,19 +53,19 @@ type Store interface {
 	// DrainRefusals returns those endpoints, and RefusedRequest the request that registers one of them again.
 	Refusals() <-chan struct{}
 	DrainRefusals() []probe.Key
-	RefusedRequest(endpoint probe.Key) (c regstore.Request, refused bool)
+	RefusedRequest(endpoint probe.Key) (req regstore.Request, refused bool)
 	// MarkAgentUnreachable makes the EDS servers check an endpoint themselves. vanished means that not only the agent
 	// but its whole machine is unreachable.
 	MarkAgentUnreachable(endpoint probe.Key, vanished bool)
-	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, stands bool)
+	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
 	// ExpelUnreachableAgents ends the registrations of agents that are not connected.
 	ExpelUnreachableAgents()
 	// Hold keeps a registration's lease from expiring until release is called.
 	Hold(endpoint probe.Key) (release func())
 	IsActive(service string, addr netip.AddrPort) bool
 	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
-	AgentRegistrations(by string, engine json.RawMessage) []regstore.Registration
-	LatestSession(by string, engine json.RawMessage) (latest int64)
+	AgentRegistrations(registrar string, engine json.RawMessage) []regstore.Registration
+	LatestSession(registrar string, engine json.RawMessage) (latest int64)
 }
 
 // Options are the dependencies and limits of a Server.
