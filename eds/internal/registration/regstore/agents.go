@@ -10,7 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// This file handles the registrations that agents make.
+// This file handles the registrations that agents make. An agent registers all the endpoints on its machine over one
+// long-lived request, which replaces their renewals. It is identified by its machine's IP address (Registration.By) and
+// the name of its container engine (Lease.Note).
 
 // An agent that loses its connection starts a new session, with the same or another EDS server. Messages from the old
 // session may still arrive later, because a server was paused or the network delayed them. Sessions are therefore
@@ -56,7 +58,7 @@ func (s *Store) AgentRegistrations(by string, engine json.RawMessage) (list []Re
 	return list
 }
 
-// countSession adds e to its agent's registrations if delta is positive, and otherwise removes it. The caller holds mu.
+// indexSession adds e to its agent's registrations if delta is positive, and otherwise removes it. The caller holds mu.
 func (s *Store) countSession(e *entry, delta int) {
 	last := s.sessions[e.agentKey()]
 	if last == nil {

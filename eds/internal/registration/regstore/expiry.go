@@ -80,15 +80,18 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// SetLiveServers tells the store which EDS servers are alive. A live server is responsible for the leases of the
-// registrations that carry its stamp.
+// SetLiveServers tells the store which EDS servers are alive. A registration's stamp (its version timestamp) identifies
+// the server that receives its renewals. While that server is alive, only it expires the lease. Otherwise any server
+// may.
 func (s *Store) SetLiveServers(alive map[uuid.UUID]bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.liveServers = alive
 }
 
-// sweep expires leases and deletes old tombstones.
+// sweep expires leases and deletes old tombstones, which are the records of registrations that have ended. A
+// registration whose lease expires becomes Overdue, and its endpoint is served for as long as it passes its health
+// check. It ends instead if its port has refused a connection since the last renewal.
 func (s *Store) sweep(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

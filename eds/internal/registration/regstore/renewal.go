@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// Renewal describes the last renewal of a registration.
+// Renewal describes the last time that an application repeated its registration request to extend its lease.
 type Renewal struct {
 	By     string    // Who registered the endpoint.
 	At     time.Time // Zero if another server receives the renewals, or did until it went away.

@@ -10,7 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 )
 
-// This file implements antientropy.Store.
+// This file implements antientropy.Store, through which the EDS servers compare checksums and exchange the
+// registrations that differ. Each registration has a stamp, a version timestamp that includes the ID of the server that
+// wrote it. For each address the highest stamp wins, except as entry.supersedes describes.
 
 // Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.opts.Self }
@@ -80,6 +82,7 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 }
 
 // supersedes reports whether e wins although r has a later stamp, because the server that made r did not know about e.
+// That is the case if r is from an earlier session of the same agent, or if r renews an instance that has deregistered.
 func (e *entry) supersedes(r Registration) bool {
 	if r.ViaAgent {
 		return e.ViaAgent && r.Session < e.Session && r.agentKey() == e.agentKey()

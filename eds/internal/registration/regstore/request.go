@@ -12,10 +12,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Request is a request to register or renew an endpoint.
+// Request is a request to register or renew an endpoint. Each address has one registration, so a request may conflict
+// with the current one. While that is renewed in time, it belongs to its registrar (whoever registered it), and
+// requests from others are rejected.
 type Request struct {
-	Member   fleet.Member // The endpoint's metadata. The Store sets its ID, start time and revision.
-	By       fleet.Registered
+	Member fleet.Member // The endpoint's metadata. The Store sets its ID, start time and revision.
+	// The registrar.
+	By fleet.Registered
+	// The application's own ID for this run of itself. May be empty.
 	Instance string
 	ViaAgent bool  // See Registration.ViaAgent.
 	Session  int64 // See Registration.Session.
@@ -53,8 +57,8 @@ func (r Registration) registrarName() string {
 	return r.By
 }
 
-// CheckDeregister returns an error if by may not deregister r, because somebody else registered it and still renews it.
-// An empty by means an operator, who may deregister anything.
+// CheckDeregister returns an error if actor may not deregister r, because somebody else registered it and still renews
+// it. An empty actor means an operator, who may deregister anything.
 func (r Registration) CheckDeregister(by string) error {
 	if by != "" && (by != r.By || r.ViaAgent) && r.State == Renewed {
 		return TakenError{Addr: r.Addr, By: r.registrarName()}

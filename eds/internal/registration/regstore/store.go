@@ -37,8 +37,12 @@ type Options struct {
 	Logger       *slog.Logger
 }
 
-// Store holds the registrations of all EDS servers. It is safe for concurrent use, except that Run and DrainOutbox must
-// each have a single caller.
+// Store holds the registrations of all EDS servers, one for each address. A registration is a lease, which the
+// application renews by repeating its request or by keeping the request open. It is active until it ends by being
+// deregistered or presumed dead (see State), and is then kept for a while as a tombstone. Each change gets a stamp, a
+// version timestamp that also identifies the server that made it, and is saved and replicated in the background.
+//
+// A Store is safe for concurrent use, except that Run and DrainOutbox must each have a single caller.
 type Store struct {
 	opts          Options
 	changed       latest.Signal
@@ -149,7 +153,7 @@ func (s *Store) isFull(req Request) bool {
 	return s.activeDirect >= s.maxActive() || s.activeByMachine[req.Member.Endpoint.Addr.Addr()] >= s.maxActive()/4
 }
 
-// Deregister starts draining the registration at addr, and MarkLeft completes it. An empty by means an operator, who
+// Deregister starts draining the registration at addr, and MarkLeft completes it. An empty actor means an operator, who
 // may deregister anything. Deregister returns the previous registration, and false if the service has none at addr.
 func (s *Store) Deregister(service string, addr netip.AddrPort, by string) (prev Registration, known bool, err error) {
 	s.mu.Lock()
@@ -337,7 +341,8 @@ func (s *Store) setListed(e *entry, listed bool) {
 	s.changed.Set()
 }
 
-// count adds e to the counters if delta is 1, and removes it if delta is -1. The caller holds mu.
+// updateTotals adds e to the counters and the index of agent sessions if delta is 1, and removes it if delta is -1. The
+// caller holds mu.
 func (s *Store) count(e *entry, delta int) {
 	if e.ViaAgent {
 		s.countSession(e, delta)
