@@ -59,7 +59,7 @@ func (s *Store) AgentRegistrations(by string, engine json.RawMessage) (list []Re
 }
 
 // indexSession adds e to its agent's registrations if delta is positive, and otherwise removes it. The caller holds mu.
-func (s *Store) countSession(e *entry, delta int) {
+func (s *Store) indexSession(e *entry, delta int) {
 	last := s.sessions[e.agentKey()]
 	if last == nil {
 		last = &session{registrations: make(map[*entry]bool)}

@@ -159,7 +159,7 @@ func (s *Store) makeRoom() bool {
 // remove deletes the entry for addr from memory and from disk. The caller holds mu.
 func (s *Store) remove(addr netip.AddrPort) {
 	e, _ := s.entries.Delete(addr)
-	s.count(e, -1)
+	s.updateTotals(e, -1)
 	s.unindexNames(e)
 	s.setListed(e, false)
 	s.unsaved.addrs[addr] = true

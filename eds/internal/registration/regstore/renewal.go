@@ -72,11 +72,11 @@ func (s *Store) countOverdue(now time.Time) (renewed, late int, longest map[regi
 		if late++; e.ViaAgent {
 			continue
 		}
-		of, last := registrar{e.member.Service, e.By}, e.lastRequest
+		key, last := registrar{e.member.Service, e.By}, e.lastRequest
 		if last.IsZero() {
 			last = e.Since
 		}
-		longest[of] = max(longest[of], now.Sub(last))
+		longest[key] = max(longest[key], now.Sub(last))
 	}
 	return s.activeDirect + s.activeViaAgent - late, late, longest
 }

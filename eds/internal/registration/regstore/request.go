@@ -59,8 +59,8 @@ func (r Registration) registrarName() string {
 
 // CheckDeregister returns an error if actor may not deregister r, because somebody else registered it and still renews
 // it. An empty actor means an operator, who may deregister anything.
-func (r Registration) CheckDeregister(by string) error {
-	if by != "" && (by != r.By || r.ViaAgent) && r.State == Renewed {
+func (r Registration) CheckDeregister(actor string) error {
+	if actor != "" && (actor != r.By || r.ViaAgent) && r.State == Renewed {
 		return TakenError{Addr: r.Addr, By: r.registrarName()}
 	}
 	return nil

@@ -155,7 +155,7 @@ func (s *Store) isFull(req Request) bool {
 
 // Deregister starts draining the registration at addr, and MarkLeft completes it. An empty actor means an operator, who
 // may deregister anything. Deregister returns the previous registration, and false if the service has none at addr.
-func (s *Store) Deregister(service string, addr netip.AddrPort, by string) (prev Registration, known bool, err error) {
+func (s *Store) Deregister(service string, addr netip.AddrPort, actor string) (prev Registration, known bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entries.Get(addr)
@@ -165,7 +165,7 @@ func (s *Store) Deregister(service string, addr netip.AddrPort, by string) (prev
 	case e.State == Leaving || e.State == Left:
 		return e.Registration, true, nil
 	}
-	if err := e.CheckDeregister(by); err != nil {
+	if err := e.CheckDeregister(actor); err != nil {
 		return Registration{}, false, err
 	}
 	s.setState(time.Now(), e, Leaving)
@@ -270,18 +270,18 @@ func (s *Store) update(now time.Time, r Registration) { _ = s.putLocal(now, r) }
 
 // putLocal stamps a change made at this server, stores it and queues it for replication. The caller holds mu.
 func (s *Store) putLocal(now time.Time, r Registration) error {
-	var came time.Time
+	var lastRequest time.Time
 	if prev := s.entryOf(probe.Key{ID: r.ID, Addr: r.Addr}); prev != nil {
-		came = prev.lastRequest
+		lastRequest = prev.lastRequest
 	}
 	r.Stamp, r.LastRequest = s.clock.Next(now), time.Time{}
 	if r.State != Renewed { // Otherwise every renewal would have to be replicated.
-		r.LastRequest = came.UTC()
+		r.LastRequest = lastRequest.UTC()
 	}
 	if err := s.put(now, r); err != nil {
 		return err
 	}
-	s.entries.Get(r.Addr).lastRequest = came
+	s.entries.Get(r.Addr).lastRequest = lastRequest
 	s.outbox.Add(r)
 	return nil
 }
@@ -308,9 +308,9 @@ func (s *Store) put(now time.Time, r Registration) error {
 	}
 	s.entries.Put(r.Addr, e)
 	s.indexNames(e)
-	s.count(e, 1)
+	s.updateTotals(e, 1)
 	if prev != nil {
-		s.count(prev, -1)
+		s.updateTotals(prev, -1)
 	}
 	s.unsaved.addrs[r.Addr] = true
 	s.dirty.Set()
@@ -343,9 +343,9 @@ func (s *Store) setListed(e *entry, listed bool) {
 
 // updateTotals adds e to the counters and the index of agent sessions if delta is 1, and removes it if delta is -1. The
 // caller holds mu.
-func (s *Store) count(e *entry, delta int) {
+func (s *Store) updateTotals(e *entry, delta int) {
 	if e.ViaAgent {
-		s.countSession(e, delta)
+		s.indexSession(e, delta)
 	}
 	switch {
 	case e.State.isEnded():
