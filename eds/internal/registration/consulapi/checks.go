@@ -18,7 +18,9 @@ func unknownCheck(id string) error {
 		"Unknown check ID %.200q. Ensure that the check ID is passed, not the check name.", id)
 }
 
-// registerCheck adds a check to a service, or replaces its definition.
+// registerCheck adds a check to a service, or replaces its definition. Consul has two kinds of checks. The application
+// reports the status of a TTL check itself, and must do so within the TTL. HTTP and TCP checks are probed, here by the
+// EDS servers.
 func (a *Agent) registerCheck(r *http.Request) (any, error) {
 	var d checkDefinition
 	if err := readBody(r, &d); err != nil {

@@ -49,7 +49,7 @@ type Options struct {
 	Store               Store
 	Tracker             *lifecycle.Tracker
 	RegistrationService *registration.Service
-	// Returns why by may not register the service, or "" if it may.
+	// Returns why the registrar may not register the service, or "" if it may.
 	DenyReason func(service string, by fleet.Registered) string
 	// Networks in which a caller may register addresses other than its own.
 	Allow []netip.Prefix
@@ -58,7 +58,8 @@ type Options struct {
 	Logger    *slog.Logger
 }
 
-// Agent serves the routes of a Consul agent. It is safe for concurrent use.
+// Agent serves the HTTP routes of a Consul agent, and is unrelated to rollcall's own agents. It is safe for concurrent
+// use.
 type Agent struct {
 	http.Handler
 	opts Options

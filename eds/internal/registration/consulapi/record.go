@@ -21,7 +21,9 @@ const (
 
 var statuses = []string{passing, warning, critical}
 
-// record is the Consul-specific state of a service, stored as JSON in the note of its lease.
+// record is the Consul-specific state of a service. It is stored as JSON in regstore.Lease.Note, so that it is saved
+// and replicated with the registration. Each Consul request edits the record, and the endpoint's metadata (toMember)
+// and its lease are then derived from it again.
 type record struct {
 	Service     service `json:"Service"`
 	Checks      []check `json:"Checks,omitempty"`
