@@ -70,7 +70,7 @@ type Agent struct {
 func New(opts Options) *Agent {
 	a := &Agent{opts: opts}
 	mux := http.NewServeMux()
-	on := func(method, path string, ep handler) { mux.Handle(path, consulHandler(method, ep)) }
+	on := func(method, path string, h handler) { mux.Handle(path, consulHandler(method, h)) }
 	on(http.MethodPut, "/v1/agent/service/register", a.registerService)
 	on(http.MethodPut, "/v1/agent/service/deregister/{id...}", a.deregisterService)
 	on(http.MethodPut, "/v1/agent/service/maintenance/{id...}", a.setMaintenance)
@@ -91,12 +91,12 @@ func New(opts Options) *Agent {
 type handler func(r *http.Request) (any, error)
 
 // consulHandler adapts h to an http.Handler that responds like Consul, with JSON results and plain-text errors.
-func consulHandler(method string, ep handler) http.Handler {
+func consulHandler(method string, h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var v any
 		err := error(problem.Errorf(http.StatusMethodNotAllowed, "method %s not allowed", r.Method))
 		if r.Method == method {
-			v, err = ep(r)
+			v, err = h(r)
 		} else {
 			w.Header().Set("Allow", method)
 		}
@@ -151,17 +151,17 @@ func (a *Agent) store(
 	rec *record,
 	prev *regstore.Registration,
 ) (key probe.Key, err error) {
-	var c regstore.Request
-	if c.By, err = a.registrar(r, rec.Service.Service, prev); err != nil {
+	var req regstore.Request
+	if req.By, err = a.registrar(r, rec.Service.Service, prev); err != nil {
 		return key, err
 	}
-	if c.Member, err = rec.toMember(addr); err != nil {
+	if req.Member, err = rec.toMember(addr); err != nil {
 		return key, err
 	}
-	if c.Lease, err = rec.lease(machine); err != nil {
+	if req.Lease, err = rec.lease(machine); err != nil {
 		return key, err
 	}
-	result, err := a.opts.RegistrationService.Put(c)
+	result, err := a.opts.RegistrationService.Put(req)
 	if _, taken := errors.AsType[regstore.TakenError](err); taken {
 		return key, problem.Errorf(http.StatusForbidden, "%v", err)
 	}
@@ -169,8 +169,8 @@ func (a *Agent) store(
 		return key, problem.Errorf(http.StatusInternalServerError, "%v", err)
 	}
 	if err == nil && (prev == nil || prev.ID != result.Key.ID) {
-		a.opts.Logger.Info("endpoint registered by a request", "service", c.Member.Service,
-			"address", addr, "id", result.Key.ID, "consul", rec.Service.ID, "actor", c.By.By, "remote", r.RemoteAddr)
+		a.opts.Logger.Info("endpoint registered by a request", "service", req.Member.Service,
+			"address", addr, "id", result.Key.ID, "consul", rec.Service.ID, "actor", req.By.By, "remote", r.RemoteAddr)
 	}
 	return result.Key, err
 }
