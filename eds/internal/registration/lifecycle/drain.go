@@ -19,8 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// Deregister starts draining the endpoint at addr on behalf of by. Use WaitDrained to wait for clients to finish their
-// requests. It reports false if the service has no registration at addr.
+// Deregister starts draining the endpoint at addr on behalf of the registrar in by. Use WaitDrained to wait for clients
+// to finish their requests. It reports false if the service has no registration at addr.
 func (t *Tracker) Deregister(
 	service string,
 	addr netip.AddrPort,
@@ -50,7 +50,10 @@ func (t *Tracker) Deregister(
 	return endpoint, true, nil
 }
 
-// DrainStatus says whether clients have finished their requests to a draining endpoint.
+// DrainStatus says whether clients have finished their requests to a draining endpoint. Each EDS server determines this
+// for its own clients, from their acknowledgements and load reports, and records it in a receipt. The drain is complete
+// when all servers agree. Where load reports cannot rule out requests in flight, the caller also has to watch the
+// endpoint's open connections, or wait for a fixed time.
 type DrainStatus struct {
 	Drained bool   `json:"gone"`
 	Behind  string `json:"behind,omitempty"` // Describes what the drain is still waiting for.

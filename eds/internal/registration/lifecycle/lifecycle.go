@@ -73,17 +73,20 @@ type Options struct {
 }
 
 // Tracker tracks the status of registered endpoints, using the registry's Snapshots and the clients' acknowledgements.
+// A request handler subscribes to one endpoint's status with Watch. In the other direction, the Tracker tells the Store
+// which registrations to end because the Snapshots show their endpoints as dead or long unreachable.
 type Tracker struct {
 	Options
 	latest       latest.Value[*registry.Snapshot]
 	auditQueue   chan auditEntry
 	auditStarted atomic.Pointer[time.Time] // When the current audit write started, or nil if there is none.
 
-	mu             sync.Mutex // Guards the fields below.
-	snap           *registry.Snapshot
-	watches        map[*Watch]bool
-	receipts       map[uuid.UUID]fleet.Receipt // The latest receipt of each draining endpoint.
-	receiptArrived chan struct{}               // Closed and replaced whenever a receipt arrives.
+	mu      sync.Mutex // Guards the fields below.
+	snap    *registry.Snapshot
+	watches map[*Watch]bool
+	// The latest receipt of each draining endpoint, which says whether this server's clients still use it.
+	receipts       map[uuid.UUID]fleet.Receipt
+	receiptArrived chan struct{} // Closed and replaced whenever a receipt arrives.
 	unready        map[netip.AddrPort]status.UnreadyEndpoint
 
 	closed    chan struct{} // Closed when the server shuts down.
@@ -167,7 +170,8 @@ func (w *Watch) Close() {
 }
 
 // Hold records that an endpoint's application keeps a request open until release is called. Releasing triggers a health
-// check, because the process may have exited. ok is false if too many requests are open.
+// check, because the process may have exited. ok is false if too many requests are open. party is the machine against
+// whose limit the request counts.
 func (t *Tracker) Hold(party netip.Addr, endpoint probe.Key) (release func(), ok bool) {
 	if !t.HeldSlots.TryAcquire(party) {
 		return nil, false
