@@ -46,7 +46,7 @@ type Store interface {
 	MarkLost(endpoint probe.Key)
 	MarkLeft(endpoint probe.Key)
 	SetLiveServers(alive map[uuid.UUID]bool)
-	Status(endpoint probe.Key) (stands, held bool)
+	Status(endpoint probe.Key) (active, held bool)
 	IsActive(service string, addr netip.AddrPort) bool
 	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
 	Hold(endpoint probe.Key) (release func())
