@@ -13,7 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// processChanged sends the receipts that are due after a new Snapshot, and forgets members that no longer exist.
+// processChanged sends the receipts that are due after a new Snapshot, and forgets members that no longer exist. A
+// receipt tells a member that all clients have acknowledged its endpoint, or its removal. To avoid visiting the whole
+// pool, processChanged looks only at the members that have changed and those that are still waiting for a receipt.
 func (r *Receipts) processChanged(ctx context.Context, snap *registry.Snapshot, now time.Time) {
 	changed := changedMembers(r.lastSnapshot, snap)
 	r.lastSnapshot = snap

@@ -31,12 +31,16 @@ type Stream interface {
 	Close() error
 }
 
-// Links keeps a stream open to each live upstream that is health-checked over a separate connection. The stream lets
-// the upstream notice at once when this server exits, and announce changes without waiting for gossip. Upstreams that
-// are health-checked over a stream already have one.
+// Links keeps a link, which is a long-lived stream to a member's gossip port, open to each live upstream that has none
+// yet. The link lets the upstream notice at once when this server exits, and announce changes without waiting for
+// gossip.
+//
+// An upstream with fleet.ProbeNone is health-checked over such a stream, so the prober already has one. Links covers
+// the others, whose health checks go to the application's port.
 type Links struct {
 	open func(context.Context, *fleet.Member) (Stream, error)
-	// ended means that m's machine closed the stream, as it does when the process exits. Must not block.
+	// onBroken is called when a link breaks. Its second argument is true if the member's machine closed the stream, as
+	// it does when the process exits. It must not block.
 	onBroken  func(m *fleet.Member, ended bool)
 	logger    *slog.Logger
 	latest    latest.Value[*registry.Snapshot]
@@ -116,7 +120,8 @@ func (l *Links) reconcile(ctx context.Context, links map[string]activeLink, memb
 	}
 }
 
-// needsLink reports whether Links should keep a stream open to m.
+// needsLink reports whether Links should keep a stream open to m. Quarantined members, which this server has rejected,
+// get none.
 func needsLink(m *fleet.Member) bool {
 	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive &&
 		m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
@@ -142,7 +147,8 @@ func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
 	}
 }
 
-// read discards messages until the link breaks, and then redials. It also returns when ctx is done.
+// read reads the link until it breaks, and then redials. It ignores the messages, because reading a gossip.Link already
+// applies the changes that they announce. It also returns when ctx is done.
 func (l *Links) read(ctx context.Context, m *fleet.Member, s Stream) {
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer stop()

@@ -39,8 +39,15 @@ const (
 	denialRetryDelay = time.Minute // Delay after a failed send to a rejected member.
 )
 
-// Receipts tells members when their changes have reached the clients. A receipt is a message saying that every client
-// of the service has acknowledged the endpoint, or that every client has acknowledged its removal.
+// Receipts tells members when their changes have reached the clients, so that an application knows when it is served
+// and when it may exit. A receipt is a message to one member, and has one of four states:
+//   - Serving: every client of the service has acknowledged the endpoint.
+//   - Pending: the endpoint is draining, and some clients are still behind. This is repeated every second.
+//   - Gone: every client has acknowledged the endpoint's removal.
+//   - Denied: this server rejects the member (it is quarantined), and the receipt says why.
+//
+// Run keeps a receiptState for each member. After every Snapshot or acknowledgement it compares those states with what
+// the clients have acknowledged, and sends the receipts that are due.
 type Receipts struct {
 	serviceAcks func(service string) ledger.ServiceAcks
 	acked       <-chan struct{} // Signaled when a client has acknowledged an update or reported its load.
@@ -78,19 +85,22 @@ type Requests interface {
 type receiptState struct {
 	*drainState // Nil unless the endpoint is being removed.
 
+	// The revision of the member's metadata that the receipt is for.
 	revision       uint64
 	revisionSeenAt time.Time       // When the member reached revision. Zero if it was lost and expects no receipt.
 	refusal        string          // Why this server rejects the member, if it does.
 	endpoint       *fleet.Endpoint // The version of the endpoint that clients should acknowledge.
-	since          time.Time
+	// When the change began, for the latency metric.
+	since time.Time
 	// Since when the endpoint has been served. Zero once clients have dropped it, because reports then omit its earlier
 	// requests.
 	servedSince time.Time
 	retryAt     time.Time // Earliest time for the next send, after a failure.
 	clients     int       // Number of clients in the last receipt.
 	isUpdate    bool      // The endpoint was already served, and an attribute such as its weight has changed.
-	done        bool
-	observed    bool // The latency has been recorded in the metric.
+	// The final receipt for this revision has been sent.
+	done     bool
+	observed bool // The latency has been recorded in the metric.
 }
 
 // drainState tracks the progress of removing an endpoint from the clients.
@@ -318,9 +328,16 @@ func (r *Receipts) sendIfDue(
 	r.deliver(ctx, m, state, receipt)
 }
 
-// checkDrained reports whether clients have stopped sending requests to m's endpoint and report none in flight. busy
-// means that it is waiting for requests in flight. Until then, clients keep the endpoint, marked as unhealthy. If some
-// reports are inconclusive, the endpoint is then removed from the clients, and m waits for their connections to close.
+// advanceDrain moves a drain forward for an endpoint that a registrar or agent announces on an application's behalf.
+// Such an application does not count its own requests, so the clients' load reports have to show when they have
+// finished. There are three steps:
+//   - Wait until all clients have acknowledged the drain. They keep the endpoint, marked as unhealthy, so that they
+//     still report on it.
+//   - Wait until no client reports a request in flight. busy is true during this step.
+//   - If some reports are inconclusive, remove the endpoint from the clients. The receipt then lists their machines as
+//     unconfirmed, and m waits for their connections to close.
+//
+// drained reports whether the final receipt may be sent.
 func (r *Receipts) checkDrained(
 	m *fleet.Member,
 	state *receiptState,
