@@ -19,20 +19,20 @@ import (
 func (r *Receipts) processChanged(ctx context.Context, snap *registry.Snapshot, now time.Time) {
 	changed := changedMembers(r.lastSnapshot, snap)
 	r.lastSnapshot = snap
-	var others []*fleet.Member
+	var upstreams []*fleet.Member
 	for id, m := range changed {
 		if m == nil || m.Role != fleet.RoleUpstream {
 			delete(r.states, id)
 		} else {
-			others = append(others, m)
+			upstreams = append(upstreams, m)
 		}
 	}
-	fleet.SortMembers(others)
-	same := slices.DeleteFunc(r.waiting, func(m *fleet.Member) bool {
+	fleet.SortMembers(upstreams)
+	unchanged := slices.DeleteFunc(r.waiting, func(m *fleet.Member) bool {
 		_, has := changed[m.ID]
 		return has
 	})
-	r.process(ctx, snap, slicediff.Merge(same, others, fleet.CompareIDs), now)
+	r.process(ctx, snap, slicediff.Merge(unchanged, upstreams, fleet.CompareIDs), now)
 }
 
 // processWaiting sends the receipts that are due when the Snapshot has not changed. It visits only the waiting members,
@@ -57,7 +57,7 @@ func changedMembers(prev, next *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 			changed[m.ID] = m
 		}
 	})
-	note := func(ep *registry.Endpoint) {
+	markChanged := func(ep *registry.Endpoint) {
 		if ep == nil {
 			return
 		}
@@ -68,8 +68,8 @@ func changedMembers(prev, next *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 	registry.ForEachChange(prev.Services, next.Services, func(before, s *registry.Service) {
 		slicediff.Shared(endpointsOf(before), endpointsOf(s),
 			func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
-				note(a)
-				note(b)
+				markChanged(a)
+				markChanged(b)
 			})
 	})
 	return changed

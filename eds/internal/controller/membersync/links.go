@@ -80,8 +80,8 @@ func (l *Links) Run(ctx context.Context) {
 		var snap *registry.Snapshot
 		select {
 		case <-ctx.Done():
-			for _, ep := range links {
-				ep.stop()
+			for _, link := range links {
+				link.stop()
 			}
 			return
 		case snap = <-l.latest:
@@ -103,18 +103,18 @@ func (l *Links) reconcile(ctx context.Context, links map[string]activeLink, memb
 		}
 		id := m.ID.String()
 		wanted[id] = true
-		if ep, ok := links[id]; ok && ep.member.Gossip == m.Gossip {
+		if link, ok := links[id]; ok && link.member.Gossip == m.Gossip {
 			continue
 		} else if ok {
-			ep.stop()
+			link.stop()
 		}
 		linkCtx, stop := context.WithCancel(ctx)
 		links[id] = activeLink{member: m, stop: stop}
 		l.wg.Go(func() { l.dial(linkCtx, m, 0) })
 	}
-	for id, ep := range links {
+	for id, link := range links {
 		if !wanted[id] {
-			ep.stop()
+			link.stop()
 			delete(links, id)
 		}
 	}

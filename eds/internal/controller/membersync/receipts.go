@@ -232,12 +232,12 @@ func (r *Receipts) process(ctx context.Context, snap *registry.Snapshot, members
 
 // stateFor returns the up-to-date receipt state of m. It may return nil if m is neither served nor draining.
 func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.Time) *receiptState {
-	leaves := m.Endpoint.Health == fleet.Draining
-	if !leaves && !snap.Serves(m) {
+	draining := m.Endpoint.Health == fleet.Draining
+	if !draining && !snap.Serves(m) {
 		return r.stateForLost(m, now)
 	}
 	state := r.states[m.ID]
-	if state == nil || state.isRemoval() != leaves || state.refusal != "" ||
+	if state == nil || state.isRemoval() != draining || state.refusal != "" ||
 		state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
 		prev := state
 		state = &receiptState{
@@ -247,7 +247,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 			since:          now,
 			servedSince:    now,
 		}
-		if leaves {
+		if draining {
 			state.drainState = &drainState{
 				connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr()),
 			}
@@ -257,7 +257,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		}
 		r.states[m.ID] = state
 	}
-	if !leaves && state.endpoint != &m.Endpoint {
+	if !draining && state.endpoint != &m.Endpoint {
 		same := state.endpoint.Equal(&m.Endpoint)
 		// Otherwise the change is measured together with the one in progress.
 		if state.endpoint = &m.Endpoint; !same && state.observed {
@@ -298,12 +298,12 @@ func (r *Receipts) sendIfDue(
 	if now.Before(state.retryAt) || state.done && acks.Of <= state.clients && !r.recheckUnconfirmed(m, state, now) {
 		return
 	}
-	left, busy := acks.Out || acks.ID != m.ID && acks.In, false
+	removed, busy := acks.Out || acks.ID != m.ID && acks.In, false
 	if state.isRemoval() && !acks.In && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
-		left, busy = r.checkDrained(m, state, acks, now)
+		removed, busy = r.advanceDrain(m, state, acks, now)
 	}
 	switch {
-	case state.isRemoval() && left && acks.Acked():
+	case state.isRemoval() && removed && acks.Acked():
 		receipt.State, state.done = fleet.ReceiptGone, true
 		receipt.Programs, receipt.Behind = acks.Programs.Count, string(fleet.MachinesOf(state.unconfirmed))
 	case !state.isRemoval() && acks.In && acks.ID == m.ID && acks.Acked() && acks.Of > 0:
@@ -338,7 +338,7 @@ func (r *Receipts) sendIfDue(
 //     unconfirmed, and m waits for their connections to close.
 //
 // drained reports whether the final receipt may be sent.
-func (r *Receipts) checkDrained(
+func (r *Receipts) advanceDrain(
 	m *fleet.Member,
 	state *receiptState,
 	acks ledger.AckStatus,
@@ -380,9 +380,9 @@ func (r *Receipts) recheckUnconfirmed(m *fleet.Member, state *receiptState, now 
 		return false
 	}
 	state.lastProgressAt = now
-	left := r.requests.UnconfirmedMachines(drainingEndpoint(m, state))
+	current := r.requests.UnconfirmedMachines(drainingEndpoint(m, state))
 	remaining := slices.DeleteFunc(slices.Clone(state.unconfirmed), func(m netip.Addr) bool {
-		return !slices.Contains(left, m)
+		return !slices.Contains(current, m)
 	})
 	improved := len(remaining) < len(state.unconfirmed)
 	state.unconfirmed = remaining
