@@ -192,8 +192,8 @@ func (m *Members) isPeer(member *fleet.Member) bool {
 	return member.ID != m.self && member.Gossip.IsValid() && member.Quarantine == ""
 }
 
-// Run saves members until ctx is done. Until gossip has settled, the server knows only part of the pool, so it adds
-// members to the saved list but removes none.
+// Run saves members until ctx is done. Until gossip has settled after startup, and while this server may be
+// partitioned, it knows only part of the pool. It then adds members to the saved list but removes none.
 func (m *Members) Run(ctx context.Context) {
 	var snap *registry.Snapshot // The Snapshot that has not been written yet.
 	var pause <-chan time.Time
