@@ -20,8 +20,9 @@ const (
 	maxClaims      = 1000
 )
 
-// Claims replicates which service holds each route that several services claim, so that an EDS server that starts later
-// agrees with those that saw who was first.
+// Claims replicates the holder of each contested route. A route is contested if several services ask for its traffic,
+// and its holder is the service that got it, usually by being first. An EDS server that starts later cannot know who
+// was first, so the servers that saw it write the holder to the override store.
 type Claims struct {
 	overrides *override.Store
 	logger    *slog.Logger

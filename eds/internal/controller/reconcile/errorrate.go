@@ -11,7 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// errorBaseline holds a service's request counters at the start of a ramp's step.
+// errorBaseline holds a service's request counters at the start of a ramp's step. A ramp shifts traffic to one group of
+// endpoints in timed steps. Subtracting the baseline from the current counters gives the requests of the current step,
+// so that earlier failures do not cause a rollback.
 type errorBaseline struct {
 	step   int
 	before map[netip.AddrPort]loadstats.Completed

@@ -20,8 +20,8 @@ const (
 	orphanTimeout       = time.Hour // How long a process must be dead or unknown before its overrides are revoked.
 )
 
-// Orphans revokes the overrides of processes that are gone for good. Every EDS server does this independently, because
-// it does not matter whose tombstone wins.
+// Orphans revokes the overrides that target a process by its member ID, such as a drain, once that process is gone for
+// good. Every EDS server does this independently, because it does not matter whose revocation wins.
 type Orphans struct {
 	overrides *override.Store
 	logger    *slog.Logger

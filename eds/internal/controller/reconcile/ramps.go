@@ -43,7 +43,9 @@ type RampsOptions struct {
 }
 
 // Ramps advances all ramps at this server, and pauses or rolls back those that run into trouble. Every EDS server does
-// this independently, following the schedule in the override.
+// this independently, following the schedule in the override. A ramp's position is the step that this server has
+// reached. Its course is where it was last paused or continued, and is shared by all servers. Ramps are identified by
+// the stamp (version timestamp) of their override.
 type Ramps struct {
 	RampsOptions
 	throttled *slog.Logger // Rate-limited, for messages that every pass may repeat.
