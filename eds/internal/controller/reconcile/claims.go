@@ -73,9 +73,9 @@ func (c *Claims) recordHolders(table *route.Table) {
 	known := c.overrides.Claims()
 	fresh := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })
 	services := make(map[string]string)
-	for _, ep := range table.UnrecordedHolders(route.HoldersOf(fresh)) {
+	for _, holder := range table.UnrecordedHolders(route.HoldersOf(fresh)) {
 		if len(known)+len(services) < maxClaims {
-			services[ep.Route.String()] = ep.Service
+			services[holder.Route.String()] = holder.Service
 		}
 	}
 	if len(services) == 0 {

@@ -28,7 +28,7 @@ func (r *Ramps) checkErrorRate(s registry.Service, ramp override.Ramp) string {
 		baseline = errorBaseline{ramp.Position.Step, completed}
 		r.baselines[ramp.Stamp] = baseline
 	}
-	var recent, all [2]split.Requests // Index 0 is the ramped group, and 1 is all other endpoints.
+	var recent, wholeStep [2]split.Requests // Index 0 is the ramped group, and 1 is all other endpoints.
 	for ep := range s.EachServed() {
 		group, n, prev := 1, completed[ep.Addr], baseline.before[ep.Addr]
 		if ramp.Split.GroupOf(ramp.Split.TagValue(&ep.Endpoint)) == 0 {
@@ -38,10 +38,10 @@ func (r *Ramps) checkErrorRate(s registry.Service, ramp override.Ramp) string {
 			prev = loadstats.Completed{}
 		}
 		done, failed := n.AllDone-prev.AllDone, n.AllFailed-min(prev.AllFailed, n.AllFailed)
-		all[group] = all[group].Plus(done, failed)
+		wholeStep[group] = wholeStep[group].Plus(done, failed)
 		recent[group] = recent[group].Plus(min(n.Done, done), min(n.Failed, failed))
 	}
-	for _, group := range [][2]split.Requests{recent, all} {
+	for _, group := range [][2]split.Requests{recent, wholeStep} {
 		if ramp.Split.Ramp.IsFailing(group[0], group[1]) {
 			return fmt.Sprintf("%d of its last %d requests failed", group[0].Failed, group[0].Done)
 		}

@@ -43,13 +43,13 @@ func NewOrphans(overrides *override.Store, logger *slog.Logger) *Orphans {
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
-func (e *Orphans) Update(snap *registry.Snapshot) {
-	e.latest.Put(snap)
+func (r *Orphans) Update(snap *registry.Snapshot) {
+	r.latest.Put(snap)
 }
 
 // Run checks for orphaned overrides every second until ctx is done. It revokes nothing before gossip has settled or
 // while this server may be partitioned.
-func (e *Orphans) Run(ctx context.Context) {
+func (r *Orphans) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
 	tick := time.NewTicker(orphanCheckInterval)
 	defer tick.Stop()
@@ -57,15 +57,15 @@ func (e *Orphans) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case snap = <-e.latest:
+		case snap = <-r.latest:
 			continue
 		case <-tick.C:
 		}
 		if !snap.Settled || snap.Isolated {
 			continue
 		}
-		for _, o := range e.findOrphans(snap, time.Now()) {
-			if ctx.Err() != nil || !e.revoke(o) {
+		for _, o := range r.findOrphans(snap, time.Now()) {
+			if ctx.Err() != nil || !r.revoke(o) {
 				break
 			}
 		}
@@ -79,8 +79,8 @@ type orphan struct {
 }
 
 // findOrphans returns the overrides whose process has left, or has been dead or unknown for orphanTimeout.
-func (e *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
-	list, _ := e.overrides.Active()
+func (r *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
+	list, _ := r.overrides.Active()
 	if len(list) == 0 {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (e *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 			continue
 		}
 		m, known := snap.Member(id)
-		switch since, waiting := e.goneSince[id]; {
+		switch since, waiting := r.goneSince[id]; {
 		case known && m.Liveness == fleet.Left:
 			orphans = append(orphans, orphan{o.Key, "the process has left"})
 		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout &&
@@ -109,21 +109,21 @@ func (e *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 			gone[id] = now
 		}
 	}
-	e.goneSince = gone
+	r.goneSince = gone
 	return orphans
 }
 
 // revoke revokes one override. It reports false if the write failed, so that the caller stops for now.
-func (e *Orphans) revoke(o orphan) bool {
-	_, _, err := e.overrides.Revoke(o.key, override.SystemActor, o.reason, nil)
+func (r *Orphans) revoke(o orphan) bool {
+	_, _, err := r.overrides.Revoke(o.key, override.SystemActor, o.reason, nil)
 	switch {
 	case errors.Is(err, override.ErrNotFound): // Another server or an operator has already revoked it.
 	case err != nil:
-		e.throttled.Warn("override for a process that has left could not be removed; trying again",
+		r.throttled.Warn("override for a process that has left could not be removed; trying again",
 			"service", o.key.Service, "id", o.key.Endpoint, "err", err)
 		return false
 	default:
-		e.logger.Info("override ended", "service", o.key.Service, "id", o.key.Endpoint, "reason", o.reason)
+		r.logger.Info("override ended", "service", o.key.Service, "id", o.key.Endpoint, "reason", o.reason)
 	}
 	return true
 }

@@ -205,10 +205,10 @@ func (r *Ramps) abortReason(snap *registry.Snapshot, ramp override.Ramp) string 
 
 // checkEndpoints describes an endpoint of the ramped group that has gone down since the ramp was created, or returns
 // "".
-func checkEndpoints(s registry.Service, by *split.Split, createdAt time.Time) string {
+func checkEndpoints(s registry.Service, groups *split.Split, createdAt time.Time) string {
 	for ep := range s.Each() {
 		if ep.IsDown() && ep.State != registry.StateDamped &&
-			ep.Since.After(createdAt) && by.GroupOf(by.TagValue(&ep.Endpoint)) == 0 {
+			ep.Since.After(createdAt) && groups.GroupOf(groups.TagValue(&ep.Endpoint)) == 0 {
 			return fmt.Sprintf("endpoint %s is %s", ep.Addr, ep.State)
 		}
 	}
