@@ -25,7 +25,14 @@ type Stream interface {
 	Close() error
 }
 
-// checkMode is the way in which an endpoint is checked.
+// checkMode is the way in which a watcher, which probes one endpoint, checks that endpoint's health. It depends on what
+// serves the endpoint:
+//   - A process that uses rollcall's library keeps a connection open, so its exit is noticed at once.
+//   - A third-party application, which does not use the library, gets one-shot checks. The EDS servers take turns at
+//     them, so that more servers do not cause more checks. The member that registers such an application is its
+//     registrar.
+//   - A wrapper is a member that checks the application itself, and reports the result over a stream. If the wrapper
+//     exits while the application keeps running, the watcher falls back to TCP checks.
 type checkMode int
 
 const (
@@ -77,7 +84,8 @@ func (w *watcher) isSuspect() bool {
 	return w.detector.verdict != Good || w.detector.failures > 0 || w.detector.timedOut
 }
 
-// tickAfter returns the time of the tick after the one that is due now.
+// tickAfter returns the time of the tick after the one that is due now. A tick is a moment at which a health check or a
+// heartbeat is sent.
 func (w *watcher) tickAfter(now time.Time) time.Time {
 	if w.takesTurns() && !w.isSuspect() {
 		return w.nextTurn(now)
@@ -131,7 +139,8 @@ const (
 
 // onPortTimeout handles an endpoint whose own port timed out after its member refused the stream. That only counts as a
 // timeout, because the port of an application with a full backlog does the same. By now the member has had time to
-// answer the challenge. If it did, the refusal came from the network and not from the member.
+// answer the inquiry's challenge, a UDP message that only its process can answer. If it did, the refusal came from the
+// network and not from the member.
 func (w *watcher) onPortTimeout(q *inquiry) {
 	w.endInquiry()
 	w.probed = true

@@ -16,7 +16,9 @@ const (
 	writeTimeout = 100 * time.Millisecond
 )
 
-// probeConn is one connection to an endpoint, which is either established or still being dialed.
+// probeConn is one connection to an endpoint, which is either established or still being dialed. It belongs to the
+// endpoint's watcher. Background goroutines dial and read it, and report what happens as events to the prober's event
+// loop, which alone modifies the probeConn.
 type probeConn struct {
 	opened      time.Time
 	cancelDial  context.CancelFunc // Cancels the dial. Nil once the connection is established.
@@ -25,7 +27,7 @@ type probeConn struct {
 	mode        checkMode
 	pending     bool   // A request is waiting for its response.
 	partial     *event // The start of a response whose body is still being read.
-	isHeartbeat bool   // The last request was a heartbeat.
+	isHeartbeat bool   // The last request was a heartbeat, which only tests whether the process is running.
 	wasIdle     bool   // The connection has been idle, so the server may be closing it right now.
 }
 

@@ -25,7 +25,8 @@ const (
 	Contradicted Verdict = "contradicted"
 )
 
-// witnessResult is the answer from a witness, an independent source of evidence about an endpoint.
+// witnessResult is the answer from a witness, an independent source of evidence about an endpoint, such as its member's
+// gossip port. One witness is the challenge, a UDP message that only the member's process can answer.
 type witnessResult uint8
 
 const (
@@ -51,7 +52,15 @@ const (
 )
 
 // detector is the failure detector for one endpoint. It is a state machine without a clock or I/O, which turns the
-// observations that the watcher feeds it into a Verdict.
+// observations that the endpoint's watcher feeds it into a Verdict. A probe can end in three ways:
+//   - A response gives Good, Failing or Replaced (onResponse).
+//   - A refused connection gives Dead, Refused or Contradicted, as soon as enough witnesses have answered (onRefused).
+//   - Timeouts give Silent, Hanging or Contradicted, once there are enough of them and gossip has pinged the member
+//     (onTimeout and onPingResult).
+//
+// For example, after a process is killed, both its serving port and its gossip port refuse connections and it answers
+// no challenge, so the verdict is Dead. A firewall that rejects TCP causes the same refusals, but the challenge is
+// answered, so the verdict is Contradicted.
 type detector struct {
 	expectedID      uuid.UUID // The ID that responses should carry. uuid.Nil accepts any.
 	verdict         Verdict

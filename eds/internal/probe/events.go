@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// isCurrent reports whether e comes from a connection or an inquiry that w has not dropped.
+// isCurrent reports whether e comes from a connection or an inquiry that the watcher has not dropped.
 func (w *watcher) isCurrent(e event) bool {
 	if e.source != nil {
 		return slices.Contains(w.conns, e.source)
@@ -16,7 +16,13 @@ func (w *watcher) isCurrent(e event) bool {
 	return e.inquiry == w.inquiry
 }
 
-// handle processes an event from one of w's connections or from its inquiry.
+// handle processes an event, which is the result of background I/O for this watcher's endpoint. It updates the
+// connections and passes what it has learned to the detector, which draws the verdict.
+//
+// An event comes from one of the watcher's connections or from its inquiry. An inquiry cross-checks a failed probe by
+// asking witnesses, which are independent sources of evidence. For example, a killed process first causes eventClosed,
+// so the watcher reconnects. That causes eventRefused, so it starts an inquiry. Each witness then delivers an
+// eventRefusalWitness, until the detector has a verdict.
 func (w *watcher) handle(e event) {
 	switch e.kind {
 	case eventConnected:
@@ -156,9 +162,10 @@ func (w *watcher) onBroken(pc *probeConn) {
 	}
 }
 
+// onRefused starts an inquiry into a refused connection, unless one is already running.
 func (w *watcher) onRefused(pc *probeConn) {
 	if w.wrapperGone && pc.mode == modeMemberStream {
-		w.dropConn(pc) // The wrapper is still gone, which is already known.
+		w.dropConn(pc) // The member's process is still gone, which is already known.
 		return
 	}
 	w.dropAllConns()
@@ -191,7 +198,8 @@ func (w *watcher) onWitnessResult(e event) {
 }
 
 // onRefusalWitness adds a result to the inquiry into a refused connection, and ends the inquiry once nothing can change
-// the verdict. An endpoint that was found dead may still answer the challenge.
+// the verdict. It goes on after the verdict Dead, because the challenge (a UDP message that only the process can
+// answer) may still be answered late.
 func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	if e.witness == witnessChallenge && e.result == resultAnswered {
 		w.roundTrip, w.orphanedAt = time.Since(q.since), time.Time{}

@@ -23,7 +23,9 @@ const (
 )
 
 // tickInterval returns the time between two probes of any kind, including heartbeats. It normally divides the check
-// interval evenly.
+// interval evenly: with checks every second, a tick every 500 ms alternates between a check and a heartbeat. Ticks are
+// more frequent for a silent endpoint, and for an application whose member has just exited, because the application may
+// exit next.
 func (w *watcher) tickInterval() time.Duration {
 	interval, floor, others := w.interval(), minHeartbeatInterval, w.loop.timeouts.without(w.timeoutStatus)
 	switch {
@@ -42,7 +44,8 @@ func (w *watcher) tickInterval() time.Duration {
 	return interval / max(1, interval/max(floor, affordable))
 }
 
-// isLost reports whether an endpoint with a persistent connection has been declared silent.
+// isSilentPersistent reports whether an endpoint with a persistent connection has been declared silent, meaning that
+// nothing at its address answers.
 func (w *watcher) isLost() bool {
 	return w.detector.down && w.detector.verdict == Silent && w.mode().isPersistent()
 }

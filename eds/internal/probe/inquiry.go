@@ -41,8 +41,13 @@ const (
 	witnessHost                          // Any sign of life from the endpoint's host.
 )
 
-// inquiry is a round of concurrent queries to witnesses, which cross-checks a failed probe. A watcher has at most one
-// at a time.
+// inquiry is a round of concurrent queries to witnesses, which cross-checks a failed probe. It tells a fault of the
+// process from a fault of the network, by trying other paths to the same process. A watcher has at most one at a time.
+// There are three kinds: after a refused connection (investigateRefusal), after timeouts (investigateTimeout), and
+// after an overdue response (searchHost).
+//
+// The witnesses concern the endpoint's member, the process that takes part in gossip. For a third-party application,
+// which does not use rollcall's library, that member is a separate process called its registrar.
 type inquiry struct {
 	ctx     context.Context
 	cancel  context.CancelFunc

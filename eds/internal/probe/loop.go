@@ -14,8 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// loop is the event loop that owns all watchers. Other goroutines do everything that can block, and report their
-// results as events.
+// loop is the prober's event loop. It owns one watcher for each endpoint, which holds all state for probing it. The
+// loop calls a watcher when its timer is due or an event for it arrives, and then publishes the watcher's evidence and
+// schedules its next timer. Other goroutines do everything that can block, and report their results as events.
 type loop struct {
 	*Prober
 	ctx context.Context
@@ -54,7 +55,7 @@ const (
 	eventResponse
 	eventClosed         // The endpoint's host closed an established connection cleanly.
 	eventBroken         // A connection ended in another way.
-	eventRefusalWitness // A witness has a result about a refused connection.
+	eventRefusalWitness // A witness, an independent source of evidence, has a result about a refused connection.
 	eventPingResult     // Gossip has a result about timeouts.
 	eventHostResult     // The search for a sign of life from the host has finished.
 )
@@ -64,7 +65,7 @@ type event struct {
 	kind    eventKind
 	watcher *watcher
 	source  *probeConn // The connection, for the kinds up to eventBroken.
-	inquiry *inquiry   // The inquiry, for the remaining kinds.
+	inquiry *inquiry   // The inquiry (the cross-check of a failed probe), for the remaining kinds.
 	conn    net.Conn   // For eventConnected, either conn or stream is set.
 	stream  Stream
 	good    bool          // For a response, whether the status was 2xx.

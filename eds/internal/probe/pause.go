@@ -39,8 +39,8 @@ func (p *pauseDetector) sinceLastTick(now time.Duration) time.Duration {
 	return now - time.Duration(p.lastTick.Load()) + max(0, p.wallClockLead()-time.Duration(p.lastLead.Load()))
 }
 
-// begin records the first tick. It must be called before the goroutine of run is started, because a pause before that
-// goroutine is first scheduled would otherwise go unnoticed.
+// begin records the first tick. It must be called before the goroutine that calls pauseDetector.run is started, because
+// a pause before that goroutine is first scheduled would otherwise go unnoticed.
 func (p *pauseDetector) begin() {
 	p.lastTick.Store(int64(time.Since(p.start)))
 	p.lastLead.Store(int64(p.wallClockLead()))

@@ -13,7 +13,9 @@ import (
 )
 
 // poller reads the responses on all persistent connections from one goroutine, using epoll. A goroutine per connection
-// would add 5 KB to each endpoint, which would double its cost.
+// would add 5 KB to each endpoint, which would double its cost. The poller only understands simple responses that
+// arrive in one piece. A connection that delivers anything else falls back to its own goroutine with the full HTTP
+// parser.
 type poller struct {
 	epoll     int
 	epollFile *os.File // The epoll descriptor as a file, so that Go's network poller can wait on it.
@@ -159,8 +161,8 @@ func (s *poller) read(fd int32) {
 	}
 }
 
-// startFallbackReader hands k to its own goroutine, which uses the full HTTP parser. It does not allocate another
-// descriptor, because running out of them must not count against the endpoint. The caller must hold s.mu.
+// startFallbackReader hands sock to its own goroutine, which uses the full HTTP parser. It does not allocate another
+// descriptor, because running out of them must not count against the endpoint. The caller must hold mu.
 func (s *poller) startFallbackReader(k *socket, first []byte) {
 	k.fallback = os.NewFile(uintptr(k.fd), "probe")
 	s.wg.Go(func() {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// schedule is a min-heap of watchers, ordered by the time at which they are due.
+// schedule is a min-heap of watchers, each of which probes one endpoint, ordered by the time at which they are due.
 type schedule []*watcher
 
 // put inserts w, or moves it if it is already scheduled.

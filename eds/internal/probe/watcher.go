@@ -22,8 +22,15 @@ const (
 	timeoutMemory = 30 * time.Second
 )
 
-// watcher probes one endpoint. It manages the connections and timers, and feeds the results to its detector. The loop
-// owns it and calls its methods, none of which block.
+// watcher probes one endpoint. It manages the connections and timers, and feeds the results to its detector, which
+// draws the verdict. The prober's event loop owns it and calls its methods, none of which block.
+//
+// At each tick the watcher sends a probe, which is a health check or, between two checks, a cheaper heartbeat. It then
+// waits for the response until the deadline. A refused connection or repeated timeouts start an inquiry, which
+// cross-checks the failure over other paths. After each step, publish passes the resulting Evidence to the Prober.
+//
+// With fleet.ProbeNone, the watcher does not contact the endpoint but its wrapper, a member that checks the application
+// itself and reports over a stream.
 type watcher struct {
 	loop   *loop
 	target *Target
