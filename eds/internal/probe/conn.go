@@ -39,11 +39,11 @@ type requestWriter interface{ io.WriteCloser }
 type deadlineConn struct{ net.Conn }
 
 // Write implements [requestWriter].
-func (p deadlineConn) Write(b []byte) (int, error) {
-	if err := p.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+func (c deadlineConn) Write(b []byte) (int, error) {
+	if err := c.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return 0, err
 	}
-	return p.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
 // dial starts to connect to w's endpoint in the background. The result arrives as an event.

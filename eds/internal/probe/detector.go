@@ -107,16 +107,16 @@ type refusalEvidence struct {
 }
 
 // add records the result from one witness.
-func (t *refusalEvidence) add(who witness, result witnessResult) {
+func (e *refusalEvidence) add(who witness, result witnessResult) {
 	switch who {
 	case witnessTCP:
-		t.tcp = result
+		e.tcp = result
 	case witnessUDP:
-		t.udp = result
+		e.udp = result
 	case witnessChallenge:
-		t.challenge = result
+		e.challenge = result
 	case witnessChallengeTimer:
-		t.overdue = true
+		e.overdue = true
 	case witnessPing, witnessHost:
 	}
 }
@@ -124,21 +124,21 @@ func (t *refusalEvidence) add(who witness, result witnessResult) {
 // verdict returns the conclusion from the results so far, or Unknown if they prove nothing yet. If cautious is set, it
 // waits for the challenge to finish. A gossip port that times out proves nothing, because a firewall rejects
 // connections with ICMP and kernels limit the rate of those messages.
-func (t refusalEvidence) verdict(cautious bool) Verdict {
+func (e refusalEvidence) verdict(cautious bool) Verdict {
 	switch {
-	case t.tcp == resultNoWitness:
+	case e.tcp == resultNoWitness:
 		return Dead
-	case t.tcp == resultUnknown:
+	case e.tcp == resultUnknown:
 		return Unknown
-	case t.tcp != resultRefused && t.tcp != resultNoAnswer:
+	case e.tcp != resultRefused && e.tcp != resultNoAnswer:
 		return Refused
-	case t.challenge == resultAnswered:
+	case e.challenge == resultAnswered:
 		return Contradicted
-	case t.tcp == resultNoAnswer && t.challenge == resultNoAnswer:
+	case e.tcp == resultNoAnswer && e.challenge == resultNoAnswer:
 		return Refused
-	case t.tcp == resultNoAnswer:
+	case e.tcp == resultNoAnswer:
 		return Unknown
-	case t.challenge == resultNoAnswer, !cautious && (t.udp == resultRefused || t.overdue):
+	case e.challenge == resultNoAnswer, !cautious && (e.udp == resultRefused || e.overdue):
 		return Dead
 	default:
 		return Unknown
@@ -147,12 +147,12 @@ func (t refusalEvidence) verdict(cautious bool) Verdict {
 
 // onRefused records the evidence after the serving port has refused a connection, and returns the verdict on that
 // evidence. After Dead, it may be called again with more evidence, because a late answer still counts.
-func (d *detector) onRefused(t refusalEvidence) Verdict {
-	v := t.verdict(d.needsCaution())
+func (d *detector) onRefused(evidence refusalEvidence) Verdict {
+	v := evidence.verdict(d.needsCaution())
 	switch {
-	case d.closedCleanly && (v == Contradicted || v == Unknown && t.overdue):
+	case d.closedCleanly && (v == Contradicted || v == Unknown && evidence.overdue):
 		v = Refused // The clean close already shows that the port was closed.
-	case v == Refused && t.tcp == resultNoAnswer && d.verdict == Contradicted:
+	case v == Refused && evidence.tcp == resultNoAnswer && d.verdict == Contradicted:
 		v = Dead // The process answered challenges until now, and has stopped.
 	}
 	if v == Unknown {
@@ -163,7 +163,7 @@ func (d *detector) onRefused(t refusalEvidence) Verdict {
 	switch {
 	case v == Dead:
 		d.verdict = Dead
-	case v == Refused && t.challenge == resultAnswered && d.verdict == Dead: // The answer to the challenge arrived late.
+	case v == Refused && evidence.challenge == resultAnswered && d.verdict == Dead: // The answer to the challenge arrived late.
 		d.verdict = Refused
 	case v == Refused:
 		d.suspect(Refused)

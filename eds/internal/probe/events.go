@@ -66,7 +66,7 @@ func (w *watcher) onConnected(pc *probeConn, conn net.Conn) {
 	}
 	w.detector.onAccepted()
 	w.loop.startReading(w, pc, conn)
-	if w.isLost() && !w.waiting {
+	if w.isSilentPersistent() && !w.waiting {
 		w.beginWait(time.Now())
 	}
 	if w.waiting {

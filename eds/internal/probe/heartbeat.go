@@ -33,9 +33,9 @@ func (w *watcher) tickInterval() time.Duration {
 		return min(max(minOrphanInterval, time.Since(w.orphanedAt)), interval)
 	case w.wrapperGone && !w.detector.down:
 		return min(max(minOrphanInterval, time.Since(w.wrapperGoneAt)/orphanIntervalDivisor), interval)
-	case !w.mode().isPersistent() || w.detector.down && !w.isLost():
+	case !w.mode().isPersistent() || w.detector.down && !w.isSilentPersistent():
 		return interval
-	case w.isLost():
+	case w.isSilentPersistent():
 		floor = minRedialInterval
 	case others.overdue > 0 && others.total < smallFleetSize:
 		floor = crossCheckInterval
@@ -46,7 +46,7 @@ func (w *watcher) tickInterval() time.Duration {
 
 // isSilentPersistent reports whether an endpoint with a persistent connection has been declared silent, meaning that
 // nothing at its address answers.
-func (w *watcher) isLost() bool {
+func (w *watcher) isSilentPersistent() bool {
 	return w.detector.down && w.detector.verdict == Silent && w.mode().isPersistent()
 }
 

@@ -99,11 +99,11 @@ func (l *loop) run() {
 			l.setTargets(t)
 		case e := <-l.events:
 			l.dispatch(e)
-		case s := <-l.checks:
-			if w := l.watcherOf(s.key); w != nil && s.closedCleanly {
+		case req := <-l.checks:
+			if w := l.watcherOf(req.key); w != nil && req.closedCleanly {
 				w.orphanedAt = time.Now()
 			}
-			l.checkNow(s.key.Addr)
+			l.checkNow(req.key.Addr)
 		case q := <-l.answerRequests:
 			q.reply <- l.lastAnswer(q.key)
 		case <-timer.C:

@@ -59,18 +59,18 @@ func newPollerFromFD(epoll int) (*poller, error) {
 		_ = queue.Close()
 		return nil, err
 	}
-	s := &poller{epoll: epoll, epollFile: queue, sockets: make(map[int32]*socket)}
-	s.wg.Go(s.run)
-	return s, nil
+	p := &poller{epoll: epoll, epollFile: queue, sockets: make(map[int32]*socket)}
+	p.wg.Go(p.run)
+	return p, nil
 }
 
 // close stops all of the poller's goroutines. The sockets must already be closed.
-func (s *poller) close() {
-	if s == nil {
+func (p *poller) close() {
+	if p == nil {
 		return
 	}
-	_ = s.epollFile.Close()
-	s.wg.Wait()
+	_ = p.epollFile.Close()
+	p.wg.Wait()
 }
 
 // addToPoller moves conn to the poller. The poller calls yield for each response, and onBroken when the connection
@@ -81,49 +81,49 @@ func (l *loop) addToPoller(conn net.Conn, yield responseFunc, onBroken func(erro
 		return nil
 	}
 	if l.poller == nil {
-		s, err := newPoller()
+		p, err := newPoller()
 		if err != nil {
 			return nil
 		}
-		l.poller = s
+		l.poller = p
 	}
-	s := l.poller
+	p := l.poller
 	fd, err := d.Detach()
 	if err != nil {
 		return nil
 	}
-	k := &socket{
-		poller:   s,
+	sock := &socket{
+		poller:   p,
 		fd:       int32(fd),
 		owner:    conn,
 		yield:    yield,
 		onBroken: onBroken,
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.sockets[k.fd] = k
-	if err := unix.EpollCtl(s.epoll, unix.EPOLL_CTL_ADD, fd,
-		&unix.EpollEvent{Events: unix.EPOLLIN, Fd: k.fd}); err != nil {
-		s.startFallbackReader(k, nil) // The kernel limits the number of epoll watches.
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sockets[sock.fd] = sock
+	if err := unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd,
+		&unix.EpollEvent{Events: unix.EPOLLIN, Fd: sock.fd}); err != nil {
+		p.startFallbackReader(sock, nil) // The kernel limits the number of epoll watches.
 	}
-	return k
+	return sock
 }
 
 // run reads responses until the epoll descriptor is closed.
-func (s *poller) run() {
-	queue, err := s.epollFile.SyscallConn()
+func (p *poller) run() {
+	queue, err := p.epollFile.SyscallConn()
 	if err != nil {
 		return // The descriptor is already closed.
 	}
 	events := make([]unix.EpollEvent, 64)
 	_ = queue.Read(func(uintptr) bool {
 		for {
-			n, err := unix.EpollWait(s.epoll, events, 0)
+			n, err := unix.EpollWait(p.epoll, events, 0)
 			if n <= 0 && !errors.Is(err, unix.EINTR) {
 				return false
 			}
 			for _, e := range events[:max(n, 0)] {
-				s.read(e.Fd)
+				p.read(e.Fd)
 			}
 		}
 	})
@@ -131,53 +131,53 @@ func (s *poller) run() {
 
 // read handles the data that one socket has received. The socket may have been closed and its descriptor reused. That
 // is harmless: either there is nothing to read yet, or the data belongs to the new socket.
-func (s *poller) read(fd int32) {
-	s.mu.Lock()
-	k := s.sockets[fd]
-	if k == nil || k.fallback != nil {
-		s.mu.Unlock()
+func (p *poller) read(fd int32) {
+	p.mu.Lock()
+	sock := p.sockets[fd]
+	if sock == nil || sock.fallback != nil {
+		p.mu.Unlock()
 		return
 	}
-	n, err := unix.Read(int(fd), s.buffer[:])
+	n, err := unix.Read(int(fd), p.buffer[:])
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
-		s.mu.Unlock()
+		p.mu.Unlock()
 		return
 	}
-	status, id, simple := parseSimpleResponse(s.buffer[:max(n, 0)])
+	status, id, simple := parseSimpleResponse(p.buffer[:max(n, 0)])
 	if !simple {
-		_ = unix.EpollCtl(s.epoll, unix.EPOLL_CTL_DEL, int(fd), nil)
+		_ = unix.EpollCtl(p.epoll, unix.EPOLL_CTL_DEL, int(fd), nil)
 		if n > 0 {
-			s.startFallbackReader(k, bytes.Clone(s.buffer[:n]))
+			p.startFallbackReader(sock, bytes.Clone(p.buffer[:n]))
 		}
 	}
-	s.mu.Unlock()
+	p.mu.Unlock()
 	switch {
 	case simple:
-		k.yield(status < 300, id, true)
+		sock.yield(status < 300, id, true)
 	case n == 0:
-		k.onBroken(io.EOF)
+		sock.onBroken(io.EOF)
 	case n < 0:
-		k.onBroken(err)
+		sock.onBroken(err)
 	}
 }
 
 // startFallbackReader hands sock to its own goroutine, which uses the full HTTP parser. It does not allocate another
 // descriptor, because running out of them must not count against the endpoint. The caller must hold mu.
-func (s *poller) startFallbackReader(k *socket, first []byte) {
-	k.fallback = os.NewFile(uintptr(k.fd), "probe")
-	s.wg.Go(func() {
-		k.onBroken(readResponses(io.MultiReader(bytes.NewReader(first), k.fallback), k.yield))
+func (p *poller) startFallbackReader(sock *socket, first []byte) {
+	sock.fallback = os.NewFile(uintptr(sock.fd), "probe")
+	p.wg.Go(func() {
+		sock.onBroken(readResponses(io.MultiReader(bytes.NewReader(first), sock.fallback), sock.yield))
 	})
 }
 
 // Write implements [requestWriter]. It does not block.
-func (k *socket) Write(b []byte) (int, error) {
-	k.poller.mu.Lock()
-	defer k.poller.mu.Unlock()
-	if k.poller.sockets[k.fd] != k {
+func (s *socket) Write(b []byte) (int, error) {
+	s.poller.mu.Lock()
+	defer s.poller.mu.Unlock()
+	if s.poller.sockets[s.fd] != s {
 		return 0, net.ErrClosed
 	}
-	n, err := unix.SendmsgN(int(k.fd), b, nil, nil, unix.MSG_NOSIGNAL)
+	n, err := unix.SendmsgN(int(s.fd), b, nil, nil, unix.MSG_NOSIGNAL)
 	if err == nil && n < len(b) {
 		err = io.ErrShortWrite
 	}
@@ -185,15 +185,15 @@ func (k *socket) Write(b []byte) (int, error) {
 }
 
 // Close implements [requestWriter].
-func (k *socket) Close() error {
-	k.poller.mu.Lock()
-	defer k.poller.mu.Unlock()
-	if k.poller.sockets[k.fd] != k {
+func (s *socket) Close() error {
+	s.poller.mu.Lock()
+	defer s.poller.mu.Unlock()
+	if s.poller.sockets[s.fd] != s {
 		return net.ErrClosed
 	}
-	delete(k.poller.sockets, k.fd)
-	if k.fallback != nil {
-		return errors.Join(k.fallback.Close(), k.owner.Close())
+	delete(s.poller.sockets, s.fd)
+	if s.fallback != nil {
+		return errors.Join(s.fallback.Close(), s.owner.Close())
 	}
-	return errors.Join(unix.Close(int(k.fd)), k.owner.Close())
+	return errors.Join(unix.Close(int(s.fd)), s.owner.Close())
 }

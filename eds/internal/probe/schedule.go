@@ -9,36 +9,36 @@ import (
 type schedule []*watcher
 
 // put inserts w, or moves it if it is already scheduled.
-func (a *schedule) put(w *watcher, due time.Time) {
+func (s *schedule) put(w *watcher, due time.Time) {
 	w.due = due
 	if w.index < 0 {
-		heap.Push(a, w)
+		heap.Push(s, w)
 	} else {
-		heap.Fix(a, w.index)
+		heap.Fix(s, w.index)
 	}
 }
 
-func (a *schedule) remove(w *watcher) { heap.Remove(a, w.index) }
+func (s *schedule) remove(w *watcher) { heap.Remove(s, w.index) }
 
 // Len and the methods below implement heap.Interface.
-func (a schedule) Len() int           { return len(a) }
-func (a schedule) Less(i, d int) bool { return a[i].due.Before(a[d].due) }
+func (s schedule) Len() int           { return len(s) }
+func (s schedule) Less(i, j int) bool { return s[i].due.Before(s[j].due) }
 
-func (a schedule) Swap(i, d int) {
-	a[i], a[d] = a[d], a[i]
-	a[i].index, a[d].index = i, d
+func (s schedule) Swap(i, j int) {
+	s[i], s[j] = s[j], s[i]
+	s[i].index, s[j].index = i, j
 }
 
-func (a *schedule) Push(x any) {
+func (s *schedule) Push(x any) {
 	w := x.(*watcher)
-	w.index = len(*a)
-	*a = append(*a, w)
+	w.index = len(*s)
+	*s = append(*s, w)
 }
 
-func (a *schedule) Pop() any {
-	last := len(*a) - 1
-	w := (*a)[last]
-	(*a)[last], *a = nil, (*a)[:last]
+func (s *schedule) Pop() any {
+	last := len(*s) - 1
+	w := (*s)[last]
+	(*s)[last], *s = nil, (*s)[:last]
 	w.index = -1
 	return w
 }

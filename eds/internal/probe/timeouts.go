@@ -13,7 +13,7 @@ type timeoutStatus struct {
 
 // isSlow reports whether the endpoint shows signs of packet loss. Overdue responses count too, because timeouts grow
 // while other endpoints are slow, so the probe may not have timed out yet.
-func (p timeoutStatus) isSlow() bool { return p.timedOut || p.overdue }
+func (s timeoutStatus) isSlow() bool { return s.timedOut || s.overdue }
 
 // update replaces an endpoint's old status with its new one.
 func (c *timeoutCounts) update(from, to timeoutStatus) {

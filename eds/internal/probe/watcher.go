@@ -137,7 +137,7 @@ func (w *watcher) onTimer(now time.Time) {
 func (w *watcher) onTick(due, now time.Time) {
 	checkDue := !now.Before(w.nextCheck)
 	switch {
-	case w.isLost() && !w.isConnected():
+	case w.isSilentPersistent() && !w.isConnected():
 		w.redial(now)
 	case w.waiting:
 	case checkDue || w.mode() != modeHTTPKeepAlive && !w.detector.down:
@@ -296,7 +296,7 @@ func (w *watcher) publish(now time.Time) {
 	}
 	if e.Verdict != w.reported.Verdict {
 		e.Since = now
-		if soon := now.Add(w.tickInterval()); w.isLost() && soon.Before(w.nextTick) {
+		if soon := now.Add(w.tickInterval()); w.isSilentPersistent() && soon.Before(w.nextTick) {
 			w.nextTick = soon
 		}
 	}
