@@ -50,12 +50,12 @@ type Budget struct {
 
 // New returns a Budget with no descriptors in use.
 func New(opts Options) *Budget {
-	d := &Budget{limit: opts.Limit, logger: opts.Logger, warned: make(map[string]time.Time)}
-	if d.limit == 0 {
-		d.limit = processLimit()
+	b := &Budget{limit: opts.Limit, logger: opts.Logger, warned: make(map[string]time.Time)}
+	if b.limit == 0 {
+		b.limit = processLimit()
 	}
-	d.maxProbes = d.limit - min(max(minReserve, d.limit/reserveDivisor), d.limit/2)
-	return d
+	b.maxProbes = b.limit - min(max(minReserve, b.limit/reserveDivisor), b.limit/2)
+	return b
 }
 
 // processLimit returns the soft limit on open files, which the Go runtime has raised to the hard limit.
@@ -68,18 +68,18 @@ func processLimit() int {
 }
 
 // Max returns how many connections the probes may have.
-func (d *Budget) Max() int { return d.maxProbes }
+func (b *Budget) Max() int { return b.maxProbes }
 
 // Used returns how many connections the probes have.
-func (d *Budget) Used() int { return int(d.used.Load()) }
+func (b *Budget) Used() int { return int(b.used.Load()) }
 
 // Refused returns how many probe connections have been denied since the start.
-func (d *Budget) Refused() int { return int(d.refused.Load()) }
+func (b *Budget) Refused() int { return int(b.refused.Load()) }
 
 // Dial opens a connection for a probe. When the budget is used up, it fails with EMFILE, which the prober does not hold
 // against the endpoint.
-func (d *Budget) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	release, err := d.Acquire()
+func (b *Budget) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	release, err := b.Acquire()
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", address, err)
 	}
@@ -93,30 +93,30 @@ func (d *Budget) Dial(ctx context.Context, network, address string) (net.Conn, e
 
 // Acquire reserves a descriptor for a probe's connection, or fails as Dial does. Calling release more than once is
 // harmless.
-func (d *Budget) Acquire() (release func(), err error) {
-	if d.used.Add(1) > int64(d.maxProbes) {
-		d.used.Add(-1)
-		d.refused.Add(1)
-		d.warn("probes have used up their share of file descriptors: some endpoints are not probed and "+
+func (b *Budget) Acquire() (release func(), err error) {
+	if b.used.Add(1) > int64(b.maxProbes) {
+		b.used.Add(-1)
+		b.refused.Add(1)
+		b.warn("probes have used up their share of file descriptors: some endpoints are not probed and "+
 			"keep their state; "+
 			"raise the limit of open files (ulimit -n, LimitNOFILE)",
-			"probe_connections", d.maxProbes, "limit", d.limit)
-		return nil, fmt.Errorf("%d probe connections: %w", d.maxProbes, syscall.EMFILE)
+			"probe_connections", b.maxProbes, "limit", b.limit)
+		return nil, fmt.Errorf("%d probe connections: %w", b.maxProbes, syscall.EMFILE)
 	}
-	return sync.OnceFunc(func() { d.used.Add(-1) }), nil
+	return sync.OnceFunc(func() { b.used.Add(-1) }), nil
 }
 
 // AcquireOptional reserves a descriptor for a connection to a member that this server can do without. Such connections
 // may only use a small part of the budget. Calling release more than once is harmless.
-func (d *Budget) AcquireOptional() (release func(), err error) {
+func (b *Budget) AcquireOptional() (release func(), err error) {
 	release = sync.OnceFunc(func() {
-		d.used.Add(-1)
-		d.optional.Add(-1)
+		b.used.Add(-1)
+		b.optional.Add(-1)
 	})
-	if used, optional := d.used.Add(1), d.optional.Add(1); used > int64(d.maxProbes) ||
-		optional > int64(d.maxProbes/optionalDivisor) {
+	if used, optional := b.used.Add(1), b.optional.Add(1); used > int64(b.maxProbes) ||
+		optional > int64(b.maxProbes/optionalDivisor) {
 		release()
-		return nil, fmt.Errorf("%d spare connections at most: %w", d.maxProbes/optionalDivisor, syscall.EMFILE)
+		return nil, fmt.Errorf("%d spare connections at most: %w", b.maxProbes/optionalDivisor, syscall.EMFILE)
 	}
 	return release, nil
 }
@@ -160,20 +160,20 @@ func (c *countedConn) Detach() (fd int, err error) {
 
 // Listener wraps lis so that it logs a warning when Accept fails for lack of descriptors. Servers usually retry such
 // errors silently.
-func (d *Budget) Listener(lis net.Listener) net.Listener { return listener{lis, d} }
+func (b *Budget) Listener(lis net.Listener) net.Listener { return listener{lis, b} }
 
 type listener struct {
 	net.Listener
-	d *Budget
+	budget *Budget
 }
 
 // Accept implements net.Listener.
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if isResourceError(err) {
-		l.d.warn("a connection cannot be accepted for lack of resources: raise the limit of open files (ulimit "+
+		l.budget.warn("a connection cannot be accepted for lack of resources: raise the limit of open files (ulimit "+
 			"-n, LimitNOFILE)",
-			"address", l.Addr(), "limit", l.d.limit, "err", err)
+			"address", l.Addr(), "limit", l.budget.limit, "err", err)
 	}
 	return conn, err
 }
@@ -189,11 +189,11 @@ func isResourceError(err error) bool {
 }
 
 // Run periodically logs a warning while most of the limit is in use, until ctx is done.
-func (d *Budget) Run(ctx context.Context) {
+func (b *Budget) Run(ctx context.Context) {
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
-		d.checkUsage(countOpenFiles())
+		b.checkUsage(countOpenFiles())
 		select {
 		case <-ctx.Done():
 			return
@@ -214,23 +214,23 @@ func countOpenFiles() (int, error) {
 	return len(names), err
 }
 
-func (d *Budget) checkUsage(used int, err error) {
+func (b *Budget) checkUsage(used int, err error) {
 	if isResourceError(err) {
-		used, err = d.limit, nil
+		used, err = b.limit, nil
 	}
-	if err == nil && float64(used) >= warnThreshold*float64(d.limit) {
-		d.warn("most file descriptors are in use: raise the limit of open files (ulimit -n, LimitNOFILE)",
-			"used", used, "limit", d.limit)
+	if err == nil && float64(used) >= warnThreshold*float64(b.limit) {
+		b.warn("most file descriptors are in use: raise the limit of open files (ulimit -n, LimitNOFILE)",
+			"used", used, "limit", b.limit)
 	}
 }
 
 // warn logs a message at most once per warnInterval.
-func (d *Budget) warn(message string, attrs ...any) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if last, before := d.warned[message]; before && time.Since(last) < warnInterval {
+func (b *Budget) warn(message string, attrs ...any) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if last, warned := b.warned[message]; warned && time.Since(last) < warnInterval {
 		return
 	}
-	d.warned[message] = time.Now()
-	d.logger.Warn(message, attrs...)
+	b.warned[message] = time.Now()
+	b.logger.Warn(message, attrs...)
 }
