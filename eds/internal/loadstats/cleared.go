@@ -26,9 +26,10 @@ func (c *Client) SetCountingMode(mode CountingMode) {
 	c.counting = mode
 }
 
-// ConfirmedIdle reports for each client whether it has confirmed, in a report made after e.QuietSince, that it has no
-// request in flight to e. Only clients that count ByEndpoint can confirm that. A gRPC client forgets the calls in
-// flight to a locality once that locality is removed.
+// ConfirmedIdle reports for each client whether it has confirmed that it has no request in flight to a draining
+// endpoint. The confirmation must be in a load report made after e.QuietSince, when clients stopped sending new
+// requests. Only clients that count ByEndpoint can confirm that. A gRPC client forgets the calls in flight to a
+// locality once that locality is removed.
 func (t *Table) ConfirmedIdle(e DrainingEndpoint) map[Reporter]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

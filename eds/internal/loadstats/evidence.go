@@ -17,7 +17,8 @@ const (
 )
 
 // Evidence summarizes how clients' recent requests to one endpoint went. It is the input for outlier detection, which
-// finds endpoints that pass health checks but fail real requests.
+// finds endpoints that pass health checks but fail real requests. Each EDS server builds Evidence from its own clients'
+// reports, the servers exchange it, and Verdicts combines it.
 type Evidence struct {
 	Endpoint   netip.AddrPort `json:"endpoint"`
 	Succeeding []Observer     `json:"for,omitempty"`     // Zones from which some requests succeeded.
@@ -28,7 +29,7 @@ type Evidence struct {
 type Observer struct {
 	Region string `json:"region,omitempty"`
 	Zone   string `json:"zone,omitempty"`
-	// The fleet.Party of the client's address. Set only in Evidence.Failing.
+	// The client's machine, as fleet.Party derives it from the client's address. Set only in Evidence.Failing.
 	Machine netip.Addr `json:"machine,omitzero"`
 }
 
@@ -44,7 +45,7 @@ type ServerEvidence struct {
 	Machines []netip.Addr `json:"machines"`
 }
 
-// Endpoints returns the endpoints that h has evidence about.
+// Endpoints returns the endpoints that the evidence is about.
 func (h ServerEvidence) Endpoints() EndpointSet {
 	set := make(EndpointSet)
 	for service, evidence := range h.ByService {
@@ -58,8 +59,8 @@ func (h ServerEvidence) Endpoints() EndpointSet {
 // maxSharedEndpoints limits the endpoints for which EDS servers exchange evidence.
 const maxSharedEndpoints = 1000
 
-// Truncated returns h, cut to the limits for exchanging evidence. Receivers apply the same limits. It modifies the
-// slices in h.
+// Truncated returns the evidence, cut to the limits for exchanging it. Receivers apply the same limits. It modifies the
+// slices in s.
 func (h ServerEvidence) Truncated() ServerEvidence {
 	sent, left := make(map[string][]Evidence), maxSharedEndpoints
 	for _, service := range slices.Sorted(maps.Keys(h.ByService)) {
@@ -177,6 +178,9 @@ func Verdicts(evidence []Evidence) (all []Verdict) {
 	return all
 }
 
+// verdicts returns the verdicts on one endpoint. If no request succeeds anywhere, there is one failing verdict for all
+// clients. Otherwise there is a passing verdict for all clients, and a verdict for each known zone. For example, if
+// requests succeed from zone a and all fail from zone b, the endpoint fails only for the clients in b.
 func (t Evidence) verdicts() (evidence []Verdict) {
 	// bad holds the failing machines of each zone.
 	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)

@@ -40,8 +40,12 @@ type TargetCount struct {
 	Count
 }
 
-// Table holds the latest reports of all clients. It and its clients are safe for concurrent use. The caller must limit
-// the number of clients, and remove unknown services and endpoints from reports.
+// Table holds the latest load reports of all clients. It and its clients are safe for concurrent use. The caller must
+// limit the number of clients, and remove unknown services and endpoints from reports.
+//
+// Each report is added in two places: to the client's own stats (clientServiceStats and clientTargetStats), and to the
+// sums over all clients (serviceStats and targetStats). Recent counts are kept in sliding windows of two epochs, which
+// are periods of 5 seconds.
 type Table struct {
 	began time.Time
 
@@ -80,6 +84,7 @@ type targetStats struct {
 
 // clientTargetStats holds one client's reports for one target.
 type clientTargetStats struct {
+	// The stats of the same target over all clients.
 	load      *targetStats
 	active    uint64
 	reportSeq uint32 // The last report that included the target.

@@ -14,7 +14,8 @@ const maxZones = 4
 type machine struct {
 	addr  netip.Addr
 	zones map[fleet.Locality]int // Number of clients in each zone.
-	slots int                    // Slots that the machine's clients use.
+	// Slots (units of the table's memory, see MaxSlots) that the machine's clients use.
+	slots int
 }
 
 // joinMachine adds a client to its machine. It returns the machine and the client's effective zone, which is empty if

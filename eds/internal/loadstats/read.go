@@ -110,8 +110,8 @@ func (t *Table) Totals() map[string]Total {
 	return all
 }
 
-// Traffic counts a service's requests in the last 5 to 10 seconds, or only those in the current epoch if its error rate
-// has dropped sharply.
+// Traffic counts a service's requests in the last 5 to 10 seconds. If its error rate has dropped sharply, it counts
+// only those in the current 5-second epoch.
 type Traffic struct {
 	Requests Requests
 	Rate     float64 // Completed requests per second.
@@ -159,8 +159,8 @@ func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 	return parts
 }
 
-// rate converts r to requests per second. It divides by the average time that the clients' reports cover and not by the
-// elapsed time, because each client's last report may be up to an Interval old.
+// rate converts the counts in w to requests per second. It divides by the average time that the clients' reports cover
+// and not by the elapsed time, because each client's last report may be up to an Interval old.
 func (r window) rate(covered window, clients int, active uint64) Load {
 	epoch := covered.epoch
 	n, seconds := r.at(epoch).sum(), float64(covered.sum().coveredMillis)/1000/float64(clients)

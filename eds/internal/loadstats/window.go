@@ -41,8 +41,8 @@ func (r *window) add(n tally, epoch int32) {
 	r.current = r.current.plus(n)
 }
 
-// at returns r as seen from the given epoch, with older buckets dropped. An epoch before r's own is treated as current,
-// because a report with a slightly later time may have been processed first.
+// asOf returns w as seen from the given epoch, with older buckets dropped. An epoch before w's own is treated as
+// current, because a report with a slightly later time may have been processed first.
 func (r window) at(epoch int32) window {
 	switch {
 	case epoch <= r.epoch:
@@ -54,7 +54,7 @@ func (r window) at(epoch int32) window {
 	}
 }
 
-// isEmpty reports whether r has no counts left in the given epoch.
+// isEmpty reports whether w has no counts left in the given epoch.
 func (r window) isEmpty(epoch int32) bool { return r.at(epoch).sum() == tally{} }
 
 func (r window) sum() tally { return r.current.plus(r.previous) }
