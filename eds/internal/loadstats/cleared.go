@@ -33,13 +33,13 @@ func (c *Client) SetCountingMode(mode CountingMode) {
 func (t *Table) ConfirmedIdle(e DrainingEndpoint) map[Reporter]bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	cleared := make(map[Reporter]bool)
+	confirmed := make(map[Reporter]bool)
 	for c := range t.clients {
 		reporter := Reporter{c.Node, c.machine.addr}
-		before, other := cleared[reporter] // All clients with the same identity must confirm.
-		cleared[reporter] = c.confirmsIdle(e) && (before || !other)
+		before, seen := confirmed[reporter] // All clients with the same identity must confirm.
+		confirmed[reporter] = c.confirmsIdle(e) && (before || !seen)
 	}
-	return cleared
+	return confirmed
 }
 
 // confirmsIdle reports whether c's last report shows no request in flight to e. The caller holds mu.
@@ -48,8 +48,8 @@ func (c *Client) confirmsIdle(e DrainingEndpoint) bool {
 	if c.counting != ByEndpoint || !c.lastReport.After(e.QuietSince) || clientStats == nil {
 		return false
 	}
-	for _, p := range clientStats.targets {
-		if p.active > 0 && p.load.target.Addr == e.Addr {
+	for _, perClient := range clientStats.targets {
+		if perClient.active > 0 && perClient.overall.target.Addr == e.Addr {
 			return false
 		}
 	}

@@ -33,7 +33,7 @@ type Observer struct {
 	Machine netip.Addr `json:"machine,omitzero"`
 }
 
-func (w Observer) locality() fleet.Locality { return fleet.Locality{Region: w.Region, Zone: w.Zone} }
+func (o Observer) locality() fleet.Locality { return fleet.Locality{Region: o.Region, Zone: o.Zone} }
 
 // EndpointSet lists endpoints by service.
 type EndpointSet map[string][]netip.AddrPort
@@ -46,11 +46,11 @@ type ServerEvidence struct {
 }
 
 // Endpoints returns the endpoints that the evidence is about.
-func (h ServerEvidence) Endpoints() EndpointSet {
+func (s ServerEvidence) Endpoints() EndpointSet {
 	set := make(EndpointSet)
-	for service, evidence := range h.ByService {
-		for _, t := range evidence {
-			set[service] = append(set[service], t.Endpoint)
+	for service, evidence := range s.ByService {
+		for _, e := range evidence {
+			set[service] = append(set[service], e.Endpoint)
 		}
 	}
 	return set
@@ -61,22 +61,22 @@ const maxSharedEndpoints = 1000
 
 // Truncated returns the evidence, cut to the limits for exchanging it. Receivers apply the same limits. It modifies the
 // slices in s.
-func (h ServerEvidence) Truncated() ServerEvidence {
+func (s ServerEvidence) Truncated() ServerEvidence {
 	sent, left := make(map[string][]Evidence), maxSharedEndpoints
-	for _, service := range slices.Sorted(maps.Keys(h.ByService)) {
-		evidence := h.ByService[service]
+	for _, service := range slices.Sorted(maps.Keys(s.ByService)) {
+		evidence := s.ByService[service]
 		slices.SortFunc(evidence, func(a, b Evidence) int { return a.Endpoint.Compare(b.Endpoint) })
 		evidence = evidence[:min(left, len(evidence))]
-		for i, t := range evidence {
-			evidence[i].Succeeding, evidence[i].Failing = t.Succeeding[:min(len(t.Succeeding),
-				maxSucceeding)], t.Failing[:min(len(t.Failing), maxFailing)]
+		for i, e := range evidence {
+			evidence[i].Succeeding, evidence[i].Failing = e.Succeeding[:min(len(e.Succeeding),
+				maxSucceeding)], e.Failing[:min(len(e.Failing), maxFailing)]
 		}
 		if len(evidence) > 0 {
 			sent[service] = evidence
 		}
 		left -= len(evidence)
 	}
-	return ServerEvidence{sent, h.Machines}
+	return ServerEvidence{sent, s.Machines}
 }
 
 // Evidence returns evidence by service. It covers the wanted endpoints, and any other endpoint for which all requests
@@ -90,15 +90,15 @@ func (t *Table) Evidence(wanted EndpointSet) map[string][]Evidence {
 		for _, addr := range wanted[name] {
 			asked[addr] = true
 		}
-		for at, l := range s.targets {
-			if !at.Addr.IsValid() {
+		for target, stats := range s.targets {
+			if !target.Addr.IsValid() {
 				continue
 			}
-			known := asked[at.Addr]
-			if !known && l.recent.at(s.covered.epoch).sum().failed < minFailures {
+			known := asked[target.Addr]
+			if !known && stats.recent.asOf(s.covered.epoch).sum().failed < minFailures {
 				continue
 			}
-			if evidence := l.evidence(s.covered.epoch); known || len(evidence.Failing) > 0 {
+			if evidence := stats.evidence(s.covered.epoch); known || len(evidence.Failing) > 0 {
 				all[name] = append(all[name], evidence)
 			}
 		}
@@ -114,28 +114,28 @@ func (t *Table) FailingClients(name string, addr netip.AddrPort) (n int) {
 	if s == nil || s.targets[Target{Addr: addr}] == nil {
 		return 0
 	}
-	for _, p := range s.targets[Target{Addr: addr}].byClient {
-		if sum := p.recent.at(s.covered.epoch).sum(); sum.failed == sum.done && sum.done >= minFailures {
+	for _, perClient := range s.targets[Target{Addr: addr}].byClient {
+		if sum := perClient.recent.asOf(s.covered.epoch).sum(); sum.failed == sum.done && sum.done >= minFailures {
 			n++
 		}
 	}
 	return n
 }
 
-func (l *targetStats) evidence(epoch int32) Evidence {
-	evidence := Evidence{Endpoint: l.target.Addr}
-	for c, p := range l.byClient {
-		w := Observer{Region: c.Locality.Region, Zone: c.Locality.Zone}
-		switch n := p.recent.at(epoch).sum(); {
+func (s *targetStats) evidence(epoch int32) Evidence {
+	evidence := Evidence{Endpoint: s.target.Addr}
+	for c, perClient := range s.byClient {
+		observer := Observer{Region: c.Locality.Region, Zone: c.Locality.Zone}
+		switch n := perClient.recent.asOf(epoch).sum(); {
 		case n.failed < n.done:
-			if len(evidence.Succeeding) < maxSucceeding && !slices.Contains(evidence.Succeeding, w) {
-				evidence.Succeeding = append(evidence.Succeeding, w)
+			if len(evidence.Succeeding) < maxSucceeding && !slices.Contains(evidence.Succeeding, observer) {
+				evidence.Succeeding = append(evidence.Succeeding, observer)
 			}
 		case n.done >= minFailures:
-			w.Machine = c.machine.addr
-			if len(evidence.Failing) < maxFailing && !slices.Contains(evidence.Failing, w) &&
+			observer.Machine = c.machine.addr
+			if len(evidence.Failing) < maxFailing && !slices.Contains(evidence.Failing, observer) &&
 				evidence.failingMachines(c.Locality) < maxMachinesPerZone {
-				evidence.Failing = append(evidence.Failing, w)
+				evidence.Failing = append(evidence.Failing, observer)
 			}
 		}
 	}
@@ -143,9 +143,9 @@ func (l *targetStats) evidence(epoch int32) Evidence {
 }
 
 // failingMachines counts the machines in a zone whose requests to the endpoint fail.
-func (t Evidence) failingMachines(zone fleet.Locality) (n int) {
-	for _, w := range t.Failing {
-		if w.locality() == zone {
+func (e Evidence) failingMachines(zone fleet.Locality) (n int) {
+	for _, observer := range e.Failing {
+		if observer.locality() == zone {
 			n++
 		}
 	}
@@ -165,14 +165,14 @@ type Verdict struct {
 // sorted by address. One successful request outweighs any number of failures.
 func Verdicts(evidence []Evidence) (all []Verdict) {
 	together := make(map[netip.AddrPort]Evidence)
-	for _, t := range evidence {
-		sum := together[t.Endpoint]
-		together[t.Endpoint] = Evidence{
-			t.Endpoint, slices.Concat(sum.Succeeding, t.Succeeding), slices.Concat(sum.Failing, t.Failing),
+	for _, e := range evidence {
+		sum := together[e.Endpoint]
+		together[e.Endpoint] = Evidence{
+			e.Endpoint, slices.Concat(sum.Succeeding, e.Succeeding), slices.Concat(sum.Failing, e.Failing),
 		}
 	}
-	for _, t := range together {
-		all = append(all, t.verdicts()...)
+	for _, e := range together {
+		all = append(all, e.verdicts()...)
 	}
 	slices.SortFunc(all, func(a, b Verdict) int { return cmp.Or(a.Addr.Compare(b.Addr), a.Zone.Compare(b.Zone)) })
 	return all
@@ -181,30 +181,30 @@ func Verdicts(evidence []Evidence) (all []Verdict) {
 // verdicts returns the verdicts on one endpoint. If no request succeeds anywhere, there is one failing verdict for all
 // clients. Otherwise there is a passing verdict for all clients, and a verdict for each known zone. For example, if
 // requests succeed from zone a and all fail from zone b, the endpoint fails only for the clients in b.
-func (t Evidence) verdicts() (evidence []Verdict) {
+func (e Evidence) verdicts() (verdicts []Verdict) {
 	// bad holds the failing machines of each zone.
 	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)
-	for _, w := range t.Succeeding {
-		good[w.locality()] = true
+	for _, observer := range e.Succeeding {
+		good[observer.locality()] = true
 	}
-	for _, w := range t.Failing {
-		bad[w.locality()] = append(bad[w.locality()], w.Machine)
+	for _, observer := range e.Failing {
+		bad[observer.locality()] = append(bad[observer.locality()], observer.Machine)
 	}
 	if len(good) == 0 && len(bad) > 0 {
-		return []Verdict{failureVerdict(t.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(bad))...))}
+		return []Verdict{failureVerdict(e.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(bad))...))}
 	}
 	for zone, from := range bad {
 		if !good[zone] && zone != (fleet.Locality{}) {
-			evidence = append(evidence, failureVerdict(t.Endpoint, zone, from))
+			verdicts = append(verdicts, failureVerdict(e.Endpoint, zone, from))
 		}
 	}
 	if len(good) > 0 {
 		good[fleet.Locality{}] = true
 	}
 	for zone := range good {
-		evidence = append(evidence, Verdict{Addr: t.Endpoint, Zone: zone})
+		verdicts = append(verdicts, Verdict{Addr: e.Endpoint, Zone: zone})
 	}
-	return evidence
+	return verdicts
 }
 
 // failureVerdict returns the verdict for an endpoint whose requests fail from the given machines.

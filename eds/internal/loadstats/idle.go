@@ -36,9 +36,9 @@ type DrainingEndpoint struct {
 func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	idle, s, l := true, t.services[e.Service], (*targetStats)(nil)
+	idle, s, stats := true, t.services[e.Service], (*targetStats)(nil)
 	if s != nil {
-		l = s.targets[Target{Addr: e.Addr}]
+		stats = s.targets[Target{Addr: e.Addr}]
 	}
 	for c := range t.clients {
 		if has := s != nil && c.services[e.Service] != nil; !has && c.lastReport.After(e.ServedSince) {
@@ -52,7 +52,7 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 			since = c.joined
 		}
 		reported := c.lastReport.After(e.QuietSince)
-		if reported && (l == nil || l.byClient[c] == nil || l.byClient[c].active == 0) ||
+		if reported && (stats == nil || stats.byClient[c] == nil || stats.byClient[c].active == 0) ||
 			!reported && now.Sub(since) > reportTimeout {
 			continue
 		}

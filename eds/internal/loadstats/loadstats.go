@@ -85,7 +85,7 @@ type targetStats struct {
 // clientTargetStats holds one client's reports for one target.
 type clientTargetStats struct {
 	// The stats of the same target over all clients.
-	load      *targetStats
+	overall   *targetStats
 	active    uint64
 	reportSeq uint32 // The last report that included the target.
 	recent    window
@@ -132,7 +132,7 @@ func New(now time.Time) *Table {
 // the client reports. It must not block, and is never called concurrently.
 func (t *Table) Join(
 	node string,
-	at fleet.Locality,
+	zone fleet.Locality,
 	from netip.Addr,
 	setInterval func(every time.Duration),
 	now time.Time,
@@ -147,7 +147,7 @@ func (t *Table) Join(
 		joined:      now,
 		services:    make(map[string]*clientServiceStats),
 	}
-	c.machine, c.Locality = t.joinMachine(from, at)
+	c.machine, c.Locality = t.joinMachine(from, zone)
 	t.clients[c] = struct{}{}
 	return c
 }
@@ -216,28 +216,28 @@ func (c *Client) statsFor(name string) (*serviceStats, *clientServiceStats) {
 // record adds c's counts for one target. A report may list a target twice, because two Envoy clusters can use the same
 // service.
 func (c *Client) record(svc *serviceStats, clientStats *clientServiceStats, n TargetCount, epoch int32) {
-	l := svc.targets[n.Target]
-	if l == nil {
-		l = &targetStats{target: n.Target, byClient: make(map[*Client]*clientTargetStats)}
+	stats := svc.targets[n.Target]
+	if stats == nil {
+		stats = &targetStats{target: n.Target, byClient: make(map[*Client]*clientTargetStats)}
 	}
-	p := l.byClient[c]
-	if p == nil {
+	perClient := stats.byClient[c]
+	if perClient == nil {
 		if !c.acquireSlot() {
 			return
 		}
-		p = &clientTargetStats{load: l}
-		svc.targets[n.Target], l.byClient[c], clientStats.targets = l, p, append(clientStats.targets, p)
+		perClient = &clientTargetStats{overall: stats}
+		svc.targets[n.Target], stats.byClient[c], clientStats.targets = stats, perClient, append(clientStats.targets, perClient)
 	}
 	active := n.Active
-	if p.reportSeq == c.reportSeq {
-		active += p.active
+	if perClient.reportSeq == c.reportSeq {
+		active += perClient.active
 	}
-	l.active += active - p.active
-	p.reportSeq, p.active = c.reportSeq, active
-	p.recent.add(n.tally(), epoch)
-	l.recent.add(n.tally(), epoch)
+	stats.active += active - perClient.active
+	perClient.reportSeq, perClient.active = c.reportSeq, active
+	perClient.recent.add(n.tally(), epoch)
+	stats.recent.add(n.tally(), epoch)
 	ended := Requests{n.Done, n.Failed}
-	l.total, svc.total = l.total.Plus(ended), svc.total.Plus(ended)
+	stats.total, svc.total = stats.total.Plus(ended), svc.total.Plus(ended)
 	svc.recent.add(n.tally(), epoch)
 }
 
@@ -248,23 +248,23 @@ func (c *Client) prune(name string, clientStats *clientServiceStats, epoch int32
 		c.dropService(name, clientStats)
 		return
 	}
-	clientStats.targets = slices.DeleteFunc(clientStats.targets, func(p *clientTargetStats) bool {
-		if p.reportSeq == c.reportSeq {
+	clientStats.targets = slices.DeleteFunc(clientStats.targets, func(perClient *clientTargetStats) bool {
+		if perClient.reportSeq == c.reportSeq {
 			return false
 		}
-		p.load.active -= p.active
-		p.active = 0
-		if !p.recent.isEmpty(epoch) {
+		perClient.overall.active -= perClient.active
+		perClient.active = 0
+		if !perClient.recent.isEmpty(epoch) {
 			return false
 		}
-		c.dropTarget(name, p)
+		c.dropTarget(name, perClient)
 		return true
 	})
 }
 
 func (c *Client) dropService(name string, clientStats *clientServiceStats) {
-	for _, p := range clientStats.targets {
-		c.dropTarget(name, p)
+	for _, perClient := range clientStats.targets {
+		c.dropTarget(name, perClient)
 	}
 	delete(c.services, name)
 	c.releaseSlot()
@@ -275,11 +275,11 @@ func (c *Client) dropService(name string, clientStats *clientServiceStats) {
 	}
 }
 
-func (c *Client) dropTarget(name string, p *clientTargetStats) {
-	l := p.load
-	l.active -= p.active
+func (c *Client) dropTarget(name string, perClient *clientTargetStats) {
+	stats := perClient.overall
+	stats.active -= perClient.active
 	c.releaseSlot()
-	if delete(l.byClient, c); len(l.byClient) == 0 {
-		delete(c.table.services[name].targets, l.target)
+	if delete(stats.byClient, c); len(stats.byClient) == 0 {
+		delete(c.table.services[name].targets, stats.target)
 	}
 }

@@ -20,23 +20,23 @@ type machine struct {
 
 // joinMachine adds a client to its machine. It returns the machine and the client's effective zone, which is empty if
 // the machine already has maxZones others.
-func (t *Table) joinMachine(from netip.Addr, at fleet.Locality) (*machine, fleet.Locality) {
+func (t *Table) joinMachine(from netip.Addr, zone fleet.Locality) (*machine, fleet.Locality) {
 	m := t.machines[from]
 	if m == nil {
 		m = &machine{addr: from, zones: make(map[fleet.Locality]int)}
 		t.machines[from] = m
 	}
-	if m.zones[at] == 0 && len(m.zones) >= maxZones {
-		at = fleet.Locality{}
+	if m.zones[zone] == 0 && len(m.zones) >= maxZones {
+		zone = fleet.Locality{}
 	}
-	m.zones[at]++
-	return m, at
+	m.zones[zone]++
+	return m, zone
 }
 
 // leaveMachine undoes joinMachine.
-func (t *Table) leaveMachine(m *machine, at fleet.Locality) {
-	if m.zones[at]--; m.zones[at] == 0 {
-		delete(m.zones, at)
+func (t *Table) leaveMachine(m *machine, zone fleet.Locality) {
+	if m.zones[zone]--; m.zones[zone] == 0 {
+		delete(m.zones, zone)
 	}
 	if len(m.zones) == 0 {
 		delete(t.machines, m.addr)

@@ -57,13 +57,13 @@ func (t *Table) Loads(name string) Loads {
 		Localities: make(map[fleet.Locality]Load),
 		endpoints:  make(map[netip.AddrPort]Load, len(s.targets)),
 	}
-	for at, l := range s.targets {
-		n := l.recent.rate(s.covered, len(s.clients), l.active)
+	for target, stats := range s.targets {
+		n := stats.recent.rate(s.covered, len(s.clients), stats.active)
 		all.Total = all.Total.plus(n)
-		if at.Addr.IsValid() {
-			all.endpoints[at.Addr] = n
+		if target.Addr.IsValid() {
+			all.endpoints[target.Addr] = n
 		} else {
-			all.Localities[at.Locality] = n
+			all.Localities[target.Locality] = n
 		}
 	}
 	return all
@@ -81,9 +81,9 @@ func (t *Table) Completed(name string, now time.Time) map[netip.AddrPort]Complet
 	defer t.mu.Unlock()
 	all := make(map[netip.AddrPort]Completed)
 	if s := t.services[name]; s != nil {
-		for at, l := range s.targets {
-			n := l.recent.at(t.epoch(now)).sum()
-			all[at.Addr] = Completed{uint64(n.done), uint64(n.failed), l.total.Done, l.total.Failed}
+		for target, stats := range s.targets {
+			n := stats.recent.asOf(t.epoch(now)).sum()
+			all[target.Addr] = Completed{uint64(n.done), uint64(n.failed), stats.total.Done, stats.total.Failed}
 		}
 	}
 	return all
@@ -102,8 +102,8 @@ func (t *Table) Totals() map[string]Total {
 	all := make(map[string]Total, len(t.services))
 	for name, s := range t.services {
 		n := Total{Done: s.total.Done, Failed: s.total.Failed, Clients: len(s.clients)}
-		for _, l := range s.targets {
-			n.Active += l.active
+		for _, stats := range s.targets {
+			n.Active += stats.active
 		}
 		all[name] = n
 	}
@@ -123,7 +123,7 @@ func (t *Table) Traffic(now time.Time) map[string]Traffic {
 	defer t.mu.Unlock()
 	all, epoch := make(map[string]Traffic, len(t.services)), t.epoch(now)
 	for name, s := range t.services {
-		if n := s.recent.at(epoch).sumUnlessRecovered(); n.done > 0 {
+		if n := s.recent.asOf(epoch).sumUnlessRecovered(); n.done > 0 {
 			all[name] = Traffic{
 				Requests{uint64(n.done), uint64(n.failed)},
 				s.recent.rate(s.covered, len(s.clients), 0).Requests,
@@ -148,10 +148,10 @@ func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 	if s == nil || s.targets[Target{Addr: addr}] == nil {
 		return nil
 	}
-	l := s.targets[Target{Addr: addr}]
-	parts := make([]ClientLoad, 0, len(l.byClient))
-	for c, p := range l.byClient {
-		parts = append(parts, ClientLoad{c.Node, c.Locality, p.recent.rate(c.services[name].covered, 1, p.active)})
+	stats := s.targets[Target{Addr: addr}]
+	parts := make([]ClientLoad, 0, len(stats.byClient))
+	for c, perClient := range stats.byClient {
+		parts = append(parts, ClientLoad{c.Node, c.Locality, perClient.recent.rate(c.services[name].covered, 1, perClient.active)})
 	}
 	slices.SortFunc(parts, func(a, b ClientLoad) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Active, a.Active), cmp.Compare(a.Node, b.Node))
@@ -161,9 +161,9 @@ func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 
 // rate converts the counts in w to requests per second. It divides by the average time that the clients' reports cover
 // and not by the elapsed time, because each client's last report may be up to an Interval old.
-func (r window) rate(covered window, clients int, active uint64) Load {
+func (w window) rate(covered window, clients int, active uint64) Load {
 	epoch := covered.epoch
-	n, seconds := r.at(epoch).sum(), float64(covered.sum().coveredMillis)/1000/float64(clients)
+	n, seconds := w.asOf(epoch).sum(), float64(covered.sum().coveredMillis)/1000/float64(clients)
 	if seconds <= 0 {
 		return Load{Active: active}
 	}

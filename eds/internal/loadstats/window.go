@@ -36,28 +36,28 @@ func (a tally) plus(b tally) tally {
 	return tally{a.done + b.done, a.failed + b.failed, a.coveredMillis + b.coveredMillis}
 }
 
-func (r *window) add(n tally, epoch int32) {
-	*r = r.at(epoch)
-	r.current = r.current.plus(n)
+func (w *window) add(n tally, epoch int32) {
+	*w = w.asOf(epoch)
+	w.current = w.current.plus(n)
 }
 
 // asOf returns w as seen from the given epoch, with older buckets dropped. An epoch before w's own is treated as
 // current, because a report with a slightly later time may have been processed first.
-func (r window) at(epoch int32) window {
+func (w window) asOf(epoch int32) window {
 	switch {
-	case epoch <= r.epoch:
-		return r
-	case epoch == r.epoch+1:
-		return window{epoch: epoch, previous: r.current}
+	case epoch <= w.epoch:
+		return w
+	case epoch == w.epoch+1:
+		return window{epoch: epoch, previous: w.current}
 	default:
 		return window{epoch: epoch}
 	}
 }
 
 // isEmpty reports whether w has no counts left in the given epoch.
-func (r window) isEmpty(epoch int32) bool { return r.at(epoch).sum() == tally{} }
+func (w window) isEmpty(epoch int32) bool { return w.asOf(epoch).sum() == tally{} }
 
-func (r window) sum() tally { return r.current.plus(r.previous) }
+func (w window) sum() tally { return w.current.plus(w.previous) }
 
 // minExpectedFailures is how many failures the previous epoch's error rate must predict for the current epoch before a
 // drop is significant.
@@ -65,10 +65,10 @@ const minExpectedFailures = 8
 
 // sumUnlessRecovered is like sum, but leaves out the previous epoch if the error rate has since dropped to a quarter or
 // less. That way an incident stops being reported soon after it ends.
-func (r window) sumUnlessRecovered() tally {
-	expected := float64(r.current.done) * float64(r.previous.failed) / float64(max(r.previous.done, 1))
-	if expected >= minExpectedFailures && 4*float64(r.current.failed) <= expected {
-		return r.current
+func (w window) sumUnlessRecovered() tally {
+	expected := float64(w.current.done) * float64(w.previous.failed) / float64(max(w.previous.done, 1))
+	if expected >= minExpectedFailures && 4*float64(w.current.failed) <= expected {
+		return w.current
 	}
-	return r.sum()
+	return w.sum()
 }
