@@ -11,8 +11,9 @@ import (
 // connRegistry tracks each machine's open connections, so that revoking a machine can close them whatever their
 // protocol.
 type connRegistry struct {
-	mu    sync.Mutex
-	byKey map[string]map[*trackedConn]bool // Connections by machine key ID.
+	mu sync.Mutex
+	// Connections by machine key ID, which is a hash of the machine's public key.
+	byKey map[string]map[*trackedConn]bool
 }
 
 // CertVerifier secures the server's ports. It authenticates machines by their client certificates, and rejects and

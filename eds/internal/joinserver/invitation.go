@@ -15,8 +15,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// Invitation authorises machines to join. Only the server that created it accepts its token, so that it cannot be used
-// twice at servers that are partitioned from each other.
+// Invitation authorises machines to join. It is unlocked by a random secret, of which the server stores only the hash.
+// The token that an operator copies to the new machine contains that secret and the hash of the fleet's CA certificate.
+//
+// Only the server that created an invitation accepts it, so that it cannot be used twice at servers that are
+// partitioned from each other. The JSON names differ from the field names because they are the stored format.
 type Invitation struct {
 	ID         string          `json:"ID"` // For display: the first characters of the secret's hash.
 	Role       joinclient.Role `json:"Role"`
@@ -30,7 +33,8 @@ type Invitation struct {
 
 // Use records that a machine has redeemed an invitation.
 type Use struct {
-	// The machine's key ID. The same key may redeem the invitation again, in case the response was lost.
+	// The machine's key ID, a hash of its public key. The same key may redeem the invitation again, in case the
+	// response was lost.
 	Key     string     `json:"Key"`
 	Name    string     `json:"Name"`
 	Address netip.Addr `json:"Address"`

@@ -60,7 +60,9 @@ func (d *Handler) maintain(ctx context.Context) {
 	}
 }
 
-// keySyncer makes sure that this server has the gossip keys from the latest rotation. Only Run uses it.
+// keySyncer makes sure that this server has the gossip keys from the latest rotation. Revoking a machine causes a
+// rotation: the server that revokes it adds a new key, because the machine knows the old ones. Only the key's
+// fingerprint is replicated, so the other servers fetch the key itself over HTTPS. Only Run uses a keySyncer.
 type keySyncer struct {
 	*Handler
 	known             []string  // API addresses of the EDS servers seen so far. The next one to query comes first.
@@ -70,6 +72,8 @@ type keySyncer struct {
 	backoff time.Duration // The current retry delay.
 }
 
+// sync fetches the keys if a rotation is newer than those that this server has. Otherwise it occasionally queries one
+// server that is missing from gossip (see lostPeerInterval).
 func (f *keySyncer) sync(ctx context.Context, now time.Time) {
 	inGossip := make(map[string]bool)
 	for _, s := range f.Servers() {

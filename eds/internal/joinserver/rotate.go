@@ -68,7 +68,7 @@ func (d *Handler) rotate(r *Rotation) (*Rotation, error) {
 }
 
 // IsRotationPending reports whether this server has the key from the latest revocation but does not encrypt with it
-// yet. d may be nil.
+// yet. The Handler may be nil.
 func (d *Handler) IsRotationPending() bool {
 	if d == nil {
 		return false

@@ -26,7 +26,8 @@ const (
 )
 
 // Store persists the fleet's machines, which are replicated between all EDS servers, and the invitations that this
-// server created. Its methods are safe for concurrent use.
+// server created. A machine is identified by its key ID, a hash of its public key. The Store also tracks rotations, the
+// new gossip keys that are added when a machine is revoked. Its methods are safe for concurrent use.
 type Store struct {
 	db      database.Transactor
 	revoked latest.Signal
