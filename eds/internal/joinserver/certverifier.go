@@ -26,8 +26,8 @@ type CertVerifier struct {
 
 // Listener wraps lis so that a machine's connections are closed when it is revoked. The TLS layer must wrap the result
 // directly.
-func (g *CertVerifier) Listener(lis net.Listener) net.Listener {
-	return trackingListener{lis, &g.conns}
+func (v *CertVerifier) Listener(lis net.Listener) net.Listener {
+	return trackingListener{lis, &v.conns}
 }
 
 type trackingListener struct {
@@ -93,13 +93,13 @@ func (c *trackedConn) CloseWrite() error {
 }
 
 // Run closes the connections of machines as they are revoked, until ctx is done.
-func (g *CertVerifier) Run(ctx context.Context) {
+func (v *CertVerifier) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-g.Store.Revoked():
-			g.conns.closeRevoked(g.Store.IsRevoked)
+		case <-v.Store.Revoked():
+			v.conns.closeRevoked(v.Store.IsRevoked)
 		}
 	}
 }
@@ -125,10 +125,10 @@ var errRevoked = errors.New("this machine was revoked: run `rollcall leave` to r
 
 // TLS returns the TLS configuration for a port. It presents this server's certificate from the fleet's CA, and accepts
 // the certificates of machines that are not revoked.
-func (g *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
+func (v *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			cert, peers, err := g.Authority.certificate()
+			cert, peers, err := v.Authority.certificate()
 			if err != nil {
 				return nil, err
 			}
@@ -151,7 +151,7 @@ func (g *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Confi
 						// Register before the check, so that a concurrent revocation finds the connection.
 						c.register(key)
 					}
-					if g.Store.IsRevoked(key) {
+					if v.Store.IsRevoked(key) {
 						return errRevoked
 					}
 					return nil

@@ -71,17 +71,17 @@ const (
 )
 
 // Invite creates an invitation that is valid for ttl, and returns its token.
-func (d *Handler) Invite(i Invitation, ttl time.Duration) (token string, created Invitation, err error) {
-	if here := d.Servers()[0]; here.HTTP == "" || here.XDS == "" {
+func (h *Handler) Invite(i Invitation, ttl time.Duration) (token string, created Invitation, err error) {
+	if here := h.Servers()[0]; here.HTTP == "" || here.XDS == "" {
 		return "", created, problem.Errorf(http.StatusConflict, "other machines cannot reach this server: "+
 			"set --http and --xds to the --ip address, or omit them")
 	}
-	secret, created, err := d.Store.Invite(i, ttl)
+	secret, created, err := h.Store.Invite(i, ttl)
 	if err != nil {
 		return "", created, withStatusIfFull(err)
 	}
 	return joinclient.Invitation{
-		CA:     sha256.Sum256(d.Authority.signerCertificate().Raw),
+		CA:     sha256.Sum256(h.Authority.signerCertificate().Raw),
 		Secret: secret,
 	}.String(), created, nil
 }
@@ -96,7 +96,7 @@ func CallerKey(r *http.Request) string {
 }
 
 // Join handles a join request, which is authenticated by an invitation's secret.
-func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
+func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	request, public, from, err := parseRequest(r)
 	if err != nil {
 		return err
@@ -119,15 +119,15 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		Address:  from,
 		JoinedAt: time.Now().UTC(),
 	}
-	invitation, name, err := d.Store.Redeem(secret, Use{
+	invitation, name, err := h.Store.Redeem(secret, Use{
 		Key:     key,
 		Name:    m.Name,
 		Address: from,
 		At:      m.JoinedAt,
 	})
 	if refused, ok := errors.AsType[RejectedError](err); ok {
-		if ok, leftOut := d.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
-			d.Logger.Warn("join request rejected",
+		if ok, leftOut := h.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
+			h.Logger.Warn("join request rejected",
 				"name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
 		}
 		return problem.Errorf(http.StatusForbidden, "%s", refused)
@@ -136,13 +136,13 @@ func (d *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		return withStatusIfFull(err)
 	}
 	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
-	d.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
-	return d.respond(w, r, requester{Machine: m, public: public, port: request.Port})
+	h.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
+	return h.respond(w, r, requester{Machine: m, public: public, port: request.Port})
 }
 
 // Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
 // the request has a CSR.
-func (d *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
+func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	_, public, from, err := parseRequest(r)
 	if err != nil {
 		return err
@@ -160,16 +160,16 @@ func (d *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		return problem.Errorf(http.StatusForbidden, "the certificate does not belong to a joined machine")
 	}
 	m.Address = from
-	if known := d.Store.machine(m.Key); known.Key != "" {
+	if known := h.Store.machine(m.Key); known.Key != "" {
 		known.Role, known.Address = m.Role, from // The role in the signed certificate is authoritative.
 		m = known
 	} else if public == nil && !server {
 		// This database predates the machine. Add it, because otherwise nobody could revoke it.
-		if m, err = d.Store.Upsert(m); err != nil {
+		if m, err = h.Store.Upsert(m); err != nil {
 			return withStatusIfFull(err)
 		}
 	}
-	return d.respond(w, r, requester{Machine: m, public: public, server: server})
+	return h.respond(w, r, requester{Machine: m, public: public, server: server})
 }
 
 // parseRequest decodes a request. It also returns the public key in its CSR, if there is one, and the sender's address.
@@ -262,48 +262,48 @@ type requester struct {
 
 // respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
 // records its expiry.
-func (d *Handler) respond(w http.ResponseWriter, r *http.Request, who requester) (err error) {
+func (h *Handler) respond(w http.ResponseWriter, r *http.Request, who requester) (err error) {
 	m := who.Machine
 	a := joinclient.Response{
 		Name:      m.Name,
 		Role:      m.Role,
-		Fleet:     d.Fleet,
+		Fleet:     h.Fleet,
 		Address:   m.Address.String(),
-		EDSPublic: d.EDSPublic,
-		Servers:   d.Servers(),
+		EDSPublic: h.EDSPublic,
+		Servers:   h.Servers(),
 		Now:       time.Now().UTC(),
 	}
 	if who.public != nil {
-		chain, until, err := d.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))},
+		chain, until, err := h.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))},
 			who.public)
 		if err != nil {
 			return err
 		}
 		m.CertExpiry, a.Certificate = until.UTC(), string(chain)
-		if m, err = d.Store.Upsert(m); err != nil {
+		if m, err = h.Store.Upsert(m); err != nil {
 			return withStatusIfFull(err)
 		}
 	}
-	a.CA = string(d.Authority.PEM())
+	a.CA = string(h.Authority.PEM())
 	if m.Role.HasGossipKeys() {
-		if a.Keys, err = d.currentKeys(); err != nil {
+		if a.Keys, err = h.currentKeys(); err != nil {
 			return err
 		}
 	}
 	// Check this after reading the keys. A new key is added only after the revocation that caused it, so a revoked
 	// machine can never receive it.
-	if d.Store.IsRevoked(m.Key) {
+	if h.Store.IsRevoked(m.Key) {
 		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
 	}
 	if who.server {
-		if a.Revoked, err = Encode(slices.DeleteFunc(d.Store.Machines(), func(m Machine) bool {
+		if a.Revoked, err = Encode(slices.DeleteFunc(h.Store.Machines(), func(m Machine) bool {
 			return m.RevokedAt.IsZero()
 		})); err != nil {
 			return err
 		}
 	}
 	if m.Role == joinclient.EDS {
-		a.Authority, a.Servers = d.Authority.Export(), withLocalServerFirst(m.Address, a.Servers)
+		a.Authority, a.Servers = h.Authority.Export(), withLocalServerFirst(m.Address, a.Servers)
 	}
 	if who.port != 0 {
 		a.UnreachableReason = checkReachable(r.Context(), netip.AddrPortFrom(m.Address, who.port))

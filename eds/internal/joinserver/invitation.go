@@ -74,8 +74,8 @@ var ErrFull = errors.New("there are too many already")
 func (s *Store) Invite(i Invitation, ttl time.Duration) (secret [16]byte, created Invitation, err error) {
 	_, _ = rand.Read(secret[:]) // crypto/rand.Read never fails.
 	now := time.Now()
-	key := hashSecret(secret[:])
-	i.ID, i.ExpiresAt = key[:6], now.Add(ttl).UTC()
+	secretHash := hashSecret(secret[:])
+	i.ID, i.ExpiresAt = secretHash[:6], now.Add(ttl).UTC()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	retention := day // Expired invitations are kept this long, so that a late caller gets a helpful error.
@@ -83,19 +83,19 @@ func (s *Store) Invite(i Invitation, ttl time.Duration) (secret [16]byte, create
 		retention = 0
 	}
 	var expired []string
-	for key, i := range s.invitations {
+	for secretHash, i := range s.invitations {
 		if now.After(i.ExpiresAt.Add(retention)) {
-			expired = append(expired, key)
+			expired = append(expired, secretHash)
 		}
 	}
 	if len(s.invitations)-len(expired) >= maxInvitations {
 		return secret, i, fmt.Errorf("%w: %d invitations", ErrFull, maxInvitations)
 	}
-	if err := s.saveInvitation(key, i, expired...); err != nil {
+	if err := s.saveInvitation(secretHash, i, expired...); err != nil {
 		return secret, i, err
 	}
-	for _, key := range expired {
-		delete(s.invitations, key)
+	for _, secretHash := range expired {
+		delete(s.invitations, secretHash)
 	}
 	return secret, i, nil
 }
@@ -106,14 +106,14 @@ func hashSecret(secret []byte) string {
 }
 
 // saveInvitation writes an invitation to disk and deletes the expired ones. The caller must hold mu.
-func (s *Store) saveInvitation(key string, i Invitation, expired ...string) error {
+func (s *Store) saveInvitation(secretHash string, i Invitation, expired ...string) error {
 	err := s.db.Update(func(tx *bbolt.Tx) error {
-		return invitationTable.Write(tx, map[string]Invitation{key: i}, expired)
+		return invitationTable.Write(tx, map[string]Invitation{secretHash: i}, expired)
 	})
 	if err != nil {
 		return fmt.Errorf("write an invitation: %w", err)
 	}
-	s.invitations[key] = i
+	s.invitations[secretHash] = i
 	return nil
 }
 
@@ -129,8 +129,8 @@ const inviteAgainHint = "run `rollcall invite` again"
 func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	key := hashSecret(secret)
-	i, known := s.invitations[key]
+	secretHash := hashSecret(secret)
+	i, known := s.invitations[secretHash]
 	isRetry := slices.ContainsFunc(i.Uses, func(prev Use) bool { return prev.Key == u.Key })
 	switch {
 	case !known:
@@ -164,5 +164,5 @@ func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err err
 	}
 	u.Name = s.uniqueName(u.Name, u.Key)
 	i.Uses = append(slices.Clone(i.Uses), u)
-	return i, u.Name, s.saveInvitation(key, i)
+	return i, u.Name, s.saveInvitation(secretHash, i)
 }

@@ -31,17 +31,17 @@ const (
 
 // Run fetches the gossip keys that other EDS servers have rotated in, and performs hourly maintenance, until ctx is
 // done.
-func (d *Handler) Run(ctx context.Context) {
+func (h *Handler) Run(ctx context.Context) {
 	maintenanceTicker, syncTicker := time.NewTicker(time.Hour), time.NewTicker(keySyncInterval)
 	defer maintenanceTicker.Stop()
 	defer syncTicker.Stop()
-	d.maintain(ctx)
-	for f := (keySyncer{Handler: d, known: slices.Clone(d.RememberedServers)}); ; {
+	h.maintain(ctx)
+	for f := (keySyncer{Handler: h, known: slices.Clone(h.RememberedServers)}); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-maintenanceTicker.C:
-			d.maintain(ctx)
+			h.maintain(ctx)
 		case now := <-syncTicker.C:
 			f.sync(ctx, now)
 		}
@@ -49,13 +49,13 @@ func (d *Handler) Run(ctx context.Context) {
 }
 
 // maintain renews the CA, purges expired machines and syncs with every other EDS server.
-func (d *Handler) maintain(ctx context.Context) {
-	if err := errors.Join(d.Authority.Renew(time.Now()), d.Store.PurgeExpired(time.Now())); err != nil {
-		d.Logger.Error("cannot renew the fleet's CA or purge expired machines: check the disk of --data-dir", "err", err)
+func (h *Handler) maintain(ctx context.Context) {
+	if err := errors.Join(h.Authority.Renew(time.Now()), h.Store.PurgeExpired(time.Now())); err != nil {
+		h.Logger.Error("cannot renew the fleet's CA or purge expired machines: check the disk of --data-dir", "err", err)
 	}
-	for _, s := range d.Servers()[1:] {
-		if err := d.syncFrom(ctx, s.HTTP); err != nil && ctx.Err() == nil {
-			d.Logger.Warn("cannot fetch keys from another EDS server", "server", s.HTTP, "err", err)
+	for _, s := range h.Servers()[1:] {
+		if err := h.syncFrom(ctx, s.HTTP); err != nil && ctx.Err() == nil {
+			h.Logger.Warn("cannot fetch keys from another EDS server", "server", s.HTTP, "err", err)
 		}
 	}
 }
@@ -126,10 +126,10 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 }
 
 // syncFrom copies the gossip keys, CAs and revocations from another EDS server.
-func (d *Handler) syncFrom(ctx context.Context, api string) error {
-	a, err := d.queryPeer(ctx, api)
+func (h *Handler) syncFrom(ctx context.Context, api string) error {
+	a, err := h.queryPeer(ctx, api)
 	if err == nil {
-		_, err = d.Authority.Merge(a.Authority)
+		_, err = h.Authority.Merge(a.Authority)
 	}
 	if err != nil || a.Keys == nil {
 		return err
@@ -142,24 +142,24 @@ func (d *Handler) syncFrom(ctx context.Context, api string) error {
 			return err
 		}
 		// The revocations take effect even if they cannot be written.
-		if _, err := d.Store.Merge(revoked); err != nil {
-			d.Logger.Warn("the database cannot be written", "err", err)
+		if _, err := h.Store.Merge(revoked); err != nil {
+			h.Logger.Warn("the database cannot be written", "err", err)
 		}
 	}
-	d.keysMu.Lock()
-	defer d.keysMu.Unlock()
-	if version, _ := d.Store.KeysVersion(); a.Keys.Version <= version {
+	h.keysMu.Lock()
+	defer h.keysMu.Unlock()
+	if version, _ := h.Store.KeysVersion(); a.Keys.Version <= version {
 		return nil
 	}
-	if err := d.Keys.Replace(a.Keys.Keys...); err != nil {
+	if err := h.Keys.Replace(a.Keys.Keys...); err != nil {
 		return err
 	}
-	return d.Store.SetKeysVersion(a.Keys.Version)
+	return h.Store.SetKeysVersion(a.Keys.Version)
 }
 
 // queryPeer sends a renewal request to another EDS server, authenticated with this server's certificate.
-func (d *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Response, err error) {
-	cert, peers, err := d.Authority.certificate()
+func (h *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Response, err error) {
+	cert, peers, err := h.Authority.certificate()
 	if err != nil {
 		return a, err
 	}
