@@ -12,9 +12,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Cache holds the current assignment of every service and tracks which streams subscribe to it. A change marks the
-// service stale in each subscriber's Watcher, and the stream collects the current content when it is ready to send. No
-// stream has to wait for a slower stream, and updates that a slow stream skips cost nothing.
+// Cache holds the current assignment (the list of endpoints) of every service, and tracks which streams subscribe to
+// it. Each stream has a Watcher, and an update reaches the stream in three steps:
+//   - The stream calls Watch to say that it is ready for another response.
+//   - A change marks the service stale in the Watcher, and the cache notifies the stream.
+//   - The stream calls Collect, which returns the content that is current by then.
+//
+// No stream has to wait for a slower stream, and updates that a slow stream skips cost nothing.
 //
 // Cache replaces go-control-plane's cachev3.Cache, whose implementations either resend rejected content forever or
 // encode it again for each stream.
@@ -23,15 +27,18 @@ type Cache struct {
 	WasPaused func() bool
 
 	// Guards the fields below and the indicated fields of each Watcher. It is never held during I/O.
-	mu       sync.Mutex
+	mu sync.Mutex
+	// The latest snapshot is complete enough to be sent to clients. See registry.Snapshot.Ready.
 	settled  bool
 	seq      uint64 // The push sequence number. It starts at 1 and counts the updates that changed something.
 	entries  map[string]*entry
 	lastID   uint64 // The ID of the newest Watcher.
 	watchers map[*Watcher]struct{}
 	wildcard map[*Watcher]struct{}
-	priors   priorTracker
-	queue    compareQueue
+	// Clients that already have more endpoints than this newly started server knows (see prior.go).
+	priors priorTracker
+	// Streams that get only a subset of a service, and whose subset may have changed (see parts.go).
+	queue compareQueue
 
 	onCompared func() // Called without mu after each comparison from queue.
 }
@@ -99,8 +106,8 @@ func (c *Cache) notifyOne(w *Watcher) {
 	}
 }
 
-// initialNames returns the names whose current version must be compared with the version that w's client connected
-// with.
+// initialNames returns the names whose current version must be compared with the version that the watcher's client
+// connected with.
 func (c *Cache) initialNames(w *Watcher) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,7 +125,7 @@ func (c *Cache) preEncode(names []string) {
 		return
 	}
 	for _, r := range c.lockAndGather(names).resources {
-		_ = r.Encode() // Push.Err reports the error later.
+		_ = r.Encode() // Push.Encode reports the error later.
 	}
 }
 

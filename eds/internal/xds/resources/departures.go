@@ -10,7 +10,10 @@ import (
 )
 
 // finishDepartures removes the leaving endpoints whose departure has been acknowledged or has timed out, and sets the
-// timer for the rest. The push that announces their departure must already have been made. The caller must hold mu.
+// timer for the rest. A departure is the removal of an endpoint in two steps: clients first receive the endpoint as
+// unhealthy (it is "leaving"), and then receive an assignment without it.
+//
+// The update that announces the departures must already have been published. The caller must hold mu.
 func (p *Publisher) finishDepartures(now time.Time) {
 	if len(p.leaving) == 0 {
 		return
@@ -70,7 +73,7 @@ func (p *Publisher) checkDepartures() {
 	}
 }
 
-// PendingRemovals returns the services that must be sent to w's client again after it has acknowledged the given items.
+// PendingRemovals returns the services that must be sent to a client again after it has acknowledged the given items.
 // In those services, the client has acknowledged that endpoints are leaving, but still has the endpoints.
 func (p *Publisher) PendingRemovals(w *Watcher, accepted []ledger.Item) (names []string) {
 	if !p.hasDepartures.Load() {

@@ -8,9 +8,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// IsLingering reports whether Envoys have the endpoint in their assignment as a lingering endpoint. A lingering
-// endpoint is kept as unhealthy until its member has left, so that Envoy keeps reporting its requests in flight.
-// noPanic has the same meaning as Watcher.NoPanic.
+// IsLingering reports whether Envoys have the endpoint in their assignment as a lingering endpoint. A draining endpoint
+// is normally removed as soon as clients have acknowledged it as unhealthy. A lingering endpoint stays, as unhealthy,
+// until its member has left, because Envoy reports requests in flight only for endpoints that it has. noPanic selects
+// the Envoys whose panic threshold is disabled (see Watcher.NoPanic).
 func (p *Publisher) IsLingering(service string, addr netip.AddrPort, noPanic bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

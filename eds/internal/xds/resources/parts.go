@@ -13,13 +13,21 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// If a service has an aperture, each stream receives only a subset of its endpoints, called the stream's part, and most
-// changes do not affect a given part. Finding out takes about 0.2 ms per stream for 10,000 endpoints, which is too slow
-// for the registry's goroutine, so that goroutine only queues the streams. A worker goroutine then marks the service
-// stale for the streams whose part has changed, and records that the other streams are still up to date.
+// This file decides which streams must be updated when a service with an aperture changes. An aperture limits each
+// client to a subset of a large service's endpoints, called the client's part. Each client has one stream, which the
+// cache represents as a Watcher.
+//
+// Most changes do not affect a given part. Checking whether a change does takes about 0.2 ms per stream for 10,000
+// endpoints, which is too slow for the decision loop. The work is therefore divided as follows:
+//   - When a stream builds a response, buildAndRememberPart stores a fingerprint of the part that it sends.
+//   - When the service changes, the decision loop only queues the service's streams (enqueue).
+//   - A worker goroutine computes the part that each queued client should now have, and compares it with the stored
+//     fingerprint (desiredItem).
+//   - If the client already has that part, the worker records that it is up to date. Otherwise it marks the service
+//     stale for the stream, which then builds a new response (applyComparison).
 
-// population is the set of a service's streams that prefer the same endpoints, and therefore have parts of the same
-// size.
+// population is a set of streams whose parts must together cover the same endpoints of a service. The fewer streams it
+// has, the larger each part must be, so the part size is chosen for the population as a whole.
 type population struct {
 	aperture.Population              // Guarded by Cache.mu.
 	partSize            atomic.Int64 // The size of the streams' parts, or 0 for all endpoints.
@@ -38,7 +46,7 @@ type partSubscription struct {
 	last atomic.Pointer[collectedPart]
 }
 
-// collectedPart describes the part that a stream collected last.
+// sentPart describes the part that a stream last put in a response.
 type collectedPart struct {
 	fingerprint uint64
 	settings    assignment.Settings
@@ -53,8 +61,9 @@ type compareQueue struct {
 	worker         sync.WaitGroup
 }
 
-// populationKey returns the key of the population that w belongs to. Clients that prefer their own zone are the only
-// users of that zone's endpoints, so they form a separate population.
+// populationKey returns the key of the population that a stream belongs to. Clients that prefer their own zone send
+// their requests to that zone's endpoints, so each zone's clients must cover those endpoints by themselves, and form a
+// separate population. All clients without a preference share the zero key.
 func populationKey(w *Watcher, a *assignment.Assignment) zoneaware.Client {
 	key := zoneaware.Client{Scope: cmp.Or(a.Near, w.Zone.Scope), Locality: w.Zone.Locality}
 	switch {
@@ -66,7 +75,7 @@ func populationKey(w *Watcher, a *assignment.Assignment) zoneaware.Client {
 	return key
 }
 
-// partSubscription returns w's part subscription for a service, or nil.
+// findPartSubscription returns the stream's part subscription for a service, or nil.
 func (w *Watcher) partSubscription(name string) *partSubscription {
 	if s, ok := w.partSubscriptions.Load(name); ok {
 		return s.(*partSubscription)
@@ -74,8 +83,8 @@ func (w *Watcher) partSubscription(name string) *partSubscription {
 	return nil
 }
 
-// partSubscription is like Watcher.partSubscription, but fast for a service without parts. The receiver may be nil. The
-// caller must hold Cache.mu.
+// findPartSubscription returns a stream's part subscription for the entry's service, or nil. It avoids the lookup in
+// the Watcher if the service has no parts. The receiver may be nil. The caller must hold Cache.mu.
 func (e *entry) partSubscription(w *Watcher) *partSubscription {
 	if e == nil || e.populations == nil {
 		return nil
@@ -83,9 +92,13 @@ func (e *entry) partSubscription(w *Watcher) *partSubscription {
 	return w.partSubscription(e.current.Name)
 }
 
-// addPartSubscription gives w a part subscription if the service has parts. It skips a client that may not read the
-// service, because that client uses none of the endpoints. It also skips a client that selects on additional tags,
-// because its part might lack the values that it needs. The caller must hold Cache.mu and call resizeParts afterwards.
+// addPartSubscription gives a stream a part subscription if the service has parts. It skips:
+//   - A watcher without an ApertureID, such as a long poll, which always gets all endpoints.
+//   - A client that may not read the service, because it uses none of the endpoints.
+//   - A client that selects endpoints on tags other than Aperture.Tags, because a part is only guaranteed to contain
+//     each value of those tags.
+//
+// The caller must hold Cache.mu and call resizeParts afterwards.
 func (e *entry) addPartSubscription(w *Watcher) {
 	if w.ApertureID == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" ||
 		!w.Filter.SelectsOnly(e.current.Aperture.Tags) {
@@ -111,7 +124,7 @@ func (c *Cache) joinPopulation(e *entry, w *Watcher) {
 	}
 }
 
-// leavePopulation undoes joinPopulation. The caller must hold mu.
+// leavePopulation undoes joinPopulation, and deletes the population if that leaves it empty. The caller must hold mu.
 func (c *Cache) leavePopulation(e *entry, w *Watcher) {
 	s := e.partSubscription(w)
 	if s == nil {
@@ -154,8 +167,8 @@ func (c *Cache) resizeParts(e *entry, pop *population) {
 	}
 }
 
-// enqueue schedules a comparison of the subscription's current part with the part that its client has. The caller must
-// hold mu.
+// enqueue schedules a comparison of the subscription's current part with the part that its client has, and starts the
+// worker if necessary. A change that cannot wait, such as a removal, goes to the urgent list. The caller must hold mu.
 func (c *Cache) enqueue(s *partSubscription, canWait bool) {
 	q := &c.queue
 	switch {
@@ -172,7 +185,9 @@ func (c *Cache) enqueue(s *partSubscription, canWait bool) {
 	}
 }
 
-// runComparisons processes the queue until it is empty.
+// runComparisons is the worker, which processes the queue until it is empty. For each subscription, it takes the
+// assignment that the client should have, given the removals that it has acknowledged, and narrows it to the client's
+// part.
 func (c *Cache) runComparisons() {
 	for {
 		next, ok := c.dequeue()
@@ -212,7 +227,8 @@ func (c *Cache) dequeue() (next comparison, ok bool) {
 	return comparison{}, false
 }
 
-// compare marks the service stale for the stream, unless the client already has the desired part.
+// applyComparison records the part that the client should have. Unless the client already has that part or is being
+// sent it, it also marks the service stale and notifies the stream.
 func (c *Cache) compare(next comparison, desired ledger.Item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -220,7 +236,8 @@ func (c *Cache) compare(next comparison, desired ledger.Item) {
 	if !c.entries[next.name].isWatchedBy(w) {
 		return
 	}
-	// If the subscription has been replaced, desired may have the wrong size.
+	// If the subscription has been replaced, desired may have the wrong size. Otherwise, UpdateDesired reports whether
+	// the client already has the desired part.
 	if w.partSubscription(next.name) != next.partSubscription || !w.client.SetDesired(desired, next.seq) {
 		w.markStale(next.name, next.canWait, nil)
 		c.notifyIfDue(w)
@@ -235,7 +252,7 @@ func (c *Cache) stopComparisons() {
 	c.queue.closed = true
 }
 
-// part returns the client's part of a, or false if the client receives all endpoints.
+// part returns the client's part of an assignment, or false if the client receives all endpoints.
 func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 	if !a.HasParts() {
 		return assignment.Part{}, false
@@ -252,8 +269,9 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 	return p, err == nil // On error, fall back to the whole assignment, which reports the same error.
 }
 
-// desiredItem describes what w's client should have of a. The version is empty if that is a part that the stream has
-// not collected yet. The caller must not hold Cache.mu.
+// desiredItem describes the content that the client should have for an assignment. If that is a part that differs from
+// the last part sent, the version is left empty, because computing it would require encoding the part. The caller must
+// not hold Cache.mu.
 func (w *Watcher) desiredItem(a *assignment.Assignment) ledger.Item {
 	p, isPart := w.part(a)
 	s := w.partSubscription(a.Name)
@@ -266,8 +284,9 @@ func (w *Watcher) desiredItem(a *assignment.Assignment) ledger.Item {
 	return ledger.Item{Name: a.Name, Part: &partEndpoints{p.Endpoints()}}
 }
 
-// collect returns a as w's client receives it. If the client has a part subscription, collect also returns the set of
-// endpoints.
+// buildAndRememberPart returns an assignment in the form that the client receives, narrowed to its part if it has one.
+// It stores that part in the subscription, for desiredItem to compare with later. The second result is the set of
+// endpoints being sent, or nil if the client has no part subscription.
 func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, ledger.Part) {
 	if !a.HasParts() {
 		return w.view(a), nil

@@ -7,8 +7,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Lookup returns the current assignments for names, in the given variant. prior is the version that the client already
-// has, or "". The result is false if the assignments must not be sent yet.
+// Lookup returns the current assignments for a REST poll, in the variant for the client's zone and metadata. prior is
+// the version that the client already has, or "". The result is false if the assignments must not be sent yet, because
+// this server has just started or resumed and may not know all endpoints.
 func (c *Cache) Lookup(names []string, prior string, variant Variant) (Push, bool) {
 	p, settled := c.gatherForPoll(names, prior)
 	p.view = variant.apply

@@ -14,11 +14,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// A client's prior is the version that it already has when it connects, which tells how many endpoints it knew. A
-// server that has just started and knows fewer endpoints withholds those services, so the client keeps what it has. A
-// stream reports its prior once, in its first request. For a REST client, any version that this server never sent is a
-// prior. Priors are honoured only for a limited time after the server starts, so even a false prior cannot have a
-// longer effect.
+// This file keeps a server that has just started from taking working endpoints away from clients. For example, an Envoy
+// that has 10 endpoints of a service may connect when the server has discovered only 4. The server then withholds the
+// service, so the Envoy keeps all 10 until the server has caught up.
+//
+// A client's prior is the version that it already has when it connects, which encodes its number of endpoints. The
+// prior is met once the server knows at least that many. A stream reports its prior once, in its first request. For a
+// REST client, any version that this server never sent is a prior. Priors are honoured only for a limited time after
+// the server starts, so even a false prior cannot have a longer effect.
 //
 // A prior is compared with the number of known endpoints, not of served endpoints. An endpoint that an operator
 // drained, that left, or that is proven dead is still known, so its removal is not delayed.
@@ -84,7 +87,7 @@ type priorTracker struct {
 // maxPollPriors limits how many polls are remembered for logging.
 const maxPollPriors = 1000
 
-// countEndpoints records how many endpoints the snapshot knows for each service. It does nothing once priors have
+// recordEndpointCounts records how many endpoints the snapshot knows for each service. It does nothing once priors have
 // expired.
 func (c *Cache) countEndpoints(snap *registry.Snapshot, now time.Time) {
 	if !c.priors.isActive(now) {
@@ -109,8 +112,8 @@ func (c *priorTracker) isActive(now time.Time) bool {
 	return !c.expired.Load()
 }
 
-// exceedsKnown reports whether version describes more endpoints than are known. A version without a count exceeds
-// unless it matches the current content.
+// exceedsKnown reports whether version describes more endpoints than are known. If the version contains no count, it is
+// assumed to describe more, unless it matches the current content.
 func exceedsKnown(version string, known int, current func() string) bool {
 	if version == "" {
 		return false
@@ -123,8 +126,8 @@ func exceedsKnown(version string, known int, current func() string) bool {
 	return digest == "" || digest != currentDigest
 }
 
-// withhold reports whether a state-of-the-world stream must wait for its response, because its client has more
-// endpoints in total than this server knows.
+// withholdStream makes a state-of-the-world stream wait for its response if its client has more endpoints in total than
+// this server knows, and reports whether it did. Otherwise it discards the stream's prior.
 func (c *Cache) withhold(w *Watcher, now time.Time) bool {
 	// For several names, computing the version would take too long while the cache is locked.
 	current := func() string {
@@ -141,13 +144,15 @@ func (c *Cache) withhold(w *Watcher, now time.Time) bool {
 	return false
 }
 
-// withholdName is like withhold, for one name on a delta stream.
+// shouldWithholdName reports whether one service must be withheld from a delta stream, because the client's version has
+// more endpoints than this server knows.
 func (c *Cache) withholdName(w *Watcher, name, version string, now time.Time) bool {
 	return w.initialIsPrior && c.priors.isActive(now) &&
 		exceedsKnown(version, c.priors.known.services[name], func() string { return c.current(name).Version() })
 }
 
-// withholdPoll is like withhold, for a REST poll.
+// withholdPoll reports whether a REST poll must go unanswered, because the client has more endpoints than this server
+// knows. If so, it remembers the poll for the log.
 func (c *Cache) withholdPoll(names []string, version string, now time.Time) bool {
 	if version == "" || !c.priors.isActive(now) {
 		return false

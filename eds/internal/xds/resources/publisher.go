@@ -29,8 +29,14 @@ type PublisherOptions struct {
 	DepartureTimeout time.Duration
 }
 
-// Publisher applies the changes in each Snapshot to the Cache, and records them in the ledger. Update must be called
-// from one goroutine. The other methods are safe for concurrent use.
+// Publisher turns each registry Snapshot into updates for clients. It finds the services that changed, stores their new
+// assignments in the Cache, and records the changed endpoints in the ledger, which tracks what clients have
+// acknowledged. Each such update is called a push, and has a sequence number.
+//
+// An endpoint that is no longer served goes through a departure: it is first sent as unhealthy (it is "leaving"), and
+// removed once clients have acknowledged that.
+//
+// Update must be called from one goroutine. The other methods are safe for concurrent use.
 type Publisher struct {
 	PublisherOptions
 	keys assignment.Keys // The built-in fields among Subsets.
@@ -41,7 +47,8 @@ type Publisher struct {
 	hasDepartures  atomic.Bool // True while any endpoint is leaving.
 	checkScheduled atomic.Bool // True while a call to checkDepartures is pending.
 
-	mu       sync.Mutex // Guards the fields below. It must be locked before any other mutex.
+	mu sync.Mutex // Guards the fields below. It must be locked before any other mutex.
+	// The server has finished discovering the gossip pool after its start.
 	settled  bool
 	ready    bool                     // True if the latest snapshot may be sent to clients.
 	services map[string]*serviceState // Keyed by name.
@@ -213,8 +220,8 @@ func (p *Publisher) publish(touched []*serviceState) {
 	p.Ledger.RecordPush(seq, published)
 }
 
-// notify tells streams that there is something to collect. It uses a separate goroutine, so that the registry's
-// goroutine never waits for a stream. The caller must hold mu.
+// notify tells streams that there is something to collect. It uses a separate goroutine, so that the decision loop
+// never waits for a stream. The caller must hold mu.
 func (p *Publisher) notify(streams []*Watcher) {
 	if len(streams) > 0 && !p.closed {
 		p.notifying.Go(func() { p.Cache.notify(streams) })

@@ -9,21 +9,26 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// Push holds the content of one response.
+// Push holds the endpoints for one response to one client, either on a gRPC stream or to a REST poll. It is built in
+// two steps, so that the slow step runs without the cache's lock:
+//   - Cache.gather takes the current resource of each service. A resource holds the service's assignment (its
+//     ClusterLoadAssignment) and the endpoints that are being removed from it.
+//   - setAssignments derives from each resource the assignment that this particular client receives, and encodes it.
 type Push struct {
-	// The cache's push sequence number when the content was collected.
+	// The push sequence number, which counts the cache's updates, when the resources were taken from the cache.
 	seq       uint64
-	resources []*resource // The current resources at that time.
-	// Converts an assignment to the variant that the client receives.
+	resources []*resource // The resource of each service at that time.
+	// Converts an assignment to the variant that this client receives, for example with its own zone first.
 	view func(*assignment.Assignment) *assignment.Assignment
-	// The client's endpoints, for each service with a part subscription.
+	// The endpoints that this client is sent, for each service that gives its clients only a subset (a part) of them.
 	parts       map[string]ledger.Part
 	Version     string // Version is derived only from Assignments.
 	Assignments []*assignment.Assignment
 }
 
-// setAssignments picks an assignment from each resource, converts it to the client's variant, and seals the push. The
-// caller must not hold Cache.mu.
+// setAssignments fills in Assignments and Version. A client is sent an endpoint as unhealthy before it is removed, so
+// the assignment depends on what the client has acknowledged. forClient returns the right assignment for a resource,
+// which is then converted to the client's variant. The caller must not hold Cache.mu.
 func (p *Push) setAssignments(pick func(*resource) *assignment.Assignment) {
 	p.Assignments = make([]*assignment.Assignment, len(p.resources))
 	for i, r := range p.resources {
@@ -32,19 +37,21 @@ func (p *Push) setAssignments(pick func(*resource) *assignment.Assignment) {
 	p.seal()
 }
 
-// AddDeparted adds, as unhealthy, the recently removed endpoints that a REST client still has. ackedSeq returns the
-// push up to which the client has acknowledged a name.
+// RebuildWithDeparted replaces the assignments with those for a REST client that has an older version. They also
+// contain, as unhealthy, the recently removed endpoints that the client still has. ackedSeq returns the last push
+// sequence number that the client has acknowledged for a service.
 func (p *Push) AddDeparted(ackedSeq func(name string) uint64, now time.Time) {
 	p.setAssignments(func(r *resource) *assignment.Assignment { return r.forPoller(ackedSeq(r.Name), now) })
 }
 
-// seal sorts the assignments by name, encodes them if necessary, and sets the version.
+// sortAndSetVersion sorts the assignments by name and sets Version. Versions are hashes of the encoded content, so this
+// also encodes each assignment that no other client has needed yet.
 func (p *Push) seal() {
 	slices.SortFunc(p.Assignments, func(a, b *assignment.Assignment) int { return strings.Compare(a.Name, b.Name) })
 	p.Version = assignment.CombinedVersion(p.Assignments)
 }
 
-// Err returns the first error from encoding the assignments.
+// Encode encodes any assignments that are not encoded yet, and returns the first encoding error.
 func (p Push) Err() error {
 	for _, a := range p.Assignments {
 		if err := a.Encode(); err != nil {
@@ -54,7 +61,8 @@ func (p Push) Err() error {
 	return nil
 }
 
-// Response describes p for the ledger, as a response with the given nonce.
+// LedgerEntry returns the record of this push for the ledger, which tracks what each client has been sent and has
+// acknowledged. nonce identifies the response that carries the push.
 func (p Push) Response(nonce string) ledger.Response {
 	s := ledger.Response{
 		Nonce:   nonce,

@@ -9,7 +9,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/assignment"
 )
 
-// departure describes an endpoint that is leaving an assignment or has recently been removed from it.
+// departure describes an endpoint that is leaving an assignment or has recently been removed from it. Each client first
+// receives the endpoint as unhealthy, and receives an assignment without it once it has acknowledged that.
+//
+// Updates, called pushes, have sequence numbers. If push 7 announces a departure, a client that has acknowledged push 6
+// is sent the endpoint as unhealthy, and a client that has acknowledged push 7 is not sent the endpoint at all.
 type departure struct {
 	registry.Endpoint
 	dead bool // True if the endpoint is leaving because it is unreachable or unhealthy.
@@ -78,7 +82,8 @@ func (r *resource) equal(o *resource) bool {
 }
 
 // forStream returns the assignment for a stream whose client has acknowledged push seq. It includes, as unhealthy, the
-// lingering endpoints and those that started to leave after seq. noPanic has the same meaning as Watcher.NoPanic.
+// lingering endpoints and those that started to leave after seq. noPanic is true if the client has Envoy's panic
+// threshold disabled.
 func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 	n := 0
 	for i := range r.leaving {
@@ -104,7 +109,7 @@ func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 	return r.derived[key]
 }
 
-// isVisible reports whether d is sent to a client that has acknowledged push seq.
+// isSentTo reports whether the endpoint is sent, as unhealthy, to a client that has acknowledged push seq.
 func (d *departure) isVisible(seq uint64) bool { return d.lingers || d.seq > seq }
 
 // allDeparturesAcked reports whether a client that has acknowledged push seq knows of every departure.

@@ -28,7 +28,8 @@ const (
 	ackDebounce   = 5 * time.Millisecond // ACKs that arrive within this time are handled together.
 )
 
-// serviceState is the publisher's state for one service.
+// serviceState is the publisher's state for one service: its served endpoints, its departures, and what has changed
+// since the last push (the last update that was published to clients).
 type serviceState struct {
 	name          string
 	known         bool                 // True if the service is in the latest snapshot.
@@ -95,7 +96,7 @@ func (s *serviceState) startDeparture(h *registry.Endpoint, now time.Time, depar
 	}
 }
 
-// isDead reports whether h was taken out of service because it is unreachable or unhealthy.
+// isDead reports whether ep was taken out of service because it is unreachable or unhealthy.
 func (s *serviceState) isDead(h *registry.Endpoint) bool {
 	for _, current := range s.source.At(h.Addr) {
 		if current.ID == h.ID {
@@ -120,7 +121,7 @@ func findEndpoint(endpoints []*registry.Endpoint, addr netip.AddrPort) *registry
 	return endpoints[i]
 }
 
-// stampDepartures assigns the push that announces them to all new departures.
+// stampDepartures sets the sequence number of all new departures to that of the push that announces them.
 func (s *serviceState) stampDepartures(seq uint64) {
 	for i := range s.leaving {
 		if s.leaving[i].seq == 0 {

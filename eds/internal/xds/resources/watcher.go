@@ -13,8 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// ClientState tracks what a client has been sent and has acknowledged. ledger.Acks implements it. Its methods may be
-// called while the cache is locked, so they must not call the cache.
+// ClientState tracks what a client has been sent and has acknowledged, in terms of push sequence numbers, which count
+// the cache's updates. ledger.Acks implements it. Its methods may be called while the cache is locked, so they must not
+// call the cache.
 type ClientState interface {
 	// MarkCurrent records that the client connected with content for the items that is current as of push seq.
 	MarkCurrent(seq uint64, items []ledger.Item)
@@ -23,7 +24,8 @@ type ClientState interface {
 	// already has the given version.
 	Advance(name, version string, seq uint64) bool
 
-	// SetDesired records which part of a service the client should have, and reports whether it already has that part.
+	// UpdateDesired records which part (subset of endpoints) of a service the client should have, and reports whether
+	// it already has that part.
 	SetDesired(item ledger.Item, seq uint64) bool
 
 	// AckedSeq returns the push up to which the client has acknowledged name.
@@ -33,7 +35,8 @@ type ClientState interface {
 	Denied(name string) string
 }
 
-// Variant holds the properties of a client that determine which variant of an assignment it receives.
+// Variant holds the properties of a client that determine in which form it receives an assignment: the zone that it
+// prefers, and the endpoint metadata that it uses.
 type Variant struct {
 	Zone   zoneaware.Client
 	Filter assignment.MetadataFilter
@@ -43,15 +46,19 @@ func (v Variant) apply(a *assignment.Assignment) *assignment.Assignment {
 	return a.ZoneView(v.Zone).Lean(v.Filter)
 }
 
-// Watcher holds one stream's subscriptions, and tracks which of them have changed since they were last sent.
+// Watcher is the cache's record of one stream. It holds the stream's subscriptions, and tracks which of them are stale,
+// meaning that they have changed since they were last sent. The stream opens a watch (Cache.Watch) when it is ready for
+// a response, and collects the stale services (Cache.Collect) when the watch notifies it.
 type Watcher struct {
 	client ClientState
 
 	// These fields may be set only before the first call to Watch.
 	Variant
-	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
+	// NoPanic is true if the client's clusters have Envoy's panic threshold disabled, and so never use unhealthy
+	// endpoints.
 	NoPanic bool
-	// ApertureID determines the client's parts. If it is 0, the client receives all endpoints.
+	// ApertureID determines which subset (part) of a large service the client receives. If it is 0, the client receives
+	// all endpoints.
 	ApertureID aperture.Client
 
 	partSubscriptions sync.Map // Maps service names to *partSubscription. Writes require Cache.mu.
@@ -72,7 +79,8 @@ type Watcher struct {
 	cooldownEnd   time.Time   // Non-urgent changes are delayed until this time. See startCooldown.
 	cooldownTimer *time.Timer // Fires at cooldownEnd. Nil while nothing is delayed.
 
-	// What the client had when it connected, which may be more than this server knows. See prior.go.
+	// The next fields describe the client's prior: the version that it had when it connected, which may contain more
+	// endpoints than a newly started server knows. See prior.go.
 	initialIsPrior bool // True if the versions in initial are treated as priors.
 	// For state of the world, the combined version of all names. Empty once it has been met.
 	prior      string
@@ -150,7 +158,8 @@ func (c *Cache) Resend(w *Watcher, names []string) {
 	c.notifyIfDue(w)
 }
 
-// view returns the assignment in the client's variant, or an empty assignment if the client may not read the service.
+// clientVariant returns the assignment in the client's variant, or an empty assignment if the client may not read the
+// service.
 func (w *Watcher) view(a *assignment.Assignment) *assignment.Assignment {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name)
@@ -158,7 +167,8 @@ func (w *Watcher) view(a *assignment.Assignment) *assignment.Assignment {
 	return w.apply(a)
 }
 
-// version returns the version of view(a). It avoids encoding the lean variant, because the cache is locked.
+// version returns the version of the result of clientVariant. It avoids encoding the copy with filtered metadata,
+// because the cache is locked.
 func (w *Watcher) version(a *assignment.Assignment) string {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name).Version()
