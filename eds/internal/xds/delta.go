@@ -154,5 +154,5 @@ func (r deltaResponse) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { re
 // GetDeltaDiscoveryResponse collects the current assignments. They are added to the message by deltaStream.Send.
 func (r deltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
 	p := r.stream.collect(false)
-	return &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Err()
+	return &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Encode()
 }

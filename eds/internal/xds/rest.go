@@ -161,13 +161,13 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 	if q.variant.Filter.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
 		current.Version = q.version
 	}
-	if c.Acks.AckPoll(q.version, current.Response("")) {
+	if c.Acks.AckPoll(q.version, current.LedgerEntry("")) {
 		s.ledger.Signal() // Departures do not wait for REST clients, so CheckDeparturesSoon is not needed.
 	}
 	if q.version != "" && q.version != current.Version { // The client has an older version.
-		current.AddDeparted(c.Acks.AckedSeq, time.Now())
+		current.RebuildWithDeparted(c.Acks.AckedSeq, time.Now())
 	}
-	c.Acks.RecordPollResponse(q.version, current.Response(""))
+	c.Acks.RecordPollResponse(q.version, current.LedgerEntry(""))
 	return current, true
 }
 

@@ -149,5 +149,5 @@ func (r sotwResponse) GetRequest() *discoveryv3.DiscoveryRequest { return r.req 
 // GetDiscoveryResponse collects the current assignments. They are added to the message by sotwStream.Send.
 func (r sotwResponse) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, error) {
 	p := r.stream.collect(true)
-	return &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Err()
+	return &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Encode()
 }

@@ -246,7 +246,7 @@ func (s *stream) collect(full bool) resources.Push {
 
 // recordSent records in the ledger that the collected assignments are being sent with this nonce.
 func (s *stream) recordSent(nonce string, replaces bool) {
-	s.client.Acks.RecordSent(s.collected.Response(nonce), replaces)
+	s.client.Acks.RecordSent(s.collected.LedgerEntry(nonce), replaces)
 }
 
 // recordRequest remembers the client's identity, then records and logs the request.

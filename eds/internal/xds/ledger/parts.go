@@ -36,9 +36,9 @@ func (a *Acks) BeginResponse() {
 	a.buildingResponse = true
 }
 
-// SetDesired records what the client should have as of push seq, and reports whether the client already has it or is
+// UpdateDesired records what the client should have as of push seq, and reports whether the client already has it or is
 // being sent it. The result is always false for an item without a version.
-func (a *Acks) SetDesired(i Item, seq uint64) bool {
+func (a *Acks) UpdateDesired(i Item, seq uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.parts[i.Name]; p != nil && seq >= p.asOf {

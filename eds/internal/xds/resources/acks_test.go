@@ -82,7 +82,7 @@ func TestAcknowledgedSequenceIsNeverAheadOfTheClient(t *testing.T) {
 				}
 				queued = false
 				nonces++
-				s := c.Collect(w, full).Response(fmt.Sprint(nonces))
+				s := c.Collect(w, full).LedgerEntry(fmt.Sprint(nonces))
 				a.RecordSent(s, full)
 				onItsWay[s.Nonce] = s
 			},

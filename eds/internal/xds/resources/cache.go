@@ -108,12 +108,12 @@ func (c *Cache) notifyOne(w *Watcher) {
 
 // initialNames returns the names whose current version must be compared with the version that the watcher's client
 // connected with.
-func (c *Cache) initialNames(w *Watcher) []string {
+func (c *Cache) initialNames(watcher *Watcher) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	names := slices.AppendSeq(slices.Collect(maps.Keys(w.initial)), maps.Keys(w.withheld))
-	if len(w.priorNames) == 1 {
-		names = append(names, w.priorNames[0].Value())
+	names := slices.AppendSeq(slices.Collect(maps.Keys(watcher.initial)), maps.Keys(watcher.withheld))
+	if len(watcher.priorNames) == 1 {
+		names = append(names, watcher.priorNames[0].Value())
 	}
 	return names
 }
@@ -146,7 +146,7 @@ func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*
 	e.current, e.known = r, known
 	c.updatePopulations(e, before)
 	mark := func(w *Watcher) {
-		if s := e.partSubscription(w); s != nil {
+		if s := e.findPartSubscription(w); s != nil {
 			c.enqueue(s, r.canWait)
 			return
 		}
@@ -210,7 +210,7 @@ func (c *Cache) notifyIfDue(w *Watcher) {
 		return
 	}
 	now := time.Now()
-	if c.withhold(w, now) {
+	if c.withholdStream(w, now) {
 		return
 	}
 	c.compareInitial(w, now)
@@ -236,9 +236,9 @@ func (c *Cache) compareInitial(w *Watcher, now time.Time) {
 	for name, version := range iterateBoth(w.initial, w.withheld) {
 		switch _, stale := w.stale[name]; {
 		case !stale:
-		case c.withholdName(w, name, version, now):
+		case c.shouldWithholdName(w, name, version, now):
 			withheld[name] = version
-		case c.entries[name].partSubscription(w) != nil:
+		case c.entries[name].findPartSubscription(w) != nil:
 			// Building the client's part would take too long while the cache is locked.
 		case w.isUpToDate(version, c.current(name).Assignment):
 			delete(w.stale, name)
@@ -272,8 +272,8 @@ func iterateBoth(a, b map[string]string) iter.Seq2[string, string] {
 // w's stream may call it.
 func (c *Cache) Collect(w *Watcher, full bool) Push {
 	p := c.takeStale(w, full)
-	p.view = func(a *assignment.Assignment) *assignment.Assignment {
-		view, part := w.collect(a)
+	p.toVariant = func(a *assignment.Assignment) *assignment.Assignment {
+		view, part := w.buildAndRememberPart(a)
 		if part != nil {
 			if p.parts == nil {
 				p.parts = make(map[string]ledger.Part, 1)
@@ -302,9 +302,9 @@ func (c *Cache) takeStale(w *Watcher, full bool) Push {
 		}
 	}
 	if full {
-		for _, h := range w.Names {
-			if _, stale := w.stale[h.Value()]; !stale {
-				names = append(names, h.Value())
+		for _, handle := range w.Names {
+			if _, stale := w.stale[handle.Value()]; !stale {
+				names = append(names, handle.Value())
 			}
 		}
 		if w.all {
@@ -334,8 +334,8 @@ func (c *Cache) RemoveWatcher(w *Watcher) {
 	if w.cooldownTimer != nil {
 		w.cooldownTimer.Stop()
 	}
-	for _, h := range w.Names {
-		c.unsubscribe(w, h.Value())
+	for _, handle := range w.Names {
+		c.unsubscribe(w, handle.Value())
 	}
 	delete(c.watchers, w)
 	delete(c.wildcard, w)

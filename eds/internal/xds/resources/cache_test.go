@@ -13,7 +13,7 @@ func (emptyClient) MarkCurrent(uint64, []ledger.Item) {}
 
 func (emptyClient) Advance(string, string, uint64) bool { return false }
 
-func (emptyClient) SetDesired(ledger.Item, uint64) bool { return false }
+func (emptyClient) UpdateDesired(ledger.Item, uint64) bool { return false }
 
 func (emptyClient) AckedSeq(string) uint64 { return 0 }
 

@@ -83,8 +83,8 @@ func (p *Publisher) PendingRemovals(w *Watcher, accepted []ledger.Item) (names [
 		for accepted[0].Name != r.Name {
 			accepted = accepted[1:]
 		}
-		if since := w.client.AckedSeq(r.Name); r.allDeparturesAcked(since) &&
-			w.desiredItem(r.forStream(since, w.NoPanic)).Version != accepted[0].Version {
+		if ackedSeq := w.client.AckedSeq(r.Name); r.allDeparturesAcked(ackedSeq) &&
+			w.desiredItem(r.forStream(ackedSeq, w.NoPanic)).Version != accepted[0].Version {
 			names = append(names, r.Name)
 		}
 	}

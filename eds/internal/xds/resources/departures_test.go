@@ -50,7 +50,7 @@ func TestLaterDepartureDoesNotDelayAnEarlierOne(t *testing.T) {
 		s.Update(settled(service("web", hostB)))
 		told, _ := s.cache.Lookup([]string{"web"}, "", Variant{})
 		s.Update(settled(service("web")))
-		c.Acks.RecordSent(told.Response("1"), true)
+		c.Acks.RecordSent(told.LedgerEntry("1"), true)
 		c.Acks.Ack("1")
 		s.CheckDeparturesSoon()
 		time.Sleep(ackDebounce)

@@ -43,11 +43,11 @@ type partSubscription struct {
 	queued bool
 	urgent bool // True if the queued change must not be delayed.
 
-	last atomic.Pointer[collectedPart]
+	lastSent atomic.Pointer[sentPart]
 }
 
 // sentPart describes the part that a stream last put in a response.
-type collectedPart struct {
+type sentPart struct {
 	fingerprint uint64
 	settings    assignment.Settings
 	item        ledger.Item
@@ -76,7 +76,7 @@ func populationKey(w *Watcher, a *assignment.Assignment) zoneaware.Client {
 }
 
 // findPartSubscription returns the stream's part subscription for a service, or nil.
-func (w *Watcher) partSubscription(name string) *partSubscription {
+func (w *Watcher) findPartSubscription(name string) *partSubscription {
 	if s, ok := w.partSubscriptions.Load(name); ok {
 		return s.(*partSubscription)
 	}
@@ -85,11 +85,11 @@ func (w *Watcher) partSubscription(name string) *partSubscription {
 
 // findPartSubscription returns a stream's part subscription for the entry's service, or nil. It avoids the lookup in
 // the Watcher if the service has no parts. The receiver may be nil. The caller must hold Cache.mu.
-func (e *entry) partSubscription(w *Watcher) *partSubscription {
+func (e *entry) findPartSubscription(w *Watcher) *partSubscription {
 	if e == nil || e.populations == nil {
 		return nil
 	}
-	return w.partSubscription(e.current.Name)
+	return w.findPartSubscription(e.current.Name)
 }
 
 // addPartSubscription gives a stream a part subscription if the service has parts. It skips:
@@ -119,14 +119,14 @@ func (e *entry) addPartSubscription(w *Watcher) {
 // joinPopulation adds w to a population of the service, if the service has parts. The caller must hold mu.
 func (c *Cache) joinPopulation(e *entry, w *Watcher) {
 	e.addPartSubscription(w)
-	if s := e.partSubscription(w); s != nil {
+	if s := e.findPartSubscription(w); s != nil {
 		c.resizeParts(e, s.population)
 	}
 }
 
 // leavePopulation undoes joinPopulation, and deletes the population if that leaves it empty. The caller must hold mu.
 func (c *Cache) leavePopulation(e *entry, w *Watcher) {
-	s := e.partSubscription(w)
+	s := e.findPartSubscription(w)
 	if s == nil {
 		return
 	}
@@ -161,7 +161,7 @@ func (c *Cache) resizeParts(e *entry, pop *population) {
 		return
 	}
 	for _, w := range e.watchers {
-		if s := e.partSubscription(w); s != nil && s.population == pop {
+		if s := e.findPartSubscription(w); s != nil && s.population == pop {
 			c.enqueue(s, true)
 		}
 	}
@@ -195,7 +195,7 @@ func (c *Cache) runComparisons() {
 			return
 		}
 		w := next.watcher
-		c.compare(next, w.desiredItem(next.current.forStream(w.client.AckedSeq(next.name), w.NoPanic)))
+		c.applyComparison(next, w.desiredItem(next.current.forStream(w.client.AckedSeq(next.name), w.NoPanic)))
 		c.onCompared()
 	}
 }
@@ -229,7 +229,7 @@ func (c *Cache) dequeue() (next comparison, ok bool) {
 
 // applyComparison records the part that the client should have. Unless the client already has that part or is being
 // sent it, it also marks the service stale and notifies the stream.
-func (c *Cache) compare(next comparison, desired ledger.Item) {
+func (c *Cache) applyComparison(next comparison, desired ledger.Item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := next.watcher
@@ -238,7 +238,7 @@ func (c *Cache) compare(next comparison, desired ledger.Item) {
 	}
 	// If the subscription has been replaced, desired may have the wrong size. Otherwise, UpdateDesired reports whether
 	// the client already has the desired part.
-	if w.partSubscription(next.name) != next.partSubscription || !w.client.SetDesired(desired, next.seq) {
+	if w.findPartSubscription(next.name) != next.partSubscription || !w.client.UpdateDesired(desired, next.seq) {
 		w.markStale(next.name, next.canWait, nil)
 		c.notifyIfDue(w)
 	}
@@ -257,7 +257,7 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 	if !a.HasParts() {
 		return assignment.Part{}, false
 	}
-	s := w.partSubscription(a.Name)
+	s := w.findPartSubscription(a.Name)
 	if s == nil {
 		return assignment.Part{}, false
 	}
@@ -274,11 +274,11 @@ func (w *Watcher) part(a *assignment.Assignment) (assignment.Part, bool) {
 // not hold Cache.mu.
 func (w *Watcher) desiredItem(a *assignment.Assignment) ledger.Item {
 	p, isPart := w.part(a)
-	s := w.partSubscription(a.Name)
+	s := w.findPartSubscription(a.Name)
 	if s == nil || !isPart || w.client.Denied(a.Name) != "" {
 		return ledger.Item{Name: a.Name, Version: w.version(a)}
 	}
-	if last := s.last.Load(); last != nil && last.fingerprint == p.Fingerprint() && last.settings.Equal(a.Settings) {
+	if last := s.lastSent.Load(); last != nil && last.fingerprint == p.Fingerprint() && last.settings.Equal(a.Settings) {
 		return last.item
 	}
 	return ledger.Item{Name: a.Name, Part: &partEndpoints{p.Endpoints()}}
@@ -287,22 +287,22 @@ func (w *Watcher) desiredItem(a *assignment.Assignment) ledger.Item {
 // buildAndRememberPart returns an assignment in the form that the client receives, narrowed to its part if it has one.
 // It stores that part in the subscription, for desiredItem to compare with later. The second result is the set of
 // endpoints being sent, or nil if the client has no part subscription.
-func (w *Watcher) collect(a *assignment.Assignment) (*assignment.Assignment, ledger.Part) {
+func (w *Watcher) buildAndRememberPart(a *assignment.Assignment) (*assignment.Assignment, ledger.Part) {
 	if !a.HasParts() {
-		return w.view(a), nil
+		return w.clientVariant(a), nil
 	}
 	p, isPart := w.part(a)
-	s := w.partSubscription(a.Name)
+	s := w.findPartSubscription(a.Name)
 	if s == nil {
-		return w.view(a), nil
+		return w.clientVariant(a), nil
 	}
 	if !isPart {
-		return w.view(a), &partEndpoints{a.Endpoints}
+		return w.clientVariant(a), &partEndpoints{a.Endpoints}
 	}
-	view := w.view(p.Assignment())
-	item := ledger.Item{Name: a.Name, Version: view.Version(), Part: &partEndpoints{view.Endpoints}}
-	s.last.Store(&collectedPart{p.Fingerprint(), a.Settings, item})
-	return view, item.Part
+	variant := w.clientVariant(p.Assignment())
+	item := ledger.Item{Name: a.Name, Version: variant.Version(), Part: &partEndpoints{variant.Endpoints}}
+	s.lastSent.Store(&sentPart{p.Fingerprint(), a.Settings, item})
+	return variant, item.Part
 }
 
 // partEndpoints holds the endpoints of a part, sorted by address.
@@ -310,8 +310,8 @@ type partEndpoints struct{ sorted []assignment.Endpoint }
 
 // Has implements ledger.Part.
 func (p *partEndpoints) Has(addr netip.AddrPort) bool {
-	_, has := slices.BinarySearchFunc(p.sorted, addr, func(h assignment.Endpoint, a netip.AddrPort) int {
-		return h.Addr.Compare(a)
+	_, has := slices.BinarySearchFunc(p.sorted, addr, func(ep assignment.Endpoint, a netip.AddrPort) int {
+		return ep.Addr.Compare(a)
 	})
 	return has
 }

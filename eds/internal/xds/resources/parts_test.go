@@ -83,7 +83,7 @@ func (s *apertureServer) step(c *partClient) bool {
 	}
 	c.account.Acks.BeginResponse()
 	p := s.Cache.Collect(c.Watcher, true)
-	c.account.Acks.RecordSent(p.Response("nonce"), true)
+	c.account.Acks.RecordSent(p.LedgerEntry("nonce"), true)
 	c.has, c.received = p.Assignments[0], c.received+1
 	acked, _ := c.account.Acks.Ack("nonce")
 	s.Cache.Watch(c.Watcher, WatchRequest{Resend: s.PendingRemovals(c.Watcher, acked.Items)}, c.wake)

@@ -11,18 +11,18 @@ import (
 // the version that the client already has, or "". The result is false if the assignments must not be sent yet, because
 // this server has just started or resumed and may not know all endpoints.
 func (c *Cache) Lookup(names []string, prior string, variant Variant) (Push, bool) {
-	p, settled := c.gatherForPoll(names, prior)
-	p.view = variant.apply
-	if settled {
+	p, ready := c.gatherForPoll(names, prior)
+	p.toVariant = variant.apply
+	if ready {
 		p.setAssignments(func(r *resource) *assignment.Assignment { return r.Assignment })
 	}
-	return p, settled
+	return p, ready
 }
 
 // Endpoints returns the endpoints of a service that are not leaving. The result is false if they must not be sent yet.
 func (c *Cache) Endpoints(service string) ([]assignment.Endpoint, bool) {
-	p, settled := c.gatherForPoll([]string{service}, "")
-	if !settled {
+	p, ready := c.gatherForPoll([]string{service}, "")
+	if !ready {
 		return nil, false
 	}
 	return p.resources[0].Endpoints, true
@@ -54,7 +54,7 @@ func (longPollState) MarkCurrent(uint64, []ledger.Item) {}
 
 func (longPollState) Advance(string, string, uint64) bool { return true }
 
-func (longPollState) SetDesired(ledger.Item, uint64) bool { return true }
+func (longPollState) UpdateDesired(ledger.Item, uint64) bool { return true }
 
 func (longPollState) AckedSeq(string) uint64 { return 0 }
 

@@ -44,28 +44,28 @@ type endpointCounts struct {
 }
 
 func newEndpointCounts(services map[string]int) *endpointCounts {
-	k := &endpointCounts{services: services, sums: make(map[*unique.Handle[string]]int)}
+	counts := &endpointCounts{services: services, sums: make(map[*unique.Handle[string]]int)}
 	for _, n := range services {
-		k.total += n
+		counts.total += n
 	}
-	return k
+	return counts
 }
 
 // sumFor returns the number of known endpoints in the services that w's prior covers.
-func (k *endpointCounts) sumFor(w *Watcher) (sum int) {
+func (counts *endpointCounts) sumFor(w *Watcher) (sum int) {
 	if w.all {
-		return k.total
+		return counts.total
 	}
 	if len(w.priorNames) == 0 {
 		return 0
 	}
-	if sum, ok := k.sums[&w.priorNames[0]]; ok {
+	if sum, ok := counts.sums[&w.priorNames[0]]; ok {
 		return sum
 	}
 	for _, name := range w.priorNames {
-		sum += k.services[name.Value()]
+		sum += counts.services[name.Value()]
 	}
-	k.sums[&w.priorNames[0]] = sum
+	counts.sums[&w.priorNames[0]] = sum
 	return sum
 }
 
@@ -89,7 +89,7 @@ const maxPollPriors = 1000
 
 // recordEndpointCounts records how many endpoints the snapshot knows for each service. It does nothing once priors have
 // expired.
-func (c *Cache) countEndpoints(snap *registry.Snapshot, now time.Time) {
+func (c *Cache) recordEndpointCounts(snap *registry.Snapshot, now time.Time) {
 	if !c.priors.isActive(now) {
 		return
 	}
@@ -97,19 +97,19 @@ func (c *Cache) countEndpoints(snap *registry.Snapshot, now time.Time) {
 	for _, service := range snap.Services {
 		services[service.Name] = service.NumAccountedFor()
 	}
-	k := newEndpointCounts(services)
+	counts := newEndpointCounts(services)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.priors.known = k
+	c.priors.known = counts
 }
 
 // isActive reports whether priors are still honoured. Once it returns false, it always does, because the endpoint
 // counts are no longer updated.
-func (c *priorTracker) isActive(now time.Time) bool {
-	if !c.expired.Load() && !now.Before(c.deadline()) {
-		c.expired.Store(true)
+func (t *priorTracker) isActive(now time.Time) bool {
+	if !t.expired.Load() && !now.Before(t.deadline()) {
+		t.expired.Store(true)
 	}
-	return !c.expired.Load()
+	return !t.expired.Load()
 }
 
 // exceedsKnown reports whether version describes more endpoints than are known. If the version contains no count, it is
@@ -128,7 +128,7 @@ func exceedsKnown(version string, known int, current func() string) bool {
 
 // withholdStream makes a state-of-the-world stream wait for its response if its client has more endpoints in total than
 // this server knows, and reports whether it did. Otherwise it discards the stream's prior.
-func (c *Cache) withhold(w *Watcher, now time.Time) bool {
+func (c *Cache) withholdStream(w *Watcher, now time.Time) bool {
 	// For several names, computing the version would take too long while the cache is locked.
 	current := func() string {
 		if len(w.priorNames) == 1 && !w.all {
@@ -146,7 +146,7 @@ func (c *Cache) withhold(w *Watcher, now time.Time) bool {
 
 // shouldWithholdName reports whether one service must be withheld from a delta stream, because the client's version has
 // more endpoints than this server knows.
-func (c *Cache) withholdName(w *Watcher, name, version string, now time.Time) bool {
+func (c *Cache) shouldWithholdName(w *Watcher, name, version string, now time.Time) bool {
 	return w.initialIsPrior && c.priors.isActive(now) &&
 		exceedsKnown(version, c.priors.known.services[name], func() string { return c.current(name).Version() })
 }
@@ -271,7 +271,7 @@ func recordShortfall(shortfalls map[prior]shortfall, p prior, known int) {
 }
 
 // logShortfalls logs the priors that keep clients waiting or, once priors have expired, those that were never met.
-func (c *priorTracker) logShortfalls(shortfalls map[prior]shortfall, active bool, until time.Time) {
+func (t *priorTracker) logShortfalls(shortfalls map[prior]shortfall, active bool, until time.Time) {
 	level, message := slog.LevelWarn,
 		"clients had more endpoints than this server has found since it started; sending the known endpoints"
 	if active {
@@ -281,14 +281,14 @@ func (c *priorTracker) logShortfalls(shortfalls map[prior]shortfall, active bool
 	lines := 0
 	for p, s := range shortfalls {
 		if lines++; lines > maxLoggedPriors {
-			c.logger.Log(context.Background(), level, message, "further", len(shortfalls)-maxLoggedPriors)
+			t.logger.Log(context.Background(), level, message, "further", len(shortfalls)-maxLoggedPriors)
 			return
 		}
 		attrs := []any{"services", p.services, "before", p.endpoints, "now", s.known, "clients", s.clients}
 		if active {
 			attrs = append(attrs, "until", until.Format(time.RFC3339))
 		}
-		c.logger.Log(context.Background(), level, message, attrs...)
+		t.logger.Log(context.Background(), level, message, attrs...)
 	}
 }
 

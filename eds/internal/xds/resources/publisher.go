@@ -74,7 +74,7 @@ func (p *Publisher) Update(snap *registry.Snapshot) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	p.Cache.countEndpoints(snap, now)
+	p.Cache.recordEndpointCounts(snap, now)
 	touched := p.applySnapshot(snap, now)
 	p.settled, p.ready = snap.Settled, snap.Ready()
 	p.publish(touched)
@@ -148,8 +148,8 @@ func (p *Publisher) applyService(service registry.Service, now time.Time, depart
 	// push.
 	if !isNew && !same {
 		svc.urgent = true
-		for _, h := range endpoints {
-			svc.changedAddrs = append(svc.changedAddrs, h.Addr)
+		for _, ep := range endpoints {
+			svc.changedAddrs = append(svc.changedAddrs, ep.Addr)
 		}
 	}
 	return svc

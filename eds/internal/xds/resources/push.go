@@ -19,7 +19,7 @@ type Push struct {
 	seq       uint64
 	resources []*resource // The resource of each service at that time.
 	// Converts an assignment to the variant that this client receives, for example with its own zone first.
-	view func(*assignment.Assignment) *assignment.Assignment
+	toVariant func(*assignment.Assignment) *assignment.Assignment
 	// The endpoints that this client is sent, for each service that gives its clients only a subset (a part) of them.
 	parts       map[string]ledger.Part
 	Version     string // Version is derived only from Assignments.
@@ -29,30 +29,30 @@ type Push struct {
 // setAssignments fills in Assignments and Version. A client is sent an endpoint as unhealthy before it is removed, so
 // the assignment depends on what the client has acknowledged. forClient returns the right assignment for a resource,
 // which is then converted to the client's variant. The caller must not hold Cache.mu.
-func (p *Push) setAssignments(pick func(*resource) *assignment.Assignment) {
+func (p *Push) setAssignments(forClient func(*resource) *assignment.Assignment) {
 	p.Assignments = make([]*assignment.Assignment, len(p.resources))
 	for i, r := range p.resources {
-		p.Assignments[i] = p.view(pick(r))
+		p.Assignments[i] = p.toVariant(forClient(r))
 	}
-	p.seal()
+	p.sortAndSetVersion()
 }
 
 // RebuildWithDeparted replaces the assignments with those for a REST client that has an older version. They also
 // contain, as unhealthy, the recently removed endpoints that the client still has. ackedSeq returns the last push
 // sequence number that the client has acknowledged for a service.
-func (p *Push) AddDeparted(ackedSeq func(name string) uint64, now time.Time) {
+func (p *Push) RebuildWithDeparted(ackedSeq func(name string) uint64, now time.Time) {
 	p.setAssignments(func(r *resource) *assignment.Assignment { return r.forPoller(ackedSeq(r.Name), now) })
 }
 
 // sortAndSetVersion sorts the assignments by name and sets Version. Versions are hashes of the encoded content, so this
 // also encodes each assignment that no other client has needed yet.
-func (p *Push) seal() {
+func (p *Push) sortAndSetVersion() {
 	slices.SortFunc(p.Assignments, func(a, b *assignment.Assignment) int { return strings.Compare(a.Name, b.Name) })
 	p.Version = assignment.CombinedVersion(p.Assignments)
 }
 
 // Encode encodes any assignments that are not encoded yet, and returns the first encoding error.
-func (p Push) Err() error {
+func (p Push) Encode() error {
 	for _, a := range p.Assignments {
 		if err := a.Encode(); err != nil {
 			return err
@@ -63,15 +63,15 @@ func (p Push) Err() error {
 
 // LedgerEntry returns the record of this push for the ledger, which tracks what each client has been sent and has
 // acknowledged. nonce identifies the response that carries the push.
-func (p Push) Response(nonce string) ledger.Response {
-	s := ledger.Response{
+func (p Push) LedgerEntry(nonce string) ledger.Response {
+	entry := ledger.Response{
 		Nonce:   nonce,
 		Version: p.Version,
 		Seq:     p.seq,
 		Items:   make([]ledger.Item, len(p.Assignments)),
 	}
 	for i, a := range p.Assignments {
-		s.Items[i] = ledger.Item{Name: a.Name, Version: a.Version(), Part: p.parts[a.Name]}
+		entry.Items[i] = ledger.Item{Name: a.Name, Version: a.Version(), Part: p.parts[a.Name]}
 	}
-	return s
+	return entry
 }

@@ -87,7 +87,7 @@ func (r *resource) equal(o *resource) bool {
 func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 	n := 0
 	for i := range r.leaving {
-		if r.leaving[i].isVisible(seq) {
+		if r.leaving[i].isSentTo(seq) {
 			n++
 		}
 	}
@@ -104,13 +104,13 @@ func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 		r.derived = make(map[departureKey]*assignment.Assignment)
 	}
 	r.derived[key] = r.withUnhealthy(slices.DeleteFunc(slices.Clone(r.leaving), func(d departure) bool {
-		return !d.isVisible(seq)
+		return !d.isSentTo(seq)
 	}), noPanic)
 	return r.derived[key]
 }
 
 // isSentTo reports whether the endpoint is sent, as unhealthy, to a client that has acknowledged push seq.
-func (d *departure) isVisible(seq uint64) bool { return d.lingers || d.seq > seq }
+func (d *departure) isSentTo(seq uint64) bool { return d.lingers || d.seq > seq }
 
 // allDeparturesAcked reports whether a client that has acknowledged push seq knows of every departure.
 func (r *resource) allDeparturesAcked(seq uint64) bool {
@@ -120,7 +120,7 @@ func (r *resource) allDeparturesAcked(seq uint64) bool {
 // forPoller returns the assignment for a REST client that has acknowledged push seq.
 func (r *resource) forPoller(seq uint64, now time.Time) *assignment.Assignment {
 	return r.withUnhealthy(slices.DeleteFunc(slices.Concat(r.gone, r.leaving), func(d departure) bool {
-		return !d.isVisible(seq) || d.isExpired(now)
+		return !d.isSentTo(seq) || d.isExpired(now)
 	}), false)
 }
 

@@ -55,22 +55,22 @@ func (s *serviceState) setEndpoints(endpoints []*registry.Endpoint, now time.Tim
 	})
 	s.urgent = s.urgent || len(s.endpoints) == 0
 	old := s.endpoints
-	for _, h := range endpoints {
-		for len(old) > 0 && old[0] != h && old[0].Addr.Compare(h.Addr) < 0 {
+	for _, ep := range endpoints {
+		for len(old) > 0 && old[0] != ep && old[0].Addr.Compare(ep.Addr) < 0 {
 			s.startDeparture(old[0], now, departureTimeout)
 			old = old[1:]
 		}
-		if len(old) > 0 && (old[0] == h || old[0].Addr == h.Addr) {
-			if !old[0].SameForClients(h) {
-				s.changedAddrs = append(s.changedAddrs, h.Addr)
+		if len(old) > 0 && (old[0] == ep || old[0].Addr == ep.Addr) {
+			if !old[0].SameForClients(ep) {
+				s.changedAddrs = append(s.changedAddrs, ep.Addr)
 			}
 			old = old[1:]
 			continue
 		}
-		s.changedAddrs = append(s.changedAddrs, h.Addr)
+		s.changedAddrs = append(s.changedAddrs, ep.Addr)
 	}
-	for _, h := range old {
-		s.startDeparture(h, now, departureTimeout)
+	for _, ep := range old {
+		s.startDeparture(ep, now, departureTimeout)
 	}
 	s.endpoints = endpoints
 }
@@ -89,17 +89,17 @@ func (s *serviceState) updateLingering(shouldLinger func(uuid.UUID) bool, now ti
 	}
 }
 
-func (s *serviceState) startDeparture(h *registry.Endpoint, now time.Time, departureTimeout time.Duration) {
-	s.changedAddrs, s.urgent = append(s.changedAddrs, h.Addr), true
+func (s *serviceState) startDeparture(ep *registry.Endpoint, now time.Time, departureTimeout time.Duration) {
+	s.changedAddrs, s.urgent = append(s.changedAddrs, ep.Addr), true
 	if departureTimeout > 0 {
-		s.leaving = append(s.leaving, departure{Endpoint: *h, dead: s.isDead(h), deadline: now.Add(departureTimeout)})
+		s.leaving = append(s.leaving, departure{Endpoint: *ep, dead: s.isDead(ep), deadline: now.Add(departureTimeout)})
 	}
 }
 
 // isDead reports whether ep was taken out of service because it is unreachable or unhealthy.
-func (s *serviceState) isDead(h *registry.Endpoint) bool {
-	for _, current := range s.source.At(h.Addr) {
-		if current.ID == h.ID {
+func (s *serviceState) isDead(ep *registry.Endpoint) bool {
+	for _, current := range s.source.At(ep.Addr) {
+		if current.ID == ep.ID {
 			return !current.Served && current.IsDown()
 		}
 	}
@@ -112,8 +112,8 @@ func hasEndpoint(endpoints []*registry.Endpoint, addr netip.AddrPort) bool {
 
 // findEndpoint returns the endpoint at addr, or nil. The endpoints must be sorted by address.
 func findEndpoint(endpoints []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {
-	i, ok := slices.BinarySearchFunc(endpoints, addr, func(h *registry.Endpoint, a netip.AddrPort) int {
-		return h.Addr.Compare(a)
+	i, ok := slices.BinarySearchFunc(endpoints, addr, func(ep *registry.Endpoint, a netip.AddrPort) int {
+		return ep.Addr.Compare(a)
 	})
 	if !ok {
 		return nil
@@ -154,8 +154,8 @@ func (s *serviceState) takeChanges() []ledger.Change {
 	list := make([]ledger.Change, 0, len(s.changedAddrs))
 	for _, addr := range s.changedAddrs {
 		change := ledger.Change{Addr: addr, Out: true}
-		if h := findEndpoint(s.endpoints, addr); h != nil {
-			change = ledger.Change{Addr: addr, ID: h.ID, In: true}
+		if ep := findEndpoint(s.endpoints, addr); ep != nil {
+			change = ledger.Change{Addr: addr, ID: ep.ID, In: true}
 		} else if id, ok := leaving[addr]; ok {
 			change = ledger.Change{Addr: addr, ID: id}
 		}

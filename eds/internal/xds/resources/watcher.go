@@ -26,7 +26,7 @@ type ClientState interface {
 
 	// UpdateDesired records which part (subset of endpoints) of a service the client should have, and reports whether
 	// it already has that part.
-	SetDesired(item ledger.Item, seq uint64) bool
+	UpdateDesired(item ledger.Item, seq uint64) bool
 
 	// AckedSeq returns the push up to which the client has acknowledged name.
 	AckedSeq(name string) uint64
@@ -126,10 +126,10 @@ func (c *Cache) RecheckAccess(w *Watcher, changed func(name string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.urgent = true
-	for _, h := range w.Names {
-		if changed(h.Value()) {
-			w.stale[h.Value()] = struct{}{}
-			if e := c.entries[h.Value()]; e.isWatchedBy(w) {
+	for _, handle := range w.Names {
+		if changed(handle.Value()) {
+			w.stale[handle.Value()] = struct{}{}
+			if e := c.entries[handle.Value()]; e.isWatchedBy(w) {
 				c.leavePopulation(e, w)
 				c.joinPopulation(e, w)
 			}
@@ -160,7 +160,7 @@ func (c *Cache) Resend(w *Watcher, names []string) {
 
 // clientVariant returns the assignment in the client's variant, or an empty assignment if the client may not read the
 // service.
-func (w *Watcher) view(a *assignment.Assignment) *assignment.Assignment {
+func (w *Watcher) clientVariant(a *assignment.Assignment) *assignment.Assignment {
 	if w.client.Denied(a.Name) != "" {
 		return assignment.Empty(a.Name)
 	}
