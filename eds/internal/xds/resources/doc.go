@@ -1,11 +1,11 @@
-// Package resources caches the current assignment of each service, and tracks the clients that are waiting for it.
+// Package resources caches each service's assignment (its list of endpoints), and tracks the clients that wait for it.
 // Package xds is its only caller. A Publisher applies each Snapshot to the Cache. The Cache hands the result to each
 // stream or REST poll when that client is ready, and withholds it from a client that may know more than this server
 // does.
 //
 // # Assignments are encoded lazily
 //
-// The registry's goroutine only replaces an assignment and marks it stale for the streams that subscribe to the
+// The decision loop only replaces an assignment and marks it stale for the streams that subscribe to the
 // service. Another goroutine notifies those streams. When a stream is ready, it collects the current assignment, and
 // the first stream to do so encodes it for all of them. Updates are thereby coalesced: a slow stream skips the
 // assignments that were replaced in the meantime.
