@@ -9,7 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
-// fleetAcks holds the ACK state and the load reports for one service, covering the clients of all EDS servers.
+// fleetAcks holds, for one service, which updates its xDS clients have acknowledged (ACKed) and the load that they
+// report. Each client is connected to only one EDS server, so this combines the local state with that of the other
+// servers.
 type fleetAcks struct {
 	load   loadstats.Loads
 	local  ledger.ServiceAcks

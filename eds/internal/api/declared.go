@@ -20,8 +20,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// listDeclared handles GET /declared. It returns the active overrides of all operators in the format of a declared
-// state.
+// listDeclared handles GET /declared. It returns the active overrides of all operators as a declared state, which is a
+// document that lists overrides and can be kept in version control (see declaration).
 func (a *apiHandler) listDeclared(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -76,11 +76,16 @@ func viewSteps(steps []declared.Step) []client.PlanStep {
 }
 
 // declaration is a parsed request to apply or compare a declared state. A declared state is a document that lists all
-// the overrides that one owner wants, typically a file in version control. The server reconciles the owner's overrides
-// with it.
+// the overrides (instructions such as drains, pins and routes) that one owner wants, typically a file in version
+// control. The owner is the name of the caller's token or certificate.
+//
+// The server reconciles the owner's overrides with the document. Package declared computes a plan of steps that create,
+// change or revoke overrides, and applyDeclared commits them in one transaction. If another operator has changed one of
+// the owner's overrides in the meantime, that is a conflict, and the request fails unless it has force=true.
 type declaration struct {
 	declared.Input
-	opts    writeOptions
+	opts writeOptions
+	// The number of overrides in the document that were skipped because they have already expired.
 	expired int
 }
 

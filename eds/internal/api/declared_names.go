@@ -11,8 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
-// unknownName is a name in a declared state that matches nothing in the fleet. Either it is misspelled, or the override
-// will take effect when the service or endpoint appears.
+// unknownName is a name in a declared state (a document that lists the overrides that one owner wants) that matches
+// nothing in the fleet. Either it is misspelled, or the override will take effect when the service or endpoint appears.
+// It therefore causes a warning rather than an error.
 type unknownName struct {
 	warning, name string
 	candidates    func() []string // candidates returns the known names from which to suggest a correction.

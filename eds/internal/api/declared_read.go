@@ -43,9 +43,14 @@ var (
 	selectorFields = []string{fieldSelector, "state", fieldReason, fieldUntil}
 )
 
-// stateReader parses a declared state, which is a JSON document that lists all the overrides that one owner wants. It
-// reuses the decoders of the requests for single overrides, and collects every mistake rather than stopping at the
-// first.
+// stateReader parses a declared state, which is a JSON document that lists all the overrides (instructions such as
+// drains, pins and routes) that one owner wants. For example:
+//
+//	{"services": {"web": {"hosts": {"10.0.0.7:9000": {"state": "drain"}}}}}
+//
+// It reuses the decoders of the requests for single overrides, and collects every mistake rather than stopping at the
+// first. Each method takes the JSON pointer (RFC 6901) of the value that it reads, so that a mistake can say where it
+// is.
 type stateReader struct {
 	now          time.Time
 	maxOverrides int // The store's limit on active overrides.
@@ -158,7 +163,7 @@ func (r *stateReader) readAsPatch(at jsontext.Pointer, o override.Override, fiel
 	r.add(at, written)
 }
 
-// readReasonAndExpiry returns the values of the reason and until fields, and deletes until from fields.
+// takeReasonAndExpiry returns the values of the "reason" and "until" fields, and deletes "until" from fields.
 func (r *stateReader) readReasonAndExpiry(
 	at jsontext.Pointer,
 	fields map[string]jsontext.Value,

@@ -7,7 +7,7 @@ import (
 
 func healthz(w http.ResponseWriter, _ *http.Request) error { return writeText(w, "ok\n") }
 
-// readyz returns 503 until gossip has settled.
+// readyz returns 503 until the server has settled, which means that it has finished discovering the fleet.
 func (a *apiHandler) readyz(w http.ResponseWriter, _ *http.Request) error {
 	if !a.Registry.Snapshot().Ready() {
 		return problemf(http.StatusServiceUnavailable,

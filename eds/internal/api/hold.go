@@ -90,14 +90,14 @@ func (a *apiHandler) sinceLastTCPAck(r *http.Request) time.Duration {
 	return sender.SinceLastAck(r)
 }
 
-// holdSlot is a request's slot among the limited number of held registrations. The request gives it up while its sender
-// is unresponsive.
+// holdSlot is a request's slot among the limited number of held registrations, which are those whose request stays
+// open. The request gives up the slot while its sender is unresponsive.
 type holdSlot struct {
 	acquire func() (release func(), ok bool)
 	release func() // Nil while the slot is not held.
 }
 
-// resume acquires the slot if necessary, and reports whether it is now held.
+// ensureHeld acquires the slot if necessary, and reports whether it is now held.
 func (h *holdSlot) resume() (ok bool) {
 	if ok = h.release != nil; !ok {
 		h.release, ok = h.acquire()
@@ -105,7 +105,7 @@ func (h *holdSlot) resume() (ok bool) {
 	return ok
 }
 
-// pause releases the slot if it is held.
+// releaseIfHeld releases the slot if it is held.
 func (h *holdSlot) pause() {
 	if h.release != nil {
 		h.release()

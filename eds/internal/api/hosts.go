@@ -19,7 +19,12 @@ import (
 )
 
 // hostRef is an endpoint (a "host" in the API) as a request refers to it, either by process UUID or by ip:port.
+//
+// The handlers in this file read and change the endpoint's override, which is an operator's instruction such as a drain
+// or a weight. An override is stored under the identifier that the request used, so one endpoint can have an override
+// by UUID and another by address.
 type hostRef struct {
+	// The key of the override for the identifier in the request.
 	key      override.Key
 	known    bool              // Whether a member or a manual list provides the endpoint.
 	endpoint registry.Endpoint // Zero unless the service currently lists the endpoint.

@@ -37,7 +37,8 @@ func viewOverride(o override.Override) client.Override {
 	if v.Selector != nil {
 		v.Host = ""
 	}
-	if o.Control != nil { // Ramp control records appear only in the audit log.
+	// A record that pauses, advances or rolls back a ramp (a gradual traffic shift) appears only in the audit log.
+	if o.Control != nil {
 		v.Host = override.SplitKey
 	}
 	for _, h := range o.Endpoints {

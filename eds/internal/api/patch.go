@@ -18,8 +18,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// mergePatch is a JSON merge patch (RFC 7396) for an endpoint's override or a service's settings. An absent field is
-// left unchanged, and null removes the field.
+// mergePatch is a JSON merge patch (RFC 7396) for an override, which is an operator's instruction about an endpoint or
+// a service's settings. An absent field is left unchanged, and null removes the field. For example, {"state": "drain",
+// "load_balancing_weight": null} drains an endpoint and restores its own weight.
 type mergePatch map[string]jsontext.Value
 
 // readPatch decodes the request body as a merge patch.
@@ -46,9 +47,9 @@ func decodePatch(body []byte) (mergePatch, error) {
 	return p, nil
 }
 
-// apply returns the override that results when actor applies p to was at the time now, which must include a monotonic
-// clock reading. If the patch changes another actor's override without giving a reason, the old reason is cleared,
-// because it explained only the old change.
+// apply returns the override that results from applying p to the previous override, was. The time now must include a
+// monotonic clock reading. If the patch changes another actor's override without giving a reason, the old reason is
+// cleared, because it explained only the old change.
 //
 // The result is marked Revoked if no setting remains. The error either starts with the name of the invalid field, or is
 // override.ErrUnchanged.

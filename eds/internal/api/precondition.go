@@ -17,6 +17,10 @@ const noOverrideETag = "auto"
 
 // precondition holds a request's If-Match and If-None-Match headers (RFC 9110, sections 13.1.1 and 13.1.2). A nil field
 // means that the header is absent and imposes no condition.
+//
+// They let an operator change an override (a stored instruction, such as a drain) only if nobody else has changed it
+// since it was read. There are two kinds of ETag: one for each override, and one that covers all of a service's
+// overrides. The store passes both to the check function that forService or forOverride returns.
 type precondition struct{ match, noneMatch *etagList }
 
 func readPrecondition(r *http.Request) (c precondition, err error) {

@@ -38,9 +38,13 @@ type servicePreview struct {
 	Replaces *client.Override `json:"replaces,omitempty"`
 }
 
-// commitEdits applies edits to the overrides in one transaction, honoring the request's options. A dry run returns a
-// *dryRunResult, and a write that would leave too few endpoints returns a problem. The edits must all concern one
-// service, one route or one selector.
+// commitEdits applies edits to the overrides (operators' instructions) in one transaction, honoring the request's
+// options. The edits must all concern one service, one route or one selector, which matches endpoints by zone, region,
+// address or tag.
+//
+// If the write needs checking, the registry computes a preview inside the transaction: the Snapshot that would result
+// from the edits. checkWrite compares that with the current Snapshot, and can abort the transaction. A dry run always
+// aborts and returns a *dryRunResult. A write that would leave too few endpoints returns a problem.
 func (a *apiHandler) commitEdits(
 	r *http.Request,
 	t writeOptions,

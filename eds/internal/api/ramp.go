@@ -89,7 +89,9 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, a.viewRamp(name))
 }
 
-// nextCourse returns the ramp's new course for the action "pause", "go" or "back".
+// nextCourse returns the ramp's new course for the action "pause", "go" or "back". A course records which step the ramp
+// is at, how long the ramp had been running when it was steered there, and whether it is paused. For "back", the second
+// result is true instead.
 func nextCourse(r override.Ramp, to string) (c split.Course, back bool, err error) {
 	at := r.Position.Step
 	switch {

@@ -32,7 +32,8 @@ type Registrations interface {
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 
-// quickRetrySeconds is when to register again after a failed health check or a closed hold.
+// quickRetrySeconds is when an application should register again after a failed health check, or after a request that
+// it was holding open has ended.
 const quickRetrySeconds = 1
 
 // registerRequest is the body of PUT /register. Pointers distinguish missing fields from zero values.

@@ -79,7 +79,7 @@ func (a *apiHandler) listRoutes(w http.ResponseWriter, r *http.Request) error {
 		map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
 }
 
-// routeTable returns a Snapshot's routes. The table is empty until the registry has made its first decision.
+// routeTable returns a Snapshot's routes. The table is empty until the decision loop has published its first Snapshot.
 func routeTable(snap *registry.Snapshot) *route.Table {
 	if snap.Routes == nil {
 		return &route.Table{}

@@ -15,8 +15,9 @@ import (
 // tagParameter is the only query parameter that may be repeated.
 const tagParameter = "tag"
 
-// patchSelected handles PATCH /hosts. It changes the override for a selector, which applies to the matching endpoints
-// of all services.
+// patchSelected handles PATCH /hosts. It changes the override (an operator's instruction, such as a drain) for a
+// selector. A selector, whose type is override.Selection, matches the endpoints of all services by zone, region,
+// address or tag. For example, PATCH /hosts?zone=eu-1a can drain a whole zone.
 func (a *apiHandler) patchSelected(w http.ResponseWriter, r *http.Request) error {
 	t, err := readWriteOptions(r, time.Time{}, override.InZone, override.InRegion, override.AtAddress, tagParameter)
 	if err != nil {

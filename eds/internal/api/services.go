@@ -126,8 +126,8 @@ func (a *apiHandler) getService(w http.ResponseWriter, r *http.Request) error {
 		a.viewService(s, a.Registry.Snapshot().Refusals(), a.collectAcks(r.Context(), name)[name]))
 }
 
-// createList handles POST /edsservice/{service}. It stores a manual list of endpoints that are served in addition to
-// the registered ones.
+// createList handles POST /edsservice/{service}. It stores a manual list, which is an override in which an operator
+// lists endpoints by hand. These endpoints are served in addition to the registered ones.
 func (a *apiHandler) createList(w http.ResponseWriter, r *http.Request) error {
 	o, t, err := readListOverride(w, r, override.Merge)
 	if err != nil {

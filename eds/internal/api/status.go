@@ -22,6 +22,7 @@ type Peers interface {
 	Servers() []status.Server
 	// Acks returns each server's ACK state for the given services and routes.
 	Acks(ctx context.Context, services, routes []string) []peers.Acks
+	// Holders returns which of the other servers' clients have the endpoint, if each client receives only a subset.
 	Holders(ctx context.Context, service string, addr netip.AddrPort) ledger.Holders
 	// Reports returns the other servers' status reports, and lists the servers that did not respond.
 	Reports(ctx context.Context) (reports []status.Report, unreachable []client.Server, err error)
@@ -29,7 +30,7 @@ type Peers interface {
 	APIs() []string          // APIs returns the addresses of the other servers' HTTP APIs.
 	LegacyServers() []string // The gossip addresses of the servers that predate HTTP registration.
 
-	// Get forwards a request to another server's API on behalf of the caller by.
+	// Get forwards a request to another server's API on behalf of an authorized caller.
 	Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error)
 }
 

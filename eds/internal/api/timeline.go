@@ -40,8 +40,9 @@ func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// timelineMarks returns the changes that operators have made since the given time, newest first. If service is not
-// empty, it returns only changes to that service and changes that are not specific to one service.
+// timelineMarks returns the changes that operators have made since the given time, newest first. The console shows them
+// as marks on its timeline. If service is not empty, it returns only changes to that service and changes that are not
+// specific to one service.
 func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Mark, error) {
 	marks, snap, last, listed := []client.Mark{}, a.Registry.Snapshot(), "", 0
 	for {

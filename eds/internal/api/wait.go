@@ -68,8 +68,12 @@ func extendDeadline(w http.ResponseWriter, r *http.Request, end time.Time) (cont
 	return context.WithDeadline(r.Context(), end)
 }
 
-// waitAcked waits until all clients have acknowledged the writes. It returns nil if the request did not ask to wait.
-// The writes stay in effect whatever the outcome.
+// waitAcked waits until all xDS clients have acknowledged the writes. It returns nil if the request did not ask to
+// wait. The writes stay in effect whatever the outcome.
+//
+// It first waits for the writes to appear in the Snapshot. It then turns each write into questions, each of which
+// describes a state that clients must reach, such as "service web no longer includes 10.0.0.7:9000". Every EDS server
+// answers the questions for its own clients.
 func (a *apiHandler) waitAcked(
 	w http.ResponseWriter,
 	r *http.Request,

@@ -19,8 +19,9 @@ const (
 	warningDialTimeout = 500 * time.Millisecond
 )
 
-// listWarnings returns warnings about a manual list that has just been stored. It flags addresses that are dead or
-// refuse connections and, if the list pins the service, addresses that no member has registered.
+// listWarnings returns warnings about a manual list (endpoints that an operator listed by hand) that has just been
+// stored. It flags addresses that are dead or refuse connections. If the list pins the service, which means that it
+// replaces the registered endpoints, it also flags addresses that no member has registered.
 func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
 	var warnings []string
 	var unregistered []netip.AddrPort

@@ -17,7 +17,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// writeOptions holds the options that every write to the overrides takes from its query and headers.
+// writeOptions holds the options that every write to the overrides (operators' instructions, such as drains) takes from
+// its query and headers.
 type writeOptions struct {
 	actor     string
 	reason    string
