@@ -23,8 +23,8 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 	all, peerAcks := make(map[string]fleetAcks, len(services)), a.Peers.Acks(ctx, services, nil)
 	for _, name := range services {
 		service := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name)}
-		for _, h := range peerAcks {
-			if s, ok := h.Services[name]; ok {
+		for _, peerState := range peerAcks {
+			if s, ok := peerState.Services[name]; ok {
 				service.remote, service.load = append(service.remote,
 					s), service.load.With(s.Reporting, s.Load, s.Loads())
 			}
@@ -45,9 +45,9 @@ func (s fleetAcks) clientCount() int {
 
 // statusAt returns how many clients have acknowledged the current state of the endpoint at addr.
 func (s fleetAcks) statusAt(addr netip.AddrPort) ledger.AckStatus {
-	st := s.local.At(addr)
+	ackStatus := s.local.At(addr)
 	for _, o := range s.remote {
-		st = o.AckAt(addr).Add(st)
+		ackStatus = o.AckAt(addr).Add(ackStatus)
 	}
-	return st
+	return ackStatus
 }

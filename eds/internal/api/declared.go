@@ -164,7 +164,7 @@ func (a *apiHandler) readDesiredState(w http.ResponseWriter, r *http.Request, d 
 
 func readMode(query url.Values) (declared.Mode, error) {
 	mode := declared.Apply
-	for name, as := range map[string]declared.Mode{"force": declared.Force, "import": declared.Import} {
+	for name, flagMode := range map[string]declared.Mode{"force": declared.Force, "import": declared.Import} {
 		if !query.Has(name) {
 			continue
 		}
@@ -175,7 +175,7 @@ func readMode(query url.Values) (declared.Mode, error) {
 		case on && mode != declared.Apply:
 			return mode, problemf(http.StatusBadRequest, "force and import are both set: want one")
 		case on:
-			mode = as
+			mode = flagMode
 		}
 	}
 	return mode, nil

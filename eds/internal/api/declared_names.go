@@ -27,11 +27,11 @@ func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (w
 	}
 	all := slices.Concat(unknownServices(snap, wanted), unmatchedSelectors(snap, wanted), unknownAddresses(snap, wanted))
 	// Finding a suggestion is slow, so do it only for the listed names.
-	for _, m := range all[:min(maxListedMessages, len(all))] {
-		if near := spelling.Nearest(m.name, m.candidates()); near != "" {
-			m.warning += fmt.Sprintf("; did you mean %q?", near)
+	for _, unknown := range all[:min(maxListedMessages, len(all))] {
+		if near := spelling.Nearest(unknown.name, unknown.candidates()); near != "" {
+			unknown.warning += fmt.Sprintf("; did you mean %q?", near)
 		}
-		warnings = append(warnings, m.warning)
+		warnings = append(warnings, unknown.warning)
 	}
 	if more := len(all) - maxListedMessages; more > 0 {
 		warnings = append(warnings, fmt.Sprintf("%d more names are unknown", more))
@@ -81,10 +81,10 @@ func unmatchedSelectors(snap *registry.Snapshot, wanted []override.Override) (al
 			break
 		}
 		selection := o.Selection()
-		if _, of := countSelected(snap, selection); of > 0 {
+		if _, total := countSelected(snap, selection); total > 0 {
 			continue
 		}
-		m := unknownName{
+		unknown := unknownName{
 			fmt.Sprintf("no endpoint has %s: the override will apply once one does", selection),
 			"", func() []string { return nil },
 		}
@@ -93,11 +93,11 @@ func unmatchedSelectors(snap *registry.Snapshot, wanted []override.Override) (al
 				return override.ValueOf(name, &e.Endpoint)
 			})
 			if !slices.Contains(known, selection[name]) {
-				m.name, m.candidates = selection[name], func() []string { return known }
+				unknown.name, unknown.candidates = selection[name], func() []string { return known }
 				break
 			}
 		}
-		all = append(all, m)
+		all = append(all, unknown)
 	}
 	return all
 }
@@ -131,11 +131,11 @@ func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 
 // distinctValues applies a function to every endpoint of the services, and returns the distinct non-empty results,
 // sorted.
-func distinctValues(services []registry.Service, of func(*registry.Endpoint) string) []string {
+func distinctValues(services []registry.Service, valueOf func(*registry.Endpoint) string) []string {
 	values := make(map[string]bool)
 	for _, s := range services {
 		for _, e := range s.Endpoints {
-			values[of(e)] = true
+			values[valueOf(e)] = true
 		}
 	}
 	delete(values, "")

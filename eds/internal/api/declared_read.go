@@ -86,91 +86,91 @@ func readState(body []byte, now time.Time, maxOverrides int) (wanted []override.
 // readSections reads the top-level sections in document order, until shouldStop is true.
 func (r *stateReader) readSections(body []byte) {
 	for part, v := range r.members("", body) {
-		at := childPointer("", part)
+		pointer := childPointer("", part)
 		switch part {
 		case fieldServices:
-			for name, v := range r.members(at, v) {
-				r.readService(childPointer(at, name), name, v)
+			for name, v := range r.members(pointer, v) {
+				r.readService(childPointer(pointer, name), name, v)
 			}
 		case fieldRoutes:
-			for name, v := range r.members(at, v) {
-				r.readRoute(childPointer(at, name), name, v)
+			for name, v := range r.members(pointer, v) {
+				r.readRoute(childPointer(pointer, name), name, v)
 			}
 		case fieldHosts:
-			r.readSelections(at, v)
+			r.readSelections(pointer, v)
 		}
 	}
 }
 
-func (r *stateReader) readService(at jsontext.Pointer, name string, v jsontext.Value) {
+func (r *stateReader) readService(pointer jsontext.Pointer, name string, v jsontext.Value) {
 	if err := fleet.CheckService(name); err != nil {
-		r.addMistake(at, err)
+		r.addMistake(pointer, err)
 		return
 	}
-	fields := r.readObject(at, v, serviceFields)
-	of := func(endpoint string) override.Override {
+	fields := r.readObject(pointer, v, serviceFields)
+	newOverride := func(endpoint string) override.Override {
 		return override.Override{Key: override.Key{Service: name, Endpoint: endpoint}}
 	}
-	for host, v := range r.members(childPointer(at, fieldHosts), fields[fieldHosts]) {
-		r.readHost(childPointer(childPointer(at, fieldHosts), host), of(host), v)
+	for host, v := range r.members(childPointer(pointer, fieldHosts), fields[fieldHosts]) {
+		r.readHost(childPointer(childPointer(pointer, fieldHosts), host), newOverride(host), v)
 	}
 	for _, mode := range []override.Mode{override.Pin, override.Merge} {
 		if v := fields[string(mode)]; v != nil {
-			r.readList(childPointer(at, string(mode)), of(""), mode, v)
+			r.readList(childPointer(pointer, string(mode)), newOverride(""), mode, v)
 		}
 	}
 	if v := fields[fieldSplit]; v != nil {
-		r.readSplit(childPointer(at, fieldSplit), of(override.SplitKey), v)
+		r.readSplit(childPointer(pointer, fieldSplit), newOverride(override.SplitKey), v)
 	}
 	maps.DeleteFunc(fields, func(name string, _ jsontext.Value) bool {
 		return !slices.Contains(override.SettingNames, name) && name != fieldReason && name != fieldUntil
 	})
 	if len(fields) > 0 {
-		r.readAsPatch(at, of(override.SettingsKey), fields)
+		r.readAsPatch(pointer, newOverride(override.SettingsKey), fields)
 	}
 }
 
 // readHost reads an endpoint's override. It accepts only addresses, because a file outlives the processes that UUIDs
 // identify.
-func (r *stateReader) readHost(at jsontext.Pointer, o override.Override, v jsontext.Value) {
+func (r *stateReader) readHost(pointer jsontext.Pointer, o override.Override, v jsontext.Value) {
 	addr, err := netip.ParseAddrPort(o.Endpoint)
 	if err != nil {
-		r.addMistake(at, fmt.Errorf("host %.100q is not an ip:port: process IDs are not allowed here, "+
+		r.addMistake(pointer, fmt.Errorf("host %.100q is not an ip:port: process IDs are not allowed here, "+
 			"because they change on every start", o.Endpoint))
 		return
 	}
 	o.Endpoint = addr.String()
-	r.readAsPatch(at, o, r.readObject(at, v, hostFields))
+	r.readAsPatch(pointer, o, r.readObject(pointer, v, hostFields))
 }
 
 // readAsPatch applies fields to o in the same way as a PATCH request, and adds the result.
-func (r *stateReader) readAsPatch(at jsontext.Pointer, o override.Override, fields map[string]jsontext.Value) {
+func (r *stateReader) readAsPatch(pointer jsontext.Pointer, o override.Override, fields map[string]jsontext.Value) {
 	if fields == nil {
 		return
 	}
-	_, until := r.readReasonAndExpiry(at, fields)
+	_, until := r.takeReasonAndExpiry(pointer, fields)
 	written, err := mergePatch(fields).apply(o, o.Actor, r.now)
 	if err == nil && written.Revoked {
 		err = errors.New("nothing is set")
 	}
 	if err != nil {
-		if about := pointerForError(at, fields, err); about != at || !r.hasMistakeIn(at) {
-			r.addMistake(about, err)
+		if location := pointerForError(pointer, fields, err); location != pointer || !r.hasMistakeIn(pointer) {
+			r.addMistake(location, err)
 		}
 		return
 	}
 	written.Until = until
-	r.add(at, written)
+	r.add(pointer, written)
 }
 
 // takeReasonAndExpiry returns the values of the "reason" and "until" fields, and deletes "until" from fields.
-func (r *stateReader) readReasonAndExpiry(
-	at jsontext.Pointer,
+func (r *stateReader) takeReasonAndExpiry(
+	pointer jsontext.Pointer,
 	fields map[string]jsontext.Value,
 ) (reason string, until time.Time) {
 	if v := fields[fieldReason]; v != nil {
 		if err := decodeField(v, fieldReason, "a string", &reason); err != nil {
-			r.addMistake(childPointer(at, fieldReason), err)
+			r.addMistake(childPointer(pointer, fieldReason), err)
 			delete(fields, fieldReason)
 		}
 		reason = sanitize.Line(reason)
@@ -184,7 +184,7 @@ func (r *stateReader) readReasonAndExpiry(
 			}
 		}
 		if err != nil {
-			r.addMistake(childPointer(at, fieldUntil), err)
+			r.addMistake(childPointer(pointer, fieldUntil), err)
 		}
 	}
 	delete(fields, fieldUntil)
@@ -194,21 +194,21 @@ func (r *stateReader) readReasonAndExpiry(
 // extractBody stores the reason and expiry from v in o, and re-encodes the other fields as a request body for one of
 // the single-override decoders.
 func (r *stateReader) extractBody(
-	at jsontext.Pointer,
+	pointer jsontext.Pointer,
 	o *override.Override,
 	v jsontext.Value,
 	names []string,
 ) (fields map[string]jsontext.Value, body []byte, ok bool) {
 	before := len(r.mistakes)
-	fields = r.readObject(at, v, names)
-	o.Reason, o.Until = r.readReasonAndExpiry(at, fields)
+	fields = r.readObject(pointer, v, names)
+	o.Reason, o.Until = r.takeReasonAndExpiry(pointer, fields)
 	delete(fields, fieldReason)
 	body, err := json.Marshal(fields)
 	return fields, body, err == nil && len(r.mistakes) == before
 }
 
-func (r *stateReader) readList(at jsontext.Pointer, o override.Override, mode override.Mode, v jsontext.Value) {
-	fields, body, ok := r.extractBody(at, &o, v, listFields)
+func (r *stateReader) readList(pointer jsontext.Pointer, o override.Override, mode override.Mode, v jsontext.Value) {
+	fields, body, ok := r.extractBody(pointer, &o, v, listFields)
 	if !ok {
 		return
 	}
@@ -217,11 +217,11 @@ func (r *stateReader) readList(at jsontext.Pointer, o override.Override, mode ov
 		o.Endpoints, err = decodeHosts(body)
 	}
 	if err != nil {
-		r.addMistake(pointerForError(at, fields, err), err)
+		r.addMistake(pointerForError(pointer, fields, err), err)
 		return
 	}
 	o.Mode = mode
-	r.add(at, o)
+	r.add(pointer, o)
 }
 
 // expandHostShorthand rewrites each "ip:port" string in an endpoint list as the object that decodeHosts expects.
@@ -248,58 +248,58 @@ func expandHostShorthand(body []byte) ([]byte, error) {
 	return json.Marshal(list)
 }
 
-func (r *stateReader) readSplit(at jsontext.Pointer, o override.Override, v jsontext.Value) {
-	fields, body, ok := r.extractBody(at, &o, v, splitFields)
+func (r *stateReader) readSplit(pointer jsontext.Pointer, o override.Override, v jsontext.Value) {
+	fields, body, ok := r.extractBody(pointer, &o, v, splitFields)
 	if !ok {
 		return
 	}
 	var err error
 	if o.Split, err = decodeSplit(body); err != nil {
-		r.addMistake(pointerForError(at, fields, err), err)
+		r.addMistake(pointerForError(pointer, fields, err), err)
 		return
 	}
-	r.add(at, o)
+	r.add(pointer, o)
 }
 
 // readRoute reads a route, whose value is either a service name or an object.
-func (r *stateReader) readRoute(at jsontext.Pointer, name string, v jsontext.Value) {
+func (r *stateReader) readRoute(pointer jsontext.Pointer, name string, v jsontext.Value) {
 	route, err := fleet.ParseRoute(name)
 	if err != nil {
-		r.addMistake(at, err)
+		r.addMistake(pointer, err)
 		return
 	}
 	if v.Kind() == '"' {
 		v = jsontext.Value(`{"service":` + string(v) + `}`)
 	}
 	o := override.Override{Key: override.Key{Route: route.String()}}
-	fields, body, ok := r.extractBody(at, &o, v, routeFields)
+	fields, body, ok := r.extractBody(pointer, &o, v, routeFields)
 	if !ok {
 		return
 	}
 	if o.To, err = decodeTargets(body); err != nil {
-		r.addMistake(pointerForError(at, fields, err), err)
+		r.addMistake(pointerForError(pointer, fields, err), err)
 		return
 	}
-	r.add(at, o)
+	r.add(pointer, o)
 }
 
 // readSelections reads the top-level hosts list, whose overrides apply to the endpoints of all services that match a
 // selector.
-func (r *stateReader) readSelections(at jsontext.Pointer, v jsontext.Value) {
+func (r *stateReader) readSelections(pointer jsontext.Pointer, v jsontext.Value) {
 	if v == nil || isNull(v) {
 		return
 	}
 	var list []jsontext.Value
 	if err := json.Unmarshal(v, &list); err != nil {
-		r.addMistake(at, errors.New("want a list of objects with selector and state"))
+		r.addMistake(pointer, errors.New("want a list of objects with selector and state"))
 		return
 	}
 	for i, v := range list {
 		if r.shouldStop() {
 			return
 		}
-		at := childPointer(at, fmt.Sprint(i))
-		fields := r.readObject(at, v, selectorFields)
+		pointer := childPointer(pointer, fmt.Sprint(i))
+		fields := r.readObject(pointer, v, selectorFields)
 		var s override.Selection
 		var err error
 		if v := fields[fieldSelector]; v != nil {
@@ -309,18 +309,18 @@ func (r *stateReader) readSelections(at jsontext.Pointer, v jsontext.Value) {
 			err = s.Check()
 		}
 		if err != nil {
-			if !r.hasMistakeIn(at) {
-				r.addMistake(at, err)
+			if !r.hasMistakeIn(pointer) {
+				r.addMistake(pointer, err)
 			}
 			continue
 		}
 		delete(fields, fieldSelector)
-		r.readAsPatch(at, override.Override{Key: s.Key()}, fields)
+		r.readAsPatch(pointer, override.Override{Key: s.Key()}, fields)
 	}
 }
 
 // add validates o and adds it to the result, unless it has already expired.
-func (r *stateReader) add(at jsontext.Pointer, o override.Override) {
+func (r *stateReader) add(pointer jsontext.Pointer, o override.Override) {
 	if !o.Until.IsZero() && !o.Until.After(r.now) {
 		r.expired++
 		return
@@ -331,7 +331,7 @@ func (r *stateReader) add(at jsontext.Pointer, o override.Override) {
 		err = fmt.Errorf("the %s is given twice", o.Name())
 	}
 	if err != nil {
-		r.addMistake(at, err)
+		r.addMistake(pointer, err)
 		return
 	}
 	r.seen[o.Key] = true

@@ -62,8 +62,8 @@ type listedHost struct {
 	Probe     bool           `json:"probe,omitzero"`
 }
 
-func viewList(list []override.Endpoint, terms declaredMeta) *declaredList {
-	v := &declaredList{Hosts: make([]any, len(list)), declaredMeta: terms}
+func viewList(list []override.Endpoint, meta declaredMeta) *declaredList {
+	v := &declaredList{Hosts: make([]any, len(list)), declaredMeta: meta}
 	for i, h := range list {
 		tags := make(map[string]any)
 		for name, value := range h.Tags {
@@ -104,21 +104,21 @@ func viewState(list []override.Override) stateView {
 	s := stateView{Services: make(map[string]*declaredService), Routes: make(map[string]any)}
 	for _, o := range list {
 		v := viewOverride(o)
-		terms := declaredMeta{o.Reason, v.Until}
+		meta := declaredMeta{o.Reason, v.Until}
 		host := declaredHost{
 			Selector:     v.Selector,
 			State:        v.State,
 			Weight:       v.Weight,
 			Tags:         v.Tags,
-			declaredMeta: terms,
+			declaredMeta: meta,
 		}
-		_, notProcess := uuid.Parse(o.Endpoint)
+		_, parseErr := uuid.Parse(o.Endpoint)
 		switch {
 		case o.Kind() == override.KindRoute:
-			s.Routes[o.Route] = viewTargets(v.Services, terms)
+			s.Routes[o.Route] = viewTargets(v.Services, meta)
 		case o.Kind() == override.KindSelection:
 			s.Hosts = append(s.Hosts, host)
-		case notProcess != nil:
+		case parseErr != nil:
 			if s.Services[o.Service] == nil {
 				s.Services[o.Service] = &declaredService{}
 			}
@@ -129,16 +129,16 @@ func viewState(list []override.Override) stateView {
 }
 
 func (s *declaredService) add(o override.Override, v client.Override, host declaredHost) {
-	terms := host.declaredMeta
+	meta := host.declaredMeta
 	switch {
 	case o.Kind() == override.KindSettings:
-		s.SettingsJSON, s.declaredMeta = o.JSON(), terms
+		s.SettingsJSON, s.declaredMeta = o.JSON(), meta
 	case o.Kind() == override.KindSplit:
-		s.Split = &declaredSplit{*o.Split.JSON(), terms}
+		s.Split = &declaredSplit{*o.Split.JSON(), meta}
 	case o.Mode == override.Pin:
-		s.Pin = viewList(o.Endpoints, terms)
+		s.Pin = viewList(o.Endpoints, meta)
 	case o.Mode == override.Merge:
-		s.Merge = viewList(o.Endpoints, terms)
+		s.Merge = viewList(o.Endpoints, meta)
 	default:
 		if s.Hosts == nil {
 			s.Hosts = make(map[string]declaredHost)
@@ -149,13 +149,13 @@ func (s *declaredService) add(o override.Override, v client.Override, host decla
 
 // viewTargets returns a route's JSON value. It is only the service name if the route has one target with weight 1 and
 // no reason or expiry.
-func viewTargets(services map[string]uint32, terms declaredMeta) any {
-	if len(services) == 1 && terms == (declaredMeta{}) {
+func viewTargets(services map[string]uint32, meta declaredMeta) any {
+	if len(services) == 1 && meta == (declaredMeta{}) {
 		for name, weight := range services {
 			if weight == 1 {
 				return name
 			}
 		}
 	}
-	return declaredRoute{services, terms}
+	return declaredRoute{services, meta}
 }

@@ -20,14 +20,16 @@ import (
 //
 // The helpers in this file walk the JSON of a declared state, the document that stateReader parses. They record each
 // mistake together with its pointer and carry on, so that the user sees all mistakes at once.
-func childPointer(at jsontext.Pointer, name string) jsontext.Pointer { return at.AppendToken(name) }
+func childPointer(pointer jsontext.Pointer, name string) jsontext.Pointer {
+	return pointer.AppendToken(name)
+}
 
 // maxMistakes limits the number of mistakes collected, because one body can contain a hundred thousand.
 const maxMistakes = 1000
 
-func (r *stateReader) addMistake(at jsontext.Pointer, err error) {
+func (r *stateReader) addMistake(pointer jsontext.Pointer, err error) {
 	if len(r.mistakes) < maxMistakes {
-		r.mistakes = append(r.mistakes, client.Mistake{Pointer: string(at), Detail: err.Error()})
+		r.mistakes = append(r.mistakes, client.Mistake{Pointer: string(pointer), Detail: err.Error()})
 	}
 }
 
@@ -36,28 +38,28 @@ func (r *stateReader) shouldStop() bool {
 	return len(r.mistakes) == maxMistakes || len(r.overrides) > r.maxOverrides
 }
 
-func notAMapError(at jsontext.Pointer) error {
-	return fmt.Errorf("want names %s, and for each a colon and its fields", describeLocation(at))
+func notAMapError(pointer jsontext.Pointer) error {
+	return fmt.Errorf("want names %s, and for each a colon and its fields", describeLocation(pointer))
 }
 
 // describeLocation returns a phrase that says where something is missing. Giving the parent's name helps the user find
 // a wrongly indented line in a YAML file.
-func describeLocation(at jsontext.Pointer) string {
-	if name := at.LastToken(); strings.Trim(name, "0123456789") != "" {
+func describeLocation(pointer jsontext.Pointer) string {
+	if name := pointer.LastToken(); strings.Trim(name, "0123456789") != "" {
 		return fmt.Sprintf("below %.100q", name)
 	}
 	return "here" // The parent is a list element, which has no name.
 }
 
 // members iterates in document order over a JSON object with arbitrary keys. It stops early once shouldStop is true.
-func (r *stateReader) members(at jsontext.Pointer, v jsontext.Value) iter.Seq2[string, jsontext.Value] {
+func (r *stateReader) members(pointer jsontext.Pointer, v jsontext.Value) iter.Seq2[string, jsontext.Value] {
 	return func(yield func(string, jsontext.Value) bool) {
 		if v == nil || isNull(v) {
 			return
 		}
 		d := jsontext.NewDecoder(bytes.NewReader(v))
 		if d.PeekKind() != '{' {
-			r.addMistake(at, notAMapError(at))
+			r.addMistake(pointer, notAMapError(pointer))
 			return
 		}
 		_, _ = d.ReadToken()
@@ -74,7 +76,7 @@ func (r *stateReader) members(at jsontext.Pointer, v jsontext.Value) iter.Seq2[s
 
 // readObject decodes a JSON object whose keys must be in names, or may be anything if names is nil. A null or absent
 // value yields an empty map. Any other non-object is recorded as a mistake and yields nil.
-func (r *stateReader) readObject(at jsontext.Pointer, v jsontext.Value, names []string) map[string]jsontext.Value {
+func (r *stateReader) readObject(pointer jsontext.Pointer, v jsontext.Value, names []string) map[string]jsontext.Value {
 	if v == nil || isNull(v) {
 		return map[string]jsontext.Value{}
 	}
@@ -83,13 +85,13 @@ func (r *stateReader) readObject(at jsontext.Pointer, v jsontext.Value, names []
 		syn, _ := errors.AsType[*jsontext.SyntacticError](err)
 		switch {
 		case syn != nil && errors.Is(err, jsontext.ErrDuplicateName):
-			r.addMistake(at+syn.JSONPointer, errors.New("it is given twice"))
-		case at == "":
-			r.addMistake(at, describeJSONError(err))
+			r.addMistake(pointer+syn.JSONPointer, errors.New("it is given twice"))
+		case pointer == "":
+			r.addMistake(pointer, describeJSONError(err))
 		case names == nil:
-			r.addMistake(at, notAMapError(at))
+			r.addMistake(pointer, notAMapError(pointer))
 		default:
-			r.addMistake(at, fmt.Errorf("want fields %s: %s", describeLocation(at), strings.Join(names, ", ")))
+			r.addMistake(pointer, fmt.Errorf("want fields %s: %s", describeLocation(pointer), strings.Join(names, ", ")))
 		}
 		return nil
 	}
@@ -107,7 +109,7 @@ func (r *stateReader) readObject(at jsontext.Pointer, v jsontext.Value, names []
 		if near := suggestField(name, names); near != "" {
 			err = fmt.Errorf("%.100q is unknown: did you mean %s?", name, near)
 		}
-		r.addMistake(childPointer(at, name), err)
+		r.addMistake(childPointer(pointer, name), err)
 		delete(fields, name)
 	}
 	return fields
@@ -125,31 +127,31 @@ func suggestField(name string, names []string) string {
 
 // hasMistakeIn reports whether a mistake has been recorded within the value at this pointer. Callers use it to suppress
 // follow-on errors such as "nothing is set".
-func (r *stateReader) hasMistakeIn(at jsontext.Pointer) bool {
+func (r *stateReader) hasMistakeIn(pointer jsontext.Pointer) bool {
 	return slices.ContainsFunc(r.mistakes, func(m client.Mistake) bool {
-		return at.Contains(jsontext.Pointer(m.Pointer))
+		return pointer.Contains(jsontext.Pointer(m.Pointer))
 	})
 }
 
 // pointerForError returns a JSON pointer to the value that err is about. It relies on validation errors starting with a
 // field path, such as near, tags.version or hosts[2].port.
-func pointerForError(at jsontext.Pointer, fields map[string]jsontext.Value, err error) jsontext.Pointer {
+func pointerForError(pointer jsontext.Pointer, fields map[string]jsontext.Value, err error) jsontext.Pointer {
 	path, _, _ := strings.Cut(err.Error(), " ")
 	first, rest, inside := strings.Cut(strings.TrimSuffix(path, ":"), ".")
 	name, index, inList := strings.Cut(strings.TrimSuffix(first, "]"), "[")
 	if _, ok := fields[name]; !ok {
-		return at
+		return pointer
 	}
-	if at = childPointer(at, name); inList {
-		at = childPointer(at, index)
+	if pointer = childPointer(pointer, name); inList {
+		pointer = childPointer(pointer, index)
 		name, rest, _ = strings.Cut(rest, ".") // A field of the list element, possibly followed by a nested field.
 		if inside {
-			at = childPointer(at, name)
+			pointer = childPointer(pointer, name)
 		}
 		inside = rest != ""
 	}
 	if inside {
-		at = childPointer(at, rest)
+		pointer = childPointer(pointer, rest)
 	}
-	return at
+	return pointer
 }

@@ -42,7 +42,7 @@ func (a *apiHandler) releaseGuard(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	by, err := sender.Name(r)
+	actor, err := sender.Name(r)
 	if err != nil {
 		return err
 	}
@@ -53,11 +53,11 @@ func (a *apiHandler) releaseGuard(w http.ResponseWriter, r *http.Request) error 
 	if !wasActive {
 		return problemf(http.StatusNotFound, "no guard is active for service %q", name)
 	}
-	a.Logger.Info("guard released by an operator", "service", name, "actor", by, "remote", r.RemoteAddr)
+	a.Logger.Info("guard released by an operator", "service", name, "actor", actor, "remote", r.RemoteAddr)
 	if err := a.Overrides.RecordEvent(override.AuditEvent{
 		Action:  override.Confirmed,
 		Service: name,
-		Actor:   by,
+		Actor:   actor,
 	}); err != nil {
 		return fmt.Errorf("the guard was released but the audit could not be written: %w", err)
 	}

@@ -27,12 +27,12 @@ func (a *apiHandler) holdRegistration(
 	state lifecycle.EndpointStatus,
 ) error {
 	slot := holdSlot{acquire: func() (func(), bool) { return a.Lifecycle.Hold(fleet.PartyOf(r.RemoteAddr), key) }}
-	if !slot.resume() {
+	if !slot.ensureHeld() {
 		a.OnLimitReached(limitHeldRegistrations)
 		// Fall back to a normal response, which says when to renew.
 		return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, terms))
 	}
-	defer slot.pause()
+	defer slot.releaseIfHeld()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the lines.
@@ -68,10 +68,10 @@ func (a *apiHandler) holdRegistration(
 		}
 		// Either the machine or the network path is down. Keep the request open, but stop renewing.
 		if a.sinceLastTCPAck(r) > heartbeatInterval+streamWriteTimeout {
-			slot.pause()
+			slot.releaseIfHeld()
 			continue
 		}
-		if !slot.resume() {
+		if !slot.ensureHeld() {
 			return nil
 		}
 		next, active := a.Registrations.Renew(key)
@@ -98,7 +98,7 @@ type holdSlot struct {
 }
 
 // ensureHeld acquires the slot if necessary, and reports whether it is now held.
-func (h *holdSlot) resume() (ok bool) {
+func (h *holdSlot) ensureHeld() (ok bool) {
 	if ok = h.release != nil; !ok {
 		h.release, ok = h.acquire()
 	}
@@ -106,7 +106,7 @@ func (h *holdSlot) resume() (ok bool) {
 }
 
 // releaseIfHeld releases the slot if it is held.
-func (h *holdSlot) pause() {
+func (h *holdSlot) releaseIfHeld() {
 	if h.release != nil {
 		h.release()
 		h.release = nil

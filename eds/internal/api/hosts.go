@@ -50,20 +50,20 @@ func (a *apiHandler) hostFromPath(r *http.Request) (hostRef, error) {
 const alsoParameter = "also"
 
 // additionalHosts resolves the endpoints in the also parameter.
-func (a *apiHandler) additionalHosts(r *http.Request, t writeOptions, service string) (all []hostRef, err error) {
+func (a *apiHandler) additionalHosts(r *http.Request, opts writeOptions, service string) (all []hostRef, err error) {
 	query := r.URL.Query()
 	if !query.Has(alsoParameter) {
 		return nil, nil
 	}
-	if !t.dryRun {
+	if !opts.dryRun {
 		return nil, problemf(http.StatusBadRequest, "also is for dry runs: want dry_run=true")
 	}
 	for text := range strings.SplitSeq(query.Get(alsoParameter), ",") {
-		n, err := a.resolveHost(service, text)
+		ref, err := a.resolveHost(service, text)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, n)
+		all = append(all, ref)
 	}
 	return all, nil
 }
@@ -90,76 +90,76 @@ func (a *apiHandler) resolveProcess(
 	k override.Key,
 	id uuid.UUID,
 ) (hostRef, error) {
-	n := hostRef{key: k}
+	ref := hostRef{key: k}
 	m, found := snap.Member(id)
-	n.known = found && m.Service == k.Service && m.Liveness != fleet.Left
+	ref.known = found && m.Service == k.Service && m.Liveness != fleet.Left
 	if j := slices.IndexFunc(s.Endpoints, func(h *registry.Endpoint) bool { return h.ID == id }); j >= 0 {
-		n.endpoint = *s.Endpoints[j]
-		n.aliases = []override.Key{{Service: k.Service, Endpoint: n.endpoint.Addr.String()}}
+		ref.endpoint = *s.Endpoints[j]
+		ref.aliases = []override.Key{{Service: k.Service, Endpoint: ref.endpoint.Addr.String()}}
 	}
-	if _, overridden := a.Overrides.Get(k.ID()); !n.known && !overridden {
+	if _, overridden := a.Overrides.Get(k.ID()); !ref.known && !overridden {
 		if !snap.Settled {
-			return n, problemf(http.StatusServiceUnavailable,
+			return ref, problemf(http.StatusServiceUnavailable,
 				"gossip has not settled, so it is unknown whether %s exists: try again", k.Name())
 		}
-		return n, problemf(http.StatusNotFound, "%s does not exist", k.Name())
+		return ref, problemf(http.StatusNotFound, "%s does not exist", k.Name())
 	}
-	return n, nil
+	return ref, nil
 }
 
 func resolveAddress(s registry.Service, k override.Key, addr netip.AddrPort) hostRef {
-	n := hostRef{key: k}
+	ref := hostRef{key: k}
 	for _, h := range s.At(addr) {
-		if !n.known {
-			n.known, n.endpoint = true, *h
+		if !ref.known {
+			ref.known, ref.endpoint = true, *h
 		}
 		if h.ID != uuid.Nil {
-			n.aliases = append(n.aliases, override.Key{Service: k.Service, Endpoint: h.ID.String()})
+			ref.aliases = append(ref.aliases, override.Key{Service: k.Service, Endpoint: h.ID.String()})
 		}
 	}
-	return n
+	return ref
 }
 
 func (a *apiHandler) getHost(w http.ResponseWriter, r *http.Request) error {
-	n, err := a.hostFromPath(r)
+	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
-	if _, overridden := a.Overrides.Get(n.key.ID()); !n.known && !overridden {
-		return problemf(http.StatusNotFound, "%s does not exist and has no override", n.key.Name())
+	if _, overridden := a.Overrides.Get(ref.key.ID()); !ref.known && !overridden {
+		return problemf(http.StatusNotFound, "%s does not exist and has no override", ref.key.Name())
 	}
 	return a.writeHost(w, r, nil)
 }
 
 // writeHost responds with the current state of the endpoint in the request path.
 func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *client.Waited) error {
-	n, err := a.hostFromPath(r)
+	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
-	v, tag := client.HostOverride{Service: n.key.Service, Host: n.key.Endpoint}, ""
-	if o, ok := a.Overrides.Get(n.key.ID()); ok {
+	v, tag := client.HostOverride{Service: ref.key.Service, Host: ref.key.Endpoint}, ""
+	if o, ok := a.Overrides.Get(ref.key.ID()); ok {
 		v.Override, tag = new(viewOverride(o)), o.ETag()
 	}
-	s, _ := a.Registry.Snapshot().Find(n.key.Service)
+	s, _ := a.Registry.Snapshot().Find(ref.key.Service)
 	v.Served, v.Of = s.Count()
-	if n.endpoint.Addr.IsValid() {
-		v.Endpoint = new(a.viewHost(s, &n.endpoint, a.collectAcks(r.Context(), s.Name)[s.Name]))
+	if ref.endpoint.Addr.IsValid() {
+		v.Endpoint = new(a.viewHost(s, &ref.endpoint, a.collectAcks(r.Context(), s.Name)[s.Name]))
 	}
 	setETag(w, tag)
 	return writeJSON(w, http.StatusOK, waitedResponse[client.HostOverride]{v, acked})
 }
 
 func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
-	n, err := a.hostFromPath(r)
+	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
-	t, err := readWriteOptions(r, time.Time{}, alsoParameter)
+	opts, err := readWriteOptions(r, time.Time{}, alsoParameter)
 	if err != nil {
 		return err
 	}
-	also, err := a.additionalHosts(r, t, n.key.Service)
+	also, err := a.additionalHosts(r, opts, ref.key.Service)
 	if err != nil {
 		return err
 	}
@@ -167,17 +167,17 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	keys := []override.Key{n.key}
-	for _, n := range also {
-		keys = append(keys, n.key)
+	keys := []override.Key{ref.key}
+	for _, ref := range also {
+		keys = append(keys, ref.key)
 	}
-	before, _ := a.Registry.Snapshot().Find(n.key.Service)
-	written, revision, err := a.patchOverrides(r, p, t, t.match.forOverride(n.known), keys...)
+	before, _ := a.Registry.Snapshot().Find(ref.key.Service)
+	written, revision, err := a.patchOverrides(r, p, opts, opts.match.forOverride(ref.known), keys...)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	return a.writeHost(w, r, a.waitAcked(w, r, t, committedWrite{
+	return a.writeHost(w, r, a.waitAcked(w, r, opts, committedWrite{
 		keys:    keys,
 		written: written,
 		before:  before,
@@ -189,13 +189,13 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 func (a *apiHandler) putOverride(
 	r *http.Request,
 	o override.Override,
-	t writeOptions,
+	opts writeOptions,
 	match func(service, overrideTag string) bool,
 ) ([]override.Override, error) {
-	written, revision, err := a.commitEdits(r, t, override.Edit{
+	written, revision, err := a.commitEdits(r, opts, override.Edit{
 		Key:     o.Key,
-		Actor:   t.actor,
-		Reason:  t.reason,
+		Actor:   opts.actor,
+		Reason:  opts.reason,
 		IfMatch: match,
 		Change:  func(override.Override, bool) (override.Override, error) { return o, nil },
 	})
@@ -212,15 +212,15 @@ func (a *apiHandler) putOverride(
 func (a *apiHandler) patchOverrides(
 	r *http.Request,
 	p mergePatch,
-	t writeOptions,
+	opts writeOptions,
 	match func(service, overrideTag string) bool,
 	keys ...override.Key,
 ) ([]override.Override, uint64, error) {
 	edits := make([]override.Edit, len(keys))
 	for i, k := range keys {
-		edits[i] = override.Edit{Key: k, Actor: t.actor,
+		edits[i] = override.Edit{Key: k, Actor: opts.actor,
 			Change: func(cur override.Override, _ bool) (override.Override, error) {
-				o, err := p.apply(cur, t.actor, time.Now())
+				o, err := p.apply(cur, opts.actor, time.Now())
 				if err != nil && !errors.Is(err, override.ErrUnchanged) {
 					err = problemf(http.StatusBadRequest, "%v", err)
 				}
@@ -228,7 +228,7 @@ func (a *apiHandler) patchOverrides(
 			}}
 	}
 	edits[0].IfMatch = match
-	all, revision, err := a.commitEdits(r, t, edits...)
+	all, revision, err := a.commitEdits(r, opts, edits...)
 	if err != nil || revision == 0 {
 		return all, 0, err
 	}
@@ -243,21 +243,21 @@ func (a *apiHandler) patchOverrides(
 // releaseHost revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the identifier in
 // the path.
 func (a *apiHandler) releaseHost(w http.ResponseWriter, r *http.Request) error {
-	n, err := a.hostFromPath(r)
+	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
-	t, err := readWriteOptions(r, time.Time{}, "reason", alsoParameter)
+	opts, err := readWriteOptions(r, time.Time{}, "reason", alsoParameter)
 	if err != nil {
 		return err
 	}
-	also, err := a.additionalHosts(r, t, n.key.Service)
+	also, err := a.additionalHosts(r, opts, ref.key.Service)
 	if err != nil {
 		return err
 	}
 	var keys []override.Key
-	for _, n := range append([]hostRef{n}, also...) {
-		keys = append(append(keys, n.key), n.aliases...)
+	for _, ref := range append([]hostRef{ref}, also...) {
+		keys = append(append(keys, ref.key), ref.aliases...)
 	}
-	return a.revokeKeys(w, r, t, t.match.forOverride(n.known), keys...)
+	return a.revokeKeys(w, r, opts, opts.match.forOverride(ref.known), keys...)
 }

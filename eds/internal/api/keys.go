@@ -87,7 +87,7 @@ func (a *apiHandler) changeKeys(
 	action override.Action,
 	change func(ctx context.Context, fingerprint string, without []string) (string, client.Keys, error),
 ) error {
-	by, err := sender.Name(r)
+	actor, err := sender.Name(r)
 	if err != nil {
 		return err
 	}
@@ -103,8 +103,8 @@ func (a *apiHandler) changeKeys(
 			return keys, err
 		}
 		a.Logger.Info("gossip keys changed by an operator",
-			"action", action, "fingerprint", changed, "without", without, "actor", by, "remote", r.RemoteAddr)
-		if err := a.Overrides.RecordEvent(override.AuditEvent{Action: action, Key: changed, Actor: by}); err != nil {
+			"action", action, "fingerprint", changed, "without", without, "actor", actor, "remote", r.RemoteAddr)
+		if err := a.Overrides.RecordEvent(override.AuditEvent{Action: action, Key: changed, Actor: actor}); err != nil {
 			return keys, fmt.Errorf("the keys were changed but the audit could not be written: %w", err)
 		}
 		return keys, nil

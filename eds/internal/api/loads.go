@@ -24,9 +24,9 @@ func viewServiceLoad(l loadstats.Loads) *client.ServiceLoad {
 		return nil
 	}
 	v := &client.ServiceLoad{Load: viewLoad(l.Total), Clients: l.Clients}
-	for _, at := range slices.SortedFunc(maps.Keys(l.Localities), fleet.Locality.Compare) {
+	for _, locality := range slices.SortedFunc(maps.Keys(l.Localities), fleet.Locality.Compare) {
 		v.Localities = append(v.Localities,
-			client.LocalityLoad{Region: at.Region, AZ: at.Zone, Load: viewLoad(l.Localities[at])})
+			client.LocalityLoad{Region: locality.Region, AZ: locality.Zone, Load: viewLoad(l.Localities[locality])})
 	}
 	return v
 }

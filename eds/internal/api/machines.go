@@ -58,7 +58,7 @@ func (a *apiHandler) listMachines(w http.ResponseWriter, _ *http.Request) error 
 }
 
 func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
-	by, err := sender.Name(r)
+	actor, err := sender.Name(r)
 	if err != nil {
 		return err
 	}
@@ -70,14 +70,14 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := json.Unmarshal(body, &req, json.RejectUnknownMembers(true)); err != nil {
 		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
-	i := joinserver.Invitation{
+	invitation := joinserver.Invitation{
 		Role:       cmp.Or(joinclient.Role(req.Role), joinclient.Upstream),
-		CreatedBy:  by,
+		CreatedBy:  actor,
 		CreatorKey: joinserver.CallerKey(r),
 		MaxUses:    cmp.Or(req.Uses, 1),
 	}
 	ttl := joinserver.DefaultInvitationTTL
-	if i.Role == joinclient.EDS {
+	if invitation.Role == joinclient.EDS {
 		ttl = joinserver.MaxEDSInvitationTTL
 	}
 	if req.For != "" {
@@ -86,39 +86,39 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if req.From != "" {
-		if i.From, err = netip.ParseAddr(req.From); err != nil {
+		if invitation.From, err = netip.ParseAddr(req.From); err != nil {
 			return problemf(http.StatusBadRequest, "ip_address: %q is not an IP address", req.From)
 		}
-		i.From = i.From.Unmap().WithZone("") // Normalize the address in the same way as a request's source address.
+		invitation.From = invitation.From.Unmap().WithZone("") // Normalize the address in the same way as a request's source address.
 	}
-	if err := i.Check(ttl); err != nil {
+	if err := invitation.Check(ttl); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	token, i, err := a.JoinServer.Invite(i, ttl)
+	token, invitation, err := a.JoinServer.Invite(invitation, ttl)
 	if err != nil {
 		return err
 	}
 	a.Logger.Info("machine invited by an operator",
-		"invitation", i.ID, "role", i.Role, "actor", by, "remote", r.RemoteAddr)
+		"invitation", invitation.ID, "role", invitation.Role, "actor", actor, "remote", r.RemoteAddr)
 	if err := a.Overrides.RecordEvent(override.AuditEvent{
 		Action: override.MachineInvited,
-		Key:    i.ID,
-		Actor:  by,
+		Key:    invitation.ID,
+		Actor:  actor,
 	}); err != nil {
 		return fmt.Errorf("the invitation was made but the audit could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusCreated, client.Invitation{
-		ID:     i.ID,
+		ID:     invitation.ID,
 		Token:  token,
 		Server: a.JoinServer.Servers()[0].HTTP,
-		Role:   string(i.Role),
-		Uses:   i.MaxUses,
-		Until:  i.ExpiresAt.Truncate(time.Second),
+		Role:   string(invitation.Role),
+		Uses:   invitation.MaxUses,
+		Until:  invitation.ExpiresAt.Truncate(time.Second),
 	})
 }
 
 func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error {
-	by, err := sender.Name(r)
+	actor, err := sender.Name(r)
 	if err != nil {
 		return err
 	}
@@ -135,16 +135,16 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		return problemf(http.StatusConflict, "%d machines are called %s: specify one by its key: %s",
 			len(found), name, strings.Join(keys, ", "))
 	}
-	m, err := a.JoinServer.Revoke(found[0].Key, by)
+	m, err := a.JoinServer.Revoke(found[0].Key, actor)
 	if err != nil {
 		return err
 	}
 	a.Logger.Info("machine revoked by an operator",
-		"name", m.Name, "key", m.Key, "address", m.Address, "actor", by, "remote", r.RemoteAddr)
+		"name", m.Name, "key", m.Key, "address", m.Address, "actor", actor, "remote", r.RemoteAddr)
 	if err := a.Overrides.RecordEvent(override.AuditEvent{
 		Action: override.MachineRevoked,
 		Key:    m.Name,
-		Actor:  by,
+		Actor:  actor,
 	}); err != nil {
 		return fmt.Errorf("the machine is revoked but the audit could not be written: %w", err)
 	}

@@ -90,16 +90,16 @@ func (a *apiHandler) revokeOverride(w http.ResponseWriter, r *http.Request) erro
 	if err != nil {
 		return err
 	}
-	terms, err := readWriteOptions(r, nowUTC(), "reason")
+	opts, err := readWriteOptions(r, nowUTC(), "reason")
 	if err != nil {
 		return err
 	}
-	return a.revokeKeys(w, r, terms, terms.match.forOverride(false), o.Key)
+	return a.revokeKeys(w, r, opts, opts.match.forOverride(false), o.Key)
 }
 
 // revokeOverrides revokes all of a service's overrides.
 func (a *apiHandler) revokeOverrides(w http.ResponseWriter, r *http.Request) error {
-	terms, err := readWriteOptions(r, nowUTC(), "service", "reason")
+	opts, err := readWriteOptions(r, nowUTC(), "service", "reason")
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (a *apiHandler) revokeOverrides(w http.ResponseWriter, r *http.Request) err
 	if len(keys) == 0 {
 		return fmt.Errorf("service %q: %w", service, override.ErrNotFound)
 	}
-	return a.revokeKeys(w, r, terms, a.matchService(terms, service), keys...)
+	return a.revokeKeys(w, r, opts, a.matchService(opts, service), keys...)
 }
 
 func (a *apiHandler) findOverride(r *http.Request) (override.Override, error) {
@@ -134,21 +134,21 @@ func (a *apiHandler) findOverride(r *http.Request) (override.Override, error) {
 func (a *apiHandler) revokeKeys(
 	w http.ResponseWriter,
 	r *http.Request,
-	t writeOptions,
+	opts writeOptions,
 	match func(service, overrideTag string) bool,
 	keys ...override.Key,
 ) error {
 	if err := (override.Override{
 		Key:     keys[0],
 		Revoked: true,
-		Actor:   t.actor,
-		Reason:  t.reason,
+		Actor:   opts.actor,
+		Reason:  opts.reason,
 	}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
 	service := keys[0].Service
 	before, _ := a.Registry.Snapshot().Find(service)
-	written, revision, err := a.commitEdits(r, t, revocationEdits(t, match, keys)...)
+	written, revision, err := a.commitEdits(r, opts, revocationEdits(opts, match, keys)...)
 	if err != nil {
 		return err
 	}
@@ -158,7 +158,7 @@ func (a *apiHandler) revokeKeys(
 		}
 	}
 	a.awaitVisible(r, revision)
-	waited := a.waitAcked(w, r, t, committedWrite{keys: keys, written: written, before: before})
+	waited := a.waitAcked(w, r, opts, committedWrite{keys: keys, written: written, before: before})
 	if waited == nil {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
@@ -171,8 +171,8 @@ func (a *apiHandler) revokeKeys(
 		Selector: keys[0].Selection(),
 		Waited:   waited,
 	}
-	if v.Served, v.Of = s.Count(); v.Selector != nil {
-		v.Served, v.Of = countSelected(snap, v.Selector)
+	if v.Served, v.Total = s.Count(); v.Selector != nil {
+		v.Served, v.Total = countSelected(snap, v.Selector)
 	}
 	return writeJSON(w, http.StatusOK, v)
 }
@@ -184,21 +184,21 @@ type revokedView struct {
 	Route    string             `json:"route,omitempty"`
 	Selector override.Selection `json:"selector,omitempty"`
 	Served   int                `json:"served"`
-	Of       int                `json:"of"`
+	Total    int                `json:"of"`
 	Waited   *client.Waited     `json:",inline"`
 }
 
 // revocationEdits returns the edits that revoke the overrides with the given keys. The edits fail with
 // override.ErrNotFound if none of the keys has an active override.
-func revocationEdits(t writeOptions, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
+func revocationEdits(opts writeOptions, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
 	edits, found := make([]override.Edit, len(keys)), false
 	for i, k := range keys {
-		edits[i] = override.Edit{Key: k, Actor: t.actor,
+		edits[i] = override.Edit{Key: k, Actor: opts.actor,
 			Change: func(_ override.Override, exists bool) (override.Override, error) {
 				if found = found || exists; !found && i == len(keys)-1 {
 					return override.Override{}, fmt.Errorf("%s: %w", keys[0].Name(), override.ErrNotFound)
 				}
-				return override.Override{Revoked: true, Reason: t.reason}, nil
+				return override.Override{Revoked: true, Reason: opts.reason}, nil
 			}}
 	}
 	edits[0].IfMatch = match

@@ -45,30 +45,30 @@ func (a *apiHandler) overview(
 		names[i] = s.Name
 	}
 	at, series := a.TimeSeries.Read(points, names)
-	set, now := summarizeOverrides(snap, overrides), time.Now()
+	summaries, now := summarizeOverrides(snap, overrides), time.Now()
 	v := client.Overview{
 		At:       at.UTC().Truncate(time.Second),
 		Every:    int(timeseries.Interval.Seconds()),
 		Services: make([]client.ServiceOverview, len(list)),
 	}
 	for i, s := range list {
-		st, past := timeseries.AvailabilityOf(s, now), series[i]
+		availability, past := timeseries.AvailabilityOf(s, now), series[i]
 		row := client.ServiceOverview{
 			Name:     s.Name,
-			Served:   st.Served,
-			Of:       st.Total,
-			Out:      st.Out,
-			Zones:    make([]client.ZoneOverview, len(st.Zones)),
+			Served:   availability.Served,
+			Of:       availability.Total,
+			Out:      availability.Out,
+			Zones:    make([]client.ZoneOverview, len(availability.Zones)),
 			Done:     past.Done,
 			Failures: past.Failed,
 			Bar:      past.Bar,
-			Set:      truncateSummaries(set[s.Name]),
+			Set:      truncateSummaries(summaries[s.Name]),
 		}
 		if n := past.Latest(); n.Done > 0 {
 			row.Each = roundToHundredths(float64(n.Done) / timeseries.Interval.Seconds())
 			row.Failed = new(math.Round(float64(n.Failed)/float64(n.Done)*1000) / 1000)
 		}
-		for j, z := range st.Zones {
+		for j, z := range availability.Zones {
 			row.Zones[j] = client.ZoneOverview{
 				Region:   z.Region,
 				Zone:     z.Zone,

@@ -81,8 +81,8 @@ func (c precondition) allows(tag string, known bool) bool {
 
 // forService returns a check against the ETag that covers all of a service's overrides. known says whether the service
 // exists.
-func (c precondition) forService(known bool) func(service, overrideTag string) bool {
-	return func(service, _ string) bool { return c.allows(cmp.Or(service, noOverrideETag), known) }
+func (c precondition) forService(known bool) func(serviceTag, overrideTag string) bool {
+	return func(serviceTag, _ string) bool { return c.allows(cmp.Or(serviceTag, noOverrideETag), known) }
 }
 
 // forOverride returns a check against the ETag of a single override. known says whether the resource exists even

@@ -27,7 +27,7 @@ type servicePreview struct {
 	DryRun  bool                    `json:"dry_run"`
 	Service string                  `json:"service"`
 	Served  client.BeforeAfter[int] `json:"served"`
-	Of      int                     `json:"of"`
+	Total   int                     `json:"of"`
 	Clients int                     `json:"clients"` // The number of clients that would receive an update.
 	// The assignment's version. Absent if no client subscribes.
 	Version string `json:"version,omitzero"`
@@ -47,10 +47,10 @@ type servicePreview struct {
 // aborts and returns a *dryRunResult. A write that would leave too few endpoints returns a problem.
 func (a *apiHandler) commitEdits(
 	r *http.Request,
-	t writeOptions,
+	opts writeOptions,
 	edits ...override.Edit,
 ) ([]override.Override, uint64, error) {
-	if !t.dryRun && t.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
+	if !opts.dryRun && opts.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
 		return a.Overrides.EditAll(edits, nil)
 	}
 	return a.Overrides.EditAll(edits, func(active []override.Override) error {
@@ -59,11 +59,11 @@ func (a *apiHandler) commitEdits(
 			return err
 		}
 		var replaced *client.Override
-		if t.dryRun {
-			now, _ := a.Overrides.Active()
-			replaced = findReplacedOverride(t.actor, edits, overrideState{now, before}, overrideState{active, after})
+		if opts.dryRun {
+			current, _ := a.Overrides.Active()
+			replaced = findReplacedOverride(opts.actor, edits, overrideState{current, before}, overrideState{active, after})
 		}
-		return a.checkWrite(t, edits[0].Key, before, after, replaced)
+		return a.checkWrite(opts, edits[0].Key, before, after, replaced)
 	})
 }
 
@@ -80,29 +80,29 @@ func (a *apiHandler) previewSnapshots(
 // checkWrite compares the Snapshots before and after a write, and returns an error if the write must not be committed.
 // That includes every dry run. replaced is another operator's override that the write replaces, or nil.
 func (a *apiHandler) checkWrite(
-	t writeOptions,
+	opts writeOptions,
 	key override.Key,
 	before, after *registry.Snapshot,
 	replaced *client.Override,
 ) error {
 	if key.Kind() == override.KindRoute {
-		if !t.dryRun {
+		if !opts.dryRun {
 			return nil
 		}
 		return &dryRunResult{previewRoute(key.Route, routeTable(before), routeTable(after), replaced)}
 	}
 	if key.Kind() == override.KindSelection {
-		return a.checkSelectionWrite(t, key.Selection(), before, after, replaced)
+		return a.checkSelectionWrite(opts, key.Selection(), before, after, replaced)
 	}
 	was, _ := before.Find(key.Service)
 	next, _ := after.Find(key.Service)
-	if left, _ := next.Count(); left < t.minServed {
-		return tooFewEndpointsError(left, key.Service, t.minServed)
+	if left, _ := next.Count(); left < opts.minServed {
+		return tooFewEndpointsError(left, key.Service, opts.minServed)
 	}
 	if key.Kind() == override.KindSplit && next.Split != nil && next.Split.Imprecise {
 		return unachievableSplitError(next.Split)
 	}
-	if t.dryRun {
+	if opts.dryRun {
 		next.Name = key.Service // The name is empty if the write removes the service.
 		p := a.previewService(was, next)
 		p.Replaces = replaced
@@ -130,26 +130,26 @@ func findReplacedOverride(actor string, edits []override.Edit, before, after ove
 
 // effectiveOverride returns the override that applies to the target of k, or nil. For an endpoint, that may be an
 // override by address, by process ID or by selector.
-func (d overrideState) effectiveOverride(k override.Key) *override.Override {
+func (state overrideState) effectiveOverride(k override.Key) *override.Override {
 	if k.Kind() == override.KindEndpoint {
-		s, _ := d.snap.Find(k.Service)
+		s, _ := state.snap.Find(k.Service)
 		for _, h := range s.Endpoints {
 			if h.Addr.String() == k.Endpoint || h.IDText() == k.Endpoint {
 				return h.Override
 			}
 		}
 	}
-	if i, found := slices.BinarySearchFunc(d.active, k, func(o override.Override, k override.Key) int {
+	if i, found := slices.BinarySearchFunc(state.active, k, func(o override.Override, k override.Key) int {
 		return o.Compare(k)
 	}); found {
-		return &d.active[i]
+		return &state.active[i]
 	}
 	return nil
 }
 
 // previewChanges checks every service that changes, and fails if one would have too few endpoints or an unachievable
 // split. For a dry run it returns their previews, sorted by name.
-func (a *apiHandler) previewChanges(t writeOptions, before, after *registry.Snapshot) ([]*servicePreview, error) {
+func (a *apiHandler) previewChanges(opts writeOptions, before, after *registry.Snapshot) ([]*servicePreview, error) {
 	list := []*servicePreview{}
 	var firstErr error
 	slicediff.Sorted(before.Services, after.Services, byName, func(was, next *registry.Service) {
@@ -162,13 +162,13 @@ func (a *apiHandler) previewChanges(t writeOptions, before, after *registry.Snap
 			return
 		}
 		served, _ := was.Count()
-		if left, _ := next.Count(); left < min(t.minServed, served) && firstErr == nil {
-			firstErr = tooFewEndpointsError(left, next.Name, t.minServed)
+		if left, _ := next.Count(); left < min(opts.minServed, served) && firstErr == nil {
+			firstErr = tooFewEndpointsError(left, next.Name, opts.minServed)
 		}
 		if splitStamp(was) != splitStamp(next) && next.Split != nil && next.Split.Imprecise && firstErr == nil {
 			firstErr = unachievableSplitError(next.Split)
 		}
-		if t.dryRun {
+		if opts.dryRun {
 			list = append(list, a.previewService(*was, *next))
 		}
 	})
@@ -180,11 +180,11 @@ func serviceChanged(was, next *registry.Service) bool {
 	return len(changedHosts(was, next)) > 0 || settingsOf(was) != settingsOf(next) || splitStamp(was) != splitStamp(next)
 }
 
-func splitStamp(s *registry.Service) (by replica.Stamp) {
+func splitStamp(s *registry.Service) (stamp replica.Stamp) {
 	if s.Split != nil {
-		by = s.Split.Override.Stamp
+		stamp = s.Split.Override.Stamp
 	}
-	return by
+	return stamp
 }
 
 func tooFewEndpointsError(left int, service string, keep int) error {
@@ -197,7 +197,7 @@ func byName(a, b *registry.Service) int { return strings.Compare(a.Name, b.Name)
 func (a *apiHandler) previewService(was, next registry.Service) *servicePreview {
 	p := &servicePreview{DryRun: true, Service: next.Name, Hosts: changedHosts(&was, &next)}
 	p.Served.Before, _ = was.Count()
-	p.Served.After, p.Of = next.Count()
+	p.Served.After, p.Total = next.Count()
 	p.Version, p.Clients = a.PreviewAssignment(next)
 	p.SettingsChange = settingsOf(&was).Diff(settingsOf(&next))
 	if was.Split == nil || next.Split == nil ||

@@ -37,7 +37,7 @@ func (a *apiHandler) handleErrors(h handler) http.Handler {
 			_ = writeJSON(w, http.StatusOK, dry.response) // Encoding a preview cannot fail.
 			return
 		}
-		a.countLimitError(err)
+		a.reportLimitError(err)
 		p := cmp.Or(ifNoneMatchProblem(r, err), asProblem(err))
 		if p.Status == http.StatusInternalServerError {
 			p = internalErrorProblem(r)
@@ -57,7 +57,7 @@ const (
 // LimitReasons lists every value that is passed to Options.OnLimitReached.
 var LimitReasons = []string{limitOverrides, limitEventReaders, limitHeldRegistrations}
 
-func (a *apiHandler) countLimitError(err error) {
+func (a *apiHandler) reportLimitError(err error) {
 	switch {
 	case errors.Is(err, override.ErrFull):
 		a.OnLimitReached(limitOverrides)

@@ -56,8 +56,8 @@ func (a *apiHandler) prometheusTargets(w http.ResponseWriter, r *http.Request) e
 	groups := []targetGroup{} // An empty list must be encoded as [], not null.
 	for _, s := range snap.Services {
 		// If processes share an address, the first one owns it.
-		one := func(a, b *registry.Endpoint) bool { return a.Addr == b.Addr }
-		for _, h := range slices.Concat(slices.CompactFunc(slices.Clone(s.Endpoints), one), s.Departed) {
+		sameAddr := func(a, b *registry.Endpoint) bool { return a.Addr == b.Addr }
+		for _, h := range slices.Concat(slices.CompactFunc(slices.Clone(s.Endpoints), sameAddr), s.Departed) {
 			groups = append(groups, targetGroup{[]string{h.Addr.String()}, labelsOf(s.Name, h)})
 		}
 	}

@@ -21,10 +21,10 @@ func (a *apiHandler) viewRamp(service string) *client.Ramp {
 	}
 	steps := r.Split.Ramp.Steps
 	v := &client.Ramp{State: "running", Step: r.Position.Step + 1, Of: len(steps)}
-	by := r.CourseChange
+	lastChange := r.CourseChange
 	switch {
 	case r.Rollback != nil:
-		v.State, by = "back", r.Rollback
+		v.State, lastChange = "back", r.Rollback
 	case r.Course.Paused:
 		v.State = "paused"
 	case v.Step == v.Of:
@@ -33,8 +33,8 @@ func (a *apiHandler) viewRamp(service string) *client.Ramp {
 		due, since := r.Split.Ramp.Due(r.Course, r.Elapsed)
 		v.Next = override.WallTime(time.Now().Add(since + steps[due].For - r.Elapsed))
 	}
-	if by != nil {
-		v.Actor, v.Reason = by.Actor, by.Reason
+	if lastChange != nil {
+		v.Actor, v.Reason = lastChange.Actor, lastChange.Reason
 	}
 	return v
 }
@@ -49,7 +49,7 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	by, err := sender.Name(r)
+	actor, err := sender.Name(r)
 	if err != nil {
 		return err
 	}
@@ -67,23 +67,23 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if !ok {
 		return problemf(http.StatusNotFound, "service %q has no ramp", name)
 	}
-	c, back, err := nextCourse(ramp, change.Ramp)
+	course, rollBack, err := nextCourse(ramp, change.Ramp)
 	if err != nil {
 		return err
 	}
 	if err := (override.Override{
 		Key:     ramp.Key,
 		Revoked: true,
-		Actor:   by,
+		Actor:   actor,
 		Reason:  query.Get("reason"),
 	}).Check(); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	if err := a.Overrides.ControlRamp(ramp, back, c, by, query.Get("reason")); err != nil {
+	if err := a.Overrides.ControlRamp(ramp, rollBack, course, actor, query.Get("reason")); err != nil {
 		return err
 	}
 	a.Logger.Info("ramp steered",
-		"service", name, "to", change.Ramp, "actor", by, optionalAttr("reason", query.Get("reason")))
+		"service", name, "to", change.Ramp, "actor", actor, optionalAttr("reason", query.Get("reason")))
 	_, revision := a.Overrides.Active()
 	a.awaitVisible(r, revision)
 	return writeJSON(w, http.StatusOK, a.viewRamp(name))
@@ -92,19 +92,19 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 // nextCourse returns the ramp's new course for the action "pause", "go" or "back". A course records which step the ramp
 // is at, how long the ramp had been running when it was steered there, and whether it is paused. For "back", the second
 // result is true instead.
-func nextCourse(r override.Ramp, to string) (c split.Course, back bool, err error) {
-	at := r.Position.Step
+func nextCourse(r override.Ramp, action string) (c split.Course, rollBack bool, err error) {
+	step := r.Position.Step
 	switch {
-	case to != "pause" && to != "go" && to != "back":
-		err = problemf(http.StatusBadRequest, "ramp is %.60q: want pause, go or back", to)
-	case at == split.RolledBack:
+	case action != "pause" && action != "go" && action != "back":
+		err = problemf(http.StatusBadRequest, "ramp is %.60q: want pause, go or back", action)
+	case step == split.RolledBack:
 		err = problemf(http.StatusConflict, "the ramp was rolled back and cannot be resumed: create a new split")
-	case to == "back":
+	case action == "back":
 		return split.Course{}, true, nil
-	case to == "go" && at == len(r.Split.Ramp.Steps)-1:
+	case action == "go" && step == len(r.Split.Ramp.Steps)-1:
 		err = problemf(http.StatusConflict, "the ramp is at its last step")
-	case to == "go":
-		return split.Course{Step: at + 1, At: r.Elapsed}, false, nil
+	case action == "go":
+		return split.Course{Step: step + 1, At: r.Elapsed}, false, nil
 	}
-	return split.Course{Step: at, At: r.Elapsed, Paused: true}, false, err
+	return split.Course{Step: step, At: r.Elapsed, Paused: true}, false, err
 }

@@ -70,18 +70,18 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	by, err := sender.RegistrarOf(r, service, a.GossipIP)
+	registrar, err := sender.RegistrarOf(r, service, a.GossipIP)
 	if err != nil {
 		return err
 	}
-	c := regstore.Request{Instance: body.Instance, By: by.Registered}
-	if c.Member, err = body.member(service, addr); err != nil {
+	req := regstore.Request{Instance: body.Instance, By: registrar.Registered}
+	if req.Member, err = body.member(service, addr); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	result, isNew, err := a.RegistrationService.Register(r.Context(), c)
+	result, isNew, err := a.RegistrationService.Register(r.Context(), req)
 	if _, unready := errors.AsType[registration.UnreadyError](err); unready {
 		a.throttledLog.Info("registration deferred until the health check passes",
-			"service", service, "address", addr, "actor", c.By.By, "err", err)
+			"service", service, "address", addr, "actor", req.By.By, "err", err)
 		return writeJSON(w, http.StatusOK, client.Registration{
 			Cause:   fmt.Sprintf("it will be registered once its health check passes: %v", err),
 			Again:   quickRetrySeconds,
@@ -94,7 +94,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	}
 	if isNew {
 		a.Logger.Info("endpoint registered over HTTP",
-			"service", service, "address", addr, "id", result.Key.ID, "actor", c.By.By, "remote", r.RemoteAddr)
+			"service", service, "address", addr, "id", result.Key.ID, "actor", req.By.By, "remote", r.RemoteAddr)
 	}
 	state, watch := a.RegistrationService.WaitDecided(r.Context(), service, result.Key)
 	defer watch.Close()
@@ -183,11 +183,11 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	by, err := sender.RegistrarOf(r, service, a.GossipIP)
+	registrar, err := sender.RegistrarOf(r, service, a.GossipIP)
 	if err != nil {
 		return err
 	}
-	endpoint, known, err := a.Lifecycle.Deregister(service, addr, by)
+	endpoint, known, err := a.Lifecycle.Deregister(service, addr, registrar)
 	switch {
 	case err != nil:
 		return registrationProblem(err)

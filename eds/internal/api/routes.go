@@ -30,22 +30,22 @@ func (a *apiHandler) viewRoutes(ctx context.Context, rules ...route.Rule) []clie
 	}
 	others := a.Peers.Acks(ctx, nil, names)
 	for i, r := range rules {
-		st := a.RouteAcks(r.Route)
+		ackStatus := a.RouteAcks(r.Route)
 		for _, o := range others {
-			st = o.Routes[names[i]].Add(st)
+			ackStatus = o.Routes[names[i]].Add(ackStatus)
 		}
-		views[i] = viewRoute(r, st)
+		views[i] = viewRoute(r, ackStatus)
 	}
 	return views
 }
 
-func viewRoute(r route.Rule, st ledger.AckStatus) client.Route {
+func viewRoute(r route.Rule, ackStatus ledger.AckStatus) client.Route {
 	v := client.Route{
 		Host:    r.Host,
 		Prefix:  r.Prefix,
 		Source:  string(r.Source),
 		Since:   r.Since,
-		Clients: client.Acked{Have: st.Have, Of: st.Of},
+		Clients: client.Acked{Have: ackStatus.Have, Of: ackStatus.Of},
 	}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service
@@ -113,7 +113,7 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	now := nowUTC()
-	t, err := readWriteOptions(r, now, "prefix", "ahead", "expires_in", "until", "reason")
+	opts, err := readWriteOptions(r, now, "prefix", "ahead", "expires_in", "until", "reason")
 	if err != nil {
 		return err
 	}
@@ -123,11 +123,11 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 	}
 	o := override.Override{
 		Key:    k,
-		Actor:  t.actor,
-		Reason: t.reason,
+		Actor:  opts.actor,
+		Reason: opts.reason,
 		Since:  now,
-		Until:  t.until,
-		For:    t.duration,
+		Until:  opts.until,
+		For:    opts.duration,
 	}
 	if o.To, err = decodeTargets(body); err == nil {
 		err = o.Check()
@@ -138,11 +138,11 @@ func (a *apiHandler) setRoute(w http.ResponseWriter, r *http.Request) error {
 	if err := a.requireServices(r, o.To); err != nil {
 		return err
 	}
-	written, err := a.putOverride(r, o, t, t.match.forOverride(a.routeExists(k)))
+	written, err := a.putOverride(r, o, opts, opts.match.forOverride(a.routeExists(k)))
 	if err != nil {
 		return err
 	}
-	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
+	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{k}, written: written})
 	setETag(w, written[0].ETag())
 	return writeJSON(w, http.StatusOK,
 		waitedResponse[client.Route]{a.viewRoutes(r.Context(), route.OperatorRule(&written[0]))[0], acked})
@@ -153,11 +153,11 @@ func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := readWriteOptions(r, nowUTC(), "prefix", "reason")
+	opts, err := readWriteOptions(r, nowUTC(), "prefix", "reason")
 	if err != nil {
 		return err
 	}
-	err = a.revokeKeys(w, r, t, t.match.forOverride(a.routeExists(k)), k)
+	err = a.revokeKeys(w, r, opts, opts.match.forOverride(a.routeExists(k)), k)
 	if rule := findRule(routeTable(a.Registry.Snapshot()), k.Route); errors.Is(err, override.ErrNotFound) &&
 		rule != nil && rule.Override == nil {
 		return problemf(http.StatusNotFound, "%v: %s", err, describeClaim(rule))
@@ -167,12 +167,12 @@ func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 
 // describeClaim explains why a service owns a route, and how to give the route to another service.
 func describeClaim(r *route.Rule) string {
-	by := "since its members claim it with --route"
+	why := "since its members claim it with --route"
 	if r.Source == route.Name {
-		by = "which is its name"
+		why = "which is its name"
 	}
 	return fmt.Sprintf("service %q has it, %s; to give it to another, set a route: rollcall route set %s SERVICE",
-		r.To[0].Service, by, r.Route)
+		r.To[0].Service, why, r.Route)
 }
 
 // routeExists reports whether any service currently owns the route.

@@ -19,7 +19,7 @@ const tagParameter = "tag"
 // selector. A selector, whose type is override.Selection, matches the endpoints of all services by zone, region,
 // address or tag. For example, PATCH /hosts?zone=eu-1a can drain a whole zone.
 func (a *apiHandler) patchSelected(w http.ResponseWriter, r *http.Request) error {
-	t, err := readWriteOptions(r, time.Time{}, override.InZone, override.InRegion, override.AtAddress, tagParameter)
+	opts, err := readWriteOptions(r, time.Time{}, override.InZone, override.InRegion, override.AtAddress, tagParameter)
 	if err != nil {
 		return err
 	}
@@ -32,12 +32,12 @@ func (a *apiHandler) patchSelected(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	k := selection.Key()
-	written, revision, err := a.patchOverrides(r, p, t, t.match.forOverride(true), k)
+	written, revision, err := a.patchOverrides(r, p, opts, opts.match.forOverride(true), k)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
+	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{k}, written: written})
 	v, tag := client.Selected{Selector: client.Selector(selection)}, ""
 	if o, ok := a.Overrides.Get(k.ID()); ok {
 		v.Override, tag = new(viewOverride(o)), o.ETag()
@@ -75,15 +75,15 @@ func selectedEndpoints(s registry.Service, selection override.Selection) (hosts 
 }
 
 // countSelected returns how many of the addresses that match the selector are served, and how many match in total.
-func countSelected(snap *registry.Snapshot, selection override.Selection) (served, of int) {
+func countSelected(snap *registry.Snapshot, selection override.Selection) (served, total int) {
 	for _, s := range snap.Services {
 		for _, h := range selectedEndpoints(s, selection) {
-			if of++; h.Served {
+			if total++; h.Served {
 				served++
 			}
 		}
 	}
-	return served, of
+	return served, total
 }
 
 // selectionPreview is the response to a dry run for a selector. Clients decode it as a client.Preview, which has the
@@ -91,27 +91,27 @@ func countSelected(snap *registry.Snapshot, selection override.Selection) (serve
 type selectionPreview struct {
 	DryRun   bool               `json:"dry_run"`
 	Selector override.Selection `json:"selector"`
-	Of       int                `json:"of"`      // The number of matching endpoints.
+	Total    int                `json:"of"`      // The number of matching endpoints.
 	Changes  []*servicePreview  `json:"changes"` // One entry per changed service, sorted by name.
 	Replaces *client.Override   `json:"replaces,omitempty"`
 }
 
 // checkSelectionWrite is the equivalent of checkWrite for an override by selector.
 func (a *apiHandler) checkSelectionWrite(
-	t writeOptions,
+	opts writeOptions,
 	selection override.Selection,
 	before, after *registry.Snapshot,
 	replaced *client.Override,
 ) error {
-	changes, err := a.previewChanges(t, before, after)
-	if err != nil || !t.dryRun {
+	changes, err := a.previewChanges(opts, before, after)
+	if err != nil || !opts.dryRun {
 		return err
 	}
-	_, of := countSelected(after, selection)
+	_, total := countSelected(after, selection)
 	return &dryRunResult{&selectionPreview{
 		DryRun:   true,
 		Selector: selection,
-		Of:       of,
+		Total:    total,
 		Changes:  changes,
 		Replaces: replaced,
 	}}

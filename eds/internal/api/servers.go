@@ -21,9 +21,9 @@ func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 		return problemf(http.StatusBadRequest,
 			"server %.60q is not a uuid: GET /status lists the servers", mux.Vars(r)["server"])
 	}
-	by, known := auth.IdentityOf(r.Context())
+	caller, known := auth.IdentityOf(r.Context())
 	if !known {
-		if by.Name, err = sender.Name(r); err != nil {
+		if caller.Name, err = sender.Name(r); err != nil {
 			return err
 		}
 	}
@@ -35,7 +35,7 @@ func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.RawQuery != "" {
 		path += "?" + r.URL.RawQuery
 	}
-	v, err := a.Peers.Get(r.Context(), id, method, path, by)
+	v, err := a.Peers.Get(r.Context(), id, method, path, caller)
 	switch {
 	case errors.Is(err, peers.ErrUnknownServer):
 		return problemf(http.StatusNotFound, "%v: GET /status lists the servers", err)

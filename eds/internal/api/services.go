@@ -74,7 +74,7 @@ func (a *apiHandler) viewService(
 }
 
 func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fleetAcks) client.Host {
-	st := acks.statusAt(h.Addr)
+	ackStatus := acks.statusAt(h.Addr)
 	v := client.Host{
 		IPAddress: h.Addr.Addr(),
 		Port:      h.Addr.Port(),
@@ -89,7 +89,7 @@ func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fle
 		Since:     h.Since,
 		Started:   h.Started,
 		Cause:     s.Cause(h),
-		Acked:     client.Acked{Have: st.Have, Of: st.Of},
+		Acked:     client.Acked{Have: ackStatus.Have, Of: ackStatus.Of},
 
 		Registered: a.registeredBy(probe.Key{ID: h.ID, Addr: h.Addr}),
 	}
@@ -129,27 +129,27 @@ func (a *apiHandler) getService(w http.ResponseWriter, r *http.Request) error {
 // createList handles POST /edsservice/{service}. It stores a manual list, which is an override in which an operator
 // lists endpoints by hand. These endpoints are served in addition to the registered ones.
 func (a *apiHandler) createList(w http.ResponseWriter, r *http.Request) error {
-	o, t, err := readListOverride(w, r, override.Merge)
+	o, opts, err := readListOverride(w, r, override.Merge)
 	if err != nil {
 		return err
 	}
 	if len(o.Endpoints) == 0 {
 		return problemf(http.StatusBadRequest, "hosts is empty and would add no host: use PUT to serve none")
 	}
-	return a.storeList(w, r, http.StatusCreated, o, t)
+	return a.storeList(w, r, http.StatusCreated, o, opts)
 }
 
 // replaceList handles PUT /edsservice/{service}. It pins the service to a manual list of endpoints, which are served
 // instead of the registered ones.
 func (a *apiHandler) replaceList(w http.ResponseWriter, r *http.Request) error {
-	o, t, err := readListOverride(w, r, override.Pin)
+	o, opts, err := readListOverride(w, r, override.Pin)
 	if err != nil {
 		return err
 	}
 	if _, err := a.requireService(o.Service); err != nil {
 		return err
 	}
-	return a.storeList(w, r, http.StatusOK, o, t)
+	return a.storeList(w, r, http.StatusOK, o, opts)
 }
 
 // storeList stores the manual list o and writes the response. If status is 201, it fails rather than replace an
@@ -159,14 +159,14 @@ func (a *apiHandler) storeList(
 	r *http.Request,
 	status int,
 	o override.Override,
-	t writeOptions,
+	opts writeOptions,
 ) error {
 	before, _ := a.Registry.Snapshot().Find(o.Service)
-	kept, revision, err := a.commitEdits(r, t, override.Edit{
+	written, revision, err := a.commitEdits(r, opts, override.Edit{
 		Key:     o.Key,
 		Actor:   o.Actor,
 		Reason:  o.Reason,
-		IfMatch: a.matchService(t, o.Service),
+		IfMatch: a.matchService(opts, o.Service),
 		Change: func(_ override.Override, exists bool) (override.Override, error) {
 			if exists && status == http.StatusCreated {
 				return o, fmt.Errorf("service %q: %w", o.Service, override.ErrExists)
@@ -182,8 +182,8 @@ func (a *apiHandler) storeList(
 	}
 	a.Logger.Info("manual list stored", "service", o.Service, "mode", o.Mode, "endpoints", len(o.Endpoints),
 		"actor", o.Actor, optionalAttr("reason", o.Reason), optionalAttr("until", o.Until))
-	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{o.Key}, written: kept, before: before})
-	return a.writeListResponse(w, r, status, kept[0], revision, acked)
+	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{o.Key}, written: written, before: before})
+	return a.writeListResponse(w, r, status, written[0], revision, acked)
 }
 
 func (a *apiHandler) deleteList(w http.ResponseWriter, r *http.Request) error {
@@ -191,17 +191,17 @@ func (a *apiHandler) deleteList(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	terms, err := readWriteOptions(r, nowUTC(), "reason")
+	opts, err := readWriteOptions(r, nowUTC(), "reason")
 	if err != nil {
 		return err
 	}
-	return a.revokeKeys(w, r, terms, a.matchService(terms, name), override.Key{Service: name})
+	return a.revokeKeys(w, r, opts, a.matchService(opts, name), override.Key{Service: name})
 }
 
 // matchService returns the precondition check for a write whose ETag covers all of a service's overrides.
-func (a *apiHandler) matchService(t writeOptions, service string) func(service, overrideTag string) bool {
+func (a *apiHandler) matchService(opts writeOptions, service string) func(service, overrideTag string) bool {
 	_, known := a.Registry.Snapshot().Find(service)
-	return t.match.forService(known)
+	return opts.match.forService(known)
 }
 
 // writeListResponse responds to a write of a manual list. The write is already durable, so the response reports success
@@ -303,7 +303,7 @@ func readListOverride(
 		return override.Override{}, writeOptions{}, err
 	}
 	now := nowUTC()
-	t, err := readWriteOptions(r, now, "expires_in", "until", "reason")
+	opts, err := readWriteOptions(r, now, "expires_in", "until", "reason")
 	if err != nil {
 		return override.Override{}, writeOptions{}, err
 	}
@@ -319,16 +319,16 @@ func readListOverride(
 		Key:       override.Key{Service: name},
 		Mode:      mode,
 		Endpoints: hosts,
-		Actor:     t.actor,
-		Reason:    t.reason,
+		Actor:     opts.actor,
+		Reason:    opts.reason,
 		Since:     now,
-		Until:     t.until,
-		For:       t.duration,
+		Until:     opts.until,
+		For:       opts.duration,
 	}
 	if err := o.Check(); err != nil {
 		return override.Override{}, writeOptions{}, problemf(http.StatusBadRequest, "%v", err)
 	}
-	return o, t, nil
+	return o, opts, nil
 }
 
 // serviceName returns the validated service name from the request path.

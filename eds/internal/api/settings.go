@@ -15,7 +15,7 @@ func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	t, err := readWriteOptions(r, nowUTC(), "ahead")
+	opts, err := readWriteOptions(r, nowUTC(), "ahead")
 	if err != nil {
 		return err
 	}
@@ -27,12 +27,12 @@ func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	k := override.Key{Service: name, Endpoint: override.SettingsKey}
-	written, revision, err := a.patchOverrides(r, p, t, a.matchService(t, name), k)
+	written, revision, err := a.patchOverrides(r, p, opts, a.matchService(opts, name), k)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{k}, written: written})
+	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{k}, written: written})
 	a.setServiceETag(w, r, name)
 	return a.writeService(w, r, name, acked)
 }

@@ -52,7 +52,7 @@ func (a *apiHandler) setSplit(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	now := nowUTC()
-	t, err := readWriteOptions(r, now, "ahead", "expires_in", "until", "reason")
+	opts, err := readWriteOptions(r, now, "ahead", "expires_in", "until", "reason")
 	if err != nil {
 		return err
 	}
@@ -62,11 +62,11 @@ func (a *apiHandler) setSplit(w http.ResponseWriter, r *http.Request) error {
 	}
 	o := override.Override{
 		Key:    splitKey(name),
-		Actor:  t.actor,
-		Reason: t.reason,
+		Actor:  opts.actor,
+		Reason: opts.reason,
 		Since:  now,
-		Until:  t.until,
-		For:    t.duration,
+		Until:  opts.until,
+		For:    opts.duration,
 	}
 	if o.Split, err = decodeSplit(body); err == nil {
 		err = o.Check()
@@ -78,11 +78,11 @@ func (a *apiHandler) setSplit(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	before, _ := a.Registry.Snapshot().Find(name)
-	written, err := a.putOverride(r, o, t, t.match.forOverride(before.Split != nil))
+	written, err := a.putOverride(r, o, opts, opts.match.forOverride(before.Split != nil))
 	if err != nil {
 		return err
 	}
-	acked := a.waitAcked(w, r, t, committedWrite{keys: []override.Key{o.Key}, written: written, before: before})
+	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{o.Key}, written: written, before: before})
 	setETag(w, written[0].ETag())
 	return a.writeService(w, r, name, acked)
 }
@@ -93,12 +93,12 @@ func (a *apiHandler) deleteSplit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := readWriteOptions(r, nowUTC(), "reason")
+	opts, err := readWriteOptions(r, nowUTC(), "reason")
 	if err != nil {
 		return err
 	}
 	s, _ := a.Registry.Snapshot().Find(name)
-	return a.revokeKeys(w, r, t, t.match.forOverride(s.Split != nil), splitKey(name))
+	return a.revokeKeys(w, r, opts, opts.match.forOverride(s.Split != nil), splitKey(name))
 }
 
 // unachievableSplitError returns the problem for a split that endpoint weights cannot express. It reports the group

@@ -91,9 +91,9 @@ func endpointAddress(snap *registry.Snapshot, endpoint string) string {
 }
 
 // truncateSummaries limits a list to maxOverrideSummaries items, using the last one to count the omitted items.
-func truncateSummaries(set []string) []string {
-	if len(set) <= maxOverrideSummaries {
-		return set
+func truncateSummaries(summaries []string) []string {
+	if len(summaries) <= maxOverrideSummaries {
+		return summaries
 	}
-	return append(slices.Clone(set[:maxOverrideSummaries-1]), fmt.Sprintf("%d more", len(set)-maxOverrideSummaries+1))
+	return append(slices.Clone(summaries[:maxOverrideSummaries-1]), fmt.Sprintf("%d more", len(summaries)-maxOverrideSummaries+1))
 }

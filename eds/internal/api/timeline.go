@@ -52,11 +52,11 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 		}
 		for _, e := range entries {
 			last, listed = e.ID, listed+len(e.Override.Endpoints)
-			if of := e.Override.Service; e.Action != override.Deregistered &&
-				(service == "" || of == "" || of == service) {
+			if entryService := e.Override.Service; e.Action != override.Deregistered &&
+				(service == "" || entryService == "" || entryService == service) {
 				marks = append(marks, client.Mark{
 					At:      e.At,
-					Service: of,
+					Service: entryService,
 					Text:    describeAuditEntry(snap, e),
 					Actor:   e.Override.Actor,
 					Reason:  e.Override.Reason,

@@ -77,13 +77,13 @@ func extendDeadline(w http.ResponseWriter, r *http.Request, end time.Time) (cont
 func (a *apiHandler) waitAcked(
 	w http.ResponseWriter,
 	r *http.Request,
-	t writeOptions,
+	opts writeOptions,
 	writes ...committedWrite,
 ) *client.Waited {
-	if t.wait == 0 {
+	if opts.wait == 0 {
 		return nil
 	}
-	end := time.Now().Add(t.wait)
+	end := time.Now().Add(opts.wait)
 	ctx, cancel := extendDeadline(w, r, end)
 	defer cancel()
 	_, revision := a.Overrides.Active()
@@ -91,12 +91,12 @@ func (a *apiHandler) waitAcked(
 		return &client.Waited{Behind: []string{"this EDS server: the override is not in service yet"}}
 	}
 	var questions []await.Question
-	for _, s := range writes {
-		stamps, replaced := a.stampsOf(s)
+	for _, write := range writes {
+		stamps, replaced := a.stampsOf(write)
 		if replaced {
 			return &client.Waited{Behind: []string{"this EDS server: another override has replaced this one"}}
 		}
-		for _, q := range s.questions(a.Registry.Snapshot(), a.Aperture) {
+		for _, q := range write.questions(a.Registry.Snapshot(), a.Aperture) {
 			q.Overrides = stamps
 			questions = append(questions, q)
 		}
@@ -106,11 +106,11 @@ func (a *apiHandler) waitAcked(
 
 // stampsOf returns the stamps (version timestamps) of a write's overrides by ID, or reports that a later write has
 // replaced one of them.
-func (a *apiHandler) stampsOf(s committedWrite) (stamps map[string]replica.Stamp, replaced bool) {
+func (a *apiHandler) stampsOf(write committedWrite) (stamps map[string]replica.Stamp, replaced bool) {
 	stamps = make(map[string]replica.Stamp)
-	for i, k := range s.keys {
+	for i, k := range write.keys {
 		stamp, _ := a.Overrides.StampOf(k.ID())
-		if written := s.written[i].Stamp; !written.IsZero() && stamp != written {
+		if written := write.written[i].Stamp; !written.IsZero() && stamp != written {
 			return nil, true
 		}
 		if !stamp.IsZero() {
@@ -130,10 +130,10 @@ func (a *apiHandler) waitForAll(r *http.Request, end time.Time, questions []awai
 	group.SetLimit(maxConcurrentWaits)
 	for _, q := range questions {
 		group.Go(func() error {
-			acked, by, behind := a.WaitForAcks(r.Context(), q, time.Until(end))
+			acked, clients, behind := a.WaitForAcks(r.Context(), q, time.Until(end))
 			mu.Lock()
 			defer mu.Unlock()
-			v.Acked, v.By = v.Acked && acked, max(v.By, by)
+			v.Acked, v.By = v.Acked && acked, max(v.By, clients)
 			for _, client := range behind {
 				if !slices.Contains(v.Behind, client) {
 					v.Behind = append(v.Behind, client)
@@ -148,10 +148,10 @@ func (a *apiHandler) waitForAll(r *http.Request, end time.Time, questions []awai
 
 // questions returns the states that clients must acknowledge: those that the affected endpoints have in snap. aperture
 // is the server's default for how many of a service's endpoints each client receives.
-func (s committedWrite) questions(snap *registry.Snapshot, aperture int) []await.Question {
-	selection := s.keys[0].Selection()
+func (write committedWrite) questions(snap *registry.Snapshot, aperture int) []await.Question {
+	selection := write.keys[0].Selection()
 	if selection == nil {
-		return []await.Question{s.question(snap, aperture)}
+		return []await.Question{write.question(snap, aperture)}
 	}
 	var questions []await.Question
 	for _, service := range snap.Services {
@@ -171,27 +171,27 @@ func (s committedWrite) questions(snap *registry.Snapshot, aperture int) []await
 }
 
 // question returns the state that clients must acknowledge after a write to one service or route.
-func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Question {
-	if route := s.keys[0].Route; route != "" {
+func (write committedWrite) question(snap *registry.Snapshot, aperture int) await.Question {
+	if route := write.keys[0].Route; route != "" {
 		return await.Question{Route: route}
 	}
-	service := s.keys[0].Service
+	service := write.keys[0].Service
 	after, _ := snap.Find(service)
 	q := await.Question{Service: service}
 	var addrs []netip.AddrPort
-	for _, k := range s.keys {
+	for _, k := range write.keys {
 		switch k.Kind() {
 		case override.KindList:
-			addrs = append(addrs, affectedAddresses(s.before, after)...)
+			addrs = append(addrs, affectedAddresses(write.before, after)...)
 		case override.KindSettings:
 			q.Cluster = true
 			// The clients keep the same endpoints.
-			if n := len(after.Endpoints); s.before.ApertureSize(n, aperture) == after.ApertureSize(n, aperture) {
+			if n := len(after.Endpoints); write.before.ApertureSize(n, aperture) == after.ApertureSize(n, aperture) {
 				continue
 			}
 			fallthrough
 		case override.KindSplit: // Every endpoint gets a new weight, or goes to different clients.
-			for _, from := range []registry.Service{s.before, after} {
+			for _, from := range []registry.Service{write.before, after} {
 				for h := range from.EachServed() {
 					addrs = append(addrs, h.Addr)
 				}
@@ -200,7 +200,7 @@ func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Qu
 			addr, err := netip.ParseAddrPort(k.Endpoint)
 			if err != nil {
 				id, _ := uuid.Parse(k.Endpoint) // An endpoint key is either an address or a UUID.
-				if addr = addressOf(id, snap, s.before); len(s.keys) == 1 {
+				if addr = addressOf(id, snap, write.before); len(write.keys) == 1 {
 					q.Process = id
 				}
 			}
@@ -211,7 +211,7 @@ func (s committedWrite) question(snap *registry.Snapshot, aperture int) await.Qu
 	}
 	slices.SortFunc(addrs, netip.AddrPort.Compare)
 	for _, addr := range slices.Compact(addrs) {
-		if !s.removes && isServed(after, addr, q.Process) {
+		if !write.removes && isServed(after, addr, q.Process) {
 			q.Served = append(q.Served, addr)
 		} else {
 			q.NotServed = append(q.NotServed, addr)

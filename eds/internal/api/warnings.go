@@ -26,12 +26,12 @@ func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s re
 	var warnings []string
 	var unregistered []netip.AddrPort
 	for _, listed := range o.Endpoints {
-		at := s.At(listed.Addr)
-		i := slices.IndexFunc(at, func(h *registry.Endpoint) bool { return h.Source == registry.Gossip })
+		atAddress := s.At(listed.Addr)
+		i := slices.IndexFunc(atAddress, func(h *registry.Endpoint) bool { return h.Source == registry.Gossip })
 		switch {
 		case i < 0:
 			unregistered = append(unregistered, listed.Addr)
-		case at[i].State == registry.StateDead && len(warnings) < maxWarnedAddresses:
+		case atAddress[i].State == registry.StateDead && len(warnings) < maxWarnedAddresses:
 			warnings = append(warnings, fmt.Sprintf("%s is dead", listed.Addr))
 		}
 	}

@@ -22,35 +22,35 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
 	}
-	n, err := a.hostFromPath(r)
+	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
 	}
 	snap := a.Registry.Snapshot()
-	s, _ := snap.Find(n.key.Service)
+	s, _ := snap.Find(ref.key.Service)
 	v := client.Why{
-		Service: n.key.Service,
-		Host:    n.endpoint.Addr,
-		ID:      n.endpoint.IDText(),
-		Served:  n.endpoint.Served,
-		State:   n.endpoint.State,
+		Service: ref.key.Service,
+		Host:    ref.endpoint.Addr,
+		ID:      ref.endpoint.IDText(),
+		Served:  ref.endpoint.Served,
+		State:   ref.endpoint.State,
 	}
-	id, endpoint := n.endpoint.ID, n.endpoint.Endpoint
-	m := memberOf(snap, n)
+	id, endpoint := ref.endpoint.ID, ref.endpoint.Endpoint
+	m := memberOf(snap, ref)
 	if m != nil && !v.Host.IsValid() {
 		endpoint = m.Endpoint
 	}
 	v.Tags = tagsOf(endpoint)
 	switch {
 	case v.Host.IsValid():
-		v.Cause, v.Rules = s.Cause(&n.endpoint), s.Rules(&n.endpoint)
-		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: n.endpoint.Locality}).DescribeSpread(
+		v.Cause, v.Rules = s.Cause(&ref.endpoint), s.Rules(&ref.endpoint)
+		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: ref.endpoint.Locality}).DescribeSpread(
 			s.Localities()); spread != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
 	case m == nil:
 		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s",
-			n.key.Service, n.key.Endpoint, a.unreadyHint(n.key.Service, n.key.Endpoint))
+			ref.key.Service, ref.key.Endpoint, a.unreadyHint(ref.key.Service, ref.key.Endpoint))
 	case m.Quarantine != "":
 		v.State, v.Cause, v.Rules = registry.StateRefused, m.Quarantine, []client.Rule{
 			{Rule: "admission", Result: m.Quarantine},
@@ -75,11 +75,11 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 		v.Probe.Detail = "its process responds and reports its own health"
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
-	st := acks.statusAt(v.Host)
-	v.Clients = client.Behind{Have: st.Have, Of: st.Of, Behind: append([]string{}, st.Behind...)}
+	ackStatus := acks.statusAt(v.Host)
+	v.Clients = client.Behind{Have: ackStatus.Have, Of: ackStatus.Of, Behind: append([]string{}, ackStatus.Behind...)}
 	if s.ApertureSize(len(s.Endpoints), a.Aperture) > 0 {
-		h := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
-		v.Holders = &client.Holders{Have: h.Have, Of: h.Of, Nodes: append([]string{}, h.Nodes...)}
+		holders := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
+		v.Holders = &client.Holders{Have: holders.Have, Of: holders.Of, Nodes: append([]string{}, holders.Nodes...)}
 	}
 	if acks.load.Clients > 0 {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))
@@ -90,15 +90,15 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 
 // memberOf returns the member that n refers to, or nil. If several members have had the address, it prefers the one
 // that the service lists, and otherwise the most recent.
-func memberOf(snap *registry.Snapshot, n hostRef) (last *fleet.Member) {
-	if m, ok := snap.Member(n.endpoint.ID); ok {
+func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
+	if m, ok := snap.Member(ref.endpoint.ID); ok {
 		return m
 	}
 	// The key is either an address or a UUID, so only one of these parses.
-	addr, _ := netip.ParseAddrPort(n.key.Endpoint)
-	id, _ := uuid.Parse(n.key.Endpoint)
+	addr, _ := netip.ParseAddrPort(ref.key.Endpoint)
+	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
-		here := m.Service == n.key.Service && (addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
+		here := m.Service == ref.key.Service && (addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
 		if here && (last == nil || m.Since.After(last.Since)) {
 			last = m
 		}

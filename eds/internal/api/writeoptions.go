@@ -37,30 +37,30 @@ func readWriteOptions(r *http.Request, now time.Time, allowed ...string) (writeO
 	if err != nil {
 		return writeOptions{}, err
 	}
-	t := writeOptions{reason: query.Get("reason")}
+	opts := writeOptions{reason: query.Get("reason")}
 	if query.Has("dry_run") {
-		if t.dryRun, err = strconv.ParseBool(query.Get("dry_run")); err != nil {
+		if opts.dryRun, err = strconv.ParseBool(query.Get("dry_run")); err != nil {
 			return writeOptions{}, problemf(http.StatusBadRequest,
 				"dry_run is %.60q: want true or false", query.Get("dry_run"))
 		}
 	}
 	if query.Has("keep") {
-		if t.minServed, err = strconv.Atoi(query.Get("keep")); err != nil || t.minServed < 0 {
+		if opts.minServed, err = strconv.Atoi(query.Get("keep")); err != nil || opts.minServed < 0 {
 			return writeOptions{}, problemf(http.StatusBadRequest,
 				"keep is %.60q: want a number of endpoints, 0 or more", query.Get("keep"))
 		}
 	}
-	if t.wait, err = readWait(query); err != nil {
+	if opts.wait, err = readWait(query); err != nil {
 		return writeOptions{}, err
 	}
-	if t.actor, err = sender.Name(r); err != nil {
+	if opts.actor, err = sender.Name(r); err != nil {
 		return writeOptions{}, err
 	}
-	if t.match, err = readPrecondition(r); err != nil {
+	if opts.match, err = readPrecondition(r); err != nil {
 		return writeOptions{}, err
 	}
-	t.until, t.duration, err = readExpiry(query, now)
-	return t, err
+	opts.until, opts.duration, err = readExpiry(query, now)
+	return opts, err
 }
 
 // readExpiry returns an override's expiry time from the until or expires_in parameter. For expires_in, it also returns
