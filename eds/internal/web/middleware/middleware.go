@@ -87,7 +87,9 @@ type Options struct {
 	Logger  *slog.Logger
 }
 
-// handler is the middleware that New returns.
+// handler is the middleware that New returns. It first classifies each request by its method and path, which determines
+// its rate limit and the role that it requires. It then checks the request, reserves memory for its body, and passes it
+// to the next handler. Limits apply per party, which is roughly one IP address (see fleet.Party).
 type handler struct {
 	Options
 	origins                *regapi.BrowserFilter
