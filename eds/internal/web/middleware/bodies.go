@@ -11,22 +11,22 @@ import (
 // admitBody reserves space for r's body in the memory budget, waiting if necessary, before any of the body is read. The
 // caller must call done after the handler returns. Closing the body also releases the space, so a long-running handler
 // should close it as soon as it no longer needs the bytes.
-func (g *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
+func (m *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
 	size := r.ContentLength
-	if size < 0 || size > g.MaxBody {
-		size = g.MaxBody // No more than MaxBody bytes are ever read.
+	if size < 0 || size > m.MaxBody {
+		size = m.MaxBody // No more than MaxBody bytes are ever read.
 	}
-	if g.BodyBudget == nil || size == 0 {
+	if m.BodyBudget == nil || size == 0 {
 		return func() {}, nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
-	if err := g.BodyBudget.Acquire(r.Context(), party, size); err != nil {
+	if err := m.BodyBudget.Acquire(r.Context(), party, size); err != nil {
 		return nil, &rejection{
 			http.StatusServiceUnavailable, RefusedBytes,
 			"the server is too busy to read the request body: " + err.Error(),
 		}
 	}
-	done = sync.OnceFunc(func() { g.BodyBudget.Release(party, size) })
+	done = sync.OnceFunc(func() { m.BodyBudget.Release(party, size) })
 	r.Body = admittedBody{r.Body, done}
 	return done, nil
 }

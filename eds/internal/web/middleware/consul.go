@@ -37,9 +37,9 @@ func useConsulToken(h http.Header) {
 
 // writeText sends the rejection as Consul would: in plain text, and with status 403 for both missing and insufficient
 // credentials.
-func (n *rejection) writeText(w http.ResponseWriter) {
-	detail, status := n.detail, n.status
-	if n.reason == RefusedIdentity || n.reason == RefusedRole {
+func (rej *rejection) writeText(w http.ResponseWriter) {
+	detail, status := rej.detail, rej.status
+	if rej.reason == RefusedIdentity || rej.reason == RefusedRole {
 		detail, status = "Permission denied: "+detail, http.StatusForbidden
 	}
 	w.Header().Set("Cache-Control", "no-store")

@@ -119,37 +119,37 @@ func New(next http.Handler, o Options) http.Handler {
 }
 
 // ServeHTTP implements http.Handler.
-func (g *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	setSecurityHeaders(w.Header())
 	kind := classify(r)
 	if isConsul(r) {
 		useConsulToken(r.Header)
 	}
-	id, denied := g.check(r, kind)
+	id, denied := m.check(r, kind)
 	if denied != nil {
-		g.reject(w, r, denied)
+		m.reject(w, r, denied)
 		return
 	}
-	done, denied := g.admitBody(r)
+	done, denied := m.admitBody(r)
 	if denied != nil {
-		g.reject(w, r, denied)
+		m.reject(w, r, denied)
 		return
 	}
 	defer done()
-	r, stop := g.watchCredentials(r, kind, id)
+	r, stop := m.watchCredentials(r, kind, id)
 	defer stop()
-	if g.MaxBody > 0 {
-		r.Body = http.MaxBytesReader(w, r.Body, g.MaxBody)
+	if m.MaxBody > 0 {
+		r.Body = http.MaxBytesReader(w, r.Body, m.MaxBody)
 	}
-	g.serveNext(w, r, kind)
+	m.serveNext(w, r, kind)
 }
 
-func (g *handler) reject(w http.ResponseWriter, r *http.Request, denied *rejection) {
-	g.Refused(denied.reason)
-	g.Logger.Debug("request refused", "reason", denied.reason, "remote", r.RemoteAddr,
+func (m *handler) reject(w http.ResponseWriter, r *http.Request, denied *rejection) {
+	m.Refused(denied.reason)
+	m.Logger.Debug("request refused", "reason", denied.reason, "remote", r.RemoteAddr,
 		"method", r.Method, "path", r.URL.Path, "detail", denied.detail)
 	if denied.reason == RefusedIdentity || denied.reason == RefusedRole {
-		g.logDenial(r, denied)
+		m.logDenial(r, denied)
 	}
 	if isConsul(r) {
 		denied.writeText(w)
@@ -165,12 +165,12 @@ const (
 
 // logDenial logs a request that failed authentication or authorization. Either an operator has lost access, or someone
 // is probing for it.
-func (g *handler) logDenial(r *http.Request, denied *rejection) {
-	ok, leftOut := g.denialLogRate.Allow(fleet.PartyOf(r.RemoteAddr), time.Now())
+func (m *handler) logDenial(r *http.Request, denied *rejection) {
+	ok, leftOut := m.denialLogRate.Allow(fleet.PartyOf(r.RemoteAddr), time.Now())
 	if !ok {
 		return
 	}
-	id, _ := g.Auth.Identify(r) // The name is empty if authentication failed.
+	id, _ := m.Auth.Identify(r) // The name is empty if authentication failed.
 	attrs := []any{
 		"actor", id.Name, "remote", r.RemoteAddr, "method", r.Method, "path",
 		fmt.Sprintf("%.*s", maxLoggedPath, r.URL.Path), "reason", denied.detail,
@@ -178,7 +178,7 @@ func (g *handler) logDenial(r *http.Request, denied *rejection) {
 	if leftOut > 0 {
 		attrs = append(attrs, "left_out", leftOut)
 	}
-	g.Logger.Warn("access denied", attrs...)
+	m.Logger.Warn("access denied", attrs...)
 }
 
 // setSecurityHeaders sets restrictive defaults, so that a browser never treats a response as a page. The handlers of
@@ -195,10 +195,10 @@ func setSecurityHeaders(h http.Header) {
 // check applies the rate, header, host, origin and authentication checks, and returns a rejection if one fails. After
 // it succeeds, the request's actor header holds the authenticated name or, if authentication is off, the name that the
 // caller claims.
-func (g *handler) check(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
-	limit := g.apiRate
+func (m *handler) check(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
+	limit := m.apiRate
 	if kind == kindDiscovery || kind == kindConsulRead || kind == kindRegister || kind == kindConsulAgent {
-		limit = g.discoveryRate
+		limit = m.discoveryRate
 	}
 	if ok, _ := limit.Allow(fleet.PartyOf(r.RemoteAddr), time.Now()); !ok {
 		return auth.Identity{}, &rejection{
@@ -211,22 +211,22 @@ func (g *handler) check(r *http.Request, kind requestKind) (auth.Identity, *reje
 			fmt.Sprintf("the request has more than %d header fields", maxHeaderFields),
 		}
 	}
-	if !allowsAnyHost(r, kind) && !g.origins.AllowsHost(r.Host) {
+	if !allowsAnyHost(r, kind) && !m.origins.AllowsHost(r.Host) {
 		return auth.Identity{}, &rejection{
 			http.StatusMisdirectedRequest, RefusedHost, fmt.Sprintf(
 				"unknown host %q: use the server's address, or start it with --http-host %[1]s", regapi.HostOf(r.Host)),
 		}
 	}
-	if err := g.origins.CheckOrigin(r); err != nil {
+	if err := m.origins.CheckOrigin(r); err != nil {
 		return auth.Identity{}, &rejection{
 			http.StatusForbidden, RefusedCrossOrigin, "pages of other sites may not change anything: " + err.Error(),
 		}
 	}
-	if g.Auth == nil {
+	if m.Auth == nil {
 		return auth.Identity{}, nil
 	}
 	r.Header.Del(fleet.ActorHeader) // Only an authenticated name may reach the handlers.
-	return g.authorize(r, kind)
+	return m.authorize(r, kind)
 }
 
 // maxHeaderFields limits the number of header fields in a request. A 6-byte field takes 90 bytes of memory, which a
@@ -246,8 +246,8 @@ const reauthInterval = 500 * time.Millisecond
 // watchCredentials returns a copy of r whose context carries the caller's identity. The context is canceled if the
 // caller loses permission while the request is running, for example because a token is revoked or a certificate
 // expires. The caller must call stop when the request is done.
-func (g *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Identity) (_ *http.Request, stop func()) {
-	if g.Auth == nil || kind == kindPublic || kind == kindJoin {
+func (m *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Identity) (_ *http.Request, stop func()) {
+	if m.Auth == nil || kind == kindPublic || kind == kindJoin {
 		return r, func() {}
 	}
 	ctx, cancel := context.WithCancel(auth.WithIdentity(r.Context(), id))
@@ -255,7 +255,7 @@ func (g *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Id
 	var timer *time.Timer
 	stopped := false
 	reauthorize := func() {
-		_, denied := g.identify(r, kind)
+		_, denied := m.identify(r, kind)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
@@ -263,8 +263,8 @@ func (g *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Id
 		case denied == nil:
 			timer.Reset(reauthInterval)
 		default:
-			g.Refused(denied.reason)
-			g.Logger.Info("request ended: its token or certificate is no longer allowed",
+			m.Refused(denied.reason)
+			m.Logger.Info("request ended: its token or certificate is no longer allowed",
 				"remote", r.RemoteAddr, "path", r.URL.Path, "reason", denied.detail)
 			cancel()
 		}
@@ -302,8 +302,8 @@ func (b cancelableBody) Read(p []byte) (int, error) {
 var errRequestCanceled = errors.New("the caller is no longer authorized, or has closed the connection")
 
 // authorize checks the caller's permission, and records the authenticated name in the request's actor header.
-func (g *handler) authorize(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
-	id, denied := g.identify(r, kind)
+func (m *handler) authorize(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
+	id, denied := m.identify(r, kind)
 	if denied == nil && kind != kindPublic && kind != kindJoin {
 		r.Header.Set(fleet.ActorHeader, id.Name)
 	}
@@ -311,8 +311,8 @@ func (g *handler) authorize(r *http.Request, kind requestKind) (auth.Identity, *
 }
 
 // identify authenticates the caller, and returns a rejection if the caller's role does not allow this kind of request.
-func (g *handler) identify(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
-	id, err := g.Auth.Identify(r)
+func (m *handler) identify(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
+	id, err := m.Auth.Identify(r)
 	switch {
 	case kind == kindPublic, kind == kindJoin:
 		return id, nil
@@ -354,13 +354,13 @@ type rejection struct {
 }
 
 // writeProblem sends the rejection as a problem document that must not be cached.
-func (n *rejection) writeProblem(w http.ResponseWriter) {
+func (rej *rejection) writeProblem(w http.ResponseWriter) {
 	h := w.Header()
-	if n.status == http.StatusUnauthorized {
+	if rej.status == http.StatusUnauthorized {
 		h.Set("WWW-Authenticate", `Bearer realm="rollcall"`)
 	}
 	h.Set("Cache-Control", "no-store")
-	problem.Respond(w, n.status, n.detail)
+	problem.Respond(w, rej.status, rej.detail)
 }
 
 // requestKind classifies a request, which determines its rate limit and the role that it requires.

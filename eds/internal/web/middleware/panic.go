@@ -8,9 +8,9 @@ import (
 
 // recoverPanics wraps next so that a panic fails only its own request. The client gets status 500 or, if the response
 // has already started, a closed connection.
-func recoverPanics(next http.Handler, c panics.Catcher) http.Handler {
+func recoverPanics(next http.Handler, catcher panics.Catcher) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		a := &trackingWriter{ResponseWriter: w}
+		tracked := &trackingWriter{ResponseWriter: w}
 		defer func() {
 			v := recover()
 			switch {
@@ -19,13 +19,13 @@ func recoverPanics(next http.Handler, c panics.Catcher) http.Handler {
 			case v == http.ErrAbortHandler: // The handler aborted on purpose.
 				panic(v)
 			}
-			c.Report(panics.HTTP, v)
-			if a.started {
+			catcher.Report(panics.HTTP, v)
+			if tracked.started {
 				panic(http.ErrAbortHandler) // This makes net/http close the connection without logging.
 			}
 			internalError.writeProblem(w)
 		}()
-		next.ServeHTTP(a, r)
+		next.ServeHTTP(tracked, r)
 	})
 }
 
@@ -38,22 +38,22 @@ type trackingWriter struct {
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *trackingWriter) WriteHeader(status int) {
-	a.started = true
-	a.ResponseWriter.WriteHeader(status)
+func (w *trackingWriter) WriteHeader(status int) {
+	w.started = true
+	w.ResponseWriter.WriteHeader(status)
 }
 
 // Write implements http.ResponseWriter.
-func (a *trackingWriter) Write(b []byte) (int, error) {
-	a.started = true
-	return a.ResponseWriter.Write(b)
+func (w *trackingWriter) Write(b []byte) (int, error) {
+	w.started = true
+	return w.ResponseWriter.Write(b)
 }
 
 // Unwrap gives http.ResponseController access to the underlying writer.
-func (a *trackingWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (w *trackingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Flush implements http.Flusher, which gRPC's HTTP handler requires by type assertion.
-func (a *trackingWriter) Flush() {
-	a.started = true
-	_ = http.NewResponseController(a.ResponseWriter).Flush()
+func (w *trackingWriter) Flush() {
+	w.started = true
+	_ = http.NewResponseController(w.ResponseWriter).Flush()
 }

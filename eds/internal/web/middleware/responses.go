@@ -42,36 +42,36 @@ func newReadSlots() *fairsem.Semaphore {
 
 // serveNext calls the wrapped handler, with compression and within the limits above. A read request first waits for a
 // slot. It releases the slot as soon as the response starts to be sent, so that a slow client does not hold up others.
-func (g *handler) serveNext(w http.ResponseWriter, r *http.Request, kind requestKind) {
+func (m *handler) serveNext(w http.ResponseWriter, r *http.Request, kind requestKind) {
 	if kind == kindDiscovery {
-		g.next.ServeHTTP(w, r)
+		m.next.ServeHTTP(w, r)
 		return
 	}
-	party, done := fleet.PartyOf(r.RemoteAddr), func() {}
+	party, releaseSlot := fleet.PartyOf(r.RemoteAddr), func() {}
 	if kind == kindRead { // Consul's blocking queries stay open for long, so they have a separate limit.
-		if err := g.readSlots.Acquire(r.Context(), party, 1); err != nil {
-			g.reject(w, r, &rejection{
+		if err := m.readSlots.Acquire(r.Context(), party, 1); err != nil {
+			m.reject(w, r, &rejection{
 				http.StatusTooManyRequests, RefusedRate, "too many requests are queued: try again in a second",
 			})
 			return
 		}
-		done = sync.OnceFunc(func() { g.readSlots.Release(party, 1) })
-		defer done()
+		releaseSlot = sync.OnceFunc(func() { m.readSlots.Release(party, 1) })
+		defer releaseSlot()
 	}
 	reserve := func(n int64) (func(), error) {
-		return func() { g.responseBudget.Release(party, n) }, g.responseBudget.Acquire(r.Context(), party, n)
+		return func() { m.responseBudget.Release(party, n) }, m.responseBudget.Acquire(r.Context(), party, n)
 	}
-	a := &responseWriter{
+	out := &responseWriter{
 		ResponseWriter: w,
 		acceptsGzip:    AcceptsGzip(r.Header),
-		onSend:         done,
+		onSend:         releaseSlot,
 		reserve:        reserve,
 	}
-	g.next.ServeHTTP(a, r)
-	if a.finish(); !a.headerSent {
+	m.next.ServeHTTP(out, r)
+	if out.finish(); !out.headerSent {
 		clear(w.Header()) // Discard the handler's headers.
 		setSecurityHeaders(w.Header())
-		g.reject(w, r, &rejection{
+		m.reject(w, r, &rejection{
 			http.StatusTooManyRequests, RefusedRate,
 			errResponseBudget.Error() + ": read them faster, accept gzip, or request less at a time",
 		})
@@ -103,21 +103,21 @@ type responseWriter struct {
 }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *responseWriter) WriteHeader(status int) { a.status = cmp.Or(a.status, status) }
+func (w *responseWriter) WriteHeader(status int) { w.status = cmp.Or(w.status, status) }
 
 // Write implements http.ResponseWriter.
-func (a *responseWriter) Write(b []byte) (int, error) {
-	if a.overBudget {
+func (w *responseWriter) Write(b []byte) (int, error) {
+	if w.overBudget {
 		return 0, errResponseBudget
 	}
-	if !a.headerSent && a.gz == nil && a.acceptsGzip && len(b) >= minCompressSize && isJSON(a.Header()) {
-		a.gz = gzipWriters.Get().(*gzip.Writer)
-		a.gz.Reset(&a.compressed)
+	if !w.headerSent && w.gz == nil && w.acceptsGzip && len(b) >= minCompressSize && isJSON(w.Header()) {
+		w.gz = gzipWriters.Get().(*gzip.Writer)
+		w.gz.Reset(&w.compressed)
 	}
-	if a.gz != nil {
-		return a.gz.Write(b)
+	if w.gz != nil {
+		return w.gz.Write(b)
 	}
-	return a.deliver(b)
+	return w.deliver(b)
 }
 
 // Compress gzips a response in advance, for callers that send it to many clients. It returns nil if b is too short to
@@ -137,17 +137,17 @@ func Compress(b []byte) []byte {
 var errResponseBudget = errors.New("too many large responses are being sent")
 
 // deliver writes b to the client. A large b is charged to the budget for the duration of the write.
-func (a *responseWriter) deliver(b []byte) (int, error) {
+func (w *responseWriter) deliver(b []byte) (int, error) {
 	if n := int64(len(b)); n > largeResponseSize {
-		release, err := a.reserve(n)
+		release, err := w.reserve(n)
 		if err != nil {
-			a.overBudget = true
+			w.overBudget = true
 			return 0, errResponseBudget
 		}
 		defer release()
 	}
-	a.sendHeader()
-	return a.ResponseWriter.Write(b)
+	w.sendHeader()
+	return w.ResponseWriter.Write(b)
 }
 
 // isJSON reports whether the headers describe a JSON body that is not yet compressed.
@@ -155,40 +155,40 @@ func isJSON(h http.Header) bool {
 	return strings.HasSuffix(h.Get("Content-Type"), "json") && h.Get("Content-Encoding") == ""
 }
 
-func (a *responseWriter) sendHeader() {
-	if a.headerSent || a.overBudget {
+func (w *responseWriter) sendHeader() {
+	if w.headerSent || w.overBudget {
 		return
 	}
-	a.headerSent = true
-	a.onSend()
-	if a.status != 0 {
-		a.ResponseWriter.WriteHeader(a.status)
+	w.headerSent = true
+	w.onSend()
+	if w.status != 0 {
+		w.ResponseWriter.WriteHeader(w.status)
 	}
 }
 
 // finish sends the header and any compressed body. It must be called after the handler returns.
-func (a *responseWriter) finish() {
-	if a.gz == nil {
-		a.sendHeader()
+func (w *responseWriter) finish() {
+	if w.gz == nil {
+		w.sendHeader()
 		return
 	}
-	_ = a.gz.Close() // Writes to a bytes.Buffer cannot fail.
-	a.gz.Reset(nil)
-	gzipWriters.Put(a.gz)
-	h := a.Header()
+	_ = w.gz.Close() // Writes to a bytes.Buffer cannot fail.
+	w.gz.Reset(nil)
+	gzipWriters.Put(w.gz)
+	h := w.Header()
 	h.Set("Content-Encoding", "gzip")
 	h.Add("Vary", "Accept-Encoding")
-	h.Set("Content-Length", strconv.Itoa(a.compressed.Len()))
-	_, _ = a.deliver(a.compressed.Bytes()) // This fails only if the client has disconnected or the budget is exhausted.
+	h.Set("Content-Length", strconv.Itoa(w.compressed.Len()))
+	_, _ = w.deliver(w.compressed.Bytes()) // This fails only if the client has disconnected or the budget is exhausted.
 }
 
 // Unwrap gives http.ResponseController access to the underlying writer.
-func (a *responseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (w *responseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Flush implements http.Flusher.
-func (a *responseWriter) Flush() {
-	a.sendHeader()
-	_ = http.NewResponseController(a.ResponseWriter).Flush()
+func (w *responseWriter) Flush() {
+	w.sendHeader()
+	_ = http.NewResponseController(w.ResponseWriter).Flush()
 }
 
 // AcceptsGzip reports whether the Accept-Encoding header allows gzip (RFC 9110, section 12.5.3).
