@@ -59,7 +59,7 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 
 // ResolveEndpoint translates addr, as given by the sender, into the address at which other machines reach the endpoint.
 // It returns an error if the sender may not register that address, except that an operator may deregister any address.
-// See ExternalAddr for the meaning of home.
+// machineIP is this EDS server's own address, which replaces a loopback source address.
 func ResolveEndpoint(
 	r *http.Request,
 	addr netip.AddrPort,
@@ -98,7 +98,7 @@ func (r Registrar) DeregisterAs() string {
 
 // RegistrarOf returns the sender's identity, or an error if the sender may not register the service. Without
 // authentication, the identity is the claimed name or else the sender's external IP address, so that it is the same on
-// every EDS server. See ExternalAddr for the meaning of home.
+// every EDS server. machineIP is this EDS server's own address, which replaces a loopback source address.
 func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar, err error) {
 	by.Remote = r.RemoteAddr
 	id, known := auth.IdentityOf(r.Context())
@@ -118,8 +118,8 @@ func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar
 	return by, nil
 }
 
-// ExternalAddr replaces a loopback address, which is useless to other machines, with home. home is another address of
-// the same machine. For a request that arrives over loopback, that is this EDS server's gossip address.
+// ExternalAddr replaces a loopback address, which is useless to other machines, with machineIP, another address of the
+// same machine. For a request that arrives over loopback, that is this EDS server's gossip address.
 func ExternalAddr(addr, home netip.Addr) netip.Addr {
 	if addr.IsLoopback() && !home.IsLoopback() {
 		return home
