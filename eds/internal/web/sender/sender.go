@@ -63,14 +63,14 @@ func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) 
 func ResolveEndpoint(
 	r *http.Request,
 	addr netip.AddrPort,
-	home netip.Addr,
+	machineIP netip.Addr,
 	allowed []netip.Prefix,
 ) (netip.AddrPort, error) {
 	from, err := Address(r)
 	if err != nil {
 		return addr, err
 	}
-	senderIP := ExternalAddr(from, home)
+	senderIP := ExternalAddr(from, machineIP)
 	addr = netip.AddrPortFrom(ExternalAddr(addr.Addr(), senderIP), addr.Port())
 	if addr.Addr() == senderIP {
 		from = senderIP // Behind NAT, this address may not be on any local interface.
@@ -99,30 +99,30 @@ func (r Registrar) DeregisterAs() string {
 // RegistrarOf returns the sender's identity, or an error if the sender may not register the service. Without
 // authentication, the identity is the claimed name or else the sender's external IP address, so that it is the same on
 // every EDS server. machineIP is this EDS server's own address, which replaces a loopback source address.
-func RegistrarOf(r *http.Request, service string, home netip.Addr) (by Registrar, err error) {
-	by.Remote = r.RemoteAddr
+func RegistrarOf(r *http.Request, service string, machineIP netip.Addr) (registrar Registrar, err error) {
+	registrar.Remote = r.RemoteAddr
 	id, known := auth.IdentityOf(r.Context())
 	if !known {
-		by.By, err = Name(r)
-		if addr, e := netip.ParseAddr(by.By); e == nil {
-			by.By = ExternalAddr(addr, home).String()
+		registrar.By, err = Name(r)
+		if addr, e := netip.ParseAddr(registrar.By); e == nil {
+			registrar.By = ExternalAddr(addr, machineIP).String()
 		}
-		return by, err
+		return registrar, err
 	}
 	allowed, named := id.MayRegister(service)
 	if !allowed {
-		return by, problem.Errorf(http.StatusForbidden,
+		return registrar, problem.Errorf(http.StatusForbidden,
 			"%s may not register %q: add the service to its token's line in the token file", id.Name, service)
 	}
-	by.Registered, by.Operator = fleet.Registered{By: id.Name, Named: named}, id.Role == auth.Operator
-	return by, nil
+	registrar.Registered, registrar.Operator = fleet.Registered{By: id.Name, Named: named}, id.Role == auth.Operator
+	return registrar, nil
 }
 
 // ExternalAddr replaces a loopback address, which is useless to other machines, with machineIP, another address of the
 // same machine. For a request that arrives over loopback, that is this EDS server's gossip address.
-func ExternalAddr(addr, home netip.Addr) netip.Addr {
-	if addr.IsLoopback() && !home.IsLoopback() {
-		return home
+func ExternalAddr(addr, machineIP netip.Addr) netip.Addr {
+	if addr.IsLoopback() && !machineIP.IsLoopback() {
+		return machineIP
 	}
 	return addr
 }
