@@ -1,4 +1,5 @@
-// Package stream writes long-lived HTTP responses, such as server-sent events and held registrations.
+// Package stream writes long-lived HTTP responses, such as server-sent events and the responses to registration
+// requests that are held open.
 package stream
 
 import (
