@@ -59,12 +59,15 @@ type Assignment struct {
 type Settings struct {
 	// Near is the scope, such as the zone, within which clients prefer endpoints. Empty means the server's default.
 	Near zoneaware.Scope
-	// Keys lists the endpoint fields that requests can select on. It is the same for all assignments of a server.
+	// Keys lists the built-in endpoint fields, such as the zone, that requests can select on. It is the same for all
+	// assignments of a server.
 	Keys Keys
-	// Dropped is the share of requests that clients fail instead of sending them to an endpoint.
-	Dropped   split.Share
+	// Dropped is the share of requests that clients fail instead of sending them to an endpoint, as a traffic split can
+	// demand.
+	Dropped split.Share
+	// Unreached lists the endpoints on which the requests from a particular zone fail.
 	Unreached []Unreached
-	// Aperture limits each client to a part of the endpoints. If it is nil, every client gets all of them.
+	// Aperture limits each client to a subset (a part) of the endpoints. If it is nil, every client gets all of them.
 	Aperture *Aperture
 }
 
@@ -113,7 +116,7 @@ func New(name string, endpoints []Endpoint, previous *Assignment) *Assignment {
 }
 
 // ensureEncoded returns the encoding, and builds it on the first call. That can be slow, so the caller must not hold a
-// lock that the registry's goroutine needs.
+// lock that the decision loop needs.
 func (a *Assignment) ensureEncoded() *encoding {
 	a.encodeOnce.Do(func() { a.setEncoding(a.encode(a.previous.Load())) })
 	return a.encoding
@@ -151,7 +154,7 @@ func (a *Assignment) Sotw() mem.BufferSlice { return a.ensureEncoded().sotw }
 // JSON returns the assignment as compact JSON, without an "@type" key. The result is cached.
 func (a *Assignment) JSON() ([]byte, error) { return a.json() }
 
-// Equal reports whether a and b have the same content.
+// Equal reports whether two assignments have the same content.
 func (a *Assignment) Equal(b *Assignment) bool {
 	return a == b || a.Settings.Equal(b.Settings) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameEndpoint)
 }

@@ -15,7 +15,10 @@ import (
 
 // chunk is a short run of consecutive endpoints, whose encoding is reused until one of them changes. Chunk boundaries
 // depend only on the addresses (content-defined chunking), so every EDS server builds the same chunks, and a change
-// affects only the chunk that contains it.
+// affects only the chunk that contains it. With chunks of a fixed size, inserting one endpoint would shift all later
+// chunks.
+//
+// An assignment lists its endpoints by locality, so each chunk is divided into one piece per locality.
 type chunk struct {
 	size   int     // Number of endpoints.
 	pieces []piece // One piece per locality.
@@ -48,10 +51,12 @@ func (p localityKey) compare(o localityKey) int {
 // piece holds the endpoints of a chunk that share a localityKey.
 type piece struct {
 	zoneaware.Group // Counts only the endpoints that are not leaving.
-	leaving         int
-	weight          uint32
-	bytes           []byte // The encoded lb_endpoints fields.
-	digest          [16]byte
+	// Number of endpoints that are sent as unhealthy because they are about to be removed.
+	leaving int
+	// Sum of the weights of all endpoints, including those that are leaving.
+	weight uint32
+	bytes  []byte // The encoded lb_endpoints fields.
+	digest [16]byte
 }
 
 // averageChunkSize is the average number of endpoints in a chunk. It balances the cost of encoding a changed chunk
@@ -107,7 +112,8 @@ func (c *chunk) pieceFor(key localityKey) *piece {
 	return &c.pieces[i]
 }
 
-// isReusable reports whether c, which was built from the start of old, is also the chunk for the start of endpoints.
+// isReusable reports whether the chunk, which was built from the leading endpoints of old, would come out the same if
+// it were built from the leading endpoints of current.
 func (c *chunk) isReusable(old, endpoints []Endpoint) bool {
 	n := c.size
 	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameEndpoint) &&

@@ -36,6 +36,10 @@ const (
 var deterministic = proto.MarshalOptions{Deterministic: true}
 
 // encoding holds the encoded bytes of an assignment, which all streams and REST polls share.
+//
+// The protobuf message is assembled by hand from bytes that are already encoded, so that a change to one endpoint does
+// not require marshalling all of them. The endpoints are encoded in short runs called chunks, each of which has one
+// piece per locality (see chunk.go). groupByLocality gathers the pieces of each locality, and write concatenates them.
 type encoding struct {
 	version    string          // Derived only from the content, so EDS servers with the same endpoints agree on it.
 	value      mem.BufferSlice // The encoded ClusterLoadAssignment.
@@ -85,12 +89,14 @@ func (a *Assignment) encodeFromChunks(chunks []*chunk, endpointCount int) (*enco
 // locality holds the encoded endpoints of one locality in an assignment.
 type locality struct {
 	zoneaware.Group // Counts only the endpoints that are not leaving.
-	leaving         int
-	weight          uint32
-	head, tail      []byte   // The encoded fields that precede and follow the endpoints.
-	pieces          []*piece // Nil once the endpoints have been written.
-	endpoints       []byte   // The written endpoints, which zone views share.
-	size            int      // Size of the encoded endpoints in bytes.
+	// Number of endpoints that are sent as unhealthy because they are about to be removed.
+	leaving int
+	weight  uint32
+	// The encoded fields that precede the endpoints (the locality's name) and follow them (its weight and priority).
+	head, tail []byte
+	pieces     []*piece // Nil once the endpoints have been written.
+	endpoints  []byte   // The written endpoints, which the variants for zone-aware clients (zone views) share.
+	size       int      // Size of the encoded endpoints in bytes.
 }
 
 // groupByLocality regroups the pieces of the chunks by locality. Endpoints keep their order within each locality.

@@ -48,8 +48,8 @@ func (f MetadataFilter) Version(fullVersion string) string {
 	return makeVersion(endpoints, shortDigest([]byte(digest+f.keys)))
 }
 
-// SelectsOnly reports whether the client, according to its filter, selects endpoints only on the given tags and on
-// built-in fields.
+// SelectsOnly reports whether every metadata key that the client uses is either one of the given tags or a built-in
+// field, such as the zone.
 func (f MetadataFilter) SelectsOnly(tags []string) bool {
 	for key := range strings.SplitSeq(f.keys, "\x00") {
 		if !slices.Contains([]string{"", "id", "az", "region", "canary", envoyconfig.HeaderKey("canary")}, key) &&
@@ -80,9 +80,9 @@ func (f MetadataFilter) trim(e *endpointv3.LbEndpoint) {
 	}
 }
 
-// Lean returns a copy of a with only the metadata that filter keeps. The copy is built once for all clients with the
-// same filter. Unless the filter is imposed, the version does not change, so a client that received more metadata from
-// another server is not sent the assignment again.
+// Lean returns a lean copy of the assignment, which has only the metadata that filter keeps. The copy is built once for
+// all clients with the same filter. Unless the operator imposed the filter, the version does not change, so a client
+// that received more metadata from another server is not sent the assignment again.
 func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
 	if !filter.enabled || a.Encode() != nil {
 		return a
@@ -105,8 +105,8 @@ func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
 	return l
 }
 
-// encodeLean encodes a with only the metadata that filter keeps. A zone view shares the encoded endpoints of its base
-// assignment.
+// encodeLean encodes the assignment with only the metadata that filter keeps. A zone view, which differs from its base
+// assignment only in priorities and weights, shares the encoded endpoints of the base's lean copy.
 func (a *Assignment) encodeLean(filter MetadataFilter) (*encoding, error) {
 	e := &encoding{version: filter.Version(a.encoding.version), policy: a.encoding.policy}
 	if a.views.base != nil {

@@ -11,8 +11,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Aperture limits each client to a subset of a large service's endpoints, called the client's part. Successive
-// assignments of a service share one Aperture, so that each endpoint is encoded once for all their parts.
+// Aperture limits each client to a subset of a large service's endpoints, called the client's part. Package aperture
+// chooses the endpoints, and this file encodes them. Every client has a different part, so each endpoint is encoded
+// separately in a partSource, and a part is assembled by concatenating those bytes. Successive assignments of a service
+// share one Aperture, so that an unchanged endpoint is not encoded again.
 type Aperture struct {
 	Size  int          // Size is the minimum number of endpoints in a part.
 	Tags  []string     // Tags lists the tags that requests can select endpoints on.
@@ -23,13 +25,13 @@ type Aperture struct {
 	latest       *partSource         // The latest source of any size.
 }
 
-// Equal reports whether a and b produce the same parts. Either may be nil.
+// Equal reports whether two apertures produce the same parts. Either may be nil.
 func (a *Aperture) Equal(b *Aperture) bool {
 	return a == b || a != nil && b != nil && a.Size == b.Size &&
 		slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
 }
 
-// HasParts reports whether a has an aperture and more endpoints than the minimum size of a part.
+// HasParts reports whether the assignment has an aperture, and more endpoints than the minimum size of a part.
 func (a *Assignment) HasParts() bool { return a.Aperture != nil && len(a.Endpoints) > a.Aperture.Size }
 
 // partSource holds the material from which all parts of one size are assembled. Each endpoint has the weight that it
@@ -49,8 +51,8 @@ type Part struct {
 	indexes    []int32
 }
 
-// Part returns the client's part of a, with at least size endpoints. The assignment must have an Aperture. Part can be
-// slow, so the caller must not hold a lock that the registry's goroutine needs.
+// Part returns a client's part of the assignment, with at least size endpoints. The assignment must have an Aperture.
+// Part can be slow, so the caller must not hold a lock that the decision loop needs.
 func (a *Assignment) Part(c aperture.Client, size int) (Part, error) {
 	s, err := a.partSource(size)
 	if err != nil {

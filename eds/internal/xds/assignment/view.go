@@ -12,22 +12,34 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// views caches the variants of an assignment that different clients receive. A zone view is the variant for clients in
-// one zone: it has its own priorities and locality weights, but shares the encoded endpoints.
+// variants caches the forms of an assignment that are derived for particular clients. Each variant is itself an
+// Assignment. There are three kinds, which are applied in this order:
+//   - A copy for a zone that cannot reach some endpoints, in which those endpoints have the Unreached flag.
+//   - A zone view, for clients that prefer nearby endpoints. It shares the encoded endpoints of the assignment that it
+//     is derived from, but gives each locality its own placement (a priority and a weight). For example, clients in
+//     zone a may get zone a at priority 0, and zone b at priority 1 as a fallback.
+//   - A lean copy, with less endpoint metadata (see lean.go).
+//
+// The three maps hold the variants derived from this assignment. The last two fields are set only if this assignment is
+// itself a zone view.
 type views struct {
-	mu            sync.Mutex
+	mu sync.Mutex
+	// Zone views, by the client's locality and scope.
 	byClient      map[zoneaware.Client]*Assignment
-	withUnreached map[fleet.Locality]*Assignment // Variants for the zones that cannot reach some endpoints.
-	lean          map[MetadataFilter]*Assignment // Variants for clients that use less metadata.
+	withUnreached map[fleet.Locality]*Assignment // Copies for the zones that cannot reach some endpoints.
+	lean          map[MetadataFilter]*Assignment // Copies for clients that use less metadata.
 	// The priority and weight of each locality. Nil unless this assignment is a zone view.
 	places map[localityKey]zoneaware.Placement
 	// The assignment whose endpoints this zone view shares. Nil unless this is a zone view.
 	base *Assignment
 }
 
-// ZoneView returns the assignment as a zone-aware client receives it, or a itself if the client has no preference among
-// the endpoints. A view's version is also derived from its content. Unless a is already encoded, the caller must not
-// hold a lock that the registry's goroutine needs.
+// ZoneView returns the assignment as a client that prefers nearby endpoints receives it. It returns the receiver if the
+// preference makes no difference, for example because the service has no endpoints near the client. Like every version,
+// the view's version is a hash of its content.
+//
+// ZoneView may have to encode the assignment, which is slow. Unless it is already encoded, the caller must not hold a
+// lock that the decision loop needs.
 func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 	c.Scope = cmp.Or(a.Near, c.Scope)
 	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.HasPreference() {
@@ -59,7 +71,11 @@ func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 	return v
 }
 
-// withUnreached returns a copy of a in which the endpoints that the zone cannot reach are marked.
+// markUnreached returns a copy of the assignment in which Endpoint.Unreached is set for the endpoints on which the
+// zone's requests fail, according to its clients' load reports. The flag moves them to the lowest priority.
+//
+// The copy reuses the receiver's encoded chunks. Its Settings.Unreached is left empty, which ends the recursion in
+// ZoneView.
 func (a *Assignment) withUnreached(zone fleet.Locality) *Assignment {
 	a.views.mu.Lock()
 	defer a.views.mu.Unlock()
@@ -79,7 +95,10 @@ func (a *Assignment) withUnreached(zone fleet.Locality) *Assignment {
 	return m
 }
 
-// newZoneView returns a view of a whose localities have the given priorities and weights.
+// newZoneView returns a zone view whose localities have the given priorities and weights.
+//
+// A locality is encoded as a head (its name), its endpoints and a tail (its weight and priority). The view shares the
+// endpoints, and differs only in the tails. Its version is therefore a hash of the original digest and the new tails.
 func (a *Assignment) newZoneView(places []zoneaware.Placement) *Assignment {
 	v := New(a.Name, a.Endpoints, nil)
 	v.Dropped, v.views.base = a.Dropped, a
@@ -97,7 +116,9 @@ func (a *Assignment) newZoneView(places []zoneaware.Placement) *Assignment {
 			content = appendDigest(content, copied.tail)
 		}
 		v.encoding.version = makeVersion(endpoints, shortDigest(content))
-		if a.Dropped == 0 { // Otherwise dropPolicy has already set a large overprovisioning factor.
+		// If a traffic split drops requests, the policy from dropPolicy must be kept. It has a large overprovisioning
+		// factor anyway.
+		if a.Dropped == 0 {
 			if v.encoding.policy, v.err = deterministic.Marshal(
 				overprovisioningPolicy(v.encoding.localities)); v.err != nil {
 				return
@@ -113,9 +134,13 @@ func (a *Assignment) newZoneView(places []zoneaware.Placement) *Assignment {
 // locality keeps all its traffic while more than 71% of its endpoints are healthy.
 const defaultOverprovisioning = 140
 
-// overprovisioningPolicy raises the overprovisioning factor so that leaving endpoints have the same effect as absent
-// ones. Otherwise Envoy would count them as unhealthy, and shift some requests to another zone until they are removed.
-// It returns nil if the default is sufficient.
+// overprovisioningPolicy raises the overprovisioning factor so that leaving endpoints, which are sent as unhealthy just
+// before their removal, have the same effect as absent endpoints. Otherwise Envoy would shift some requests to another
+// zone until they are removed. For example, if 1 of a locality's 2 endpoints is leaving, the factor becomes 280. The
+// division rounds up.
+//
+// The result is a ClusterLoadAssignment with only its policy set, so that its encoding can be appended to the other
+// fields. It is nil if the default factor is sufficient.
 func overprovisioningPolicy(localities []*locality) *endpointv3.ClusterLoadAssignment {
 	factor := defaultOverprovisioning
 	for _, l := range localities {
@@ -131,8 +156,9 @@ func overprovisioningPolicy(localities []*locality) *endpointv3.ClusterLoadAssig
 	}
 }
 
-// applyZonePlaces gives each gRPC locality the priority of its zone and a proportional share of the zone's weight. A
-// zone can have several gRPC localities.
+// applyZonePlacements gives each gRPC locality the priority of its zone and a proportional share of the zone's weight.
+// gRPC clients ignore the weights of endpoints, so a zone is sent as one locality for each distinct endpoint weight
+// (see grpc.go).
 func (a *Assignment) applyZonePlaces(
 	list []*endpointv3.LocalityLbEndpoints,
 	keys []grpcLocalityKey,
