@@ -51,7 +51,7 @@ type Assignment struct {
 	grpcOnce  sync.Once
 	grpcBytes mem.BufferSlice // Set by grpcOnce.
 
-	views       views
+	variants    variants
 	partSources map[int]*partSource // Keyed by part size, and guarded by Aperture.mu.
 }
 

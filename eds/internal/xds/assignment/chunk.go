@@ -34,12 +34,12 @@ type localityKey struct {
 	unreached bool
 }
 
-func (h Endpoint) localityKey() localityKey { return localityKey{h.Locality, h.Unreached} }
+func (ep Endpoint) localityKey() localityKey { return localityKey{ep.Locality, ep.Unreached} }
 
 func localityKeyOf(g zoneaware.Group) localityKey { return localityKey{g.Locality, g.Unreachable} }
 
-func (p localityKey) compare(o localityKey) int {
-	if c := p.Locality.Compare(o.Locality); c != 0 || p.unreached == o.unreached {
+func (k localityKey) compare(o localityKey) int {
+	if c := k.Locality.Compare(o.Locality); c != 0 || k.unreached == o.unreached {
 		return c
 	}
 	if o.unreached {
@@ -75,19 +75,19 @@ func isChunkStart(addr netip.AddrPort) bool {
 // newChunk encodes the leading endpoints, up to the next chunk boundary.
 func newChunk(endpoints []Endpoint, keys Keys) (*chunk, error) {
 	c := &chunk{}
-	for i, h := range endpoints {
-		if i > 0 && isChunkStart(h.Addr) {
+	for i, ep := range endpoints {
+		if i > 0 && isChunkStart(ep.Addr) {
 			break
 		}
-		b, err := deterministic.Marshal(lbEndpoint(h, keys))
+		b, err := deterministic.Marshal(lbEndpoint(ep, keys))
 		if err != nil {
-			return nil, fmt.Errorf("endpoint %s: %w", h.Addr, err)
+			return nil, fmt.Errorf("endpoint %s: %w", ep.Addr, err)
 		}
-		p := c.pieceFor(h.localityKey())
-		p.weight += h.Weight
-		if !h.Leaving {
+		p := c.pieceFor(ep.localityKey())
+		p.weight += ep.Weight
+		if !ep.Leaving {
 			p.Endpoints++
-			p.Weight += uint64(h.Weight)
+			p.Weight += uint64(ep.Weight)
 		} else {
 			p.leaving++
 		}
@@ -114,10 +114,10 @@ func (c *chunk) pieceFor(key localityKey) *piece {
 
 // isReusable reports whether the chunk, which was built from the leading endpoints of old, would come out the same if
 // it were built from the leading endpoints of current.
-func (c *chunk) isReusable(old, endpoints []Endpoint) bool {
+func (c *chunk) isReusable(old, current []Endpoint) bool {
 	n := c.size
-	return len(endpoints) >= n && slices.EqualFunc(old[:n], endpoints[:n], sameEndpoint) &&
-		(len(endpoints) == n || isChunkStart(endpoints[n].Addr))
+	return len(current) >= n && slices.EqualFunc(old[:n], current[:n], sameEndpoint) &&
+		(len(current) == n || isChunkStart(current[n].Addr))
 }
 
 // encodeChunks splits endpoints into encoded chunks, reusing the unchanged chunks of previous, which may be nil.

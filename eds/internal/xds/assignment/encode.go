@@ -195,7 +195,7 @@ func trimBuffers(buffers mem.BufferSlice, prefix, suffix int) mem.BufferSlice {
 // encodeHeadAndTail encodes the fields that precede and follow the endpoints of a locality. Outside zone views, the
 // locality's weight is the sum of its endpoints' weights. A weight is always set because Envoy's locality-weighted load
 // balancing and gRPC's xDS client send no traffic to a locality without one. Other clients ignore it.
-func (l *locality) encodeHeadAndTail(place zoneaware.Placement) (err error) {
+func (l *locality) encodeHeadAndTail(placement zoneaware.Placement) (err error) {
 	var head endpointv3.LocalityLbEndpoints
 	if l.Locality != (fleet.Locality{}) {
 		head.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}
@@ -204,8 +204,8 @@ func (l *locality) encodeHeadAndTail(place zoneaware.Placement) (err error) {
 		return err
 	}
 	l.tail, err = deterministic.Marshal(&endpointv3.LocalityLbEndpoints{
-		LoadBalancingWeight: wrapperspb.UInt32(place.Weight),
-		Priority:            place.Priority,
+		LoadBalancingWeight: wrapperspb.UInt32(placement.Weight),
+		Priority:            placement.Priority,
 	})
 	return err
 }
@@ -268,8 +268,8 @@ func dropPolicy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
 
 // countStaying returns the number of endpoints that are not leaving.
 func countStaying(endpoints []Endpoint) (n int) {
-	for _, h := range endpoints {
-		if !h.Leaving {
+	for _, ep := range endpoints {
+		if !ep.Leaving {
 			n++
 		}
 	}

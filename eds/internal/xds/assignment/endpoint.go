@@ -41,37 +41,37 @@ func ValidEndpoints(s registry.Service, previous []*registry.Endpoint) ([]*regis
 	valid := make([]*registry.Endpoint, 0, len(s.Endpoints))
 	var errs []error
 	var last *registry.Endpoint // The latest endpoint considered. Later endpoints may repeat its address.
-	for _, h := range s.Endpoints {
-		if len(previous) > 0 && previous[0] == h {
-			valid, previous, last = append(valid, h), previous[1:], h
+	for _, ep := range s.Endpoints {
+		if len(previous) > 0 && previous[0] == ep {
+			valid, previous, last = append(valid, ep), previous[1:], ep
 			continue
 		}
-		if !h.Served || last != nil && last.Addr == h.Addr {
+		if !ep.Served || last != nil && last.Addr == ep.Addr {
 			continue
 		}
-		last = h
-		for len(previous) > 0 && previous[0].Addr.Compare(h.Addr) < 0 {
+		last = ep
+		for len(previous) > 0 && previous[0].Addr.Compare(ep.Addr) < 0 {
 			previous = previous[1:]
 		}
-		same := len(previous) > 0 && previous[0].SameForClients(h)
-		if len(previous) > 0 && previous[0].Addr == h.Addr {
+		same := len(previous) > 0 && previous[0].SameForClients(ep)
+		if len(previous) > 0 && previous[0].Addr == ep.Addr {
 			previous = previous[1:]
 		}
 		if !same {
-			if err := h.Check(); err != nil {
-				errs = append(errs, fmt.Errorf("endpoint %s %s: %w", h.Addr, h.ID, err))
+			if err := ep.Check(); err != nil {
+				errs = append(errs, fmt.Errorf("endpoint %s %s: %w", ep.Addr, ep.ID, err))
 				continue
 			}
 		}
-		valid = append(valid, h)
+		valid = append(valid, ep)
 	}
 	return valid, errors.Join(errs...)
 }
 
 // ServesSame reports whether the served endpoints of s are the same as previous.
 func ServesSame(s registry.Service, previous []*registry.Endpoint) bool {
-	for h := range s.EachServed() {
-		if len(previous) == 0 || !previous[0].SameForClients(h) {
+	for ep := range s.EachServed() {
+		if len(previous) == 0 || !previous[0].SameForClients(ep) {
 			return false
 		}
 		previous = previous[1:]
@@ -87,8 +87,8 @@ func SameEndpoints(a, b []*registry.Endpoint) bool {
 // WrapEndpoints converts registry endpoints to assignment endpoints, none of which is leaving.
 func WrapEndpoints(endpoints []*registry.Endpoint) []Endpoint {
 	out := make([]Endpoint, len(endpoints))
-	for i, h := range endpoints {
-		out[i] = Endpoint{Endpoint: h}
+	for i, ep := range endpoints {
+		out[i] = Endpoint{Endpoint: ep}
 	}
 	return out
 }
@@ -97,18 +97,18 @@ func sameEndpoint(a, b Endpoint) bool {
 	return a.Leaving == b.Leaving && a.Unreached == b.Unreached && a.Endpoint.SameForClients(b.Endpoint)
 }
 
-func lbEndpoint(h Endpoint, keys Keys) *endpointv3.LbEndpoint {
+func lbEndpoint(ep Endpoint, keys Keys) *endpointv3.LbEndpoint {
 	health := corev3.HealthStatus_HEALTHY
-	if h.Leaving {
+	if ep.Leaving {
 		health = corev3.HealthStatus_UNHEALTHY
 	}
 	return &endpointv3.LbEndpoint{
 		HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
-			Address: socketAddress(h.Addr),
+			Address: socketAddress(ep.Addr),
 		}},
 		HealthStatus:        health,
-		Metadata:            endpointMetadata(h, keys),
-		LoadBalancingWeight: wrapperspb.UInt32(h.Weight),
+		Metadata:            endpointMetadata(ep, keys),
+		LoadBalancingWeight: wrapperspb.UInt32(ep.Weight),
 	}
 }
 
@@ -118,21 +118,21 @@ func socketAddress(addr netip.AddrPort) *corev3.Address {
 	}}}
 }
 
-func endpointMetadata(h Endpoint, keys Keys) *corev3.Metadata {
+func endpointMetadata(ep Endpoint, keys Keys) *corev3.Metadata {
 	filters := make(map[string]*structpb.Struct)
 	// A leaving endpoint gets no tags, so that requests for those tags fall back to other endpoints. Envoy responds
 	// with 503 if all matching endpoints are unhealthy.
-	if !h.Leaving {
-		lb := map[string]*structpb.Value{"canary": structpb.NewBoolValue(h.Canary)}
-		for k, v := range h.Tags {
+	if !ep.Leaving {
+		lb := map[string]*structpb.Value{"canary": structpb.NewBoolValue(ep.Canary)}
+		for k, v := range ep.Tags {
 			lb[k] = structpb.NewStringValue(v)
 		}
-		keys.addTo(lb, h)
+		keys.addTo(lb, ep)
 		filters[metadataLB] = &structpb.Struct{Fields: lb}
 	}
-	if h.ID != uuid.Nil {
+	if ep.ID != uuid.Nil {
 		filters[metadataRollcall] = &structpb.Struct{
-			Fields: map[string]*structpb.Value{"id": structpb.NewStringValue(h.ID.String())},
+			Fields: map[string]*structpb.Value{"id": structpb.NewStringValue(ep.ID.String())},
 		}
 	}
 	return &corev3.Metadata{FilterMetadata: filters}

@@ -16,7 +16,7 @@ import (
 // honour only the weights of localities, so each distinct endpoint weight gets its own locality. The version is the
 // same as for Sotw. The bytes are built on first use.
 func (a *Assignment) GRPC() mem.BufferSlice {
-	a.grpcOnce.Do(func() { a.grpcBytes = a.encodeGRPC(a.applyZonePlaces(groupByWeight(a.Endpoints))) })
+	a.grpcOnce.Do(func() { a.grpcBytes = a.encodeGRPC(a.applyZonePlacements(groupByWeight(a.Endpoints))) })
 	return a.grpcBytes
 }
 
@@ -80,21 +80,21 @@ func groupByWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []g
 	groups := make(map[grpcLocalityKey]*endpointv3.LocalityLbEndpoints)
 	var order []grpcLocalityKey
 	total := uint64(0)
-	for _, h := range endpoints {
+	for _, ep := range endpoints {
 		// gRPC clients drop an endpoint as soon as it is absent, so they need not see it as unhealthy first.
-		if h.Leaving {
+		if ep.Leaving {
 			continue
 		}
-		s := grpcLocalityKey{h.localityKey(), h.Weight}
-		if groups[s] == nil {
-			order = append(order, s)
-			groups[s] = &endpointv3.LocalityLbEndpoints{Locality: &corev3.Locality{Region: s.Region, Zone: s.Zone}}
+		key := grpcLocalityKey{ep.localityKey(), ep.Weight}
+		if groups[key] == nil {
+			order = append(order, key)
+			groups[key] = &endpointv3.LocalityLbEndpoints{Locality: &corev3.Locality{Region: key.Region, Zone: key.Zone}}
 		}
-		e := lbEndpoint(h, Keys{})
+		e := lbEndpoint(ep, Keys{})
 		// These fields have no effect, and grpcio 1.85 rejects responses larger than 4 MiB.
 		e.Metadata, e.LoadBalancingWeight = nil, nil
-		groups[s].LbEndpoints = append(groups[s].LbEndpoints, e)
-		total += uint64(h.Weight)
+		groups[key].LbEndpoints = append(groups[key].LbEndpoints, e)
+		total += uint64(ep.Weight)
 	}
 	slices.SortFunc(order, func(a, b grpcLocalityKey) int {
 		if c := a.localityKey.compare(b.localityKey); c != 0 {
@@ -104,14 +104,14 @@ func groupByWeight(endpoints []Endpoint) ([]*endpointv3.LocalityLbEndpoints, []g
 	})
 	// first is the index of the current zone's first locality.
 	list, first := make([]*endpointv3.LocalityLbEndpoints, len(order)), 0
-	for i, s := range order {
-		list[i] = groups[s]
-		if last := i == len(order)-1 || order[i+1].localityKey != s.localityKey; last {
-			nameSubZones(list[first:i+1], s.unreached)
+	for i, key := range order {
+		list[i] = groups[key]
+		if last := i == len(order)-1 || order[i+1].localityKey != key.localityKey; last {
+			nameSubZones(list[first:i+1], key.unreached)
 			first = i + 1
 		}
 		list[i].LoadBalancingWeight = wrapperspb.UInt32(
-			scaleWeight(uint64(s.weight)*uint64(len(list[i].LbEndpoints)), total))
+			scaleWeight(uint64(key.weight)*uint64(len(list[i].LbEndpoints)), total))
 	}
 	return list, order
 }

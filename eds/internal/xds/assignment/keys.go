@@ -20,14 +20,14 @@ func KeysOf(sets [][]string) Keys {
 }
 
 // addTo copies the selected fields of an endpoint into its load balancing metadata.
-func (k Keys) addTo(lb map[string]*structpb.Value, h Endpoint) {
-	if k.zone && h.Locality.Zone != "" {
-		lb["az"] = structpb.NewStringValue(h.Locality.Zone)
+func (k Keys) addTo(lb map[string]*structpb.Value, ep Endpoint) {
+	if k.zone && ep.Locality.Zone != "" {
+		lb["az"] = structpb.NewStringValue(ep.Locality.Zone)
 	}
-	if k.region && h.Locality.Region != "" {
-		lb["region"] = structpb.NewStringValue(h.Locality.Region)
+	if k.region && ep.Locality.Region != "" {
+		lb["region"] = structpb.NewStringValue(ep.Locality.Region)
 	}
 	if k.canary {
-		lb[envoyconfig.HeaderKey("canary")] = structpb.NewStringValue(strconv.FormatBool(h.Canary))
+		lb[envoyconfig.HeaderKey("canary")] = structpb.NewStringValue(strconv.FormatBool(ep.Canary))
 	}
 }

@@ -44,8 +44,8 @@ func (f MetadataFilter) Version(fullVersion string) string {
 	if !f.imposed {
 		return fullVersion
 	}
-	endpoints, digest, _ := ParseVersion(fullVersion)
-	return makeVersion(endpoints, shortDigest([]byte(digest+f.keys)))
+	endpointCount, digest, _ := ParseVersion(fullVersion)
+	return makeVersion(endpointCount, shortDigest([]byte(digest+f.keys)))
 }
 
 // SelectsOnly reports whether every metadata key that the client uses is either one of the given tags or a built-in
@@ -87,9 +87,9 @@ func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
 	if !filter.enabled || a.Encode() != nil {
 		return a
 	}
-	a.views.mu.Lock()
-	defer a.views.mu.Unlock()
-	if l := a.views.lean[filter]; l != nil {
+	a.variants.mu.Lock()
+	defer a.variants.mu.Unlock()
+	if l := a.variants.lean[filter]; l != nil {
 		return l
 	}
 	e, err := a.encodeLean(filter)
@@ -98,10 +98,10 @@ func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
 	}
 	l := New(a.Name, a.Endpoints, nil)
 	l.encodeOnce.Do(func() { l.setEncoding(e, nil) })
-	if a.views.lean == nil {
-		a.views.lean = make(map[MetadataFilter]*Assignment)
+	if a.variants.lean == nil {
+		a.variants.lean = make(map[MetadataFilter]*Assignment)
 	}
-	a.views.lean[filter] = l
+	a.variants.lean[filter] = l
 	return l
 }
 
@@ -109,8 +109,8 @@ func (a *Assignment) Lean(filter MetadataFilter) *Assignment {
 // assignment only in priorities and weights, shares the encoded endpoints of the base's lean copy.
 func (a *Assignment) encodeLean(filter MetadataFilter) (*encoding, error) {
 	e := &encoding{version: filter.Version(a.encoding.version), policy: a.encoding.policy}
-	if a.views.base != nil {
-		base := a.views.base.Lean(filter).encoding.localities
+	if a.variants.base != nil {
+		base := a.variants.base.Lean(filter).encoding.localities
 		for i, l := range a.encoding.localities {
 			copied := *l
 			copied.endpoints, copied.size = base[i].endpoints, base[i].size
@@ -147,14 +147,14 @@ func (c *chunk) lean(endpoints []Endpoint, keys Keys, filter MetadataFilter) (*c
 	for i := range l.pieces {
 		l.pieces[i].bytes = nil
 	}
-	for _, h := range endpoints {
-		e := lbEndpoint(h, keys)
+	for _, ep := range endpoints {
+		e := lbEndpoint(ep, keys)
 		filter.trim(e)
 		b, err := deterministic.Marshal(e)
 		if err != nil {
 			return nil, err
 		}
-		p := l.pieceFor(h.localityKey())
+		p := l.pieceFor(ep.localityKey())
 		p.bytes = append(appendFieldHeader(p.bytes, fieldLbEndpoints, len(b)), b...)
 	}
 	if c.leanCopies == nil {

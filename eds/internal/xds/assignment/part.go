@@ -125,16 +125,16 @@ func (a *Assignment) newPartSource(size int, previous *partSource) (*partSource,
 	}
 	old := 0
 	for i := range s.endpoints {
-		h := &s.endpoints[i]
-		if weight := s.layout.Weight(i, h.Weight); weight != h.Weight {
-			h.Endpoint = new(*h.Endpoint)
-			h.Weight = weight
+		ep := &s.endpoints[i]
+		if weight := s.layout.Weight(i, ep.Weight); weight != ep.Weight {
+			ep.Endpoint = new(*ep.Endpoint)
+			ep.Weight = weight
 		}
-		for old < len(previous.endpoints) && previous.endpoints[old].Addr.Compare(h.Addr) < 0 {
+		for old < len(previous.endpoints) && previous.endpoints[old].Addr.Compare(ep.Addr) < 0 {
 			old++
 		}
-		if old < len(previous.endpoints) && sameEndpoint(previous.endpoints[old], *h) {
-			*h, s.chunks[i], s.fingerprints[i] = previous.endpoints[old], previous.chunks[old], previous.fingerprints[old]
+		if old < len(previous.endpoints) && sameEndpoint(previous.endpoints[old], *ep) {
+			*ep, s.chunks[i], s.fingerprints[i] = previous.endpoints[old], previous.chunks[old], previous.fingerprints[old]
 			continue
 		}
 		c, err := newChunk(s.endpoints[i:i+1], a.Keys)
@@ -171,23 +171,23 @@ func (a *Aperture) groupEndpoints(endpoints []Endpoint) []aperture.Endpoint {
 		tags   string
 	}
 	groups, list := make(map[groupKey]int), make([]aperture.Endpoint, len(endpoints))
-	for i, h := range endpoints {
-		k := groupKey{Locality: h.Locality, canary: h.Canary}
+	for i, ep := range endpoints {
+		k := groupKey{Locality: ep.Locality, canary: ep.Canary}
 		if a.Split != nil {
-			k.share = a.Split.GroupOf(a.Split.TagValue(&h.Endpoint.Endpoint))
+			k.share = a.Split.GroupOf(a.Split.TagValue(&ep.Endpoint.Endpoint))
 		}
 		for _, tag := range a.Tags {
-			k.tags += h.Tags[tag] + "\x00"
+			k.tags += ep.Tags[tag] + "\x00"
 		}
 		g, known := groups[k]
 		if !known {
 			g, groups[k] = len(groups), len(groups)
 		}
 		list[i] = aperture.Endpoint{
-			Addr:    h.Addr,
+			Addr:    ep.Addr,
 			Group:   g,
-			Weight:  h.Weight,
-			Leaving: h.Leaving,
+			Weight:  ep.Weight,
+			Leaving: ep.Leaving,
 		}
 	}
 	return list

@@ -49,16 +49,16 @@ func isCount(s string, maxDigits int) bool {
 
 // CombinedVersion returns a version for several assignments together. A single assignment keeps its own version, so
 // that operators see the same version on every transport.
-func CombinedVersion(as []*Assignment) string {
-	if len(as) == 1 {
-		return as[0].Version()
+func CombinedVersion(assignments []*Assignment) string {
+	if len(assignments) == 1 {
+		return assignments[0].Version()
 	}
 	var b []byte
 	total := 0
 	// Concatenating the digests is unambiguous, because each has a fixed length and covers the service name.
-	for _, a := range as {
+	for _, a := range assignments {
 		endpoints, digest, _ := ParseVersion(a.Version())
-		b = append(slices.Grow(b, len(as)*digestSize-len(b)), digest...)
+		b = append(slices.Grow(b, len(assignments)*digestSize-len(b)), digest...)
 		total += endpoints
 	}
 	return makeVersion(total, shortDigest(b))

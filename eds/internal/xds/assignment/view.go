@@ -22,14 +22,14 @@ import (
 //
 // The three maps hold the variants derived from this assignment. The last two fields are set only if this assignment is
 // itself a zone view.
-type views struct {
+type variants struct {
 	mu sync.Mutex
 	// Zone views, by the client's locality and scope.
-	byClient      map[zoneaware.Client]*Assignment
-	withUnreached map[fleet.Locality]*Assignment // Copies for the zones that cannot reach some endpoints.
-	lean          map[MetadataFilter]*Assignment // Copies for clients that use less metadata.
+	zoneViews       map[zoneaware.Client]*Assignment
+	unreachedByZone map[fleet.Locality]*Assignment // Copies for the zones that cannot reach some endpoints.
+	lean            map[MetadataFilter]*Assignment // Copies for clients that use less metadata.
 	// The priority and weight of each locality. Nil unless this assignment is a zone view.
-	places map[localityKey]zoneaware.Placement
+	placements map[localityKey]zoneaware.Placement
 	// The assignment whose endpoints this zone view shares. Nil unless this is a zone view.
 	base *Assignment
 }
@@ -43,7 +43,7 @@ type views struct {
 func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 	c.Scope = cmp.Or(a.Near, c.Scope)
 	if slices.ContainsFunc(a.Unreached, func(u Unreached) bool { return u.From == c.Locality }) && c.HasPreference() {
-		return a.withUnreached(c.Locality).ZoneView(c)
+		return a.markUnreached(c.Locality).ZoneView(c)
 	}
 	if !c.HasPreference() || a.Encode() != nil {
 		return a
@@ -55,20 +55,20 @@ func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 	if c = c.Normalize(groups); !c.HasPreference() {
 		return a
 	}
-	a.views.mu.Lock()
-	defer a.views.mu.Unlock()
-	if v := a.views.byClient[c]; v != nil {
-		return v
+	a.variants.mu.Lock()
+	defer a.variants.mu.Unlock()
+	if view := a.variants.zoneViews[c]; view != nil {
+		return view
 	}
-	v := a
-	if places := c.Placements(groups); places != nil {
-		v = a.newZoneView(places)
+	view := a
+	if placements := c.Placements(groups); placements != nil {
+		view = a.newZoneView(placements)
 	}
-	if a.views.byClient == nil {
-		a.views.byClient = make(map[zoneaware.Client]*Assignment)
+	if a.variants.zoneViews == nil {
+		a.variants.zoneViews = make(map[zoneaware.Client]*Assignment)
 	}
-	a.views.byClient[c] = v
-	return v
+	a.variants.zoneViews[c] = view
+	return view
 }
 
 // markUnreached returns a copy of the assignment in which Endpoint.Unreached is set for the endpoints on which the
@@ -76,58 +76,58 @@ func (a *Assignment) ZoneView(c zoneaware.Client) *Assignment {
 //
 // The copy reuses the receiver's encoded chunks. Its Settings.Unreached is left empty, which ends the recursion in
 // ZoneView.
-func (a *Assignment) withUnreached(zone fleet.Locality) *Assignment {
-	a.views.mu.Lock()
-	defer a.views.mu.Unlock()
-	if m := a.views.withUnreached[zone]; m != nil {
-		return m
+func (a *Assignment) markUnreached(zone fleet.Locality) *Assignment {
+	a.variants.mu.Lock()
+	defer a.variants.mu.Unlock()
+	if marked := a.variants.unreachedByZone[zone]; marked != nil {
+		return marked
 	}
 	endpoints := slices.Clone(a.Endpoints)
-	for i, h := range endpoints {
-		endpoints[i].Unreached = slices.Contains(a.Unreached, Unreached{h.Addr, zone})
+	for i, ep := range endpoints {
+		endpoints[i].Unreached = slices.Contains(a.Unreached, Unreached{ep.Addr, zone})
 	}
-	m := New(a.Name, endpoints, a)
-	m.Settings = Settings{Near: a.Near, Keys: a.Keys, Dropped: a.Dropped}
-	if a.views.withUnreached == nil {
-		a.views.withUnreached = make(map[fleet.Locality]*Assignment)
+	marked := New(a.Name, endpoints, a)
+	marked.Settings = Settings{Near: a.Near, Keys: a.Keys, Dropped: a.Dropped}
+	if a.variants.unreachedByZone == nil {
+		a.variants.unreachedByZone = make(map[fleet.Locality]*Assignment)
 	}
-	a.views.withUnreached[zone] = m
-	return m
+	a.variants.unreachedByZone[zone] = marked
+	return marked
 }
 
 // newZoneView returns a zone view whose localities have the given priorities and weights.
 //
 // A locality is encoded as a head (its name), its endpoints and a tail (its weight and priority). The view shares the
 // endpoints, and differs only in the tails. Its version is therefore a hash of the original digest and the new tails.
-func (a *Assignment) newZoneView(places []zoneaware.Placement) *Assignment {
-	v := New(a.Name, a.Endpoints, nil)
-	v.Dropped, v.views.base = a.Dropped, a
-	v.views.places = make(map[localityKey]zoneaware.Placement, len(places))
-	v.encodeOnce.Do(func() {
-		v.encoding = &encoding{localities: make([]*locality, len(places)), policy: a.encoding.policy}
-		endpoints, digest, _ := ParseVersion(a.encoding.version)
+func (a *Assignment) newZoneView(placements []zoneaware.Placement) *Assignment {
+	view := New(a.Name, a.Endpoints, nil)
+	view.Dropped, view.variants.base = a.Dropped, a
+	view.variants.placements = make(map[localityKey]zoneaware.Placement, len(placements))
+	view.encodeOnce.Do(func() {
+		view.encoding = &encoding{localities: make([]*locality, len(placements)), policy: a.encoding.policy}
+		endpointCount, digest, _ := ParseVersion(a.encoding.version)
 		content := []byte(digest)
 		for i, l := range a.encoding.localities {
 			copied := *l
-			if v.err = copied.encodeHeadAndTail(places[i]); v.err != nil {
+			if view.err = copied.encodeHeadAndTail(placements[i]); view.err != nil {
 				return
 			}
-			v.encoding.localities[i], v.views.places[localityKeyOf(l.Group)] = &copied, places[i]
+			view.encoding.localities[i], view.variants.placements[localityKeyOf(l.Group)] = &copied, placements[i]
 			content = appendDigest(content, copied.tail)
 		}
-		v.encoding.version = makeVersion(endpoints, shortDigest(content))
+		view.encoding.version = makeVersion(endpointCount, shortDigest(content))
 		// If a traffic split drops requests, the policy from dropPolicy must be kept. It has a large overprovisioning
 		// factor anyway.
 		if a.Dropped == 0 {
-			if v.encoding.policy, v.err = deterministic.Marshal(
-				overprovisioningPolicy(v.encoding.localities)); v.err != nil {
+			if view.encoding.policy, view.err = deterministic.Marshal(
+				overprovisioningPolicy(view.encoding.localities)); view.err != nil {
 				return
 			}
 		}
-		v.encoding.write(v.Name)
-		v.isEncoded.Store(true)
+		view.encoding.write(view.Name)
+		view.isEncoded.Store(true)
 	})
-	return v
+	return view
 }
 
 // defaultOverprovisioning is Envoy's default overprovisioning factor, in percent. With this value, a priority or
@@ -159,11 +159,11 @@ func overprovisioningPolicy(localities []*locality) *endpointv3.ClusterLoadAssig
 // applyZonePlacements gives each gRPC locality the priority of its zone and a proportional share of the zone's weight.
 // gRPC clients ignore the weights of endpoints, so a zone is sent as one locality for each distinct endpoint weight
 // (see grpc.go).
-func (a *Assignment) applyZonePlaces(
+func (a *Assignment) applyZonePlacements(
 	list []*endpointv3.LocalityLbEndpoints,
 	keys []grpcLocalityKey,
 ) []*endpointv3.LocalityLbEndpoints {
-	if a.views.places == nil {
+	if a.variants.placements == nil {
 		return list
 	}
 	weights := make(map[localityKey]uint64)
@@ -171,9 +171,9 @@ func (a *Assignment) applyZonePlaces(
 		weights[keys[i].localityKey] += uint64(l.GetLoadBalancingWeight().GetValue())
 	}
 	for i, l := range list {
-		zonePlace := a.views.places[keys[i].localityKey]
-		weight := uint64(zonePlace.Weight) * uint64(l.GetLoadBalancingWeight().GetValue()) / weights[keys[i].localityKey]
-		l.Priority, l.LoadBalancingWeight = zonePlace.Priority, wrapperspb.UInt32(uint32(max(1, weight)))
+		placement := a.variants.placements[keys[i].localityKey]
+		weight := uint64(placement.Weight) * uint64(l.GetLoadBalancingWeight().GetValue()) / weights[keys[i].localityKey]
+		l.Priority, l.LoadBalancingWeight = placement.Priority, wrapperspb.UInt32(uint32(max(1, weight)))
 	}
 	return list
 }
