@@ -89,7 +89,7 @@ func (t *Table) Put(now time.Time, from netip.Addr, r client.CertificateReport) 
 	return nil
 }
 
-// countByAddr returns the number of Envoys at an address. The caller must hold mu.
+// countByAddr returns the number of Envoys that report from an address. The caller must hold mu.
 func (t *Table) countByAddr(from netip.Addr) (n int) {
 	for e := range t.reports {
 		if fleet.Party(e.From) == fleet.Party(from) {
