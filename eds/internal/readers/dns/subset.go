@@ -16,7 +16,8 @@ type recordList struct {
 	preferred int // The number of leading records that have priority, and come first for every client.
 }
 
-// recordForClient returns the ith record for a client. The client's position is a fraction of 2^64.
+// recordForClient returns the ith record for the client at the given position on the ring. The position is a fraction
+// of 2^64.
 func (l recordList) recordForClient(position uint64, i int) record {
 	group := l.records[:l.preferred]
 	if i >= l.preferred {

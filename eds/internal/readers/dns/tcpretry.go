@@ -24,7 +24,9 @@ type tcpRetryTracker struct {
 	lastSweep   time.Time
 }
 
-// recordTruncation reports whether a truncated response to client should have the truncation bit.
+// recordTruncation records that a UDP response to client is incomplete, and reports whether the response should have
+// the truncation bit. It should, unless the client was sent the bit earlier and did not retry over TCP in time, or the
+// tracker is full.
 func (r *tcpRetryTracker) recordTruncation(client netip.Addr, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
