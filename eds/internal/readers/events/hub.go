@@ -130,7 +130,8 @@ func (h *Hub) pollClients() {
 	}
 }
 
-// takeOverrideChanges lists the overrides that changed since the last call.
+// takeOverrideChanges lists the overrides that changed since the last call, and remembers the current ones for the next
+// call.
 func (h *Hub) takeOverrideChanges() []pendingEvent {
 	list, revision := h.Overrides()
 	if revision == h.overridesRevision {
