@@ -62,7 +62,7 @@ func (n *Notifier) save() {
 	}
 }
 
-// takeUnsaved returns all notes if any have changed since the last call.
+// takeUnsaved returns all notifications if any have changed since the last call, and marks them as saved.
 func (n *Notifier) takeUnsaved() (notifications []Notification, changed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

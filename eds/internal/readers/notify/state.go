@@ -12,8 +12,8 @@ import (
 
 const maxTextLen = 500 // In bytes. An Envoy's NACK message can have thousands.
 
-// Condition is a condition that needs an operator's attention. Its text may change while it lasts, but the fields that
-// identify it do not.
+// Condition is a problem that needs an operator's attention, such as a service without endpoints. If it lasts long
+// enough, its alert fires. Alert, Service and Subject identify it, while its text may change.
 type Condition struct {
 	Alert    string `json:"alert"` // The alert's name, which is its heading in docs/alerts.md.
 	Severity string `json:"severity"`
@@ -86,8 +86,9 @@ func defaultPendingFor(name string) time.Duration {
 	return time.Minute // The alert comes from a newer release.
 }
 
-// conditionsOf converts the problems in a server's status to states. Until the server has settled, it only reports that it
-// has not. Disagreement and clock skew have no subject, so that both servers involved report the same state.
+// conditionsOf converts the problems in a server's status to conditions. Until the server has settled (finished
+// discovering the fleet), that is the only condition. Disagreement and clock skew have no subject, so that both servers
+// involved report the same condition.
 func conditionsOf(s client.Status, server string) (conditions []Condition) {
 	for _, p := range s.Problems {
 		kind := status.Kind(p.Kind)

@@ -24,7 +24,8 @@ const (
 	maxClockSkew      = 24 * time.Hour   // How far a peer's timestamp may be ahead of this server's clock.
 )
 
-// Notification is the last notification that was sent about a State.
+// Notification announces that the alert for a Condition has started firing or has resolved. Only the latest one is kept
+// for each Condition.
 type Notification struct {
 	Condition
 	Began time.Time `json:"began"`
@@ -131,9 +132,9 @@ func (t *tracker) isObserved(id string) bool {
 	return false
 }
 
-// dueNotifications returns the notes to send now, most severe first. If several servers could send a note, the one with the
-// lowest ID does so immediately. Each further server waits another peerDelay, and only sends if it has not learned by
-// then that the note was sent.
+// dueNotifications returns the notifications to send now, most severe first. If several servers could send one, the
+// server with the lowest ID does so immediately. Each further server waits another peerDelay, and only sends if it has
+// not learned by then that the notification was sent.
 func (t *tracker) dueNotifications(now time.Time) (due []Notification) {
 	for id, s := range t.observed {
 		observesIt := func(o peerView) bool { return o.observed[id] }
@@ -174,8 +175,8 @@ func (t *tracker) markSent(now time.Time, notifications []Notification) {
 	}
 }
 
-// allNotifications returns every note, with the due notes replacing their predecessors. Firing notes get the state that this
-// server currently observes.
+// allNotifications returns the latest notification about every condition, using one from due where it is about to
+// replace the last one sent. Firing alerts get the text that this server currently observes.
 func (t *tracker) allNotifications(due []Notification) (notifications []Notification) {
 	latest := maps.Clone(t.notifications)
 	for _, n := range due {
