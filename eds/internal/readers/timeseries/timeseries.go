@@ -157,7 +157,8 @@ func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member
 	return store.backfillSource(replies)
 }
 
-// takeLocalRequests adds the requests that this server's clients have reported. The caller must hold mu.
+// takeLocalRequests takes the requests that this server's clients have reported since the last call, and adds them to
+// the current point. The caller must hold mu.
 func (store *Store) takeLocalRequests() {
 	for name, n := range store.TakeRequests() {
 		if series := store.series[name]; series != nil {
