@@ -29,7 +29,7 @@ func countEnvoys(r fleet.Receipt) int { return r.Clients - r.Programs }
 
 func countGRPCClients(r fleet.Receipt) int { return r.Programs }
 
-// appendSample appends t to one server's samples, dropping the oldest if there are too many.
+// appendSample adds a sample to one server's samples, dropping the oldest if there are too many.
 func appendSample(samples []clientSample, sample clientSample) []clientSample {
 	if len(samples) == maxClientSamples {
 		samples = slices.Delete(samples, 0, 1)
