@@ -88,7 +88,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, v)
 }
 
-// memberOf returns the member that n refers to, or nil. If several members have had the address, it prefers the one
+// memberOf returns the member that ref identifies, or nil. If several members have had the address, it prefers the one
 // that the service lists, and otherwise the most recent.
 func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 	if m, ok := snap.Member(ref.endpoint.ID); ok {
