@@ -9,14 +9,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Account is the ledger's record of one client, which is either a gRPC stream or a node that polls over REST.
+// Account is the ledger's record of one xDS client, which is either a gRPC stream or a node that polls over REST. It
+// holds who the client is and, in Acks, what it has been sent and has acknowledged.
 type Account struct {
 	Transport   string     // Transport is one of the Transport constants.
-	from        netip.Addr // The address that the per-address limits apply to.
+	from        netip.Addr // The client's machine, to which the per-address limits apply.
 	Acks        Acks
 	AllClusters atomic.Bool // AllClusters is true if the client subscribes to the clusters of all services.
 	Proxyless   atomic.Bool // Proxyless is true for a proxyless gRPC application.
-	// NoPanic is true if the client's clusters have panic mode disabled, and so never use unhealthy endpoints.
+	// NoPanic is true if the client's clusters have Envoy's panic threshold disabled, and so never use unhealthy
+	// endpoints.
 	NoPanic atomic.Bool
 	// Barred is true if the client's polls are rejected, so that it cannot acknowledge anything.
 	Barred atomic.Bool
@@ -50,7 +52,7 @@ func (l *Ledger) newAccount(transport string, from netip.Addr, peer string, now 
 	return c
 }
 
-// From returns the client's machine, as identified by fleet.Party.
+// Machine returns the address that stands for the client's machine, as computed by fleet.Party.
 func (c *Account) From() netip.Addr { return c.from }
 
 // SetLocality records where a client runs.

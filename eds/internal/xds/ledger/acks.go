@@ -18,12 +18,14 @@ const (
 	MaxDetail  = 1000 // MaxDetail is the maximum length of a NACK's reason, in bytes.
 )
 
-// Acks tracks, for each resource name, what one client has been sent and what it has acknowledged. It is safe for
-// concurrent use.
+// Acks tracks, for each resource name (a service), what one client has been sent and what it has acknowledged. It is
+// safe for concurrent use.
 //
 // A version identifies content, and content can revert to an earlier state, so versions cannot tell how up to date a
-// client is. Acks uses the push sequence number instead, which counts the updates that this server has published. If
-// the client's number for a name is n, it has acknowledged the content that was current at push n.
+// client is. For example, if an endpoint is removed, added and removed again, a client that missed all but the first
+// change already has the latest version, but may yet apply the second change. Acks therefore uses the push sequence
+// number, which counts the updates (pushes) that this server has published. If the client's number for a name is n, it
+// has acknowledged the content that was current at push n.
 type Acks struct {
 	maxNames    int             // Maximum number of names to track.
 	client      *Account        // The client that these acknowledgements belong to.
@@ -38,8 +40,9 @@ type Acks struct {
 	nack    *NACK
 	types   []TypeProgress // Progress with clusters, listeners and routes, once the client subscribes to them.
 
-	parts            map[string]*partState // Keyed by name. Only services with an aperture have an entry.
-	buildingResponse bool                  // True between BeginResponse and RecordSent.
+	// The subset of endpoints that the client has, by name. Only services with an aperture have an entry.
+	parts            map[string]*partState
+	buildingResponse bool // True between BeginResponse and RecordSent.
 
 	clusterUpdates clusterUpdates
 }
@@ -47,7 +50,8 @@ type Acks struct {
 // Item describes one assignment in a response.
 type Item struct {
 	Name, Version string
-	Part          Part // Part is nil if every client receives all endpoints of the service.
+	// Part is the subset of endpoints that the client receives, or nil if every client receives all of them.
+	Part Part
 	// A push, later than the response, at which this content was still current. See Acks.Advance.
 	seq uint64
 }
@@ -56,8 +60,9 @@ type Item struct {
 type Response struct {
 	Nonce   string
 	Version string // Version is the version of the whole response.
-	Seq     uint64
-	Items   []Item // Items is sorted by name.
+	// Seq is the sequence number of the push at which the content was current.
+	Seq   uint64
+	Items []Item // Items is sorted by name.
 }
 
 // Names returns the resource names in the response.
@@ -358,8 +363,8 @@ func (a *Acks) recordItemsSent(items []Item) {
 	}
 }
 
-// accept records that the client has applied s, and reports whether any of the content was new to it. Nothing is new if
-// the push changed only other services.
+// accept records that the client has applied a response, and reports whether any of the content was new to it. Nothing
+// is new if the push changed only other services.
 func (a *Acks) accept(s Response) (isNew bool) {
 	for _, i := range s.Items {
 		seq := max(s.Seq, i.seq)

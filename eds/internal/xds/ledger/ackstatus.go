@@ -13,14 +13,15 @@ import (
 // maxRemovedAddresses limits how many removed addresses are remembered for each service.
 const maxRemovedAddresses = 10_000
 
-// Change describes the new state of the endpoint at an address after a push. If neither In nor Out is set, the endpoint
-// is leaving: it is still in the assignment, but marked unhealthy.
+// Change describes the new state of the endpoint at an address after a push, which is one numbered update that this
+// server publishes to its clients. If neither InService nor Removed is set, the endpoint is leaving: it is still in the
+// assignment, but marked unhealthy.
 type Change struct {
 	Addr netip.AddrPort
 	// ID identifies the process at Addr. It is uuid.Nil if there is none, or if the endpoint was added manually.
 	ID  uuid.UUID
-	In  bool // In is true if the endpoint is in the assignment and not leaving.
-	Out bool // Out is true if the endpoint is not in the assignment at all.
+	In  bool // InService is true if the endpoint is in the assignment and not leaving.
+	Out bool // Removed is true if the endpoint is not in the assignment at all.
 }
 
 // Publication lists what a push changed in one service.
@@ -126,19 +127,19 @@ func (l *Ledger) pruneRemovedServices() {
 	}
 }
 
-// AckStatus reports how many clients have acknowledged the latest change to an endpoint or a route. In, Out and ID
-// apply only to endpoints.
+// AckStatus reports how many clients have acknowledged the latest change to an endpoint or a route. InService, Removed
+// and ID apply only to endpoints.
 type AckStatus struct {
-	In  bool      // In is true if the endpoint is in the assignment and not leaving.
-	Out bool      // Out is true if the endpoint is not in the assignment at all.
-	ID  uuid.UUID // ID identifies the member if In is true.
-	// Have counts the clients that have acknowledged this state, including the weight and tags, or whose part excludes
-	// the endpoint.
+	In  bool      // InService is true if the endpoint is in the assignment and not leaving.
+	Out bool      // Removed is true if the endpoint is not in the assignment at all.
+	ID  uuid.UUID // ID identifies the member if InService is true.
+	// NumAcked counts the clients that have acknowledged this state, including the weight and tags. It also counts the
+	// clients that receive only a subset (a part) of the service that does not contain the endpoint.
 	Have   int
-	Of     int      // Of counts the clients that subscribe to the service, or to routes.
-	Behind []string // Behind lists the node IDs of up to ten of the other clients, sorted.
+	Of     int      // Total counts the clients that subscribe to the service, or to routes.
+	Behind []string // Behind lists the node IDs of up to ten clients that have not acknowledged the change, sorted.
 
-	Programs ProxylessClients // Programs describes the proxyless gRPC clients of the service.
+	Programs ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
 }
 
 // ProxylessClients describes proxyless gRPC applications. They are reported separately because they may stay connected
@@ -154,7 +155,9 @@ func (s AckStatus) Acked() bool { return s.Have == s.Of }
 // maxBehind is the maximum number of nodes that an AckStatus lists.
 const maxBehind = 10
 
-// ServiceAcks is a snapshot of the AckStatus of every endpoint of one service.
+// ServiceAcks is a snapshot of the AckStatus of every endpoint of one service. It pairs the push that last changed each
+// address with the push that each client has acknowledged. For example, if push 7 removed an endpoint and three clients
+// have acknowledged pushes 6, 7 and 9, then two of the three have acknowledged the removal.
 type ServiceAcks struct {
 	byAddr       map[netip.AddrPort]pushedChange
 	acked        []clientProgress // Sorted by seq.
@@ -236,8 +239,8 @@ func (s ServiceAcks) WithOtherReaders(otherReaders func(netip.AddrPort) (have in
 // Clients returns the number of clients that subscribe to the service.
 func (s ServiceAcks) Clients() int { return len(s.acked) }
 
-// At returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment, and
-// needs no further acknowledgement.
+// StatusAt returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment,
+// and needs no further acknowledgement.
 func (s ServiceAcks) At(addr netip.AddrPort) AckStatus {
 	p, ok := s.byAddr[addr]
 	if !ok {

@@ -49,8 +49,8 @@ type Progress struct {
 	Acked string // Acked is the version of the last assignment that the client acknowledged, or "".
 	Sent  string // Sent is the version of the last assignment that was sent, or "".
 
-	// AckedSeq is this server's push sequence number at which Acked was current, or 0. A client has acknowledged a
-	// change if its AckedSeq is at least the sequence number of that change.
+	// AckedSeq is the sequence number of this server's update (push) at which Acked was current, or 0. A client has
+	// acknowledged a change if its AckedSeq is at least the sequence number of that change.
 	AckedSeq uint64
 
 	// BehindSince is when the oldest unacknowledged update was sent. It is zero if the client has acknowledged

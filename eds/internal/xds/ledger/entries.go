@@ -7,12 +7,14 @@ import (
 	"unique"
 )
 
-// entry records what a client has acknowledged for one name. There is an entry for every client and name, so it must be
-// small. Names and versions are interned for that reason.
+// entry records what a client has acknowledged for one resource name (a service). There is an entry for every client
+// and name, so it must be small. Names and versions are interned for that reason, and what has been sent but not yet
+// acknowledged is kept separately, in unacked.
 type entry struct {
 	name  unique.Handle[string]
 	acked internedVersion // Zero if nothing has been acknowledged.
-	seq   uint64          // The push at which acked was current. Zero if nothing has been acknowledged.
+	// The sequence number of the update (push) at which acked was current. Zero if nothing has been acknowledged.
+	seq uint64
 }
 
 // lastSent describes the last version of a name that was sent to a client.

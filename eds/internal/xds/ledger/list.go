@@ -29,8 +29,8 @@ func sortClients(list []Client) {
 	})
 }
 
-// Connected is like Clients, but omits the services and also returns the revision of the client table. If the revision
-// equals known, no client has connected, disconnected or sent a NACK since, and Connected cheaply returns nil.
+// Connected is like Clients, but omits the services and also returns the revision of the client table. If that equals
+// knownRevision, no client has connected, disconnected or sent a NACK since, and Connected cheaply returns nil.
 func (l *Ledger) Connected(known uint64) (list []Client, revision uint64) {
 	now := time.Now()
 	revision = l.revisionAfterSweep(now)
@@ -138,7 +138,8 @@ func (l *Ledger) IsOnlyMachineInZone(zone fleet.Locality, machine netip.Addr) bo
 	})
 }
 
-// Machines returns up to two of the machines that have clients, as identified by fleet.Party.
+// Machines returns up to two of the machines that have clients, as identified by fleet.Party. Two are enough to tell
+// whether all clients are on one machine.
 func (l *Ledger) Machines() []netip.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -5,13 +5,17 @@ import (
 	"slices"
 )
 
-// Part is the subset of a service's endpoints that one client receives when the service has an aperture.
+// Part is the subset of a service's endpoints that one client receives when the service has an aperture, which limits
+// how many endpoints each client gets.
 type Part interface {
 	Has(addr netip.AddrPort) bool
 }
 
-// partState tracks the parts of one service that one client has or should have. It is immutable. Both a nil Part and a
-// nil *partState mean all endpoints.
+// partState tracks the parts of one service that one client has or should have. It exists so that a change to an
+// endpoint, such as a drain, waits only for the clients whose part contains that endpoint. Changes are identified by
+// the sequence number of their push (the update that published them).
+//
+// A partState is immutable. Both a nil Part and a nil *partState mean all endpoints.
 type partState struct {
 	sent    []Part // The last acknowledged part and all parts sent since. The client may be using any of them.
 	desired Part   // The part that the client should have.
@@ -125,8 +129,9 @@ func (s Streams) AllAcked(addr netip.AddrPort, seq uint64) bool {
 
 // Holders describes the clients that have an endpoint.
 type Holders struct {
+	// Count is the number of clients that have the endpoint.
 	Have int `json:"have"`
-	Of   int `json:"of"` // Of is the number of clients of the service.
+	Of   int `json:"of"` // Total is the number of clients of the service.
 	// Nodes lists the first maxHolders node IDs of the clients that have the endpoint, sorted.
 	Nodes []string `json:"nodes,omitempty"`
 }

@@ -28,8 +28,9 @@ const (
 // pollUsage is the number of REST clients at an address, and the total size of their names in bytes.
 type pollUsage struct{ pollers, bytes int }
 
-// Poller identifies a REST client. It includes the IP address, so that two nodes with the same ID cannot acknowledge
-// for each other.
+// Poller identifies a REST client. Such a client has no connection to track, so the ledger recognizes it by its node
+// ID, IP address and requested names, and forgets it once it stops polling. The IP address is included so that two
+// nodes with the same ID cannot acknowledge for each other.
 type Poller struct {
 	transport, node, host string
 	names                 [sha256.Size]byte // Digest of the requested names.
@@ -52,7 +53,7 @@ func PollerOf(transport, node, address string, names []string) Poller {
 	}
 }
 
-// from returns the address that the per-address limits apply to.
+// machine returns the address that the per-address limits apply to.
 func (p Poller) from() netip.Addr {
 	addr, _ := netip.ParseAddr(p.host) // All pollers without a valid IP address share one quota.
 	return fleet.Party(addr)

@@ -34,8 +34,8 @@ type SlowClient struct {
 	Took time.Duration
 }
 
-// Removal reports how long the clients of a service took to acknowledge a push that removed endpoints. Ledger.Changes
-// uses the same type for pushes that added or changed endpoints.
+// Removal reports how long the clients of a service took to acknowledge a push that removed endpoints.
+// Ledger.TakeChanges uses the same type for pushes that added or changed endpoints.
 type Removal struct {
 	Service   string
 	Endpoints []Removed
@@ -59,8 +59,10 @@ type clientLatency struct {
 	took   time.Duration
 }
 
-// latencyTracker measures the pushes that not all clients have acknowledged yet. Its mutex must be locked after all
-// others.
+// latencyTracker measures how long clients take to acknowledge a push (a numbered update that this server publishes).
+// begin opens a measurement when the push is made, recordAck adds a sample for each client that acknowledges it, and
+// takeFinished closes the measurement once all clients have done so or it has timed out. The mutex must be locked after
+// all others.
 type latencyTracker struct {
 	includeAdded bool        // If true, added and changed endpoints are measured too.
 	anyOpen      atomic.Bool // True if any measurement is open. Most ACKs arrive while none is, and can skip the lock.
@@ -154,14 +156,14 @@ func (r *latencyTracker) services() []string {
 	return slices.Collect(maps.Keys(r.open))
 }
 
-// Removals returns the removals that clients have finished acknowledging since the last call. A client that has not
-// acknowledged after a minute is counted with that duration.
+// TakeRemovals returns the removals that clients have finished acknowledging since the last call, and forgets them. A
+// client that has not acknowledged after a minute is counted with that duration.
 func (l *Ledger) Removals(now time.Time) []Removal { return l.collectFinished(&l.removals, now) }
 
-// MeasureChanges enables Changes. It must be called before any client connects.
+// MeasureChanges enables TakeChanges. It must be called before any client connects.
 func (l *Ledger) MeasureChanges() { l.changes = &latencyTracker{includeAdded: true} }
 
-// Changes is like Removals, but covers every push that changed served endpoints.
+// TakeChanges is like TakeRemovals, but covers every push that changed served endpoints.
 func (l *Ledger) Changes(now time.Time) []Removal { return l.collectFinished(l.changes, now) }
 
 func (l *Ledger) collectFinished(r *latencyTracker, now time.Time) []Removal {

@@ -2,7 +2,8 @@ package ledger
 
 import "slices"
 
-// Rollout reports how many clients of a service have acknowledged its latest change: Have out of Of.
+// Rollout reports how many clients of a service have acknowledged its latest change (NumAcked), and how many clients it
+// has (Total).
 type Rollout struct {
 	Service  string
 	Push     uint64 // Push is the sequence number of that change.

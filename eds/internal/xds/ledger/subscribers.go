@@ -8,16 +8,16 @@ import (
 // Subscriber is a client that subscribes to a service.
 type Subscriber struct {
 	Node  string
-	From  netip.Addr // From is the client's machine, as identified by fleet.Party.
+	From  netip.Addr // Machine is the client's machine, as identified by fleet.Party.
 	Since time.Time  // Since is when the client connected or was last sent an updated cluster for the service.
 
-	NoPanic bool // NoPanic has the same meaning as in Account.
+	NoPanic bool // NoPanic is true if the client's clusters have Envoy's panic threshold disabled.
 
 	parts *partState
 }
 
-// HasPart reports whether the client has only a part of the service. An endpoint can leave a part while it remains in
-// service.
+// HasPart reports whether the client has only a subset (a part) of the service's endpoints. An endpoint can leave a
+// part while it remains in service.
 func (u Subscriber) HasPart() bool { return u.parts != nil }
 
 // Excludes reports whether the endpoint is outside the client's part.
