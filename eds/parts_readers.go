@@ -46,7 +46,7 @@ func openReaders(
 		DB:         base.db,
 		Unreadable: base.onUnreadable.Add,
 		Logger:     base.opts.Logger,
-		Removals:   evidence.clients.Removals,
+		Removals:   evidence.clients.TakeRemovals,
 	})
 	if err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func (s fleetAcks) clientCount() int {
 
 // statusAt returns how many clients have acknowledged the current state of the endpoint at addr.
 func (s fleetAcks) statusAt(addr netip.AddrPort) ledger.AckStatus {
-	ackStatus := s.local.At(addr)
+	ackStatus := s.local.StatusAt(addr)
 	for _, o := range s.remote {
 		ackStatus = o.AckAt(addr).Add(ackStatus)
 	}

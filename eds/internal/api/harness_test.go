@@ -171,7 +171,7 @@ func newRig(t testing.TB) *rig {
 		RefusesConnections: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &fakeKeyring{}, OnLimitReached: func(string) {},
 		TimeSeries: timeseries.New(timeseries.Options{TakeRequests: reports.DrainCounts, Servers: func() []*fleet.Member { return nil }, SaveOutages: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
 		History:    fakeHistory, RouteAcks: func(fleet.Route) ledger.AckStatus {
-			return ledger.AckStatus{Have: 2, Of: 3, Behind: []string{"edge-1"}}
+			return ledger.AckStatus{NumAcked: 2, Total: 3, Behind: []string{"edge-1"}}
 		},
 		Clients:     clients,
 		Losses:      func() status.Losses { return status.Losses{} },

@@ -60,7 +60,7 @@ type laggard struct{}
 
 func (laggard) ChangedSince(uint64) ([]string, uint64) { return []string{"myservice"}, 1 }
 func (laggard) Rollout(service string) ledger.Rollout {
-	return ledger.Rollout{Service: service, Push: 1, Of: 1, Behind: []string{"envoy-1"}}
+	return ledger.Rollout{Service: service, Push: 1, Total: 1, Behind: []string{"envoy-1"}}
 }
 
 func TestEventsHaveTheFormInTheDocument(t *testing.T) {

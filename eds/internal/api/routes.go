@@ -45,7 +45,7 @@ func viewRoute(r route.Rule, ackStatus ledger.AckStatus) client.Route {
 		Prefix:  r.Prefix,
 		Source:  string(r.Source),
 		Since:   r.Since,
-		Clients: client.Acked{Have: ackStatus.Have, Of: ackStatus.Of},
+		Clients: client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total},
 	}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service

@@ -76,10 +76,10 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	ackStatus := acks.statusAt(v.Host)
-	v.Clients = client.Behind{Have: ackStatus.Have, Of: ackStatus.Of, Behind: append([]string{}, ackStatus.Behind...)}
+	v.Clients = client.Behind{Have: ackStatus.NumAcked, Of: ackStatus.Total, Behind: append([]string{}, ackStatus.Behind...)}
 	if s.ApertureSize(len(s.Endpoints), a.Aperture) > 0 {
 		holders := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
-		v.Holders = &client.Holders{Have: holders.Have, Of: holders.Of, Nodes: append([]string{}, holders.Nodes...)}
+		v.Holders = &client.Holders{Have: holders.Count, Of: holders.Total, Nodes: append([]string{}, holders.Nodes...)}
 	}
 	if acks.load.Clients > 0 {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))

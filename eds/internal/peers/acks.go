@@ -43,9 +43,9 @@ type Ack struct {
 
 func ackOf(st ledger.AckStatus) Ack {
 	return Ack{
-		InService: st.In,
-		Acked:     st.Have,
-		Total:     st.Of,
+		InService: st.InService,
+		Acked:     st.NumAcked,
+		Total:     st.Total,
 		Behind:    st.Behind,
 	}
 }
@@ -53,8 +53,8 @@ func ackOf(st ledger.AckStatus) Ack {
 // Add returns st, which holds this server's counts, plus a, which holds another server's. If the two servers disagree
 // on whether the endpoint is in service, none of the other server's clients counts as up to date.
 func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
-	if st.Of += a.Total; a.InService == st.In {
-		st.Have += a.Acked
+	if st.Total += a.Total; a.InService == st.InService {
+		st.NumAcked += a.Acked
 	}
 	return st.WithBehind(a.Behind)
 }
@@ -93,7 +93,7 @@ func (src Sources) acks(q request) Acks {
 			continue
 		}
 		for addr, st := range acks.Each() {
-			if load := reported.At(addr); st.In || !st.Acked() || load != (loadstats.Load{}) {
+			if load := reported.At(addr); st.InService || !st.Acked() || load != (loadstats.Load{}) {
 				ack := ackOf(st)
 				ack.Load = load
 				s.Endpoints[addr] = ack

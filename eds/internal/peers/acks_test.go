@@ -20,19 +20,19 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	there.RecordRequest(envoy, "edge-2", false, time.Now())
 	envoy.Acks.Subscribe([]string{"web"})
 	p.loads = func(string) loadstats.Loads { return loadstats.Loads{Clients: 1, Total: loadstats.Load{Requests: 5}} }
-	p.standings, p.route = there.ServiceAcks, func(fleet.Route) ledger.AckStatus { return ledger.AckStatus{Have: 2, Of: 3} }
+	p.standings, p.route = there.ServiceAcks, func(fleet.Route) ledger.AckStatus { return ledger.AckStatus{NumAcked: 2, Total: 3} }
 
 	stays, leaves := netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
-	both := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: stays, In: true}, {Addr: leaves, In: true}}}}
-	out := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: leaves, Out: true}}}}
+	both := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: stays, InService: true}, {Addr: leaves, InService: true}}}}
+	out := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: leaves, Removed: true}}}}
 	acked := func(when string, endpoint netip.AddrPort, want string) {
 		t.Helper()
 		all := p.here.Acks(t.Context(), []string{"web"}, []string{"shop/api"})
 		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Total != 3 {
 			t.Fatalf("%s: %+v", when, all)
 		}
-		st := all[0].Services["web"].AckAt(endpoint).Add(here.ServiceAcks("web").At(endpoint))
-		if got := fmt.Sprint(st.Have, "/", st.Of, " ", st.Behind); got != want {
+		st := all[0].Services["web"].AckAt(endpoint).Add(here.ServiceAcks("web").StatusAt(endpoint))
+		if got := fmt.Sprint(st.NumAcked, "/", st.Total, " ", st.Behind); got != want {
 			t.Errorf("%s: %s, want %s", when, got, want)
 		}
 	}

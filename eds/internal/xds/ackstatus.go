@@ -57,11 +57,11 @@ func (s *Server) configAckStatus(name string, current bool, stateOf func(*client
 		case !state.subscribed || current && want == nil && has == nil:
 			continue
 		case current && want != nil && has != nil && has.Version == want.Version:
-			st.Have += len(c.clients)
+			st.NumAcked += len(c.clients)
 		default: // The client is behind, or is about to be sent a newer version.
 			behind = append(behind, c.clients...)
 		}
-		st.Of += len(c.clients)
+		st.Total += len(c.clients)
 	}
 	st.Behind = s.ledger.Nodes(behind)
 	return st

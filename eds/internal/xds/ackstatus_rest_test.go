@@ -36,7 +36,7 @@ func TestPollAcknowledgesTheAnswerBeforeIt(t *testing.T) {
 		is("it has not polled since", "out 0/1")
 		current := poll(old)
 		is("it polled with the version of before", "out 0/1")
-		if st := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)); len(st.Behind) != 1 || st.Behind[0] != "envoy-1" {
+		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)); len(st.Behind) != 1 || st.Behind[0] != "envoy-1" {
 			t.Errorf("behind are %q", st.Behind)
 		}
 		poll(old)
@@ -46,11 +46,11 @@ func TestPollAcknowledgesTheAnswerBeforeIt(t *testing.T) {
 
 		s.Update(settled(service("web", hostC)))
 		time.Sleep(minPollLife)
-		if st := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostB)); st.Have != 0 || st.Of != 1 {
+		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostB)); st.NumAcked != 0 || st.Total != 1 {
 			t.Errorf("it may still poll: %+v", st)
 		}
 		time.Sleep(time.Nanosecond)
-		if st := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostB)); st.Of != 0 {
+		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostB)); st.Total != 0 {
 			t.Errorf("it has stopped polling: %+v", st)
 		}
 	})

@@ -27,7 +27,7 @@ func (s *runningServer) standsAt(t *testing.T, service, addr, want string) {
 	var have string
 	// The sleep paces a bounded poll.
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		st := s.ledger.ServiceAcks(service).At(netip.MustParseAddrPort(addr))
+		st := s.ledger.ServiceAcks(service).StatusAt(netip.MustParseAddrPort(addr))
 		if have = describe(st); have == want {
 			return
 		}
@@ -38,12 +38,12 @@ func (s *runningServer) standsAt(t *testing.T, service, addr, want string) {
 func describe(st ledger.AckStatus) string {
 	what := "leaving"
 	switch {
-	case st.In:
+	case st.InService:
 		what = "in"
-	case st.Out:
+	case st.Removed:
 		what = "out"
 	}
-	return fmt.Sprintf("%s %d/%d", what, st.Have, st.Of)
+	return fmt.Sprintf("%s %d/%d", what, st.NumAcked, st.Total)
 }
 
 // stays fails when the standing of addr at web changes.
@@ -69,7 +69,7 @@ func TestStandingOfAnEndpointThatJoinsAndLeaves(t *testing.T) {
 		s.stands(t, hostB, "in 1/1")
 		c.ack(second)
 		s.stands(t, hostA, "in 1/1")
-		if id := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)).ID; id != someID {
+		if id := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).ID; id != someID {
 			t.Errorf("it is of %q", id)
 		}
 		s.Update(settled(service("web", hostB)))
@@ -110,7 +110,7 @@ func TestNACKIsNotAnAcknowledgement(t *testing.T) {
 		c.nack(next(t, c, "2", "web: "+hostB), "no")
 		s.eventually(t, "the NACK is noted", func(c ledger.Client) bool { return c.NACK != nil })
 		s.stays(t, hostA, "out 0/1")
-		if behind := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)).Behind; len(behind) != 1 || behind[0] != node.Id {
+		if behind := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).Behind; len(behind) != 1 || behind[0] != node.Id {
 			t.Errorf("behind are %q", behind)
 		}
 		s.Update(settled(service("web", hostB, hostC)))
@@ -169,7 +169,7 @@ func TestNewProcessAtAnAddressIsInOnceAcknowledged(t *testing.T) {
 			c.ack(r)
 		}
 		s.stands(t, hostA, "in 1/1")
-		if id := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)).ID; id != again.Endpoints[0].ID {
+		if id := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)).ID; id != again.Endpoints[0].ID {
 			t.Errorf("it is of %q", id)
 		}
 	})

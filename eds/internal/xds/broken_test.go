@@ -26,7 +26,7 @@ func opened(t *testing.T, s *Server, node string, seq uint64) *ledger.Account {
 
 // goneFrom returns what clients have acknowledged of hostA having left, as receipts see it.
 func goneFrom(s *Server) string {
-	return describe(s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostA)))
+	return describe(s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostA)))
 }
 
 // left is a server whose one client, of the node "a", has hostA and hostB, or only
@@ -72,7 +72,7 @@ func TestStreamThatBreaksDuringADepartureIsWaitedFor(t *testing.T) {
 		s.ledger.Close(c, true, time.Now())
 		is(s, "it had acknowledged, it is not waited for", "out 1/1")
 		s.Update(settled(service("web", hostC)))
-		if st := s.ledger.ServiceAcks("web").At(netip.MustParseAddrPort(hostB)); st.Acked() {
+		if st := s.ledger.ServiceAcks("web").StatusAt(netip.MustParseAddrPort(hostB)); st.Acked() {
 			t.Error("what left after it broke is not known to it")
 		}
 	})

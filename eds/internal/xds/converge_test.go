@@ -122,8 +122,8 @@ func (w *walk) ends() {
 		}
 	}
 	for _, name := range want {
-		if st := w.s.RouteAckStatus(fleet.Route{Host: name, Prefix: "/"}); st.Have != 1 || st.Of != 1 {
-			w.t.Errorf("%d of %d clients have the route to %s", st.Have, st.Of, name)
+		if st := w.s.RouteAckStatus(fleet.Route{Host: name, Prefix: "/"}); st.NumAcked != 1 || st.Total != 1 {
+			w.t.Errorf("%d of %d clients have the route to %s", st.NumAcked, st.Total, name)
 		}
 	}
 }

@@ -91,11 +91,13 @@ func TestDepartureWaitsForEveryClientOfTheService(t *testing.T) {
 		slow.ack(last)
 		slow.ack(next(t, slow, "3", "web: "+hostB))
 		s.leaves(t, "web", hostB)
-		standing := func() ledger.AckStatus { return s.ledger.ServiceAcks("web").At(registrytest.Endpoint(hostA).Addr) }
+		standing := func() ledger.AckStatus {
+			return s.ledger.ServiceAcks("web").StatusAt(registrytest.Endpoint(hostA).Addr)
+		}
 		for deadline := time.Now().Add(patience); !standing().Acked() && time.Now().Before(deadline); {
 			time.Sleep(time.Millisecond) // This paces the poll until the server has read the last ACK.
 		}
-		if st := standing(); !st.Out || !st.Acked() {
+		if st := standing(); !st.Removed || !st.Acked() {
 			t.Errorf("with all of it acknowledged the host stands at %+v", st)
 		}
 		s.Update(settled(service("web", hostB, hostC)))

@@ -175,7 +175,7 @@ func TestRoutesFollowClustersThatWereRejectedTogether(t *testing.T) {
 func reaches(t *testing.T, s *Server, name string, want bool) {
 	t.Helper()
 	synctest.Wait()
-	if st := s.ServiceAcks(name).At(service(name, hostA).Endpoints[0].Addr); st.Acked() != want {
+	if st := s.ServiceAcks(name).StatusAt(service(name, hostA).Endpoints[0].Addr); st.Acked() != want {
 		t.Errorf("the client stands at %+v for %s, want %t", st, name, want)
 	}
 }
@@ -219,8 +219,8 @@ func TestHoldersOfARouteAreCounted(t *testing.T) {
 		holders := func(host string, have, of int) {
 			t.Helper()
 			synctest.Wait()
-			if st := s.RouteAckStatus(fleet.Route{Host: host, Prefix: "/"}); st.Have != have || st.Of != of || len(st.Behind) != of-have {
-				t.Errorf("%d of %d have the route to %s, %q are behind, want %d of %d", st.Have, st.Of, host, st.Behind, have, of)
+			if st := s.RouteAckStatus(fleet.Route{Host: host, Prefix: "/"}); st.NumAcked != have || st.Total != of || len(st.Behind) != of-have {
+				t.Errorf("%d of %d have the route to %s, %q are behind, want %d of %d", st.NumAcked, st.Total, host, st.Behind, have, of)
 			}
 		}
 		first, second := open(), open()
@@ -252,8 +252,8 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 		holders := func(have, of int) {
 			t.Helper()
 			synctest.Wait()
-			if st := s.ClusterAckStatus("a"); st.Have != have || st.Of != of {
-				t.Errorf("%d of %d have the cluster, want %d of %d", st.Have, st.Of, have, of)
+			if st := s.ClusterAckStatus("a"); st.NumAcked != have || st.Total != of {
+				t.Errorf("%d of %d have the cluster, want %d of %d", st.NumAcked, st.Total, have, of)
 			}
 		}
 		holders(0, 1)
@@ -273,8 +273,8 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 			e.answer(t, routing.ClusterURL, false)
 			holders(1, 1)
 		}
-		if st := s.ClusterAckStatus("none"); st.Of != 0 {
-			t.Errorf("%d clients follow a cluster that does not exist", st.Of)
+		if st := s.ClusterAckStatus("none"); st.Total != 0 {
+			t.Errorf("%d clients follow a cluster that does not exist", st.Total)
 		}
 	})
 }
@@ -286,8 +286,8 @@ func TestClientWithoutTheRouteIsBehind(t *testing.T) {
 		standing := func(have, of int) {
 			t.Helper()
 			synctest.Wait()
-			if st := s.ServiceAcks("a").At(service("a", hostA).Endpoints[0].Addr); st.Have != have || st.Of != of {
-				t.Errorf("%d of %d have the endpoint, want %d of %d", st.Have, st.Of, have, of)
+			if st := s.ServiceAcks("a").StatusAt(service("a", hostA).Endpoints[0].Addr); st.NumAcked != have || st.Total != of {
+				t.Errorf("%d of %d have the endpoint, want %d of %d", st.NumAcked, st.Total, have, of)
 			}
 		}
 		standing(0, 1)

@@ -16,7 +16,7 @@ const clusterWarmupTime = 2 * time.Second
 func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 	lacking := make(map[loadstats.Reporter]bool)
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
-		who := loadstats.Reporter{Node: u.Node, From: u.From}
+		who := loadstats.Reporter{Node: u.Node, From: u.Machine}
 		others, known := lacking[who]
 		lacking[who] = u.Excludes(e.Addr) && (others || !known)
 	}
@@ -37,12 +37,12 @@ func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr 
 	}
 	var machines []netip.Addr
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
-		if cleared[loadstats.Reporter{Node: u.Node, From: u.From}] && lingering[u.NoPanic] &&
+		if cleared[loadstats.Reporter{Node: u.Node, From: u.Machine}] && lingering[u.NoPanic] &&
 			!u.HasPart() && e.ServedSince.After(u.Since.Add(clusterWarmupTime)) {
 			continue
 		}
-		if !slices.Contains(machines, u.From) {
-			machines = append(machines, u.From)
+		if !slices.Contains(machines, u.Machine) {
+			machines = append(machines, u.Machine)
 		}
 	}
 	slices.SortFunc(machines, netip.Addr.Compare)

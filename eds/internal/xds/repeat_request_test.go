@@ -71,8 +71,8 @@ func TestRequestWithoutNamesAsksForNothing(t *testing.T) {
 		c.subscribe()
 		s.eventually(t, "heard", func(c ledger.Client) bool { return c.Node == node.GetId() })
 		s.Update(settled(service("web", hostB)))
-		if st := s.ledger.ServiceAcks("web").At(registrytest.Endpoint(hostA).Addr); st.Of != 0 {
-			t.Errorf("the removal of a host waits for %d clients that ask for nothing", st.Of)
+		if st := s.ledger.ServiceAcks("web").StatusAt(registrytest.Endpoint(hostA).Addr); st.Total != 0 {
+			t.Errorf("the removal of a host waits for %d clients that ask for nothing", st.Total)
 		}
 		c.subscribe("web")
 		c.ack(next(t, c, "1", "web: "+hostB)) // the first response: nothing was sent before
@@ -101,8 +101,8 @@ func TestClientThatUnsubscribesTheWildcardIsNoLongerWaitedFor(t *testing.T) {
 			c.ack(next(t, c, "2", "web: "+hostB))
 			s.eventually(t, "client of one service", subscribed("web"))
 			s.Update(settled(service("web", hostB)))
-			if st := s.ledger.ServiceAcks("api").At(registrytest.Endpoint(hostA).Addr); st.Of != 0 {
-				t.Errorf("the removal of a host waits for %d clients", st.Of)
+			if st := s.ledger.ServiceAcks("api").StatusAt(registrytest.Endpoint(hostA).Addr); st.Total != 0 {
+				t.Errorf("the removal of a host waits for %d clients", st.Total)
 			}
 		})
 	}

@@ -103,7 +103,7 @@ func (s *stream) watchEndpoints(change resources.WatchRequest, notify func()) (c
 	}
 	if !s.started {
 		s.server.authorizer.addStream(s)
-		s.watcher.ApertureID = aperture.ClientOf(s.node, s.client.From())
+		s.watcher.ApertureID = aperture.ClientOf(s.node, s.client.Machine())
 	}
 	s.started = true
 	s.reportDeniedNames(change.Add)

@@ -225,7 +225,7 @@ func (r *Receipts) process(ctx context.Context, snap *registry.Snapshot, members
 			continue
 		}
 		waiting = append(waiting, m)
-		r.sendIfDue(ctx, m, state, acksOf(m.Service).At(m.Endpoint.Addr), now)
+		r.sendIfDue(ctx, m, state, acksOf(m.Service).StatusAt(m.Endpoint.Addr), now)
 	}
 	r.waiting = waiting
 }
@@ -294,21 +294,21 @@ func (r *Receipts) sendIfDue(
 	acks ledger.AckStatus,
 	now time.Time,
 ) {
-	receipt := fleet.Receipt{Revision: state.revision, Clients: acks.Of}
-	if now.Before(state.retryAt) || state.done && acks.Of <= state.clients && !r.recheckUnconfirmed(m, state, now) {
+	receipt := fleet.Receipt{Revision: state.revision, Clients: acks.Total}
+	if now.Before(state.retryAt) || state.done && acks.Total <= state.clients && !r.recheckUnconfirmed(m, state, now) {
 		return
 	}
-	removed, busy := acks.Out || acks.ID != m.ID && acks.In, false
-	if state.isRemoval() && !acks.In && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
+	removed, busy := acks.Removed || acks.ID != m.ID && acks.InService, false
+	if state.isRemoval() && !acks.InService && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
 		removed, busy = r.advanceDrain(m, state, acks, now)
 	}
 	switch {
 	case state.isRemoval() && removed && acks.Acked():
 		receipt.State, state.done = fleet.ReceiptGone, true
-		receipt.Programs, receipt.Behind = acks.Programs.Count, string(fleet.MachinesOf(state.unconfirmed))
-	case !state.isRemoval() && acks.In && acks.ID == m.ID && acks.Acked() && acks.Of > 0:
+		receipt.Programs, receipt.Behind = acks.Proxyless.Count, string(fleet.MachinesOf(state.unconfirmed))
+	case !state.isRemoval() && acks.InService && acks.ID == m.ID && acks.Acked() && acks.Total > 0:
 		receipt.State, state.done = fleet.ReceiptServing, true
-		receipt.Programs, receipt.Behind = acks.Programs.Count, strings.Join(acks.Programs.Names, ", ")
+		receipt.Programs, receipt.Behind = acks.Proxyless.Count, strings.Join(acks.Proxyless.Names, ", ")
 	case state.isRemoval() && !state.done && now.Sub(state.since) >= pendingInterval &&
 		now.Sub(state.lastProgressAt) >= pendingInterval:
 		receipt.State, receipt.Behind, state.lastProgressAt = fleet.ReceiptPending, strings.Join(acks.Behind, ", "), now
@@ -323,7 +323,7 @@ func (r *Receipts) sendIfDue(
 		r.observe(changeKind(m, state), now.Sub(state.since))
 	}
 	if state.done {
-		state.clients = acks.Of
+		state.clients = acks.Total
 	}
 	r.deliver(ctx, m, state, receipt)
 }
@@ -348,10 +348,10 @@ func (r *Receipts) advanceDrain(
 	switch {
 	case !state.releasedAt.IsZero():
 		// The clients of a lost EDS server may have connected since.
-		if state.revisionSeenAt.After(state.releasedAt) || state.clients > 0 && acks.Of > state.clients {
+		if state.revisionSeenAt.After(state.releasedAt) || state.clients > 0 && acks.Total > state.clients {
 			state.unconfirmed = r.requests.UnconfirmedMachines(e)
 		}
-		return acks.Out, false
+		return acks.Removed, false
 	case !acks.Acked():
 		state.quietSince = time.Time{}
 		return false, false
@@ -369,7 +369,7 @@ func (r *Receipts) advanceDrain(
 	}
 	state.releasedAt, state.servedSince = now, time.Time{}
 	r.requests.StopLingering(e)
-	return acks.Out, false
+	return acks.Removed, false
 }
 
 // recheckUnconfirmed reports whether load reports have confirmed some of the machines that the last receipt listed as

@@ -120,7 +120,7 @@ func (r *Ramps) advance(snap *registry.Snapshot, ramp override.Ramp, pos split.P
 		Elapsed:        ramp.Elapsed,
 		Course:         ramp.Course,
 		RolledBack:     ramp.Rollback != nil,
-		Acked:          func() bool { all := r.Rollout(ramp.Service); return all.Have == all.Of },
+		Acked:          func() bool { all := r.Rollout(ramp.Service); return all.NumAcked == all.Total },
 		PeersReachable: func() bool { return !snap.Isolated && r.PeersReachable() },
 	}
 	if pos.Step != split.RolledBack && !obs.RolledBack {

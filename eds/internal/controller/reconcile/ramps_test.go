@@ -60,9 +60,9 @@ func startRamp(t *testing.T) *rampFixture {
 		Overrides: store,
 		Rollout: func(string) ledger.Rollout {
 			if r.behind {
-				return ledger.Rollout{Have: 1, Of: 2}
+				return ledger.Rollout{NumAcked: 1, Total: 2}
 			}
-			return ledger.Rollout{Have: 2, Of: 2}
+			return ledger.Rollout{NumAcked: 2, Total: 2}
 		},
 		Clients: func(known uint64) ([]ledger.Client, uint64) {
 			if r.nack == nil {

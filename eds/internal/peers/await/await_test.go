@@ -72,7 +72,7 @@ func newServer(t *testing.T, id byte) *server {
 // standings is what a server says of its clients at one moment.
 type standings map[netip.AddrPort]ledger.AckStatus
 
-func (s standings) At(addr netip.AddrPort) ledger.AckStatus { return s[addr] }
+func (s standings) StatusAt(addr netip.AddrPort) ledger.AckStatus { return s[addr] }
 
 func (s *server) snapshot(string) ServiceAcks {
 	s.mu.Lock()
@@ -97,10 +97,10 @@ func (s *server) receive(of replica.Stamp) {
 
 // What clients have of an endpoint.
 var (
-	served = ledger.AckStatus{In: true, Have: 1, Of: 1}
-	leaves = ledger.AckStatus{Have: 1, Of: 1}
-	gone   = ledger.AckStatus{Out: true, Have: 1, Of: 1}
-	behind = ledger.AckStatus{Out: true, Of: 1, Behind: []string{"edge-7"}}
+	served = ledger.AckStatus{InService: true, NumAcked: 1, Total: 1}
+	leaves = ledger.AckStatus{NumAcked: 1, Total: 1}
+	gone   = ledger.AckStatus{Removed: true, NumAcked: 1, Total: 1}
+	behind = ledger.AckStatus{Removed: true, Total: 1, Behind: []string{"edge-7"}}
 )
 
 // pool is the first of servers, which asks the others.
@@ -151,7 +151,7 @@ func TestWaitNamesWhatIsBehind(t *testing.T) {
 		want string
 	}{
 		"a client":                      {set: func(b *server) { b.set(drained, behind) }, want: "edge-7"},
-		"a client without a name":       {set: func(b *server) { b.set(drained, ledger.AckStatus{Out: true, Of: 1, Behind: []string{""}}) }, want: "a client without a node id"},
+		"a client without a name":       {set: func(b *server) { b.set(drained, ledger.AckStatus{Removed: true, Total: 1, Behind: []string{""}}) }, want: "a client without a node id"},
 		"an endpoint still served":      {set: func(b *server) { b.set(drained, served) }, want: "EDS server 02000000-0000-0000-0000-000000000000 at 10.0.0.2:7946: 10.0.0.7:8081 is still served"},
 		"an endpoint about to leave":    {set: func(b *server) { b.set(drained, leaves) }, want: "is still served"},
 		"a server without the override": {set: func(b *server) { b.receive(replica.Stamp{Wall: 4}) }, want: "it has not received the override"},
@@ -224,7 +224,7 @@ func TestOtherChangesDoNotMatter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newServer(t, 1)
 		a.set(drained, gone)
-		a.set(other, ledger.AckStatus{In: true, Of: 1, Behind: []string{"edge-7"}})
+		a.set(other, ledger.AckStatus{InService: true, Total: 1, Behind: []string{"edge-7"}})
 		a.receive(replica.Stamp{Wall: 6})
 		if acked, _, names := pool(t, a).Wait(t.Context(), question(), time.Second); !acked {
 			t.Errorf("behind: %q", names)
@@ -264,7 +264,7 @@ func waitsFor(t *testing.T, q Question) {
 
 func TestQuestionAboutAProcess(t *testing.T) {
 	old, successor := uuid.UUID{8}, uuid.UUID{9}
-	at := standings{drained: {In: true, ID: successor, Have: 1, Of: 1}}
+	at := standings{drained: {InService: true, ID: successor, NumAcked: 1, Total: 1}}
 	for _, c := range []struct {
 		q    Question
 		want bool

@@ -20,7 +20,7 @@ const wakeCoalesceInterval = 2 * time.Millisecond
 
 // ServiceAcks is a snapshot of what the clients of one service have acknowledged.
 type ServiceAcks interface {
-	At(addr netip.AddrPort) ledger.AckStatus
+	StatusAt(addr netip.AddrPort) ledger.AckStatus
 }
 
 // LocalOptions holds the data sources of a Local. ServiceAcks, Cluster and Route are not called until Update has

@@ -75,7 +75,7 @@ func (a *Answer) addLagging(nodes []string) {
 
 // add merges the ACK status of a cluster or a route into a.
 func (a *Answer) add(st ledger.AckStatus) {
-	a.Acked, a.AckedClients = a.Acked && st.Acked(), max(a.AckedClients, st.Have)
+	a.Acked, a.AckedClients = a.Acked && st.Acked(), max(a.AckedClients, st.NumAcked)
 	a.addLagging(st.Behind)
 }
 
@@ -84,12 +84,12 @@ func (a *Answer) add(st ledger.AckStatus) {
 func (q Question) evaluate(acks ServiceAcks) Answer {
 	a := Answer{Acked: true, AckedClients: math.MaxInt}
 	check := func(addr netip.AddrPort, wanted bool, otherwise string) {
-		st := acks.At(addr)
-		a.AckedClients = min(a.AckedClients, st.Have)
+		st := acks.StatusAt(addr)
+		a.AckedClients = min(a.AckedClients, st.NumAcked)
 		// A manually listed address matches any process.
-		served := st.In && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
+		served := st.InService && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
 		switch {
-		case served != wanted || !st.In && !st.Out:
+		case served != wanted || !st.InService && !st.Removed:
 			// If st says neither that the endpoint is in service nor that it is out, it is about to be removed.
 			a.Acked, a.AckedClients, a.Reason = false, 0, addr.String()+" "+otherwise
 		case !st.Acked():
@@ -105,7 +105,7 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 	}
 	if len(q.Served)+len(q.NotServed) == 0 {
 		if a.AckedClients = 0; !q.Cluster {
-			a.AckedClients = acks.At(netip.AddrPort{}).Of
+			a.AckedClients = acks.StatusAt(netip.AddrPort{}).Total
 		}
 	}
 	return a

@@ -36,7 +36,7 @@ func (f *fakeRollouts) set(service string, changed bool, have, of int) {
 		f.last++
 		f.all[i].Push = f.last
 	}
-	f.all[i].Have, f.all[i].Of = have, of
+	f.all[i].NumAcked, f.all[i].Total = have, of
 }
 
 func (f *fakeRollouts) ChangedSince(after uint64) (services []string, last uint64) {

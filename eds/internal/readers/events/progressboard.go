@@ -47,7 +47,7 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 	defer h.mu.Unlock()
 	b := &h.progress
 	b.entries = slices.DeleteFunc(b.entries, func(p progressEntry) bool {
-		return p.Have == p.Of && now.Sub(p.postedAt) > completedProgressTTL
+		return p.NumAcked == p.Total && now.Sub(p.postedAt) > completedProgressTTL
 	})
 	was := b.last
 	for _, r := range found {
@@ -64,12 +64,12 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 	i := slices.IndexFunc(b.entries, func(p progressEntry) bool { return p.Service == r.Service })
 	switch {
-	case i < 0 && r.Have == r.Of && (r.Push <= baseline || r.Of == 0), i >= 0 && b.entries[i].same(r):
+	case i < 0 && r.NumAcked == r.Total && (r.Push <= baseline || r.Total == 0), i >= 0 && b.entries[i].same(r):
 		return
 	case i >= 0:
 		b.entries = slices.Delete(b.entries, i, i+1)
 	}
-	data, err := json.Marshal(Progress{r.Service, r.Have, r.Of, append([]string{}, r.Behind...)})
+	data, err := json.Marshal(Progress{r.Service, r.NumAcked, r.Total, append([]string{}, r.Behind...)})
 	if err != nil { // Plain values always encode.
 		return
 	}
@@ -83,7 +83,7 @@ func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 }
 
 func (p progressEntry) same(r ledger.Rollout) bool {
-	return p.Push == r.Push && p.Have == r.Have && p.Of == r.Of && slices.Equal(p.Behind, r.Behind)
+	return p.Push == r.Push && p.NumAcked == r.NumAcked && p.Total == r.Total && slices.Equal(p.Behind, r.Behind)
 }
 
 // eventsAfter returns up to limit events with sequence numbers after the given one, and the number of the last event

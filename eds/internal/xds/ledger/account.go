@@ -13,7 +13,7 @@ import (
 // holds who the client is and, in Acks, what it has been sent and has acknowledged.
 type Account struct {
 	Transport   string     // Transport is one of the Transport constants.
-	from        netip.Addr // The client's machine, to which the per-address limits apply.
+	machine     netip.Addr // The client's machine, to which the per-address limits apply.
 	Acks        Acks
 	AllClusters atomic.Bool // AllClusters is true if the client subscribes to the clusters of all services.
 	Proxyless   atomic.Bool // Proxyless is true for a proxyless gRPC application.
@@ -39,11 +39,11 @@ type Account struct {
 	certExpiredAt  time.Time     // When the client's certificate expired.
 }
 
-func (l *Ledger) newAccount(transport string, from netip.Addr, peer string, now time.Time) *Account {
+func (l *Ledger) newAccount(transport string, machine netip.Addr, peer string, now time.Time) *Account {
 	c := &Account{
 		Acks:        Acks{maxNames: l.maxNames, removals: &l.removals, changes: l.changes},
 		Transport:   transport,
-		from:        from,
+		machine:     machine,
 		peer:        peer,
 		connectedAt: now,
 		lastSeen:    now,
@@ -53,7 +53,7 @@ func (l *Ledger) newAccount(transport string, from netip.Addr, peer string, now 
 }
 
 // Machine returns the address that stands for the client's machine, as computed by fleet.Party.
-func (c *Account) From() netip.Addr { return c.from }
+func (c *Account) Machine() netip.Addr { return c.machine }
 
 // SetLocality records where a client runs.
 func (l *Ledger) SetLocality(c *Account, locality fleet.Locality) {

@@ -121,8 +121,8 @@ func (a *Acks) RecordSent(resp Response, replaces bool) {
 	}
 	a.pending, a.buildingResponse = append(a.pending, resp), false
 	a.recordItemsSent(resp.Items)
-	for _, i := range resp.Items {
-		a.recordPartSent(i, resp.Seq)
+	for _, item := range resp.Items {
+		a.recordPartSent(item, resp.Seq)
 	}
 }
 
@@ -130,9 +130,9 @@ func (a *Acks) RecordSent(resp Response, replaces bool) {
 func (a *Acks) MarkCurrent(seq uint64, items []Item) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, i := range items {
-		if ent := a.entries.findOrAdd(i.Name, a.maxNames); ent != nil {
-			v := internVersion(i.Version)
+	for _, item := range items {
+		if ent := a.entries.findOrAdd(item.Name, a.maxNames); ent != nil {
+			v := internVersion(item.Version)
 			*ent = entry{name: ent.name, acked: v, seq: seq}
 			a.unacked.forget(ent.name)
 		}
@@ -217,9 +217,9 @@ func (a *Acks) AckPoll(version string, current Response) bool {
 	default:
 		for i := range a.entries {
 			ent := &a.entries[i]
-			was := a.unacked.get(ent)
+			sent := a.unacked.get(ent)
 			ent.acked, ent.seq = internedVersion{}, 0
-			a.unacked.set(ent, was)
+			a.unacked.set(ent, sent)
 		}
 		return false
 	}
@@ -297,12 +297,12 @@ func (a *Acks) advance(name, version string, seq uint64) bool {
 		ent.seq = max(ent.seq, seq)
 		return true
 	}
-	for _, s := range slices.Backward(a.pending) {
-		if i, ok := slices.BinarySearchFunc(s.Items, name, func(i Item, name string) int {
+	for _, resp := range slices.Backward(a.pending) {
+		if i, ok := slices.BinarySearchFunc(resp.Items, name, func(i Item, name string) int {
 			return strings.Compare(i.Name, name)
 		}); ok {
-			s.Items[i].seq = seq
-			return s.Items[i].Version == version
+			resp.Items[i].seq = seq
+			return resp.Items[i].Version == version
 		}
 	}
 	return false
@@ -354,31 +354,31 @@ func (a *Acks) recordItemsSent(items []Item) {
 	if a.unacked == nil {
 		a.unacked = make(unacked, len(items))
 	}
-	for _, i := range items {
-		ent := a.entries.findOrAdd(i.Name, a.maxNames)
+	for _, item := range items {
+		ent := a.entries.findOrAdd(item.Name, a.maxNames)
 		if ent == nil {
 			continue
 		}
-		a.unacked.set(ent, lastSent{internVersion(i.Version), cmp.Or(a.unacked.get(ent).behindSince, now)})
+		a.unacked.set(ent, lastSent{internVersion(item.Version), cmp.Or(a.unacked.get(ent).behindSince, now)})
 	}
 }
 
 // accept records that the client has applied a response, and reports whether any of the content was new to it. Nothing
 // is new if the push changed only other services.
-func (a *Acks) accept(s Response) (isNew bool) {
-	for _, i := range s.Items {
-		seq := max(s.Seq, i.seq)
-		if ent := a.entries.find(i.Name); ent != nil && seq >= ent.seq {
-			was := a.unacked.get(ent)
-			a.removals.recordAck(a.client, i.Name, ent.seq, seq)
-			a.changes.recordAck(a.client, i.Name, ent.seq, seq)
-			isNew = isNew || ent.acked != internVersion(i.Version)
-			ent.acked, ent.seq = internVersion(i.Version), seq
-			a.recordPartAcked(i)
-			if was.internedVersion == ent.acked {
-				was.behindSince = 0
+func (a *Acks) accept(resp Response) (isNew bool) {
+	for _, item := range resp.Items {
+		seq := max(resp.Seq, item.seq)
+		if ent := a.entries.find(item.Name); ent != nil && seq >= ent.seq {
+			sent := a.unacked.get(ent)
+			a.removals.recordAck(a.client, item.Name, ent.seq, seq)
+			a.changes.recordAck(a.client, item.Name, ent.seq, seq)
+			isNew = isNew || ent.acked != internVersion(item.Version)
+			ent.acked, ent.seq = internVersion(item.Version), seq
+			a.recordPartAcked(item)
+			if sent.internedVersion == ent.acked {
+				sent.behindSince = 0
 			}
-			a.unacked.set(ent, was)
+			a.unacked.set(ent, sent)
 		}
 	}
 	return isNew

@@ -19,9 +19,9 @@ const maxRemovedAddresses = 10_000
 type Change struct {
 	Addr netip.AddrPort
 	// ID identifies the process at Addr. It is uuid.Nil if there is none, or if the endpoint was added manually.
-	ID  uuid.UUID
-	In  bool // InService is true if the endpoint is in the assignment and not leaving.
-	Out bool // Removed is true if the endpoint is not in the assignment at all.
+	ID        uuid.UUID
+	InService bool // InService is true if the endpoint is in the assignment and not leaving.
+	Removed   bool // Removed is true if the endpoint is not in the assignment at all.
 }
 
 // Publication lists what a push changed in one service.
@@ -52,35 +52,35 @@ func newPushHistory() *pushHistory {
 }
 
 // apply records the changes of a push, and returns the endpoints that it took out of service.
-func (s *pushHistory) apply(seq uint64, changes []Change) (removed []Removed) {
-	if len(changes) > 0 && s.shared {
-		s.byAddr, s.shared = maps.Clone(s.byAddr), false
+func (h *pushHistory) apply(seq uint64, changes []Change) (removed []Removed) {
+	if len(changes) > 0 && h.shared {
+		h.byAddr, h.shared = maps.Clone(h.byAddr), false
 	}
 	for _, c := range changes {
-		if was := s.byAddr[c.Addr]; was.In && !c.In {
+		if was := h.byAddr[c.Addr]; was.InService && !c.InService {
 			removed = append(removed, Removed{c.Addr, was.ID})
 		}
-		if s.byAddr[c.Addr].Out {
-			s.removedCount--
+		if h.byAddr[c.Addr].Removed {
+			h.removedCount--
 		}
-		if c.Out {
-			s.removedCount++
+		if c.Removed {
+			h.removedCount++
 		}
-		s.byAddr[c.Addr], s.lastPush = pushedChange{c, seq}, seq
+		h.byAddr[c.Addr], h.lastPush = pushedChange{c, seq}, seq
 	}
-	if s.removedCount > maxRemovedAddresses { // Forget the removed addresses. The oldest were acknowledged long ago.
-		maps.DeleteFunc(s.byAddr, func(_ netip.AddrPort, p pushedChange) bool { return p.Out })
-		s.removedCount = 0
+	if h.removedCount > maxRemovedAddresses { // Forget the removed addresses. The oldest were acknowledged long ago.
+		maps.DeleteFunc(h.byAddr, func(_ netip.AddrPort, p pushedChange) bool { return p.Removed })
+		h.removedCount = 0
 	}
 	return removed
 }
 
 // affectedEndpoints returns the changed endpoints that are in service either before or after the changes.
-func (s *pushHistory) affectedEndpoints(changes []Change) (list []Removed) {
+func (h *pushHistory) affectedEndpoints(changes []Change) (list []Removed) {
 	for _, c := range changes {
-		if was := s.byAddr[c.Addr]; c.In {
+		if was := h.byAddr[c.Addr]; c.InService {
 			list = append(list, Removed{c.Addr, c.ID})
-		} else if was.In {
+		} else if was.InService {
 			list = append(list, Removed{c.Addr, was.ID})
 		}
 	}
@@ -130,16 +130,16 @@ func (l *Ledger) pruneRemovedServices() {
 // AckStatus reports how many clients have acknowledged the latest change to an endpoint or a route. InService, Removed
 // and ID apply only to endpoints.
 type AckStatus struct {
-	In  bool      // InService is true if the endpoint is in the assignment and not leaving.
-	Out bool      // Removed is true if the endpoint is not in the assignment at all.
-	ID  uuid.UUID // ID identifies the member if InService is true.
+	InService bool      // InService is true if the endpoint is in the assignment and not leaving.
+	Removed   bool      // Removed is true if the endpoint is not in the assignment at all.
+	ID        uuid.UUID // ID identifies the member if InService is true.
 	// NumAcked counts the clients that have acknowledged this state, including the weight and tags. It also counts the
 	// clients that receive only a subset (a part) of the service that does not contain the endpoint.
-	Have   int
-	Of     int      // Total counts the clients that subscribe to the service, or to routes.
-	Behind []string // Behind lists the node IDs of up to ten clients that have not acknowledged the change, sorted.
+	NumAcked int
+	Total    int      // Total counts the clients that subscribe to the service, or to routes.
+	Behind   []string // Behind lists the node IDs of up to ten clients that have not acknowledged the change, sorted.
 
-	Programs ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
+	Proxyless ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
 }
 
 // ProxylessClients describes proxyless gRPC applications. They are reported separately because they may stay connected
@@ -150,7 +150,7 @@ type ProxylessClients struct {
 }
 
 // Acked reports whether every client has acknowledged the change.
-func (s AckStatus) Acked() bool { return s.Have == s.Of }
+func (s AckStatus) Acked() bool { return s.NumAcked == s.Total }
 
 // maxBehind is the maximum number of nodes that an AckStatus lists.
 const maxBehind = 10
@@ -190,7 +190,7 @@ func proxylessClientsOf(clients []clientProgress) (p ProxylessClients) {
 			continue
 		}
 		if p.Count++; p.Count <= maxBehind {
-			p.Names = append(p.Names, c.node+" at "+c.proxyless.from.String())
+			p.Names = append(p.Names, c.node+" at "+c.proxyless.machine.String())
 		}
 	}
 	slices.Sort(p.Names)
@@ -241,48 +241,48 @@ func (s ServiceAcks) Clients() int { return len(s.acked) }
 
 // StatusAt returns the AckStatus of the endpoint at addr. An address that was never pushed is out of the assignment,
 // and needs no further acknowledgement.
-func (s ServiceAcks) At(addr netip.AddrPort) AckStatus {
+func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 	p, ok := s.byAddr[addr]
 	if !ok {
-		p.Out = true
+		p.Removed = true
 	}
 	// A client that has acknowledged nothing may have connected with any content, so it counts as behind.
 	seq := max(p.seq, 1)
 	behind := sort.Search(len(s.acked), func(i int) bool { return s.acked[i].seq >= seq })
-	ent := AckStatus{
-		In:       p.In,
-		Out:      p.Out,
-		ID:       p.ID,
-		Of:       len(s.acked),
-		Have:     len(s.acked) - behind,
-		Programs: s.proxyless,
+	status := AckStatus{
+		InService: p.InService,
+		Removed:   p.Removed,
+		ID:        p.ID,
+		Total:     len(s.acked),
+		NumAcked:  len(s.acked) - behind,
+		Proxyless: s.proxyless,
 	}
 	if !s.hasParts {
 		behind = min(behind, maxBehind)
 	}
 	for _, c := range s.acked[:behind] {
 		if c.parts.isUnaffected(addr, seq) {
-			ent.Have++
-		} else if len(ent.Behind) < maxBehind {
-			ent.Behind = append(ent.Behind, c.node)
+			status.NumAcked++
+		} else if len(status.Behind) < maxBehind {
+			status.Behind = append(status.Behind, c.node)
 		}
 	}
-	if p.In {
-		s.addUnrouted(&ent, addr, seq)
+	if p.InService {
+		s.addUnrouted(&status, addr, seq)
 	} else if s.otherReaders != nil {
 		have, others := s.otherReaders(addr)
-		ent.Have, ent.Of, ent.Behind = ent.Have+have, ent.Of+have+
-			len(others), append(ent.Behind, others[:min(len(others), maxBehind-len(ent.Behind))]...)
+		status.NumAcked, status.Total, status.Behind = status.NumAcked+have, status.Total+have+
+			len(others), append(status.Behind, others[:min(len(others), maxBehind-len(status.Behind))]...)
 	}
-	slices.Sort(ent.Behind)
-	return ent
+	slices.Sort(status.Behind)
+	return status
 }
 
 // Each iterates over the AckStatus of every pushed endpoint that has not been forgotten.
 func (s ServiceAcks) Each() iter.Seq2[netip.AddrPort, AckStatus] {
 	return func(yield func(netip.AddrPort, AckStatus) bool) {
 		for addr := range s.byAddr {
-			if !yield(addr, s.At(addr)) {
+			if !yield(addr, s.StatusAt(addr)) {
 				return
 			}
 		}
@@ -325,18 +325,18 @@ func (l *Ledger) unroutedProgress(service string, clients []*Account) []unrouted
 }
 
 // addUnrouted counts the clients that cannot route to the service as behind.
-func (s ServiceAcks) addUnrouted(ent *AckStatus, addr netip.AddrPort, seq uint64) {
+func (s ServiceAcks) addUnrouted(status *AckStatus, addr netip.AddrPort, seq uint64) {
 	for _, c := range s.unrouted {
 		switch {
 		case !c.subscribed:
-			ent.Of++
+			status.Total++
 		case c.seq >= seq || c.parts.isUnaffected(addr, seq):
-			ent.Have--
+			status.NumAcked--
 		default: // The client is already counted as behind.
 			continue
 		}
-		if len(ent.Behind) < maxBehind {
-			ent.Behind = append(ent.Behind, c.node)
+		if len(status.Behind) < maxBehind {
+			status.Behind = append(status.Behind, c.node)
 		}
 	}
 }

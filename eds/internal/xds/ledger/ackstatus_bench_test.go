@@ -12,7 +12,7 @@ func BenchmarkStandings(b *testing.B) {
 	l := New(2000, 10)
 	var changes []Change
 	for i := range 10_000 {
-		changes = append(changes, Change{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80), In: true})
+		changes = append(changes, Change{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80), InService: true})
 	}
 	l.RecordPush(1, []Publication{{Service: "web", Changes: changes}})
 	for i := range 1000 {

@@ -11,7 +11,7 @@ func TestAddressesOfThePastAreForgotten(t *testing.T) {
 	var last netip.AddrPort
 	for i := range maxRemovedAddresses + 10 { // at each address for one push
 		now := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 80)
-		h.apply(uint64(i+1), []Change{{Addr: now, In: true}, {Addr: last, Out: true}})
+		h.apply(uint64(i+1), []Change{{Addr: now, InService: true}, {Addr: last, Removed: true}})
 		last = now
 	}
 	if n := len(h.byAddr); n > maxRemovedAddresses+2 {
@@ -21,12 +21,12 @@ func TestAddressesOfThePastAreForgotten(t *testing.T) {
 
 func TestOthersCountForEndpointsThatLeft(t *testing.T) {
 	l, in, out := New(10, someNames), netip.MustParseAddrPort("10.0.0.1:80"), netip.MustParseAddrPort("10.0.0.2:80")
-	l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: in, In: true}, {Addr: out, Out: true}}}})
+	l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: in, InService: true}, {Addr: out, Removed: true}}}})
 	st := l.ServiceAcks("web").WithOtherReaders(func(netip.AddrPort) (int, []string) { return 1, []string{"reader"} })
-	if got := st.At(out); got.Of != 2 || got.Have != 1 || !slices.Equal(got.Behind, []string{"reader"}) {
+	if got := st.StatusAt(out); got.Total != 2 || got.NumAcked != 1 || !slices.Equal(got.Behind, []string{"reader"}) {
 		t.Errorf("of one that left: %+v", got)
 	}
-	if got := st.At(in); got.Of != 0 || got.Behind != nil {
+	if got := st.StatusAt(in); got.Total != 0 || got.Behind != nil {
 		t.Errorf("of one in service: %+v", got)
 	}
 }

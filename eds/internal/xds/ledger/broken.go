@@ -26,8 +26,8 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Identity, las
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.streams, c)
-	if l.streamsByAddress[c.from]--; l.streamsByAddress[c.from] <= 0 {
-		delete(l.streamsByAddress, c.from)
+	if l.streamsByAddress[c.machine]--; l.streamsByAddress[c.machine] <= 0 {
+		delete(l.streamsByAddress, c.machine)
 	}
 	l.adjustCount(c, -1)
 	who, last = c.identity(), l.leaveProcess(c)

@@ -70,12 +70,12 @@ func (v internedVersion) String() string {
 	return v.Value()
 }
 
-func (s entry) progress(sent lastSent) Progress {
+func (ent entry) progress(sent lastSent) Progress {
 	v := Progress{
-		Name:     s.name.Value(),
+		Name:     ent.name.Value(),
 		Sent:     sent.String(),
-		Acked:    s.acked.String(),
-		AckedSeq: s.seq,
+		Acked:    ent.acked.String(),
+		AckedSeq: ent.seq,
 	}
 	if sent.behindSince != 0 {
 		v.BehindSince = time.Unix(0, sent.behindSince)

@@ -131,7 +131,7 @@ type process struct {
 	from            netip.Addr
 }
 
-func (c *Account) process() process { return process{c.node, c.Transport, c.from} }
+func (c *Account) process() process { return process{c.node, c.Transport, c.machine} }
 
 // identity returns the Identity of c. The caller must hold Ledger.mu.
 func (c *Account) identity() Identity { return Identity{c.node, c.Transport, c.peer} }

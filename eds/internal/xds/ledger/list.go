@@ -31,19 +31,19 @@ func sortClients(list []Client) {
 
 // Connected is like Clients, but omits the services and also returns the revision of the client table. If that equals
 // knownRevision, no client has connected, disconnected or sent a NACK since, and Connected cheaply returns nil.
-func (l *Ledger) Connected(known uint64) (list []Client, revision uint64) {
+func (l *Ledger) Connected(knownRevision uint64) (list []Client, revision uint64) {
 	now := time.Now()
 	revision = l.revisionAfterSweep(now)
-	if revision == known {
-		return nil, known
+	if revision == knownRevision {
+		return nil, knownRevision
 	}
 	// A client that has connected in the meantime is included, and also changes the next revision.
-	views, acks := l.listClients(now)
-	for i := range views {
-		views[i].NACK = acks[i].lastNACK()
+	clients, acks := l.listClients(now)
+	for i := range clients {
+		clients[i].NACK = acks[i].lastNACK()
 	}
-	sortClients(views)
-	return views, revision
+	sortClients(clients)
+	return clients, revision
 }
 
 // ClientsIfChanged returns all clients and the revision of the client table. It returns nil if the revision equals

@@ -42,47 +42,47 @@ func (a *Acks) BeginResponse() {
 
 // UpdateDesired records what the client should have as of push seq, and reports whether the client already has it or is
 // being sent it. The result is always false for an item without a version.
-func (a *Acks) UpdateDesired(i Item, seq uint64) bool {
+func (a *Acks) UpdateDesired(item Item, seq uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if p := a.parts[i.Name]; p != nil && seq >= p.asOf {
-		a.parts[i.Name] = &partState{sent: p.sent, desired: i.Part, asOf: seq}
+	if p := a.parts[item.Name]; p != nil && seq >= p.asOf {
+		a.parts[item.Name] = &partState{sent: p.sent, desired: item.Part, asOf: seq}
 	}
-	return !a.buildingResponse && i.Version != "" && a.advance(i.Name, i.Version, seq)
+	return !a.buildingResponse && item.Version != "" && a.advance(item.Name, item.Version, seq)
 }
 
 // recordPartSent records the part in a response. The caller must hold mu.
-func (a *Acks) recordPartSent(i Item, seq uint64) {
-	if i.Part == nil {
-		delete(a.parts, i.Name)
+func (a *Acks) recordPartSent(item Item, seq uint64) {
+	if item.Part == nil {
+		delete(a.parts, item.Name)
 		return
 	}
 	next := partState{sent: []Part{nil}} // Until the client acknowledges a part, it may have any endpoint.
-	if p := a.parts[i.Name]; p != nil {
+	if p := a.parts[item.Name]; p != nil {
 		next = *p
 	}
 	if len(next.sent) > maxPending {
 		next.sent = []Part{nil}
 	}
-	next.sent = append(slices.Clip(next.sent), i.Part)
+	next.sent = append(slices.Clip(next.sent), item.Part)
 	if seq >= next.asOf {
-		next.desired, next.asOf = i.Part, seq
+		next.desired, next.asOf = item.Part, seq
 	}
 	if a.parts == nil {
 		a.parts = make(map[string]*partState, 1)
 	}
-	a.parts[i.Name] = &next
+	a.parts[item.Name] = &next
 }
 
 // recordPartAcked records that the client has acknowledged a part, and discards the parts sent before it. The caller
 // must hold mu.
-func (a *Acks) recordPartAcked(i Item) {
-	p := a.parts[i.Name]
-	if p == nil || i.Part == nil {
+func (a *Acks) recordPartAcked(item Item) {
+	p := a.parts[item.Name]
+	if p == nil || item.Part == nil {
 		return
 	}
-	if n := slices.Index(p.sent, i.Part); n > 0 {
-		a.parts[i.Name] = &partState{sent: slices.Clone(p.sent[n:]), desired: p.desired, asOf: p.asOf}
+	if n := slices.Index(p.sent, item.Part); n > 0 {
+		a.parts[item.Name] = &partState{sent: slices.Clone(p.sent[n:]), desired: p.desired, asOf: p.asOf}
 	}
 }
 
@@ -130,8 +130,8 @@ func (s Streams) AllAcked(addr netip.AddrPort, seq uint64) bool {
 // Holders describes the clients that have an endpoint.
 type Holders struct {
 	// Count is the number of clients that have the endpoint.
-	Have int `json:"have"`
-	Of   int `json:"of"` // Total is the number of clients of the service.
+	Count int `json:"have"`
+	Total int `json:"of"` // Total is the number of clients of the service.
 	// Nodes lists the first maxHolders node IDs of the clients that have the endpoint, sorted.
 	Nodes []string `json:"nodes,omitempty"`
 }
@@ -141,10 +141,10 @@ const maxHolders = 100
 
 // Holders returns the clients that have the endpoint at addr. No client has an endpoint that is out of service.
 func (s ServiceAcks) Holders(addr netip.AddrPort) Holders {
-	h := Holders{Of: len(s.acked)}
+	h := Holders{Total: len(s.acked)}
 	for _, c := range s.acked {
-		if s.byAddr[addr].In && !c.parts.excludes(addr) {
-			h.Have, h.Nodes = h.Have+1, append(h.Nodes, c.node)
+		if s.byAddr[addr].InService && !c.parts.excludes(addr) {
+			h.Count, h.Nodes = h.Count+1, append(h.Nodes, c.node)
 		}
 	}
 	return h.Merge(Holders{})
@@ -154,5 +154,5 @@ func (s ServiceAcks) Holders(addr netip.AddrPort) Holders {
 func (h Holders) Merge(o Holders) Holders {
 	nodes := slices.Concat(h.Nodes, o.Nodes)
 	slices.Sort(nodes)
-	return Holders{h.Have + o.Have, h.Of + o.Of, nodes[:min(len(nodes), maxHolders)]}
+	return Holders{h.Count + o.Count, h.Total + o.Total, nodes[:min(len(nodes), maxHolders)]}
 }

@@ -54,7 +54,7 @@ func PollerOf(transport, node, address string, names []string) Poller {
 }
 
 // machine returns the address that the per-address limits apply to.
-func (p Poller) from() netip.Addr {
+func (p Poller) machine() netip.Addr {
 	addr, _ := netip.ParseAddr(p.host) // All pollers without a valid IP address share one quota.
 	return fleet.Party(addr)
 }
@@ -76,7 +76,7 @@ func (l *Ledger) Poll(key Poller, peer string, now time.Time) (*Account, bool) {
 	if !l.hasRoom(now) || !l.hasRoomForPoller(key, now) {
 		return nil, false
 	}
-	c = l.newAccount(key.transport, key.from(), peer, now)
+	c = l.newAccount(key.transport, key.machine(), peer, now)
 	l.pollers[key] = c
 	l.adjustPollUsage(key, 1)
 	l.adjustCount(c, 1)
@@ -94,21 +94,21 @@ func (l *Ledger) removePoller(key Poller, c *Account) {
 // adjustPollUsage adds a REST client to the usage of its address if n is 1, and removes it if n is -1. The caller must
 // hold mu.
 func (l *Ledger) adjustPollUsage(key Poller, n int) {
-	from := key.from()
-	s := l.pollUsage[from]
-	s.pollers, s.bytes = s.pollers+n, s.bytes+n*key.size
-	if l.pollUsage[from] = s; s.pollers == 0 {
-		delete(l.pollUsage, from)
+	machine := key.machine()
+	usage := l.pollUsage[machine]
+	usage.pollers, usage.bytes = usage.pollers+n, usage.bytes+n*key.size
+	if l.pollUsage[machine] = usage; usage.pollers == 0 {
+		delete(l.pollUsage, machine)
 	}
 }
 
 // hasRoomForPoller reports whether another REST client fits within the overall and per-address limits.
 func (l *Ledger) hasRoomForPoller(key Poller, now time.Time) bool {
-	maxTotal, maxPerAddress, from := max(1,
-		l.maxClients/pollerShareDivisor), max(minPollersPerAddress, l.maxClients/addressShareDivisor), key.from()
+	maxTotal, maxPerAddress, machine := max(1,
+		l.maxClients/pollerShareDivisor), max(minPollersPerAddress, l.maxClients/addressShareDivisor), key.machine()
 	fits := func() bool {
-		s := l.pollUsage[from]
-		return len(l.pollers) < maxTotal && s.pollers < maxPerAddress && s.bytes+key.size <= maxPollNameBytes
+		usage := l.pollUsage[machine]
+		return len(l.pollers) < maxTotal && usage.pollers < maxPerAddress && usage.bytes+key.size <= maxPollNameBytes
 	}
 	if !fits() {
 		l.sweep(now)
@@ -134,10 +134,10 @@ func (c *Account) hasStoppedPolling(now time.Time) bool {
 func (l *Ledger) BeginLongPoll(c *Account, limit int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.longPolls[c.from] >= limit {
+	if l.longPolls[c.machine] >= limit {
 		return false
 	}
-	l.longPolls[c.from]++
+	l.longPolls[c.machine]++
 	c.longPolls++
 	return true
 }
@@ -146,8 +146,8 @@ func (l *Ledger) BeginLongPoll(c *Account, limit int) bool {
 func (l *Ledger) EndLongPoll(c *Account, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.longPolls[c.from]--; l.longPolls[c.from] == 0 {
-		delete(l.longPolls, c.from)
+	if l.longPolls[c.machine]--; l.longPolls[c.machine] == 0 {
+		delete(l.longPolls, c.machine)
 	}
 	c.longPolls--
 	c.lastSeen = now

@@ -93,15 +93,15 @@ func (r *latencyTracker) begin(service string, seq uint64, removed []Removed) {
 // recordAck records that a client's acknowledged push for a service advanced from one sequence number to another. A
 // client that had acknowledged nothing before never had the removed endpoints, but it may have been waiting for the
 // added ones.
-func (r *latencyTracker) recordAck(c *Account, service string, from, to uint64) {
-	if r == nil || from == 0 && !r.includeAdded || !r.anyOpen.Load() {
+func (r *latencyTracker) recordAck(c *Account, service string, prevSeq, newSeq uint64) {
+	if r == nil || prevSeq == 0 && !r.includeAdded || !r.anyOpen.Load() {
 		return
 	}
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range r.open[service] {
-		if r.isWaitingFor(m, c, from) && m.seq <= to {
+		if r.isWaitingFor(m, c, prevSeq) && m.seq <= newSeq {
 			m.addSample(c, now.Sub(m.At))
 		}
 	}
@@ -158,13 +158,13 @@ func (r *latencyTracker) services() []string {
 
 // TakeRemovals returns the removals that clients have finished acknowledging since the last call, and forgets them. A
 // client that has not acknowledged after a minute is counted with that duration.
-func (l *Ledger) Removals(now time.Time) []Removal { return l.collectFinished(&l.removals, now) }
+func (l *Ledger) TakeRemovals(now time.Time) []Removal { return l.collectFinished(&l.removals, now) }
 
 // MeasureChanges enables TakeChanges. It must be called before any client connects.
 func (l *Ledger) MeasureChanges() { l.changes = &latencyTracker{includeAdded: true} }
 
 // TakeChanges is like TakeRemovals, but covers every push that changed served endpoints.
-func (l *Ledger) Changes(now time.Time) []Removal { return l.collectFinished(l.changes, now) }
+func (l *Ledger) TakeChanges(now time.Time) []Removal { return l.collectFinished(l.changes, now) }
 
 func (l *Ledger) collectFinished(r *latencyTracker, now time.Time) []Removal {
 	names := r.services()

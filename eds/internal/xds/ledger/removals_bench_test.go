@@ -29,7 +29,7 @@ func BenchmarkAcknowledgementWhileEndpointsAreRemoved(b *testing.B) {
 			push()
 			addr := netip.MustParseAddrPort("10.0.0.7:80")
 			for i := range removed {
-				l.RecordPush(uint64(2*i+1), []Publication{{Service: names[i], Changes: []Change{{Addr: addr, In: true}}}})
+				l.RecordPush(uint64(2*i+1), []Publication{{Service: names[i], Changes: []Change{{Addr: addr, InService: true}}}})
 				l.RecordPush(1<<40, []Publication{{Service: names[i], Changes: []Change{{Addr: addr}}}})
 			}
 			for b.Loop() {

@@ -30,7 +30,7 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 	for _, slowest := range []time.Duration{796 * time.Millisecond, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			l := New(100, 10)
-			l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id, In: true}}}})
+			l.RecordPush(1, []Publication{{Service: "web", Changes: []Change{{Addr: addr, ID: id, InService: true}}}})
 			var clients []*Account
 			for i := range 41 {
 				clients = append(clients, subscribedClient(l, fmt.Sprintf("edge-%d", i), 1))
@@ -41,20 +41,20 @@ func TestRemovalIsMeasuredByWhatClientsAcknowledge(t *testing.T) {
 				acknowledge(c, 2)
 			}
 			subscribedClient(l, "a client that came later", 2)
-			l.RecordPush(3, []Publication{{Service: "web", Changes: []Change{{Addr: addr, Out: true}}}})
+			l.RecordPush(3, []Publication{{Service: "web", Changes: []Change{{Addr: addr, Removed: true}}}})
 			time.Sleep(slowest - 3*time.Millisecond)
 			if slowest < measurementTimeout {
-				if got := l.Removals(time.Now()); got != nil {
+				if got := l.TakeRemovals(time.Now()); got != nil {
 					t.Errorf("before the last client it is %+v", got)
 				}
 				acknowledge(clients[0], 3)
 			}
-			got := l.Removals(time.Now())
+			got := l.TakeRemovals(time.Now())
 			if len(got) != 1 || got[0].Endpoints[0] != (Removed{addr, id}) || got[0].Clients != 41 || got[0].Median != 3*time.Millisecond ||
 				got[0].Worst[0] != (SlowClient{"edge-0", slowest}) || len(got[0].Worst) != 5 {
 				t.Errorf("it is %+v", got)
 			}
-			if again := l.Removals(time.Now()); again != nil {
+			if again := l.TakeRemovals(time.Now()); again != nil {
 				t.Errorf("then it is %+v", again)
 			}
 		})
@@ -72,7 +72,7 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 		clients := []*Account{c}
 		time.Sleep(time.Second)
 		addr, id := netip.MustParseAddrPort("10.0.0.7:80"), uuid.UUID{7}
-		for seq, change := range []Change{{Addr: addr, ID: id, In: true}, {Addr: addr}, {Addr: addr, Out: true}} {
+		for seq, change := range []Change{{Addr: addr, ID: id, InService: true}, {Addr: addr}, {Addr: addr, Removed: true}} {
 			l.RecordPush(uint64(seq+1), []Publication{{Service: "web", Changes: []Change{change}}})
 			time.Sleep(5 * time.Millisecond)
 			for _, c := range clients {
@@ -80,8 +80,8 @@ func TestChangesAreMeasuredFromTheFirstEndpoint(t *testing.T) {
 			}
 			clients = append(clients, subscribedClient(l, "a client that came later", uint64(seq+1)))
 			time.Sleep(minReportDelay)
-			got := l.Changes(time.Now())
-			if change.Out { // it was out of service before
+			got := l.TakeChanges(time.Now())
+			if change.Removed { // it was out of service before
 				if got != nil {
 					t.Errorf("%+v, want none", got)
 				}

@@ -5,10 +5,10 @@ import "slices"
 // Rollout reports how many clients of a service have acknowledged its latest change (NumAcked), and how many clients it
 // has (Total).
 type Rollout struct {
-	Service  string
-	Push     uint64 // Push is the sequence number of that change.
-	Have, Of int
-	Behind   []string // Behind lists the node IDs of the other clients, sorted and limited to maxLaggards.
+	Service         string
+	Push            uint64 // Push is the sequence number of that change.
+	NumAcked, Total int
+	Behind          []string // Behind lists the node IDs of the other clients, sorted and limited to maxLaggards.
 }
 
 // maxLaggards is the maximum number of nodes that a Rollout lists.
@@ -39,10 +39,10 @@ func (l *Ledger) Rollout(service string) Rollout {
 	}
 	l.pushMu.Unlock()
 	acked := l.subscriberProgress(service)
-	r.Of = len(acked)
+	r.Total = len(acked)
 	for _, c := range acked {
 		if c.seq >= r.Push {
-			r.Have++
+			r.NumAcked++
 		} else {
 			r.Behind = append(r.Behind, c.node)
 		}

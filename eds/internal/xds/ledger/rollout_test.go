@@ -10,7 +10,7 @@ import (
 // pushEndpoint records a push that adds an endpoint to a service.
 func pushEndpoint(l *Ledger, service string, seq uint64) {
 	addr := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(seq)}), 80)
-	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, In: true}}}})
+	l.RecordPush(seq, []Publication{{Service: service, Changes: []Change{{Addr: addr, InService: true}}}})
 }
 
 func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
@@ -24,16 +24,16 @@ func TestRolloutCountsWhoHasTheLastChange(t *testing.T) {
 	pushEndpoint(l, "other", 3)
 	acknowledge(clients[3], 2)
 	got := l.Rollout("web")
-	if want := []string{"edge-0", "edge-1", "edge-2", "edge-4", "edge-5"}; got.Push != 2 || got.Have != 1 || got.Of != 8 || !slices.Equal(got.Behind, want) {
+	if want := []string{"edge-0", "edge-1", "edge-2", "edge-4", "edge-5"}; got.Push != 2 || got.NumAcked != 1 || got.Total != 8 || !slices.Equal(got.Behind, want) {
 		t.Errorf("after one of 8 it is %+v", got)
 	}
 	for _, c := range clients {
 		acknowledge(c, 3)
 	}
-	if got := l.Rollout("web"); got.Have != 8 || got.Of != 8 || len(got.Behind) > 0 {
+	if got := l.Rollout("web"); got.NumAcked != 8 || got.Total != 8 || len(got.Behind) > 0 {
 		t.Errorf("after all of 8 it is %+v", got)
 	}
-	if got := l.Rollout("unknown"); got.Have != 0 || got.Of != 0 {
+	if got := l.Rollout("unknown"); got.NumAcked != 0 || got.Total != 0 {
 		t.Errorf("of an unknown service it is %+v", got)
 	}
 }

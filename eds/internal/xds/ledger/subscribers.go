@@ -7,9 +7,9 @@ import (
 
 // Subscriber is a client that subscribes to a service.
 type Subscriber struct {
-	Node  string
-	From  netip.Addr // Machine is the client's machine, as identified by fleet.Party.
-	Since time.Time  // Since is when the client connected or was last sent an updated cluster for the service.
+	Node    string
+	Machine netip.Addr // Machine is the client's machine, as identified by fleet.Party.
+	Since   time.Time  // Since is when the client connected or was last sent an updated cluster for the service.
 
 	NoPanic bool // NoPanic is true if the client's clusters have Envoy's panic threshold disabled.
 
@@ -18,10 +18,10 @@ type Subscriber struct {
 
 // HasPart reports whether the client has only a subset (a part) of the service's endpoints. An endpoint can leave a
 // part while it remains in service.
-func (u Subscriber) HasPart() bool { return u.parts != nil }
+func (s Subscriber) HasPart() bool { return s.parts != nil }
 
 // Excludes reports whether the endpoint is outside the client's part.
-func (u Subscriber) Excludes(addr netip.AddrPort) bool { return u.parts.excludes(addr) }
+func (s Subscriber) Excludes(addr netip.AddrPort) bool { return s.parts.excludes(addr) }
 
 // ListSubscribers returns the clients of a service, including those whose stream broke recently.
 func (l *Ledger) ListSubscribers(service string) (subscribers []Subscriber) {
@@ -31,7 +31,7 @@ func (l *Ledger) ListSubscribers(service string) (subscribers []Subscriber) {
 	add := func(c *Account) {
 		if _, parts, subscribed := c.Acks.progress(service); subscribed {
 			subscribers = append(subscribers,
-				Subscriber{c.node, c.from, c.Acks.clusterUpdatedAt(service, c.connectedAt), c.NoPanic.Load(), parts})
+				Subscriber{c.node, c.machine, c.Acks.clusterUpdatedAt(service, c.connectedAt), c.NoPanic.Load(), parts})
 		}
 	}
 	for c := range l.activeClients(now) {

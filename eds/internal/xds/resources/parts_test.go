@@ -54,7 +54,7 @@ func (s *apertureServer) join(n int, zone string, alter ...func(*partClient)) {
 		s.Ledger.RecordRequest(account, node, false, time.Now())
 		account.Acks.Subscribe([]string{"crowd"})
 		c := &partClient{Watcher: NewWatcher(&account.Acks), account: account}
-		c.Names, c.ApertureID, c.Zone = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.From()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
+		c.Names, c.ApertureID, c.Zone = NamesOf([]string{"crowd"}), aperture.ClientOf(node, account.Machine()), zoneaware.Client{Scope: zoneaware.Zone, Locality: fleet.Locality{Zone: zone}}
 		for _, f := range alter {
 			f(c)
 		}
@@ -141,7 +141,7 @@ func TestChangeReachesTheClientsThatHaveTheEndpointAndNoOthers(t *testing.T) {
 		s.join(200, "")
 		addr := all.Endpoints[7].Addr
 		holders := s.holders(addr)
-		if h := s.Ledger.ServiceAcks("crowd").Holders(addr); h.Have != len(holders) || h.Of != 200 || len(h.Nodes) != h.Have || h.Have < 20 || h.Have > 75 {
+		if h := s.Ledger.ServiceAcks("crowd").Holders(addr); h.Count != len(holders) || h.Total != 200 || len(h.Nodes) != h.Count || h.Count < 20 || h.Count > 75 {
 			t.Errorf("%d clients have it, and the ledger says %+v", len(holders), h)
 		}
 		for _, next := range []registry.Service{without(all, 7), all} {
@@ -151,7 +151,7 @@ func TestChangeReachesTheClientsThatHaveTheEndpointAndNoOthers(t *testing.T) {
 			if least, most := s.sizes(); least != 25 || most != 25 {
 				t.Errorf("clients have %d to %d endpoints, want 25", least, most)
 			}
-			if st := s.Ledger.ServiceAcks("crowd").At(addr); !st.Acked() || st.In == st.Out {
+			if st := s.Ledger.ServiceAcks("crowd").StatusAt(addr); !st.Acked() || st.InService == st.Removed {
 				t.Errorf("the endpoint stands at %+v", st)
 			}
 		}
@@ -168,7 +168,7 @@ func TestEndpointThatLeavesWaitsForItsOwnClientsAlone(t *testing.T) {
 		own := slices.IndexFunc(all.Endpoints, func(e *registry.Endpoint) bool { return hung.holds(e.Addr) })
 		rest := without(all, own)
 		s.change(rest)
-		if st := s.Ledger.ServiceAcks("crowd").At(all.Endpoints[own].Addr); st.Out || !slices.Equal(st.Behind, []string{"envoy-0"}) {
+		if st := s.Ledger.ServiceAcks("crowd").StatusAt(all.Endpoints[own].Addr); st.Removed || !slices.Equal(st.Behind, []string{"envoy-0"}) {
 			t.Errorf("an endpoint that a client has which hangs stands at %+v", st)
 		}
 		users := s.Ledger.ListSubscribers("crowd")
@@ -177,7 +177,7 @@ func TestEndpointThatLeavesWaitsForItsOwnClientsAlone(t *testing.T) {
 		}
 		other := slices.IndexFunc(rest.Endpoints, lacks)
 		s.change(without(rest, other))
-		if st := s.Ledger.ServiceAcks("crowd").At(rest.Endpoints[other].Addr); !st.Out || !st.Acked() || hung.holds(rest.Endpoints[other].Addr) {
+		if st := s.Ledger.ServiceAcks("crowd").StatusAt(rest.Endpoints[other].Addr); !st.Removed || !st.Acked() || hung.holds(rest.Endpoints[other].Addr) {
 			t.Errorf("an endpoint that it does not have stands at %+v", st)
 		}
 	})

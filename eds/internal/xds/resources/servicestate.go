@@ -153,9 +153,9 @@ func (s *serviceState) takeChanges() []ledger.Change {
 	}
 	list := make([]ledger.Change, 0, len(s.changedAddrs))
 	for _, addr := range s.changedAddrs {
-		change := ledger.Change{Addr: addr, Out: true}
+		change := ledger.Change{Addr: addr, Removed: true}
 		if ep := findEndpoint(s.endpoints, addr); ep != nil {
-			change = ledger.Change{Addr: addr, ID: ep.ID, In: true}
+			change = ledger.Change{Addr: addr, ID: ep.ID, InService: true}
 		} else if id, ok := leaving[addr]; ok {
 			change = ledger.Change{Addr: addr, ID: id}
 		}
