@@ -9,8 +9,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// clientGroup is a set of clients that have the same clusters and routes, and should have the same. Most clients fall
-// into one group, so a query about all clients is as cheap as a query about a few.
+// clientGroup is a set of clients that are in the same state: they have accepted the same clusters and routes, and are
+// due to receive the same clusters and routes. This file uses the groups to report how many clients have acknowledged a
+// cluster or a route. Most clients fall into one group, so a query about all clients is as cheap as a query about a
+// few.
 type clientGroup struct {
 	clusters, hosts typeState
 	clients         []*ledger.Account
@@ -45,8 +47,10 @@ func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
 	})
 }
 
-// configAckStatus counts the clients that have the desired version of the named resource. current must be true only if
-// the table already contains the newest version. The groups are read after that check, so they are at least as recent.
+// configAckStatus counts the clients that have the desired version of the named cluster or virtual host. The routing
+// table is built in the background and may lag behind the latest snapshot. tableIsCurrent must be true only if it
+// already contains the newest version of the resource. The groups are read after that check, so they are at least as
+// recent.
 func (s *Server) configAckStatus(name string, current bool, stateOf func(*clientGroup) typeState) ledger.AckStatus {
 	var st ledger.AckStatus
 	var behind []*ledger.Account

@@ -24,8 +24,10 @@ const fieldRemoved protowire.Number = 6
 // maxListeners is the maximum number of listeners that a node may request.
 const maxListeners = 16
 
-// configStream is the part of a stream that serves clusters, routes and listeners. Apart from the embedded
-// configSubscriber, its fields belong to the stream's goroutine.
+// configStream is the part of a stream that serves "config": clusters, routes and listeners, as opposed to endpoints.
+// It handles the protocol side. Each request first goes to onConfigRequest, which records its verdict (ACK or NACK),
+// and go-control-plane then opens a watch with watchConfig. The embedded configSubscriber decides what to send through
+// that watch. The other fields belong to the stream's goroutine.
 type configStream struct {
 	configSubscriber
 	nonces           map[string]string // Nonces of the responses that await an ACK or NACK, by type URL.

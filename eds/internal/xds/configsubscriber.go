@@ -16,6 +16,8 @@ var configTypes = [...]string{routing.ClusterURL, routing.ListenerURL, routing.R
 var configTypeNames = [...]string{"clusters", "listeners", "routes"}
 
 // configSubscriber holds one stream's subscriptions to clusters, listeners and routes, and its progress with each.
+// Whenever the routing table changes or the client answers, the configFeed calls sendIfChanged, which compares what the
+// client should have (desiredResources) with what it has accepted, and sends the next step.
 type configSubscriber struct {
 	feed   *configFeed
 	client *ledger.Account
@@ -137,7 +139,13 @@ func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSub
 	return sub.want
 }
 
-// sendIfChanged sends the client what is new for one resource type, unless it has to wait. The caller must hold mu.
+// sendIfChanged sends the client what is new for one resource type. It holds back:
+//   - Everything, while the previous response is unanswered and not yet overdue.
+//   - A virtual host whose cluster the client lacks, for up to maxRouteDelay, because requests to it would fail.
+//   - A virtual host whose cluster the client has rejected and has no older version of.
+//   - Everything, while this server has just started and knows fewer services than the client already has.
+//
+// The caller must hold mu.
 func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscription) {
 	now := time.Now()
 	send := sub.sender(now)
@@ -190,7 +198,9 @@ type configResponse struct {
 	all     []*routing.Resource
 	changed []*routing.Resource // The resources in all that the client does not have.
 	removed []string
-	warming []string // Clusters that the client already has with different settings, and will have to warm again.
+	// Clusters that the client already has with different settings. Envoy warms them again, that is, waits for their
+	// endpoints before using them.
+	warming []string
 }
 
 // buildResponse returns the response that brings the client to next, and records it as sent.

@@ -36,7 +36,8 @@ func emptyRouteConfigs(names []string) (list []*routing.Resource) {
 }
 
 // configSubscription holds a stream's subscription to clusters, listeners or routes, and the client's progress with it.
-// For routes, progress is tracked per virtual host.
+// For routes, progress is tracked per virtual host. go-control-plane opens a watch after each request, and each watch
+// can send one response.
 type configSubscription struct {
 	selection
 	progress

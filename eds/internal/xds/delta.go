@@ -10,8 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 )
 
-// OnStreamDeltaRequest records the ACK or NACK in a delta request. It also moves the resource names out of the request,
-// so that go-control-plane does not store them. A delta request has a nonce only if it is an ACK or a NACK.
+// OnStreamDeltaRequest records the ACK or NACK in a delta request. It also moves the resource names out of the request
+// into s.staged, so that go-control-plane does not store them. go-control-plane then calls CreateDeltaWatch, which
+// applies the staged names. A delta request has a nonce only if it is an ACK or a NACK.
 func (s *stream) OnStreamDeltaRequest(_ int64, req *discoveryv3.DeltaDiscoveryRequest) error {
 	// go-control-plane fills in the default only later, and rejects an empty type on ADS.
 	if req.GetTypeUrl() == "" {
@@ -98,7 +99,8 @@ func (s *stream) deltaWatchRequest() resources.WatchRequest {
 		Cooldown: s.staged.cooldown,
 	}
 	if !s.started {
-		// A warming cluster needs its endpoints even if the client already has them.
+		// Envoy does not use an updated cluster until it has received its endpoints again, so they must be sent even if
+		// the client already has them.
 		for _, name := range s.warming {
 			delete(s.staged.initial, name)
 		}

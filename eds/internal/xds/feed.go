@@ -18,12 +18,14 @@ import (
 // acknowledged those clusters.
 const maxRouteDelay = 2 * time.Second
 
-// priorsPollInterval is how often the feed checks whether the startup period has ended, during which clients that know
-// more services get no response.
+// priorsPollInterval is how often the feed checks whether Options.PriorsEnd has passed. Until then, this server has
+// only just started, and sends nothing to clients that already have more services than it knows.
 const priorsPollInterval = 100 * time.Millisecond
 
-// configFeed distributes clusters, routes and listeners to the streams that subscribe to them. These resources change
-// only when services or routes do, so the single goroutine in run can notify all streams.
+// configFeed distributes clusters, routes and listeners to the streams that subscribe to them. It builds a
+// routing.Table from each registry snapshot, and then offers the table to every subscriber, which sends its client
+// whatever is new. These resources change only when services or routes do, so the single goroutine in run can notify
+// all streams.
 type configFeed struct {
 	logger         *slog.Logger
 	onProgress     func()         // Called whenever the progress of a client may have changed.
@@ -37,14 +39,16 @@ type configFeed struct {
 
 	wasPaused func() bool // See Options.WasPaused.
 	// True while the table may be outdated, for example after a pause. It is not sent to any stream then.
-	suspended    atomic.Bool
-	table        atomic.Pointer[routing.Table] // Nil until the gossip pool has settled.
+	suspended atomic.Bool
+	table     atomic.Pointer[routing.Table] // Nil until the server has finished discovering the gossip pool.
+	// The latest snapshot, which table may not reflect yet.
 	newest       atomic.Pointer[registry.Snapshot]
 	tableSource  atomic.Pointer[registry.Snapshot] // The snapshot that table was built from.
 	filtered     filteredTables
 	routeConfigs routeConfigCache
-	groups       groupCache
-	generation   atomic.Uint64 // Incremented by every event that invalidates groups.
+	// The clients grouped by their progress, for ACK status queries.
+	groups     groupCache
+	generation atomic.Uint64 // Incremented by every event that invalidates groups.
 
 	mu      sync.Mutex // Guards streams. It must be locked after a configSubscriber's mutex.
 	streams map[*configSubscriber]struct{}

@@ -70,9 +70,10 @@ type meteredConn struct {
 	budget    *fairsem.Semaphore
 	onRefused func()
 	onPingAck func() // Called for each ping ACK. It may be nil.
-	party     netip.Addr
-	ctx       context.Context // Canceled by Close.
-	cancel    context.CancelFunc
+	// The client's machine, whose share of the budget is limited. See fleet.Party.
+	party  netip.Addr
+	ctx    context.Context // Canceled by Close.
+	cancel context.CancelFunc
 
 	// These fields belong to the goroutine that calls Read.
 	skip     int // Number of upcoming bytes that are neither a frame header nor message data.

@@ -12,7 +12,10 @@ import (
 // endpoints, which follow immediately.
 const clusterWarmupTime = 2 * time.Second
 
-// Idle reports whether no client reports a request in flight to a draining endpoint. See loadstats.Table.
+// Idle reports whether no client reports a request in flight to a draining endpoint. A drain uses this to learn when
+// the endpoint's process can stop. The reports come from the clients' load reporting (LRS) streams, and loadstats.Table
+// evaluates them. Idle tells it which reporters were never sent the endpoint, because none of their streams has it in
+// its subset of the service.
 func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 	lacking := make(map[loadstats.Reporter]bool)
 	for _, u := range s.ledger.ListSubscribers(e.Service) {
@@ -28,8 +31,9 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // endpoint, even though none are reported.
 //
 // An Envoy's reports omit the requests of a cluster that has been replaced (seen with 1.40.0). They also omit requests
-// to endpoints that were removed without being sent as unhealthy first, such as endpoints that left the Envoy's part of
-// the service. Other clients count by locality, or do not report at all.
+// to an endpoint that is no longer in its assignment, so they can only be trusted while the endpoint lingers there as
+// unhealthy. That is not guaranteed for an Envoy that receives only a subset (a part) of the service. Other clients
+// count by locality, or do not report at all.
 func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
 	cleared, lingering := s.loads.ConfirmedIdle(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {

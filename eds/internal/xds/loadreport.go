@@ -99,7 +99,7 @@ const (
 	minMinorWithInFlight                  = 37 // Envoy 1.37 is the first to report endpoints that have no new requests.
 )
 
-// countingOf determines how a client counts requests, from its decoded node and the encoded form of that node.
+// countingModeOf determines how a client counts requests, from its decoded node and the encoded form of that node.
 func countingOf(node *corev3.Node, encoded []byte) (loadstats.CountingMode, error) {
 	if node.GetUserAgentName() != "" { // readNode keeps the user agent only for gRPC clients.
 		return loadstats.ByLocality, nil

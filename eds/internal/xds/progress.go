@@ -11,12 +11,16 @@ import (
 // maxUnaccepted limits how many unaccepted responses are remembered.
 const maxUnaccepted = 16
 
-// progress tracks which resources of one type a client has accepted and rejected. It has no clock and does no I/O.
+// progress tracks which resources of one type (clusters, listeners or virtual hosts) a client has accepted and
+// rejected. It has no clock and does no I/O.
 //
 // Envoy accepts or rejects a response as a whole, and identifies the bad resource only in free text, so progress finds
 // that resource by bisection. After a NACK, the next response contains half as many changes, and after each ACK twice
 // as many. A change that is rejected on its own is not sent again until its content changes. The client keeps the last
 // accepted version of that resource, and receives all other changes.
+//
+// For example, suppose that clusters A and B change, and that A is invalid. The client rejects A and B together, then
+// rejects A by itself, and finally accepts B with the old version of A.
 type progress struct {
 	accepted routing.Set // What the client has accepted.
 	// What the client will have if it accepts the latest response. Equal to accepted once it has answered.
@@ -32,8 +36,9 @@ type progress struct {
 	unaccepted []routing.Set     // Responses sent since the last ACK, which the client may have applied in part.
 }
 
-// next returns what the client should have after the next response, as a step toward want, and whether there is
-// anything to send. Resources for which mustWait returns true are held back.
+// planNext returns what the client should have after the next response, as a step toward want, and whether there is
+// anything to send. Resources for which mustWait returns true are held back. It also forgets rejections that no longer
+// apply, and marks want as accepted if the client connected with that version.
 func (p *progress) next(want routing.Set, mustWait func(*routing.Resource) bool) (next routing.Set, ok bool) {
 	if p.initialVersion != "" && p.initialVersion == want.Version {
 		p.accepted, p.sent, p.initialVersion = want, want, ""

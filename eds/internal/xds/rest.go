@@ -147,8 +147,9 @@ type pollQuery struct {
 	variant resources.Variant
 }
 
-// pollResponse returns the current response to a poll. It records in the ledger which version the client has, and what
-// it is about to be sent.
+// pollResponse returns the current response to a poll, and whether it may be sent, which is not the case while this
+// server may not know all endpoints yet. It records in the ledger which version the client has, and what it is about to
+// be sent.
 func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources.Push, settled bool) {
 	prior := q.version
 	if c.Acks.WasSentVersion(q.version) {
@@ -162,7 +163,8 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 		current.Version = q.version
 	}
 	if c.Acks.AckPoll(q.version, current.LedgerEntry("")) {
-		s.ledger.Signal() // Departures do not wait for REST clients, so CheckDeparturesSoon is not needed.
+		// The removal of endpoints does not wait for REST clients, so CheckDeparturesSoon is not needed.
+		s.ledger.Signal()
 	}
 	if q.version != "" && q.version != current.Version { // The client has an older version.
 		current.RebuildWithDeparted(c.Acks.AckedSeq, time.Now())
@@ -171,7 +173,7 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 	return current, true
 }
 
-// recordPoll records and logs a poll whose response is current.
+// recordPoll records and logs a poll, including any NACK in it. current is the response that the poll would get now.
 func (s *Server) recordPoll(c *ledger.Account, req *discoveryv3.DiscoveryRequest, current resources.Push) {
 	r := requestInfo{
 		node:    req.GetNode().GetId(),

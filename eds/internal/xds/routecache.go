@@ -6,15 +6,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// filteredTables caches the parts of one routing table that clients may read. Clients with the same permissions share a
-// filtered table, because each contains a copy of all their routes.
+// filteredTables caches copies of one routing table that contain only the services that a client may read. Clients with
+// the same permissions share a filtered table, because each table contains a copy of all their routes.
 type filteredTables struct {
 	mu       sync.Mutex
 	full     *routing.Table
 	byAccess map[string]*routing.Table // Keyed by a bitmap of the readable clusters.
 }
 
-// get returns the part of full that a client may read.
+// get returns a table with only those services of full that a client may read.
 func (v *filteredTables) get(full *routing.Table, mayRead func(service string) bool) *routing.Table {
 	if mayRead == nil {
 		return full

@@ -13,8 +13,8 @@ import (
 )
 
 // OnStreamRequest records the ACK or NACK in a state-of-the-world request. It also moves the resource names out of the
-// request, so that go-control-plane does not store them. go-control-plane calls it even for stale nonces, which
-// ledger.Acks recognizes.
+// request into s.staged, so that go-control-plane does not store them. go-control-plane then calls CreateWatch, which
+// applies the staged names. It calls OnStreamRequest even for stale nonces, which ledger.Acks recognizes.
 func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) error {
 	if isConfigType(req.GetTypeUrl()) {
 		err := s.onConfigRequest(req.GetTypeUrl(), req.GetResponseNonce(), req.GetNode(),
@@ -68,11 +68,13 @@ func (s *stream) mayFollowClusterUpdate(nameCount int) bool {
 	return nameCount == len(s.subscribed.names) || s.config == nil || !s.config.hasSubscribed(routing.ClusterURL)
 }
 
-// adoptPendingNonce handles a request that crossed the latest response on the wire, and reports whether this request
-// did. latest is that response's nonce, or "" if it has been answered.
+// adoptPendingNonce handles a request that the client sent before it received the latest response. latest is that
+// response's nonce, or "" if the response has been answered, in which case adoptPendingNonce does nothing and returns
+// false.
 //
-// go-control-plane would ignore such a request as stale, so its nonce is replaced. The request may be the client's
-// last, because gRPC clients do not answer a response of a type that they no longer subscribe to.
+// go-control-plane would ignore such a request as stale, so its nonce is replaced with latest. The request must not be
+// lost, because it may be the client's last: gRPC clients do not answer a response of a type that they no longer
+// subscribe to.
 func (s *stream) adoptPendingNonce(req *discoveryv3.DiscoveryRequest, latest string) bool {
 	if latest == "" {
 		return false

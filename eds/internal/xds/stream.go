@@ -36,10 +36,18 @@ const (
 // stream holds the state of one gRPC discovery stream. It implements cachev3.ConfigWatcher and the callbacks for its
 // own go-control-plane server, which calls it only from the stream's goroutine. That server handles the protocol, and
 // stream keeps the state.
+//
+// An exchange about endpoints has four steps (see sotw.go and delta.go):
+//   - A request callback records any ACK or NACK in the ledger, and stages the requested names.
+//   - go-control-plane opens a watch, and watchEndpoints passes the staged change to the cache.
+//   - When the cache has something new, it queues an empty lazyResponse.
+//   - go-control-plane asks that response for its message, and collect takes the current assignments from the cache.
 type stream struct {
-	server      *Server
+	server *Server
+	// The client's record in the ledger, which tracks what it has acknowledged.
 	client      *ledger.Account
 	defaultType string // Type URL for requests that omit it. Empty on ADS.
+	// The stream's subscriptions in the cache of assignments.
 	watcher     *resources.Watcher
 	staged      stagedRequest // The current request, until its watch is opened.
 	subscribed  subscription  // The endpoint subscription that results from all requests so far.
@@ -217,8 +225,9 @@ func (s *stream) checkNameLimits(count, size int) error {
 	return nil
 }
 
-// afterAck stages the follow-up to an ACK. It marks for resending the services in which the client has acknowledged a
-// leaving endpoint that must now be removed, and computes the client's cooldown.
+// afterAck stages the follow-up to an ACK. An endpoint is first sent as unhealthy and then removed, so afterAck marks
+// for resending the services in which the client has just acknowledged the first step. It also computes the client's
+// cooldown, during which changes that are not urgent are delayed.
 func (s *stream) afterAck(acked ledger.Response) {
 	s.staged.resend = s.server.publisher.PendingRemovals(s.watcher, acked.Items)
 	s.staged.cooldown = cooldownAfter(s.sentBytes, time.Since(s.sentAt))
