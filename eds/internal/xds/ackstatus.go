@@ -51,33 +51,33 @@ func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
 // table is built in the background and may lag behind the latest snapshot. tableIsCurrent must be true only if it
 // already contains the newest version of the resource. The groups are read after that check, so they are at least as
 // recent.
-func (s *Server) configAckStatus(name string, current bool, stateOf func(*clientGroup) typeState) ledger.AckStatus {
-	var st ledger.AckStatus
+func (s *Server) configAckStatus(name string, tableIsCurrent bool, stateOf func(*clientGroup) typeState) ledger.AckStatus {
+	var status ledger.AckStatus
 	var behind []*ledger.Account
-	for _, c := range s.feed.clientGroups() {
-		state := stateOf(c)
+	for _, group := range s.feed.clientGroups() {
+		state := stateOf(group)
 		want, has := state.want.Find(name), state.has.Find(name)
 		switch {
-		case !state.subscribed || current && want == nil && has == nil:
+		case !state.subscribed || tableIsCurrent && want == nil && has == nil:
 			continue
-		case current && want != nil && has != nil && has.Version == want.Version:
-			st.NumAcked += len(c.clients)
+		case tableIsCurrent && want != nil && has != nil && has.Version == want.Version:
+			status.NumAcked += len(group.clients)
 		default: // The client is behind, or is about to be sent a newer version.
-			behind = append(behind, c.clients...)
+			behind = append(behind, group.clients...)
 		}
-		st.Total += len(c.clients)
+		status.Total += len(group.clients)
 	}
-	st.Behind = s.ledger.Nodes(behind)
-	return st
+	status.Behind = s.ledger.Nodes(behind)
+	return status
 }
 
 // ServiceAcks returns what the clients of a service have acknowledged. A client that subscribes to clusters or routes
 // counts as behind on a new service until it has accepted those too.
 func (s *Server) ServiceAcks(service string) ledger.ServiceAcks {
 	var unrouted []*ledger.Account
-	for _, c := range s.feed.clientGroups() {
-		if _, lacks := c.unrouted[service]; lacks {
-			unrouted = append(unrouted, c.clients...)
+	for _, group := range s.feed.clientGroups() {
+		if _, lacks := group.unrouted[service]; lacks {
+			unrouted = append(unrouted, group.clients...)
 		}
 	}
 	return s.ledger.ServiceAcksWithUnrouted(service, unrouted)
@@ -102,13 +102,13 @@ func (f *configFeed) computeGroups() []*clientGroup {
 			continue
 		}
 		key := [2][2]string{clusters.key(), hosts.key()}
-		c := byKey[key]
-		if c == nil {
-			c = &clientGroup{clusters: clusters, hosts: hosts, unrouted: make(map[string]struct{})}
-			c.findUnrouted()
-			byKey[key], list = c, append(list, c)
+		group := byKey[key]
+		if group == nil {
+			group = &clientGroup{clusters: clusters, hosts: hosts, unrouted: make(map[string]struct{})}
+			group.findUnrouted()
+			byKey[key], list = group, append(list, group)
 		}
-		c.clients = append(c.clients, s.client)
+		group.clients = append(group.clients, s.client)
 	}
 	return list
 }
@@ -116,23 +116,23 @@ func (f *configFeed) computeGroups() []*clientGroup {
 // findUnrouted computes the services that the group's clients cannot route to yet. If a route to several services is
 // waiting for the cluster of one of them, the other services are not counted as unrouted, because they may have routes
 // of their own.
-func (c *clientGroup) findUnrouted() {
-	clusters, _ := c.clusters.want.Diff(c.clusters.has)
+func (g *clientGroup) findUnrouted() {
+	clusters, _ := g.clusters.want.Diff(g.clusters.has)
 	for _, r := range clusters {
-		if c.clusters.has.Find(r.Name) == nil {
-			c.unrouted[r.Name] = struct{}{}
+		if g.clusters.has.Find(r.Name) == nil {
+			g.unrouted[r.Name] = struct{}{}
 		}
 	}
 	var unrouted []string
-	hosts, _ := c.hosts.want.Diff(c.hosts.has)
+	hosts, _ := g.hosts.want.Diff(g.hosts.has)
 	for _, r := range hosts {
-		lacksCluster := func(service string) bool { _, lacks := c.unrouted[service]; return lacks }
-		if c.hosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, lacksCluster) {
+		lacksCluster := func(service string) bool { _, lacks := g.unrouted[service]; return lacks }
+		if g.hosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, lacksCluster) {
 			unrouted = append(unrouted, r.Clusters...)
 		}
 	}
 	for _, service := range unrouted {
-		c.unrouted[service] = struct{}{}
+		g.unrouted[service] = struct{}{}
 	}
 }
 

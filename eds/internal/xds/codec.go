@@ -65,8 +65,8 @@ func newCodec(maxNames int) codec {
 
 // Marshal returns the encoding of v. The caller must not modify v while the result is in use.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	if f, ok := v.(encodedResponse); ok {
-		return mem.BufferSlice(f), nil
+	if resp, ok := v.(encodedResponse); ok {
+		return mem.BufferSlice(resp), nil
 	}
 	return c.CodecV2.Marshal(v)
 }
@@ -108,9 +108,9 @@ func (s *stream) takeResources(typeURL string, encode func(*assignment.Assignmen
 }
 
 // send sends a response and counts it in the metrics.
-func (s *stream) send(closed interface{ SendMsg(any) error }, f encodedResponse) error {
-	size := mem.BufferSlice(f).Len() // Measure the response before gRPC frees its buffers.
-	err := closed.SendMsg(f)
+func (s *stream) send(grpcStream interface{ SendMsg(any) error }, resp encodedResponse) error {
+	size := mem.BufferSlice(resp).Len() // Measure the response before gRPC frees its buffers.
+	err := grpcStream.SendMsg(resp)
 	if err == nil {
 		s.server.stats.add(size)
 	}
@@ -131,9 +131,9 @@ func (s sotwStream) Send(resp *discoveryv3.DiscoveryResponse) error {
 	}
 	encode := (*assignment.Assignment).Sotw
 	switch {
-	case s.stream.java:
+	case s.stream.isGRPCJava:
 		encode = (*assignment.Assignment).GRPCJava
-	case s.stream.grpc:
+	case s.stream.isGRPC:
 		encode = (*assignment.Assignment).GRPC
 	}
 	resources := s.stream.takeResources(resp.GetTypeUrl(), encode)

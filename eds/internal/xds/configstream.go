@@ -51,7 +51,7 @@ func (s *stream) onConfigRequest(typeURL, nonce string, node *corev3.Node, r req
 	first := s.config == nil
 	if first {
 		s.config = &configStream{nonces: make(map[string]string)}
-		s.config.feed, s.config.client, s.config.grpc = s.server.feed, s.client, s.grpc
+		s.config.feed, s.config.client, s.config.isGRPC = s.server.feed, s.client, s.isGRPC
 	}
 	s.config.hasVerdict = nonce != "" && s.config.nonces[typeURL] == nonce
 	r.node, r.typeURL, r.repeated = id, typeURL, !s.config.hasVerdict
@@ -267,7 +267,7 @@ func (r configDeltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDisc
 // warmClusters resends the endpoints of updated clusters. Envoy needs them before it can use such a cluster, but over
 // delta xDS it does not request them again.
 func (s *stream) warmClusters(clusters []string) {
-	if !s.started {
+	if !s.endpointsRequested {
 		s.warming = slices.Compact(slices.Sorted(slices.Values(append(s.warming, clusters...))))
 	} else {
 		s.server.cache.Resend(s.watcher, clusters)

@@ -23,8 +23,8 @@ type configSubscriber struct {
 	client *ledger.Account
 
 	// The stream sets these fields before it registers with the feed.
-	id   string // The client's ID for policy checks.
-	grpc bool   // True for a proxyless gRPC client, which subscribes to each of its targets by name.
+	id     string // The client's ID for policy checks.
+	isGRPC bool   // True for a proxyless gRPC client, which subscribes to each of its targets by name.
 
 	mu              sync.Mutex  // Guards the fields below.
 	policy          Policy      // If nil, the client may read every service.
@@ -55,11 +55,11 @@ func (s *configSubscriber) resourcesByName(
 	before routing.Set,
 ) routing.Set {
 	switch {
-	case sel.typeURL == routing.ClusterURL && s.grpc: // Every target gets a cluster, even if it has no endpoints.
+	case sel.typeURL == routing.ClusterURL && s.isGRPC: // Every target gets a cluster, even if it has no endpoints.
 		return routing.APIClusters(sel.names, before)
 	case sel.typeURL == routing.ClusterURL:
 		return table.NamedClusters(sel.names, mayRead, before)
-	case s.grpc:
+	case s.isGRPC:
 		return routing.APIListeners(sel.names, before)
 	default:
 		return s.listeners.Only(sel.names)
@@ -157,9 +157,9 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 	if clusters := s.subscriptionFor(routing.ClusterURL); sub.typeURL == routing.RoutesURL && clusters.all {
 		delayOver := !s.routeDelayStart.IsZero() && now.Sub(s.routeDelayStart) >= maxRouteDelay
 		mustWait = func(host *routing.Resource) bool {
-			missing := !delayOver && !sub.sent.Has(host) && slices.ContainsFunc(host.Clusters, clusters.lacks)
-			delayed = delayed || missing
-			return missing
+			lacksCluster := !delayOver && !sub.sent.Has(host) && slices.ContainsFunc(host.Clusters, clusters.lacks)
+			delayed = delayed || lacksCluster
+			return lacksCluster
 		}
 		if len(clusters.rejected) > 0 {
 			want = want.HoldBack(sub.accepted, func(host *routing.Resource) bool {
@@ -167,7 +167,7 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 			})
 		}
 	}
-	next, ok := sub.next(want, mustWait)
+	next, ok := sub.planNext(want, mustWait)
 	s.trackRouteDelay(sub, delayed, now)
 	switch {
 	case !ok && len(sub.rejected) < rejectedCount:
@@ -249,7 +249,7 @@ func (s *configSubscriber) recordVerdict(typeURL string, rejected bool, reason s
 	sub := s.subscriptionFor(typeURL)
 	version, sub.sentAt = sub.sent.Version, time.Time{}
 	if rejected {
-		names, sub.nackReason = sub.nack(s.grpc), reason
+		names, sub.nackReason = sub.nack(s.isGRPC), reason
 	} else {
 		sub.ack()
 	}

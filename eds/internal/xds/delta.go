@@ -98,7 +98,7 @@ func (s *stream) deltaWatchRequest() resources.WatchRequest {
 		Resend:   s.subscribed.filter(s.staged.resend),
 		Cooldown: s.staged.cooldown,
 	}
-	if !s.started {
+	if !s.endpointsRequested {
 		// Envoy does not use an updated cluster until it has received its endpoints again, so they must be sent even if
 		// the client already has them.
 		for _, name := range s.warming {

@@ -161,7 +161,7 @@ func (v *visitor) leave() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.gone = true
-	v.stream.closed.Store(true)
+	v.stream.closedByClient.Store(true)
 	v.server.removeStream(v.stream)
 }
 

@@ -46,21 +46,21 @@ type meteredCredentials struct {
 }
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (m meteredCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := m.TransportCredentials.ServerHandshake(raw)
+func (creds meteredCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := creds.TransportCredentials.ServerHandshake(raw)
 	if err != nil {
-		m.failures.Add(raw.RemoteAddr().String(), err.Error())
+		creds.failures.Add(raw.RemoteAddr().String(), err.Error())
 		return nil, nil, err
 	}
-	pinging := &pingingConn{Conn: &prefaceConn{Conn: conn, failures: m.failures}}
-	metered := newMeteredConn(pinging, m.budget, m.onRefused)
+	pinging := &pingingConn{Conn: &prefaceConn{Conn: conn, failures: creds.failures}}
+	metered := newMeteredConn(pinging, creds.budget, creds.onRefused)
 	metered.onPingAck = pinging.onPingAck
 	return metered, info, nil
 }
 
 // Clone implements credentials.TransportCredentials.
-func (m meteredCredentials) Clone() credentials.TransportCredentials {
-	return meteredCredentials{m.TransportCredentials.Clone(), m.budget, m.onRefused, m.failures}
+func (creds meteredCredentials) Clone() credentials.TransportCredentials {
+	return meteredCredentials{creds.TransportCredentials.Clone(), creds.budget, creds.onRefused, creds.failures}
 }
 
 // meteredConn parses the frames that a client sends, and charges incomplete messages to a budget. Only one goroutine
@@ -117,75 +117,75 @@ func newMeteredConn(conn net.Conn, budget *fairsem.Semaphore, onRefused func()) 
 }
 
 // Read implements net.Conn. It returns data only after charging it to the budget.
-func (m *meteredConn) Read(p []byte) (int, error) {
-	if m.err != nil {
-		return 0, m.err
+func (c *meteredConn) Read(p []byte) (int, error) {
+	if c.err != nil {
+		return 0, c.err
 	}
-	n, err := m.Conn.Read(p)
-	if m.err = m.parseFrames(p[:n]); m.err != nil {
-		return 0, m.err
+	n, err := c.Conn.Read(p)
+	if c.err = c.parseFrames(p[:n]); c.err != nil {
+		return 0, c.err
 	}
 	return n, err
 }
 
 // Close implements net.Conn.
-func (m *meteredConn) Close() error {
-	m.cancel()
-	m.mu.Lock()
-	m.closed = true
-	if m.reserved > 0 {
-		m.budget.Release(m.party, m.reserved)
-		m.reserved = 0
+func (c *meteredConn) Close() error {
+	c.cancel()
+	c.mu.Lock()
+	c.closed = true
+	if c.reserved > 0 {
+		c.budget.Release(c.party, c.reserved)
+		c.reserved = 0
 	}
-	m.mu.Unlock()
-	return m.Conn.Close()
+	c.mu.Unlock()
+	return c.Conn.Close()
 }
 
 // reserve takes n bytes from the budget, and waits for them if necessary.
-func (m *meteredConn) reserve(n int) error {
-	if err := m.budget.Acquire(m.ctx, m.party, int64(n)); err != nil {
-		if m.ctx.Err() == nil {
-			m.onRefused()
+func (c *meteredConn) reserve(n int) error {
+	if err := c.budget.Acquire(c.ctx, c.party, int64(n)); err != nil {
+		if c.ctx.Err() == nil {
+			c.onRefused()
 		}
 		return fmt.Errorf("read requests: %w", err)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed {
-		m.budget.Release(m.party, int64(n))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		c.budget.Release(c.party, int64(n))
 		return net.ErrClosed
 	}
-	m.reserved += int64(n)
+	c.reserved += int64(n)
 	return nil
 }
 
-func (m *meteredConn) release(n int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if n > 0 && !m.closed {
-		m.budget.Release(m.party, n)
-		m.reserved -= n
+func (c *meteredConn) release(n int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n > 0 && !c.closed {
+		c.budget.Release(c.party, n)
+		c.reserved -= n
 	}
 }
 
 // parseFrames advances the frame parser over b.
-func (m *meteredConn) parseFrames(b []byte) error {
+func (c *meteredConn) parseFrames(b []byte) error {
 	for len(b) > 0 {
 		switch {
-		case m.skip > 0:
-			n := min(m.skip, len(b))
-			m.skip, b = m.skip-n, b[n:]
-		case m.frame.remaining > 0:
-			n, err := m.parsePayload(b)
+		case c.skip > 0:
+			n := min(c.skip, len(b))
+			c.skip, b = c.skip-n, b[n:]
+		case c.frame.remaining > 0:
+			n, err := c.parsePayload(b)
 			if err != nil {
 				return err
 			}
 			b = b[n:]
 		default:
-			n := min(frameHeaderSize-len(m.header), len(b))
-			m.header, b = append(m.header, b[:n]...), b[n:]
-			if len(m.header) == frameHeaderSize {
-				m.beginFrame()
+			n := min(frameHeaderSize-len(c.header), len(b))
+			c.header, b = append(c.header, b[:n]...), b[n:]
+			if len(c.header) == frameHeaderSize {
+				c.beginFrame()
 			}
 		}
 	}
@@ -193,72 +193,72 @@ func (m *meteredConn) parseFrames(b []byte) error {
 }
 
 // beginFrame handles a complete frame header.
-func (m *meteredConn) beginFrame() {
-	h := m.header
-	m.header = h[:0]
+func (c *meteredConn) beginFrame() {
+	h := c.header
+	c.header = h[:0]
 	length := frameLength(h)
 	stream := binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)
 	switch h[3] {
 	case frameData:
-		m.frame = dataFrame{
+		c.frame = dataFrame{
 			remaining: length,
 			flags:     h[4],
 			stream:    stream,
 			padded:    h[4]&flagPadded != 0,
 		}
 		if length == 0 {
-			m.endFrame()
+			c.endFrame()
 		}
 	case frameReset:
-		m.discardStream(stream)
-		m.skip = length
+		c.discardStream(stream)
+		c.skip = length
 	case framePing:
-		if m.skip = length; h[4]&flagAck != 0 && m.onPingAck != nil {
-			m.onPingAck()
+		if c.skip = length; h[4]&flagAck != 0 && c.onPingAck != nil {
+			c.onPingAck()
 		}
 	default:
-		m.skip = length
+		c.skip = length
 	}
 }
 
 func frameLength(head []byte) int { return int(head[0])<<16 | int(head[1])<<8 | int(head[2]) }
 
 // parsePayload consumes part of a DATA frame's payload, and returns the number of bytes consumed.
-func (m *meteredConn) parsePayload(b []byte) (int, error) {
-	f := &m.frame
+func (c *meteredConn) parsePayload(b []byte) (int, error) {
+	f := &c.frame
 	if f.padded {
 		f.padded, f.padding = false, int(b[0])
 		if f.remaining--; f.remaining == 0 {
-			m.endFrame()
+			c.endFrame()
 		}
 		return 1, nil
 	}
 	n := min(f.remaining-min(f.padding, f.remaining), len(b))
 	if n == 0 { // Only padding remains.
-		m.skip, f.remaining = f.remaining, 0
-		m.endFrame()
+		c.skip, f.remaining = f.remaining, 0
+		c.endFrame()
 		return 0, nil
 	}
-	if err := m.parseMessages(f.stream, b[:n]); err != nil {
+	if err := c.parseMessages(f.stream, b[:n]); err != nil {
 		return 0, err
 	}
 	if f.remaining -= n; f.remaining == 0 {
-		m.endFrame()
+		c.endFrame()
 	}
 	return n, nil
 }
 
 // endFrame handles the end of a DATA frame.
-func (m *meteredConn) endFrame() {
-	if m.frame.flags&flagEndStream != 0 {
-		m.discardStream(m.frame.stream)
+func (c *meteredConn) endFrame() {
+	if c.frame.flags&flagEndStream != 0 {
+		c.discardStream(c.frame.stream)
 	}
-	m.frame.remaining = 0
+	c.frame.remaining = 0
 }
 
 // parseMessages advances the gRPC message parser of one stream over b.
-func (m *meteredConn) parseMessages(stream uint32, b []byte) error {
-	msg := m.messages[stream]
+func (c *meteredConn) parseMessages(stream uint32, b []byte) error {
+	msg := c.messages[stream]
 	for len(b) > 0 {
 		if msg == nil {
 			msg = &partialMessage{}
@@ -274,31 +274,31 @@ func (m *meteredConn) parseMessages(stream uint32, b []byte) error {
 		n := min(msg.remaining, len(b))
 		msg.remaining, b = msg.remaining-n, b[n:]
 		if msg.remaining == 0 {
-			m.finishMessage(stream, msg)
+			c.finishMessage(stream, msg)
 			msg = nil
 			continue
 		}
-		if err := m.reserve(n); err != nil {
+		if err := c.reserve(n); err != nil {
 			return err
 		}
 		msg.reserved += int64(n)
 	}
 	if msg != nil {
-		if len(m.messages) >= maxIncompleteMessages && m.messages[stream] == nil {
+		if len(c.messages) >= maxIncompleteMessages && c.messages[stream] == nil {
 			return errTooManyIncomplete
 		}
-		m.messages[stream] = msg
+		c.messages[stream] = msg
 	}
 	return nil
 }
 
-func (m *meteredConn) finishMessage(stream uint32, msg *partialMessage) {
-	m.release(msg.reserved)
-	delete(m.messages, stream)
+func (c *meteredConn) finishMessage(stream uint32, msg *partialMessage) {
+	c.release(msg.reserved)
+	delete(c.messages, stream)
 }
 
-func (m *meteredConn) discardStream(stream uint32) {
-	if msg := m.messages[stream]; msg != nil {
-		m.finishMessage(stream, msg)
+func (c *meteredConn) discardStream(stream uint32) {
+	if msg := c.messages[stream]; msg != nil {
+		c.finishMessage(stream, msg)
 	}
 }

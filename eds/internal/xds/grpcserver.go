@@ -12,7 +12,7 @@ import (
 // warnIfGRPCServer logs a warning, once per stream, if the client is an xDS-enabled gRPC server. rollcall does not
 // provide listeners for servers, so such an application would silently wait forever without accepting connections.
 func (s *stream) warnIfGRPCServer(listeners []string) {
-	if !s.grpc || s.config.warnedGRPCServer {
+	if !s.isGRPC || s.config.warnedGRPCServer {
 		return
 	}
 	if i := slices.IndexFunc(listeners, isServerListener); i >= 0 {

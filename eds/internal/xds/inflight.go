@@ -17,13 +17,13 @@ const clusterWarmupTime = 2 * time.Second
 // evaluates them. Idle tells it which reporters were never sent the endpoint, because none of their streams has it in
 // its subset of the service.
 func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
-	lacking := make(map[loadstats.Reporter]bool)
-	for _, u := range s.ledger.ListSubscribers(e.Service) {
-		who := loadstats.Reporter{Node: u.Node, From: u.Machine}
-		others, known := lacking[who]
-		lacking[who] = u.Excludes(e.Addr) && (others || !known)
+	notSentTo := make(map[loadstats.Reporter]bool)
+	for _, sub := range s.ledger.ListSubscribers(e.Service) {
+		reporter := loadstats.Reporter{Node: sub.Node, From: sub.Machine}
+		othersExclude, known := notSentTo[reporter]
+		notSentTo[reporter] = sub.Excludes(e.Addr) && (othersExclude || !known)
 	}
-	e.NotSentTo = lacking
+	e.NotSentTo = notSentTo
 	return s.loads.Idle(e, now)
 }
 
@@ -35,18 +35,18 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // unhealthy. That is not guaranteed for an Envoy that receives only a subset (a part) of the service. Other clients
 // count by locality, or do not report at all.
 func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
-	cleared, lingering := s.loads.ConfirmedIdle(e), make(map[bool]bool)
+	confirmedIdle, lingering := s.loads.ConfirmedIdle(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {
 		lingering[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
-	for _, u := range s.ledger.ListSubscribers(e.Service) {
-		if cleared[loadstats.Reporter{Node: u.Node, From: u.Machine}] && lingering[u.NoPanic] &&
-			!u.HasPart() && e.ServedSince.After(u.Since.Add(clusterWarmupTime)) {
+	for _, sub := range s.ledger.ListSubscribers(e.Service) {
+		if confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}] && lingering[sub.NoPanic] &&
+			!sub.HasPart() && e.ServedSince.After(sub.Since.Add(clusterWarmupTime)) {
 			continue
 		}
-		if !slices.Contains(machines, u.Machine) {
-			machines = append(machines, u.Machine)
+		if !slices.Contains(machines, sub.Machine) {
+			machines = append(machines, sub.Machine)
 		}
 	}
 	slices.SortFunc(machines, netip.Addr.Compare)

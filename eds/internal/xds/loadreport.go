@@ -81,7 +81,7 @@ func (r *loadReport) read(b []byte) error {
 		case f.typ != protowire.BytesType:
 		case f.num == fieldReportNode:
 			if r.node, err = readNode(f.bytes(), r.node); err == nil {
-				r.counting, err = countingOf(r.node, f.bytes())
+				r.counting, err = countingModeOf(r.node, f.bytes())
 			}
 		case f.num == fieldReportCluster:
 			err = r.readCluster(f.bytes())
@@ -100,7 +100,7 @@ const (
 )
 
 // countingModeOf determines how a client counts requests, from its decoded node and the encoded form of that node.
-func countingOf(node *corev3.Node, encoded []byte) (loadstats.CountingMode, error) {
+func countingModeOf(node *corev3.Node, encoded []byte) (loadstats.CountingMode, error) {
 	if node.GetUserAgentName() != "" { // readNode keeps the user agent only for gRPC clients.
 		return loadstats.ByLocality, nil
 	}

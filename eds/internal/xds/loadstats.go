@@ -220,8 +220,8 @@ func (s *Server) filterReport(id string, report []loadstats.ServiceReport) []loa
 // localitiesOf returns the localities in which a service has endpoints.
 func localitiesOf(s registry.Service) map[fleet.Locality]bool {
 	all := make(map[fleet.Locality]bool)
-	for _, h := range s.Endpoints {
-		all[h.Locality] = true
+	for _, ep := range s.Endpoints {
+		all[ep.Locality] = true
 	}
 	return all
 }

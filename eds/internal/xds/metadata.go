@@ -69,8 +69,8 @@ func nodeSetting(node *corev3.Node, key string) *structpb.Value {
 // deleteNodeSettings removes settings that have already been read, to save memory, because a stream retains its node.
 func deleteNodeSettings(node *corev3.Node, keys ...string) {
 	fields := node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()
-	for _, w := range keys {
-		delete(fields, w)
+	for _, key := range keys {
+		delete(fields, key)
 	}
 	if node != nil && len(fields) == 0 {
 		node.Metadata = nil

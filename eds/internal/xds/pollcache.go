@@ -33,26 +33,26 @@ type pollKey struct {
 }
 
 // decode is a caching wrapper around decodePoll. The result is read-only.
-func (r *pollCache) decode(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, error) {
+func (c *pollCache) decode(body []byte, typeURL string) (*discoveryv3.DiscoveryRequest, error) {
 	key := pollKey{typeURL, sha256.Sum256(body)}
-	if req := r.find(key); req != nil {
+	if req := c.find(key); req != nil {
 		return req, nil
 	}
 	req, err := decodePoll(body, typeURL)
 	if err == nil && req.GetErrorDetail() == nil {
-		r.store(key, req)
+		c.store(key, req)
 	}
 	return req, err
 }
 
-func (r *pollCache) find(key pollKey) *discoveryv3.DiscoveryRequest {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.polls[key]
+func (c *pollCache) find(key pollKey) *discoveryv3.DiscoveryRequest {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.polls[key]
 }
 
 // store caches the parts of req that are needed to answer it.
-func (r *pollCache) store(key pollKey, req *discoveryv3.DiscoveryRequest) {
+func (c *pollCache) store(key pollKey, req *discoveryv3.DiscoveryRequest) {
 	size := len(req.GetVersionInfo()) + len(req.GetNode().GetId())
 	size += len(req.GetNode().GetLocality().GetRegion()) +
 		len(req.GetNode().GetLocality().GetZone()) + proto.Size(req.GetNode().GetMetadata())
@@ -67,15 +67,15 @@ func (r *pollCache) store(key pollKey, req *discoveryv3.DiscoveryRequest) {
 		Node: &corev3.Node{Id: strings.Clone(req.GetNode().GetId()), Locality: req.GetNode().GetLocality()},
 	}
 	internNames(kept.ResourceNames)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if m := req.GetNode().GetMetadata(); !proto.Equal(r.lastMetadata, m) {
-		r.lastMetadata = m
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if m := req.GetNode().GetMetadata(); !proto.Equal(c.lastMetadata, m) {
+		c.lastMetadata = m
 	}
-	kept.Node.Metadata = r.lastMetadata
+	kept.Node.Metadata = c.lastMetadata
 	// Start over when full. Polls that are still in use will be cached again.
-	if r.polls == nil || len(r.polls) == maxCachedPolls {
-		r.polls = make(map[pollKey]*discoveryv3.DiscoveryRequest)
+	if c.polls == nil || len(c.polls) == maxCachedPolls {
+		c.polls = make(map[pollKey]*discoveryv3.DiscoveryRequest)
 	}
-	r.polls[key] = kept
+	c.polls[key] = kept
 }

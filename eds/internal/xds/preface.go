@@ -27,20 +27,20 @@ type prefaceConn struct {
 }
 
 // Read implements net.Conn.
-func (g *prefaceConn) Read(p []byte) (int, error) {
-	n, err := g.Conn.Read(p)
-	if g.matched >= len(http2Preface) || n == 0 {
+func (c *prefaceConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.matched >= len(http2Preface) || n == 0 {
 		return n, err
 	}
-	got := string(p[:min(n, len(http2Preface)-g.matched)])
-	if strings.HasPrefix(http2Preface[g.matched:], got) {
-		g.matched += len(got)
+	got := string(p[:min(n, len(http2Preface)-c.matched)])
+	if strings.HasPrefix(http2Preface[c.matched:], got) {
+		c.matched += len(got)
 		return n, err
 	}
 	err = errHTTP1
-	if g.matched == 0 && got[0] == tlsHandshake {
+	if c.matched == 0 && got[0] == tlsHandshake {
 		err = errTLS
 	}
-	g.failures.Add(g.RemoteAddr().String(), err.Error())
+	c.failures.Add(c.RemoteAddr().String(), err.Error())
 	return 0, err
 }

@@ -39,7 +39,7 @@ type progress struct {
 // planNext returns what the client should have after the next response, as a step toward want, and whether there is
 // anything to send. Resources for which mustWait returns true are held back. It also forgets rejections that no longer
 // apply, and marks want as accepted if the client connected with that version.
-func (p *progress) next(want routing.Set, mustWait func(*routing.Resource) bool) (next routing.Set, ok bool) {
+func (p *progress) planNext(want routing.Set, mustWait func(*routing.Resource) bool) (next routing.Set, ok bool) {
 	if p.initialVersion != "" && p.initialVersion == want.Version {
 		p.accepted, p.sent, p.initialVersion = want, want, ""
 	}

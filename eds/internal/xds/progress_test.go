@@ -42,7 +42,7 @@ func none(*routing.Resource) bool { return false }
 func (c *rejectingClient) follow(t *testing.T, want routing.Set) {
 	t.Helper()
 	for range 1000 {
-		next, ok := c.next(want, none)
+		next, ok := c.planNext(want, none)
 		if !ok {
 			return
 		}
@@ -135,10 +135,10 @@ func TestClientThatKeepsUnknownContentIsSentAllOrNothing(t *testing.T) {
 // Over delta a client may have applied a part of a response that it rejected.
 func TestDeltaTakesBackWhatAClientMayHaveApplied(t *testing.T) {
 	var p progress
-	next, _ := p.next(set("a 1", "b 1"), none)
+	next, _ := p.planNext(set("a 1", "b 1"), none)
 	p.recordSent(next)
 	p.nack(false)
-	next, ok := p.next(set("c 1"), none)
+	next, ok := p.planNext(set("c 1"), none)
 	changed, removed := p.recordSent(next)
 	if !ok || !slices.Equal(listed(routing.Set{Resources: changed}), []string{"c 1"}) || !slices.Equal(removed, []string{"a", "b"}) {
 		t.Errorf("sent %q, removed %q", listed(routing.Set{Resources: changed}), removed)

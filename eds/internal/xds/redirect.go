@@ -29,44 +29,44 @@ type startupStreams struct {
 	streams map[*stream]struct{} // Nil once that period is over.
 }
 
-func (a *startupStreams) add(s *stream) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.streams != nil {
-		a.streams[s] = struct{}{}
+func (ss *startupStreams) add(s *stream) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if ss.streams != nil {
+		ss.streams[s] = struct{}{}
 	}
 }
 
-func (a *startupStreams) remove(s *stream) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	delete(a.streams, s)
+func (ss *startupStreams) remove(s *stream) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	delete(ss.streams, s)
 }
 
 // run periodically calls visit for each stream, provided that hasReadyPeer returns true. It returns after
 // redirectPeriod.
-func (a *startupStreams) run(ctx context.Context, hasReadyPeer func() bool, visit func(*stream)) {
-	tick, closed := time.NewTicker(redirectInterval), time.After(redirectPeriod)
+func (ss *startupStreams) run(ctx context.Context, hasReadyPeer func() bool, visit func(*stream)) {
+	tick, periodOver := time.NewTicker(redirectInterval), time.After(redirectPeriod)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-closed:
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			a.streams = nil
+		case <-periodOver:
+			ss.mu.Lock()
+			defer ss.mu.Unlock()
+			ss.streams = nil
 			return
 		case <-tick.C:
 		}
 		if !hasReadyPeer() {
 			continue
 		}
-		a.mu.Lock()
-		for s := range a.streams {
+		ss.mu.Lock()
+		for s := range ss.streams {
 			visit(s)
 		}
-		a.mu.Unlock()
+		ss.mu.Unlock()
 	}
 }
 

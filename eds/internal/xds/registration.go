@@ -39,9 +39,9 @@ func (s *Server) ServeRegistration(w http.ResponseWriter, r *http.Request, servi
 		writeError(w, http.StatusForbidden, err)
 		return
 	}
-	endpoints, settled := s.cache.Endpoints(service)
+	endpoints, ready := s.cache.Endpoints(service)
 	s.logger.Debug("registration request", "peer", r.RemoteAddr, "service", sanitize.Shorten(service, ledger.MaxNode))
-	if !settled {
+	if !ready {
 		writeError(w, http.StatusServiceUnavailable, errNotSettled)
 		return
 	}
@@ -51,12 +51,12 @@ func (s *Server) ServeRegistration(w http.ResponseWriter, r *http.Request, servi
 	})
 }
 
-func newRegistration(hosts []assignment.Endpoint) registration {
+func newRegistration(endpoints []assignment.Endpoint) registration {
 	reg := registration{Hosts: []registeredHost{}}
-	for _, h := range hosts {
+	for _, ep := range endpoints {
 		reg.Hosts = append(reg.Hosts, registeredHost{
-			IPAddress: h.Addr.Addr().String(), Port: h.Addr.Port(),
-			Tags: registeredTags{AZ: h.Locality.Zone, Canary: h.Canary, Weight: h.Weight},
+			IPAddress: ep.Addr.Addr().String(), Port: ep.Addr.Port(),
+			Tags: registeredTags{AZ: ep.Locality.Zone, Canary: ep.Canary, Weight: ep.Weight},
 		})
 	}
 	return reg

@@ -58,8 +58,8 @@ func (s *Server) ServeRESTv3(w http.ResponseWriter, r *http.Request) { s.serveRE
 // ServeRESTv2 handles POST /v2/discovery:endpoints. It differs from ServeRESTv3 only in the type URL.
 func (s *Server) ServeRESTv2(w http.ResponseWriter, r *http.Request) { s.serveREST(w, r, restV2) }
 
-func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f restAPI) {
-	req, status, err := s.readPoll(w, r, f.typeURL)
+func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, api restAPI) {
+	req, status, err := s.readPoll(w, r, api.typeURL)
 	if err != nil {
 		writeError(w, status, err)
 		return
@@ -69,7 +69,7 @@ func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f restAPI) {
 		writeError(w, http.StatusUnauthorized, err)
 		return
 	}
-	c, ok := s.ledger.Poll(f.poller(req, r.RemoteAddr), r.RemoteAddr, time.Now())
+	c, ok := s.ledger.Poll(api.poller(req, r.RemoteAddr), r.RemoteAddr, time.Now())
 	if err := s.authorizePoll(c, cmp.Or(id, req.GetNode().GetId()), req); err != nil {
 		writeError(w, http.StatusForbidden, err)
 		return
@@ -80,14 +80,14 @@ func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, f restAPI) {
 		return
 	}
 	version := req.GetVersionInfo()
-	current, settled := s.handlePoll(r.Context(), c, req, longPollDuration(r.Header))
+	current, ready := s.handlePoll(r.Context(), c, req, longPollDuration(r.Header))
 	switch {
-	case !settled:
+	case !ready:
 		writeError(w, http.StatusServiceUnavailable, errNotSettled)
 	case version == current.Version:
 		w.WriteHeader(http.StatusNotModified)
 	default:
-		s.stats.add(writeJSON(w, func() ([][]byte, error) { return restResponse(current, f.typeURL) }))
+		s.stats.add(writeJSON(w, func() ([][]byte, error) { return restResponse(current, api.typeURL) }))
 	}
 }
 
@@ -123,7 +123,7 @@ func (s *Server) handlePoll(
 	c *ledger.Account,
 	req *discoveryv3.DiscoveryRequest,
 	maxWait time.Duration,
-) (current resources.Push, settled bool) {
+) (current resources.Push, ready bool) {
 	q := pollQuery{
 		req.GetResourceNames(), req.GetVersionInfo(), resources.Variant{
 			Zone:   s.clientZone(req.GetNode().GetLocality()),
@@ -132,12 +132,12 @@ func (s *Server) handlePoll(
 	}
 	c.Acks.Subscribe(q.names)
 	s.ledger.SetLocality(c, q.variant.Zone.Locality)
-	current, settled = s.pollResponse(c, q)
+	current, ready = s.pollResponse(c, q)
 	s.recordPoll(c, req, current)
-	if settled && q.version == current.Version && s.longPoll(ctx, c, q, maxWait) {
-		current, settled = s.pollResponse(c, q)
+	if ready && q.version == current.Version && s.longPoll(ctx, c, q, maxWait) {
+		current, ready = s.pollResponse(c, q)
 	}
-	return current, settled
+	return current, ready
 }
 
 // pollQuery holds everything that the response to a poll depends on.
@@ -150,13 +150,13 @@ type pollQuery struct {
 // pollResponse returns the current response to a poll, and whether it may be sent, which is not the case while this
 // server may not know all endpoints yet. It records in the ledger which version the client has, and what it is about to
 // be sent.
-func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources.Push, settled bool) {
+func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources.Push, ready bool) {
 	prior := q.version
 	if c.Acks.WasSentVersion(q.version) {
 		prior = ""
 	}
-	current, settled = s.cache.Lookup(q.names, prior, q.variant)
-	if !settled {
+	current, ready = s.cache.Lookup(q.names, prior, q.variant)
+	if !ready {
 		return current, false
 	}
 	if q.variant.Filter.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
@@ -189,8 +189,8 @@ func (s *Server) recordPoll(c *ledger.Account, req *discoveryv3.DiscoveryRequest
 }
 
 // poller identifies the REST client that sent a request.
-func (f restAPI) poller(req *discoveryv3.DiscoveryRequest, address string) ledger.Poller {
-	return ledger.PollerOf(f.transport, req.GetNode().GetId(), address, req.GetResourceNames())
+func (api restAPI) poller(req *discoveryv3.DiscoveryRequest, address string) ledger.Poller {
+	return ledger.PollerOf(api.transport, req.GetNode().GetId(), address, req.GetResourceNames())
 }
 
 // readPoll decodes a poll and closes its body, since the poll may then wait for a long time. On error, it also returns

@@ -15,7 +15,7 @@ type filteredTables struct {
 }
 
 // get returns a table with only those services of full that a client may read.
-func (v *filteredTables) get(full *routing.Table, mayRead func(service string) bool) *routing.Table {
+func (f *filteredTables) get(full *routing.Table, mayRead func(service string) bool) *routing.Table {
 	if mayRead == nil {
 		return full
 	}
@@ -25,17 +25,17 @@ func (v *filteredTables) get(full *routing.Table, mayRead func(service string) b
 			bitmap[i/8] |= 1 << (i % 8)
 		}
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.full != full {
-		v.full, v.byAccess = full, make(map[string]*routing.Table)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.full != full {
+		f.full, f.byAccess = full, make(map[string]*routing.Table)
 	}
-	part := v.byAccess[string(bitmap)]
-	if part == nil {
-		part = full.Filter(mayRead)
-		v.byAccess[string(bitmap)] = part
+	filtered := f.byAccess[string(bitmap)]
+	if filtered == nil {
+		filtered = full.Filter(mayRead)
+		f.byAccess[string(bitmap)] = filtered
 	}
-	return part
+	return filtered
 }
 
 // routeConfigCache caches the latest RouteConfiguration built for clients that do not get all virtual hosts, because

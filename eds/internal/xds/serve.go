@@ -167,7 +167,7 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 	defer s.removeStream(st)
 	s.logger.Debug("stream opened", "transport", transport, "peer", address)
 	err = handle(st)
-	if st.grpc {
+	if st.isGRPC {
 		s.closeLoadStream(address)
 	}
 	s.logger.Debug("stream closed", "transport", transport, "peer", address, "err", err)
@@ -205,8 +205,8 @@ func (s *Server) removeStream(st *stream) {
 	if st.config != nil {
 		s.feed.removeSubscriber(&st.config.configSubscriber)
 	}
-	if who, last := s.ledger.Close(st.client, !st.closed.Load(), time.Now()); last {
-		s.logClient(slog.LevelInfo, "client disconnected", who, "broke", !st.closed.Load())
+	if who, last := s.ledger.Close(st.client, !st.closedByClient.Load(), time.Now()); last {
+		s.logClient(slog.LevelInfo, "client disconnected", who, "broke", !st.closedByClient.Load())
 	}
 	s.publisher.CheckDeparturesSoon()
 }
@@ -262,4 +262,4 @@ type cancelableStream struct {
 }
 
 // Context returns a context that is canceled when the stream ends or the server stops.
-func (e cancelableStream) Context() context.Context { return e.ctx }
+func (s cancelableStream) Context() context.Context { return s.ctx }

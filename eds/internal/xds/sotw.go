@@ -49,7 +49,7 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
 	} else if !s.client.Acks.IsPending(req.GetResponseNonce()) {
 		s.staged.mustRespond = !s.adoptPendingNonce(req, s.client.Acks.LatestPendingNonce())
-		if s.staged.mustRespond && s.started && s.mayFollowClusterUpdate(len(staged.names)) {
+		if s.staged.mustRespond && s.endpointsRequested && s.mayFollowClusterUpdate(len(staged.names)) {
 			s.client.Acks.RecordUnknownClusterUpdate(time.Now())
 		}
 	} else if sent, ok := s.client.Acks.AckVersion(req.GetResponseNonce(), req.GetVersionInfo()); ok {
@@ -108,9 +108,9 @@ func (s *stream) CreateWatch(req *cachev3.Request, sub cachev3.Subscription, out
 		DiscardsQueued: true,
 		Cooldown:       s.staged.cooldown,
 	}
-	change.MustRespond = (s.staged.mustRespond || !s.started) && !s.subscribed.isEmpty()
+	change.MustRespond = (s.staged.mustRespond || !s.endpointsRequested) && !s.subscribed.isEmpty()
 	s.staged = stagedRequest{}
-	if !s.started {
+	if !s.endpointsRequested {
 		change.Prior = req.GetVersionInfo()
 	}
 	return s.watchEndpoints(change, func() {

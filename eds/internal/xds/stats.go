@@ -6,12 +6,12 @@ import "sync/atomic"
 type responseStats struct{ responses, bytes atomic.Uint64 }
 
 // add counts a response of the given size. A size of 0 means that nothing was sent.
-func (p *responseStats) add(bytes int) {
+func (s *responseStats) add(bytes int) {
 	if bytes == 0 {
 		return
 	}
-	p.responses.Add(1)
-	p.bytes.Add(uint64(bytes))
+	s.responses.Add(1)
+	s.bytes.Add(uint64(bytes))
 }
 
 // ResponseStats returns the number of responses that have been sent, and their total size in bytes.

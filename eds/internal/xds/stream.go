@@ -48,16 +48,16 @@ type stream struct {
 	client      *ledger.Account
 	defaultType string // Type URL for requests that omit it. Empty on ADS.
 	// The stream's subscriptions in the cache of assignments.
-	watcher     *resources.Watcher
-	staged      stagedRequest // The current request, until its watch is opened.
-	subscribed  subscription  // The endpoint subscription that results from all requests so far.
-	wasWildcard bool          // True if the subscription was a wildcard when the latest watch was opened.
-	id          string        // The ID in the client's certificate, or else the first node ID that it sent.
-	node        string        // The first node ID that the client sent.
-	grpc        bool          // True for a proxyless gRPC client.
-	java        bool          // True for grpc-java.
-	started     bool          // True after the first request for assignments.
-	identified  bool          // True after the first request of any type.
+	watcher            *resources.Watcher
+	staged             stagedRequest // The current request, until its watch is opened.
+	subscribed         subscription  // The endpoint subscription that results from all requests so far.
+	wasWildcard        bool          // True if the subscription was a wildcard when the latest watch was opened.
+	id                 string        // The ID in the client's certificate, or else the first node ID that it sent.
+	node               string        // The first node ID that the client sent.
+	isGRPC             bool          // True for a proxyless gRPC client.
+	isGRPCJava         bool          // True for grpc-java.
+	endpointsRequested bool          // True after the first request for assignments.
+	identified         bool          // True after the first request of any type.
 	// State for clusters, routes and listeners. Nil until the client requests any of them.
 	config        *configStream
 	warming       []string                 // Clusters that were updated before the first request for assignments.
@@ -68,8 +68,8 @@ type stream struct {
 	sentAt        time.Time      // When the latest response with assignments was sent.
 	sentBytes     int            // Size of those assignments in bytes.
 
-	closed atomic.Bool             // True if the client closed the stream cleanly.
-	cancel context.CancelCauseFunc // Closes the stream.
+	closedByClient atomic.Bool             // True if the client closed the stream cleanly.
+	cancel         context.CancelCauseFunc // Closes the stream.
 }
 
 func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
@@ -88,7 +88,7 @@ func (s *Server) newStream(c *ledger.Account, defaultType string) *stream {
 // goroutine.
 func (s *stream) recordRecvError(err error) {
 	if errors.Is(err, io.EOF) {
-		s.closed.Store(true)
+		s.closedByClient.Store(true)
 	}
 }
 
@@ -109,11 +109,11 @@ func (s *stream) watchEndpoints(change resources.WatchRequest, notify func()) (c
 	if err := s.checkNameLimits(len(s.subscribed.names), size); err != nil {
 		return nil, err
 	}
-	if !s.started {
+	if !s.endpointsRequested {
 		s.server.authorizer.addStream(s)
 		s.watcher.ApertureID = aperture.ClientOf(s.node, s.client.Machine())
 	}
-	s.started = true
+	s.endpointsRequested = true
 	s.reportDeniedNames(change.Add)
 	if len(change.Add)+len(change.Remove) > 0 {
 		s.server.cache.SetNames(s.watcher, s.server.names.intern(s.subscribed.names))
@@ -162,17 +162,17 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
 	agent := node.GetUserAgentName()
-	s.java = s.java || agent == userAgentJava
-	s.grpc = s.grpc || s.java || agent == userAgentGRPC
-	s.client.Proxyless.Store(s.grpc)
-	if !s.started && hasPanicDisabled(node) {
+	s.isGRPCJava = s.isGRPCJava || agent == userAgentJava
+	s.isGRPC = s.isGRPC || s.isGRPCJava || agent == userAgentGRPC
+	s.client.Proxyless.Store(s.isGRPC)
+	if !s.endpointsRequested && hasPanicDisabled(node) {
 		s.watcher.NoPanic = true
 		s.client.NoPanic.Store(true)
 	}
 	switch {
-	case s.grpc: // Assignments for gRPC clients contain no metadata anyway.
+	case s.isGRPC: // Assignments for gRPC clients contain no metadata anyway.
 		s.watcher.Filter = assignment.MetadataFilter{}
-	case !s.started && nodeSetting(node, settingEndpointMetadata) != nil:
+	case !s.endpointsRequested && nodeSetting(node, settingEndpointMetadata) != nil:
 		s.watcher.Filter = s.server.metadataFilters.forNode(node)
 	}
 	deleteNodeSettings(node, settingPanicThreshold, settingEndpointMetadata)
@@ -181,7 +181,7 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 		s.server.startupStreams.add(s)
 	}
 	if l := node.GetLocality(); l != nil {
-		if !s.started {
+		if !s.endpointsRequested {
 			s.watcher.Zone = s.server.clientZone(l)
 			s.server.ledger.SetLocality(s.client, s.watcher.Zone.Locality)
 		}
@@ -276,13 +276,13 @@ func (lazyResponse) GetReturnedResources() map[string]string { return map[string
 func (lazyResponse) GetNextVersionMap() map[string]string { return map[string]string{} }
 
 // GetResponseVersion returns the version of the collected assignments.
-func (a lazyResponse) GetResponseVersion() string { return a.stream.collected.Version }
+func (r lazyResponse) GetResponseVersion() string { return r.stream.collected.Version }
 
 // GetVersion is the older name of GetResponseVersion.
-func (a lazyResponse) GetVersion() (string, error) { return a.stream.collected.Version, nil }
+func (r lazyResponse) GetVersion() (string, error) { return r.stream.collected.Version, nil }
 
 // GetSystemVersion is the older name of GetResponseVersion.
-func (a lazyResponse) GetSystemVersion() (string, error) { return a.stream.collected.Version, nil }
+func (r lazyResponse) GetSystemVersion() (string, error) { return r.stream.collected.Version, nil }
 
 // GetContext returns an empty context.
 func (lazyResponse) GetContext() context.Context { return context.Background() }

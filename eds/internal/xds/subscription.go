@@ -19,26 +19,26 @@ type nameListCache struct {
 }
 
 // intern returns a list equal to l, which is shared with other streams if possible.
-func (s *nameListCache) intern(l resources.Names) resources.Names {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.Equal(s.list, l) {
-		s.list = l
+func (c *nameListCache) intern(l resources.Names) resources.Names {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Equal(c.list, l) {
+		c.list = l
 	}
-	return s.list
+	return c.list
 }
 
 // union is a memoized l.Union(added). When a service appears, every stream adds the same name to the same list.
-func (s *nameListCache) union(l, added resources.Names) resources.Names {
+func (c *nameListCache) union(l, added resources.Names) resources.Names {
 	if len(l) == 0 || len(added) == 0 {
 		return l.Union(added)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.Equal(s.before, l) || !slices.Equal(s.added, added) {
-		s.before, s.added, s.result = l, added, l.Union(added)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Equal(c.before, l) || !slices.Equal(c.added, added) {
+		c.before, c.added, c.result = l, added, l.Union(added)
 	}
-	return s.result
+	return c.result
 }
 
 // subscription holds the services whose endpoints a stream subscribes to. As the xDS protocol specifies, a request

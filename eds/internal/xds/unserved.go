@@ -116,8 +116,8 @@ type emptyReply struct {
 const unservedVersion = "1"
 
 // runtimes returns an empty Runtime for each name.
-func (m *emptyReply) runtimes() (list []*anypb.Any, err error) {
-	for _, name := range m.names {
+func (reply *emptyReply) runtimes() (list []*anypb.Any, err error) {
+	for _, name := range reply.names {
 		runtime, err := anypb.New(&runtimev3.Runtime{Name: name})
 		if err != nil {
 			return nil, err
@@ -129,26 +129,26 @@ func (m *emptyReply) runtimes() (list []*anypb.Any, err error) {
 
 // sendEmptyReply answers a state-of-the-world request for an unserved type, if onUnservedType has prepared a response.
 func (s *stream) sendEmptyReply(req *cachev3.Request, out chan<- cachev3.Response) {
-	m := s.unservedReply
-	if m == nil {
+	reply := s.unservedReply
+	if reply == nil {
 		return
 	}
-	s.unservedReply, m.state.answered, m.state.names = nil, true, resources.NamesOf(m.names)
+	s.unservedReply, reply.state.answered, reply.state.names = nil, true, resources.NamesOf(reply.names)
 	select {
-	case out <- emptySotwResponse{lazyResponse{s}, req, m}:
+	case out <- emptySotwResponse{lazyResponse{s}, req, reply}:
 	default: // This cannot happen, because each watch sends only one response.
 	}
 }
 
 // sendEmptyDeltaReply is like sendEmptyReply, for a delta request.
 func (s *stream) sendEmptyDeltaReply(req *cachev3.DeltaRequest, out chan<- cachev3.DeltaResponse) {
-	m := s.unservedReply
-	if m == nil {
+	reply := s.unservedReply
+	if reply == nil {
 		return
 	}
-	s.unservedReply, m.state.answered = nil, true
+	s.unservedReply, reply.state.answered = nil, true
 	select {
-	case out <- emptyDeltaResponse{lazyResponse{s}, req, m}:
+	case out <- emptyDeltaResponse{lazyResponse{s}, req, reply}:
 	default: // This cannot happen, because the channel has room for two responses per type.
 	}
 }
