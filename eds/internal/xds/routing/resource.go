@@ -144,8 +144,8 @@ func (s Set) Only(names []string) Set {
 	return SetOf(found)
 }
 
-// Invalidate returns a copy of s in which the given names have an unknown version, so that a Diff against the copy
-// includes them.
+// Invalidate returns a copy of the set in which the given names have an unknown version, so that a Diff against the
+// copy includes them.
 func (s Set) Invalidate(names []string) Set {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	names = slices.DeleteFunc(names, func(name string) bool { return name == Wildcard })
@@ -163,7 +163,7 @@ func (s Set) Invalidate(names []string) Set {
 	return SetOf(all)
 }
 
-// Diff returns what a client that has before must receive in order to have s: the new or changed resources, and the
+// Diff returns what a client must receive to get from the set before to this set: the new or changed resources, and the
 // names of the removed resources.
 func (s Set) Diff(before Set) (changed []*Resource, removed []string) {
 	slicediff.Shared(before.Resources, s.Resources,

@@ -30,7 +30,8 @@ type Options struct {
 	Reserved reserved.Names // Reserved lists the service names that get no cluster and no route.
 }
 
-// Table holds the clusters and routes of all services. It is immutable.
+// Table holds the clusters and routes of all services. It is immutable. Next derives the table for a new registry
+// Snapshot from the previous table, and reuses the encoded clusters and virtual hosts that have not changed.
 type Table struct {
 	Clusters Set
 	Hosts    Set // Hosts holds the virtual hosts.
