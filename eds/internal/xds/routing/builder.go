@@ -17,17 +17,17 @@ type builder struct {
 	fetchTimeout time.Duration // How long Envoy waits for the endpoints of a cluster.
 }
 
-func (m *builder) err() error {
-	if m.Err == nil {
+func (bld *builder) err() error {
+	if bld.Err == nil {
 		return nil
 	}
-	return fmt.Errorf("make clusters and routes: %w", m.Err)
+	return fmt.Errorf("make clusters and routes: %w", bld.Err)
 }
 
 // encode returns the encoded message, or nil after recording an error.
-func (m *builder) encode(message proto.Message) []byte {
+func (bld *builder) encode(message proto.Message) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(message)
-	m.Err = errors.Join(m.Err, err)
+	bld.Err = errors.Join(bld.Err, err)
 	return b
 }
 

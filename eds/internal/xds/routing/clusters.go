@@ -72,42 +72,42 @@ type service struct {
 
 // buildServices builds a service for each entry of list, which is sorted by name. Unchanged services are reused from
 // before.
-func (m *builder) buildServices(before []*service, list []settings) []*service {
+func (bld *builder) buildServices(before []*service, list []settings) []*service {
 	next := make([]*service, len(list))
 	for i, s := range list {
-		at, known := slices.BinarySearchFunc(before, s.name, func(b *service, name string) int { return b.compare(name) })
-		if known && before[at].settings == s && before[at].fetchTimeout == m.fetchTimeout {
-			next[i] = before[at]
+		pos, known := slices.BinarySearchFunc(before, s.name, func(b *service, name string) int { return b.compare(name) })
+		if known && before[pos].settings == s && before[pos].fetchTimeout == bld.fetchTimeout {
+			next[i] = before[pos]
 		} else {
-			next[i] = m.buildService(s)
+			next[i] = bld.buildService(s)
 		}
 	}
 	return next
 }
 
-func (m *builder) buildService(s settings) *service {
-	built := &service{settings: s, fetchTimeout: m.fetchTimeout}
-	if fleet.CheckService(s.name) != nil || m.options.Reserved.Check(s.name) != nil {
+func (bld *builder) buildService(s settings) *service {
+	built := &service{settings: s, fetchTimeout: bld.fetchTimeout}
+	if fleet.CheckService(s.name) != nil || bld.options.Reserved.Check(s.name) != nil {
 		return built
 	}
-	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(m.fetchTimeout), envoyconfig.DefaultConnectTimeout)
+	cluster := envoyconfig.Cluster(s.name, "", envoyconfig.ADS(bld.fetchTimeout), envoyconfig.DefaultConnectTimeout)
 	envoyconfig.RemoveLimits(cluster)
 	// This makes gRPC clients send load reports. Envoy sends them only if its bootstrap says so.
 	cluster.LrsServer = &corev3.ConfigSource{
 		ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}},
 	}
 	if s.protocol == "h2" {
-		m.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{})
+		bld.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{})
 	}
 	var known bool
 	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
-		m.Err = errors.Join(m.Err, fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
+		bld.Err = errors.Join(bld.Err, fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
 	}
-	if cmp.Or(s.near, m.options.Near).IsEnabled() {
+	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
 	}
-	envoyconfig.EnableSubsets(cluster, m.options.Subsets)
-	if b := m.encode(cluster); b != nil {
+	envoyconfig.EnableSubsets(cluster, bld.options.Subsets)
+	if b := bld.encode(cluster); b != nil {
 		built.cluster = newResource(ClusterURL, s.name, versionOf(1, b), b)
 	}
 	return built

@@ -17,25 +17,25 @@ import (
 // endpoints on the tags in subsets. Their content depends on nothing else, because Envoy drains the connections of a
 // listener whenever it changes.
 func Listeners(addrs []netip.AddrPort, subsets [][]string) (Set, error) {
-	var m builder
+	var bld builder
 	list := make([]*Resource, 0, len(addrs))
 	for _, addr := range addrs {
 		ip := addr.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
-		manager := m.ConnectionManager()
-		m.SelectByHeader(manager, subsets)
+		manager := bld.ConnectionManager()
+		bld.SelectByHeader(manager, subsets)
 		envoyconfig.UseRDS(manager)
 		name := addr.String()
-		listener := m.Listener(name, envoyconfig.Socket(ip.String(), addr.Port()), manager)
-		list = append(list, m.listenerResource(name, listener))
+		listener := bld.Listener(name, envoyconfig.Socket(ip.String(), addr.Port()), manager)
+		list = append(list, bld.listenerResource(name, listener))
 	}
-	return SetOf(list), m.err()
+	return SetOf(list), bld.err()
 }
 
 // APIListeners returns the listeners for proxyless gRPC clients, which request them before anything else. Each listener
 // is named after a channel's target, as in "xds:///payments" or "xds:///payments:80", and routes all calls to that
 // service's cluster. Listeners are reused from before, which is an earlier result of APIListeners.
 func APIListeners(targets []string, before Set) Set {
-	var m builder
+	var bld builder
 	list := make([]*Resource, 0, len(targets))
 	for _, target := range targets {
 		service := target
@@ -51,13 +51,13 @@ func APIListeners(targets []string, before Set) Set {
 			list = append(list, before.Resources[i])
 			continue
 		}
-		list = append(list, m.listenerResource(target, m.apiListener(target, service)))
+		list = append(list, bld.listenerResource(target, bld.apiListener(target, service)))
 	}
 	return SetOf(list)
 }
 
-func (m *builder) apiListener(target, service string) *listenerv3.Listener {
-	manager := m.ConnectionManager()
+func (bld *builder) apiListener(target, service string) *listenerv3.Listener {
+	manager := bld.ConnectionManager()
 	manager.UseRemoteAddress, manager.RequestHeadersTimeout = nil, nil
 	route := envoyconfig.Route(service)
 	route.Match = &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: ""}}
@@ -66,10 +66,10 @@ func (m *builder) apiListener(target, service string) *listenerv3.Listener {
 			{Name: service, Domains: []string{"*"}, Routes: []*routev3.Route{route}},
 		},
 	}}
-	return &listenerv3.Listener{Name: target, ApiListener: &listenerv3.ApiListener{ApiListener: m.Any(manager)}}
+	return &listenerv3.Listener{Name: target, ApiListener: &listenerv3.ApiListener{ApiListener: bld.Any(manager)}}
 }
 
-func (m *builder) listenerResource(name string, l *listenerv3.Listener) *Resource {
-	b := m.encode(l)
+func (bld *builder) listenerResource(name string, l *listenerv3.Listener) *Resource {
+	b := bld.encode(l)
 	return newResource(ListenerURL, name, versionOf(0, b), b)
 }

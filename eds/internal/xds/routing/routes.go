@@ -29,20 +29,20 @@ type virtualHost struct {
 }
 
 // buildHosts builds the virtual hosts for rules. Unchanged hosts are reused from before.
-func (m *builder) buildHosts(before []*virtualHost, rules []route.Rule) []*virtualHost {
+func (bld *builder) buildHosts(before []*virtualHost, rules []route.Rule) []*virtualHost {
 	var next []*virtualHost
 	for len(rules) > 0 {
 		name, n := rules[0].Host, 1
 		for n < len(rules) && rules[n].Host == name {
 			n++
 		}
-		at, known := slices.BinarySearchFunc(before, name, func(h *virtualHost, name string) int {
+		pos, known := slices.BinarySearchFunc(before, name, func(h *virtualHost, name string) int {
 			return strings.Compare(h.name, name)
 		})
-		if known && slices.EqualFunc(before[at].rules, rules[:n], sameRouting) {
-			next = append(next, before[at])
+		if known && slices.EqualFunc(before[pos].rules, rules[:n], sameRouting) {
+			next = append(next, before[pos])
 		} else {
-			next = append(next, m.buildHost(name, rules[:n]))
+			next = append(next, bld.buildHost(name, rules[:n]))
 		}
 		rules = rules[n:]
 	}
@@ -54,21 +54,21 @@ func sameRouting(a, b route.Rule) bool { return a.Route == b.Route && slices.Equ
 
 // buildHost builds a virtual host. Envoy accepts or rejects all virtual hosts together, so any rule that it would
 // reject is omitted.
-func (m *builder) buildHost(name string, rules []route.Rule) *virtualHost {
+func (bld *builder) buildHost(name string, rules []route.Rule) *virtualHost {
 	virtual, clusters := &routev3.VirtualHost{Name: name, Domains: []string{name}}, []string(nil)
 	for _, r := range rules {
-		if err := m.validateRule(r); err != nil {
-			m.Err = errors.Join(m.Err, fmt.Errorf("route %s: %w", r.Route, err))
+		if err := bld.validateRule(r); err != nil {
+			bld.Err = errors.Join(bld.Err, fmt.Errorf("route %s: %w", r.Route, err))
 			continue
 		}
-		virtual.Routes = append(virtual.Routes, m.routesOf(r)...)
+		virtual.Routes = append(virtual.Routes, bld.routesOf(r)...)
 		for _, t := range r.To {
 			clusters = append(clusters, t.Service)
 		}
 	}
 	built := &virtualHost{name: name, rules: slices.Clone(rules)} // Cloning avoids retaining the rest of the route table.
 	if len(virtual.GetRoutes()) > 0 {
-		built.resource = newHostResource(name, len(rules), m.encode(virtual))
+		built.resource = newHostResource(name, len(rules), bld.encode(virtual))
 		built.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))
 	}
 	return built
@@ -76,16 +76,16 @@ func (m *builder) buildHost(name string, rules []route.Rule) *virtualHost {
 
 // validateRule applies Envoy's validation rules, and rejects reserved cluster names so that requests cannot be routed
 // to the EDS servers.
-func (m *builder) validateRule(r route.Rule) error {
+func (bld *builder) validateRule(r route.Rule) error {
 	if _, err := fleet.ParseRoute(r.Route.String()); err != nil {
 		return err
 	}
 	weights := uint64(0)
-	for _, to := range r.To {
-		if err := cmp.Or(fleet.CheckService(to.Service), m.options.Reserved.Check(to.Service)); err != nil {
+	for _, target := range r.To {
+		if err := cmp.Or(fleet.CheckService(target.Service), bld.options.Reserved.Check(target.Service)); err != nil {
 			return err
 		}
-		weights += uint64(to.Weight)
+		weights += uint64(target.Weight)
 	}
 	if weights == 0 || weights > math.MaxUint32 {
 		return fmt.Errorf("the weights of its services add up to %d: want 1 to %d", weights, math.MaxUint32)
@@ -94,8 +94,8 @@ func (m *builder) validateRule(r route.Rule) error {
 }
 
 // routesOf returns the two routes for a rule: one for safe HTTP methods and one for all other methods.
-func (m *builder) routesOf(r route.Rule) []*routev3.Route {
-	routes := m.Routes("")
+func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
+	routes := bld.Routes("")
 	for _, envoyRoute := range routes {
 		if r.Prefix != "/" {
 			envoyRoute.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: r.Prefix}
@@ -119,9 +119,9 @@ func setTargets(action *routev3.RouteAction, targets []route.Target) {
 		return
 	}
 	weighted := &routev3.WeightedCluster{}
-	for _, to := range targets {
+	for _, target := range targets {
 		weighted.Clusters = append(weighted.Clusters,
-			&routev3.WeightedCluster_ClusterWeight{Name: to.Service, Weight: wrapperspb.UInt32(to.Weight)})
+			&routev3.WeightedCluster_ClusterWeight{Name: target.Service, Weight: wrapperspb.UInt32(target.Weight)})
 	}
 	action.ClusterSpecifier = &routev3.RouteAction_WeightedClusters{WeightedClusters: weighted}
 }

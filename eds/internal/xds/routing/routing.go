@@ -76,9 +76,9 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	}
 	all := withRouteTargets(next.listed, rules)
 	next.fetchTimeout = fetchTimeout(len(all), t.fetchTimeout)
-	m := builder{options: t.options, fetchTimeout: next.fetchTimeout}
-	next.services, next.hosts = m.buildServices(t.services, all), m.buildHosts(t.hosts, rules)
-	return fillResourceSets(next), m.err()
+	bld := builder{options: t.options, fetchTimeout: next.fetchTimeout}
+	next.services, next.hosts = bld.buildServices(t.services, all), bld.buildHosts(t.hosts, rules)
+	return fillResourceSets(next), bld.err()
 }
 
 // withRouteTargets returns listed, which is sorted by name, plus the services that appear only as the target of a
@@ -86,9 +86,9 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 func withRouteTargets(listed []settings, rules []route.Rule) []settings {
 	all := slices.Clone(listed)
 	for i := range rules {
-		for _, to := range rules[i].To {
-			if _, known := slices.BinarySearchFunc(listed, to.Service, settings.compare); !known {
-				all = append(all, settings{name: to.Service})
+		for _, target := range rules[i].To {
+			if _, known := slices.BinarySearchFunc(listed, target.Service, settings.compare); !known {
+				all = append(all, settings{name: target.Service})
 			}
 		}
 	}
@@ -99,26 +99,26 @@ func withRouteTargets(listed []settings, rules []route.Rule) []settings {
 // Filter returns the part of t that a client is allowed to read. A route to several services is included only if the
 // client may read all of them.
 func (t *Table) Filter(mayRead func(service string) bool) *Table {
-	part := &Table{options: t.options, fetchTimeout: t.fetchTimeout}
+	filtered := &Table{options: t.options, fetchTimeout: t.fetchTimeout}
 	for _, s := range t.services {
 		if mayRead(s.name) {
-			part.services = append(part.services, s)
+			filtered.services = append(filtered.services, s)
 		}
 	}
-	if len(part.services) == len(t.services) {
+	if len(filtered.services) == len(t.services) {
 		return t
 	}
 	var rules []route.Rule
 	for _, h := range t.hosts {
 		for _, r := range h.rules {
-			if !slices.ContainsFunc(r.To, func(to route.Target) bool { return !mayRead(to.Service) }) {
+			if !slices.ContainsFunc(r.To, func(target route.Target) bool { return !mayRead(target.Service) }) {
 				rules = append(rules, r)
 			}
 		}
 	}
 	// Any errors were already reported when t was built.
-	part.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
-	return fillResourceSets(part)
+	filtered.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
+	return fillResourceSets(filtered)
 }
 
 // NamedClusters returns clusters for the given services, whether or not they exist. If Envoy subscribes to a cluster
@@ -127,7 +127,7 @@ func (t *Table) Filter(mayRead func(service string) bool) *Table {
 // The clusters of unknown services are reused from before, which is an earlier result of NamedClusters. A service that
 // the client may not read is treated as unknown.
 func (t *Table) NamedClusters(names []string, mayRead func(service string) bool, before Set) Set {
-	m := builder{options: t.options, fetchTimeout: t.fetchTimeout}
+	bld := builder{options: t.options, fetchTimeout: t.fetchTimeout}
 	found := make([]*Resource, 0, len(names))
 	for _, name := range names {
 		if fleet.CheckService(name) != nil {
@@ -139,7 +139,7 @@ func (t *Table) NamedClusters(names []string, mayRead func(service string) bool,
 		} else if i, ok := before.search(name); ok && !hidden {
 			// For a hidden service, before may hold the real cluster, which must not be sent.
 			found = append(found, before.Resources[i])
-		} else if s := m.buildService(settings{name: name}); s.cluster != nil {
+		} else if s := bld.buildService(settings{name: name}); s.cluster != nil {
 			found = append(found, s.cluster)
 		}
 	}
