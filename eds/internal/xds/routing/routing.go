@@ -3,7 +3,7 @@
 // derived from content, so servers that know the same services send the same versions.
 //
 // These resources change with the services rather than with their endpoints. Package xds builds them on a goroutine
-// separate from the registry's (see its feed.go), so that they never delay an endpoint update.
+// separate from the decision loop (see xds/feed.go), so that they never delay an endpoint update.
 package routing
 
 import (
