@@ -103,7 +103,11 @@ const (
 	fullScale     = 1 << 10
 )
 
-// setQuota sets the group's quota and weight scale for parts that take size endpoints out of total.
+// setQuota sets the group's quota and weight scale for parts that take size endpoints out of total. The quota is the
+// group's proportional share of size, rounded up, and at least minPerGroup if the group has that many endpoints. If the
+// quota exceeds the proportional share by more than 4%, the group's weights are scaled down to compensate. For example,
+// a group with 10 of 1,000 endpoints deserves 1 place in a part of 100. It gets 3, each with about a third of its
+// weight.
 func (g *group) setQuota(size, total uint64) {
 	n := uint64(len(g.keys))
 	quota := min(n, max(minPerGroup, (size*roundUpFraction(n, total)+fixedPointOne-1)/fixedPointOne))

@@ -3,9 +3,10 @@ package aperture
 // minClientsPerEndpoint is the number of clients from a Population that each endpoint should have.
 const minClientsPerEndpoint = 20
 
-// Population is a set of clients that together must cover all endpoints of a service. The fewer clients there are, the
-// larger each part has to be. Each EDS server counts only its own clients, which is safe because the clients of other
-// servers can only add coverage. The zero value is empty.
+// Population is a set of clients that together must cover all endpoints of a service, although each client receives
+// only a subset of them, called its part. The fewer clients there are, the larger each part has to be. Each EDS server
+// counts only its own clients, which is safe because the clients of other servers can only add coverage. The zero value
+// is empty.
 type Population struct {
 	counts       map[Client]int // Number of clients with each identity.
 	total        int
@@ -22,7 +23,7 @@ func (p *Population) Join(client Client) {
 	p.counts[client]++
 }
 
-// Leave removes a client that has joined, and reports whether it was the last.
+// Leave removes a client that has joined, and reports whether the population is now empty.
 func (p *Population) Leave(client Client) (last bool) {
 	p.counts[client]--
 	p.total, p.sumOfSquares = p.total-1, p.sumOfSquares-2*p.counts[client]-1
