@@ -144,8 +144,8 @@ func (l *Layout) Part(c Client) []int32 {
 		cutoffs[i] = l.groups[i].cutoffRank(c)
 	}
 	part := make([]int32, 0, l.size+1)
-	for i, m := range l.endpoints {
-		if c.rank(m.key) <= cutoffs[m.group] {
+	for i, ep := range l.endpoints {
+		if c.rank(ep.key) <= cutoffs[ep.group] {
 			part = append(part, int32(i))
 		}
 	}

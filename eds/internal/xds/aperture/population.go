@@ -24,7 +24,7 @@ func (p *Population) Join(client Client) {
 }
 
 // Leave removes a client that has joined, and reports whether the population is now empty.
-func (p *Population) Leave(client Client) (last bool) {
+func (p *Population) Leave(client Client) (nowEmpty bool) {
 	p.counts[client]--
 	p.total, p.sumOfSquares = p.total-1, p.sumOfSquares-2*p.counts[client]-1
 	if p.counts[client] == 0 {
