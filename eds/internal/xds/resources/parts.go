@@ -43,6 +43,7 @@ type partSubscription struct {
 	queued bool
 	urgent bool // True if the queued change must not be delayed.
 
+	// The part in the stream's latest response. Nil until there is one.
 	lastSent atomic.Pointer[sentPart]
 }
 
