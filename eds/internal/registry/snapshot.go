@@ -304,7 +304,8 @@ func (s Service) NumAccountedFor() int {
 	return n
 }
 
-// At returns the endpoints that have the given address, with its owner first. The caller must not modify the result.
+// EndpointsAt returns the endpoints that have the given address, with its owner first. The caller must not modify the
+// result.
 func (s Service) At(addr netip.AddrPort) []*Endpoint {
 	i := sort.Search(len(s.Endpoints), func(i int) bool { return s.Endpoints[i].Addr.Compare(addr) >= 0 })
 	end := i
