@@ -93,7 +93,7 @@ func (a *watchedMachine) served(s *node) (n int) {
 	for i := range agentEndpoints {
 		m := a.program(i)
 		svc, _ := snap.Find(m.Service)
-		if at := svc.At(m.Endpoint.Addr); len(at) > 0 && at[0].Served {
+		if at := svc.EndpointsAt(m.Endpoint.Addr); len(at) > 0 && at[0].Served {
 			n++
 		}
 	}

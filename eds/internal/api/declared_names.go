@@ -116,7 +116,7 @@ func unknownAddresses(snap *registry.Snapshot, wanted []override.Override) (all 
 		if err != nil || listed[o.Key] {
 			continue
 		}
-		if s, known := snap.Find(o.Service); known && len(s.Endpoints) > 0 && len(s.At(addr)) == 0 {
+		if s, known := snap.Find(o.Service); known && len(s.Endpoints) > 0 && len(s.EndpointsAt(addr)) == 0 {
 			all = append(all,
 				unknownName{fmt.Sprintf("service %q has no endpoint %s: the override will apply once it registers",
 					o.Service, addr), addr.String(), func() []string {

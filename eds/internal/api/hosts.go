@@ -109,7 +109,7 @@ func (a *apiHandler) resolveProcess(
 
 func resolveAddress(s registry.Service, k override.Key, addr netip.AddrPort) hostRef {
 	ref := hostRef{key: k}
-	for _, h := range s.At(addr) {
+	for _, h := range s.EndpointsAt(addr) {
 		if !ref.known {
 			ref.known, ref.endpoint = true, *h
 		}

@@ -237,7 +237,7 @@ func affectedAddresses(before, after registry.Service) (addrs []netip.AddrPort) 
 // isServed reports whether the service serves addr. If process is not uuid.Nil, an endpoint that belongs to another
 // process does not count.
 func isServed(s registry.Service, addr netip.AddrPort, process uuid.UUID) bool {
-	return slices.ContainsFunc(s.At(addr), func(h *registry.Endpoint) bool {
+	return slices.ContainsFunc(s.EndpointsAt(addr), func(h *registry.Endpoint) bool {
 		return h.Served && (process == uuid.Nil || h.ID == uuid.Nil || h.ID == process)
 	})
 }

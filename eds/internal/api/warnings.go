@@ -26,7 +26,7 @@ func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s re
 	var warnings []string
 	var unregistered []netip.AddrPort
 	for _, listed := range o.Endpoints {
-		atAddress := s.At(listed.Addr)
+		atAddress := s.EndpointsAt(listed.Addr)
 		i := slices.IndexFunc(atAddress, func(h *registry.Endpoint) bool { return h.Source == registry.Gossip })
 		switch {
 		case i < 0:

@@ -30,7 +30,7 @@ const (
 func (s Service) Cause(ep *Endpoint) string {
 	o := ep.Override
 	switch {
-	case !s.ownsAddress(ep) && s.At(ep.Addr)[0].Source == Manual:
+	case !s.ownsAddress(ep) && s.EndpointsAt(ep.Addr)[0].Source == Manual:
 		return "its address is in the list " +
 			map[bool]string{true: "pinned", false: "added"}[s.Mode == override.Pin] + attribution(s.List)
 	case !s.ownsAddress(ep):
@@ -75,7 +75,7 @@ func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause
 		return StateRefused, m.Quarantine
 	case prev.Source == Manual:
 		return "unknown", "it was removed from the manual list"
-	case len(s.At(prev.Addr)) > 0:
+	case len(s.EndpointsAt(prev.Addr)) > 0:
 		return "unknown", "another process has its address"
 	}
 	return "unknown", "it is no longer in the gossip pool"
@@ -84,7 +84,7 @@ func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause
 // ownsAddress reports whether ep is the owner of its address. Several processes can register one address, but only the
 // first in Service.Endpoints can be served. It also returns true if the service has no endpoint at that address.
 func (s Service) ownsAddress(ep *Endpoint) bool {
-	sameAddr := s.At(ep.Addr)
+	sameAddr := s.EndpointsAt(ep.Addr)
 	return len(sameAddr) == 0 || sameAddr[0].ID == ep.ID && sameAddr[0].Source == ep.Source
 }
 

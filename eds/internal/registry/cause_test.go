@@ -63,7 +63,7 @@ func TestPinnedEndpointKeepsTheEvidenceOfItsMember(t *testing.T) {
 	}}}
 	for verdict, want := range map[probe.Verdict]string{probe.Good: StateHealthy, probe.Dead: StateDead} {
 		s := decideOnce(Input{Members: []*fleet.Member{m}, Overrides: list, Evidence: evidenceOf(m, verdict, epoch)})
-		if h := s.At(m.Endpoint.Addr)[0]; h.State != want || !h.Served || h.Source != Manual {
+		if h := s.EndpointsAt(m.Endpoint.Addr)[0]; h.State != want || !h.Served || h.Source != Manual {
 			t.Errorf("with evidence %s it is %s, served %t, want %s and served", verdict, h.State, h.Served, want)
 		}
 		if h := s.Endpoints[len(s.Endpoints)-1]; h.State != StateUnprobed || !h.Served {
@@ -118,7 +118,7 @@ func TestEndpointOfARevokedListIsNoLongerListed(t *testing.T) {
 	listed, _ := before.Find("myservice")
 	in.Overrides = nil
 	now, _ := r.Decide(in)
-	if _, cause := now.CurrentState("myservice", listed.At(m.Endpoint.Addr)[0]); cause != "it was removed from the manual list" {
+	if _, cause := now.CurrentState("myservice", listed.EndpointsAt(m.Endpoint.Addr)[0]); cause != "it was removed from the manual list" {
 		t.Errorf("it is gone because %s", cause)
 	}
 }
@@ -129,7 +129,7 @@ func TestCauseSaysWhatAProgramHasToDoWhoseRegistrationHasEnded(t *testing.T) {
 	m.Probe.OnBehalf, m.Registered.By, m.Liveness, m.Since = true, "shop", fleet.Dead, epoch
 	m.Registered.Refused = true
 	s := decideOnce(Input{Members: []*fleet.Member{m}, Evidence: evidenceOf(m, probe.Good, epoch.Add(time.Second))})
-	if got := s.Cause(s.At(m.Endpoint.Addr)[0]); got != "its registration has expired: the application must send PUT /register again" {
+	if got := s.Cause(s.EndpointsAt(m.Endpoint.Addr)[0]); got != "its registration has expired: the application must send PUT /register again" {
 		t.Errorf("the cause is %q", got)
 	}
 }

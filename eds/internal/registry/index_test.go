@@ -22,7 +22,7 @@ func TestOutcomeOfAProbeLeavesTheRestOfAManualListAsItIs(t *testing.T) {
 	before, _ := r.Decide(in)
 	in.Evidence, in.EvidenceRevision = map[probe.Key]probe.Evidence{{Addr: dies}: {Verdict: probe.Dead, Probed: true, Since: now}}, 2
 	after, _ := r.Decide(in)
-	if served := after.Services[0].Served(); len(served) != 1 || served[0] != before.Services[0].At(stays)[0] {
+	if served := after.Services[0].Served(); len(served) != 1 || served[0] != before.Services[0].EndpointsAt(stays)[0] {
 		t.Errorf("served are %v, want the very endpoint at %s that was served before", served, stays)
 	}
 }

@@ -30,7 +30,7 @@ func (s Service) Rules(ep *Endpoint) (rules []client.Rule) {
 	switch owns := s.ownsAddress(ep); {
 	case !owns:
 		add("address", "another process has its address")
-	case len(s.At(ep.Addr)) > 1:
+	case len(s.EndpointsAt(ep.Addr)) > 1:
 		add("address", "it takes precedence over the other processes at its address")
 	}
 	if s.List != nil {

@@ -163,7 +163,7 @@ func (s *Snapshot) Serves(m *fleet.Member) bool { return s.ServedEndpoint(m) != 
 // ServedEndpoint returns the endpoint of a member, or nil if it is not in service.
 func (s *Snapshot) ServedEndpoint(m *fleet.Member) *Endpoint {
 	svc, _ := s.Find(m.Service)
-	for _, ep := range svc.At(m.Endpoint.Addr) {
+	for _, ep := range svc.EndpointsAt(m.Endpoint.Addr) {
 		if ep.Served && ep.ID == m.ID {
 			return ep
 		}
@@ -189,7 +189,7 @@ func (s *Snapshot) InService() map[uuid.UUID]bool {
 func (s *Snapshot) findEndpoint(service string, key probe.Key) (ep Endpoint, inService bool) {
 	svc, _ := s.Find(service)
 	superseded := false
-	for _, ep := range svc.At(key.Addr) {
+	for _, ep := range svc.EndpointsAt(key.Addr) {
 		if ep.ID == key.ID {
 			return *ep, ep.Served || ((ep.State == StateHealthy || ep.State == StateUnprobed) && !superseded)
 		}
@@ -256,7 +256,7 @@ func (s Service) Each() iter.Seq[*Endpoint] {
 
 // FindCurrent returns the current version of prev, an endpoint from an earlier Snapshot, or nil if s no longer has it.
 func (s Service) FindCurrent(prev *Endpoint) *Endpoint {
-	for _, list := range [][]*Endpoint{s.At(prev.Addr), (Service{Endpoints: s.Departed}).At(prev.Addr)} {
+	for _, list := range [][]*Endpoint{s.EndpointsAt(prev.Addr), (Service{Endpoints: s.Departed}).EndpointsAt(prev.Addr)} {
 		for _, ep := range list {
 			if ep.ID == prev.ID && ep.Source == prev.Source {
 				return ep
@@ -306,7 +306,7 @@ func (s Service) NumAccountedFor() int {
 
 // EndpointsAt returns the endpoints that have the given address, with its owner first. The caller must not modify the
 // result.
-func (s Service) At(addr netip.AddrPort) []*Endpoint {
+func (s Service) EndpointsAt(addr netip.AddrPort) []*Endpoint {
 	i := sort.Search(len(s.Endpoints), func(i int) bool { return s.Endpoints[i].Addr.Compare(addr) >= 0 })
 	end := i
 	for end < len(s.Endpoints) && s.Endpoints[end].Addr == addr {

@@ -26,7 +26,7 @@ func TestHostsAreFoundByTheirAddress(t *testing.T) {
 	}}
 	for addr, want := range map[string]string{"10.0.0.1:80": "a", "10.0.0.2:80": "bcde", "10.0.0.3:80": "f", "10.0.0.4:80": "", "10.0.0.1:79": ""} {
 		var got strings.Builder
-		for _, h := range s.At(netip.MustParseAddrPort(addr)) {
+		for _, h := range s.EndpointsAt(netip.MustParseAddrPort(addr)) {
 			got.WriteByte(h.ID[0])
 		}
 		if got.String() != want {

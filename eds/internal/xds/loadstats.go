@@ -205,7 +205,7 @@ func (s *Server) filterReport(id string, report []loadstats.ServiceReport) []loa
 		}
 		r.Targets = slices.DeleteFunc(r.Targets, func(c loadstats.TargetCount) bool {
 			if c.Addr.IsValid() {
-				return len(service.At(c.Addr)) == 0
+				return len(service.EndpointsAt(c.Addr)) == 0
 			}
 			if localities[r.Name] == nil {
 				localities[r.Name] = localitiesOf(service)

@@ -66,7 +66,7 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 
 // findSameProcess returns the endpoint of s that has the same address and process as e, or nil.
 func findSameProcess(s *registry.Service, e *registry.Endpoint) *registry.Endpoint {
-	for _, other := range s.At(e.Addr) {
+	for _, other := range s.EndpointsAt(e.Addr) {
 		if other.ID == e.ID {
 			return other
 		}
@@ -100,7 +100,7 @@ func serviceChange(was, current *registry.Service, endpoints []client.StateChang
 // servedBy reports whether the service was sending traffic to the endpoint in change. The check is needed because an
 // endpoint that was already dead can also have a change: it is listed again when no other endpoint is left.
 func servedBy(s *registry.Service, change client.StateChange) bool {
-	return slices.ContainsFunc(s.At(change.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == change.ID })
+	return slices.ContainsFunc(s.EndpointsAt(change.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == change.ID })
 }
 
 func isUp(s *registry.Service) bool {

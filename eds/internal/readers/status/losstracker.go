@@ -60,7 +60,7 @@ func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.E
 		return nil
 	}
 	for _, addr := range lost.LostAddrs {
-		if e := findByAddr(s.Departed, addr); e != nil && len(s.At(addr)) == 0 {
+		if e := findByAddr(s.Departed, addr); e != nil && len(s.EndpointsAt(addr)) == 0 {
 			list = append(list, e)
 		}
 	}
@@ -161,5 +161,5 @@ func wasRemovedOnPurpose(s *registry.Service, e *registry.Endpoint) bool {
 	if current := s.FindCurrent(e); current != nil {
 		return !current.IsDown() || isExcludedByOperator(s, current)
 	}
-	return e.Source == registry.Manual || len(s.At(e.Addr)) > 0
+	return e.Source == registry.Manual || len(s.EndpointsAt(e.Addr)) > 0
 }

@@ -51,7 +51,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		}
 		serving[svc.Name] = svc
 		for _, e := range svc.Endpoints {
-			if !e.Served && e.Override == nil && e.IsDown() && e.State != registry.StateLying && svc.At(e.Addr)[0] == e {
+			if !e.Served && e.Override == nil && e.IsDown() && e.State != registry.StateLying && svc.EndpointsAt(e.Addr)[0] == e {
 				all = append(all, lostEndpoint{svc.Name, downReason(&svc, e), e.Addr, e.Since})
 			}
 		}
@@ -62,7 +62,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 			continue
 		}
 		svc, ok := serving[m.Service]
-		if !ok || len(svc.At(m.Endpoint.Addr)) > 0 {
+		if !ok || len(svc.EndpointsAt(m.Endpoint.Addr)) > 0 {
 			continue
 		}
 		lost := lostEndpoint{m.Service, "gossip marked it as dead", m.Endpoint.Addr, m.Since}

@@ -98,7 +98,7 @@ func (s *serviceState) startDeparture(ep *registry.Endpoint, now time.Time, depa
 
 // isDead reports whether ep was taken out of service because it is unreachable or unhealthy.
 func (s *serviceState) isDead(ep *registry.Endpoint) bool {
-	for _, current := range s.source.At(ep.Addr) {
+	for _, current := range s.source.EndpointsAt(ep.Addr) {
 		if current.ID == ep.ID {
 			return !current.Served && current.IsDown()
 		}
