@@ -14,10 +14,11 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// Packer packs protobuf messages into Any fields, and accumulates any errors in Err.
+// Builder builds the Envoy messages that contain Any fields, such as listeners and routes. Packing a message into an
+// Any can fail, so Builder accumulates the errors in Err, for the caller to check once at the end.
 type Packer struct{ Err error }
 
-// Any packs m into an Any. It records a failure in p.Err.
+// Any packs a message into an Any. It records a failure in b.Err.
 func (p *Packer) Any(m proto.Message) *anypb.Any {
 	packed, err := anypb.New(m)
 	p.Err = errors.Join(p.Err, err)

@@ -15,14 +15,15 @@ import (
 // for a response, 5 minutes for an idle stream, and an hour for an idle connection.
 const headersTimeout = 10 * time.Second
 
-// RoutesName is the name of the only RouteConfiguration that EDS servers provide. Users' own listeners may subscribe to
+// RoutesName is the name of the only RouteConfiguration that EDS servers provide. ("EDS server" is the name of
+// rollcall's control plane, which also serves routes, clusters and listeners.) Users' own listeners may subscribe to
 // it.
 const RoutesName = "rollcall"
 
 // routesTimeout is how long a listener waits for its routes before it opens without them.
 const routesTimeout = 15 * time.Second
 
-// UseRDS makes a connection manager fetch its routes from the EDS servers.
+// UseRDS makes a connection manager fetch its routes from rollcall's control plane over RDS.
 func UseRDS(m *hcmv3.HttpConnectionManager) {
 	m.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{
 		Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)},

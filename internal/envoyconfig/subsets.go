@@ -50,7 +50,8 @@ const (
 )
 
 // selectors returns the keys of each subset selector. Envoy uses a selector only if a request has exactly its keys, so
-// every combination of headers needs its own selector. The original sets are included for users' own routes.
+// every combination of headers needs its own selector. For example, the sets [version] and [az] give the selectors
+// [az], [az version] and [version]. The original sets are included for users' own routes.
 func selectors(sets [][]string) [][]string {
 	headers := make([][]string, len(sets))
 	for i, set := range sets {
