@@ -56,7 +56,7 @@ func Bootstrap(o Options) ([]byte, error) {
 // routes to them, unless Dynamic is set, in which case the EDS servers supply those.
 type builder struct {
 	Options
-	envoyconfig.Packer
+	envoyconfig.Builder
 }
 
 func (b *builder) bootstrap() *bootstrapv3.Bootstrap {

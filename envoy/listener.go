@@ -15,7 +15,7 @@ func (b *builder) listener() *listenerv3.Listener {
 	b.SelectByHeader(manager, b.Subsets)
 	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: b.routes()}
 	manager.AccessLog = b.accessLog()
-	return b.Packer.Listener("http", socketAddress(b.Options.Listener), manager)
+	return b.Builder.Listener("http", socketAddress(b.Options.Listener), manager)
 }
 
 func (b *builder) routes() *routev3.RouteConfiguration {

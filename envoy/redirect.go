@@ -35,7 +35,7 @@ func (b *builder) redirectListener() *listenerv3.Listener {
 			challenge, redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
 		}}},
 	}}
-	listener := b.Packer.Listener("http", dualStackAddress(b.HTTPS.Redirect), manager)
+	listener := b.Builder.Listener("http", dualStackAddress(b.HTTPS.Redirect), manager)
 	listener.ListenerFilters = b.proxyProtocolFilters()
 	return listener
 }

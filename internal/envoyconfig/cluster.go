@@ -61,9 +61,9 @@ func RemoveLimits(c *clusterv3.Cluster) {
 }
 
 // UseHTTP2 makes Envoy use HTTP/2 for a cluster's connections, with or without TLS.
-func (p *Packer) UseHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
+func (b *Builder) UseHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
 	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{
-		"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": p.Any(&httpv3.HttpProtocolOptions{
+		"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": b.Any(&httpv3.HttpProtocolOptions{
 			UpstreamProtocolOptions: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_{ExplicitHttpConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig{
 				ProtocolConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_Http2ProtocolOptions{
 					Http2ProtocolOptions: o,

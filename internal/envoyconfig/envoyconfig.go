@@ -16,12 +16,12 @@ import (
 
 // Builder builds the Envoy messages that contain Any fields, such as listeners and routes. Packing a message into an
 // Any can fail, so Builder accumulates the errors in Err, for the caller to check once at the end.
-type Packer struct{ Err error }
+type Builder struct{ Err error }
 
 // Any packs a message into an Any. It records a failure in b.Err.
-func (p *Packer) Any(m proto.Message) *anypb.Any {
+func (b *Builder) Any(m proto.Message) *anypb.Any {
 	packed, err := anypb.New(m)
-	p.Err = errors.Join(p.Err, err)
+	b.Err = errors.Join(b.Err, err)
 	return packed
 }
 

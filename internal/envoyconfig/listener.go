@@ -31,7 +31,7 @@ func UseRDS(m *hcmv3.HttpConnectionManager) {
 }
 
 // Listener returns an HTTP listener with a single connection manager.
-func (p *Packer) Listener(
+func (b *Builder) Listener(
 	name string,
 	address *corev3.Address,
 	manager *hcmv3.HttpConnectionManager,
@@ -39,25 +39,25 @@ func (p *Packer) Listener(
 	return &listenerv3.Listener{
 		Name:         name,
 		Address:      address,
-		FilterChains: []*listenerv3.FilterChain{{Filters: p.Filters(manager)}},
+		FilterChains: []*listenerv3.FilterChain{{Filters: b.Filters(manager)}},
 	}
 }
 
 // Filters returns the network filters for a chain that passes connections to manager.
-func (p *Packer) Filters(manager *hcmv3.HttpConnectionManager) []*listenerv3.Filter {
+func (b *Builder) Filters(manager *hcmv3.HttpConnectionManager) []*listenerv3.Filter {
 	return []*listenerv3.Filter{{
 		Name:       "envoy.filters.network.http_connection_manager",
-		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: p.Any(manager)},
+		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: b.Any(manager)},
 	}}
 }
 
 // ConnectionManager returns an HTTP connection manager without routes. The caller must add them.
-func (p *Packer) ConnectionManager() *hcmv3.HttpConnectionManager {
+func (b *Builder) ConnectionManager() *hcmv3.HttpConnectionManager {
 	return &hcmv3.HttpConnectionManager{
 		StatPrefix: "http",
 		HttpFilters: []*hcmv3.HttpFilter{{
 			Name:       "envoy.filters.http.router",
-			ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: p.Any(&routerv3.Router{})},
+			ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(&routerv3.Router{})},
 		}},
 		// Without this setting, Envoy would trust the client address in X-Forwarded-For.
 		UseRemoteAddress:      wrapperspb.Bool(true),

@@ -24,7 +24,7 @@ const (
 
 // Routes returns the two routes from a virtual host to a cluster. Safe methods have their own route, because their
 // retry policy differs from that of the other methods.
-func (p *Packer) Routes(cluster string) []*routev3.Route {
+func (b *Builder) Routes(cluster string) []*routev3.Route {
 	safe, all := Route(cluster), Route(cluster)
 	safe.Match.Headers = []*routev3.HeaderMatcher{{
 		Name: ":method",
@@ -32,8 +32,8 @@ func (p *Packer) Routes(cluster string) []*routev3.Route {
 			MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: safeMethods}},
 		}},
 	}}
-	safe.GetRoute().RetryPolicy = p.retryPolicy(retrySafeOn)
-	all.GetRoute().RetryPolicy = p.retryPolicy(retryOn)
+	safe.GetRoute().RetryPolicy = b.retryPolicy(retrySafeOn)
+	all.GetRoute().RetryPolicy = b.retryPolicy(retryOn)
 	return []*routev3.Route{safe, all}
 }
 
@@ -47,14 +47,14 @@ func Route(cluster string) *routev3.Route {
 	}
 }
 
-func (p *Packer) retryPolicy(conditions string) *routev3.RetryPolicy {
+func (b *Builder) retryPolicy(conditions string) *routev3.RetryPolicy {
 	return &routev3.RetryPolicy{
 		RetryOn:    conditions,
 		NumRetries: wrapperspb.UInt32(retriesPerRequest),
 		RetryHostPredicate: []*routev3.RetryPolicy_RetryHostPredicate{{
 			Name: "envoy.retry_host_predicates.previous_hosts",
 			ConfigType: &routev3.RetryPolicy_RetryHostPredicate_TypedConfig{
-				TypedConfig: p.Any(&previoushostsv3.PreviousHostsPredicate{}),
+				TypedConfig: b.Any(&previoushostsv3.PreviousHostsPredicate{}),
 			},
 		}},
 		HostSelectionRetryMaxAttempts: maxHostSelectionAttempts,

@@ -90,7 +90,7 @@ func unions(sets [][]string, maxSets int) (all [][]string) {
 
 // SelectByHeader adds a filter that lets requests select endpoints with the headers that start with tagHeaderPrefix.
 // Tags that are not valid in a header name are skipped.
-func (p *Packer) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
+func (b *Builder) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
 	config := &metadatav3.Config{}
 	tags := slices.Sorted(slices.Values(slices.Concat(sets...)))
 	for _, tag := range slices.Compact(tags) {
@@ -107,7 +107,7 @@ func (p *Packer) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string)
 	}
 	m.HttpFilters = slices.Insert(m.HttpFilters, 0, &hcmv3.HttpFilter{
 		Name:       "envoy.filters.http.header_to_metadata",
-		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: p.Any(config)},
+		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)},
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 
 // builder builds and encodes resources, and accumulates any errors.
 type builder struct {
-	envoyconfig.Packer
+	envoyconfig.Builder
 	options      Options
 	fetchTimeout time.Duration // How long Envoy waits for the endpoints of a cluster.
 }
