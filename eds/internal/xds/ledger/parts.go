@@ -40,8 +40,9 @@ func (a *Acks) BeginResponse() {
 	a.buildingResponse = true
 }
 
-// UpdateDesired records what the client should have as of push seq, and reports whether the client already has it or is
-// being sent it. The result is always false for an item without a version.
+// UpdateDesired records what the client should have as of push seq. If the client already has that content or is being
+// sent it, UpdateDesired also advances the client to that push (see Advance), and returns true. The result is always
+// false for an item without a version.
 func (a *Acks) UpdateDesired(item Item, seq uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -107,7 +107,8 @@ func (r *latencyTracker) recordAck(c *Account, service string, prevSeq, newSeq u
 	}
 }
 
-// isWaitingFor reports whether m still needs an ACK from c, which has acknowledged the service up to push seq.
+// isWaitingFor reports whether a measurement still needs an ACK from a client that has acknowledged the service up to
+// push seq.
 func (r *latencyTracker) isWaitingFor(m *measurement, c *Account, seq uint64) bool {
 	return seq < m.seq && (seq > 0 || r.includeAdded && c.connectedAt.Before(m.At))
 }
@@ -199,7 +200,7 @@ func (l *Ledger) collectFinished(r *latencyTracker, now time.Time) []Removal {
 	return list
 }
 
-// addUnackedClients adds a sample for each client that has not acknowledged m.
+// addUnackedClients adds a sample to a measurement for each client that has not acknowledged its push.
 func (l *Ledger) addUnackedClients(r *latencyTracker, m *measurement, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
