@@ -139,7 +139,7 @@ func (c *rankedCandidate) setWeight(w uint32, warmth uint8) {
 	}
 }
 
-// isExcludedBySplit reports whether ep gets no requests because of the split of s.
+// isExcludedBySplit reports whether an endpoint gets no requests because of the service's split.
 func (s Service) isExcludedBySplit(ep *Endpoint) bool {
 	if s.Split == nil || ep.Served {
 		return false
@@ -149,7 +149,8 @@ func (s Service) isExcludedBySplit(ep *Endpoint) bool {
 	return g < 0 || spec.Groups[g].Share == 0
 }
 
-// describeShare describes ep's group in the split, the group's share, and who set it. s must have a split.
+// describeShare describes an endpoint's group in the split, the group's share, and who set it. The service must have a
+// split.
 func (s Service) describeShare(ep *Endpoint) string {
 	spec := s.Split.Override.Split
 	text := spec.GroupName(noGroup) + " gets no requests"
