@@ -37,7 +37,8 @@ func (d *drainTracker) refreshProgress(members []*fleet.Member) drainProgress {
 			return d.receiptLedger.progress(members, d.revision, d.began)
 		}
 	}
-	progress.waitingFor = append(progress.waitingFor, "an EDS server was lost, and its Envoys may have requests in flight")
+	progress.waitingFor = append(progress.waitingFor,
+		"an EDS server was lost, and its Envoys may have requests in flight")
 	return progress
 }
 
@@ -55,7 +56,8 @@ func (d *drainTracker) failoverDeadline(members []*fleet.Member) (deadline time.
 			continue
 		}
 		r := d.receipts[m.ID]
-		if t := m.Since.Add(fastFailoverTime); t.After(deadline) && (r.State != fleet.ReceiptGone || r.Revision < d.revision) {
+		if t := m.Since.Add(fastFailoverTime); t.After(deadline) &&
+			(r.State != fleet.ReceiptGone || r.Revision < d.revision) {
 			deadline = t
 		}
 	}

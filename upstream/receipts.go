@@ -144,7 +144,8 @@ func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began
 	s, now := classifyServers(members, began), time.Now()
 	progress.waitingFor, progress.clients, progress.changed = l.unconfirmed(s.active, revision)
 	if now.Before(s.fastFailoverBy) {
-		progress.waitingFor = append(progress.waitingFor, "an EDS server was lost, and its Envoys have yet to find another")
+		progress.waitingFor = append(progress.waitingFor,
+			"an EDS server was lost, and its Envoys have yet to find another")
 	}
 	if len(progress.waitingFor) > 0 {
 		return progress

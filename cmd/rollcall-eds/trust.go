@@ -36,8 +36,10 @@ func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 	member.AddEDSPublicFlag(fs, &e.pubFile)
 	fs.IntVar(&e.values.AgentEndpoints, "max-agent-endpoints", defaults.AgentEndpoints,
 		"maximum number of endpoints that one agent may register")
-	fs.IntVar(&e.values.MaxServices, "max-services", defaults.MaxServices, "maximum number of services across all members")
-	fs.IntVar(&e.values.MaxEndpoints, "max-endpoints", defaults.MaxEndpoints, "maximum number of live endpoints per service")
+	fs.IntVar(&e.values.MaxServices, "max-services", defaults.MaxServices,
+		"maximum number of services across all members")
+	fs.IntVar(&e.values.MaxEndpoints, "max-endpoints",
+		defaults.MaxEndpoints, "maximum number of live endpoints per service")
 }
 
 func (e *edsTrustFlags) trust() (eds.Trust, error) {

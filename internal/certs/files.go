@@ -38,7 +38,8 @@ func (f Files) Check(flagPrefix string) error {
 	case !f.Given(), f.Cert != "" && f.Key != "":
 		return nil
 	case f.Cert == "" && f.Key == "":
-		return fmt.Errorf("--%s-client-ca has no effect without TLS: pass --%s-cert and --%s-key too", flagPrefix, flagPrefix, flagPrefix)
+		return fmt.Errorf("--%s-client-ca has no effect without TLS: pass --%s-cert and --%s-key too",
+			flagPrefix, flagPrefix, flagPrefix)
 	default:
 		return fmt.Errorf("--%s-cert and --%s-key belong together: pass both", flagPrefix, flagPrefix)
 	}

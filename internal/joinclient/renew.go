@@ -47,7 +47,11 @@ type renewer struct {
 
 func newRenewer(dir Dir) *renewer {
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		config, err := certs.Client(certs.Files{PeerCA: dir.path(caFile), Cert: dir.path(certFile), Key: dir.path(keyFile)})
+		config, err := certs.Client(certs.Files{
+			PeerCA: dir.path(caFile),
+			Cert:   dir.path(certFile),
+			Key:    dir.path(keyFile),
+		})
 		if !reload.Usable(err) {
 			return nil, err
 		}
@@ -186,7 +190,8 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 	}
 	settings := newSettings(response, before, address, keysVersion)
 	files := d.envoyFiles(settings)
-	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA), joinLines(response.EDSPublic), response.Authority
+	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA),
+		joinLines(response.EDSPublic), response.Authority
 	for name, content := range files {
 		if err := d.write(name, content); err != nil {
 			return err

@@ -196,7 +196,8 @@ func (s Server) isValid() bool {
 
 // validate returns an error if the response lacks a field that the machine needs.
 func (resp Response) validate() error {
-	if resp.Name == "" || resp.Fleet == "" || !slices.Contains(Roles, resp.Role) || len(resp.Servers) == 0 || resp.CA == "" {
+	if resp.Name == "" || resp.Fleet == "" || !slices.Contains(Roles, resp.Role) ||
+		len(resp.Servers) == 0 || resp.CA == "" {
 		return errors.New("the EDS server's response is incomplete: it may be running a different version")
 	}
 	if resp.Role.HasGossipKeys() && (resp.Keys == nil || len(resp.Keys.Keys) == 0) {

@@ -210,21 +210,22 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 	}
 	logger := t.opts.Logger.With("container", e.Container)
 	t.watchers.Go(func() {
-		run.Watch(ctx, e.Member.Service, checkAddr, check, t.nextCheckDelay, logger, func(health fleet.Health, why error) {
-			t.mu.Lock()
-			defer t.mu.Unlock()
-			if ctx.Err() != nil {
-				return
-			}
-			ep.health = health
-			t.changed.Set()
-			if log := logger.With("service",
-				e.Member.Service, "address", e.Member.Endpoint.Addr); health == fleet.Healthy {
-				log.Info("healthy")
-			} else {
-				log.Warn(string(health), "err", why)
-			}
-		})
+		run.Watch(ctx, e.Member.Service, checkAddr, check,
+			t.nextCheckDelay, logger, func(health fleet.Health, why error) {
+				t.mu.Lock()
+				defer t.mu.Unlock()
+				if ctx.Err() != nil {
+					return
+				}
+				ep.health = health
+				t.changed.Set()
+				if log := logger.With("service",
+					e.Member.Service, "address", e.Member.Endpoint.Addr); health == fleet.Healthy {
+					log.Info("healthy")
+				} else {
+					log.Warn(string(health), "err", why)
+				}
+			})
 	})
 	return ep
 }

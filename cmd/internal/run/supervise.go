@@ -64,7 +64,11 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 			return startErrorCode(err), err
 		}
 		s.opts.Logger.Info("program started", "program", s.opts.Program[0], "pid", p.pid())
-		current := &attempt{supervisor: s, process: p, lastResult: errors.New("the first health check has not finished yet")}
+		current := &attempt{
+			supervisor: s,
+			process:    p,
+			lastResult: errors.New("the first health check has not finished yet"),
+		}
 		status := current.run(ctx)
 		daemonized := current.hasDaemonized(ctx, status)
 		s.cleanUp(p, status)

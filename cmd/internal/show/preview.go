@@ -23,7 +23,8 @@ func Preview(w io.Writer, p client.Preview) error {
 	}
 	if _, err := fmt.Fprintf(w,
 		"%s: %d of %d endpoints would be served, now %d; %s of this server would receive the change\n",
-		client.Printable(p.Service), p.Served.After, p.Of, p.Served.Before, plural.Count(p.Clients, "client")); err != nil {
+		client.Printable(p.Service), p.Served.After, p.Of,
+		p.Served.Before, plural.Count(p.Clients, "client")); err != nil {
 		return err
 	}
 	if err := writeSettingChanges(w, p); err != nil {

@@ -224,7 +224,13 @@ func (f *overrideFlags) undrainAt(
 }
 
 // undoAt revokes all overrides of the endpoints that match filter. An empty service means all services.
-func (f *overrideFlags) undoAt(ctx context.Context, c *client.Client, out io.Writer, service string, filter addrFilter) error {
+func (f *overrideFlags) undoAt(
+	ctx context.Context,
+	c *client.Client,
+	out io.Writer,
+	service string,
+	filter addrFilter,
+) error {
 	overrides, err := overridesAt(ctx, c, service, filter)
 	if err != nil {
 		return err

@@ -56,7 +56,8 @@ func previewAndWrite[T any](
 		}
 	}
 	if planned.Replaces != nil {
-		flags.warn("this " + flags.replaceVerb + " what another operator has set: " + show.Override(time.Now(), planned.Replaces))
+		flags.warn("this " + flags.replaceVerb + " what another operator has set: " +
+			show.Override(time.Now(), planned.Replaces))
 	}
 	terms.DryRun, terms.Keep, terms.Wait = false, minEndpointsLeft(planned), flags.effectiveWait()
 	resp, err = write(terms)

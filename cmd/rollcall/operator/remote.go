@@ -91,8 +91,9 @@ func (r *remoteFlags) actorName() string {
 
 // addAtFlag adds --at, for commands whose result differs between EDS servers.
 func (r *remoteFlags) addAtFlag(c *cobra.Command) {
-	c.Flags().StringVar(&r.forwardTo, "at", "", "query the EDS server with this id, through --server (rollcall status -o "+
-		"json lists the ids)")
+	c.Flags().StringVar(&r.forwardTo, "at", "",
+		"query the EDS server with this id, through --server (rollcall status -o "+
+			"json lists the ids)")
 	_ = c.RegisterFlagCompletionFunc("at", cobra.NoFileCompletions)
 }
 

@@ -190,7 +190,11 @@ type revokedView struct {
 
 // revocationEdits returns the edits that revoke the overrides with the given keys. The edits fail with
 // override.ErrNotFound if none of the keys has an active override.
-func revocationEdits(opts writeOptions, match func(service, overrideTag string) bool, keys []override.Key) []override.Edit {
+func revocationEdits(
+	opts writeOptions,
+	match func(service, overrideTag string) bool,
+	keys []override.Key,
+) []override.Edit {
 	edits, found := make([]override.Edit, len(keys)), false
 	for i, k := range keys {
 		edits[i] = override.Edit{Key: k, Actor: opts.actor,

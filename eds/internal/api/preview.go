@@ -61,7 +61,8 @@ func (a *apiHandler) commitEdits(
 		var replaced *client.Override
 		if opts.dryRun {
 			current, _ := a.Overrides.Active()
-			replaced = findReplacedOverride(opts.actor, edits, overrideState{current, before}, overrideState{active, after})
+			replaced = findReplacedOverride(opts.actor, edits,
+				overrideState{current, before}, overrideState{active, after})
 		}
 		return a.checkWrite(opts, edits[0].Key, before, after, replaced)
 	})

@@ -95,5 +95,6 @@ func truncateSummaries(summaries []string) []string {
 	if len(summaries) <= maxOverrideSummaries {
 		return summaries
 	}
-	return append(slices.Clone(summaries[:maxOverrideSummaries-1]), fmt.Sprintf("%d more", len(summaries)-maxOverrideSummaries+1))
+	return append(slices.Clone(summaries[:maxOverrideSummaries-1]),
+		fmt.Sprintf("%d more", len(summaries)-maxOverrideSummaries+1))
 }

@@ -76,7 +76,11 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	ackStatus := acks.statusAt(v.Host)
-	v.Clients = client.Behind{Have: ackStatus.NumAcked, Of: ackStatus.Total, Behind: append([]string{}, ackStatus.Behind...)}
+	v.Clients = client.Behind{
+		Have:   ackStatus.NumAcked,
+		Of:     ackStatus.Total,
+		Behind: append([]string{}, ackStatus.Behind...),
+	}
 	if s.ApertureSize(len(s.Endpoints), a.Aperture) > 0 {
 		holders := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
 		v.Holders = &client.Holders{Have: holders.Count, Of: holders.Total, Nodes: append([]string{}, holders.Nodes...)}
@@ -98,7 +102,8 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 	addr, _ := netip.ParseAddrPort(ref.key.Endpoint)
 	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
-		here := m.Service == ref.key.Service && (addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
+		here := m.Service == ref.key.Service &&
+			(addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
 		if here && (last == nil || m.Since.After(last.Since)) {
 			last = m
 		}

@@ -226,7 +226,8 @@ func (c *Client) record(svc *serviceStats, clientStats *clientServiceStats, n Ta
 			return
 		}
 		perClient = &clientTargetStats{overall: stats}
-		svc.targets[n.Target], stats.byClient[c], clientStats.targets = stats, perClient, append(clientStats.targets, perClient)
+		svc.targets[n.Target], stats.byClient[c], clientStats.targets = stats,
+			perClient, append(clientStats.targets, perClient)
 	}
 	active := n.Active
 	if perClient.reportSeq == c.reportSeq {

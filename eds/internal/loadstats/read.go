@@ -151,7 +151,8 @@ func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 	stats := s.targets[Target{Addr: addr}]
 	parts := make([]ClientLoad, 0, len(stats.byClient))
 	for c, perClient := range stats.byClient {
-		parts = append(parts, ClientLoad{c.Node, c.Locality, perClient.recent.rate(c.services[name].covered, 1, perClient.active)})
+		parts = append(parts,
+			ClientLoad{c.Node, c.Locality, perClient.recent.rate(c.services[name].covered, 1, perClient.active)})
 	}
 	slices.SortFunc(parts, func(a, b ClientLoad) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Active, a.Active), cmp.Compare(a.Node, b.Node))

@@ -144,7 +144,8 @@ func (j SettingsJSON) Settings() (ServiceSettings, error) {
 // CopyTo copies the settings into an API response.
 func (s ServiceSettings) CopyTo(out *client.Override) {
 	j := s.JSON()
-	out.Protocol, out.Policy, out.Near, out.Warmup, out.Aperture = j.Protocol, j.Policy, j.Near, j.Warmup, string(j.Aperture)
+	out.Protocol, out.Policy, out.Near, out.Warmup, out.Aperture = j.Protocol,
+		j.Policy, j.Near, j.Warmup, string(j.Aperture)
 }
 
 // Diff returns the settings that differ between s and to.

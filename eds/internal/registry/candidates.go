@@ -311,7 +311,8 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 	}
 	ep := c.appliedOverride.apply(*c.base)
 	if member := c.memberAtAddr; member != nil {
-		ep.State, ep.Since, ep.Started, ep.basis = member.base.State, member.base.Since, member.base.Started, member.base.basis
+		ep.State, ep.Since, ep.Started, ep.basis = member.base.State,
+			member.base.Since, member.base.Started, member.base.basis
 	}
 	ep.Served, ep.Held = o.served, o.held
 	if ep.Held && c.proposal.reason == reasonHanging {

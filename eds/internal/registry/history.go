@@ -49,7 +49,8 @@ func (r *Registry) AdoptPriorStates(states PriorStates) {
 // it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
 func (hist history) stateSince(id uuid.UUID, state string, seen time.Time) time.Time {
 	prior, known := hist.prior[id]
-	if !known || prior.State != state || !prior.Since.Before(seen) || !hist.settledAt.IsZero() && seen.After(hist.settledAt) {
+	if !known || prior.State != state || !prior.Since.Before(seen) ||
+		!hist.settledAt.IsZero() && seen.After(hist.settledAt) {
 		return seen
 	}
 	return prior.Since

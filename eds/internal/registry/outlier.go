@@ -201,7 +201,8 @@ func (state *serviceState) findSuspects(
 			continue
 		}
 		usable++
-		if d := state.damping[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.advanceDelay(now) {
+		if d := state.damping[cand.key.Addr]; d != nil && !cand.forced &&
+			!cand.isUnprobedManual() && d.advanceDelay(now) {
 			waiting++
 			continue
 		}
@@ -285,7 +286,8 @@ func (svc *serviceCandidates) listOutliers(state *serviceState) (list []Outlier)
 	for _, cand := range svc.ranked {
 		for _, outlier := range state.outliers[cand.key] {
 			if outlier.phase != phaseCleared && !cand.excluded {
-				list = append(list, Outlier{Addr: cand.key.Addr, Zone: outlier.zone, Ejected: outlier.phase == phaseEjected})
+				list = append(list,
+					Outlier{Addr: cand.key.Addr, Zone: outlier.zone, Ejected: outlier.phase == phaseEjected})
 			}
 		}
 	}

@@ -67,7 +67,8 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 	for _, route := range cand.routes {
 		before := counts.claims[route]
 		after := claimants{before.alive + aliveDelta, before.all + delta}
-		counts.changed = counts.changed || (before.alive == 0) != (after.alive == 0) || (before.all == 0) != (after.all == 0)
+		counts.changed = counts.changed || (before.alive == 0) != (after.alive == 0) ||
+			(before.all == 0) != (after.all == 0)
 		if counts.claims[route] = after; after.all == 0 {
 			delete(counts.claims, route)
 		}
@@ -78,7 +79,9 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 // members.
 func (counts *routeCounts) claimedRoutes() []fleet.Route {
 	list := slices.SortedFunc(maps.Keys(counts.claims), fleet.Route.Compare)
-	return slices.DeleteFunc(list, func(route fleet.Route) bool { return counts.numAlive > 0 && counts.claims[route].alive == 0 })
+	return slices.DeleteFunc(list, func(route fleet.Route) bool {
+		return counts.numAlive > 0 && counts.claims[route].alive == 0
+	})
 }
 
 // protocol returns the protocol of the service's healthy members: fleet.ProtocolH2, or "" for HTTP/1.1. They agree,
@@ -103,7 +106,8 @@ func (svc *serviceCandidates) protocol() string {
 // resolveRoutes returns the table that maps hosts and paths to services. It returns the previous table if none of its
 // inputs has changed.
 func (r *Registry) resolveRoutes(in *Input) *route.Table {
-	stale := r.updateHolders(in.HolderRecords) || r.last.Routes == nil || r.index.routesStale || in.RoutePermissions != r.routePermissions
+	stale := r.updateHolders(in.HolderRecords) || r.last.Routes == nil ||
+		r.index.routesStale || in.RoutePermissions != r.routePermissions
 	for _, svc := range r.index.sorted {
 		available := svc.routeCounts.numAlive > 0 || svc.serving
 		stale = stale || svc.routeCounts.changed || available != svc.routeCounts.wasAvailable
@@ -115,7 +119,11 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	r.index.routesStale, r.routePermissions = false, in.RoutePermissions
 	services := make([]route.Service, len(r.index.sorted))
 	for i, svc := range r.index.sorted {
-		services[i] = route.Service{Name: svc.name, Alive: svc.routeCounts.wasAvailable, Routes: svc.routeCounts.claimedRoutes()}
+		services[i] = route.Service{
+			Name:   svc.name,
+			Alive:  svc.routeCounts.wasAvailable,
+			Routes: svc.routeCounts.claimedRoutes(),
+		}
 	}
 	previous := r.last.Routes
 	// Resolve favours the service that had a route in the previous table. While this server is still discovering

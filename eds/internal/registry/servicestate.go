@@ -97,7 +97,9 @@ func (r *Registry) updateSilences(svc *serviceCandidates) {
 		if cand.superseded {
 			cand.silence = &silenceState{cannotHold: true}
 		} else {
-			cand.silence = state.nextSilenceState(cand.candidate, func() bool { return r.wasInService(svc.name, cand.key) })
+			cand.silence = state.nextSilenceState(cand.candidate, func() bool {
+				return r.wasInService(svc.name, cand.key)
+			})
 		}
 		silences[cand.key] = cand.silence
 	}
@@ -138,7 +140,8 @@ func (r *Registry) applyGuard(now time.Time, svc *serviceCandidates, due *earlie
 			due.add(r.distrustGossipUntil)
 			if !cand.silence.held {
 				// It still counts as missing.
-				tally.silences = append(tally.silences, &silenceState{removedAt: cand.silence.removedAt, cannotHold: true})
+				tally.silences = append(tally.silences,
+					&silenceState{removedAt: cand.silence.removedAt, cannotHold: true})
 			}
 		case cand.silence != nil:
 			tally.silences = append(tally.silences, cand.silence)

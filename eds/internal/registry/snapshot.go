@@ -256,7 +256,9 @@ func (s Service) Each() iter.Seq[*Endpoint] {
 
 // FindCurrent returns the current version of prev, an endpoint from an earlier Snapshot, or nil if s no longer has it.
 func (s Service) FindCurrent(prev *Endpoint) *Endpoint {
-	for _, list := range [][]*Endpoint{s.EndpointsAt(prev.Addr), (Service{Endpoints: s.Departed}).EndpointsAt(prev.Addr)} {
+	for _, list := range [][]*Endpoint{
+		s.EndpointsAt(prev.Addr), (Service{Endpoints: s.Departed}).EndpointsAt(prev.Addr),
+	} {
 		for _, ep := range list {
 			if ep.ID == prev.ID && ep.Source == prev.Source {
 				return ep

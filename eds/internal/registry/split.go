@@ -37,7 +37,8 @@ func (s *Split) Problem() string {
 		case g.Share > 0 && s.Served[i] == 0:
 			empty = append(empty, spec.GroupName(i))
 		case g.Share > 0 && s.Imprecise && mismatch == "":
-			mismatch = fmt.Sprintf("%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few",
+			mismatch = fmt.Sprintf(
+				"%s gets %s of the requests, not %s: it has too many endpoints for its share, or too few",
 				spec.GroupName(i), s.Shares[i], g.Share)
 		case s.Uneven && mismatch == "" && max(s.Shares[i], g.Share)-min(s.Shares[i], g.Share) > g.Share/10:
 			mismatch = fmt.Sprintf("%s gets about %s of the requests, not %s: "+
@@ -89,7 +90,8 @@ func (svc *serviceCandidates) groupOf(cand *rankedCandidate) int {
 // weights once none applies. It returns nil if there is no split.
 func (svc *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope) *Split {
 	splitOverride := svc.overrides.split
-	reweight := splitOverride != nil || svc.anyOnTrial || svc.overrides.settings != nil && svc.overrides.settings.Warmup > 0
+	reweight := splitOverride != nil || svc.anyOnTrial ||
+		svc.overrides.settings != nil && svc.overrides.settings.Warmup > 0
 	if !reweight && !svc.reweighted {
 		return nil
 	}

@@ -42,7 +42,9 @@ func (svc *serviceCandidates) partitionVisible(includeLost bool) (visible, depar
 // In a tie, it prefers an endpoint that only an override keeps out, because the caller then attributes the outage to
 // the operator.
 func (svc *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.Time) {
-	overridesMatter := slices.ContainsFunc(svc.ranked, func(cand rankedCandidate) bool { return cand.isOutOnlyByOverride() })
+	overridesMatter := slices.ContainsFunc(svc.ranked, func(cand rankedCandidate) bool {
+		return cand.isOutOnlyByOverride()
+	})
 	for i := range svc.ranked {
 		cand := &svc.ranked[i]
 		if i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr {

@@ -51,7 +51,11 @@ func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
 // table is built in the background and may lag behind the latest snapshot. tableIsCurrent must be true only if it
 // already contains the newest version of the resource. The groups are read after that check, so they are at least as
 // recent.
-func (s *Server) configAckStatus(name string, tableIsCurrent bool, stateOf func(*clientGroup) typeState) ledger.AckStatus {
+func (s *Server) configAckStatus(
+	name string,
+	tableIsCurrent bool,
+	stateOf func(*clientGroup) typeState,
+) ledger.AckStatus {
 	var status ledger.AckStatus
 	var behind []*ledger.Account
 	for _, group := range s.feed.clientGroups() {

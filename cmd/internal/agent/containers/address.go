@@ -103,7 +103,11 @@ func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (ad
 }
 
 // resolveInNetwork is resolveAddrs for a network given by a label, which asserts that other machines can reach it.
-func (m machineNetwork) resolveInNetwork(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
+func (m machineNetwork) resolveInNetwork(
+	c *container,
+	port uint16,
+	name string,
+) (addr, direct netip.AddrPort, err error) {
 	n, ok := c.NetworkSettings.Networks[name]
 	if !ok {
 		names := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))

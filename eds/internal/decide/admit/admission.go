@@ -143,7 +143,8 @@ func (a *Admission) Admit(
 		a.total.WithLabelValues(string(refusal.Cause)).Inc()
 		a.logger.Log(context.Background(), a.nextRefusalLogLevel(now),
 			"member refused", "id", refusal.Member.ID, "service", refusal.Member.Service,
-			"gossip", refusal.Member.Gossip, "address", refusal.Member.Endpoint.Addr, "cause", refusal.Cause, "reason", refusal.Member.Quarantine)
+			"gossip", refusal.Member.Gossip, "address", refusal.Member.Endpoint.Addr,
+			"cause", refusal.Cause, "reason", refusal.Member.Quarantine)
 	}
 	return r
 }

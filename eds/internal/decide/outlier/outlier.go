@@ -128,7 +128,8 @@ func (d *Detector) update(ctx context.Context, now time.Time) {
 // soleMachine returns the machine that has run all clients of all servers for at least soleMachineDelay, or the zero
 // value if there is none.
 func (d *Detector) soleMachine(machines []netip.Addr, allAnswered bool, now time.Time) netip.Addr {
-	if !allAnswered || len(machines) == 0 || slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
+	if !allAnswered || len(machines) == 0 ||
+		slices.ContainsFunc(machines, func(m netip.Addr) bool { return m != machines[0] }) {
 		d.soleMachineSince = time.Time{}
 		return netip.Addr{}
 	}

@@ -62,7 +62,11 @@ func (p *Pool) Close() { p.close() }
 //
 // Wait works in rounds, in each of which it long-polls every EDS server with q. A client that moves between servers
 // during a round can be missed by both, so Wait requires two successful rounds in a row.
-func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, ackedClients int, behind []string) {
+func (p *Pool) Wait(
+	ctx context.Context,
+	q Question,
+	timeout time.Duration,
+) (acked bool, ackedClients int, behind []string) {
 	if !p.waiting.TryAcquire(1) {
 		return false, 0, []string{"this EDS server: too many requests are already waiting"}
 	}
@@ -88,7 +92,8 @@ func (p *Pool) Wait(ctx context.Context, q Question, timeout time.Duration) (ack
 			delay = envoyWorkerDelay
 		}
 		if !sleep(ctx, delay) {
-			return false, ackedClients, append(behind, "this EDS server: it is shutting down, or the request was canceled")
+			return false, ackedClients, append(behind,
+				"this EDS server: it is shutting down, or the request was canceled")
 		}
 	}
 }
@@ -106,7 +111,11 @@ func sleep(ctx context.Context, d time.Duration) bool {
 
 // askAll sends q to every EDS server, including this one, and combines the answers. Each server waits for its clients
 // for up to hold.
-func (p *Pool) askAll(ctx context.Context, q Question, hold time.Duration) (acked bool, ackedClients int, behind []string) {
+func (p *Pool) askAll(
+	ctx context.Context,
+	q Question,
+	hold time.Duration,
+) (acked bool, ackedClients int, behind []string) {
 	q.Hold = hold.Milliseconds()
 	ctx, cancel := context.WithTimeout(ctx, hold+roundTripAllowance)
 	defer cancel()

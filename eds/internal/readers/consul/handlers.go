@@ -116,7 +116,12 @@ func (s *Server) handleKV(w http.ResponseWriter, r *http.Request) {
 // buildResponse returns the response to a query. Responses without a tag filter are shared between readers. There are
 // too many combinations of tags to share, so those responses are built for each reader. That is expensive for a large
 // service, so a fair semaphore keeps the readers at one IP address from starving the others.
-func (s *Server) buildResponse(r *http.Request, q query, version listVersion, render func() []byte) (*payload, *apiError) {
+func (s *Server) buildResponse(
+	r *http.Request,
+	q query,
+	version listVersion,
+	render func() []byte,
+) (*payload, *apiError) {
 	acceptsGzip := middleware.AcceptsGzip(r.Header)
 	if len(q.tags) == 0 {
 		return version.responses.get(r.Pattern+strconv.FormatBool(q.passing), acceptsGzip, render), nil

@@ -144,7 +144,8 @@ func (t *versionTable) advance() {
 		if a != nil && b != nil && slices.EqualFunc(visibleEndpoints(*a), visibleEndpoints(*b), sameForReaders) {
 			return
 		}
-		changed, namesChanged = true, namesChanged || a == nil || b == nil || !slices.Equal(serviceTags(*a), serviceTags(*b))
+		changed, namesChanged = true, namesChanged || a == nil ||
+			b == nil || !slices.Equal(serviceTags(*a), serviceTags(*b))
 		t.replaceService(a, b, index, at)
 	})
 	if changed {

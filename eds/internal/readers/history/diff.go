@@ -100,7 +100,9 @@ func serviceChange(was, current *registry.Service, endpoints []client.StateChang
 // servedBy reports whether the service was sending traffic to the endpoint in change. The check is needed because an
 // endpoint that was already dead can also have a change: it is listed again when no other endpoint is left.
 func servedBy(s *registry.Service, change client.StateChange) bool {
-	return slices.ContainsFunc(s.EndpointsAt(change.Host), func(h *registry.Endpoint) bool { return h.Served && h.IDText() == change.ID })
+	return slices.ContainsFunc(s.EndpointsAt(change.Host), func(h *registry.Endpoint) bool {
+		return h.Served && h.IDText() == change.ID
+	})
 }
 
 func isUp(s *registry.Service) bool {

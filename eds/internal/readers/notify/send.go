@@ -35,7 +35,12 @@ func (e *statusError) Error() string { return e.message }
 // send sends notifications to every receiver (the webhook, or each Alertmanager), and reports whether at least one
 // accepted them. The error lists those that did not. Every Alertmanager in a cluster needs all alerts, because they
 // only replicate which notifications they have sent.
-func (c *config) send(ctx context.Context, from sender, notifications []Notification, now time.Time) (accepted bool, err error) {
+func (c *config) send(
+	ctx context.Context,
+	from sender,
+	notifications []Notification,
+	now time.Time,
+) (accepted bool, err error) {
 	message := c.body.render(from.templateValues(notifications, now))
 	if len(c.Alertmanagers) > 0 {
 		message = encode(from.alerts(notifications, now))

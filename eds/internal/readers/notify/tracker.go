@@ -116,7 +116,9 @@ func (t *tracker) observe(now time.Time, canResolve bool, conditions []Condition
 func (t *tracker) expire(now time.Time) {
 	maps.DeleteFunc(t.peers, func(_ uuid.UUID, o peerView) bool { return now.Sub(o.receivedAt) > peerTTL })
 	known := len(t.notifications)
-	maps.DeleteFunc(t.notifications, func(_ string, n Notification) bool { return !n.isFiring() && now.Sub(n.Ended) > resolvedRetention })
+	maps.DeleteFunc(t.notifications, func(_ string, n Notification) bool {
+		return !n.isFiring() && now.Sub(n.Ended) > resolvedRetention
+	})
 	t.dirty = t.dirty || len(t.notifications) < known
 }
 

@@ -228,7 +228,8 @@ func (s *statusBuilder) checkRejectedMembers(now time.Time, refusals map[string]
 		}
 		s.addProblem(KindRefused, client.Finding{
 			Service: name,
-			Text:    fmt.Sprintf("%s: %s rejected: %s", name, plural.Count(r.Members, "member"), sanitize.Clean(r.Reason)),
+			Text: fmt.Sprintf("%s: %s rejected: %s",
+				name, plural.Count(r.Members, "member"), sanitize.Clean(r.Reason)),
 			Command: "rollcall members",
 		})
 	}

@@ -51,7 +51,8 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		}
 		serving[svc.Name] = svc
 		for _, e := range svc.Endpoints {
-			if !e.Served && e.Override == nil && e.IsDown() && e.State != registry.StateLying && svc.EndpointsAt(e.Addr)[0] == e {
+			if !e.Served && e.Override == nil && e.IsDown() &&
+				e.State != registry.StateLying && svc.EndpointsAt(e.Addr)[0] == e {
 				all = append(all, lostEndpoint{svc.Name, downReason(&svc, e), e.Addr, e.Since})
 			}
 		}

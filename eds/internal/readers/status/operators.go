@@ -182,7 +182,8 @@ func (s *statusBuilder) checkLosses(in Input) {
 			Because: s.causes.keyForService(svc.Name),
 		}
 		f.Text = fmt.Sprintf("%s: %d of %s went down %s ago, and %s left", svc.Name, len(l.LostAddrs),
-			plural.Count(l.PreviousSize, "endpoint"), roundDuration(age), plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
+			plural.Count(l.PreviousSize, "endpoint"), roundDuration(age),
+			plural.Phrase(len(workingEndpoints(&svc)), "is", "are"))
 		if l.IsMajor && served > 0 && age < lossProblemPeriod {
 			s.addProblem(KindPartialLoss, f)
 		} else {

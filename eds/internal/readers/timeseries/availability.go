@@ -100,7 +100,9 @@ func sameAddress(list []*registry.Endpoint) []*registry.Endpoint {
 }
 
 func (a *Availability) add(locality fleet.Locality, one Counts) {
-	i, known := slices.BinarySearchFunc(a.Zones, locality, func(z Zone, locality fleet.Locality) int { return z.Compare(locality) })
+	i, known := slices.BinarySearchFunc(a.Zones, locality, func(z Zone, locality fleet.Locality) int {
+		return z.Compare(locality)
+	})
 	if !known {
 		a.Zones = slices.Insert(a.Zones, i, Zone{Locality: locality})
 	}
@@ -123,7 +125,9 @@ func unreplacedEndpoints(s registry.Service, now time.Time) (list []*registry.En
 	}
 	for e := range s.EachServed() {
 		startedAfter := func(old *registry.Endpoint) bool { return e.Started.After(old.Since) }
-		i := slices.IndexFunc(list, func(old *registry.Endpoint) bool { return startedAfter(old) && old.Locality == e.Locality })
+		i := slices.IndexFunc(list, func(old *registry.Endpoint) bool {
+			return startedAfter(old) && old.Locality == e.Locality
+		})
 		if i < 0 {
 			i = slices.IndexFunc(list, startedAfter)
 		}

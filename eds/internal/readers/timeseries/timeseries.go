@@ -192,7 +192,8 @@ func (store *Store) Read(points int, services []string) (at time.Time, list []Se
 	for i, name := range services {
 		if series := store.series[name]; series != nil {
 			list[i] = Series{
-				latestPoints(series.done, store.last, points), latestPoints(series.failed, store.last, points), series.statusBar(store.last),
+				latestPoints(series.done, store.last, points),
+				latestPoints(series.failed, store.last, points), series.statusBar(store.last),
 			}
 			if list[i].Done != nil && list[i].Failed == nil {
 				list[i].Failed = make([]uint32, points)

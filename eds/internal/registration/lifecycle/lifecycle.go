@@ -293,7 +293,11 @@ func (t *Tracker) notify(w *Watch, acks ledger.ServiceAcks) {
 	current := EndpointStatus{Decided: true, Cause: "its address is registered for another program"}
 	if seen {
 		at := acks.StatusAt(w.key.Addr)
-		current = EndpointStatus{Decided: true, Served: t.snap.Serves(m), Acked: client.Acked{Have: at.NumAcked, Of: at.Total}}
+		current = EndpointStatus{
+			Decided: true,
+			Served:  t.snap.Serves(m),
+			Acked:   client.Acked{Have: at.NumAcked, Of: at.Total},
+		}
 		if !current.Served {
 			current.Cause = t.snap.WhyNotServed(m)
 		}

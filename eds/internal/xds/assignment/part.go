@@ -134,7 +134,8 @@ func (a *Assignment) newPartSource(size int, previous *partSource) (*partSource,
 			old++
 		}
 		if old < len(previous.endpoints) && sameEndpoint(previous.endpoints[old], *ep) {
-			*ep, s.chunks[i], s.fingerprints[i] = previous.endpoints[old], previous.chunks[old], previous.fingerprints[old]
+			*ep, s.chunks[i], s.fingerprints[i] = previous.endpoints[old],
+				previous.chunks[old], previous.fingerprints[old]
 			continue
 		}
 		c, err := newChunk(s.endpoints[i:i+1], a.Keys)

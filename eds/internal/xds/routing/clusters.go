@@ -75,7 +75,9 @@ type service struct {
 func (bld *builder) buildServices(before []*service, list []settings) []*service {
 	next := make([]*service, len(list))
 	for i, s := range list {
-		pos, known := slices.BinarySearchFunc(before, s.name, func(b *service, name string) int { return b.compare(name) })
+		pos, known := slices.BinarySearchFunc(before, s.name, func(b *service, name string) int {
+			return b.compare(name)
+		})
 		if known && before[pos].settings == s && before[pos].fetchTimeout == bld.fetchTimeout {
 			next[i] = before[pos]
 		} else {
@@ -101,7 +103,8 @@ func (bld *builder) buildService(s settings) *service {
 	}
 	var known bool
 	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
-		bld.Err = errors.Join(bld.Err, fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
+		bld.Err = errors.Join(bld.Err,
+			fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
 	}
 	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
