@@ -94,8 +94,8 @@ func TestAlertsAreCalledAsInTheirDocumentation(t *testing.T) {
 	if err != nil || e != nil || e2 != nil {
 		t.Fatal(err, e, e2)
 	}
-	// The kinds of problems are declared first. KindLost is the first kind of note, and notes have no alerts.
-	problems, _, _ := strings.Cut(string(source), "\tKindLost ")
+	// The kinds of problems are declared first. "lost" is the first kind of note, and notes have no alerts.
+	problems, _, _ := strings.Cut(string(source), `Kind = "lost"`)
 	kinds := regexp.MustCompile(`Kind = "(\w+)"`).FindAllStringSubmatch(problems, -1)
 	kinds = slices.DeleteFunc(kinds, func(kind []string) bool { return kind[1] == string(status.KindNotifyFailed) })
 	if len(kinds) != len(alertRules) {
