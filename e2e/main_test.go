@@ -52,6 +52,9 @@ func run(m *testing.M) (int, error) {
 	}
 	var err error
 	if envoyPath, err = findTools(); err != nil {
+		if os.Getenv("ROLLCALL_E2E_BIN") != "" {
+			return 0, err // The Makefile sets this variable, and make test must not pass without its smoke tests.
+		}
 		// Every test would fail, so run only the test that reports what to install.
 		if err := flag.Set("test.run", "^TestEnvoyAndPythonAreInstalled$"); err != nil {
 			return 0, err
