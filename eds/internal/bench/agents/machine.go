@@ -37,7 +37,8 @@ type machine struct {
 	crashed      atomic.Bool
 }
 
-// joinMachine creates machine number i and joins it to the gossip pool.
+// joinMachine creates machine number i and joins it to the gossip pool. Each machine has a /24 of loopback addresses.
+// Its agent uses the address that ends in .1, and its endpoints use the following ones.
 func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 	at := func(host byte, port int) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1 + byte(i/250), byte(i % 250), host}), uint16(port))

@@ -30,6 +30,7 @@ const (
 // serverAddr returns the address of a port of EDS server i.
 func serverAddr(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, port) }
 
+// options holds the command-line flags. The number of endpoints is per machine.
 type options struct {
 	server                                          string
 	servers, machines, endpoints, services, clients int
@@ -91,8 +92,8 @@ func (o options) run(ctx context.Context) error {
 	return o.measureChanges(ctx, machines)
 }
 
-// start starts the process that serves the endpoints, and the EDS servers. It returns the servers' process IDs. The
-// endpoints have a separate process so that the simulated agents cannot delay them.
+// startProcesses starts the process that serves the endpoints, and the EDS servers. It returns the servers' process
+// IDs. The endpoints have a separate process so that the simulated agents cannot delay them.
 func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string) (servers []int, err error) {
 	commands := []*exec.Cmd{exec.CommandContext(ctx, os.Args[0], "-accept", strconv.Itoa(1+o.endpoints/250))} // #nosec G702 -- this program itself
 	for i := range o.servers {
@@ -115,7 +116,7 @@ func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string)
 	return servers[1:], nil
 }
 
-// connect starts the machines and waits until all their endpoints are served.
+// connectMachines starts the simulated machines and waits until all their endpoints are served.
 func (o options) connect(ctx context.Context, running *sync.WaitGroup) (machines []*machine, err error) {
 	began := time.Now()
 	var served atomic.Int64

@@ -20,7 +20,7 @@ import (
 
 // measureIdle prints the CPU and memory use of the servers while nothing changes.
 func (o options) measureIdle(ctx context.Context, servers []int, received *atomic.Int64) error {
-	// Wait until the clients have received everything.
+	// Wait until the clients have received everything, which is when their count of responses stops growing.
 	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
 		last = received.Load()
 		if err := sleep(ctx, 10*time.Second); err != nil {
@@ -88,7 +88,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 	return nil
 }
 
-// change reports a new state for the machine's first endpoint, and waits until all servers have applied it.
+// changeState reports a new state for the machine's first endpoint, and waits until all servers have applied it.
 func (o options) change(ctx context.Context, m *machine, state agentproto.State, served bool) error {
 	if err := m.reportState(0, state); err != nil {
 		return err
@@ -96,7 +96,7 @@ func (o options) change(ctx context.Context, m *machine, state agentproto.State,
 	return o.await(ctx, &m.endpoints[0], served)
 }
 
-// await waits until all EDS servers serve the endpoint or, if want is false, until none does.
+// awaitEndpoint waits until all EDS servers serve the endpoint or, if wantServed is false, until none does.
 func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
 	return o.awaitAllServers(func(api string) (bool, error) {
 		served, err := isServed(ctx, api, m)
@@ -104,8 +104,8 @@ func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
 	})
 }
 
-// awaitServed waits until all EDS servers serve exactly want endpoints. It compares the total, because querying each
-// endpoint of a machine would take longer than the change being measured.
+// awaitServedCount waits until the number of served endpoints equals want on all EDS servers. It compares the total,
+// because querying each endpoint of a machine would take longer than the change being measured.
 func (o options) awaitServed(ctx context.Context, want int) error {
 	return o.awaitAllServers(func(api string) (bool, error) {
 		served, err := countServed(ctx, api)
