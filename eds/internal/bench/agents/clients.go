@@ -18,7 +18,7 @@ import (
 
 // runClient simulates an Envoy: it subscribes to all services over delta xDS, then counts and acknowledges responses
 // until ctx is done.
-func runClient(ctx context.Context, addr string, i, services int, received *atomic.Int64) error {
+func runClient(ctx context.Context, addr string, clientIndex, serviceCount int, received *atomic.Int64) error {
 	conn, err := grpc.NewClient(addr, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(nonceCodec{encoding.GetCodecV2("proto")}),
 			grpc.MaxCallRecvMsgSize(256<<20)))
@@ -31,12 +31,12 @@ func runClient(ctx context.Context, addr string, i, services int, received *atom
 	if err != nil {
 		return err
 	}
-	names := make([]string, services)
+	names := make([]string, serviceCount)
 	for j := range names {
 		names[j] = serviceName(j)
 	}
 	request := &discoveryv3.DeltaDiscoveryRequest{
-		Node:                   &corev3.Node{Id: fmt.Sprint("client-", i), Cluster: "agents"},
+		Node:                   &corev3.Node{Id: fmt.Sprint("client-", clientIndex), Cluster: "agents"},
 		TypeUrl:                resource.EndpointType,
 		ResourceNamesSubscribe: names,
 	}
@@ -61,16 +61,16 @@ type nonceCodec struct{ encoding.CodecV2 }
 func (nonceCodec) Unmarshal(data mem.BufferSlice, into any) error {
 	const nonce protowire.Number = 5 // Field number in DeltaDiscoveryResponse.
 	for b := data.Materialize(); len(b) > 0; {
-		field, kind, tag := protowire.ConsumeTag(b)
-		value := protowire.ConsumeFieldValue(field, kind, b[max(0, tag):])
-		if err := protowire.ParseError(min(tag, value, 0)); err != nil {
+		field, wireType, tagLen := protowire.ConsumeTag(b)
+		valueLen := protowire.ConsumeFieldValue(field, wireType, b[max(0, tagLen):])
+		if err := protowire.ParseError(min(tagLen, valueLen, 0)); err != nil {
 			return err
 		}
 		if field == nonce {
-			text, _ := protowire.ConsumeBytes(b[tag:])
+			text, _ := protowire.ConsumeBytes(b[tagLen:])
 			*into.(*string) = string(text)
 		}
-		b = b[tag+value:]
+		b = b[tagLen+valueLen:]
 	}
 	return nil
 }

@@ -9,17 +9,17 @@ import (
 
 // sharePort sets SO_REUSEPORT, so that other sockets can listen on the same port.
 func sharePort(_, _ string, socket syscall.RawConn) error {
-	var set error
-	err := socket.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
-	return errors.Join(err, set)
+	var setErr error
+	err := socket.Control(func(fd uintptr) { setErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	return errors.Join(err, setErr)
 }
 
 // dropAll sets SO_REUSEPORT and attaches a socket filter that drops every packet.
 func dropAll(network, address string, socket syscall.RawConn) error {
-	var attached error
+	var attachErr error
 	err := socket.Control(func(fd uintptr) {
-		none := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
-		attached = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &none)
+		acceptNothing := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+		attachErr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &acceptNothing)
 	})
-	return errors.Join(err, attached, sharePort(network, address, socket))
+	return errors.Join(err, attachErr, sharePort(network, address, socket))
 }

@@ -40,12 +40,12 @@ type machine struct {
 // joinMachine creates machine number i and joins it to the gossip pool. Each machine has a /24 of loopback addresses.
 // Its agent uses the address that ends in .1, and its endpoints use the following ones.
 func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
-	at := func(host byte, port int) netip.AddrPort {
+	addrOf := func(host byte, port int) netip.AddrPort {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 1 + byte(i/250), byte(i % 250), host}), uint16(port))
 	}
-	lines, to := io.Pipe()
-	context.AfterFunc(ctx, func() { _ = to.Close() })
-	m := &machine{gossip: at(1, gossip.DefaultPort), tableReader: lines, table: agentproto.Writer{Out: to}}
+	tableReader, tableWriter := io.Pipe()
+	context.AfterFunc(ctx, func() { _ = tableWriter.Close() })
+	m := &machine{gossip: addrOf(1, gossip.DefaultPort), tableReader: tableReader, table: agentproto.Writer{Out: tableWriter}}
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
 			Role:    fleet.RoleUpstream,
@@ -53,7 +53,7 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 			Version: fleet.FormatVersion,
 			Service: serviceName((i*o.endpoints + j) % o.services),
 			Endpoint: fleet.Endpoint{
-				Addr:   at(byte(2+j%250), firstAppPort+j/250),
+				Addr:   addrOf(byte(2+j%250), firstAppPort+j/250),
 				Weight: 1,
 				Health: fleet.Healthy,
 				Tags:   map[string]string{"machine": fmt.Sprint("machine-", i), "container": fmt.Sprint("container-", j)},
@@ -73,9 +73,9 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 
 // dial opens the tunnel to the EDS server. It returns m itself as the connection, so that a crash can suppress writes.
 func (m *machine) dial(ctx context.Context, _, _ string) (net.Conn, error) {
-	here := netip.AddrPortFrom(m.gossip.Addr(), 0)
+	bindAddr := netip.AddrPortFrom(m.gossip.Addr(), 0)
 	// This pool is used only for the tunnel's handshake.
-	pool, err := gossip.Start(gossip.Options{Member: m.self, Bind: here, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := gossip.Start(gossip.Options{Member: m.self, Bind: bindAddr, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}

@@ -32,14 +32,14 @@ func serverAddr(i, port int) string { return fmt.Sprintf("127.0.0.%d:%d", i+1, p
 
 // options holds the command-line flags. The number of endpoints is per machine.
 type options struct {
-	server                                          string
+	serverBinary                                    string
 	servers, machines, endpoints, services, clients int
 	idleDuration                                    time.Duration
 }
 
 func main() {
 	var o options
-	flag.StringVar(&o.server, "server", "bin/rollcall", "binary with the EDS server")
+	flag.StringVar(&o.serverBinary, "server", "bin/rollcall", "binary with the EDS server")
 	flag.IntVar(&o.servers, "servers", 2, "EDS servers")
 	flag.IntVar(&o.machines, "machines", 100, "agents")
 	flag.IntVar(&o.endpoints, "endpoints", 100, "number of endpoints per agent")
@@ -70,11 +70,11 @@ func (o options) run(ctx context.Context) error {
 	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	servers, err := o.start(ctx, &running, dir)
+	servers, err := o.startProcesses(ctx, &running, dir)
 	if err != nil {
 		return err
 	}
-	machines, err := o.connect(ctx, &running)
+	machines, err := o.connectMachines(ctx, &running)
 	if err != nil {
 		return err
 	}
@@ -94,10 +94,10 @@ func (o options) run(ctx context.Context) error {
 
 // startProcesses starts the process that serves the endpoints, and the EDS servers. It returns the servers' process
 // IDs. The endpoints have a separate process so that the simulated agents cannot delay them.
-func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string) (servers []int, err error) {
+func (o options) startProcesses(ctx context.Context, running *sync.WaitGroup, dir string) (pids []int, err error) {
 	commands := []*exec.Cmd{exec.CommandContext(ctx, os.Args[0], "-accept", strconv.Itoa(1+o.endpoints/250))} // #nosec G702 -- this program itself
 	for i := range o.servers {
-		commands = append(commands, exec.CommandContext(ctx, o.server, "eds", "--data-dir",
+		commands = append(commands, exec.CommandContext(ctx, o.serverBinary, "eds", "--data-dir",
 			filepath.Join(dir, strconv.Itoa(i)), "--profile", string(gossipProfile),
 			"--allow-address", "127.0.0.0/8", "--max-agent-endpoints", strconv.Itoa(o.endpoints),
 			"--max-members-per-address", "100000", "--max-members", "100000",
@@ -110,14 +110,14 @@ func (o options) start(ctx context.Context, running *sync.WaitGroup, dir string)
 			return nil, err
 		}
 		running.Go(func() { _ = c.Wait() }) // The process is killed when ctx is done.
-		servers = append(servers, c.Process.Pid)
+		pids = append(pids, c.Process.Pid)
 		time.Sleep(time.Second)
 	}
-	return servers[1:], nil
+	return pids[1:], nil
 }
 
 // connectMachines starts the simulated machines and waits until all their endpoints are served.
-func (o options) connect(ctx context.Context, running *sync.WaitGroup) (machines []*machine, err error) {
+func (o options) connectMachines(ctx context.Context, running *sync.WaitGroup) (machines []*machine, err error) {
 	began := time.Now()
 	var served atomic.Int64
 	for i := range o.machines {
@@ -167,9 +167,9 @@ func serviceName(service int) string { return fmt.Sprint("service-", service) }
 // only on an error.
 func acceptHealthChecks(ports int) error {
 	failed := make(chan error)
-	for next := range ports {
+	for offset := range ports {
 		lis, err := (&net.ListenConfig{Control: sharePort}).Listen(context.Background(),
-			"tcp4", fmt.Sprintf("0.0.0.0:%d", firstAppPort+next))
+			"tcp4", fmt.Sprintf("0.0.0.0:%d", firstAppPort+offset))
 		if err != nil {
 			return err
 		}

@@ -19,7 +19,7 @@ import (
 )
 
 // measureIdle prints the CPU and memory use of the servers while nothing changes.
-func (o options) measureIdle(ctx context.Context, servers []int, received *atomic.Int64) error {
+func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *atomic.Int64) error {
 	// Wait until the clients have received everything, which is when their count of responses stops growing.
 	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
 		last = received.Load()
@@ -28,12 +28,12 @@ func (o options) measureIdle(ctx context.Context, servers []int, received *atomi
 		}
 	}
 	fmt.Println("at rest:")
-	used := make([]time.Duration, len(servers))
+	used := make([]time.Duration, len(serverPIDs))
 	for _, wait := range []time.Duration{0, o.idleDuration} {
 		if err := sleep(ctx, wait); err != nil {
 			return err
 		}
-		for i, pid := range servers {
+		for i, pid := range serverPIDs {
 			now, err := cpuTime(pid)
 			if err != nil {
 				return err
@@ -41,7 +41,7 @@ func (o options) measureIdle(ctx context.Context, servers []int, received *atomi
 			used[i] = now - used[i]
 		}
 	}
-	for i, pid := range servers {
+	for i, pid := range serverPIDs {
 		fmt.Printf("  server %d: %.2f of a core, %s\n",
 			i+1, used[i].Seconds()/o.idleDuration.Seconds(), memorySummary(pid))
 	}
@@ -50,24 +50,24 @@ func (o options) measureIdle(ctx context.Context, servers []int, received *atomi
 
 // measureChanges prints how long each kind of change takes to reach all EDS servers.
 func (o options) measureChanges(ctx context.Context, machines []*machine) error {
-	left := o.machines * o.endpoints
+	remainingEndpoints := o.machines * o.endpoints
 	for _, c := range []struct {
 		what   string
 		trials int
 		do     func(m *machine) error
 	}{
 		{"a program ends, and no EDS server serves it", 10, func(m *machine) error {
-			return o.change(ctx, m, agentproto.Exited, false)
+			return o.changeState(ctx, m, agentproto.Exited, false)
 		}},
 		{"a program runs, and all EDS servers serve it", 10, func(m *machine) error {
-			return o.change(ctx, m, agentproto.Running, true)
+			return o.changeState(ctx, m, agentproto.Running, true)
 		}},
 		{"a machine crashes, and no EDS server serves any of its programs", 3, func(m *machine) error {
 			if err := m.crash(ctx); err != nil {
 				return err
 			}
-			left -= o.endpoints
-			return cmp.Or(o.await(ctx, &m.endpoints[0], false), o.awaitServed(ctx, left))
+			remainingEndpoints -= o.endpoints
+			return cmp.Or(o.awaitEndpoint(ctx, &m.endpoints[0], false), o.awaitServedCount(ctx, remainingEndpoints))
 		}},
 	} {
 		var took []time.Duration
@@ -89,24 +89,24 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 }
 
 // changeState reports a new state for the machine's first endpoint, and waits until all servers have applied it.
-func (o options) change(ctx context.Context, m *machine, state agentproto.State, served bool) error {
+func (o options) changeState(ctx context.Context, m *machine, state agentproto.State, wantServed bool) error {
 	if err := m.reportState(0, state); err != nil {
 		return err
 	}
-	return o.await(ctx, &m.endpoints[0], served)
+	return o.awaitEndpoint(ctx, &m.endpoints[0], wantServed)
 }
 
 // awaitEndpoint waits until all EDS servers serve the endpoint or, if wantServed is false, until none does.
-func (o options) await(ctx context.Context, m *fleet.Member, want bool) error {
+func (o options) awaitEndpoint(ctx context.Context, m *fleet.Member, wantServed bool) error {
 	return o.awaitAllServers(func(api string) (bool, error) {
 		served, err := isServed(ctx, api, m)
-		return served == want, err
+		return served == wantServed, err
 	})
 }
 
 // awaitServedCount waits until the number of served endpoints equals want on all EDS servers. It compares the total,
 // because querying each endpoint of a machine would take longer than the change being measured.
-func (o options) awaitServed(ctx context.Context, want int) error {
+func (o options) awaitServedCount(ctx context.Context, want int) error {
 	return o.awaitAllServers(func(api string) (bool, error) {
 		served, err := countServed(ctx, api)
 		return served == want, err
