@@ -63,6 +63,7 @@ func (nonceCodec) Unmarshal(data mem.BufferSlice, into any) error {
 	for b := data.Materialize(); len(b) > 0; {
 		field, wireType, tagLen := protowire.ConsumeTag(b)
 		valueLen := protowire.ConsumeFieldValue(field, wireType, b[max(0, tagLen):])
+		// A negative length is an error code.
 		if err := protowire.ParseError(min(tagLen, valueLen, 0)); err != nil {
 			return err
 		}

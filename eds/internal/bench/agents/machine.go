@@ -101,6 +101,7 @@ func (m *machine) joinPool() error {
 		meta: meta,
 	}, io.Discard
 	c.BindAddr, c.BindPort, c.AdvertisePort = m.gossip.Addr().String(), gossip.DefaultPort, gossip.DefaultPort
+	// Zero disables each of these periodic tasks.
 	c.GossipInterval, c.ProbeInterval, c.PushPullInterval, c.RetransmitMult = 0, 0, 0, 0
 	c.Alive = serversOnly{c.Name}
 	if m.list, err = memberlist.Create(c); err != nil {

@@ -113,7 +113,7 @@ func (o options) startProcesses(ctx context.Context, running *sync.WaitGroup, di
 		pids = append(pids, c.Process.Pid)
 		time.Sleep(time.Second)
 	}
-	return pids[1:], nil
+	return pids[1:], nil // The first process serves the endpoints.
 }
 
 // connectMachines starts the simulated machines and waits until all their endpoints are served.

@@ -29,6 +29,7 @@ func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *at
 	}
 	fmt.Println("at rest:")
 	used := make([]time.Duration, len(serverPIDs))
+	// The first pass stores each server's CPU time so far, and the second replaces it with the increase.
 	for _, wait := range []time.Duration{0, o.idleDuration} {
 		if err := sleep(ctx, wait); err != nil {
 			return err
@@ -181,6 +182,7 @@ func cpuTime(pid int) (time.Duration, error) {
 		return 0, err
 	}
 	fields := strings.Fields(string(b[strings.LastIndexByte(string(b), ')')+1:]))
+	// These fields are utime and stime, in ticks of 10 ms. See proc_pid_stat(5).
 	user, _ := strconv.Atoi(fields[11])
 	system, _ := strconv.Atoi(fields[12])
 	return time.Duration(user+system) * 10 * time.Millisecond, nil
