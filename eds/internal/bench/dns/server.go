@@ -85,6 +85,7 @@ func (s *server) measure(ctx context.Context) error {
 	return nil
 }
 
+// dnsperf runs the load generator dnsperf on CPU 1 against the server, and returns its output.
 func (s *server) dnsperf(ctx context.Context, args ...string) ([]byte, error) {
 	args = append([]string{
 		"-c", "1", "dnsperf", "-s", "127.0.0.1", "-p", strconv.Itoa(s.port), "-e", "-d", filepath.Join(s.dir, "queries"),
