@@ -51,7 +51,7 @@ func serveRollcall(ctx context.Context, addr string) error {
 	gctune.ForServer()
 	s, err := dns.New(dns.Options{
 		Domain:  dns.DefaultDomain,
-		Rate:    1 << 30,
+		Rate:    1 << 30, // High enough that no query is rate-limited.
 		Refused: func(string) {},
 		Logger:  slog.Default(),
 	})

@@ -61,6 +61,7 @@ func (s *server) start(ctx context.Context, dir string) (stop func(), err error)
 // measure latency.
 func (s *server) measure(ctx context.Context) error {
 	before, began := s.cpuTime(), time.Now()
+	// Run for 3 seconds, with 8 clients and up to 200 outstanding queries.
 	out, err := s.dnsperf(ctx, "-l", "3", "-q", "200", "-c", "8")
 	if err != nil {
 		return err
@@ -101,7 +102,7 @@ func (s *server) dnsperf(ctx context.Context, args ...string) ([]byte, error) {
 //
 //	> NOERROR svc-0.rollcall A 0.000097
 func parseLatencies(out []byte) []time.Duration {
-	list := []time.Duration{0}
+	list := []time.Duration{0} // Never empty, so that the caller can always take a percentile.
 	for lines := bufio.NewScanner(bytes.NewReader(out)); lines.Scan(); {
 		if fields := strings.Fields(lines.Text()); len(fields) == 5 && fields[0] == ">" {
 			seconds, _ := strconv.ParseFloat(fields[4], 64)
@@ -118,6 +119,7 @@ func (s *server) cpuTime() time.Duration {
 	_, text, _ := strings.Cut(string(b), ") ")
 	var ticks int
 	if fields := strings.Fields(text); len(fields) > 12 {
+		// These fields are utime and stime, in ticks of 10 ms.
 		user, _ := strconv.Atoi(fields[11])
 		system, _ := strconv.Atoi(fields[12])
 		ticks = user + system
