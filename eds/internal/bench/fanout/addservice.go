@@ -19,7 +19,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
 )
 
-// add adds a service and its route to the snapshot, as the registry does.
+// addService adds a service and its route to the snapshot, as the registry does. It returns the time just before it
+// published the change.
+//
+// This file is the server side of the scenario that measures how long a new service takes to reach all xDS clients. It
+// implements serviceAdder for the two servers that are compared: rollcall's, and go-control-plane's (muxServer). A mark
+// is a number that identifies one change. The new service is named after it, so that the clients can tell when the
+// change has arrived.
 func (r *rollcallServer) add(mark int) (time.Time, error) {
 	added := registry.Service{Name: markName(mark), Endpoints: r.snapshot.Services[0].Endpoints}
 	return r.publish(append(slices.Clone(r.snapshot.Services), added)), nil
@@ -32,6 +38,8 @@ func (r *rollcallServer) remove(mark int) error {
 	return nil
 }
 
+// publish makes the server serve the given services. It returns the time just before it did, so that building the
+// snapshot is not measured.
 func (r *rollcallServer) publish(services []registry.Service) time.Time {
 	r.snapshot = withRoutes(services, r.snapshot.Routes)
 	r.changes++
@@ -40,7 +48,7 @@ func (r *rollcallServer) publish(services []registry.Service) time.Time {
 	return at
 }
 
-// withRoutes returns a snapshot of services in which each service has a route for its own name.
+// snapshotWithRoutes returns a snapshot of services in which each service has a route for its own name.
 func withRoutes(services []registry.Service, before *route.Table) *registry.Snapshot {
 	slices.SortFunc(services, func(a, b registry.Service) int { return strings.Compare(a.Name, b.Name) })
 	named := make([]route.Service, len(services))
@@ -55,7 +63,7 @@ func withRoutes(services []registry.Service, before *route.Table) *registry.Snap
 }
 
 // muxServer runs go-control-plane's server with a MuxCache that combines one LinearCache for clusters and one for
-// endpoints.
+// endpoints. The embedded libraryServer manages the endpoints.
 type muxServer struct {
 	*libraryServer
 	clusters *cachev3.LinearCache
@@ -72,6 +80,7 @@ func newMux() *muxServer {
 	return m
 }
 
+// load fills both caches with the initial services.
 func (m *muxServer) load(l load) error {
 	all := make(map[string]types.Resource)
 	for i := range l.Services {
@@ -84,6 +93,8 @@ func (m *muxServer) load(l load) error {
 	return errors.Join(m.clusters.UpdateResources(all, nil), m.libraryServer.load(l))
 }
 
+// addService adds a cluster and its endpoints, both named after the mark. It returns the time just before it published
+// them.
 func (m *muxServer) add(mark int) (time.Time, error) {
 	name := markName(mark)
 	c, err := cluster(name)
@@ -98,7 +109,8 @@ func (m *muxServer) add(mark int) (time.Time, error) {
 
 func (m *muxServer) remove(mark int) error { return m.clusters.DeleteResource(markName(mark)) }
 
-// cluster returns the cluster that rollcall would send for a service.
+// rollcallCluster returns the cluster that rollcall would send for a service, so that both servers send the same data.
+// rollcall keeps its resources already encoded as parts of a response, so the cluster has to be decoded from one.
 func cluster(service string) (*clusterv3.Cluster, error) {
 	sent := routing.New(routing.Options{}).NamedClusters([]string{service}, nil, routing.Set{}).Resources
 	var response discoveryv3.DeltaDiscoveryResponse

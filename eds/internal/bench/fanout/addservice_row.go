@@ -11,7 +11,8 @@ import (
 
 // Performance targets for adding a service, on two cores.
 const (
-	// Relative to changing an endpoint or, if a route is sent too, to raw writes of the same size.
+	// Limit on the latency, as a multiple of the latency of changing an endpoint. If a route is sent too, it is a
+	// multiple of the time that writing as many bytes to plain TCP connections takes.
 	maxAddTimeRatio    = 3.0
 	maxAddBlocked      = 2 * time.Millisecond
 	minAddCPUAdvantage = 10.0 // How many times less CPU time than LinearCache with MuxCache.
@@ -20,10 +21,13 @@ const (
 
 // addResult holds the measurements for one server and one set of subscribed resource types.
 type addResult struct {
+	// Results for changing one endpoint, which is the baseline, and for adding a service.
 	changed, added result
 }
 
-// measureAddedService measures how long a new service takes to reach all clients.
+// measureAddedService measures how long a new service takes to reach all clients. It runs rollcall with clients that
+// subscribe to endpoints only, to clusters too, and to routes too. For comparison, it runs go-control-plane (the server
+// kind "mux") with clients that subscribe to endpoints and clusters.
 func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 	f := fanOut{load: load{scaled(b, 1_000), 10}, clients: scaled(b, 1_000)}
 	endpoints := []string{resource.EndpointType}
@@ -80,7 +84,8 @@ func printAddResults(w io.Writer, measured map[string]*addResult, only []time.Du
 		float64(routes.added.peak)/float64(alone.changed.peak) <= maxAddMemoryRatio)
 }
 
-// measureAdd alternates between changing an endpoint and adding a service, which it then removes again.
+// measureAdd alternates between changing an endpoint and adding a service, which it then removes again. Each change has
+// a new mark, the number by which the clients recognize it.
 func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials int) (*addResult, error) {
 	g := new(addResult)
 	return g, b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
@@ -106,8 +111,8 @@ func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials in
 	})
 }
 
-// measure makes one change and adds its measurements to r. A client has received the change once it has seen the mark
-// in all the given resource types.
+// measure makes one change and adds its measurements to r. A client has received the change once it has seen the
+// change's mark in all the given resource types.
 func (r *result) measure(c *serverProcess, clients *clientGroup, o command, in ...string) error {
 	before, err := c.send(command{Do: doStats})
 	if err != nil {

@@ -17,7 +17,7 @@ func scaled(b *bench, n int) int {
 	return n
 }
 
-// Performance targets for the rows in this file, on two cores.
+// Performance targets for the scenarios in this file, on two cores.
 const (
 	maxBurstLatency      = 100 * time.Millisecond // From the last change until the last stream has it.
 	maxBurstMessages     = 3                      // Per stream.
@@ -53,7 +53,8 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 // measureStalledClient measures how a client that stops reading affects the latency of the others and the server's
 // memory.
 func measureStalledClient(ctx context.Context, b *bench, w io.Writer) error {
-	// With Envoy's large windows, writes to the stalled client would not block.
+	// The client that will stall uses small HTTP/2 flow-control windows. With Envoy's large windows, writes to it would
+	// not block.
 	f := fanOut{load: load{1, 1_000}, clients: scaled(b, 1_000), narrowClients: 1}
 	return b.withServer(ctx, "rollcall", f, func(c *serverProcess, clients *clientGroup) error {
 		mark := 0

@@ -39,14 +39,17 @@ import (
 const memberID = "00000000-0000-4000-8000-000000000001"
 
 func serviceName(service int) string { return fmt.Sprintf("s%d", service) }
-func markName(n int) string          { return fmt.Sprintf("%s%07d", markPrefix, n) }
+
+// markText returns the text form of a mark, a number that identifies one change. The servers in this file put it in a
+// tag of a service's first endpoint, where the clients look for it to tell that the change has arrived.
+func markName(n int) string { return fmt.Sprintf("%s%07d", markPrefix, n) }
 
 // endpointAddr returns the address of endpoint i. Endpoint 0 sorts first.
 func endpointAddr(i int) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 100 + byte(i>>16), byte(i >> 8), byte(i)}), 8080)
 }
 
-// rollcallServer runs rollcall's own xDS server.
+// rollcallServer runs rollcall's own xDS server. The benchmark compares it with libraryServer.
 type rollcallServer struct {
 	*xds.Server
 	clients     *ledger.Ledger
@@ -111,7 +114,8 @@ func (r *rollcallServer) load(l load) error {
 	return nil
 }
 
-// change publishes a new snapshot, which shares all unchanged data with the previous one.
+// change sets a new mark on a service. It publishes a new snapshot, which shares all unchanged data with the previous
+// one, and returns the time just before it did.
 func (r *rollcallServer) change(service, mark int) (time.Time, error) {
 	r.snapshot = r.snapshotWithMark(service, mark)
 	r.changes++
@@ -131,6 +135,7 @@ func (r *rollcallServer) snapshotWithMark(service, mark int) *registry.Snapshot 
 	return &snap
 }
 
+// addEndpoint adds an endpoint to the only service, and returns the time just before it published the change.
 func (r *rollcallServer) join() (time.Time, error) {
 	snap := *r.snapshot
 	snap.Services = slices.Clone(snap.Services)
@@ -183,7 +188,8 @@ func (r *rollcallServer) burst(service, mark, times int) time.Time {
 	return at
 }
 
-// acked waits until the given number of clients have acknowledged the latest change.
+// waitForAcks waits until the given number of clients have acknowledged the latest change, and returns the time at
+// which it saw that.
 func (r *rollcallServer) acked(clients int) (time.Time, error) {
 	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if at := time.Now(); r.allAcked(clients) {
@@ -212,7 +218,7 @@ func (r *rollcallServer) allAcked(clients int) bool {
 	return len(list) == clients
 }
 
-// assignment returns the resource that go-control-plane's caches serve. It has the same fields that rollcall sends.
+// newAssignment returns the resource that go-control-plane's caches serve. It has the same fields that rollcall sends.
 func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment {
 	group := &endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(uint32(endpoints))}
 	for i := range endpoints {
@@ -245,7 +251,8 @@ func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment 
 type libraryServer struct {
 	cache     cachev3.Cache
 	endpoints int
-	set       func(changed map[string]types.Resource, mark int) error
+	// setAssignments stores assignments in the cache. A SnapshotCache uses the mark as the snapshot's version.
+	set func(changed map[string]types.Resource, mark int) error
 
 	changes int        // Number of changes, counting the initial load.
 	acks    ackCounter // Counts only state-of-the-world streams.

@@ -19,9 +19,11 @@ type serverProcess struct {
 	in       io.WriteCloser
 	commands *json.Encoder
 	replies  *json.Decoder
-	hello    reply
+	// The process's first reply, which contains the addresses that it listens on.
+	hello reply
 }
 
+// startServer starts a server in a child process and waits until it listens. newServer lists the kinds of server.
 func (b *bench) start(kind string) (*serverProcess, error) {
 	cmd := exec.Command(b.self, "-serve", kind)
 	if b.profile != "" {

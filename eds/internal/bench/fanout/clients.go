@@ -66,7 +66,8 @@ type client struct {
 	marks    map[string]int
 }
 
-// mark returns the latest mark that the client has seen in all of the given resource types.
+// lowestMark returns the latest mark that the client has seen in all of the given resource types, which is the lowest
+// of its marks for those types.
 func (cl *client) mark(in []string) int {
 	lowest := cl.marks[in[0]]
 	for _, typeURL := range in[1:] {
@@ -103,6 +104,7 @@ func connect(ctx context.Context, addr string, f fanOut) (*clientGroup, error) {
 	return c, nil
 }
 
+// open connects client number i, subscribes it to the named services, and waits for the initial resources.
 func (c *clientGroup) open(ctx context.Context, addr string, i int, names []string, f fanOut) error {
 	opts := []grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -233,6 +235,8 @@ func (c *clientGroup) receiveLoop(cl *client) {
 	}
 }
 
+// recordMessage counts a response and notes whether it brought the client to the expected mark. It returns the client's
+// stalled channel.
 func (c *clientGroup) recordMessage(cl *client, m *message, now time.Time) (stalled chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -255,8 +259,8 @@ func (c *clientGroup) fail(err error) {
 	c.failed = errors.Join(c.failed, err)
 }
 
-// expect prepares for a call to wait. Every client that is not stalled must receive mark in all the given resource
-// types.
+// expect prepares for a call to wait. Every client that is not stalled must receive the given mark in all the given
+// resource types.
 func (c *clientGroup) expect(mark int, in ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,6 +1,7 @@
 // Command fanout measures the cost of pushing a change to many xDS clients. It compares rollcall's server with
 // go-control-plane's SnapshotCache and LinearCache, and prints the results and their ratios. The servers take turns,
-// each in a child process, while the simulated clients run in this process. Some rows use real Envoys.
+// each in a child process, while the simulated clients run in this process. Each scenario is called a row. Some rows
+// use real Envoys.
 //
 // It is not a test, and fails only if a client never receives a change. Run it with `make bench-fanout` on an otherwise
 // idle machine.

@@ -48,6 +48,7 @@ func measurePollers(ctx context.Context, b *bench, w io.Writer) error {
 	return nil
 }
 
+// pollerGroup simulates Envoys that poll for endpoints over REST, and counts their responses by outcome.
 type pollerGroup struct {
 	client                  *http.Client
 	url                     string

@@ -37,12 +37,13 @@ type fanOut struct {
 	types         []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
 	zoned         bool     // Clients report their zone.
 	narrowClients int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
-	kinds         []string
-	trials        map[string]int // Trials per round, by kind of server.
-	want          limits
+	// The kinds of server to compare. See newServer.
+	kinds  []string
+	trials map[string]int // Trials per round, by kind of server.
+	want   limits
 }
 
-// limits holds a row's performance targets on two cores. Zero means no target.
+// targets holds a row's performance targets on two cores. Zero means no target.
 type limits struct {
 	latency, cpu, blocked          time.Duration
 	peak                           int     // Peak memory in MB.
@@ -118,9 +119,12 @@ func (f fanOut) row() row {
 
 // result holds the measurements for one kind of server.
 type result struct {
+	// One value per change: the time until the last client had it, the server's CPU time, and how long the call that
+	// published it blocked.
 	latencies, cpu, blocked []time.Duration
-	peak, live              int
-	size                    int // Bytes that a client receives per change.
+	// The server's peak resident memory and its live Go heap, in bytes.
+	peak, live int
+	size       int // Bytes that a client receives per change.
 }
 
 func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
@@ -202,7 +206,9 @@ func (b *bench) waitUntilIdle() {
 }
 
 // timeChange sends a command that makes one or more changes, and waits until every client has the last change in all
-// the given resource types.
+// the given resource types. Clients recognize a change by its mark, a number that is embedded in the changed resource.
+// timeChange returns how long the change took to reach the last client, and how long the server's call to publish it
+// blocked.
 func timeChange(
 	c *serverProcess,
 	clients *clientGroup,

@@ -72,15 +72,16 @@ type server interface {
 
 // ackTracker is a server that knows what its clients have acknowledged.
 type ackTracker interface {
-	// join adds an endpoint to the only service, and returns the time just before it published the change.
+	// addEndpoint adds an endpoint to the only service, and returns the time just before it published the change.
 	join() (time.Time, error)
-	// acked waits until the given number of clients have acknowledged the latest change.
+	// waitForAcks waits until the given number of clients have acknowledged the latest change, and returns the time at
+	// which it saw that.
 	acked(clients int) (time.Time, error)
 }
 
 // serviceAdder is a server that can add and remove whole services, including their clusters.
 type serviceAdder interface {
-	// add adds a service named markName(mark), and returns the time just before it published the change.
+	// addService adds a service named markText(mark), and returns the time just before it published the change.
 	add(mark int) (time.Time, error)
 	remove(mark int) error
 }
@@ -109,7 +110,8 @@ func newServer(kind string) (server, error) {
 	return nil, fmt.Errorf("-serve is %q: want rollcall, tenth, alike, near, linear, mux, snapshot or writer", kind)
 }
 
-// serveCache is the main function of a server process. It executes commands from in until in is closed.
+// serveCommands is the main function of a server process. It reads commands and executes them until its input is
+// closed.
 func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -19,7 +19,8 @@ import (
 )
 
 const (
-	// Target for Envoy's CPU time with lean endpoints in a large service, relative to full metadata.
+	// Target for Envoy's CPU time in a large service with lean endpoints, which omit metadata, relative to its CPU time
+	// with full metadata.
 	maxLeanCPURatio     = 0.3
 	maxApertureCPURatio = 0.05 // The same target when Envoy receives only 10% of the endpoints.
 	joinCount           = 50   // Number of endpoints added, one by one, to a service of 2,000.
@@ -36,9 +37,11 @@ type changeCost struct {
 
 // envoySetup describes the server and the options with which an Envoy receives a service.
 type envoySetup struct {
-	name, kind   string
-	lean         bool
-	extraClients int // Number of simulated clients. Apertures are small only when there are many clients.
+	name, kind string
+	lean       bool
+	// Number of simulated clients. A client's subset of the endpoints (its aperture) is small only when there are many
+	// clients.
+	extraClients int
 }
 
 // measureOneEnvoy measures what changing one endpoint costs a real Envoy, which has to parse all endpoints of the
@@ -161,7 +164,7 @@ func (b *bench) measureRapidJoins(ctx context.Context, w io.Writer) error {
 		})
 }
 
-// join adds an endpoint and returns the time until the given number of clients have acknowledged it.
+// timeAddEndpoint adds an endpoint and returns the time until the given number of clients have acknowledged it.
 func (c *serverProcess) join(clients int) (time.Duration, error) {
 	a, err := c.send(command{Do: doJoin})
 	if err != nil {

@@ -38,7 +38,7 @@ func (w *rawWriter) serve(ctx context.Context, lis net.Listener) error {
 	}
 }
 
-// load uses l.Endpoints as the number of bytes to write.
+// load uses size.Endpoints as the number of bytes to write.
 func (w *rawWriter) load(l load) error {
 	w.size = l.Endpoints
 	return nil

@@ -9,7 +9,8 @@ import (
 // maxZoneCostRatio is the target for the cost of zone-aware routing, relative to the same load without it.
 const maxZoneCostRatio = 1.3
 
-// measureZones measures the cost of sending a different assignment to the clients of each zone.
+// measureZones measures the cost of zone-aware routing, which sends different endpoint priorities to the clients of
+// each zone. It compares a server that uses it (the kind "near") with one that does not ("alike").
 func measureZones(ctx context.Context, b *bench, w io.Writer) error {
 	f := fanOut{load: load{1, scaled(b, 1_000)}, clients: scaled(b, 1_000), zoned: true}
 	alike, near := new(result), new(result)
