@@ -34,15 +34,15 @@ func (*ackCounter) OnStreamResponse(
 
 // addEndpoint implements ackTracker. It rebuilds the only service with one more endpoint, and returns the time just
 // before it published the change.
-func (l *libraryServer) join() (time.Time, error) {
-	l.endpoints++
+func (l *libraryServer) addEndpoint() (time.Time, error) {
+	l.endpointCount++
 	l.changes++
 	return l.change(0, 0)
 }
 
 // waitForAcks waits until all clients have acknowledged the latest change, and returns the time at which it saw that.
 // It assumes one response per client for each change, which holds because the changes are seconds apart.
-func (l *libraryServer) acked(clients int) (time.Time, error) {
+func (l *libraryServer) waitForAcks(clients int) (time.Time, error) {
 	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if at := time.Now(); int(l.acks.n.Load()) >= l.changes*clients {
 			return at, nil

@@ -26,14 +26,14 @@ import (
 // implements serviceAdder for the two servers that are compared: rollcall's, and go-control-plane's (muxServer). A mark
 // is a number that identifies one change. The new service is named after it, so that the clients can tell when the
 // change has arrived.
-func (r *rollcallServer) add(mark int) (time.Time, error) {
-	added := registry.Service{Name: markName(mark), Endpoints: r.snapshot.Services[0].Endpoints}
+func (r *rollcallServer) addService(mark int) (time.Time, error) {
+	added := registry.Service{Name: markText(mark), Endpoints: r.snapshot.Services[0].Endpoints}
 	return r.publish(append(slices.Clone(r.snapshot.Services), added)), nil
 }
 
-func (r *rollcallServer) remove(mark int) error {
+func (r *rollcallServer) removeService(mark int) error {
 	r.publish(slices.DeleteFunc(slices.Clone(r.snapshot.Services), func(s registry.Service) bool {
-		return s.Name == markName(mark)
+		return s.Name == markText(mark)
 	}))
 	return nil
 }
@@ -41,24 +41,24 @@ func (r *rollcallServer) remove(mark int) error {
 // publish makes the server serve the given services. It returns the time just before it did, so that building the
 // snapshot is not measured.
 func (r *rollcallServer) publish(services []registry.Service) time.Time {
-	r.snapshot = withRoutes(services, r.snapshot.Routes)
-	r.changes++
+	r.snapshot = snapshotWithRoutes(services, r.snapshot.Routes)
+	r.pushSeq++
 	at := time.Now()
 	r.Update(r.snapshot)
 	return at
 }
 
 // snapshotWithRoutes returns a snapshot of services in which each service has a route for its own name.
-func withRoutes(services []registry.Service, before *route.Table) *registry.Snapshot {
+func snapshotWithRoutes(services []registry.Service, previousRoutes *route.Table) *registry.Snapshot {
 	slices.SortFunc(services, func(a, b registry.Service) int { return strings.Compare(a.Name, b.Name) })
-	named := make([]route.Service, len(services))
+	routeInputs := make([]route.Service, len(services))
 	for i := range services {
-		named[i] = route.Service{Name: services[i].Name, Alive: true}
+		routeInputs[i] = route.Service{Name: services[i].Name, Alive: true}
 	}
 	return &registry.Snapshot{
 		Settled:  true,
 		Services: services,
-		Routes:   route.Resolve(route.Input{Now: time.Now(), Services: named, Previous: before}),
+		Routes:   route.Resolve(route.Input{Now: time.Now(), Services: routeInputs, Previous: previousRoutes}),
 	}
 }
 
@@ -70,51 +70,51 @@ type muxServer struct {
 }
 
 func newMux() *muxServer {
-	endpoints := newLinear()
-	m := &muxServer{endpoints, cachev3.NewLinearCache(resource.ClusterType)}
+	endpointServer := newLinear()
+	m := &muxServer{endpointServer, cachev3.NewLinearCache(resource.ClusterType)}
 	m.cache = &cachev3.MuxCache{
 		Classify:      (*discoveryv3.DiscoveryRequest).GetTypeUrl,
 		ClassifyDelta: (*discoveryv3.DeltaDiscoveryRequest).GetTypeUrl,
-		Caches:        map[string]cachev3.Cache{resource.ClusterType: m.clusters, resource.EndpointType: endpoints.cache},
+		Caches:        map[string]cachev3.Cache{resource.ClusterType: m.clusters, resource.EndpointType: endpointServer.cache},
 	}
 	return m
 }
 
 // load fills both caches with the initial services.
-func (m *muxServer) load(l load) error {
+func (m *muxServer) load(size dataSize) error {
 	all := make(map[string]types.Resource)
-	for i := range l.Services {
-		c, err := cluster(serviceName(i))
+	for i := range size.Services {
+		c, err := rollcallCluster(serviceName(i))
 		if err != nil {
 			return err
 		}
 		all[serviceName(i)] = c
 	}
-	return errors.Join(m.clusters.UpdateResources(all, nil), m.libraryServer.load(l))
+	return errors.Join(m.clusters.UpdateResources(all, nil), m.libraryServer.load(size))
 }
 
 // addService adds a cluster and its endpoints, both named after the mark. It returns the time just before it published
 // them.
-func (m *muxServer) add(mark int) (time.Time, error) {
-	name := markName(mark)
-	c, err := cluster(name)
+func (m *muxServer) addService(mark int) (time.Time, error) {
+	name := markText(mark)
+	c, err := rollcallCluster(name)
 	if err != nil {
 		return time.Time{}, err
 	}
-	members := assignment(0, m.endpoints, 0)
-	members.ClusterName = name
+	endpoints := newAssignment(0, m.endpointCount, 0)
+	endpoints.ClusterName = name
 	at := time.Now()
-	return at, errors.Join(m.clusters.UpdateResource(name, c), m.set(map[string]types.Resource{name: members}, 0))
+	return at, errors.Join(m.clusters.UpdateResource(name, c), m.setAssignments(map[string]types.Resource{name: endpoints}, 0))
 }
 
-func (m *muxServer) remove(mark int) error { return m.clusters.DeleteResource(markName(mark)) }
+func (m *muxServer) removeService(mark int) error { return m.clusters.DeleteResource(markText(mark)) }
 
 // rollcallCluster returns the cluster that rollcall would send for a service, so that both servers send the same data.
 // rollcall keeps its resources already encoded as parts of a response, so the cluster has to be decoded from one.
-func cluster(service string) (*clusterv3.Cluster, error) {
-	sent := routing.New(routing.Options{}).NamedClusters([]string{service}, nil, routing.Set{}).Resources
+func rollcallCluster(service string) (*clusterv3.Cluster, error) {
+	encoded := routing.New(routing.Options{}).NamedClusters([]string{service}, nil, routing.Set{}).Resources
 	var response discoveryv3.DeltaDiscoveryResponse
-	if err := proto.Unmarshal(sent[0].Delta().ReadOnlyData(), &response); err != nil {
+	if err := proto.Unmarshal(encoded[0].Delta().ReadOnlyData(), &response); err != nil {
 		return nil, fmt.Errorf("read the cluster of %s: %w", service, err)
 	}
 	c := new(clusterv3.Cluster)

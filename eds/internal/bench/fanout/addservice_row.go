@@ -29,13 +29,13 @@ type addResult struct {
 // subscribe to endpoints only, to clusters too, and to routes too. For comparison, it runs go-control-plane (the server
 // kind "mux") with clients that subscribe to endpoints and clusters.
 func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
-	f := fanOut{load: load{scaled(b, 1_000), 10}, clients: scaled(b, 1_000)}
+	f := fanOut{dataSize: dataSize{scaled(b, 1_000), 10}, clients: scaled(b, 1_000)}
 	endpoints := []string{resource.EndpointType}
 	clusters := append([]string{resource.ClusterType}, endpoints...)
 	routes := append([]string{resource.RouteType}, clusters...)
 	fmt.Fprintf(w, "\n%d delta ADS streams, %d services of %d endpoints, one added\n", f.clients, f.Services, f.Endpoints)
 	measured := make(map[string]*addResult)
-	for _, of := range []struct {
+	for _, variant := range []struct {
 		name, kind string
 		types      []string
 		trials     int
@@ -45,61 +45,61 @@ func measureAddedService(ctx context.Context, b *bench, w io.Writer) error {
 		{"routes", "rollcall", routes, 20},
 		{"mux", "mux", clusters, 5},
 	} {
-		f.types = of.types
-		g, err := f.measureAdd(ctx, b, of.kind, scaled(b, of.trials))
+		f.types = variant.types
+		measurements, err := f.measureAdd(ctx, b, variant.kind, scaled(b, variant.trials))
 		if err != nil {
-			return fmt.Errorf("%s of %s: %w", of.name, of.kind, err)
+			return fmt.Errorf("%s of %s: %w", variant.name, variant.kind, err)
 		}
-		measured[of.name] = g
+		measured[variant.name] = measurements
 	}
-	only, err := b.measureRawWrites(f.clients, measured["routes"].added.size, scaled(b, 20))
+	rawWrites, err := b.measureRawWrites(f.clients, measured["routes"].added.size, scaled(b, 20))
 	if err != nil {
 		return err
 	}
-	printAddResults(w, measured, only)
+	printAddResults(w, measured, rawWrites)
 	return nil
 }
 
-func printAddResults(w io.Writer, measured map[string]*addResult, only []time.Duration) {
-	ours, routes, mux, alone := measured["clusters"], measured["routes"], measured["mux"], measured["endpoints"]
+func printAddResults(w io.Writer, measured map[string]*addResult, rawWrites []time.Duration) {
+	ours, routes, mux, endpointsOnly := measured["clusters"], measured["routes"], measured["mux"], measured["endpoints"]
 	report := func(what string, r *result) {
 		fmt.Fprintf(w, "  %-43s %s, server CPU %s, caller blocked %s, peak %d MB\n", what,
 			formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20)
 	}
-	report("one endpoint changed, endpoints alone", &alone.changed)
+	report("one endpoint changed, endpoints alone", &endpointsOnly.changed)
 	report("one endpoint changed", &ours.changed)
 	report("cluster and endpoints of a new service", &ours.added)
 	report("the same, LinearCache and MuxCache", &mux.added)
 	report("cluster, endpoints and route", &routes.added)
 	fmt.Fprintf(w, "  %-43s %s\n",
-		fmt.Sprintf("only to write those %d KB to each", routes.added.size>>10), formatPercentiles(only))
+		fmt.Sprintf("only to write those %d KB to each", routes.added.size>>10), formatPercentiles(rawWrites))
 	printVerdict(w, "times a changed endpoint at most", maxAddTimeRatio,
 		medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
 	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(ours.added.blocked, 99) <= maxAddBlocked)
 	printVerdict(w, "times less CPU than LinearCache and MuxCache", minAddCPUAdvantage,
 		medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
 	printVerdict(w, "with its route, times only writing the same at most",
-		maxAddTimeRatio, medianRatio(routes.added.latencies, only) <= maxAddTimeRatio)
+		maxAddTimeRatio, medianRatio(routes.added.latencies, rawWrites) <= maxAddTimeRatio)
 	printVerdict(w, "times the memory with endpoints alone at most", maxAddMemoryRatio,
-		float64(routes.added.peak)/float64(alone.changed.peak) <= maxAddMemoryRatio)
+		float64(routes.added.peak)/float64(endpointsOnly.changed.peak) <= maxAddMemoryRatio)
 }
 
 // measureAdd alternates between changing an endpoint and adding a service, which it then removes again. Each change has
 // a new mark, the number by which the clients recognize it.
 func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials int) (*addResult, error) {
-	g := new(addResult)
-	return g, b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
+	measurements := new(addResult)
+	return measurements, b.withServer(ctx, kind, f, func(c *serverProcess, clients *clientGroup) error {
 		for i := range trials {
 			mark := 2*i + 1
-			if err := g.changed.measure(c, clients,
+			if err := measurements.changed.measure(c, clients,
 				command{Do: doChange, Service: f.Services / 2, Mark: mark}, resource.EndpointType); err != nil {
 				return err
 			}
 			if len(f.types) == 1 {
 				continue // A client that subscribes only to endpoints never learns of new services.
 			}
-			last := []string{resource.EndpointType, f.types[0]}
-			if err := g.added.measure(c, clients, command{Do: doAdd, Mark: mark + 1}, last...); err != nil {
+			awaitedTypes := []string{resource.EndpointType, f.types[0]}
+			if err := measurements.added.measure(c, clients, command{Do: doAdd, Mark: mark + 1}, awaitedTypes...); err != nil {
 				return err
 			}
 			if _, err := c.send(command{Do: doRemove, Mark: mark + 1}); err != nil {
@@ -113,12 +113,12 @@ func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials in
 
 // measure makes one change and adds its measurements to r. A client has received the change once it has seen the
 // change's mark in all the given resource types.
-func (r *result) measure(c *serverProcess, clients *clientGroup, o command, in ...string) error {
+func (r *result) measure(c *serverProcess, clients *clientGroup, cmd command, typeURLs ...string) error {
 	before, err := c.send(command{Do: doStats})
 	if err != nil {
 		return err
 	}
-	took, blocked, err := timeChange(c, clients, o, in...)
+	took, blocked, err := timeChange(c, clients, cmd, typeURLs...)
 	if err != nil {
 		return err
 	}

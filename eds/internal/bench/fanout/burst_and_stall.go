@@ -28,10 +28,10 @@ const (
 // measureBurst makes many changes in quick succession. It measures how long the last change takes to reach all clients,
 // and how many messages each client receives.
 func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
-	f := fanOut{load: load{1, 100}, clients: scaled(b, 200)}
+	f := fanOut{dataSize: dataSize{1, 100}, clients: scaled(b, 200)}
 	return b.withServer(ctx, "rollcall", f, func(c *serverProcess, clients *clientGroup) error {
-		var all []time.Duration
-		most := 0
+		var latencies []time.Duration
+		maxMessages := 0
 		for i := range scaled(b, 20) {
 			took, _, err := timeChange(c, clients,
 				command{Do: doBurst, Mark: 1 + 200*i, Times: 200}, resource.EndpointType)
@@ -39,13 +39,13 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 				return err
 			}
 			messages, _ := clients.maxReceived()
-			all, most = append(all, took), max(most, messages)
+			latencies, maxMessages = append(latencies, took), max(maxMessages, messages)
 			time.Sleep(settleDelay)
 		}
 		fmt.Fprintf(w, "\nburst of 200 changes in 20 ms, %d streams\n  last change to last stream %s, "+
-			"at most %d messages a stream\n", f.clients, formatPercentiles(all), most)
-		printVerdict(w, "99th percentile at most", maxBurstLatency, percentile(all, 99) <= maxBurstLatency)
-		printVerdict(w, "messages a stream at most", maxBurstMessages, most <= maxBurstMessages)
+			"at most %d messages a stream\n", f.clients, formatPercentiles(latencies), maxMessages)
+		printVerdict(w, "99th percentile at most", maxBurstLatency, percentile(latencies, 99) <= maxBurstLatency)
+		printVerdict(w, "messages a stream at most", maxBurstMessages, maxMessages <= maxBurstMessages)
 		return nil
 	})
 }
@@ -55,29 +55,29 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 func measureStalledClient(ctx context.Context, b *bench, w io.Writer) error {
 	// The client that will stall uses small HTTP/2 flow-control windows. With Envoy's large windows, writes to it would
 	// not block.
-	f := fanOut{load: load{1, 1_000}, clients: scaled(b, 1_000), narrowClients: 1}
+	f := fanOut{dataSize: dataSize{1, 1_000}, clients: scaled(b, 1_000), smallWindowClients: 1}
 	return b.withServer(ctx, "rollcall", f, func(c *serverProcess, clients *clientGroup) error {
 		mark := 0
-		series := func() (all []time.Duration, live int, err error) {
+		measureSeries := func() (latencies []time.Duration, live int, err error) {
 			for range scaled(b, 40) {
 				mark++
 				took, _, err := timeChange(c, clients, command{Do: doChange, Mark: mark}, resource.EndpointType)
 				if err != nil {
 					return nil, 0, err
 				}
-				all = append(all, took)
+				latencies = append(latencies, took)
 			}
 			time.Sleep(settleDelay)
-			a, err := c.send(command{Do: doStats})
-			return all, a.Live, err
+			stats, err := c.send(command{Do: doStats})
+			return latencies, stats.Live, err
 		}
-		before, liveBefore, err := series()
+		before, liveBefore, err := measureSeries()
 		if err != nil {
 			return err
 		}
 		resume := clients.stall()
 		defer resume()
-		after, liveAfter, err := series()
+		after, liveAfter, err := measureSeries()
 		if err != nil {
 			return err
 		}

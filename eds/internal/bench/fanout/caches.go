@@ -42,7 +42,7 @@ func serviceName(service int) string { return fmt.Sprintf("s%d", service) }
 
 // markText returns the text form of a mark, a number that identifies one change. The servers in this file put it in a
 // tag of a service's first endpoint, where the clients look for it to tell that the change has arrived.
-func markName(n int) string { return fmt.Sprintf("%s%07d", markPrefix, n) }
+func markText(n int) string { return fmt.Sprintf("%s%07d", markPrefix, n) }
 
 // endpointAddr returns the address of endpoint i. Endpoint 0 sorts first.
 func endpointAddr(i int) netip.AddrPort {
@@ -56,7 +56,7 @@ type rollcallServer struct {
 	zoned       bool // Endpoints are spread over zones.
 	useAperture bool // Each client receives only 10% of the endpoints (its aperture).
 	snapshot    *registry.Snapshot
-	changes     uint64 // Sequence number of the latest push. The server starts at 1.
+	pushSeq     uint64 // Sequence number of the latest push. The server starts at 1.
 }
 
 // newRollcall returns a server that lets all REST pollers long-poll at once. The default limit is 500 per address, but
@@ -85,15 +85,15 @@ func (r *rollcallServer) serve(ctx context.Context, lis net.Listener) error { re
 // ServeHTTP serves REST discovery requests.
 func (r *rollcallServer) ServeHTTP(w http.ResponseWriter, req *http.Request) { r.ServeRESTv3(w, req) }
 
-func (r *rollcallServer) load(l load) error {
-	services := make([]registry.Service, 0, l.Services)
-	for i := range l.Services {
+func (r *rollcallServer) load(size dataSize) error {
+	services := make([]registry.Service, 0, size.Services)
+	for i := range size.Services {
 		s := registry.Service{Name: serviceName(i)}
 		if r.useAperture {
-			s.Aperture = max(l.Endpoints/10, override.MinAperture)
+			s.Aperture = max(size.Endpoints/10, override.MinAperture)
 		}
-		for j := range l.Endpoints {
-			h := &registry.Endpoint{
+		for j := range size.Endpoints {
+			endpoint := &registry.Endpoint{
 				Endpoint: fleet.Endpoint{Addr: endpointAddr(j), Weight: 1, Health: fleet.Healthy},
 				ID:       uuid.MustParse(memberID),
 				Source:   registry.Gossip,
@@ -101,15 +101,15 @@ func (r *rollcallServer) load(l load) error {
 				Served:   true,
 			}
 			if r.zoned {
-				h.Locality.Zone = zoneOf(j)
+				endpoint.Locality.Zone = zoneOf(j)
 			}
-			s.Endpoints = append(s.Endpoints, h)
+			s.Endpoints = append(s.Endpoints, endpoint)
 		}
-		s.Endpoints[0].Tags = map[string]string{"mark": markName(0)}
+		s.Endpoints[0].Tags = map[string]string{"mark": markText(0)}
 		services = append(services, s)
 	}
-	r.snapshot = withRoutes(services, nil)
-	r.changes = 2
+	r.snapshot = snapshotWithRoutes(services, nil)
+	r.pushSeq = 2
 	r.Update(r.snapshot)
 	return nil
 }
@@ -118,7 +118,7 @@ func (r *rollcallServer) load(l load) error {
 // one, and returns the time just before it did.
 func (r *rollcallServer) change(service, mark int) (time.Time, error) {
 	r.snapshot = r.snapshotWithMark(service, mark)
-	r.changes++
+	r.pushSeq++
 	at := time.Now()
 	r.Update(r.snapshot)
 	return at, nil
@@ -128,15 +128,15 @@ func (r *rollcallServer) snapshotWithMark(service, mark int) *registry.Snapshot 
 	snap := *r.snapshot
 	snap.Services = slices.Clone(snap.Services)
 	i := slices.IndexFunc(snap.Services, func(s registry.Service) bool { return s.Name == serviceName(service) })
-	hosts := slices.Clone(snap.Services[i].Endpoints)
-	hosts[0] = new(*hosts[0])
-	hosts[0].Tags = map[string]string{"mark": markName(mark)}
-	snap.Services[i].Endpoints = hosts
+	endpoints := slices.Clone(snap.Services[i].Endpoints)
+	endpoints[0] = new(*endpoints[0])
+	endpoints[0].Tags = map[string]string{"mark": markText(mark)}
+	snap.Services[i].Endpoints = endpoints
 	return &snap
 }
 
 // addEndpoint adds an endpoint to the only service, and returns the time just before it published the change.
-func (r *rollcallServer) join() (time.Time, error) {
+func (r *rollcallServer) addEndpoint() (time.Time, error) {
 	snap := *r.snapshot
 	snap.Services = slices.Clone(snap.Services)
 	endpoints := snap.Services[0].Endpoints
@@ -147,42 +147,42 @@ func (r *rollcallServer) join() (time.Time, error) {
 	}
 	snap.Services[0].Endpoints = append(slices.Clone(endpoints), &next)
 	r.snapshot = &snap
-	r.changes++
+	r.pushSeq++
 	at := time.Now()
 	r.Update(r.snapshot)
 	return at, nil
 }
 
 // isInEnvoysAperture reports whether a new endpoint would be in the subset of s that the real Envoy receives.
-func isInEnvoysAperture(s registry.Service, joins netip.AddrPort) bool {
+func isInEnvoysAperture(s registry.Service, newAddr netip.AddrPort) bool {
 	var list []aperture.Endpoint
 	for _, e := range s.Endpoints {
 		list = append(list, aperture.Endpoint{Addr: e.Addr})
 	}
-	who := aperture.ClientOf(envoy.DefaultNodeID, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
-	return slices.Contains(aperture.NewLayout(append(list, aperture.Endpoint{Addr: joins}), s.Aperture).Part(who),
+	client := aperture.ClientOf(envoy.DefaultNodeID, netip.AddrFrom4([4]byte{127, 0, 0, 1}))
+	return slices.Contains(aperture.NewLayout(append(list, aperture.Endpoint{Addr: newAddr}), s.Aperture).Part(client),
 		int32(len(list)))
 }
 
 // burst makes the given number of changes, 100 µs apart, and debounces them as the registry's goroutine does: the first
 // is published immediately, and those that follow closely are coalesced.
 func (r *rollcallServer) burst(service, mark, times int) time.Time {
-	var changes debounce.Debouncer
+	var debouncer debounce.Debouncer
 	var at time.Time
 	start := time.Now()
 	for i := range times {
 		time.Sleep(time.Until(start.Add(time.Duration(i) * 100 * time.Microsecond)))
 		at = time.Now()
 		r.snapshot = r.snapshotWithMark(service, mark+i)
-		wait := changes.Wait(time.Now(), false)
+		wait := debouncer.Wait(time.Now(), false)
 		if i == times-1 {
 			time.Sleep(wait)
 			wait = 0
 		}
 		if wait == 0 {
-			r.changes++
+			r.pushSeq++
 			r.Update(r.snapshot)
-			changes.Flushed(time.Now())
+			debouncer.Flushed(time.Now())
 		}
 	}
 	return at
@@ -190,7 +190,7 @@ func (r *rollcallServer) burst(service, mark, times int) time.Time {
 
 // waitForAcks waits until the given number of clients have acknowledged the latest change, and returns the time at
 // which it saw that.
-func (r *rollcallServer) acked(clients int) (time.Time, error) {
+func (r *rollcallServer) waitForAcks(clients int) (time.Time, error) {
 	for deadline := time.Now().Add(waitTimeout); time.Now().Before(deadline); time.Sleep(200 * time.Microsecond) {
 		if at := time.Now(); r.allAcked(clients) {
 			return at, nil
@@ -201,7 +201,7 @@ func (r *rollcallServer) acked(clients int) (time.Time, error) {
 
 func (r *rollcallServer) allAcked(clients int) bool {
 	// Do this cheap check first, because listing a thousand clients takes a millisecond.
-	if r.clients.AckedByAll([]string{serviceName(0)})[serviceName(0)] < r.changes {
+	if r.clients.AckedByAll([]string{serviceName(0)})[serviceName(0)] < r.pushSeq {
 		return false
 	}
 	list := r.clients.Clients()
@@ -210,7 +210,7 @@ func (r *rollcallServer) allAcked(clients int) bool {
 			return false
 		}
 		for _, s := range c.Services {
-			if s.AckedSeq < r.changes {
+			if s.AckedSeq < r.pushSeq {
 				return false
 			}
 		}
@@ -219,12 +219,12 @@ func (r *rollcallServer) allAcked(clients int) bool {
 }
 
 // newAssignment returns the resource that go-control-plane's caches serve. It has the same fields that rollcall sends.
-func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment {
-	group := &endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(uint32(endpoints))}
-	for i := range endpoints {
+func newAssignment(serviceIndex, endpointCount, mark int) *endpointv3.ClusterLoadAssignment {
+	group := &endpointv3.LocalityLbEndpoints{LoadBalancingWeight: wrapperspb.UInt32(uint32(endpointCount))}
+	for i := range endpointCount {
 		lb := map[string]*structpb.Value{"canary": structpb.NewBoolValue(false)}
 		if i == 0 {
-			lb["mark"] = structpb.NewStringValue(markName(mark))
+			lb["mark"] = structpb.NewStringValue(markText(mark))
 		}
 		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{
 			HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{
@@ -242,17 +242,17 @@ func assignment(service, endpoints, mark int) *endpointv3.ClusterLoadAssignment 
 		})
 	}
 	return &endpointv3.ClusterLoadAssignment{
-		ClusterName: serviceName(service),
+		ClusterName: serviceName(serviceIndex),
 		Endpoints:   []*endpointv3.LocalityLbEndpoints{group},
 	}
 }
 
 // libraryServer runs go-control-plane's server with one of that library's caches.
 type libraryServer struct {
-	cache     cachev3.Cache
-	endpoints int
+	cache         cachev3.Cache
+	endpointCount int
 	// setAssignments stores assignments in the cache. A SnapshotCache uses the mark as the snapshot's version.
-	set func(changed map[string]types.Resource, mark int) error
+	setAssignments func(changed map[string]types.Resource, mark int) error
 
 	changes int        // Number of changes, counting the initial load.
 	acks    ackCounter // Counts only state-of-the-world streams.
@@ -260,7 +260,7 @@ type libraryServer struct {
 
 func newLinear() *libraryServer {
 	linear := cachev3.NewLinearCache(resource.EndpointType)
-	return &libraryServer{cache: linear, set: func(changed map[string]types.Resource, _ int) error {
+	return &libraryServer{cache: linear, setAssignments: func(changed map[string]types.Resource, _ int) error {
 		return linear.UpdateResources(changed, nil)
 	}}
 }
@@ -269,7 +269,7 @@ func newLinear() *libraryServer {
 func newSnapshot() *libraryServer {
 	all := make(map[string]types.Resource)
 	snapshots := cachev3.NewSnapshotCache(false, oneNode{}, nil)
-	return &libraryServer{cache: snapshots, set: func(changed map[string]types.Resource, mark int) error {
+	return &libraryServer{cache: snapshots, setAssignments: func(changed map[string]types.Resource, mark int) error {
 		list := make([]types.Resource, 0, len(all))
 		maps.Copy(all, changed)
 		for _, r := range all {
@@ -320,17 +320,17 @@ func (e xdsServices) DeltaAggregatedResources(
 	return e.delta.DeltaStreamHandler(stream, resource.AnyType)
 }
 
-func (l *libraryServer) load(size load) error {
-	l.endpoints, l.changes = size.Endpoints, 1
+func (l *libraryServer) load(size dataSize) error {
+	l.endpointCount, l.changes = size.Endpoints, 1
 	all := make(map[string]types.Resource)
 	for i := range size.Services {
-		all[serviceName(i)] = assignment(i, size.Endpoints, 0)
+		all[serviceName(i)] = newAssignment(i, size.Endpoints, 0)
 	}
-	return l.set(all, 0)
+	return l.setAssignments(all, 0)
 }
 
 func (l *libraryServer) change(service, mark int) (time.Time, error) {
-	changed := map[string]types.Resource{serviceName(service): assignment(service, l.endpoints, mark)}
+	changed := map[string]types.Resource{serviceName(service): newAssignment(service, l.endpointCount, mark)}
 	at := time.Now()
-	return at, l.set(changed, mark)
+	return at, l.setAssignments(changed, mark)
 }

@@ -16,7 +16,7 @@ const waitTimeout = 3 * time.Minute
 // serverProcess is a handle to an xDS server that runs in a child process.
 type serverProcess struct {
 	cmd      *exec.Cmd
-	in       io.WriteCloser
+	stdin    io.WriteCloser
 	commands *json.Encoder
 	replies  *json.Decoder
 	// The process's first reply, which contains the addresses that it listens on.
@@ -24,7 +24,7 @@ type serverProcess struct {
 }
 
 // startServer starts a server in a child process and waits until it listens. newServer lists the kinds of server.
-func (b *bench) start(kind string) (*serverProcess, error) {
+func (b *bench) startServer(kind string) (*serverProcess, error) {
 	cmd := exec.Command(b.self, "-serve", kind)
 	if b.profile != "" {
 		cmd.Args = append(cmd.Args, "-profile", b.profile)
@@ -43,7 +43,7 @@ func (b *bench) start(kind string) (*serverProcess, error) {
 	}
 	c := &serverProcess{
 		cmd:      cmd,
-		in:       in,
+		stdin:    in,
 		commands: json.NewEncoder(in),
 		replies:  json.NewDecoder(out),
 	}
@@ -55,24 +55,24 @@ func (b *bench) start(kind string) (*serverProcess, error) {
 }
 
 // send sends a command to the server process and returns its reply.
-func (c *serverProcess) send(o command) (reply, error) {
-	if err := c.commands.Encode(o); err != nil {
+func (c *serverProcess) send(cmd command) (reply, error) {
+	if err := c.commands.Encode(cmd); err != nil {
 		return reply{}, err
 	}
-	var a reply
-	if err := c.replies.Decode(&a); err != nil {
+	var response reply
+	if err := c.replies.Decode(&response); err != nil {
 		return reply{}, fmt.Errorf("the server does not answer: %w", err)
 	}
-	if a.Error != "" {
-		return reply{}, errors.New(a.Error)
+	if response.Error != "" {
+		return reply{}, errors.New(response.Error)
 	}
-	return a, nil
+	return response, nil
 }
 
 // stop asks the server to exit by closing its stdin, and kills it after ten seconds.
 func (c *serverProcess) stop() {
-	_ = c.in.Close()
-	force := time.AfterFunc(10*time.Second, func() { _ = c.cmd.Process.Kill() })
-	defer force.Stop()
+	_ = c.stdin.Close()
+	killTimer := time.AfterFunc(10*time.Second, func() { _ = c.cmd.Process.Kill() })
+	defer killTimer.Stop()
 	_ = c.cmd.Wait() // The exit status does not matter, because the results have been read.
 }

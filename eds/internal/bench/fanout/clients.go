@@ -68,9 +68,9 @@ type client struct {
 
 // lowestMark returns the latest mark that the client has seen in all of the given resource types, which is the lowest
 // of its marks for those types.
-func (cl *client) mark(in []string) int {
-	lowest := cl.marks[in[0]]
-	for _, typeURL := range in[1:] {
+func (cl *client) lowestMark(typeURLs []string) int {
+	lowest := cl.marks[typeURLs[0]]
+	for _, typeURL := range typeURLs[1:] {
 		lowest = min(lowest, cl.marks[typeURL])
 	}
 	return lowest
@@ -110,7 +110,7 @@ func (c *clientGroup) open(ctx context.Context, addr string, i int, names []stri
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(skimCodec{}), grpc.MaxCallRecvMsgSize(256<<20)),
 	}
-	if i >= f.narrowClients {
+	if i >= f.smallWindowClients {
 		opts = append(opts, grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connWindow),
 			grpc.WithReadBufferSize(readSize), experimental.WithBufferPool(&c.buffers))
 	}
@@ -189,7 +189,7 @@ func (cl *client) ack(m *message) error {
 		if err := cl.stream.SendMsg(ack); err != nil || m.typeURL != resource.ClusterType || m.mark < 0 {
 			return err
 		}
-		added := []string{markName(m.mark)} // Subscribe to the new cluster's endpoints, as Envoy does.
+		added := []string{markText(m.mark)} // Subscribe to the new cluster's endpoints, as Envoy does.
 		return cl.stream.SendMsg(&discoveryv3.DeltaDiscoveryRequest{
 			TypeUrl:                resource.EndpointType,
 			ResourceNamesSubscribe: added,
@@ -242,9 +242,9 @@ func (c *clientGroup) recordMessage(cl *client, m *message, now time.Time) (stal
 	defer c.mu.Unlock()
 	cl.messages++
 	cl.size += m.size
-	before := cl.mark(c.targetTypes)
+	before := cl.lowestMark(c.targetTypes)
 	cl.marks[m.typeURL] = max(cl.marks[m.typeURL], m.mark)
-	if before < c.target && cl.mark(c.targetTypes) >= c.target {
+	if before < c.target && cl.lowestMark(c.targetTypes) >= c.target {
 		c.receivedAt = append(c.receivedAt, now)
 		if c.pending--; c.pending == 0 {
 			close(c.done)
@@ -261,10 +261,10 @@ func (c *clientGroup) fail(err error) {
 
 // expect prepares for a call to wait. Every client that is not stalled must receive the given mark in all the given
 // resource types.
-func (c *clientGroup) expect(mark int, in ...string) {
+func (c *clientGroup) expect(mark int, typeURLs ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.target, c.targetTypes, c.pending, c.receivedAt, c.done = mark, in, 0, nil, make(chan struct{})
+	c.target, c.targetTypes, c.pending, c.receivedAt, c.done = mark, typeURLs, 0, nil, make(chan struct{})
 	for _, cl := range c.all {
 		cl.messages, cl.size = 0, 0
 		if cl.stalled == nil {

@@ -21,12 +21,12 @@ func measureEnvoys(ctx context.Context, b *bench, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	server, err := b.start("rollcall")
+	server, err := b.startServer("rollcall")
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	if _, err := server.send(command{Do: doLoad, Load: load{1, 100}}); err != nil {
+	if _, err := server.send(command{Do: doLoad, Load: dataSize{1, 100}}); err != nil {
 		return err
 	}
 	n := 20

@@ -15,7 +15,7 @@ import (
 // TestMain lets the test's own binary be the server's process.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == "-serve" {
-		if err := serveCache(context.Background(), os.Args[2], os.Stdin, os.Stdout); err != nil {
+		if err := serveCommands(context.Background(), os.Args[2], os.Stdin, os.Stdout); err != nil {
 			fmt.Fprintln(os.Stderr, "fanout:", err)
 			os.Exit(1)
 		}

@@ -40,7 +40,7 @@ func main() {
 				return err
 			}
 			defer stop()
-			return serveCache(ctx, *serve, os.Stdin, os.Stdout)
+			return serveCommands(ctx, *serve, os.Stdin, os.Stdout)
 		}
 		return run(ctx, os.Stdout, bench{short: *short, profile: *profile}, *only)
 	}()
@@ -50,8 +50,8 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, w io.Writer, b bench, only string) error {
-	wanted, err := regexp.Compile(only)
+func run(ctx context.Context, w io.Writer, b bench, rowPattern string) error {
+	wanted, err := regexp.Compile(rowPattern)
 	if err != nil {
 		return fmt.Errorf("-rows: %w", err)
 	}

@@ -29,22 +29,22 @@ const (
 
 // measureLoadReports measures the server's cost when every client sends a load report for 100 endpoints each second.
 func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
-	c, err := b.start("rollcall")
+	c, err := b.startServer("rollcall")
 	if err != nil {
 		return err
 	}
 	defer c.stop()
 	const endpoints = 100
-	if _, err := c.send(command{Do: doLoad, Load: load{1, endpoints}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: dataSize{1, endpoints}}); err != nil {
 		return err
 	}
 	report, err := encodeReport(endpoints)
 	if err != nil {
 		return err
 	}
-	n, length := scaled(b, 1_000), 10*time.Second
+	n, duration := scaled(b, 1_000), 10*time.Second
 	if b.short {
-		length = 2 * time.Second
+		duration = 2 * time.Second
 	}
 	ctx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -57,7 +57,7 @@ func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
 		}
 		defer conns[i].Close()
 	}
-	alone, err := c.send(command{Do: doStats})
+	withoutReports, err := c.send(command{Do: doStats})
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(length)
+	time.Sleep(duration)
 	after, err := c.send(command{Do: doStats})
 	if err != nil {
 		return err
@@ -80,13 +80,13 @@ func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
 		return fmt.Errorf("a client that reports: %w", err)
 	default:
 	}
-	share := float64(after.CPUBefore-before.CPU) / float64(length)
+	share := float64(after.CPUBefore-before.CPU) / float64(duration)
 	fmt.Fprintf(w, "\nload reports of %d clients with %d endpoints each, every second\n  %.1f %% of a core; "+
 		"connections alone: peak %d MB, live %d MB; with reports: peak %d MB, live %d MB\n",
-		n, endpoints, 100*share, alone.Peak>>20, alone.Live>>20, after.Peak>>20, after.Live>>20)
+		n, endpoints, 100*share, withoutReports.Peak>>20, withoutReports.Live>>20, after.Peak>>20, after.Live>>20)
 	printVerdict(w, "% of a core at most", 100*maxReportCPUShare, share <= maxReportCPUShare)
-	more := (after.Peak - alone.Peak) >> 20
-	printVerdict(w, "peak MB more at most", maxReportExtraMB, more <= maxReportExtraMB)
+	extraMB := (after.Peak - withoutReports.Peak) >> 20
+	printVerdict(w, "peak MB more at most", maxReportExtraMB, extraMB <= maxReportExtraMB)
 	return nil
 }
 

@@ -21,19 +21,19 @@ const (
 // timeout in a header, as Envoy's do, are long polls: the server waits for a change or until the timeout has nearly
 // expired. Polls without the header are answered immediately.
 func measurePollers(ctx context.Context, b *bench, w io.Writer) error {
-	c, err := b.start("rollcall")
+	c, err := b.startServer("rollcall")
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	if _, err := c.send(command{Do: doLoad, Load: load{1, 1_000}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: dataSize{1, 1_000}}); err != nil {
 		return err
 	}
-	n, held := scaled(b, 1_000), 0.0
+	n, longPollShare := scaled(b, 1_000), 0.0
 	fmt.Fprintf(w, "\n%d pollers over REST, %s to %s after each answer\n", n, refreshDelay, 2*refreshDelay)
-	for _, how := range []string{"at once", "held"} {
+	for _, variant := range []string{"at once", "held"} {
 		p := pollerGroup{url: "http://" + c.hello.HTTP + "/v3/discovery:endpoints"}
-		if how == "held" {
+		if variant == "held" {
 			p.timeoutHeader = "5000" // The timeout in rollcall's bootstrap.
 		}
 		polls, share, err := p.measure(ctx, b, c, n)
@@ -41,10 +41,10 @@ func measurePollers(ctx context.Context, b *bench, w io.Writer) error {
 			return err
 		}
 		fmt.Fprintf(w, "  %-7s %4.0f polls a second not modified, %d in full, %d failed; %.1f %% of a core\n",
-			how, polls, p.full.Load(), p.failed.Load(), 100*share)
-		held = share // Only the last variant, long polling, has a target.
+			variant, polls, p.full.Load(), p.failed.Load(), 100*share)
+		longPollShare = share // Only the last variant, long polling, has a target.
 	}
-	printVerdict(w, "% of a core at most", 100*maxPollCPUShare, held <= maxPollCPUShare)
+	printVerdict(w, "% of a core at most", 100*maxPollCPUShare, longPollShare <= maxPollCPUShare)
 	return nil
 }
 
@@ -59,9 +59,9 @@ type pollerGroup struct {
 // measure runs n pollers. It returns how many polls per second get a 304 response, and the fraction of a core that the
 // server uses.
 func (p *pollerGroup) measure(ctx context.Context, b *bench, c *serverProcess, n int) (polls, share float64, err error) {
-	length := 10 * time.Second
+	duration := 10 * time.Second
 	if b.short {
-		length = 2 * time.Second
+		duration = 2 * time.Second
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	p.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}, Timeout: waitTimeout}
@@ -79,10 +79,10 @@ func (p *pollerGroup) measure(ctx context.Context, b *bench, c *serverProcess, n
 	}
 	p.unchanged.Store(0)
 	p.full.Store(0)
-	time.Sleep(length)
-	polls = float64(p.unchanged.Load()) / length.Seconds()
+	time.Sleep(duration)
+	polls = float64(p.unchanged.Load()) / duration.Seconds()
 	after, err := c.send(command{Do: doStats})
-	return polls, float64(after.CPUBefore-before.CPU) / float64(length), err
+	return polls, float64(after.CPUBefore-before.CPU) / float64(duration), err
 }
 
 // run polls until ctx is done. Like Envoy, it waits for refreshDelay after each response, plus a random jitter of up to

@@ -26,25 +26,25 @@ const (
 	rounds      = 2 // In each round, every kind of server is measured in a new process.
 	settleDelay = 50 * time.Millisecond
 	// After this delay, the server no longer holds back a change for a client that was busy with the previous one.
-	restDelay = 1100 * time.Millisecond
+	idleDelay = 1100 * time.Millisecond
 )
 
 // fanOut describes a scenario in which one service changes, and the time until all clients have the change is measured.
 type fanOut struct {
-	load
-	clients       int
-	delta         bool
-	types         []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
-	zoned         bool     // Clients report their zone.
-	narrowClients int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
+	dataSize
+	clients            int
+	delta              bool
+	types              []string // Resource types to subscribe to over delta ADS. If nil, clients use plain EDS.
+	zoned              bool     // Clients report their zone.
+	smallWindowClients int      // Number of clients that start with HTTP/2's small default windows, as gRPC clients do.
 	// The kinds of server to compare. See newServer.
-	kinds  []string
-	trials map[string]int // Trials per round, by kind of server.
-	want   limits
+	kinds   []string
+	trials  map[string]int // Trials per round, by kind of server.
+	targets targets
 }
 
 // targets holds a row's performance targets on two cores. Zero means no target.
-type limits struct {
+type targets struct {
 	latency, cpu, blocked          time.Duration
 	peak                           int     // Peak memory in MB.
 	minSpeedup, minMemoryAdvantage float64 // Factors relative to LinearCache.
@@ -52,22 +52,22 @@ type limits struct {
 	maxTimeRatio float64
 }
 
-var libraries = []string{"snapshot", "linear", "rollcall"}
+var comparedKinds = []string{"snapshot", "linear", "rollcall"}
 
 var rows = []row{
 	fanOut{
-		load:    load{1, 1_000},
-		clients: 1_000,
-		kinds:   libraries,
-		trials:  map[string]int{"snapshot": 5, "linear": 30, "rollcall": 30},
-		want:    limits{latency: 150 * time.Millisecond, peak: 100},
+		dataSize: dataSize{1, 1_000},
+		clients:  1_000,
+		kinds:    comparedKinds,
+		trials:   map[string]int{"snapshot": 5, "linear": 30, "rollcall": 30},
+		targets:  targets{latency: 150 * time.Millisecond, peak: 100},
 	}.row(),
 	fanOut{
-		load:    load{1, 10_000},
-		clients: 1_000,
-		kinds:   libraries,
-		trials:  map[string]int{"snapshot": 1, "linear": 10, "rollcall": 10},
-		want: limits{
+		dataSize: dataSize{1, 10_000},
+		clients:  1_000,
+		kinds:    comparedKinds,
+		trials:   map[string]int{"snapshot": 1, "linear": 10, "rollcall": 10},
+		targets: targets{
 			latency:            500 * time.Millisecond,
 			peak:               100,
 			minMemoryAdvantage: 5,
@@ -75,20 +75,20 @@ var rows = []row{
 		},
 	}.row(),
 	fanOut{
-		load:          load{1, 10_000},
-		clients:       1_000,
-		narrowClients: 1_000,
-		kinds:         libraries[1:],
-		trials:        map[string]int{"linear": 5, "rollcall": 5},
-		want:          limits{peak: 100, minMemoryAdvantage: 5},
+		dataSize:           dataSize{1, 10_000},
+		clients:            1_000,
+		smallWindowClients: 1_000,
+		kinds:              comparedKinds[1:],
+		trials:             map[string]int{"linear": 5, "rollcall": 5},
+		targets:            targets{peak: 100, minMemoryAdvantage: 5},
 	}.row(),
 	fanOut{
-		load:    load{1_000, 10},
-		clients: 1_000,
-		delta:   true,
-		kinds:   libraries[1:],
-		trials:  map[string]int{"linear": 10, "rollcall": 30},
-		want: limits{
+		dataSize: dataSize{1_000, 10},
+		clients:  1_000,
+		delta:    true,
+		kinds:    comparedKinds[1:],
+		trials:   map[string]int{"linear": 10, "rollcall": 30},
+		targets: targets{
 			latency:    150 * time.Millisecond,
 			cpu:        100 * time.Millisecond,
 			blocked:    5 * time.Millisecond,
@@ -111,7 +111,7 @@ func (f fanOut) row() row {
 	if f.delta {
 		protocol = "delta streams"
 	}
-	if f.narrowClients > 0 {
+	if f.smallWindowClients > 0 {
 		protocol += " with narrow windows"
 	}
 	return row{fmt.Sprintf("%d %s, %d services of %d endpoints", f.clients, protocol, f.Services, f.Endpoints), f.run}
@@ -128,15 +128,15 @@ type result struct {
 }
 
 func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
-	n := rounds
+	roundCount := rounds
 	if b.short {
-		f.clients, f.Endpoints, f.Services, n = f.clients/20, max(f.Endpoints/20, 1), max(f.Services/20, 1), 1
+		f.clients, f.Endpoints, f.Services, roundCount = f.clients/20, max(f.Endpoints/20, 1), max(f.Services/20, 1), 1
 	}
 	results := make(map[string]*result)
 	for _, kind := range f.kinds {
 		results[kind] = new(result)
 	}
-	for range n {
+	for range roundCount {
 		for _, kind := range f.kinds {
 			trials := f.trials[kind]
 			if b.short {
@@ -148,14 +148,14 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 		}
 	}
 	f.print(w, results)
-	if f.want.maxTimeRatio == 0 {
+	if f.targets.maxTimeRatio == 0 {
 		return nil
 	}
-	only, err := b.measureRawWrites(f.clients, results["rollcall"].size, f.trials["rollcall"])
+	rawWrites, err := b.measureRawWrites(f.clients, results["rollcall"].size, f.trials["rollcall"])
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n", results["rollcall"].size>>10, formatPercentiles(only))
+	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n", results["rollcall"].size>>10, formatPercentiles(rawWrites))
 	return nil
 }
 
@@ -179,12 +179,12 @@ func (b *bench) withServer(
 	f fanOut,
 	do func(*serverProcess, *clientGroup) error,
 ) error {
-	c, err := b.start(kind)
+	c, err := b.startServer(kind)
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	if _, err := c.send(command{Do: doLoad, Load: f.load}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: f.dataSize}); err != nil {
 		return err
 	}
 	clients, err := connect(ctx, c.hello.GRPC, f)
@@ -201,7 +201,7 @@ func (b *bench) waitUntilIdle() {
 	if b.short {
 		time.Sleep(settleDelay)
 	} else {
-		time.Sleep(restDelay)
+		time.Sleep(idleDelay)
 	}
 }
 
@@ -212,19 +212,19 @@ func (b *bench) waitUntilIdle() {
 func timeChange(
 	c *serverProcess,
 	clients *clientGroup,
-	o command,
-	in ...string,
+	cmd command,
+	typeURLs ...string,
 ) (took, blocked time.Duration, err error) {
-	clients.expect(o.Mark+max(o.Times, 1)-1, in...)
-	a, err := c.send(o)
+	clients.expect(cmd.Mark+max(cmd.Times, 1)-1, typeURLs...)
+	response, err := c.send(cmd)
 	if err != nil {
 		return 0, 0, err
 	}
-	seen, err := clients.wait()
+	receivedAt, err := clients.wait()
 	if err != nil {
 		return 0, 0, err
 	}
-	took = seen[len(seen)-1].Sub(a.At)
-	time.Sleep(min(3*took, restDelay))
-	return took, a.Blocked, nil
+	took = receivedAt[len(receivedAt)-1].Sub(response.At)
+	time.Sleep(min(3*took, idleDelay))
+	return took, response.Blocked, nil
 }

@@ -21,28 +21,28 @@ import (
 // command is an instruction from the benchmark to a server process, sent as one line of JSON. Changes are identified by
 // a mark, a number that is embedded in the changed resource.
 type command struct {
-	Do      string // One of the do constants.
-	Load    load   // For doLoad: what to serve.
-	Service int    // For doChange: index of the service to change.
-	Mark    int    // For doChange: the new mark, which clients look for in responses.
-	Clients int    // For doAcked: the number of clients to wait for.
+	Do      string   // One of the do constants.
+	Load    dataSize // For doLoad: what to serve.
+	Service int      // For doChange: index of the service to change.
+	Mark    int      // For doChange: the new mark, which clients look for in responses.
+	Clients int      // For doAcked: the number of clients to wait for.
 	// For doBurst: the number of changes, marked Mark, Mark+1 and so on. The reply's At is the time of the last.
 	Times int
 }
 
 const (
-	doLoad   = "load"   // Start serving the given services.
-	doChange = "change" // Change one endpoint.
-	doBurst  = "burst"  // Change one endpoint many times.
-	doAdd    = "add"    // Add a service that is named after the mark.
-	doRemove = "remove" // Remove that service.
-	doStats  = "stats"
-	doJoin   = "join"  // Add an endpoint to the only service.
-	doAcked  = "acked" // Wait until every client has acknowledged the latest change.
+	doLoad        = "load"   // Start serving the given services.
+	doChange      = "change" // Change one endpoint.
+	doBurst       = "burst"  // Change one endpoint many times.
+	doAdd         = "add"    // Add a service that is named after the mark.
+	doRemove      = "remove" // Remove that service.
+	doStats       = "stats"
+	doAddEndpoint = "join"  // Add an endpoint to the only service.
+	doAcked       = "acked" // Wait until every client has acknowledged the latest change.
 )
 
-// load is the size of the data to serve: the number of services, named s0, s1 and so on, and of endpoints per service.
-type load struct{ Services, Endpoints int }
+// dataSize is the size of the data to serve: the number of services, named s0, s1 and so on, and of endpoints per service.
+type dataSize struct{ Services, Endpoints int }
 
 // reply is a server process's response to a command, sent as one line of JSON. Times come from the wall clock, which
 // both processes share.
@@ -64,7 +64,7 @@ type server interface {
 	// serve serves clients until ctx is done.
 	serve(ctx context.Context, lis net.Listener) error
 	// load sets the services to serve. The first endpoint of each has mark 0.
-	load(load) error
+	load(dataSize) error
 	// change sets the mark on a service's first endpoint. It returns the time at which it had prepared the change and
 	// was about to publish it.
 	change(service, mark int) (time.Time, error)
@@ -73,17 +73,17 @@ type server interface {
 // ackTracker is a server that knows what its clients have acknowledged.
 type ackTracker interface {
 	// addEndpoint adds an endpoint to the only service, and returns the time just before it published the change.
-	join() (time.Time, error)
+	addEndpoint() (time.Time, error)
 	// waitForAcks waits until the given number of clients have acknowledged the latest change, and returns the time at
 	// which it saw that.
-	acked(clients int) (time.Time, error)
+	waitForAcks(clients int) (time.Time, error)
 }
 
 // serviceAdder is a server that can add and remove whole services, including their clusters.
 type serviceAdder interface {
 	// addService adds a service named markText(mark), and returns the time just before it published the change.
-	add(mark int) (time.Time, error)
-	remove(mark int) error
+	addService(mark int) (time.Time, error)
+	removeService(mark int) error
 }
 
 func newServer(kind string) (server, error) {
@@ -112,7 +112,7 @@ func newServer(kind string) (server, error) {
 
 // serveCommands is the main function of a server process. It reads commands and executes them until its input is
 // closed.
-func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
+func serveCommands(ctx context.Context, kind string, in io.Reader, out io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s, err := newServer(kind)
@@ -140,13 +140,13 @@ func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) e
 	if err := replies.Encode(hello); err != nil {
 		return err
 	}
-	orders := json.NewDecoder(bufio.NewReader(in))
+	commands := json.NewDecoder(bufio.NewReader(in))
 	for {
-		var o command
-		if err := orders.Decode(&o); err != nil {
+		var cmd command
+		if err := commands.Decode(&cmd); err != nil {
 			break // The parent has closed stdin or exited.
 		}
-		if err := replies.Encode(execute(s, o)); err != nil {
+		if err := replies.Encode(execute(s, cmd)); err != nil {
 			return err
 		}
 	}
@@ -154,46 +154,46 @@ func serveCache(ctx context.Context, kind string, in io.Reader, out io.Writer) e
 	return <-served
 }
 
-func execute(s server, o command) (a reply) {
+func execute(s server, cmd command) (response reply) {
 	var err error
-	switch o.Do {
+	switch cmd.Do {
 	case doLoad:
-		err = s.load(o.Load)
+		err = s.load(cmd.Load)
 	case doChange:
-		a.At, err = s.change(o.Service, o.Mark)
-		a.Blocked = time.Since(a.At)
+		response.At, err = s.change(cmd.Service, cmd.Mark)
+		response.Blocked = time.Since(response.At)
 	case doBurst:
 		if r, ok := s.(*rollcallServer); ok {
-			a.At = r.burst(o.Service, o.Mark, o.Times)
+			response.At = r.burst(cmd.Service, cmd.Mark, cmd.Times)
 		}
 	case doAdd:
-		if g, ok := s.(serviceAdder); ok {
-			a.At, err = g.add(o.Mark)
-			a.Blocked = time.Since(a.At)
+		if adder, ok := s.(serviceAdder); ok {
+			response.At, err = adder.addService(cmd.Mark)
+			response.Blocked = time.Since(response.At)
 		}
 	case doRemove:
-		if g, ok := s.(serviceAdder); ok {
-			err = g.remove(o.Mark)
+		if adder, ok := s.(serviceAdder); ok {
+			err = adder.removeService(cmd.Mark)
 		}
 	case doStats:
-		a, err = stats()
-	case doJoin:
-		if f, ok := s.(ackTracker); ok {
-			a.At, err = f.join()
+		response, err = stats()
+	case doAddEndpoint:
+		if tracker, ok := s.(ackTracker); ok {
+			response.At, err = tracker.addEndpoint()
 		}
 	case doAcked:
-		if f, ok := s.(ackTracker); ok {
-			a.Acked, err = f.acked(o.Clients)
+		if tracker, ok := s.(ackTracker); ok {
+			response.Acked, err = tracker.waitForAcks(cmd.Clients)
 		}
 	}
 	if err != nil {
-		a.Error = err.Error()
+		response.Error = err.Error()
 	}
-	return a
+	return response
 }
 
 func stats() (reply, error) {
-	a := reply{CPUBefore: cpu()}
+	response := reply{CPUBefore: ownCPUTime()}
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		return reply{}, err
@@ -204,18 +204,18 @@ func stats() (reply, error) {
 			if err != nil {
 				return reply{}, err
 			}
-			a.Peak = kb << 10
+			response.Peak = kb << 10
 		}
 	}
 	runtime.GC()
 	runtime.GC() // The second collection frees objects that had finalizers.
 	var mem runtime.MemStats
 	runtime.ReadMemStats(&mem)
-	a.Live, a.CPU = int(mem.HeapAlloc), cpu()
-	return a, nil
+	response.Live, response.CPU = int(mem.HeapAlloc), ownCPUTime()
+	return response, nil
 }
 
-func cpu() time.Duration {
+func ownCPUTime() time.Duration {
 	var used syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
 		return 0 // According to getrusage(2), this cannot happen.

@@ -47,7 +47,7 @@ type envoySetup struct {
 // measureOneEnvoy measures what changing one endpoint costs a real Envoy, which has to parse all endpoints of the
 // service again.
 func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
-	kinds := []envoySetup{
+	setups := []envoySetup{
 		{name: "LinearCache", kind: "linear"},
 		{name: "rollcall", kind: "rollcall"},
 		{name: "rollcall, lean", kind: "rollcall", lean: true},
@@ -60,25 +60,25 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 	}
 	fmt.Fprintf(w, "\n1 Envoy, an endpoint joins its service\n")
 	for _, endpoints := range []int{100, 1_000, 10_000} {
-		var of []changeCost
-		for _, k := range kinds {
-			r, err := b.measureJoins(ctx, k, scaled(b, endpoints))
+		var costs []changeCost
+		for _, setup := range setups {
+			r, err := b.measureJoins(ctx, setup, scaled(b, endpoints))
 			if err != nil {
-				return fmt.Errorf("%s: %w", k.name, err)
+				return fmt.Errorf("%s: %w", setup.name, err)
 			}
-			of = append(of, r)
+			costs = append(costs, r)
 			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n",
-				endpoints, k.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
-			if k.extraClients > 0 {
+				endpoints, setup.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
+			if setup.extraClients > 0 {
 				fmt.Fprintf(w, "    beside %d further clients, and until these have it, too; "+
-					"the server's CPU %.1f ms, its memory %d MB\n", k.extraClients, millis(r.serverCPU), r.peak>>20)
+					"the server's CPU %.1f ms, its memory %d MB\n", setup.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
 		if endpoints == 10_000 {
 			printVerdict(w, "times Envoy's CPU with all metadata at most",
-				maxLeanCPURatio, float64(of[2].cpu) <= maxLeanCPURatio*float64(of[1].cpu))
+				maxLeanCPURatio, float64(costs[2].cpu) <= maxLeanCPURatio*float64(costs[1].cpu))
 			printVerdict(w, "times that with a tenth at most", maxApertureCPURatio,
-				float64(of[3].cpu) <= maxApertureCPURatio*float64(of[1].cpu))
+				float64(costs[3].cpu) <= maxApertureCPURatio*float64(costs[1].cpu))
 		}
 	}
 	return b.measureRapidJoins(ctx, w)
@@ -98,7 +98,7 @@ func (b *bench) measureJoins(ctx context.Context, s envoySetup, endpoints int) (
 		if err != nil {
 			return err
 		}
-		var used []time.Duration
+		var latencies []time.Duration
 		before, err := e.bytesReceived()
 		if err != nil {
 			return err
@@ -109,11 +109,11 @@ func (b *bench) measureJoins(ctx context.Context, s envoySetup, endpoints int) (
 		}
 		cpu, err := e.cpuDuring(func() error {
 			for range trials {
-				took, err := c.join(1 + s.extraClients)
+				took, err := c.timeAddEndpoint(1 + s.extraClients)
 				if err != nil {
 					return err
 				}
-				used = append(used, took)
+				latencies = append(latencies, took)
 				b.waitUntilIdle()
 			}
 			return nil
@@ -128,7 +128,7 @@ func (b *bench) measureJoins(ctx context.Context, s envoySetup, endpoints int) (
 		after, err := e.bytesReceived()
 		r = changeCost{
 			bytes:      (after - before) / trials,
-			ackLatency: percentile(used, 50),
+			ackLatency: percentile(latencies, 50),
 			cpu:        (cpu - idle) / time.Duration(trials),
 			serverCPU:  (ended.CPUBefore - began.CPU) / time.Duration(trials),
 			peak:       ended.Peak,
@@ -147,7 +147,7 @@ func (b *bench) measureRapidJoins(ctx context.Context, w io.Writer) error {
 			}
 			cpu, err := e.cpuDuring(func() error {
 				for range scaled(b, joinCount) {
-					if _, err := c.send(command{Do: doJoin}); err != nil {
+					if _, err := c.send(command{Do: doAddEndpoint}); err != nil {
 						return err
 					}
 					time.Sleep(joinInterval)
@@ -165,8 +165,8 @@ func (b *bench) measureRapidJoins(ctx context.Context, w io.Writer) error {
 }
 
 // timeAddEndpoint adds an endpoint and returns the time until the given number of clients have acknowledged it.
-func (c *serverProcess) join(clients int) (time.Duration, error) {
-	a, err := c.send(command{Do: doJoin})
+func (c *serverProcess) timeAddEndpoint(clients int) (time.Duration, error) {
+	a, err := c.send(command{Do: doAddEndpoint})
 	if err != nil {
 		return 0, err
 	}
@@ -191,15 +191,15 @@ func (b *bench) withEnvoy(
 	if err != nil {
 		return err
 	}
-	c, err := b.start(s.kind)
+	c, err := b.startServer(s.kind)
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	if _, err := c.send(command{Do: doLoad, Load: load{1, endpoints}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: dataSize{1, endpoints}}); err != nil {
 		return err
 	}
-	others, err := connect(ctx, c.hello.GRPC, fanOut{load: load{1, endpoints}, clients: s.extraClients})
+	others, err := connect(ctx, c.hello.GRPC, fanOut{dataSize: dataSize{1, endpoints}, clients: s.extraClients})
 	if err != nil {
 		return err
 	}
@@ -221,9 +221,9 @@ func (b *bench) withEnvoy(
 		return err
 	}
 	defer os.RemoveAll(dir)
-	admin := filepath.Join(dir, "admin")
+	adminAddrFile := filepath.Join(dir, "admin")
 	cmd := exec.CommandContext(ctx, path, "--config-yaml", string(bootstrap),
-		"--log-level", "error", "--use-dynamic-base-id", "--admin-address-path", admin)
+		"--log-level", "error", "--use-dynamic-base-id", "--admin-address-path", adminAddrFile)
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -234,12 +234,12 @@ func (b *bench) withEnvoy(
 	if err := awaitAcks(c, 1+s.extraClients); err != nil {
 		return err
 	}
-	at, err := os.ReadFile(admin)
+	adminAddr, err := os.ReadFile(adminAddrFile)
 	if err != nil {
 		return err
 	}
 	b.waitUntilIdle()
-	return do(c, &envoyProcess{cmd.Process.Pid, string(at)})
+	return do(c, &envoyProcess{cmd.Process.Pid, string(adminAddr)})
 }
 
 // cpuDuring returns the CPU time that Envoy uses while do runs.
@@ -260,10 +260,10 @@ func (e *envoyProcess) cpuDuring(do func() error) (time.Duration, error) {
 func processCPUTime(pid int) (used time.Duration, err error) {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	for _, thread := range threads {
-		b, failed := os.ReadFile(thread)
+		b, readErr := os.ReadFile(thread)
 		ran, _, _ := strings.Cut(string(b), " ")
-		ns, wrong := strconv.Atoi(ran)
-		used, err = used+time.Duration(ns), errors.Join(err, failed, wrong)
+		ns, parseErr := strconv.Atoi(ran)
+		used, err = used+time.Duration(ns), errors.Join(err, readErr, parseErr)
 	}
 	return used, err
 }

@@ -34,20 +34,20 @@ func (f fanOut) print(w io.Writer, results map[string]*result) {
 				float64(other.peak)/float64(ours.peak))
 		}
 	}
-	f.want.printVerdicts(w, ours, results["linear"])
+	f.targets.printVerdicts(w, ours, results["linear"])
 }
 
 // printVerdict prints whether a target was met.
 func printVerdict(w io.Writer, what string, limit any, ok bool) {
-	kept := "reached"
+	verdict := "reached"
 	if !ok {
-		kept = "NOT REACHED"
+		verdict = "NOT REACHED"
 	}
-	fmt.Fprintf(w, "    %s %v: %s\n", what, limit, kept)
+	fmt.Fprintf(w, "    %s %v: %s\n", what, limit, verdict)
 }
 
 // printVerdicts prints whether each of the targets was met.
-func (l limits) printVerdicts(w io.Writer, ours, linear *result) {
+func (l targets) printVerdicts(w io.Writer, ours, linear *result) {
 	report := func(what string, limit any, ok bool) { printVerdict(w, what, limit, ok) }
 	if l.latency > 0 {
 		report("99th percentile at most", l.latency, percentile(ours.latencies, 99) <= l.latency)

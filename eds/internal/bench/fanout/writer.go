@@ -39,8 +39,8 @@ func (w *rawWriter) serve(ctx context.Context, lis net.Listener) error {
 }
 
 // load uses size.Endpoints as the number of bytes to write.
-func (w *rawWriter) load(l load) error {
-	w.size = l.Endpoints
+func (w *rawWriter) load(size dataSize) error {
+	w.size = size.Endpoints
 	return nil
 }
 
@@ -56,13 +56,13 @@ func (w *rawWriter) change(int, int) (time.Time, error) {
 }
 
 // measureRawWrites measures how long the given number of clients take to receive size bytes each from a rawWriter.
-func (b *bench) measureRawWrites(clients, size, trials int) (all []time.Duration, err error) {
-	c, err := b.start("writer")
+func (b *bench) measureRawWrites(clients, size, trials int) (latencies []time.Duration, err error) {
+	c, err := b.startServer("writer")
 	if err != nil {
 		return nil, err
 	}
 	defer c.stop()
-	if _, err := c.send(command{Do: doLoad, Load: load{1, size}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: dataSize{1, size}}); err != nil {
 		return nil, err
 	}
 	conns := make([]net.Conn, clients)
@@ -85,9 +85,9 @@ func (b *bench) measureRawWrites(clients, size, trials int) (all []time.Duration
 		if err := group.Wait(); err != nil {
 			return nil, fmt.Errorf("read %d bytes: %w", size, err)
 		}
-		all = append(all, time.Since(a.At))
+		latencies = append(latencies, time.Since(a.At))
 	}
-	return all, nil
+	return latencies, nil
 }
 
 // discardBytes reads and discards size bytes, with the same read size as the xDS clients.

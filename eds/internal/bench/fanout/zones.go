@@ -12,10 +12,10 @@ const maxZoneCostRatio = 1.3
 // measureZones measures the cost of zone-aware routing, which sends different endpoint priorities to the clients of
 // each zone. It compares a server that uses it (the kind "near") with one that does not ("alike").
 func measureZones(ctx context.Context, b *bench, w io.Writer) error {
-	f := fanOut{load: load{1, scaled(b, 1_000)}, clients: scaled(b, 1_000), zoned: true}
-	alike, near := new(result), new(result)
+	f := fanOut{dataSize: dataSize{1, scaled(b, 1_000)}, clients: scaled(b, 1_000), zoned: true}
+	zoneUnaware, zoneAware := new(result), new(result)
 	for range rounds {
-		for kind, r := range map[string]*result{"alike": alike, "near": near} {
+		for kind, r := range map[string]*result{"alike": zoneUnaware, "near": zoneAware} {
 			if err := f.measure(ctx, b, kind, scaled(b, 30), r); err != nil {
 				return fmt.Errorf("%s: %w", kind, err)
 			}
@@ -26,12 +26,12 @@ func measureZones(ctx context.Context, b *bench, w io.Writer) error {
 		fmt.Fprintf(w, "  %-15s change to last stream %s, server CPU %s, peak %d MB, live %d MB\n",
 			what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), r.peak>>20, r.live>>20)
 	}
-	report("zones are alike", alike)
-	report("near ones first", near)
+	report("zones are alike", zoneUnaware)
+	report("near ones first", zoneAware)
 	printVerdict(w, "times the time at most", maxZoneCostRatio,
-		medianRatio(near.latencies, alike.latencies) <= maxZoneCostRatio)
-	printVerdict(w, "times the CPU at most", maxZoneCostRatio, medianRatio(near.cpu, alike.cpu) <= maxZoneCostRatio)
+		medianRatio(zoneAware.latencies, zoneUnaware.latencies) <= maxZoneCostRatio)
+	printVerdict(w, "times the CPU at most", maxZoneCostRatio, medianRatio(zoneAware.cpu, zoneUnaware.cpu) <= maxZoneCostRatio)
 	printVerdict(w, "times the memory at most", maxZoneCostRatio,
-		float64(near.peak) <= maxZoneCostRatio*float64(alike.peak))
+		float64(zoneAware.peak) <= maxZoneCostRatio*float64(zoneUnaware.peak))
 	return nil
 }
