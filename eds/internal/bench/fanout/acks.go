@@ -37,7 +37,7 @@ func (*ackCounter) OnStreamResponse(
 func (l *libraryServer) addEndpoint() (time.Time, error) {
 	l.endpointCount++
 	l.changes++
-	return l.change(0, 0)
+	return l.change(0, 0) // The only service has index 0, and its mark stays 0.
 }
 
 // waitForAcks waits until all clients have acknowledged the latest change, and returns the time at which it saw that.

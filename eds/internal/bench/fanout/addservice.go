@@ -101,9 +101,11 @@ func (m *muxServer) addService(mark int) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
+	// Build the endpoints of the first service (index 0, initial mark 0), and give them the new name.
 	endpoints := newAssignment(0, m.endpointCount, 0)
 	endpoints.ClusterName = name
 	at := time.Now()
+	// The last argument of setAssignments is a version, which a LinearCache does not need.
 	return at, errors.Join(m.clusters.UpdateResource(name, c), m.setAssignments(map[string]types.Resource{name: endpoints}, 0))
 }
 

@@ -98,6 +98,7 @@ func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials in
 			if len(f.types) == 1 {
 				continue // A client that subscribes only to endpoints never learns of new services.
 			}
+			// The first type is clusters or, if the clients subscribe to them, routes.
 			awaitedTypes := []string{resource.EndpointType, f.types[0]}
 			if err := measurements.added.measure(c, clients, command{Do: doAdd, Mark: mark + 1}, awaitedTypes...); err != nil {
 				return err

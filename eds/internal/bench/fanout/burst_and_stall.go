@@ -34,7 +34,7 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 		maxMessages := 0
 		for i := range scaled(b, 20) {
 			took, _, err := timeChange(c, clients,
-				command{Do: doBurst, Mark: 1 + 200*i, Times: 200}, resource.EndpointType)
+				command{Do: doBurst, Mark: 1 + 200*i, Times: 200}, resource.EndpointType) // Each change uses one mark.
 			if err != nil {
 				return err
 			}

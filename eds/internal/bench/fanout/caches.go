@@ -109,7 +109,7 @@ func (r *rollcallServer) load(size dataSize) error {
 		services = append(services, s)
 	}
 	r.snapshot = snapshotWithRoutes(services, nil)
-	r.pushSeq = 2
+	r.pushSeq = 2 // The server starts at 1, and this update is the next push.
 	r.Update(r.snapshot)
 	return nil
 }
@@ -142,6 +142,7 @@ func (r *rollcallServer) addEndpoint() (time.Time, error) {
 	endpoints := snap.Services[0].Endpoints
 	next := *endpoints[1]
 	next.Addr = endpoints[len(endpoints)-1].Addr
+	// Take the next unused address. With an aperture, skip addresses that the measured Envoy would not receive.
 	for first := true; first || r.useAperture && !isInEnvoysAperture(snap.Services[0], next.Addr); first = false {
 		next.Addr = netip.AddrPortFrom(next.Addr.Addr().Next(), next.Addr.Port())
 	}
@@ -175,6 +176,7 @@ func (r *rollcallServer) burst(service, mark, times int) time.Time {
 		at = time.Now()
 		r.snapshot = r.snapshotWithMark(service, mark+i)
 		wait := debouncer.Wait(time.Now(), false)
+		// No later change would publish the last one, so wait for the debounce delay here.
 		if i == times-1 {
 			time.Sleep(wait)
 			wait = 0

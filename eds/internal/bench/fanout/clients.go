@@ -185,6 +185,7 @@ func (cl *client) resourceNames(typeURL string) []string {
 
 func (cl *client) ack(m *message) error {
 	if cl.delta {
+		// A cluster response with a mark announces an added service. Any other response only needs the ACK.
 		ack := &discoveryv3.DeltaDiscoveryRequest{TypeUrl: m.typeURL, ResponseNonce: m.nonce}
 		if err := cl.stream.SendMsg(ack); err != nil || m.typeURL != resource.ClusterType || m.mark < 0 {
 			return err
@@ -205,6 +206,7 @@ func (cl *client) ack(m *message) error {
 
 // receiveLoop reads and acknowledges responses until the stream ends.
 func (c *clientGroup) receiveLoop(cl *client) {
+	// The initial resources are an assignment per service and, if subscribed, a cluster per service and the routes.
 	received, expected := 0, len(cl.names)
 	if slices.Contains(c.types, resource.ClusterType) {
 		expected += len(cl.names)

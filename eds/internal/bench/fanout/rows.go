@@ -225,6 +225,6 @@ func timeChange(
 		return 0, 0, err
 	}
 	took = receivedAt[len(receivedAt)-1].Sub(response.At)
-	time.Sleep(min(3*took, idleDelay))
+	time.Sleep(min(3*took, idleDelay)) // Let the server and the clients become idle before the next change.
 	return took, response.Blocked, nil
 }

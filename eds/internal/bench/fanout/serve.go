@@ -90,21 +90,21 @@ func newServer(kind string) (server, error) {
 	switch kind {
 	case "rollcall":
 		return newRollcall(), nil
-	case "tenth":
+	case "tenth": // rollcall, sending each client 10% of the endpoints.
 		r := newRollcall()
 		r.useAperture = true
 		return r, nil
-	case "alike":
+	case "alike": // rollcall, with endpoints in several zones but without zone-aware routing.
 		return newZoned(zoneaware.Off), nil
-	case "near":
+	case "near": // The same with zone-aware routing.
 		return newZoned(zoneaware.Zone), nil
-	case "linear":
+	case "linear": // This kind and the next two are go-control-plane's caches.
 		return newLinear(), nil
 	case "mux":
 		return newMux(), nil
 	case "snapshot":
 		return newSnapshot(), nil
-	case "writer":
+	case "writer": // A baseline that only writes bytes to TCP connections.
 		return new(rawWriter), nil
 	}
 	return nil, fmt.Errorf("-serve is %q: want rollcall, tenth, alike, near, linear, mux, snapshot or writer", kind)

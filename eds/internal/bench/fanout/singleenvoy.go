@@ -74,6 +74,7 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 					"the server's CPU %.1f ms, its memory %d MB\n", setup.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
+		// The targets compare the last two setups with plain rollcall, which is costs[1].
 		if endpoints == 10_000 {
 			printVerdict(w, "times Envoy's CPU with all metadata at most",
 				maxLeanCPURatio, float64(costs[2].cpu) <= maxLeanCPURatio*float64(costs[1].cpu))
