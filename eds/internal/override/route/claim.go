@@ -26,7 +26,7 @@ type claim struct {
 	nameMatch      int  // 2 if the host is the service's name, 1 if they differ only in case, otherwise 0.
 
 	rejection string // Why the claim is rejected, or "" if it is accepted.
-	rival     string // The service that won the route instead, if any.
+	rival     string // The service that holds the route or its parent, if that is why the claim is rejected.
 }
 
 // compare orders claims by priority: signed claims first, then those of live services, then those of incumbents

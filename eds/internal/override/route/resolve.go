@@ -11,11 +11,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// Service describes a service to Resolve.
+// Service is what Resolve needs to know about a service. Every service claims the host that matches its name, so the
+// service shop claims the route shop/ (host shop, path prefix /) without asking for it.
 type Service struct {
 	Name   string
-	Alive  bool          // The service has members, or an endpoint in service.
-	Routes []fleet.Route // The routes that its members claim in addition to its name, sorted and unique.
+	Alive  bool          // The service is alive: it has members, or an endpoint in service.
+	Routes []fleet.Route // Further routes that its members claim, sorted and unique.
 }
 
 // Input is everything that Resolve depends on.
@@ -24,19 +25,26 @@ type Input struct {
 	Services    []Service    // Sorted by name.
 	Operator    []Rule       // The operators' rules, at most one per route.
 	Permissions *Permissions // Nil allows every claim.
-	Holders     []Holder     // The replicated holders, at most one per route.
-	Previous    *Table       // The previous table, or nil.
+	// Who holds each contested route, according to the records that EDS servers replicate among themselves. There is at
+	// most one entry per route.
+	Holders  []Holder
+	Previous *Table // The previous table, or nil.
 }
 
 // Resolve computes the routing table. It returns in.Previous itself if nothing has changed.
 //
-// A claim is a service's request for a route, and it is signed if the service has a service key. A route is contested
-// if several services claim it, and the one that gets it is its holder.
+// A route is a host and a path prefix. A claim is a service's request for a route, and it is signed if the service has
+// a service key. The service whose claim is accepted is the route's holder. A route is contested if the claims of
+// several services overlap.
 //
-// Operators' rules take precedence. Signed claims come next, even while their service has no members, so that its
-// callers never end up at another service. Within signed and unsigned claims, services with members come first, and
-// among those the current holder of the route. A claim is rejected if another service has the route or one of its
-// parents, as shop/ is a parent of shop/cart.
+// Claims are considered in order of priority, which these criteria decide in turn (see claim.compare):
+//   - Signed claims come first, even if their service is not alive, so that its callers never end up at another
+//     service.
+//   - A service that is alive comes before one that is not.
+//   - The current holder of a route comes before a newcomer.
+//
+// A claim is rejected if an earlier claim of another service was accepted for the same route or for a parent, as
+// example.org/ is a parent of example.org/cart. Finally, operators' rules take precedence over all claims.
 func Resolve(in Input) *Table {
 	t := &Table{Rules: slices.Clone(in.Operator), winners: make(map[fleet.Route]string)}
 	operator := make(map[fleet.Route]*Rule, len(in.Operator))
@@ -71,8 +79,9 @@ func Resolve(in Input) *Table {
 	return t
 }
 
-// accept processes claims in order of priority, and rejects those that lose to an earlier one. It records in t.Holders
-// who holds each route that is or was contested.
+// accept processes claims in order of priority, and rejects those that lose to an earlier one. It records the holder of
+// every route in t.holderByRoute. The holders of routes that are or were contested also go into t.Holders, because only
+// those need to be replicated.
 func (t *Table) accept(claims []*claim, shared []Holder) {
 	accepted, contested, routes := make(map[fleet.Route]*claim, len(claims)), make(map[fleet.Route]bool), 0
 	for _, h := range shared {
@@ -100,7 +109,7 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 	for r, c := range accepted {
 		if r.Prefix != "/" {
 			above, taken := longestPrefixMatch(accepted, parent(r))
-			contested[r] = contested[r] || taken && above.Name != c.Name // The parent was claimed later.
+			contested[r] = contested[r] || taken && above.Name != c.Name
 		}
 		if contested[r] {
 			t.Holders = append(t.Holders, Holder{r, c.Name})
@@ -108,7 +117,7 @@ func (t *Table) accept(claims []*claim, shared []Holder) {
 	}
 }
 
-// addConflict records that c was rejected. Services without members are skipped, because they lose no traffic.
+// addConflict records that c was rejected. Services that are not alive are skipped, because they lose no traffic.
 func (t *Table) addConflict(c *claim, heldBy, reason string) {
 	if c.Alive && len(t.Conflicts) < MaxConflicts {
 		t.Conflicts = append(t.Conflicts, Conflict{

@@ -90,12 +90,13 @@ func HoldersOf(claims []override.Override) []Holder {
 type Table struct {
 	Rules     []Rule     // One per route, sorted by host and then longest prefix first.
 	Conflicts []Conflict // Sorted by route and then by service.
-	Holders   []Holder   // Sorted by route.
+	Holders   []Holder   // The holders of contested routes only, sorted by route.
 
-	winners map[fleet.Route]string // The service whose claim won, even where an operator's rule replaces it.
+	// The holder of every claimed route, even where an operator's rule replaces the claim.
+	winners map[fleet.Route]string
 }
 
-// UnrecordedHolders returns the holders in t that are missing from shared, the replicated holders, or differ from them.
+// UnrecordedHolders returns the holders in t that are missing from the replicated holders, or differ from them.
 func (t *Table) UnrecordedHolders(shared []Holder) []Holder {
 	has := make(map[Holder]bool, len(shared))
 	for _, h := range shared {
