@@ -168,7 +168,7 @@ func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 // describeClaim explains why a service owns a route, and how to give the route to another service.
 func describeClaim(r *route.Rule) string {
 	why := "since its members claim it with --route"
-	if r.Source == route.Name {
+	if r.Source == route.ServiceName {
 		why = "which is its name"
 	}
 	return fmt.Sprintf("service %q has it, %s; to give it to another, set a route: rollcall route set %s SERVICE",

@@ -26,7 +26,7 @@ type claim struct {
 	nameMatch      int  // 2 if the host is the service's name, 1 if they differ only in case, otherwise 0.
 
 	rejection string // Why the claim is rejected, or "" if it is accepted.
-	rival     string // The service that holds the route or its parent, if that is why the claim is rejected.
+	heldBy    string // The service that holds the route or its parent, if that is why the claim is rejected.
 }
 
 // compare orders claims by priority: signed claims first, then those of live services, then those of incumbents
@@ -56,7 +56,7 @@ func (in *Input) claims() []*claim {
 	all := make([]*claim, 0, len(in.Services))
 	add := func(c claim) {
 		c.signed, c.recordedHolder = in.Permissions.isSigned(c.Name), held[Holder{c.Route, c.Name}]
-		c.previousHolder = in.Previous != nil && in.Previous.winners[c.Route] == c.Name
+		c.previousHolder = in.Previous != nil && in.Previous.holderByRoute[c.Route] == c.Name
 		all = append(all, &c)
 	}
 	for i := range in.Services {

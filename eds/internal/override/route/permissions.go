@@ -28,7 +28,7 @@ func (r *Permissions) source(service, host string) (source Source, rejection str
 	isOwn := nameMatch > 0 && own.Host == host
 	switch allowed := r != nil && r.Hosts.allows(service, host); {
 	case isOwn && (service == host || r.isSigned(service) || allowed || !r.isSigned(host)):
-		return Name, ""
+		return ServiceName, ""
 	case r.isSigned(service):
 		return Signed, ""
 	case allowed:

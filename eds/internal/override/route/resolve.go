@@ -46,7 +46,7 @@ type Input struct {
 // A claim is rejected if an earlier claim of another service was accepted for the same route or for a parent, as
 // example.org/ is a parent of example.org/cart. Finally, operators' rules take precedence over all claims.
 func Resolve(in Input) *Table {
-	t := &Table{Rules: slices.Clone(in.Operator), winners: make(map[fleet.Route]string)}
+	t := &Table{Rules: slices.Clone(in.Operator), holderByRoute: make(map[fleet.Route]string)}
 	operator := make(map[fleet.Route]*Rule, len(in.Operator))
 	for i := range in.Operator {
 		operator[in.Operator[i].Route] = &in.Operator[i]
@@ -62,7 +62,7 @@ func Resolve(in Input) *Table {
 			t.addConflict(c, rule.To[0].Service,
 				fmt.Sprintf("an operator's route leads %s to %s", rule.Route, rule.To[0].Service))
 		case c.rejection != "":
-			t.addConflict(c, c.rival, c.rejection)
+			t.addConflict(c, c.heldBy, c.rejection)
 		default:
 			t.Rules = append(t.Rules, Rule{
 				Route:  c.Route,
@@ -82,34 +82,34 @@ func Resolve(in Input) *Table {
 // accept processes claims in order of priority, and rejects those that lose to an earlier one. It records the holder of
 // every route in t.holderByRoute. The holders of routes that are or were contested also go into t.Holders, because only
 // those need to be replicated.
-func (t *Table) accept(claims []*claim, shared []Holder) {
-	accepted, contested, routes := make(map[fleet.Route]*claim, len(claims)), make(map[fleet.Route]bool), 0
-	for _, h := range shared {
+func (t *Table) accept(claims []*claim, replicated []Holder) {
+	accepted, contested, extraRoutes := make(map[fleet.Route]*claim, len(claims)), make(map[fleet.Route]bool), 0
+	for _, h := range replicated {
 		contested[h.Route] = true
 	}
 	for _, c := range claims {
-		winner, taken := longestPrefixMatch(accepted, c.Route)
+		holder, taken := longestPrefixMatch(accepted, c.Route)
 		switch {
 		case c.rejection != "":
-		case taken && winner.Name != c.Name:
-			contested[winner.Route] = true
-			c.rival, c.rejection = winner.Name, fmt.Sprintf("%s has %s already", winner.Name, winner.Route)
-			if winner.signed && !c.signed {
-				c.rejection = fmt.Sprintf("%s has %s, and a key in --service-keys", winner.Name, winner.Route)
+		case taken && holder.Name != c.Name:
+			contested[holder.Route] = true
+			c.heldBy, c.rejection = holder.Name, fmt.Sprintf("%s has %s already", holder.Name, holder.Route)
+			if holder.signed && !c.signed {
+				c.rejection = fmt.Sprintf("%s has %s, and a key in --service-keys", holder.Name, holder.Route)
 			}
-		case c.source != Name && routes == MaxRoutes:
-			c.rejection = fmt.Sprintf("services have %d routes beside their names, and no more are allowed", routes)
+		case c.source != ServiceName && extraRoutes == MaxRoutes:
+			c.rejection = fmt.Sprintf("services have %d routes beside their names, and no more are allowed", extraRoutes)
 		default:
-			if c.source != Name {
-				routes++
+			if c.source != ServiceName {
+				extraRoutes++
 			}
-			accepted[c.Route], t.winners[c.Route] = c, c.Name
+			accepted[c.Route], t.holderByRoute[c.Route] = c, c.Name
 		}
 	}
 	for r, c := range accepted {
 		if r.Prefix != "/" {
-			above, taken := longestPrefixMatch(accepted, parent(r))
-			contested[r] = contested[r] || taken && above.Name != c.Name
+			parentHolder, taken := longestPrefixMatch(accepted, parent(r))
+			contested[r] = contested[r] || taken && parentHolder.Name != c.Name
 		}
 		if contested[r] {
 			t.Holders = append(t.Holders, Holder{r, c.Name})

@@ -30,11 +30,11 @@ type Source string
 
 // The sources of a rule.
 const (
-	Operator Source = "operator"
-	Signed   Source = "signed" // The service's members have signed with its key.
-	Policy   Source = "policy" // The --route-policy file allows the claim.
-	Member   Source = "member" // An unsigned claim, which is allowed while all members are on one machine.
-	Name     Source = "name"   // The host is the service's own name.
+	Operator    Source = "operator"
+	Signed      Source = "signed" // The service's members have signed with its key.
+	Policy      Source = "policy" // The --route-policy file allows the claim.
+	Member      Source = "member" // An unsigned claim, which is allowed while all members are on one machine.
+	ServiceName Source = "name"   // The host is the service's own name.
 )
 
 // Target is a service that receives requests, and its share of them.
@@ -93,13 +93,13 @@ type Table struct {
 	Holders   []Holder   // The holders of contested routes only, sorted by route.
 
 	// The holder of every claimed route, even where an operator's rule replaces the claim.
-	winners map[fleet.Route]string
+	holderByRoute map[fleet.Route]string
 }
 
 // UnrecordedHolders returns the holders in t that are missing from the replicated holders, or differ from them.
-func (t *Table) UnrecordedHolders(shared []Holder) []Holder {
-	has := make(map[Holder]bool, len(shared))
-	for _, h := range shared {
+func (t *Table) UnrecordedHolders(replicated []Holder) []Holder {
+	has := make(map[Holder]bool, len(replicated))
+	for _, h := range replicated {
 		has[h] = true
 	}
 	return slices.DeleteFunc(slices.Clone(t.Holders), func(h Holder) bool { return has[h] })

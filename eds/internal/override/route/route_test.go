@@ -37,7 +37,7 @@ func services(lines ...string) (list []Service) {
 // rules returns the rules of a table that are not for a service's own name, as "route -> service".
 func rules(t *Table) (list []string) {
 	for _, r := range t.Rules {
-		if r.Source != Name {
+		if r.Source != ServiceName {
 			list = append(list, fmt.Sprintf("%s -> %s", r.Route, r.To[0].Service))
 		}
 	}
