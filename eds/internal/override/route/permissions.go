@@ -27,12 +27,15 @@ func (r *Permissions) source(service, host string) (source Source, rejection str
 	own, nameMatch := nameRoute(service)
 	isOwn := nameMatch > 0 && own.Host == host
 	switch allowed := r != nil && r.Hosts.allows(service, host); {
+	// A service gets the host that matches its name. The exception is a name such as Shop, if the service shop has a
+	// key and Shop has neither a key nor permission from the policy.
 	case isOwn && (service == host || r.isSigned(service) || allowed || !r.isSigned(host)):
 		return ServiceName, ""
 	case r.isSigned(service):
 		return Signed, ""
 	case allowed:
 		return Policy, ""
+	// The host is also the name of a service, and that service has a key.
 	case r.isSigned(host):
 		return "", fmt.Sprintf("the host is that of service %s, which has a key in --service-keys", host)
 	case r == nil || r.Local && r.Hosts == nil:

@@ -83,6 +83,7 @@ func Resolve(in Input) *Table {
 // every route in t.holderByRoute. The holders of routes that are or were contested also go into t.Holders, because only
 // those need to be replicated.
 func (t *Table) accept(claims []*claim, replicated []Holder) {
+	// extraRoutes counts the accepted routes other than the services' own names, which MaxRoutes does not limit.
 	accepted, contested, extraRoutes := make(map[fleet.Route]*claim, len(claims)), make(map[fleet.Route]bool), 0
 	for _, h := range replicated {
 		contested[h.Route] = true
@@ -91,6 +92,7 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 		holder, taken := longestPrefixMatch(accepted, c.Route)
 		switch {
 		case c.rejection != "":
+		// The claim is not allowed, or its service has too many routes.
 		case taken && holder.Name != c.Name:
 			contested[holder.Route] = true
 			c.heldBy, c.rejection = holder.Name, fmt.Sprintf("%s has %s already", holder.Name, holder.Route)
@@ -107,6 +109,8 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 		}
 	}
 	for r, c := range accepted {
+		// A path and its parent can have different holders, if the path's claim had the higher priority and was
+		// accepted first. The path then counts as contested, so that all servers keep that order.
 		if r.Prefix != "/" {
 			parentHolder, taken := longestPrefixMatch(accepted, parent(r))
 			contested[r] = contested[r] || taken && parentHolder.Name != c.Name
@@ -145,6 +149,8 @@ func (r *Rule) leadsTo(service string) bool {
 // heldSince returns the time since which the service of c has had the route.
 func (in *Input) heldSince(c *claim) time.Time {
 	if in.Previous != nil {
+		// Keep the time of the previous rule if it came from a claim of the same service. Only an operator's rule has
+		// an Override.
 		i, ok := slices.BinarySearchFunc(in.Previous.Rules, c.Route, func(r Rule, route fleet.Route) int {
 			return r.Compare(route)
 		})
