@@ -6,7 +6,7 @@ package zoneaware
 
 import "github.com/rollcall-fleet/rollcall/fleet"
 
-// Scope says which localities a client prefers.
+// Scope says which localities a client prefers. It is the value of a service's "near" setting.
 type Scope string
 
 // The valid scopes.
@@ -31,17 +31,22 @@ type Client struct {
 // HasPreference reports whether c has both a locality and an enabled scope.
 func (c Client) HasPreference() bool { return c.Locality != (fleet.Locality{}) && c.Scope.IsEnabled() }
 
-// Group summarizes the endpoints of one locality, not counting those that are draining.
+// Group summarizes the endpoints of one locality as one client sees them, not counting those that are draining. A
+// locality normally has one Group. If the client cannot reach some of its endpoints, it has two: one for those
+// endpoints and one for the others.
 type Group struct {
 	fleet.Locality
-	Unreachable bool // The client's requests to these endpoints fail. The rest of the locality is a separate Group.
+	Unreachable bool // The client's requests to these endpoints fail.
 	Endpoints   int
 	Weight      uint64 // The sum of the endpoints' weights.
 }
 
-// Normalize returns c without the details that make no difference for these groups. Clients that normalize to the same
-// value get the same placements. That bounds the number of distinct clients by the number of localities and regions,
-// whatever localities the clients claim.
+// Normalize returns c without the details that make no difference for these groups, so that equivalent clients can
+// share one result. Clients that normalize to the same value get the same placements, meaning the same priority and
+// weight for each group. For example, all clients of a region whose own zones have no endpoints are equivalent.
+//
+// Unless a group is unreachable, every result is the zero Client, or a locality or region that has endpoints. Clients
+// therefore cannot create more distinct results by making up localities.
 func (c Client) Normalize(groups []Group) Client {
 	if !c.HasPreference() {
 		return Client{}
@@ -63,8 +68,10 @@ func (c Client) Normalize(groups []Group) Client {
 
 // The distances between a client and a group, from nearest to farthest.
 const (
-	local  = iota // In the client's zone or region, depending on the scope.
-	nearby        // Takes the overflow when the local endpoints are too few.
+	local = iota // In the client's zone or region, depending on the scope.
+	// Takes the overflow from the local endpoints: the region's other zones with scope Zone, all other regions with
+	// scope Region.
+	nearby
 	far
 	unreachable // The client's requests to the group fail.
 	numDistances
