@@ -29,15 +29,15 @@ func (c Client) Placements(groups []Group) []Placement {
 	for _, g := range groups {
 		weights[c.distance(g)] += g.Weight
 	}
-	kept := c.localShare(groups)
-	spills := weights[local] > 0 && kept < totalWeight // The local endpoints are too few to take all the traffic.
+	localPart := c.localShare(groups)
+	spills := weights[local] > 0 && localPart < totalWeight // The local endpoints are too few to take all the traffic.
 	var priorities [numDistances]uint32
-	for d, before := nearby, weights[local]; d < numDistances; d++ {
+	for d, closerWeight := nearby, weights[local]; d < numDistances; d++ {
 		priorities[d] = priorities[d-1]
-		if before > 0 && weights[d] > 0 && !(d == nearby && spills) {
+		if closerWeight > 0 && weights[d] > 0 && !(d == nearby && spills) {
 			priorities[d]++
 		}
-		before += weights[d]
+		closerWeight += weights[d]
 	}
 	if priorities[unreachable] == 0 && !spills {
 		return nil
@@ -48,9 +48,9 @@ func (c Client) Placements(groups []Group) []Placement {
 		part := uint64(totalWeight)
 		switch {
 		case spills && d == local:
-			part = kept
+			part = localPart
 		case spills && d == nearby:
-			part = totalWeight - kept
+			part = totalWeight - localPart
 		}
 		placements[i] = Placement{Priority: priorities[d], Weight: uint32(max(1, part*g.Weight/max(1, weights[d])))}
 	}
@@ -62,7 +62,7 @@ func (c Client) Placements(groups []Group) []Placement {
 // scope). Otherwise they keep enough to give each of them twice the load that it would have without zone awareness, and
 // a single endpoint keeps at most half. They never keep less than they would get without zone awareness.
 func (c Client) localShare(groups []Group) uint64 {
-	var weight, total, endpoints uint64
+	var localWeight, total, localEndpoints uint64
 	parts := make(map[fleet.Locality]struct{}) // The distinct zones or regions.
 	for _, g := range groups {
 		d := c.distance(g)
@@ -70,7 +70,7 @@ func (c Client) localShare(groups []Group) uint64 {
 			continue
 		}
 		if d == local {
-			weight, endpoints = weight+g.Weight, endpoints+uint64(g.Endpoints)
+			localWeight, localEndpoints = localWeight+g.Weight, localEndpoints+uint64(g.Endpoints)
 		}
 		part := g.Locality
 		if c.Scope == Region {
@@ -82,6 +82,6 @@ func (c Client) localShare(groups []Group) uint64 {
 	if total == 0 {
 		return 0
 	}
-	evenShare := (totalWeight*weight + total - 1) / total // Rounded up, so that exactly half the average capacity is enough.
-	return max(evenShare, min(totalWeight, 2*uint64(len(parts))*evenShare, endpoints*totalWeight/2))
+	evenShare := (totalWeight*localWeight + total - 1) / total // Rounded up, so that exactly half the average capacity is enough.
+	return max(evenShare, min(totalWeight, 2*uint64(len(parts))*evenShare, localEndpoints*totalWeight/2))
 }

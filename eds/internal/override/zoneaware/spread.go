@@ -23,27 +23,27 @@ func (c Client) DescribeSpread(groups []Group) string {
 			placements[i].Weight = uint32(g.Endpoints)
 		}
 	}
-	var kept, all uint64
-	var to []string
+	var localWeight, totalUsed uint64
+	var destinations []string
 	for i, p := range placements {
 		switch g := groups[i]; {
 		case p.Priority > 0 || g.Endpoints == 0:
 		case c.distance(g) == local:
-			kept, all = kept+uint64(p.Weight), all+uint64(p.Weight)
+			localWeight, totalUsed = localWeight+uint64(p.Weight), totalUsed+uint64(p.Weight)
 		default:
-			to, all = append(to, c.relativeName(g.Locality)), all+uint64(p.Weight)
+			destinations, totalUsed = append(destinations, c.relativeName(g.Locality)), totalUsed+uint64(p.Weight)
 		}
 	}
-	if len(to) == 0 {
+	if len(destinations) == 0 {
 		return ""
 	}
-	if more := len(to) - maxListed; more > 0 {
-		to = append(to[:maxListed], fmt.Sprintf("%d more", more))
+	if more := len(destinations) - maxListed; more > 0 {
+		destinations = append(destinations[:maxListed], fmt.Sprintf("%d more", more))
 	}
-	if kept == 0 {
-		return fmt.Sprintf("%s has no endpoint in service, its requests go to %s", c, strings.Join(to, ", "))
+	if localWeight == 0 {
+		return fmt.Sprintf("%s has no endpoint in service, its requests go to %s", c, strings.Join(destinations, ", "))
 	}
-	return fmt.Sprintf("%s keeps %d %% of its requests, the rest goes to %s", c, kept*100/all, strings.Join(to, ", "))
+	return fmt.Sprintf("%s keeps %d %% of its requests, the rest goes to %s", c, localWeight*100/totalUsed, strings.Join(destinations, ", "))
 }
 
 // String returns the zone or region that c prefers.

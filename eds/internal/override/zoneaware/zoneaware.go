@@ -51,7 +51,7 @@ func (c Client) Normalize(groups []Group) Client {
 	if !c.HasPreference() {
 		return Client{}
 	}
-	var region Client
+	var regionOnly Client
 	for _, g := range groups {
 		switch {
 		case g.Endpoints == 0:
@@ -60,10 +60,10 @@ func (c Client) Normalize(groups []Group) Client {
 		case c.Scope == Zone && c.distance(g) == local:
 			return c
 		case g.Region == c.Region:
-			region = Client{c.Scope, fleet.Locality{Region: c.Region}}
+			regionOnly = Client{c.Scope, fleet.Locality{Region: c.Region}}
 		}
 	}
-	return region
+	return regionOnly
 }
 
 // The distances between a client and a group, from nearest to farthest.
