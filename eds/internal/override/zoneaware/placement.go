@@ -31,6 +31,8 @@ func (c Client) Placements(groups []Group) []Placement {
 	}
 	localPart := c.localShare(groups)
 	spills := weights[local] > 0 && localPart < totalWeight // The local endpoints are too few to take all the traffic.
+	// A distance starts a new priority if it has endpoints and so does a closer one. The exception is nearby during a
+	// spill, which stays at priority 0.
 	var priorities [numDistances]uint32
 	for d, closerWeight := nearby, weights[local]; d < numDistances; d++ {
 		priorities[d] = priorities[d-1]
@@ -39,6 +41,7 @@ func (c Client) Placements(groups []Group) []Placement {
 		}
 		closerWeight += weights[d]
 	}
+	// Priorities only grow with distance, so here all groups have priority 0.
 	if priorities[unreachable] == 0 && !spills {
 		return nil
 	}

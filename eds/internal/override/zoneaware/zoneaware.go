@@ -55,11 +55,15 @@ func (c Client) Normalize(groups []Group) Client {
 	for _, g := range groups {
 		switch {
 		case g.Endpoints == 0:
+		// All endpoints of the group are draining, so it gets no traffic.
 		case g.Unreachable:
+			// The client must avoid this group wherever it is itself, so it cannot be reduced to the zero Client.
 			return c
 		case c.Scope == Zone && c.distance(g) == local:
+			// The client's own zone has endpoints, so the zone matters.
 			return c
 		case g.Region == c.Region:
+			// The region matters. So far the zone does not, but a later group may still be in it.
 			regionOnly = Client{c.Scope, fleet.Locality{Region: c.Region}}
 		}
 	}
@@ -72,7 +76,7 @@ const (
 	// Takes the overflow from the local endpoints: the region's other zones with scope Zone, all other regions with
 	// scope Region.
 	nearby
-	far
+	far         // In another region. Only scope Zone has this distance.
 	unreachable // The client's requests to the group fail.
 	numDistances
 )
