@@ -17,7 +17,8 @@ const (
 
 // The conditions on which a ramp can be rolled back automatically.
 const (
-	AbortGuard    = "guard"    // The guard is keeping unreachable endpoints of the service in service.
+	// The guard, which stops too many endpoints from being removed at once, is keeping unreachable ones in service.
+	AbortGuard    = "guard"
 	AbortEndpoint = "endpoint" // An endpoint of the ramped group is dead or failing.
 	AbortNACK     = "nack"     // A client rejects (NACKs) an update of the service.
 	AbortErrors   = "errors"   // Too many requests to the ramped group fail.
@@ -130,8 +131,7 @@ type Course struct {
 	Paused bool          `json:"Paused"`
 }
 
-// Due returns the step that the schedule calls for when the ramp's age is elapsed, and the age at which that step
-// began.
+// Due returns the step that the schedule calls for at the given age of the ramp, and the age at which that step began.
 func (r *Ramp) Due(c Course, elapsed time.Duration) (step int, since time.Duration) {
 	step, since = c.Step, c.At
 	for !c.Paused && step < len(r.Steps)-1 && elapsed-since >= r.Steps[step].For {

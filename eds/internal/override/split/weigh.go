@@ -77,7 +77,9 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	return best
 }
 
-// weights scales the endpoints' own weights, and also returns their sum for each group.
+// weights scales the endpoints' own weights, and also returns their sum for each group. Weights in the group with the
+// largest share are multiplied by 2^scale. Every other group gets the factor that puts its sum in the right proportion
+// to that group's.
 func (s *Split) weights(
 	endpoints []Endpoint,
 	groupWeights []uint64,
