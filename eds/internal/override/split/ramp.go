@@ -132,11 +132,11 @@ type Course struct {
 }
 
 // Due returns the step that the schedule calls for at the given age of the ramp, and the age at which that step began.
-func (r *Ramp) Due(c Course, elapsed time.Duration) (step int, since time.Duration) {
-	step, since = c.Step, c.At
-	for !c.Paused && step < len(r.Steps)-1 && elapsed-since >= r.Steps[step].For {
-		since += r.Steps[step].For
+func (r *Ramp) Due(c Course, age time.Duration) (step int, stepStart time.Duration) {
+	step, stepStart = c.Step, c.At
+	for !c.Paused && step < len(r.Steps)-1 && age-stepStart >= r.Steps[step].For {
+		stepStart += r.Steps[step].For
 		step++
 	}
-	return step, since
+	return step, stepStart
 }

@@ -44,33 +44,33 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	for _, e := range endpoints {
 		groupWeights[e.Group] += uint64(e.Weight)
 	}
-	largest, present := 0, Share(0)
+	largest, presentShare := 0, Share(0)
 	for g, group := range s.Groups {
 		if groupWeights[g] == 0 {
 			continue
 		}
-		present += group.Share
+		presentShare += group.Share
 		if groupWeights[largest] == 0 || group.Share >= s.Groups[largest].Share {
 			largest = g
 		}
 	}
 	best, leastError := Result{Shares: make([]Share, len(s.Groups))}, uint64(math.MaxUint64)
-	if present == 0 {
+	if presentShare == 0 {
 		return best
 	}
 	for _, scale := range scales {
 		weights, sums := s.weights(endpoints, groupWeights, largest, scale)
-		if deviation := s.maxError(sums, present); deviation < leastError {
+		if deviation := s.maxError(sums, presentShare); deviation < leastError {
 			best.Weights, leastError = weights, deviation
-			s.fillShares(&best, sums, present)
+			s.fillShares(&best, sums, presentShare)
 		}
 		if leastError <= relativeTolerance {
 			return best
 		}
 	}
-	all := Whole - best.Dropped
+	servedShare := Whole - best.Dropped
 	for g, group := range s.Groups {
-		want := Share(uint64(group.Share) * uint64(all) / uint64(present))
+		want := Share(uint64(group.Share) * uint64(servedShare) / uint64(presentShare))
 		best.Imprecise = best.Imprecise ||
 			groupWeights[g] > 0 && max(best.Shares[g], want)-min(best.Shares[g], want) > absoluteTolerance
 	}
@@ -93,11 +93,11 @@ func (s *Split) weights(
 		}
 	}
 	weights, sums = make([]uint32, len(endpoints)), make([]uint64, len(s.Groups))
-	before := make([]uint64, len(s.Groups)) // Running sum of each group's unscaled weights.
+	runningSums := make([]uint64, len(s.Groups)) // Running sum of each group's unscaled weights.
 	for i, e := range endpoints {
-		f, from := factors[e.Group], before[e.Group]
-		before[e.Group] += uint64(e.Weight)
-		w := min(max(f.times(before[e.Group])-f.times(from), 1), fleet.MaxWeight)
+		f, previousSum := factors[e.Group], runningSums[e.Group]
+		runningSums[e.Group] += uint64(e.Weight)
+		w := min(max(f.times(runningSums[e.Group])-f.times(previousSum), 1), fleet.MaxWeight)
 		weights[i] = uint32(w)
 		sums[e.Group] += w
 	}
@@ -128,14 +128,14 @@ func (s *Split) maxError(sums []uint64, present Share) (worst uint64) {
 
 // fillShares computes the share that each group gets. If a ramp's group has no endpoints, its share is not dropped. It
 // goes back to the other endpoints, which had it before the ramp.
-func (s *Split) fillShares(r *Result, sums []uint64, present Share) {
-	all := Whole
+func (s *Split) fillShares(r *Result, sums []uint64, presentShare Share) {
+	servedShare := Whole
 	if !s.Overflow && (s.Ramp == nil || sums[0] > 0) {
-		all, r.Dropped = present, Whole-present
+		servedShare, r.Dropped = presentShare, Whole-presentShare
 	}
 	total := sum(sums)
 	for g := range sums {
-		r.Shares[g] = Share((sums[g]*uint64(all) + total/2) / total)
+		r.Shares[g] = Share((sums[g]*uint64(servedShare) + total/2) / total)
 	}
 }
 
