@@ -58,6 +58,8 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	if presentShare == 0 {
 		return best
 	}
+	// presentShare is the total share of the groups that have endpoints, and largest is the index of the one among them
+	// with the largest share.
 	for _, scale := range scales {
 		weights, sums := s.weights(endpoints, groupWeights, largest, scale)
 		if deviation := s.maxError(sums, presentShare); deviation < leastError {
@@ -117,6 +119,8 @@ func (s *Split) maxError(sums []uint64, present Share) (worst uint64) {
 		}
 		actual, want := sums[g]*uint64(present), total*uint64(group.Share)
 		high, low := bits.Mul64(max(actual, want)-min(actual, want), 1_000_000)
+		// The quotient would overflow. The result is one below the maximum, so that Weigh still prefers this scale to
+		// having none.
 		if high >= want {
 			return math.MaxUint64 - 1
 		}
