@@ -122,6 +122,7 @@ func (p *Plan) reconcile(in Input, current, wanted override.Override) {
 	case IsOwnedBy(in.Owner, current) || !lastChangedByOwner && in.Mode == Apply || hasRamp(current): // Rewriting a ramp would restart it.
 		p.Unchanged++
 	default:
+		// The effect is already as declared, so only the ownership changes.
 		wanted.Since = current.Since
 		p.Steps = append(p.Steps, Step{Action: Adopt, Before: current, After: wanted})
 	}
@@ -166,6 +167,7 @@ func (p Plan) Edits(owner string) []override.Edit {
 	edits := make([]override.Edit, len(p.Steps))
 	for i, s := range p.Steps {
 		prevTag := ""
+		// Only an active override has an ETag. Otherwise the edit requires that there still is none.
 		if !s.Before.Stamp.IsZero() && !s.Before.Revoked {
 			prevTag = s.Before.ETag()
 		}
