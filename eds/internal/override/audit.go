@@ -70,8 +70,8 @@ type AuditEntry struct {
 	Key      string    `json:"Key,omitempty"`    // See AuditEvent.Key.
 }
 
-// Audit returns up to limit entries that were made at or after since, newest first. If before is the ID of an entry,
-// only older entries are returned. Unreadable entries are skipped and reported.
+// Audit returns up to limit entries, newest first, leaving out those made earlier than notBefore. If cursor is the ID
+// of an entry, only older entries are returned. Unreadable entries are skipped and reported.
 func (s *Store) Audit(since time.Time, limit int, before string) ([]AuditEntry, error) {
 	var entries []AuditEntry
 	err := s.db.View(func(tx *bbolt.Tx) error {
@@ -183,7 +183,7 @@ func (s *Store) RecordEvent(event AuditEvent) error {
 	return err
 }
 
-// addAudit adds an audit entry for a change from before to r.
+// addAudit adds an audit entry for a change that replaced prev with r.
 func (b *batch) addAudit(action Action, r, before record) {
 	e := AuditEntry{At: WallTime(b.now), Action: action, Override: r.Override}
 	if before.active || action == Overtaken {

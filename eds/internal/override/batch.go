@@ -85,7 +85,8 @@ func (b *batch) create(o Override) (Override, error) {
 	return b.apply(o, true), nil
 }
 
-// apply replaces the record for o's key and adds an audit entry.
+// apply replaces the record for o's key and adds an audit entry. local is true if the change was made at this server
+// and must be replicated.
 func (b *batch) apply(o Override, local bool) Override {
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(x, y Endpoint) int { return x.Addr.Compare(y.Addr) })
 	prev := b.get(o.Key)

@@ -9,13 +9,13 @@ const wallClockPollInterval = 30 * time.Second
 // expiryTolerance is how far the monotonic deadline may drift from Until before EndsAt stops returning Until.
 const expiryTolerance = 2 * time.Second
 
-// startClocks anchors o's duration (For) and the age of its ramp to this server's monotonic clock, so that setting the
-// wall clock does not affect them. Monotonic readings cannot be shared between servers, so a replication message
-// carries the remaining time as the sender measured it. For example, a 10-minute drain that is sent after 4 minutes
-// arrives with Remaining set to 6 minutes.
+// startClocks anchors o's duration (Override.For) and the age of its ramp to this server's monotonic clock, so that
+// setting the wall clock does not affect them. Monotonic readings cannot be shared between servers, so a replication
+// message carries the remaining time as the sender measured it. For example, a 10-minute drain that is sent after 4
+// minutes arrives with Remaining set to 6 minutes.
 //
-// If the remaining time is missing, as in a record from disk, it is computed from Until and the wall clock. It never
-// exceeds the full duration.
+// If the remaining time is missing, as in a record from disk, it is computed from the expiry time (Override.Until) and
+// the wall clock. It never exceeds the full duration.
 func (o Override) startClocks(now time.Time) Override {
 	if o.hasRamp() {
 		age := o.Age

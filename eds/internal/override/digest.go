@@ -17,8 +17,8 @@ func (s *Store) Digest() replica.Digest {
 	return s.records.Digest()
 }
 
-// Records returns the latest override for each key in the buckets that wanted selects, including ended ones, in no
-// particular order.
+// Records returns the latest override for each key in the buckets for which include returns true, in no particular
+// order. Expired and revoked overrides are returned too.
 func (s *Store) Records(wanted func(bucket byte) bool) []Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

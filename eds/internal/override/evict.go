@@ -106,7 +106,7 @@ func (b *batch) dropIfOldest(o Override) bool {
 	return true
 }
 
-// trackEvictable makes p a candidate for eviction if it has ended.
+// trackEvictable makes a changed record a candidate for eviction if it has ended.
 func (b *batch) trackEvictable(p recordChange) {
 	if !p.remove && !p.active {
 		heap.Push(b.evictable, p.record)

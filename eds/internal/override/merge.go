@@ -97,7 +97,8 @@ func joinLimited(errs []error) error {
 // Version implements antientropy.Record.
 func (o Override) Version() (id string, stamp replica.Stamp) { return o.ID, o.Stamp }
 
-// Length implements antientropy.Record.
+// Length implements antientropy.Record. It estimates the size of o's JSON in bytes, from typical sizes of the fixed
+// fields, of an endpoint, and of a tag or target.
 func (o Override) Length() int {
 	return 300 + len(o.Reason) + 160*len(o.Endpoints) + 64*(len(o.Tags)+len(o.To))
 }

@@ -94,7 +94,7 @@ func (s *Store) newBatch() *batch {
 	return b
 }
 
-// publish applies b to the in-memory state, and returns the revision before it.
+// publish applies b to the in-memory state, and returns the revision that the store had before.
 func (s *Store) publish(b *batch) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
