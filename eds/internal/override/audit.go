@@ -72,11 +72,11 @@ type AuditEntry struct {
 
 // Audit returns up to limit entries, newest first, leaving out those made earlier than notBefore. If cursor is the ID
 // of an entry, only older entries are returned. Unreadable entries are skipped and reported.
-func (s *Store) Audit(since time.Time, limit int, before string) ([]AuditEntry, error) {
+func (s *Store) Audit(notBefore time.Time, limit int, cursor string) ([]AuditEntry, error) {
 	var entries []AuditEntry
 	err := s.db.View(func(tx *bbolt.Tx) error {
 		c := tx.Bucket(auditBucket).Cursor()
-		k, v, err := seekNewest(c, before)
+		k, v, err := seekNewest(c, cursor)
 		if err != nil {
 			return err
 		}
@@ -86,10 +86,10 @@ func (s *Store) Audit(since time.Time, limit int, before string) ([]AuditEntry, 
 				s.reportUnreadableEntry(k, err)
 				continue
 			}
-			if e.At.Before(since.Add(-maxAuditSkew)) {
+			if e.At.Before(notBefore.Add(-maxAuditSkew)) {
 				break
 			}
-			if e.At.Before(since) {
+			if e.At.Before(notBefore) {
 				continue
 			}
 			entries = append(entries, e)
@@ -103,9 +103,9 @@ func (s *Store) Audit(since time.Time, limit int, before string) ([]AuditEntry, 
 }
 
 // seekNewest moves c to the last entry, or to the last one before the given ID.
-func seekNewest(c *bbolt.Cursor, before string) (k, v []byte, err error) {
-	if before != "" {
-		n, err := replica.ParseID(before)
+func seekNewest(c *bbolt.Cursor, beforeID string) (k, v []byte, err error) {
+	if beforeID != "" {
+		n, err := replica.ParseID(beforeID)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -184,10 +184,10 @@ func (s *Store) RecordEvent(event AuditEvent) error {
 }
 
 // addAudit adds an audit entry for a change that replaced prev with r.
-func (b *batch) addAudit(action Action, r, before record) {
+func (b *batch) addAudit(action Action, r, prev record) {
 	e := AuditEntry{At: WallTime(b.now), Action: action, Override: r.Override}
-	if before.active || action == Overtaken {
-		e.Before = &before.Override
+	if prev.active || action == Overtaken {
+		e.Before = &prev.Override
 	}
 	b.audit = append(b.audit, e)
 }

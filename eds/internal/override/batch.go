@@ -104,28 +104,28 @@ func (b *batch) apply(o Override, local bool) Override {
 }
 
 // stage adds a change to the batch, and updates the batch's counters and ETags to match.
-func (b *batch) stage(p recordChange) {
-	prev := b.get(p.Key)
+func (b *batch) stage(change recordChange) {
+	prev := b.get(change.Key)
 	if prev.Stamp.IsZero() {
 		b.keyDelta++
 	}
-	if p.remove {
+	if change.remove {
 		b.keyDelta--
 	}
-	tag := b.etag(p.Service)
+	tag := b.etag(change.Service)
 	if prev.active {
 		tag = tag.toggle(prev)
 		b.activeDelta--
 	}
-	if p.active {
-		tag = tag.toggle(p.record)
+	if change.active {
+		tag = tag.toggle(change.record)
 		b.activeDelta++
 	}
-	b.etags[p.Service] = tag
-	b.changeIndex[p.Key] = len(b.changes)
-	b.changes = append(b.changes, p)
+	b.etags[change.Service] = tag
+	b.changeIndex[change.Key] = len(b.changes)
+	b.changes = append(b.changes, change)
 	if b.evictable != nil {
-		b.trackEvictable(p)
+		b.trackEvictable(change)
 	}
 }
 
@@ -137,19 +137,19 @@ func (b *batch) save() error {
 	log := b.store.auditLog
 	err := b.store.db.Update(func(tx *bbolt.Tx) error {
 		bk := tx.Bucket(bucket)
-		for _, p := range b.changes {
-			if p.remove {
-				if err := bk.Delete(diskKey(p.Key)); err != nil {
+		for _, change := range b.changes {
+			if change.remove {
+				if err := bk.Delete(diskKey(change.Key)); err != nil {
 					return err
 				}
 				continue
 			}
-			p.Override = p.withPortableReason()
-			v, err := json.Marshal(p.record)
+			change.Override = change.withPortableReason()
+			v, err := json.Marshal(change.record)
 			if err != nil {
 				return err
 			}
-			if err := bk.Put(diskKey(p.Key), v); err != nil {
+			if err := bk.Put(diskKey(change.Key), v); err != nil {
 				return err
 			}
 		}

@@ -19,12 +19,12 @@ func (s *Store) Digest() replica.Digest {
 
 // Records returns the latest override for each key in the buckets for which include returns true, in no particular
 // order. Expired and revoked overrides are returned too.
-func (s *Store) Records(wanted func(bucket byte) bool) []Override {
+func (s *Store) Records(include func(bucket byte) bool) []Override {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	var records []Override
 	now := s.now()
-	for r := range s.records.InBuckets(wanted) {
+	for r := range s.records.InBuckets(include) {
 		records = append(records, r.withRemaining(now))
 	}
 	return records

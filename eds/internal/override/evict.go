@@ -76,8 +76,8 @@ func (b *batch) oldestEnded() (record, bool) {
 			}
 		}
 		heap.Init(b.evictable)
-		for _, p := range b.changes {
-			b.trackEvictable(p)
+		for _, change := range b.changes {
+			b.trackEvictable(change)
 		}
 	}
 	for b.evictable.Len() > 0 {
@@ -107,9 +107,9 @@ func (b *batch) dropIfOldest(o Override) bool {
 }
 
 // trackEvictable makes a changed record a candidate for eviction if it has ended.
-func (b *batch) trackEvictable(p recordChange) {
-	if !p.remove && !p.active {
-		heap.Push(b.evictable, p.record)
+func (b *batch) trackEvictable(change recordChange) {
+	if !change.remove && !change.active {
+		heap.Push(b.evictable, change.record)
 	}
 }
 

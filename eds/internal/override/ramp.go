@@ -117,9 +117,9 @@ func (s *Store) ControlRamp(ramp Ramp, rollBack bool, c split.Course, actor, rea
 }
 
 // rampOf returns the service's active ramp, if its split has the given stamp.
-func (b *batch) rampOf(split replica.Stamp, service string) (Ramp, bool) {
+func (b *batch) rampOf(splitStamp replica.Stamp, service string) (Ramp, bool) {
 	r := b.get(Key{Service: service, Endpoint: SplitKey})
-	if !r.active || !r.hasRamp() || r.Stamp != split {
+	if !r.active || !r.hasRamp() || r.Stamp != splitStamp {
 		return Ramp{}, false
 	}
 	return b.store.buildRamp(r, b.get, b.now), true

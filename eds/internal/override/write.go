@@ -66,7 +66,7 @@ func (s *Store) commit(queue []*pendingWrite) {
 			ends[i] = len(b.changes)
 		}
 	}
-	first := s.publish(b)
+	baseRevision := s.publish(b)
 	for _, o := range b.expired {
 		s.logger.Info("override expired", o.Key.Attr(), "actor", o.Actor, "since", o.Since, "reason", o.Reason)
 	}
@@ -75,7 +75,7 @@ func (s *Store) commit(queue []*pendingWrite) {
 			"the clock of an EDS server was wrong", "overrides", b.restamped)
 	}
 	for i, w := range queue {
-		w.revision = first + uint64(min(ends[i], len(b.changes)))
+		w.revision = baseRevision + uint64(min(ends[i], len(b.changes)))
 	}
 }
 
@@ -98,17 +98,17 @@ func (s *Store) newBatch() *batch {
 func (s *Store) publish(b *batch) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	first := s.revision
+	baseRevision := s.revision
 	s.clock.Last, s.highestEvicted = b.clock.Last, b.highestEvicted
 	s.overtaken += b.countOvertaken()
-	for _, p := range b.changes {
-		if p.remove {
-			s.remove(p.Key)
+	for _, change := range b.changes {
+		if change.remove {
+			s.remove(change.Key)
 		} else {
-			s.put(p.record)
+			s.put(change.record)
 		}
-		if p.Stamp.Server == s.clock.Server && p.local {
-			s.outbox.Add(p.Override)
+		if change.Stamp.Server == s.clock.Server && change.local {
+			s.outbox.Add(change.Override)
 		}
 	}
 	if b.rescanned {
@@ -118,5 +118,5 @@ func (s *Store) publish(b *batch) uint64 {
 		s.revision += uint64(len(b.changes))
 		s.changed.Set()
 	}
-	return first
+	return baseRevision
 }
