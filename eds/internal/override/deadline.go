@@ -45,6 +45,7 @@ func (o Override) withRemaining(now time.Time) Override {
 		}
 	}
 	if !o.rampStart.IsZero() {
+		// At least a nanosecond, because zero would mean unknown here too.
 		o.Age = min(max(now.Sub(o.rampStart), 1), MaxDuration)
 	}
 	return o
@@ -54,6 +55,7 @@ func (o Override) withRemaining(now time.Time) Override {
 func (o Override) WithExpiryOf(prev Override, now time.Time) Override {
 	o.For, o.Until = prev.For, prev.Until
 	if !prev.deadline.IsZero() {
+		// At least a nanosecond, because zero would mean that there is no duration.
 		o.For = max(prev.deadline.Sub(now), 1)
 		o.Until = prev.EndsAt(now)
 	}

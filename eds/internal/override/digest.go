@@ -48,6 +48,7 @@ type etag [16]byte
 // toggle adds r to the checksum, or removes it if it is already included.
 func (e etag) toggle(r record) etag {
 	for i := range e {
+		// The first 8 bytes of the hash are used for the digest, and the next 16 here.
 		e[i] ^= r.sum[8+i]
 	}
 	return e

@@ -52,6 +52,7 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 				if err != nil && !errors.Is(err, ErrUnchanged) {
 					return err
 				}
+				// Here err is nil or ErrUnchanged.
 				edited[i], changed = o, changed || err == nil
 			}
 			if check == nil {

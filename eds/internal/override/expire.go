@@ -52,6 +52,7 @@ func (s *Store) Expire() error {
 // purge deletes ended overrides that are past their retention period.
 func (b *batch) purge() {
 	for r := range b.store.records.Values() {
+		// The comparison of stamps skips a record that this batch has already replaced.
 		if !r.active && r.isPastRetention(b.now) && b.get(r.Key).Stamp == r.Stamp {
 			if b.stage(recordChange{record: r, remove: true}); len(b.changes) >= maxPurgedPerWrite {
 				return

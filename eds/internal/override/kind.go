@@ -74,6 +74,7 @@ func (o Override) usedFields() fieldGroups {
 
 // check validates the fields that kind k uses, and that all other fields are empty.
 func (k Kind) check(o Override) error {
+	// The first switch clears the group that belongs to k, so any group that remains set is not allowed.
 	has, err := o.usedFields(), error(nil)
 	switch k {
 	case KindEndpoint:

@@ -48,6 +48,7 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	o = o.startClocks(b.now)
 	prev := b.get(o.Key)
 	switch c := o.Stamp.Compare(prev.Stamp); {
+	// Ignore a duplicate, and an override that ended long ago unless it still has to end an active one here.
 	case c == 0, o.isPastRetention(b.now) && (c < 0 || !prev.active):
 		return false, nil
 	case c < 0:

@@ -186,6 +186,7 @@ func (r Ramp) NeedsRefresh(now time.Time) bool {
 // plain split with its current shares.
 func (s *Store) RefreshRamp(r Ramp) error {
 	if last := len(r.Split.Ramp.Steps) - 1; r.Rollback == nil && !r.Course.Paused && r.Position.Step < last {
+		// The ramp is still running. Repeat its course, without rolling it back.
 		return s.ControlRamp(r, false, r.Course, r.CourseChange.Actor, r.CourseChange.Reason)
 	}
 	control := r.CourseChange

@@ -19,6 +19,7 @@ func (s *Store) Restamp() {
 	s.mu.RLock()
 	ahead := s.clock.Last.IsTooFarAhead(s.now())
 	s.mu.RUnlock()
+	// Any write corrects the stamps (see newBatch), and expiring is a write that needs no input.
 	if ahead {
 		s.expireAndLog()
 	}
@@ -58,6 +59,8 @@ func (r record) withCorrectedStamp(now time.Time) record {
 		r.Control = &RampControl{SplitStamp: correctStamp(r.Control.SplitStamp, now), Course: r.Control.Course}
 	}
 	if since := WallTime(now); r.Since.After(since) {
+		// An expiry that was computed from a duration moves with the creation time. One that the operator gave as a
+		// time stays, unless the override would then last too long.
 		if !r.Until.IsZero() && (r.For > 0 || r.Until.Sub(since) > MaxDuration) {
 			r.Until = since.Add(r.Until.Sub(r.Since))
 		}

@@ -157,6 +157,7 @@ func (b *batch) checkSelectionLimit(o Override) error {
 	}
 	n := 0
 	for _, other := range b.activeOverrides() {
+		// Selections have no service, so they sort first.
 		if other.Service != "" {
 			break
 		}

@@ -18,6 +18,8 @@ type pendingWrite struct {
 	done       bool
 }
 
+// errAbandoned is a write's error until commit sets the real result, so that a commit that panics is never taken for
+// a success.
 var errAbandoned = errors.New("the change was abandoned before it was written")
 
 // write commits a change and returns its revision. Changes that other goroutines have queued meanwhile join the same
@@ -50,6 +52,8 @@ func (s *Store) commit(queue []*pendingWrite) {
 		w.done = true
 	}
 	b := s.newBatch()
+	// Each change raises the revision by one. ends[i] is the number of changes up to and including those of write i,
+	// which gives that write's revision.
 	ends := make([]int, len(queue))
 	for i, w := range queue {
 		w.err = w.apply(b)
