@@ -86,7 +86,7 @@ func (m *Map[K, V]) All() iter.Seq2[K, V] { return maps.All(m.entries) }
 // Values iterates over the entries in no particular order.
 func (m *Map[K, V]) Values() iter.Seq[V] { return maps.Values(m.entries) }
 
-// InBuckets iterates over the entries in the buckets that wanted selects, in no particular order.
+// InBuckets iterates over the entries in the buckets for which include returns true, in no particular order.
 func (m *Map[K, V]) InBuckets(wanted func(bucket byte) bool) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		for _, v := range m.entries {

@@ -25,8 +25,9 @@ const (
 	maxWall  = 1<<48 - 1
 	StampLen = 12 + 1 + 8 + 1 + 32
 
-	// MaxAhead is how far in the future a stamp may be before it counts as wrong (see override.Store.Restamp). It
-	// tolerates a clock that is off by an hour or a time zone. The next change then simply gets a later stamp.
+	// MaxAhead is how far in the future a stamp may be before it counts as wrong (see override.Store.Restamp). A clock
+	// that is off by an hour or a time zone stays within this limit. Its stamps do no harm, because the other servers
+	// advance their clocks past them.
 	MaxAhead = 24 * time.Hour
 )
 
