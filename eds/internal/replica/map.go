@@ -87,10 +87,10 @@ func (m *Map[K, V]) All() iter.Seq2[K, V] { return maps.All(m.entries) }
 func (m *Map[K, V]) Values() iter.Seq[V] { return maps.Values(m.entries) }
 
 // InBuckets iterates over the entries in the buckets for which include returns true, in no particular order.
-func (m *Map[K, V]) InBuckets(wanted func(bucket byte) bool) iter.Seq[V] {
+func (m *Map[K, V]) InBuckets(include func(bucket byte) bool) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		for _, v := range m.entries {
-			if wanted(v.DigestBucket()) && !yield(v) {
+			if include(v.DigestBucket()) && !yield(v) {
 				return
 			}
 		}
