@@ -22,7 +22,8 @@ type Stamp struct {
 }
 
 const (
-	maxWall  = 1<<48 - 1
+	maxWall = 1<<48 - 1
+	// StampLen is the length of Stamp.String: Wall, Count and Server in hexadecimal, joined by hyphens.
 	StampLen = 12 + 1 + 8 + 1 + 32
 
 	// MaxAhead is how far in the future a stamp may be before it counts as wrong (see override.Store.Restamp). A clock
@@ -95,7 +96,9 @@ func (c *Clock) Next(now time.Time) Stamp {
 	s := Stamp{Wall: now.UnixMilli(), Server: c.Server}
 	switch {
 	case s.Wall > c.Last.Wall:
+	// The wall clock is ahead of every stamp, so the count starts at zero.
 	case c.Last.Count == 1<<32-1:
+		// The count would overflow, so move on to the next millisecond.
 		s.Wall = c.Last.Wall + 1
 	default:
 		s.Wall, s.Count = c.Last.Wall, c.Last.Count+1
