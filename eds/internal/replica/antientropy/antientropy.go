@@ -64,7 +64,8 @@ type Options[R Record] struct {
 	Logger     *slog.Logger
 }
 
-// Replicator keeps one Store in sync with the other EDS servers.
+// Replicator keeps one Store in sync with the other EDS servers, its peers. The store's records are hashed into
+// buckets, and a digest is the list of the buckets' checksums. A stamp is the version timestamp of a record.
 type Replicator[R Record] struct {
 	Options[R]
 	members latest.Value[[]*fleet.Member]
