@@ -290,8 +290,8 @@ func (s *Replicator[R]) handleSyncMessage(now time.Time, msg message) error {
 		same := digests[0] == digests[1]
 		p.synced = p.synced || same
 		if p.shouldExchange(now, digests) {
-			in := differingBuckets(digests)
-			p.push(stampsOf(in, s.Store.Records(in.has)).encode(kindStamps))
+			differing := differingBuckets(digests)
+			p.push(stampsOf(differing, s.Store.Records(differing.has)).encode(kindStamps))
 		} else if same && k == kindDigestRequest {
 			p.push(encodeDigest(kindDigest, d))
 		}
@@ -326,20 +326,20 @@ func (s *Replicator[R]) sendMissing(p *peer[R], theirs stampList, mayReply bool)
 // of theirs. A record that was made here and has been superseded there is sent too, so that it appears in that server's
 // audit log. For the same reason, we need superseded records that other servers made.
 func diffStamps[R Record](records []R, theirs map[string]replica.Stamp, self uuid.UUID) (toSend []R, needTheirs bool) {
-	same := 0
+	commonIDs := 0
 	for _, o := range records {
 		id, ours := o.Version()
 		stamp, ok := theirs[id]
 		c := ours.Compare(stamp)
 		if ok {
-			same++
+			commonIDs++
 			needTheirs = needTheirs || c < 0 || c > 0 && stamp.Server != self
 		}
 		if !ok || c > 0 || c < 0 && ours.Server == self {
 			toSend = append(toSend, o)
 		}
 	}
-	return toSend, needTheirs || same < len(theirs)
+	return toSend, needTheirs || commonIDs < len(theirs)
 }
 
 // warn logs err, if it is not nil. Repeats within warnInterval are logged at debug level.

@@ -98,8 +98,8 @@ func decodeStamps(b []byte) (stampList, error) {
 	return s, nil
 }
 
-func stampsOf[R Record](in bucketSet, records []R) stampList {
-	s := stampList{buckets: in, byID: make(map[string]replica.Stamp, len(records))}
+func stampsOf[R Record](buckets bucketSet, records []R) stampList {
+	s := stampList{buckets: buckets, byID: make(map[string]replica.Stamp, len(records))}
 	for _, o := range records {
 		id, stamp := o.Version()
 		s.byID[id] = stamp
