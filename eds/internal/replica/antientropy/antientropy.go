@@ -330,6 +330,7 @@ func diffStamps[R Record](records []R, theirs map[string]replica.Stamp, self uui
 	for _, o := range records {
 		id, ours := o.Version()
 		stamp, ok := theirs[id]
+		// c is positive if our version is newer, and negative if theirs is.
 		c := ours.Compare(stamp)
 		if ok {
 			commonIDs++

@@ -25,6 +25,7 @@ const (
 
 const (
 	chunkSize = 32 << 10 // Target size of a message in bytes. A larger record is sent alone.
+	// The encoded size of one entry of a stampList: the record's ID, and the stamp's Wall, Count and Server.
 	stampSize = 8 + 8 + 4 + 16
 )
 
@@ -137,6 +138,7 @@ func encodeChunk[R Record](list []R, encode func([]R) ([]byte, error)) (b []byte
 		size += list[n].Length()
 		n++
 	}
+	// The last record went over the limit, so leave it for the next message.
 	if n > 1 && size > chunkSize {
 		n--
 	}
