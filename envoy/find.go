@@ -35,6 +35,8 @@ func Find(explicit string) (string, error) {
 	return cached, nil
 }
 
+// lookUpBinary returns the executable at path. origin is the option or variable that gave the path, for the error
+// message.
 func lookUpBinary(origin any, path string) (string, error) {
 	found, err := exec.LookPath(path)
 	if err != nil {

@@ -13,19 +13,29 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Followed lists files that Envoy watches and reloads while it runs. In contrast, it reads the bootstrap and the files
-// in TLS only at startup. Each file holds a DiscoveryResponse. Update these files, and the files that they refer to, by
-// renaming a new file into place.
+// Followed holds the paths of files that Envoy watches ("follows") and reloads while it runs. Without them, Envoy reads
+// its bootstrap and the PEM files of Options.TLS only at startup. An empty path means that there is no such file.
+//
+// Each file holds an xDS DiscoveryResponse. Update these files, and the files that they refer to, by renaming a new
+// file into place.
 type Followed struct {
-	Servers     string // A ClusterLoadAssignment named xds_cluster that lists the EDS servers. Not used with REST.
-	Certificate string // A Secret named certificate that holds Envoy's client certificate.
-	// A Secret named ca that holds the EDS servers' CAs and the names to expect in their certificates.
-	CA        string
-	Listeners string // The output of the function Listeners. Only used with HTTPS.
+	// Servers is the path of the list of EDS servers, a ClusterLoadAssignment named xds_cluster. It is not used with
+	// REST.
+	Servers string
+	// Certificate is the path of a Secret named "certificate" with the client certificate that Envoy presents to the
+	// EDS servers. The certificates that it presents to HTTPS callers are in separate files: see the type Certificate.
+	Certificate string
+	// CA is the path of a Secret named "ca" with the EDS servers' CAs and the names to expect in their certificates.
+	CA string
+	// Listeners is the path of a file that holds the output of the function Listeners. It is only used with
+	// Options.HTTPS.
+	Listeners string
 }
 
-// Listeners returns the listeners for o.HTTPS, as the content of the file Followed.Listeners. When the file changes,
-// Envoy only drains the connections of certificates whose names or paths have changed, and gives them ten minutes.
+// Listeners returns the content for the file at o.Followed.Listeners: the listeners that o.HTTPS describes.
+//
+// When that file changes, most connections are unaffected. Envoy only closes those that were accepted with a
+// certificate whose host names or paths have changed, after its default drain time of ten minutes.
 func Listeners(o Options) ([]byte, error) {
 	o = o.withDefaults()
 	if err := o.check(); err != nil {
@@ -42,11 +52,13 @@ func Listeners(o Options) ([]byte, error) {
 	return b.encodeDiscoveryResponse(resources...)
 }
 
-// CertificateFile returns the content of the file Certificate.Followed, which will be stored at path. It contains the
-// PEM chain and the path of the key. Existing connections are not affected when the file changes.
+// CertificateFile returns the content of a watched file for one certificate that Envoy presents to HTTPS callers. Write
+// it to path, and set the Followed field of that Certificate to the same path. chain is the PEM data itself, whereas
+// keyPath is the path of the private key. Existing connections are not affected when the file changes.
 //
-// The content makes Envoy watch the directory of path, which should contain nothing else. By default Envoy would watch
-// the key, and would load a renewed key before the matching chain has been written.
+// The file tells Envoy to reload the certificate when the file's own directory changes, so that directory should
+// contain nothing else. By default Envoy would watch the key, and would load a renewed key before the matching chain
+// has been written.
 func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
 	return new(builder).encodeDiscoveryResponse(&tlsv3.Secret{Name: certificateSecret,
 		Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
@@ -84,8 +96,9 @@ func watchedFileSource(path string) *corev3.ConfigSource {
 	}
 }
 
-// watchServersFile makes the EDS servers' own cluster load its endpoints from a file, which is the only kind of EDS
-// that Envoy allows for that cluster.
+// watchServersFile makes c, the cluster through which Envoy reaches the EDS servers, load their addresses from the file
+// at path. Envoy cannot fetch those addresses from the servers themselves, so a file is the only dynamic source that it
+// allows for this cluster.
 func watchServersFile(c *clusterv3.Cluster, path string) {
 	c.ClusterDiscoveryType, c.LoadAssignment = &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS}, nil
 	c.EdsClusterConfig = &clusterv3.Cluster_EdsClusterConfig{EdsConfig: watchedFileSource(path)}

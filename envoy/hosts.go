@@ -15,6 +15,8 @@ import (
 )
 
 const (
+	// These regular expressions match a request's Host header (its :authority) if it holds an IP address or a name,
+	// with an optional port.
 	ipAuthority = `([0-9]+\.[0-9]+\.[0-9]+\.[0-9]+|\[[0-9a-fA-F:.]+\])(:[0-9]+)?`
 	// Require a numeric port, because routing strips everything after the last colon.
 	nameAuthority = `[^:]+(:[0-9]+)?`

@@ -42,7 +42,9 @@ type Certificate struct {
 	// Lower-case host names, or wildcards such as *.example.org. No two certificates may share a name.
 	Names      []string
 	Chain, Key string // Paths of PEM files, which Envoy reads at startup.
-	Followed   string // Optional path of a watched file written with CertificateFile. It replaces Chain and Key.
+	// Followed is the optional path of a file, written with CertificateFile, that Envoy watches and reloads. It
+	// replaces Chain and Key.
+	Followed string
 }
 
 func (h *HTTPS) check() error {
@@ -115,7 +117,7 @@ func (b *builder) tlsListener() *listenerv3.Listener {
 			listener.FilterChains = append(listener.FilterChains, chain)
 		}
 	}
-	// Load balancers send no server name.
+	// The default chain serves callers that send an unknown server name or none, such as load balancers.
 	listener.DefaultFilterChain = b.tlsFilterChain(b.HTTPS.Certificates[0], b.httpsFilters(all))
 	return listener
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
+// listener returns the plain HTTP listener of a bootstrap that lists its services.
 func (b *builder) listener() *listenerv3.Listener {
 	manager := b.ConnectionManager()
 	b.SelectByHeader(manager, b.Subsets)
@@ -18,6 +19,8 @@ func (b *builder) listener() *listenerv3.Listener {
 	return b.Builder.Listener("http", socketAddress(b.Options.Listener), manager)
 }
 
+// routes returns a virtual host for each service, selected by the Host header. The first service gets every request
+// that matches no other.
 func (b *builder) routes() *routev3.RouteConfiguration {
 	config := &routev3.RouteConfiguration{Name: "services"}
 	for i, service := range b.Services {

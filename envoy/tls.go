@@ -91,6 +91,8 @@ func (b *builder) serverNameMatchers() (names []*tlsv3.SubjectAltNameMatcher) {
 	return names
 }
 
+// serverHosts returns the hosts to expect in the EDS servers' certificates: TLS.Name if it is set, and otherwise the
+// host of each server.
 func (b *builder) serverHosts() []string {
 	if ip, err := netip.ParseAddr(b.TLS.Name); err == nil {
 		return []string{ip.Unmap().String()}
