@@ -48,17 +48,17 @@ func (b *builder) restrictHosts(manager *hcmv3.HttpConnectionManager, names []st
 func anyHostPermission(names []string) *rulesv3.Permission {
 	var rules []*rulesv3.Permission
 	for _, name := range names {
-		bare := &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name}}
-		port := &matcherv3.StringMatcher{
+		withoutPort := &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name}}
+		withPort := &matcherv3.StringMatcher{
 			IgnoreCase:   true,
 			MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: name + ":"},
 		}
-		if below, wildcard := strings.CutPrefix(name, "*"); wildcard {
-			bare.MatchPattern, port.MatchPattern = &matcherv3.StringMatcher_Suffix{
-				Suffix: below,
-			}, &matcherv3.StringMatcher_Contains{Contains: below + ":"}
+		if suffix, isWildcard := strings.CutPrefix(name, "*"); isWildcard {
+			withoutPort.MatchPattern, withPort.MatchPattern = &matcherv3.StringMatcher_Suffix{
+				Suffix: suffix,
+			}, &matcherv3.StringMatcher_Contains{Contains: suffix + ":"}
 		}
-		rules = append(rules, authorityPermission(bare), authorityPermission(port))
+		rules = append(rules, authorityPermission(withoutPort), authorityPermission(withPort))
 	}
 	return &rulesv3.Permission{Rule: &rulesv3.Permission_OrRules{OrRules: &rulesv3.Permission_Set{Rules: rules}}}
 }

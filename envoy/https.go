@@ -109,16 +109,16 @@ func (b *builder) tlsListener() *listenerv3.Listener {
 		ListenerFilters: append(b.proxyProtocolFilters(), b.tlsInspector()),
 	}
 	// Each certificate has its own filter chain, so adding one does not close the connections of the others.
-	var all []string
+	var allNames []string
 	for _, c := range b.HTTPS.Certificates {
-		if all = append(all, c.Names...); len(c.Names) > 0 {
+		if allNames = append(allNames, c.Names...); len(c.Names) > 0 {
 			chain := b.tlsFilterChain(c, b.httpsFilters(c.Names))
 			chain.FilterChainMatch = &listenerv3.FilterChainMatch{ServerNames: c.Names}
 			listener.FilterChains = append(listener.FilterChains, chain)
 		}
 	}
 	// The default chain serves callers that send an unknown server name or none, such as load balancers.
-	listener.DefaultFilterChain = b.tlsFilterChain(b.HTTPS.Certificates[0], b.httpsFilters(all))
+	listener.DefaultFilterChain = b.tlsFilterChain(b.HTTPS.Certificates[0], b.httpsFilters(allNames))
 	return listener
 }
 
