@@ -74,6 +74,7 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 	if b.API == ADS || b.API == DeltaADS {
 		boot.DynamicResources = &bootstrapv3.Bootstrap_DynamicResources{AdsConfig: b.apiConfig()}
 	}
+	// Load reports are only available over gRPC.
 	if b.API != REST {
 		boot.ClusterManager = &bootstrapv3.ClusterManager{LoadStatsConfig: loadReportConfig()}
 	}

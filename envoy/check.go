@@ -67,7 +67,7 @@ func checkServers(servers []string) error {
 // splitServer splits an EDS server's host:port. It returns an IP address in Envoy's canonical form, because Envoy
 // compares the addresses in certificates as text.
 func splitServer(s string) (host string, port uint16, err error) {
-	host, port, err = userinput.HostPort(s, 0)
+	host, port, err = userinput.HostPort(s, 0) // There is no default port.
 	if err != nil {
 		return "", 0, fmt.Errorf("eds server is %q: %w", s, err)
 	}

@@ -121,7 +121,7 @@ func (o RunOptions) exitError(ctx context.Context, state *os.ProcessState, err e
 	switch {
 	case state.Success() && (err == nil || ctx.Err() != nil):
 		return nil
-	case state.Success():
+	case state.Success(): // Envoy did not fail, so err must come from copying its output.
 		return fmt.Errorf("copy envoy's output: %w", err)
 	case ctx.Err() == nil:
 		return fmt.Errorf("envoy exited unexpectedly: see its log above: %w", exit)
