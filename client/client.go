@@ -49,8 +49,8 @@ type Options struct {
 	// leave this machine, and http:// otherwise.
 	Servers []string
 
-	// At is the id of another EDS server in the fleet, to which Servers forward the requests. It applies to Status,
-	// Why, Clients, History, Guards and ReleaseGuard. If it is empty, the server that receives a request handles it.
+	// At optionally holds the id of another EDS server in the fleet. The server that receives a request then forwards
+	// it to that one. This applies to the methods Status, Why, Clients, History, Guards and ReleaseGuard.
 	At string
 
 	// Actor is the name that the audit log records for changes. If it is empty, the server records the IP address.

@@ -7,7 +7,9 @@ import (
 	"net/url"
 )
 
-// Plan lists the steps that make an owner's overrides match the ones that it declares in a file.
+// Plan lists the steps that make the fleet's overrides match a declaration. A declaration is a document, usually kept
+// in a file, that lists all the overrides that one person or tool wants. That person or tool is the owner of those
+// overrides.
 type Plan struct {
 	Owner     string     `json:"owner"`
 	Steps     []PlanStep `json:"steps"`
@@ -55,8 +57,8 @@ func (c *Client) Declared(ctx context.Context, owner string) (Answer[json.RawMes
 	return get[json.RawMessage](ctx, c, declaredPath(owner), nil, "")
 }
 
-// Declare makes the owner's overrides match state. The owner must be the caller. The fields For, Until, Reason and
-// Ahead of terms do not apply.
+// Declare makes the owner's overrides match the declaration in the state argument. The owner must be the caller.
+// Terms.For, Terms.Until, Terms.Reason and Terms.Ahead do not apply.
 func (c *Client) Declare(
 	ctx context.Context,
 	owner string,

@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// Machine is a machine that has joined the fleet with an invitation.
+// Machine is a machine that has joined the fleet. An operator creates an Invitation, and the machine exchanges the
+// invitation's token for a certificate.
 type Machine struct {
-	Name       string     `json:"name"`
-	Key        string     `json:"key"`        // Distinguishes machines with the same name.
+	Name string `json:"name"`
+	// Key is the fingerprint of the machine's public key. It distinguishes machines with the same name.
+	Key        string     `json:"key"`
 	Role       string     `json:"role"`       // One of upstream, envoy, eds or operator.
 	Address    string     `json:"ip_address"` // The address from which it last connected.
 	Invitation string     `json:"invitation"` // The invitation's id and who created it.
@@ -20,7 +22,7 @@ type Machine struct {
 	RevokedBy  string     `json:"revoked_by,omitempty"` // Who revoked it.
 }
 
-// Invite is a request for an invitation.
+// Invite holds the parameters with which Client.Invite creates an Invitation.
 type Invite struct {
 	Role string `json:"role,omitempty"` // Defaults to upstream.
 	For  string `json:"for,omitempty"`  // How long the invitation is valid, such as 1h.
@@ -43,9 +45,9 @@ type Invitation struct {
 type Revocation struct {
 	Machine Machine `json:"machine"`
 
-	// Key is the fingerprint of a new gossip key, which is needed because the revoked machine has the old ones. The
-	// other members receive it within a minute. You should then call UseKey with it, and remove the old keys. Key is
-	// empty if the machine had no gossip key.
+	// Key is the fingerprint of a new key for encrypting gossip, and is unrelated to Machine.Key. The new key is needed
+	// because the revoked machine has the old ones. The other members receive it within a minute. You should then call
+	// UseKey with it, and remove the old keys. Key is empty if the machine had no gossip key.
 	Key string `json:"key,omitempty"`
 }
 
@@ -54,7 +56,8 @@ func (c *Client) Machines(ctx context.Context) (Answer[[]Machine], error) {
 	return get[[]Machine](ctx, c, "/machines", nil, "machines")
 }
 
-// Invite creates an invitation on the responding server.
+// Invite creates an invitation. Only the EDS server that handles this request accepts its token, and Invitation.Server
+// says which one that is.
 func (c *Client) Invite(ctx context.Context, i Invite) (Answer[Invitation], error) {
 	return fetch[Invitation](ctx, c, request{method: http.MethodPost, path: "/invitations", body: i}, "")
 }

@@ -37,23 +37,26 @@ const (
 
 // Service is the state of a service: its hosts, and why each one is served or not.
 type Service struct {
-	Mode     string       `json:"mode"`
-	Served   int          `json:"served"`             // The number of addresses in service.
-	Of       int          `json:"of"`                 // The number of known addresses.
-	Clients  int          `json:"clients"`            // Subscribed xDS clients, across all EDS servers.
-	Last     *Last        `json:"last,omitempty"`     // Set while no host is served.
-	Refused  *Refused     `json:"refused,omitempty"`  // Nil if no member was rejected.
-	Override *Override    `json:"override,omitempty"` // The manual list, without its hosts.
-	Warnings []string     `json:"warnings,omitempty"` // Warnings about the list that Pin or Merge stored.
-	Protocol string       `json:"protocol,omitempty"` // Either h2, or empty for HTTP/1.1.
-	Policy   string       `json:"lb_policy,omitempty"`
-	Near     string       `json:"near,omitempty"`     // Set by an operator: zone, region or off.
-	Settings *Override    `json:"settings,omitempty"` // The override of the service's settings.
-	Split    *Shared      `json:"split,omitempty"`    // Nil unless the service has a split.
-	Guard    *Guard       `json:"guard,omitempty"`    // Nil unless the guard is active.
-	Load     *ServiceLoad `json:"load,omitempty"`     // Nil while no xDS client reports load.
-	Hosts    []Host       `json:"hosts"`              // Sorted by address.
-	Lost     []Host       `json:"lost,omitempty"`     // Hosts that have disappeared and not been replaced.
+	Mode   string `json:"mode"`
+	Served int    `json:"served"` // The number of addresses in service.
+	// Of is the total number of known addresses, as in "3 of 4 are served".
+	Of       int       `json:"of"`
+	Clients  int       `json:"clients"`            // Subscribed xDS clients, across all EDS servers.
+	Last     *Last     `json:"last,omitempty"`     // Set while no host is served.
+	Refused  *Refused  `json:"refused,omitempty"`  // Nil if no member was rejected.
+	Override *Override `json:"override,omitempty"` // The manual list, without its hosts.
+	Warnings []string  `json:"warnings,omitempty"` // Warnings about the list that Pin or Merge stored.
+	Protocol string    `json:"protocol,omitempty"` // Either h2, or empty for HTTP/1.1.
+	Policy   string    `json:"lb_policy,omitempty"`
+	// Which hosts clients prefer, as set by an operator: those in their own zone or region, or off.
+	Near     string    `json:"near,omitempty"`
+	Settings *Override `json:"settings,omitempty"` // The override of the service's settings.
+	// How requests are divided between groups of hosts. Nil unless the service has a split.
+	Split *Shared      `json:"split,omitempty"`
+	Guard *Guard       `json:"guard,omitempty"` // Nil unless the guard is active.
+	Load  *ServiceLoad `json:"load,omitempty"`  // Nil while no xDS client reports load.
+	Hosts []Host       `json:"hosts"`           // Sorted by address.
+	Lost  []Host       `json:"lost,omitempty"`  // Hosts that have disappeared and not been replaced.
 }
 
 // Last is the endpoint that most recently went out of service.
@@ -125,8 +128,8 @@ type HostOverride struct {
 	Of       int       `json:"of"`                 // The service's total number of addresses.
 }
 
-// Acked counts the xDS clients that have acknowledged the latest state of a host or a route: Have out of Of. For a
-// host, it covers the service's clients on all EDS servers.
+// Acked counts the xDS clients that have acknowledged the latest state of a host or a route. The field Have is their
+// number, and the field Of is the total. For a host, it covers the service's clients on all EDS servers.
 type Acked struct {
 	Have int `json:"have"`
 	Of   int `json:"of"`
@@ -198,7 +201,7 @@ type Member struct {
 // Addr returns the address of m's endpoint. The address is invalid if m has no endpoint.
 func (m Member) Addr() netip.AddrPort { return netip.AddrPortFrom(m.IPAddress, m.Port) }
 
-// Follower is an xDS client, such as an Envoy.
+// Follower is an xDS client, such as an Envoy, that is subscribed to ("follows") services.
 type Follower struct {
 	Node      string     `json:"node"`
 	Region    string     `json:"region,omitempty"` // The location that the client reports.
@@ -302,7 +305,8 @@ func (t Tags) MarshalJSON() ([]byte, error) {
 		b = appendJSONString(append(b, `,"region":`...), t.Region)
 	}
 	b = append(b, `,"canary":`...)
-	// Pass the invalid value on, so that the server can explain why it rejects it.
+	// A canary tag in Further is text instead of a boolean. Pass it on, so that the server can explain why it rejects
+	// it.
 	if text, ok := t.Further["canary"]; ok {
 		b = appendJSONString(b, text)
 	} else {

@@ -32,7 +32,7 @@ type Override struct {
 	Route    string            `json:"route,omitempty"` // In the form HOST[/PREFIX].
 	Services map[string]uint32 `json:"services,omitempty"`
 
-	// Who declared it. Actor differs if someone else has changed it since.
+	// Owner is who declared the override with Client.Declare. Actor differs if someone else has changed it since.
 	Owner  string    `json:"owner,omitempty"`
 	Actor  string    `json:"actor,omitempty"`
 	Reason string    `json:"reason,omitempty"`
@@ -96,8 +96,8 @@ type Changed struct {
 	Peer      string `json:"peer"`
 	Refused   string `json:"refused"`
 
-	// These are set for a progress event, which has no Change. Have out of Of xDS clients of Service have acknowledged
-	// its last change, and Behind lists some of the others.
+	// These are set for a progress event, which leaves the field Change empty. The service has Changed.Of xDS clients,
+	// of which Changed.Have have acknowledged its last change. Changed.Behind lists some of the others.
 	Have   int      `json:"have"`
 	Of     int      `json:"of"`
 	Behind []string `json:"behind"`
@@ -145,7 +145,8 @@ type Preview struct {
 
 	Plan *Plan `json:"plan,omitempty"` // Set by Declare, together with Changes.
 
-	// Selector is set for a write that selects hosts across all services. Of is then the number of selected hosts.
+	// Selector is set for a write that selects hosts across all services. Preview.Of is then the number of selected
+	// hosts.
 	Selector Selector  `json:"selector,omitempty"`
 	Changes  []Preview `json:"changes,omitempty"` // One preview per affected service, sorted by name.
 }

@@ -160,7 +160,8 @@ func (c *Client) Keys(ctx context.Context) (Answer[Keys], error) {
 }
 
 // UseKey makes every member encrypt with the key that has this fingerprint or fingerprint prefix. It fails if a member
-// lacks the key or does not respond. Members whose ids are in without are exempt, and may be locked out.
+// lacks the key or does not respond. The optional arguments are the ids of members to exempt from that check, which may
+// then be locked out.
 func (c *Client) UseKey(ctx context.Context, fingerprint string, without ...string) (Answer[Keys], error) {
 	return fetch[Keys](ctx, c,
 		request{method: http.MethodPut, path: keyPath(fingerprint), query: withoutQuery(without)}, "")

@@ -68,7 +68,7 @@ func (c *Client) DeleteSplit(ctx context.Context, service string, terms Terms) (
 	return write[Done](ctx, c, request{method: http.MethodDelete, path: servicePath(service) + "/split"}, terms)
 }
 
-// SteerRamp controls a service's ramp on all EDS servers. to is one of:
+// SteerRamp controls a service's ramp on all EDS servers. The argument named to is one of:
 //   - "pause": hold the current share
 //   - "go": advance to the next step now and continue
 //   - "back": roll the ramp back permanently

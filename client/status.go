@@ -9,10 +9,12 @@ import (
 
 // Status summarizes the health of the fleet, as seen by the responding server.
 type Status struct {
-	You       You       `json:"you"`
-	Server    Server    `json:"server"`
-	Version   string    `json:"version"`
-	Settled   bool      `json:"settled"`
+	You     You    `json:"you"`
+	Server  Server `json:"server"`
+	Version string `json:"version"`
+	// Settled is false while the server has just started and may not know every member yet.
+	Settled bool `json:"settled"`
+	// Isolated means that no endpoint responds to this server.
 	Isolated  bool      `json:"isolated"`
 	Problems  []Finding `json:"problems"` // Worst first. Empty if all is well.
 	Notes     []Finding `json:"notes"`    // Findings that need no action.
@@ -136,7 +138,8 @@ type Gossip struct {
 	Address  netip.AddrPort `json:"address"`
 }
 
-// Behind counts the xDS clients that have acknowledged the state of an endpoint: Have out of Of.
+// Behind counts the xDS clients that have acknowledged the state of an endpoint. The field Have is their number, and
+// the field Of is the total.
 type Behind struct {
 	Have   int      `json:"have"`
 	Of     int      `json:"of"`
