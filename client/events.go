@@ -41,10 +41,10 @@ type Listener struct {
 // request permanently. It returns the reason. When a stream is lost, it tries the servers in turn, with exponential
 // backoff.
 func (c *Client) Follow(ctx context.Context, l Listener) error {
-	var f streamCursor
+	var cursor streamCursor
 	wait := minRetryDelay
-	for i := 0; ; {
-		received, err := f.readStream(ctx, c, c.servers[i%len(c.servers)], l)
+	for serverIndex := 0; ; {
+		wasOpened, err := cursor.readStream(ctx, c, c.servers[serverIndex%len(c.servers)], l)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -54,10 +54,10 @@ func (c *Client) Follow(ctx context.Context, l Listener) error {
 		if l.Lost != nil {
 			l.Lost(err)
 		}
-		if received {
+		if wasOpened {
 			wait = minRetryDelay // The stream worked, so the same server may be back at once.
 		} else {
-			i++
+			serverIndex++
 		}
 		select {
 		case <-ctx.Done():
@@ -80,13 +80,13 @@ func isTemporary(err error) bool {
 type streamCursor struct{ server, lastID string }
 
 // readStream reads one stream until it ends, and reports whether it was opened successfully.
-func (f *streamCursor) readStream(ctx context.Context, c *Client, server string, l Listener) (received bool, err error) {
+func (cursor *streamCursor) readStream(ctx context.Context, c *Client, server string, l Listener) (wasOpened bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(c.timeout, func() { cancel(errors.New("timed out waiting for data")) })
 	defer watchdog.Stop()
 
-	resp, err := f.open(ctx, c, server)
+	resp, err := cursor.open(ctx, c, server)
 	if err != nil {
 		return false, err
 	}
@@ -95,33 +95,33 @@ func (f *streamCursor) readStream(ctx context.Context, c *Client, server string,
 	if l.Opened != nil {
 		l.Opened()
 	}
-	if f.server != server || f.lastID == "" {
-		f.server, f.lastID = server, ""
+	if cursor.server != server || cursor.lastID == "" {
+		cursor.server, cursor.lastID = server, ""
 		if err := l.Event(Event{Name: Reset}); err != nil {
 			return true, err
 		}
 	}
 	d := newDecoder(activityReader{resp.Body, func() { watchdog.Reset(streamIdleTimeout) }})
-	for d.lastID = f.lastID; ; f.lastID = d.lastID {
+	for d.lastID = cursor.lastID; ; cursor.lastID = d.lastID {
 		e, err := d.next()
 		if err != nil {
 			return true, streamEndedError(server, cmp.Or(context.Cause(ctx), err))
 		}
 		if err := l.Event(e); err != nil {
-			f.lastID = ""
+			cursor.lastID = ""
 			return true, err
 		}
 	}
 }
 
-func (f *streamCursor) open(ctx context.Context, c *Client, server string) (*http.Response, error) {
+func (cursor *streamCursor) open(ctx context.Context, c *Client, server string) (*http.Response, error) {
 	req, err := c.newRequest(ctx, server, request{method: http.MethodGet, path: "/events"})
 	if err != nil {
 		return nil, err
 	}
 	req.Header.Set("Accept", mediaEvents)
-	if f.server == server && f.lastID != "" {
-		req.Header.Set("Last-Event-ID", f.lastID)
+	if cursor.server == server && cursor.lastID != "" {
+		req.Header.Set("Last-Event-ID", cursor.lastID)
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
