@@ -150,7 +150,7 @@ func (o Options) parseServer(s string) (string, error) {
 func isRemotePlaintext(server string) bool {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme == "https" {
-		return err != nil
+		return err != nil // An invalid URL is treated as unsafe.
 	}
 	ip, err := netip.ParseAddr(u.Hostname())
 	return u.Hostname() != "localhost" && (err != nil || !ip.IsLoopback())
@@ -178,6 +178,7 @@ func (c *Client) do(ctx context.Context, r request) (response, error) {
 	deadline := time.Now().Add(c.timeout)
 	var errs []error
 	for i, server := range c.servers {
+		// Divide the remaining time among the servers not tried yet, but allow minServerTimeout if that much is left.
 		timeout := time.Until(deadline)
 		timeout = max(timeout/time.Duration(len(c.servers)-i), min(timeout, minServerTimeout))
 		result, err := c.tryServer(ctx, server, timeout+r.wait, r)
@@ -194,6 +195,7 @@ func (r request) canRetry(err error) bool {
 	if p, ok := errors.AsType[*Problem](err); ok {
 		return p.Status == http.StatusServiceUnavailable
 	}
+	// A read can always be repeated. A write is only known not to have arrived if the connection was never made.
 	op, ok := errors.AsType[*net.OpError](err)
 	return r.method == http.MethodGet || (ok && op.Op == "dial")
 }

@@ -95,6 +95,7 @@ func (cursor *streamCursor) readStream(ctx context.Context, c *Client, server st
 	if l.Opened != nil {
 		l.Opened()
 	}
+	// A stream can only resume on the server that issued the last event id. Otherwise the listener must start over.
 	if cursor.server != server || cursor.lastID == "" {
 		cursor.server, cursor.lastID = server, ""
 		if err := l.Event(Event{Name: Reset}); err != nil {
@@ -108,7 +109,7 @@ func (cursor *streamCursor) readStream(ctx context.Context, c *Client, server st
 			return true, streamEndedError(server, cmp.Or(context.Cause(ctx), err))
 		}
 		if err := l.Event(e); err != nil {
-			cursor.lastID = ""
+			cursor.lastID = "" // The listener has not handled this event, so the next stream must start with a Reset.
 			return true, err
 		}
 	}

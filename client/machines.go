@@ -53,7 +53,7 @@ type Revocation struct {
 
 // Machines returns the machines that have joined.
 func (c *Client) Machines(ctx context.Context) (Answer[[]Machine], error) {
-	return get[[]Machine](ctx, c, "/machines", nil, "machines")
+	return get[[]Machine](ctx, c, "/machines", nil, "machines") // The list is in the response's "machines" field.
 }
 
 // Invite creates an invitation. Only the EDS server that handles this request accepts its token, and Invitation.Server

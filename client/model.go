@@ -284,6 +284,7 @@ func (t *Tags) UnmarshalJSON(b []byte) error {
 // response may have 10,000 hosts, and using encoding/json for their tags would make it 25% slower.
 func (t Tags) MarshalJSON() ([]byte, error) {
 	names := make([]string, 0, 8) // A few names fit without a heap allocation.
+	// Further may also hold the names of known tags. Merge those into the fields, so that no name is written twice.
 	for name, value := range t.Further {
 		switch name {
 		case "az":

@@ -37,6 +37,7 @@ func (c *Client) Verdict(ctx context.Context) (Answer[Verdict], error) {
 	if p, ok := errors.AsType[*Problem](err); !ok || p.Status != http.StatusNotFound {
 		return result, err
 	}
+	// The server has no /verdict, so convert its own status.
 	status, err := c.Status(ctx)
 	result = Answer[Verdict]{JSON: status.JSON, Value: Verdict{Status: status.Value}}
 	for _, f := range status.Value.Problems {

@@ -74,7 +74,7 @@ func patchRequest(path string, change Change, terms *Terms) request {
 	body := make(map[string]any, len(change)+2)
 	maps.Copy(body, change)
 	switch terms.For {
-	case "":
+	case "": // Leaving the field out keeps the current expiry.
 	case Forever:
 		body["expires_in"] = nil
 	default:
