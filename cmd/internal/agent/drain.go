@@ -17,9 +17,9 @@ import (
 // containerDrain tracks a container that `rollcall stop` is about to stop. While the drain exists, the agent reports
 // the container's endpoints as draining, so clients send them no new requests.
 //
-// The drain then waits for requests in flight, in two steps. First the EDS server reports the endpoint as Gone, which
-// means that no client is known to use it any more. That report also lists, as Unsure, the clients that do not report
-// their requests. For those, the agent watches their TCP connections to the container.
+// The drain then waits for requests in flight, in two steps. First the EDS server reports that no client is known to
+// use the endpoint any more (Reply.Gone). That report also lists the clients that do not report their requests
+// (Reply.Unsure). For those, the agent watches their TCP connections to the container.
 type containerDrain struct {
 	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
 	// Connection trackers by endpoint. Only the request that waits for the drain uses them.

@@ -163,7 +163,8 @@ func (t *endpointTable) shouldDrain(e containers.Endpoint) bool {
 func (t *endpointTable) logRefusals(refused []containers.Refusal) {
 	current := make(map[containers.Refusal]bool, len(refused))
 	for _, r := range refused {
-		if current[r] = true; !t.loggedRefusals[r] && !r.InspectFailed { // Unread containers have already been logged in more detail.
+		// The watcher has already logged a failed inspection in more detail.
+		if current[r] = true; !t.loggedRefusals[r] && !r.InspectFailed {
 			t.opts.Logger.Warn("container is not served",
 				"container", r.Container, "service", r.Service, "reason", r.Reason)
 		}
@@ -246,7 +247,8 @@ func (t *endpointTable) entries() (current map[netip.AddrPort]agentproto.Entry, 
 	defer t.mu.Unlock()
 	current = make(map[netip.AddrPort]agentproto.Entry, len(t.endpoints))
 	for addr, ep := range t.endpoints {
-		// Report it as starting instead of omitting it, because a previous agent may have registered it.
+		// The endpoint has not passed a check yet. Report it as starting instead of omitting it, because a previous
+		// agent may have registered it.
 		if ep.health == "" && !ep.draining {
 			current[addr] = agentproto.Entry{Addr: addr, Instance: ep.instance(), State: agentproto.Starting}
 			continue
