@@ -107,7 +107,7 @@ func Run(ctx context.Context, o Options) error {
 		"machine", o.Name, "address", o.Address, "gossip", pool.Self().Gossip, "containers", o.EngineSocket)
 	<-ctx.Done()
 	parts.Wait()
-	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	leaveCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	return errors.Join(pool.Leave(leaving), pool.Close())
+	return errors.Join(pool.Leave(leaveCtx), pool.Close())
 }

@@ -39,20 +39,20 @@ func (c *compatChecker) run(ctx context.Context, connected uuid.UUID) {
 		case <-ctx.Done():
 			return
 		}
-		tried := map[uuid.UUID]int{connected: maxCompatAttempts}
+		attempts := map[uuid.UUID]int{connected: maxCompatAttempts}
 		for _, server := range liveServers(c.pool.Members()) {
 			if server.ID != connected {
-				tried[server.ID] = c.checkServer(ctx, server, c.attempts[server.ID])
+				attempts[server.ID] = c.checkServer(ctx, server, c.attempts[server.ID])
 			}
 		}
-		c.attempts = tried
+		c.attempts = attempts
 	}
 }
 
 // checkServer makes one attempt, unless the check is finished, and returns the updated number of attempts.
-func (c *compatChecker) checkServer(ctx context.Context, server *fleet.Member, tried int) int {
-	if tried == maxCompatAttempts {
-		return tried
+func (c *compatChecker) checkServer(ctx context.Context, server *fleet.Member, attempts int) int {
+	if attempts == maxCompatAttempts {
+		return attempts
 	}
 	conn, err := c.pool.Tunnel(ctx, server)
 	switch {
@@ -60,10 +60,10 @@ func (c *compatChecker) checkServer(ctx context.Context, server *fleet.Member, t
 		_ = conn.Close()
 		return maxCompatAttempts
 	case ctx.Err() != nil:
-		return tried
-	case tried+1 == maxCompatAttempts:
+		return attempts
+	case attempts+1 == maxCompatAttempts:
 		c.logger.Warn("an EDS server does not accept agents; if it runs an older release, upgrade it, because its "+
 			"clients are missing this machine's endpoints", "server", server.Gossip, "err", err)
 	}
-	return tried + 1
+	return attempts + 1
 }

@@ -65,9 +65,9 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 	defer closing.Wait()
 	closing.Go(func() {
 		<-ctx.Done()
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
-		_ = server.Shutdown(ending) // Requests are cancelled together with ctx.
+		_ = server.Shutdown(shutdownCtx) // Requests are cancelled together with ctx.
 	})
 	if err := server.Serve(netutil.LimitListener(listener, maxControlConnections)); !errors.Is(err,
 		http.ErrServerClosed) {

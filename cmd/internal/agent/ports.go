@@ -87,7 +87,7 @@ func (p openPort) serve(ctx context.Context, r *relay) {
 			"no such path %s: an agent only serves %sSERVICE/IP:PORT and, with --consul, the Consul API; send "+
 				"other requests to an EDS server", req.URL.Path, regapi.RegisterPath)
 	})
-	web := &http.Server{
+	server := &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       15 * time.Second,
@@ -100,14 +100,14 @@ func (p openPort) serve(ctx context.Context, r *relay) {
 	var serving sync.WaitGroup
 	defer serving.Wait()
 	serving.Go(func() {
-		if err := web.Serve(p); !errors.Is(err, http.ErrServerClosed) {
+		if err := server.Serve(p); !errors.Is(err, http.ErrServerClosed) {
 			r.logger.Error("the registration port has closed; restart the agent", "address", p.Addr(), "err", err)
 		}
 	})
 	<-ctx.Done()
-	short, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if web.Shutdown(short) != nil {
-		_ = web.Close()
+	if server.Shutdown(shutdownCtx) != nil {
+		_ = server.Close()
 	}
 }

@@ -141,13 +141,13 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if isRead || req.URL.Query().Get("hold") == "true" {
 		defer context.AfterFunc(r.ctx, cancel)()
 	}
-	server := r.awaitTarget(ctx)
+	target := r.awaitTarget(ctx)
 	defer func() {
-		if server.transport != nil && server != r.target.Load() {
-			server.transport.CloseIdleConnections() // This may have been the last request to the old server.
+		if target.transport != nil && target != r.target.Load() {
+			target.transport.CloseIdleConnections() // This may have been the last request to the old server.
 		}
 	}()
-	server.ServeHTTP(deadlineWriter{w}, req.WithContext(ctx))
+	target.ServeHTTP(deadlineWriter{w}, req.WithContext(ctx))
 }
 
 // awaitTarget returns the current target. If no EDS server is connected, it first waits up to failoverTimeout, because

@@ -147,7 +147,7 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	transport := newTunnelTransport(r.pool, server)
 	defer transport.CloseIdleConnections()
 	defer func() { r.relay.setDisconnected(err) }()
-	body, lines := io.Pipe()
+	body, bodyWriter := io.Pipe()
 	host := server.Gossip.String()
 	// Using the clock keeps the number above that of any previous agent process.
 	r.session = max(r.session+1, time.Now().UnixNano())
@@ -174,7 +174,7 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	defer cancel()
 	writing.Go(func() {
 		defer cancel()
-		lines.CloseWithError(r.writeUpdates(ctx, lines))
+		bodyWriter.CloseWithError(r.writeUpdates(ctx, bodyWriter))
 	})
 	writing.Go(func() { r.compat.run(ctx, server.ID) })
 	err = agentproto.Read(resp.Body, func(status agentproto.Reply) error {
@@ -187,7 +187,7 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 
 // writeUpdates sends the whole table and then each change.
 func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
-	out, sent, sentAll := agentproto.Writer{Out: w}, make(map[netip.AddrPort]agentproto.Entry), false
+	out, sent, sentSnapshotEnd := agentproto.Writer{Out: w}, make(map[netip.AddrPort]agentproto.Entry), false
 	for {
 		current, complete := r.table.entries()
 		for _, line := range diffEntries(sent, current) {
@@ -195,8 +195,8 @@ func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
 				return err
 			}
 		}
-		if complete && !sentAll {
-			if sentAll = true; out.Write(agentproto.Entry{State: agentproto.SnapshotEnd}) != nil {
+		if complete && !sentSnapshotEnd {
+			if sentSnapshotEnd = true; out.Write(agentproto.Entry{State: agentproto.SnapshotEnd}) != nil {
 				return io.ErrClosedPipe
 			}
 		}
