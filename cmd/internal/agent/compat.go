@@ -58,7 +58,7 @@ func (c *compatChecker) checkServer(ctx context.Context, server *fleet.Member, a
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		return maxCompatAttempts
+		return maxCompatAttempts // The server accepts agents, so it needs no further check.
 	case ctx.Err() != nil:
 		return attempts
 	case attempts+1 == maxCompatAttempts:

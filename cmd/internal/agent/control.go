@@ -93,6 +93,7 @@ func (c controlHandler) handleDrain(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "it has no endpoint", http.StatusNotFound)
 		return
 	}
+	// If the caller was told to go ahead, the drain lasts while it stops the container. Otherwise nobody will stop it.
 	if c.streamProgress(r.Context(), d, deadline, progressWriter{w, http.NewResponseController(w)}) {
 		c.table.scheduleUndo(d, stopTimeout)
 	} else {

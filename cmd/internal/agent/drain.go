@@ -72,7 +72,7 @@ func (t *endpointTable) findDrain(id string) *containerDrain {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for instance, d := range t.drains {
-		if strings.HasPrefix(instance, id+" ") {
+		if strings.HasPrefix(instance, id+" ") { // An instance is the container's ID, a space and its start time.
 			return d
 		}
 	}

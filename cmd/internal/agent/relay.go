@@ -138,6 +138,8 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer slots.Release(1)
 	ctx, cancel := context.WithCancel(req.Context())
 	defer cancel()
+	// Reads may be long polls, and a registration with hold=true stays open for as long as its application runs. End
+	// those when the agent stops, and let other writes finish.
 	if isRead || req.URL.Query().Get("hold") == "true" {
 		defer context.AfterFunc(r.ctx, cancel)()
 	}

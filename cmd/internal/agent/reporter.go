@@ -67,7 +67,7 @@ func (r *reporter) run(ctx context.Context) {
 		} else {
 			began := time.Now()
 			changed, err = nil, r.streamToServer(ctx, server)
-			if time.Since(began) > maxBackoff {
+			if time.Since(began) > maxBackoff { // A session that lasted this long worked, so forget earlier failures.
 				delay, lastConnected, r.failed = minBackoff, time.Now(), nil
 			}
 			r.failed = append(r.failed, server.ID)
@@ -195,6 +195,7 @@ func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
 				return err
 			}
 		}
+		// Tell the server, once per session, that it now has every endpoint of this machine.
 		if complete && !sentSnapshotEnd {
 			if sentSnapshotEnd = true; out.Write(agentproto.Entry{State: agentproto.SnapshotEnd}) != nil {
 				return io.ErrClosedPipe

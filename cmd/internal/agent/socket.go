@@ -23,6 +23,7 @@ const controlSocketPrefix = "@rollcall-agent-"
 // ControlSocket returns the control socket of the agent for a container engine. Deriving the name from the engine
 // prevents a second agent for the same engine, which would undo the first one's work.
 func ControlSocket(engine string) string {
+	// The name is the prefix and the first 16 hex digits of a hash of the engine's socket path.
 	return fmt.Sprintf("%s%x",
 		controlSocketPrefix, sha256.Sum256([]byte(containers.ResolveSocket(engine))))[:len(controlSocketPrefix)+16]
 }

@@ -112,6 +112,7 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 		present[addr] = true
 		t.addMachineMetadata(&e)
 		old := t.endpoints[addr]
+		// Keep the running health check unless the instance, its service or the way it is checked has changed.
 		if old != nil && old.Instance == e.Instance && old.Health == e.Health &&
 			old.DirectAddr == e.DirectAddr && old.Member.Service == e.Member.Service {
 			old.Endpoint = e
@@ -277,7 +278,7 @@ func (t *endpointTable) buildEntry(ep *localEndpoint) (agentproto.Entry, error) 
 	}
 	m.Signature = ep.signature
 	switch {
-	case ep.draining:
+	case ep.draining: // The entry's State announces the drain, not the health in its metadata.
 		m.Endpoint.Health = fleet.Healthy
 	case !ep.Ready:
 		m.Endpoint.Health = fleet.Unhealthy
@@ -327,6 +328,7 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 	if ep == nil || reply.Instance != ep.instance() {
 		return
 	}
+	// A reply is either about the progress of a drain, or about whether the endpoint is in service.
 	if reply.Gone || reply.Behind != "" {
 		ep.drainStatus = reply
 	} else {
