@@ -69,8 +69,11 @@ func (n network) addr() netip.Addr {
 }
 
 // resolveAddrs returns the address at which other machines reach a port of c and, if there is one, the address at which
-// this machine reaches the application directly. Port 0 selects the container's only port. name is the network from the
-// rollcall.network label, if any.
+// this machine reaches the application directly. Port 0 selects the container's only port. networkName is the value of
+// the rollcall.network label, if any.
+//
+// In order of preference, it uses that network, the host's network, a published port, or a network that other machines
+// can reach.
 func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
 	usesHostNetwork := c.HostConfig.NetworkMode == "host"
 	if name != "" && !(usesHostNetwork && name == "host") {
