@@ -74,10 +74,10 @@ func (n network) addr() netip.Addr {
 //
 // In order of preference, it uses that network, the host's network, a published port, or a network that other machines
 // can reach.
-func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (addr, direct netip.AddrPort, err error) {
+func (m machineNetwork) resolveAddrs(c *container, port uint16, networkName string) (addr, direct netip.AddrPort, err error) {
 	usesHostNetwork := c.HostConfig.NetworkMode == "host"
-	if name != "" && !(usesHostNetwork && name == "host") {
-		return m.resolveInNetwork(c, port, name)
+	if networkName != "" && !(usesHostNetwork && networkName == "host") {
+		return m.resolveInNetwork(c, port, networkName)
 	}
 	if port, err = c.servicePort(port, usesHostNetwork); err != nil {
 		return addr, direct, err
@@ -88,8 +88,8 @@ func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (ad
 	}
 	networks := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
 	if bindings := c.NetworkSettings.Ports[portKey(port)]; len(bindings) > 0 {
-		for _, name := range networks {
-			if n := c.NetworkSettings.Networks[name]; m.canReach(n) {
+		for _, networkName := range networks {
+			if n := c.NetworkSettings.Networks[networkName]; m.canReach(n) {
 				direct = netip.AddrPortFrom(n.addr(), port)
 				break
 			}
@@ -97,8 +97,8 @@ func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (ad
 		addr, err = m.publishedAddr(port, bindings)
 		return addr, direct, err
 	}
-	for _, name := range networks {
-		if n := c.NetworkSettings.Networks[name]; m.isRoutable(n) {
+	for _, networkName := range networks {
+		if n := c.NetworkSettings.Networks[networkName]; m.isRoutable(n) {
 			return netip.AddrPortFrom(n.addr(), port), direct, nil
 		}
 	}
@@ -109,18 +109,18 @@ func (m machineNetwork) resolveAddrs(c *container, port uint16, name string) (ad
 func (m machineNetwork) resolveInNetwork(
 	c *container,
 	port uint16,
-	name string,
+	networkName string,
 ) (addr, direct netip.AddrPort, err error) {
-	n, ok := c.NetworkSettings.Networks[name]
+	n, ok := c.NetworkSettings.Networks[networkName]
 	if !ok {
 		names := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
-		if suggestion := spelling.Nearest(name, names); suggestion != "" {
-			return addr, direct, fmt.Errorf("the container is not in the network %q: did you mean %q?", name, suggestion)
+		if suggestion := spelling.Nearest(networkName, names); suggestion != "" {
+			return addr, direct, fmt.Errorf("the container is not in the network %q: did you mean %q?", networkName, suggestion)
 		}
-		return addr, direct, fmt.Errorf("the container is not in the network %q, but in %q", name, names)
+		return addr, direct, fmt.Errorf("the container is not in the network %q, but in %q", networkName, names)
 	}
 	if !n.addr().IsValid() {
-		return addr, direct, fmt.Errorf("the container has no address in the network %q", name)
+		return addr, direct, fmt.Errorf("the container has no address in the network %q", networkName)
 	}
 	if port, err = c.servicePort(port, true); err != nil {
 		return addr, direct, err

@@ -95,23 +95,23 @@ func (w *watcher) sendChange(ctx context.Context, change func(*containerTable)) 
 
 // run watches the engine until ctx is done, reconnecting when it restarts.
 func (w *watcher) run(ctx context.Context) {
-	pause, lost := minBackoff, false
+	delay, hasWarned := minBackoff, false
 	for {
 		err := w.watchEvents(ctx, func() {
-			if lost {
+			if hasWarned {
 				w.opts.Logger.Info("reconnected to the container engine", "socket", w.opts.Socket)
 			}
-			pause, lost = minBackoff, false
+			delay, hasWarned = minBackoff, false
 		})
-		if ctx.Err() == nil && pause > minBackoff && !lost { // A single failure is not worth a warning.
+		if ctx.Err() == nil && delay > minBackoff && !hasWarned { // A single failure is not worth a warning.
 			w.opts.Logger.Warn("cannot watch the container engine; retrying, and keeping the endpoints of running "+
 				"processes", "socket", w.opts.Socket, "err", err)
-			lost = true
+			hasWarned = true
 		}
-		if backoff.Sleep(ctx, pause) != nil {
+		if backoff.Sleep(ctx, delay) != nil {
 			return
 		}
-		pause = backoff.Next(pause, minBackoff, maxBackoff)
+		delay = backoff.Next(delay, minBackoff, maxBackoff)
 	}
 }
 
@@ -122,9 +122,9 @@ func (w *watcher) watchEvents(ctx context.Context, onStable func()) error {
 	stream, ended := make(chan event), make(chan error, 1)
 	var reader sync.WaitGroup
 	defer reader.Wait()
-	reading, stop := context.WithCancel(ctx)
+	streamCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	reader.Go(func() { ended <- w.engine.streamEvents(reading, time.Now(), stream) })
+	reader.Go(func() { ended <- w.engine.streamEvents(streamCtx, time.Now(), stream) })
 
 	if err := w.resync(ctx); err != nil {
 		return err
