@@ -122,6 +122,7 @@ func (m machineNetwork) resolveInNetwork(
 	if !n.addr().IsValid() {
 		return addr, direct, fmt.Errorf("the container has no address in the network %q", networkName)
 	}
+	// The container is reached at its own address, so its port does not have to be published.
 	if port, err = c.servicePort(port, true); err != nil {
 		return addr, direct, err
 	}
@@ -182,6 +183,7 @@ func (m machineNetwork) publishedAddr(port uint16, bindings []portBinding) (neti
 	for _, b := range bindings {
 		hostIP, err := netip.ParseAddr(b.HostIP) // Podman leaves HostIP empty for "all addresses".
 		number, portErr := strconv.ParseUint(b.HostPort, 10, 16)
+		// The binding must be for all addresses, for this machine's address, or for all addresses of its family.
 		if portErr == nil && (err != nil || hostIP == m.addr || hostIP.IsUnspecified() && hostIP.Is4() == m.addr.Is4()) {
 			return netip.AddrPortFrom(m.addr, uint16(number)), nil
 		}

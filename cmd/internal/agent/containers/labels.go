@@ -115,7 +115,7 @@ func parseServiceLabels(c *container, section string, labels map[string]string) 
 			"the container", labelName(section, "port"), section))
 	case section == "" && !named && len(errs) == 0:
 		errs = append(errs, errors.New("label rollcall.service is missing: set it to the service's name"))
-	case named && spec.Service == "":
+	case named && spec.Service == "": // An empty label asks for the name that Compose gave the service.
 		for _, label := range composeServiceLabels {
 			spec.Service = c.Config.Labels[label]
 			if spec.Service != "" {
