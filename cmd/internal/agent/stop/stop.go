@@ -98,10 +98,10 @@ func (o Options) drain(
 	stopTimeout time.Duration,
 ) (agentSocket string, pending []string, err error) {
 	o.DrainTimeout, stopTimeout = min(o.DrainTimeout, agent.MaxDrainDuration), min(stopTimeout, agent.MaxDrainDuration)
-	asking, cancel := context.WithTimeout(ctx, o.DrainTimeout+agentTimeout)
+	requestCtx, cancel := context.WithTimeout(ctx, o.DrainTimeout+agentTimeout)
 	defer cancel()
 	query := url.Values{agent.ParamWait: {o.DrainTimeout.String()}, agent.ParamStopTimeout: {stopTimeout.String()}}
-	agentSocket, resp, err := o.askAgents(asking, "/drain/"+id, query)
+	agentSocket, resp, err := o.askAgents(requestCtx, "/drain/"+id, query)
 	if err != nil {
 		return "", nil, fmt.Errorf("no rollcall agent responds on this machine, so the container was not drained "+
 			"and is still running: start rollcall agent, or stop the container with the engine's own command: %w", err)
