@@ -148,7 +148,7 @@ func (o Options) askAgents(
 		switch {
 		case sendErr != nil && resp == nil:
 			err = sendErr
-		case sendErr != nil:
+		case sendErr != nil: // An earlier agent's response says more than this error.
 		case resp != nil && next.StatusCode == http.StatusNotFound:
 			_ = next.Body.Close()
 		default:
