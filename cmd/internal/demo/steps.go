@@ -97,14 +97,14 @@ func (d *demo) kill(ctx context.Context) error {
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() == u.ID }); err != nil {
 		return fmt.Errorf("no request reached it: %w", err)
 	}
-	killed := time.Now()
+	killedAt := time.Now()
 	u.Kill()
 	if err := d.awaitUnused(ctx, u.Port); err != nil {
 		return err
 	}
-	took := time.Since(killed)
+	took := time.Since(killedAt)
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool {
-		return a.Sent.Sub(killed) > loadAfterKill
+		return a.Sent.Sub(killedAt) > loadAfterKill
 	}); err != nil {
 		return err
 	}
@@ -146,11 +146,11 @@ func (d *demo) drain(ctx context.Context) error {
 	u := d.takeLast()
 	load := d.startLoad(ctx)
 	defer load.Stop()
-	asked := time.Now()
+	signalledAt := time.Now()
 	if err := u.Stop(ctx); err != nil {
 		return err
 	}
-	took := time.Since(asked)
+	took := time.Since(signalledAt)
 	if err := d.awaitGone(ctx, u.Port); err != nil {
 		return err
 	}
@@ -193,9 +193,9 @@ func (d *demo) expectNone(ctx context.Context) error {
 // expectAll waits until responses come from exactly the running upstreams.
 func (d *demo) expectAll(ctx context.Context) error { return d.expect(ctx, d.upstreams...) }
 
-func (d *demo) expect(ctx context.Context, us ...*localfleet.Upstream) error {
-	want := make([]string, 0, len(us))
-	for _, u := range us {
+func (d *demo) expect(ctx context.Context, upstreams ...*localfleet.Upstream) error {
+	want := make([]string, 0, len(upstreams))
+	for _, u := range upstreams {
 		want = append(want, u.ID)
 	}
 	since := time.Now()
@@ -204,7 +204,7 @@ func (d *demo) expect(ctx context.Context, us ...*localfleet.Upstream) error {
 		return err
 	}
 	d.logf("  curl %s → 200 from %s, after %s",
-		d.fleet.Addresses.Listener, formatPorts(us), formatMillis(time.Since(since)))
+		d.fleet.Addresses.Listener, formatPorts(upstreams), formatMillis(time.Since(since)))
 	return nil
 }
 
@@ -245,9 +245,9 @@ func (d *demo) takeLast() *localfleet.Upstream {
 }
 
 // formatPorts formats the ports of upstreams for a sentence.
-func formatPorts(us []*localfleet.Upstream) string {
+func formatPorts(upstreams []*localfleet.Upstream) string {
 	var names []string
-	for _, u := range us {
+	for _, u := range upstreams {
 		names = append(names, fmt.Sprint(u.Port))
 	}
 	if len(names) == 1 {
