@@ -143,6 +143,8 @@ func (a *attempt) observe(ctx context.Context, result error) {
 	}
 }
 
+// startTimedOut stops a program whose health check has not passed in time. The program is only restarted if an earlier
+// attempt was healthy, which the existing registration proves.
 func (a *attempt) startTimedOut() {
 	err := fmt.Errorf("the health check has not passed within %s of the program's start: %w",
 		a.opts.StartTimeout, a.lastResult)

@@ -74,7 +74,8 @@ func healthStatus(resp *http.Response, body []byte) (string, error) {
 	return parseServingStatus(body)
 }
 
-// parseServingStatus decodes a HealthCheckResponse, whose only field is the status (field 1, a varint).
+// parseServingStatus decodes a HealthCheckResponse, whose only field is the status. The body is gRPC's 5-byte prefix (a
+// compression flag and the length), the protobuf tag of field 1 as a varint (1<<3), and one byte for the status.
 func parseServingStatus(body []byte) (string, error) {
 	if len(body) == 5 { // proto3 omits zero values.
 		return servingStatusNames[0], nil

@@ -23,7 +23,7 @@ import (
 // Health describes how an endpoint is checked. This process runs Check, and EDS servers run Probe.
 type Health struct {
 	// Check returns a nil error if the endpoint is healthy. If the program may still be writing its response, Check
-	// also returns a function that reads the remainder, until ctx is done at the latest.
+	// also returns drainBody, which reads the remainder until ctx is done at the latest.
 	Check func(ctx context.Context) (rest func(), err error)
 	Probe fleet.Probe
 

@@ -28,15 +28,16 @@ type membership struct {
 	endpoint *Endpoint
 	register func(context.Context) (registration, error)
 
-	member        registration // Nil until the endpoint is registered.
+	member registration // Nil until the endpoint is registered.
+	// The same registration as member, for use by other goroutines.
 	registered    atomic.Pointer[registration]
 	latest        chan fleet.Health // Holds the newest health that has not been announced yet. Its capacity is one.
 	publishing    sync.WaitGroup
 	stopReporting func() // Stops reporting to the service manager.
 }
 
-// update registers the endpoint the first time it is healthy, and publishes its health after that. why is the result of
-// the check.
+// update registers the endpoint the first time it is healthy, and publishes its health after that. checkErr is the
+// result of the latest health check.
 func (m *membership) update(ctx context.Context, health fleet.Health, why error) error {
 	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name, "address", m.endpoint.Address)
 	if health == fleet.Healthy {

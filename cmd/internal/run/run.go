@@ -54,8 +54,9 @@ type Endpoint struct {
 	Pool   []upstream.Option // Gossip options such as seeds and keys. The probe comes from Health instead.
 	Logger *slog.Logger      // If nil, nothing is logged.
 
-	id      uuid.UUID // ID of the first registration. A renewed registration gets a new one.
-	isLocal bool      // Whether Address belonged to this machine at startup.
+	// The member ID with which the endpoint first joins the gossip pool. A renewed registration gets a new one.
+	id      uuid.UUID
+	isLocal bool // Whether Address belonged to this machine at startup.
 }
 
 // Options configure Run. Program is required, in addition to the required fields of Endpoint.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// scriptError explains why a script cannot start. The kernel and env would only report an unnamed missing file or an
-// unknown format.
+// scriptError explains why a script cannot start. Without it, the user would only see "no such file" or "exec format
+// error" from the kernel or from /usr/bin/env, with no hint at the cause.
 type scriptError struct {
 	message string
 	cause   error // Determines the exit code.
@@ -23,7 +23,8 @@ func (e scriptError) Unwrap() error { return e.cause }
 // maxFirstLine is how many bytes of a script Linux reads to find its interpreter.
 const maxFirstLine = 256
 
-// checkScript returns an error if a byte order mark or Windows line endings prevent a script from starting.
+// checkScript returns an error if a byte order mark or Windows line endings prevent a script from starting. The error
+// ends with a sed command that repairs the script.
 func checkScript(path string) error {
 	f, err := os.Open(path) // #nosec G304 -- This is the program to run.
 	if err != nil {
@@ -43,7 +44,7 @@ func checkScript(path string) error {
 	words := strings.Fields(line)
 	if !script || !windows || len(words) == 0 ||
 		len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
-		// If the CR only ends up in an argument, the script may work. For example, perl and env -S accept it.
+		// The script may work.
 		return nil
 	}
 	if _, err := exec.LookPath(words[len(words)-1] + "\r"); err == nil {
