@@ -38,12 +38,12 @@ type membership struct {
 
 // update registers the endpoint the first time it is healthy, and publishes its health after that. checkErr is the
 // result of the latest health check.
-func (m *membership) update(ctx context.Context, health fleet.Health, why error) error {
+func (m *membership) update(ctx context.Context, health fleet.Health, checkErr error) error {
 	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name, "address", m.endpoint.Address)
 	if health == fleet.Healthy {
 		log.Info("healthy")
 	} else {
-		log.Warn(string(health), "err", why)
+		log.Warn(string(health), "err", checkErr)
 	}
 	if m.member != nil {
 		m.publish(health)

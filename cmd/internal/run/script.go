@@ -39,10 +39,10 @@ func checkScript(path string) error {
 		}
 	}
 	line, _, _ := strings.Cut(string(b), "\n")
-	line, script := strings.CutPrefix(line, "#!")
-	line, windows := strings.CutSuffix(line, "\r")
+	line, hasShebang := strings.CutPrefix(line, "#!")
+	line, endsInCR := strings.CutSuffix(line, "\r")
 	words := strings.Fields(line)
-	if !script || !windows || len(words) == 0 ||
+	if !hasShebang || !endsInCR || len(words) == 0 ||
 		len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
 		// The script may work.
 		return nil
