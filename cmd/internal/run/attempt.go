@@ -77,6 +77,7 @@ func (a *attempt) run(ctx context.Context) exitStatus {
 			a.advance(phaseDraining)
 		case sig := <-a.opts.Signals:
 			if a.recordStopSignal(sig) {
+				// The phases are numbered so that the nth stop signal starts phase n.
 				a.advance(min(shutdownPhase(a.stopSignals), phaseKilled))
 			} else {
 				a.signal(sig)

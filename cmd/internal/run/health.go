@@ -24,7 +24,7 @@ import (
 type Health struct {
 	// Check returns a nil error if the endpoint is healthy. If the program may still be writing its response, Check
 	// also returns drainBody, which reads the remainder until ctx is done at the latest.
-	Check func(ctx context.Context) (rest func(), err error)
+	Check func(ctx context.Context) (drainBody func(), err error)
 	Probe fleet.Probe
 
 	// Shell command of an exec check. Endpoint.prepare rebuilds Check with the program's environment.
@@ -175,8 +175,10 @@ func (e *Endpoint) nextCheckDelay(now time.Time, err error, took time.Duration, 
 	case servers == 0:
 		return e.HealthInterval
 	case err != nil:
+		// Wait long enough for every checker to finish a check of this length.
 		return max(e.HealthInterval, took*time.Duration(servers+1))
 	default:
+		// This process takes the last turn, after the EDS servers.
 		t := healthcheck.Turn{Index: servers, Count: servers + 1}
 		return t.Next(now, e.Address, e.HealthInterval, took).Sub(now)
 	}
@@ -225,7 +227,7 @@ func (t *healthTracker) observe(err error) bool {
 	switch {
 	case err == nil:
 		t.health, t.failures = fleet.Healthy, 0
-	case t.failures < unhealthyThreshold || t.health == "":
+	case t.failures < unhealthyThreshold || t.health == "": // Too few failures, or no check has passed yet.
 	case errors.Is(err, errCheckTimeout):
 		t.health = fleet.Hanging
 	default:

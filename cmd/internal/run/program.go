@@ -175,7 +175,7 @@ func (p *program) stopGroup(timeout time.Duration) {
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(exitPollInterval) {
 		// Reap exited orphans. As process 1 of a container, this process is their parent.
 		_, _ = syscall.Wait4(-p.pid(), nil, syscall.WNOHANG, nil)
-		if !p.signalGroup(0) {
+		if !p.signalGroup(0) { // Signal 0 only tests whether the group still exists.
 			return
 		}
 	}

@@ -42,13 +42,15 @@ func checkScript(path string) error {
 	line, hasShebang := strings.CutPrefix(line, "#!")
 	line, endsInCR := strings.CutSuffix(line, "\r")
 	words := strings.Fields(line)
+	// The CR is only fatal if it becomes part of the interpreter's name, as in "#!/bin/sh" and "#!/usr/bin/env python3".
+	// If it ends up in an argument, as in "#!/usr/bin/perl -w" or after "env -S", the interpreter may accept it.
 	if !hasShebang || !endsInCR || len(words) == 0 ||
 		len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
 		// The script may work.
 		return nil
 	}
 	if _, err := exec.LookPath(words[len(words)-1] + "\r"); err == nil {
-		return nil
+		return nil // An interpreter whose name really ends in CR exists, so the script can start.
 	}
 	return scriptError{
 		fmt.Sprintf(
