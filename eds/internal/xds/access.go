@@ -14,7 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// The reasons for rejecting a client or a request, as reported to Options.Refused.
+// The reasons for rejecting a client or a request, as reported to Options.Refused. refusedNameLimit means that the
+// requested resource names are too many or too long, and refusedMemoryLimit that the memory for reading requests or
+// headers is used up.
 const (
 	refusedClient = "xds_clients"
 	refusedNames  = "xds_names"
@@ -40,8 +42,9 @@ type Policy interface {
 	Allows(id, service string) bool
 }
 
-// authorize returns an error for the first of names that the client may not read. It is meant for HTTP requests, which
-// cover only a few services.
+// authorize returns an error for the first of names that the client may not read. It is used for REST requests, which
+// are rejected as a whole. A gRPC stream often carries all of a client's services, so it stays open and only gets no
+// endpoints for the forbidden service (see authorizer.go).
 func (s *Server) authorize(id string, names []string) error {
 	if s.opts.Policy == nil {
 		return nil

@@ -9,17 +9,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// clientGroup is a set of clients that are in the same state: they have accepted the same clusters and routes, and are
-// due to receive the same clusters and routes. This file uses the groups to report how many clients have acknowledged a
-// cluster or a route. Most clients fall into one group, so a query about all clients is as cheap as a query about a
-// few.
+// clientGroup is a set of clients that have accepted the same clusters and virtual hosts, and should have the same
+// ones. Most clients fall into one group, so a query about all clients is as cheap as a query about a few.
+//
+// This file uses the groups to report how many xDS clients have acknowledged a cluster or a route, so that callers can
+// wait until a change has taken effect. The configFeed (Server.feed) sends these resources and knows each client's
+// progress with them. Routes are tracked per virtual host, which holds all routes for one host name. Acknowledgements
+// of endpoints are tracked separately, in package ledger.
 type clientGroup struct {
 	clusters, hosts typeState
 	clients         []*ledger.Account
-	unrouted        map[string]struct{} // Services whose cluster or routes these clients have not accepted yet.
+	// The services that these clients cannot send requests to yet, because they lack the cluster or a virtual host.
+	unrouted map[string]struct{}
 }
 
-// typeState holds the resources of one type that a client has, and those that it should have.
+// typeState holds the resources of one xDS type (clusters or virtual hosts) that a client has, and those that it should
+// have.
 type typeState struct {
 	subscribed bool
 	has, want  routing.Set
@@ -34,8 +39,9 @@ type groupCache struct {
 	list       []*clientGroup
 }
 
-// RouteAckStatus returns how many clients subscribe to the routes of a host, and how many of them have acknowledged the
-// current routes, or their removal. Clients that have never been allowed to read the target services are not counted.
+// RouteAckStatus returns how many clients subscribe to the virtual host that contains the route, and how many of them
+// have acknowledged its current version, or its removal. A client is not counted if it neither has nor should have the
+// virtual host, for example because the access policy hides the route's services from it.
 func (s *Server) RouteAckStatus(r fleet.Route) ledger.AckStatus {
 	return s.configAckStatus(r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState { return c.hosts })
 }
@@ -47,10 +53,13 @@ func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
 	})
 }
 
-// configAckStatus counts the clients that have the desired version of the named cluster or virtual host. The routing
-// table is built in the background and may lag behind the latest snapshot. tableIsCurrent must be true only if it
-// already contains the newest version of the resource. The groups are read after that check, so they are at least as
-// recent.
+// configAckStatus counts the clients that have the desired version of the named cluster or virtual host. stateOf
+// selects which of the two types is meant.
+//
+// The desired versions come from the routing table, which is built in the background and may lag behind the latest
+// snapshot. tableIsCurrent says whether the table already has the newest version of the resource. If it does not, every
+// subscriber counts as behind. Callers compute tableIsCurrent before this function reads the groups, so the groups
+// cannot come from an older table than the one that was checked.
 func (s *Server) configAckStatus(
 	name string,
 	tableIsCurrent bool,
@@ -75,8 +84,9 @@ func (s *Server) configAckStatus(
 	return status
 }
 
-// ServiceAcks returns what the clients of a service have acknowledged. A client that subscribes to clusters or routes
-// counts as behind on a new service until it has accepted those too.
+// ServiceAcks returns a snapshot from which the AckStatus of each endpoint of a service can be read. A client that gets
+// its clusters or routes from this server counts as behind on a new service until it has accepted those too, because it
+// cannot use the endpoints before then.
 func (s *Server) ServiceAcks(service string) ledger.ServiceAcks {
 	var unrouted []*ledger.Account
 	for _, group := range s.feed.clientGroups() {
@@ -117,9 +127,8 @@ func (f *configFeed) computeGroups() []*clientGroup {
 	return list
 }
 
-// findUnrouted computes the services that the group's clients cannot route to yet. If a route to several services is
-// waiting for the cluster of one of them, the other services are not counted as unrouted, because they may have routes
-// of their own.
+// findUnrouted fills in g.unrouted. A service is unrouted if the clients lack its cluster, or lack a virtual host that
+// routes to it. An outdated version of either is good enough.
 func (g *clientGroup) findUnrouted() {
 	clusters, _ := g.clusters.want.Diff(g.clusters.has)
 	for _, r := range clusters {
@@ -140,8 +149,8 @@ func (g *clientGroup) findUnrouted() {
 	}
 }
 
-// wildcardStates returns the client's state for clusters and for routes. Clusters that are subscribed by name are not
-// included.
+// wildcardStates returns the client's state for clusters and for virtual hosts. Clusters that are subscribed by name
+// are not included.
 func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, hosts typeState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -79,7 +79,7 @@ func (a *authorizer) removeStream(s *stream) {
 	delete(a.streams, s)
 }
 
-// run applies policy changes to all streams until ctx is done, and calls changed after each of them.
+// run applies policy changes to all streams until ctx is done, and calls onPolicyChange after each change.
 func (a *authorizer) run(ctx context.Context, changed func()) {
 	if a.policy == nil {
 		return

@@ -92,7 +92,8 @@ func (r requestInfo) withErrorDetail(errorDetail *rpcstatus.Status) requestInfo 
 	return r
 }
 
-// watchConfig opens a watch for clusters, routes or listeners.
+// watchConfig opens a watch for clusters, routes or listeners, and returns the function that cancels it. applyRequest
+// makes the changes to the subscription that are specific to the protocol, and send queues the response.
 func (s *stream) watchConfig(
 	typeURL string,
 	node *corev3.Node,

@@ -15,9 +15,10 @@ var configTypes = [...]string{routing.ClusterURL, routing.ListenerURL, routing.R
 // configTypeNames holds the display names of configTypes, in the same order.
 var configTypeNames = [...]string{"clusters", "listeners", "routes"}
 
-// configSubscriber holds one stream's subscriptions to clusters, listeners and routes, and its progress with each.
-// Whenever the routing table changes or the client answers, the configFeed calls sendIfChanged, which compares what the
-// client should have (desiredResources) with what it has accepted, and sends the next step.
+// configSubscriber holds one stream's subscriptions to clusters, listeners and routes, and its progress with each. The
+// configFeed builds these resources for all clients as a routing table. Whenever the table changes or the client
+// answers, the feed calls sendIfChanged, which compares what the client should have (desiredResources) with what it has
+// accepted, and sends the next step.
 type configSubscriber struct {
 	feed   *configFeed
 	client *ledger.Account
@@ -46,8 +47,8 @@ func (s *configSubscriber) hasSubscribed(typeURL string) bool {
 	return s.subscriptionFor(typeURL).watchCount > 0
 }
 
-// resourcesByName returns the resources for a subscription that is not a wildcard. It reuses the resources in before,
-// the previous result, because building clusters for 10,000 names takes a second.
+// resourcesByName returns the resources for a subscription that is not a wildcard. It reuses the resources in
+// previousResult, because building clusters for 10,000 names takes a second.
 func (s *configSubscriber) resourcesByName(
 	sel selection,
 	table *routing.Table,
@@ -203,7 +204,7 @@ type configResponse struct {
 	warming []string
 }
 
-// buildResponse returns the response that brings the client to next, and records it as sent.
+// buildResponse returns the response that gives the client the resources in the set next, and records it as sent.
 func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) configResponse {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -210,8 +210,8 @@ func (f *configFeed) offer(s *configSubscriber) {
 	}
 }
 
-// watch applies change to a subscription and opens a watch for it. Unless the watch is canceled, send is called, either
-// immediately or when there is something to send.
+// watch calls applyRequest to update a subscription, and opens a watch for it. Unless the watch is canceled, it calls
+// the send function, either immediately or when there is something to send.
 func (f *configFeed) watch(
 	s *configSubscriber,
 	typeURL string,

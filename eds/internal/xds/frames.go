@@ -31,7 +31,8 @@ const (
 	flagPadded            = 0x8
 	budgetTimeout         = 5 * time.Second // How long a read waits for room in the budget.
 	maxIncompleteMessages = 100_000         // Maximum number of streams with an incomplete message on one connection.
-	maxBudgetWaiters      = 10_000          // Maximum number of connections and polls that may wait for the budget.
+	// Maximum number of gRPC connections and REST requests, which share the budget, that may wait for it.
+	maxBudgetWaiters = 10_000
 )
 
 var errTooManyIncomplete = errors.New("too many incomplete messages on one connection")

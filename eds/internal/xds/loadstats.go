@@ -104,7 +104,8 @@ func (s *Server) receiveReports(
 	}
 }
 
-// loadReporter holds the state of one load reporting stream.
+// loadReporter holds the state of one load reporting stream, on which a client periodically reports how many requests
+// it has completed and has in flight for each endpoint.
 type loadReporter struct {
 	server          *Server
 	id              string // The ID in the client's certificate, or else its node ID.

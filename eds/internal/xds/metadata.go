@@ -17,8 +17,8 @@ const (
 	fieldMapKey        = protowire.Number(1) // The key of a map entry.
 )
 
-// readMetadata extracts rollcall's settings from a node's encoded metadata, and merges them into before. It skips all
-// other keys, where users often store a lot of data.
+// readMetadata extracts rollcall's settings from a node's encoded metadata, and adds them to mergeInto, which may be
+// nil. It skips all other keys, where users often store a lot of data.
 func readMetadata(b []byte, before *structpb.Struct) (*structpb.Struct, error) {
 	ours := before
 	for len(b) > 0 {

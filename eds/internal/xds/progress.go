@@ -73,8 +73,8 @@ func (p *progress) pruneRejected(want routing.Set) {
 	})
 }
 
-// recordSent records a response that brings the client to next. It returns the changes that a delta response must
-// contain, allowing for the client having applied any part of the earlier responses.
+// recordSent records a response that gives the client the resources in the set next. It returns the changes that a
+// delta response must contain, allowing for the client having applied any part of the earlier responses.
 func (p *progress) recordSent(next routing.Set) (changed []*routing.Resource, removed []string) {
 	if p.sent.Version != p.accepted.Version {
 		p.addUnaccepted(p.sent) // The previous response was never answered.

@@ -44,12 +44,16 @@ type requestFields struct {
 }
 
 var (
+	// The fields of a DiscoveryRequest. The strings are version_info, type_url and response_nonce, and the list is
+	// resource_names.
 	sotwFields = requestFields{
 		node:         2,
 		errorDetail:  6,
 		stringFields: []protowire.Number{1, 4, 5},
 		listFields:   []protowire.Number{3},
 	}
+	// The fields of a DeltaDiscoveryRequest. The strings are type_url and response_nonce. The lists are the names to
+	// subscribe to, the names to unsubscribe from, and initial_resource_versions.
 	deltaFields = requestFields{
 		node:         1,
 		errorDetail:  7,
@@ -174,7 +178,7 @@ const (
 )
 
 // readNode decodes a node's ID, its locality, rollcall's settings in its metadata and, for gRPC clients, its user
-// agent. It merges them into before, which may be nil.
+// agent. It adds them to mergeInto, which may be nil.
 func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 	n := before
 	if n == nil {
@@ -213,7 +217,7 @@ func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 	return n, nil
 }
 
-// readErrorDetail decodes the code and message of an error detail, and merges them into before, which may be nil.
+// readErrorDetail decodes the code and message of an error detail, and adds them to mergeInto, which may be nil.
 func readErrorDetail(b []byte, before *status.Status) (*status.Status, error) {
 	s := before
 	if s == nil {

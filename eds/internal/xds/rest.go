@@ -166,7 +166,8 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 		// The removal of endpoints does not wait for REST clients, so CheckDeparturesSoon is not needed.
 		s.ledger.Signal()
 	}
-	if q.version != "" && q.version != current.Version { // The client has an older version.
+	// The client has an older version, so it must first see the removed endpoints as unhealthy.
+	if q.version != "" && q.version != current.Version {
 		current.RebuildWithDeparted(c.Acks.AckedSeq, time.Now())
 	}
 	c.Acks.RecordPollResponse(q.version, current.LedgerEntry(""))

@@ -18,7 +18,8 @@ import (
 )
 
 // registerDiscovery registers the aggregated discovery service, the discovery service for each resource type, and the
-// load reporting service.
+// load reporting service. The discovery services below all use the same handlers, and differ only in the transport name
+// and the resource type URL (such as routing.ClusterURL) that they pass on.
 func (s *Server) registerDiscovery(server *grpc.Server) {
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, aggregatedService{server: s})
 	endpointservicev3.RegisterEndpointDiscoveryServiceServer(server, endpointService{server: s})

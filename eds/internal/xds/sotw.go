@@ -68,12 +68,12 @@ func (s *stream) mayFollowClusterUpdate(nameCount int) bool {
 	return nameCount == len(s.subscribed.names) || s.config == nil || !s.config.hasSubscribed(routing.ClusterURL)
 }
 
-// adoptPendingNonce handles a request that the client sent before it received the latest response. latest is that
+// adoptPendingNonce handles a request that the client sent before it received the latest response. pendingNonce is that
 // response's nonce, or "" if the response has been answered, in which case adoptPendingNonce does nothing and returns
 // false.
 //
-// go-control-plane would ignore such a request as stale, so its nonce is replaced with latest. The request must not be
-// lost, because it may be the client's last: gRPC clients do not answer a response of a type that they no longer
+// go-control-plane would ignore such a request as stale, so its nonce is replaced with pendingNonce. The request must
+// not be lost, because it may be the client's last: gRPC clients do not answer a response of a type that they no longer
 // subscribe to.
 func (s *stream) adoptPendingNonce(req *discoveryv3.DiscoveryRequest, latest string) bool {
 	if latest == "" {

@@ -246,14 +246,16 @@ func cooldownAfter(size int, took time.Duration) time.Duration {
 	return min(3*took, time.Second)
 }
 
-// collect gathers the assignments for the response that is about to be sent.
+// collect gathers the assignments for the response that is about to be sent: those of all subscribed services if full
+// is true, and otherwise only those that changed.
 func (s *stream) collect(full bool) resources.Push {
 	s.client.Acks.BeginResponse()
 	s.collected = s.server.cache.Collect(s.watcher, full)
 	return s.collected
 }
 
-// recordSent records in the ledger that the collected assignments are being sent with this nonce.
+// recordSent records in the ledger that the collected assignments are being sent with this nonce. If replaces is true,
+// the response supersedes those that the client has not answered yet.
 func (s *stream) recordSent(nonce string, replaces bool) {
 	s.client.Acks.RecordSent(s.collected.LedgerEntry(nonce), replaces)
 }

@@ -81,7 +81,7 @@ func (s *stream) onUnservedType(typeURL string, node *corev3.Node, names []strin
 		totalLength(slices.Values(names)) > s.server.opts.MaxNameBytes:
 		return nil
 	case delta && len(names) > 0, typeURL == scopesURL && !state.answered:
-		// Scoped routes are requested without names.
+		// Answer a new delta subscription, and the first request for scoped routes, which has no names.
 	case !delta && slices.ContainsFunc(names, isNew):
 	default: // The request is an ACK.
 		return nil
