@@ -18,19 +18,19 @@ import (
 // requested resource names are too many or too long, and refusedMemoryLimit that the memory for reading requests or
 // headers is used up.
 const (
-	refusedClient = "xds_clients"
-	refusedNames  = "xds_names"
-	refusedPolicy = "xds_policy"
-	refusedCert   = "xds_certificate"
-	refusedBytes  = "request_bytes"
-	refusedNode   = "xds_node"
+	refusedTooManyClients = "xds_clients"
+	refusedNameLimit      = "xds_names"
+	refusedPolicy         = "xds_policy"
+	refusedCert           = "xds_certificate"
+	refusedMemoryLimit    = "request_bytes"
+	refusedInvalidNode    = "xds_node"
 
 	refusedHandshake = "xds_tls"
 )
 
 // Refusals lists every reason that Options.Refused can be called with.
 var Refusals = []string{
-	refusedClient, refusedNames, refusedPolicy, refusedCert, refusedBytes, refusedNode, refusedHandshake,
+	refusedTooManyClients, refusedNameLimit, refusedPolicy, refusedCert, refusedMemoryLimit, refusedInvalidNode, refusedHandshake,
 }
 
 // Policy decides which services each client may read. A Policy is immutable, so a policy change is detected by

@@ -17,8 +17,8 @@ import (
 // progress with them. Routes are tracked per virtual host, which holds all routes for one host name. Acknowledgements
 // of endpoints are tracked separately, in package ledger.
 type clientGroup struct {
-	clusters, hosts typeState
-	clients         []*ledger.Account
+	clusters, virtualHosts typeState
+	clients                []*ledger.Account
 	// The services that these clients cannot send requests to yet, because they lack the cluster or a virtual host.
 	unrouted map[string]struct{}
 }
@@ -43,7 +43,7 @@ type groupCache struct {
 // have acknowledged its current version, or its removal. A client is not counted if it neither has nor should have the
 // virtual host, for example because the access policy hides the route's services from it.
 func (s *Server) RouteAckStatus(r fleet.Route) ledger.AckStatus {
-	return s.configAckStatus(r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState { return c.hosts })
+	return s.configAckStatus(r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState { return c.virtualHosts })
 }
 
 // ClusterAckStatus is like RouteAckStatus, for the cluster of a service.
@@ -61,7 +61,7 @@ func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
 // subscriber counts as behind. Callers compute tableIsCurrent before this function reads the groups, so the groups
 // cannot come from an older table than the one that was checked.
 func (s *Server) configAckStatus(
-	name string,
+	resourceName string,
 	tableIsCurrent bool,
 	stateOf func(*clientGroup) typeState,
 ) ledger.AckStatus {
@@ -69,7 +69,7 @@ func (s *Server) configAckStatus(
 	var behind []*ledger.Account
 	for _, group := range s.feed.clientGroups() {
 		state := stateOf(group)
-		want, has := state.want.Find(name), state.has.Find(name)
+		want, has := state.want.Find(resourceName), state.has.Find(resourceName)
 		switch {
 		case !state.subscribed || tableIsCurrent && want == nil && has == nil:
 			continue
@@ -111,14 +111,14 @@ func (f *configFeed) computeGroups() []*clientGroup {
 	table, list := f.latestTable(), []*clientGroup{}
 	byKey := make(map[[2][2]string]*clientGroup)
 	for _, s := range f.subscribers() {
-		clusters, hosts := s.wildcardStates(table)
-		if !clusters.subscribed && !hosts.subscribed {
+		clusters, virtualHosts := s.wildcardStates(table)
+		if !clusters.subscribed && !virtualHosts.subscribed {
 			continue
 		}
-		key := [2][2]string{clusters.key(), hosts.key()}
+		key := [2][2]string{clusters.key(), virtualHosts.key()}
 		group := byKey[key]
 		if group == nil {
-			group = &clientGroup{clusters: clusters, hosts: hosts, unrouted: make(map[string]struct{})}
+			group = &clientGroup{clusters: clusters, virtualHosts: virtualHosts, unrouted: make(map[string]struct{})}
 			group.findUnrouted()
 			byKey[key], list = group, append(list, group)
 		}
@@ -130,35 +130,35 @@ func (f *configFeed) computeGroups() []*clientGroup {
 // findUnrouted fills in g.unrouted. A service is unrouted if the clients lack its cluster, or lack a virtual host that
 // routes to it. An outdated version of either is good enough.
 func (g *clientGroup) findUnrouted() {
-	clusters, _ := g.clusters.want.Diff(g.clusters.has)
-	for _, r := range clusters {
+	pendingClusters, _ := g.clusters.want.Diff(g.clusters.has)
+	for _, r := range pendingClusters {
 		if g.clusters.has.Find(r.Name) == nil {
 			g.unrouted[r.Name] = struct{}{}
 		}
 	}
-	var unrouted []string
-	hosts, _ := g.hosts.want.Diff(g.hosts.has)
-	for _, r := range hosts {
+	var awaitingRoute []string
+	pendingVirtualHosts, _ := g.virtualHosts.want.Diff(g.virtualHosts.has)
+	for _, r := range pendingVirtualHosts {
 		lacksCluster := func(service string) bool { _, lacks := g.unrouted[service]; return lacks }
-		if g.hosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, lacksCluster) {
-			unrouted = append(unrouted, r.Clusters...)
+		if g.virtualHosts.has.Find(r.Name) == nil && !slices.ContainsFunc(r.Clusters, lacksCluster) {
+			awaitingRoute = append(awaitingRoute, r.Clusters...)
 		}
 	}
-	for _, service := range unrouted {
+	for _, service := range awaitingRoute {
 		g.unrouted[service] = struct{}{}
 	}
 }
 
 // wildcardStates returns the client's state for clusters and for virtual hosts. Clusters that are subscribed by name
 // are not included.
-func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, hosts typeState) {
+func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, virtualHosts typeState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if sub := s.subscriptionFor(routing.ClusterURL); sub.all {
 		clusters = typeState{true, sub.inUse(), s.desiredResources(table, sub)}
 	}
 	if sub := s.subscriptionFor(routing.RoutesURL); sub.includesRoutes() {
-		hosts = typeState{true, sub.accepted, s.desiredResources(table, sub)}
+		virtualHosts = typeState{true, sub.accepted, s.desiredResources(table, sub)}
 	}
-	return clusters, hosts
+	return clusters, virtualHosts
 }

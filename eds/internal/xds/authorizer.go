@@ -80,7 +80,7 @@ func (a *authorizer) removeStream(s *stream) {
 }
 
 // run applies policy changes to all streams until ctx is done, and calls onPolicyChange after each change.
-func (a *authorizer) run(ctx context.Context, changed func()) {
+func (a *authorizer) run(ctx context.Context, onPolicyChange func()) {
 	if a.policy == nil {
 		return
 	}
@@ -95,7 +95,7 @@ func (a *authorizer) run(ctx context.Context, changed func()) {
 		if policy := a.policy(); policy != last {
 			last = policy
 			a.applyPolicy(policy)
-			changed()
+			onPolicyChange()
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (s *Server) reportDenied(id string, services []string, why string) {
 	if len(services) == 0 {
 		return
 	}
-	reason := refusedNames
+	reason := refusedNameLimit
 	if why == deniedByPolicy {
 		reason = refusedPolicy
 	}

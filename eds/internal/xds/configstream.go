@@ -98,7 +98,7 @@ func (s *stream) watchConfig(
 	typeURL string,
 	node *corev3.Node,
 	sub cachev3.Subscription,
-	change func(*configSubscription),
+	applyRequest func(*configSubscription),
 	send func(routing.Set),
 ) (func(), error) {
 	sel := selection{typeURL: typeURL, all: sub.IsWildcard(), names: slices.Sorted(maps.Keys(sub.SubscribedResources()))}
@@ -117,10 +117,10 @@ func (s *stream) watchConfig(
 	case routing.RoutesURL:
 		s.warnUnknownRoutes(sel.names)
 	}
-	prepared := s.config.prepare(sel, s.server.feed.latestTable())
+	storePrepared := s.config.prepare(sel, s.server.feed.latestTable())
 	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(config *configSubscription) {
-		prepared(config)
-		change(config)
+		storePrepared(config)
+		applyRequest(config)
 	}, send), nil
 }
 

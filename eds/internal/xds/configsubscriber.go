@@ -53,15 +53,15 @@ func (s *configSubscriber) resourcesByName(
 	sel selection,
 	table *routing.Table,
 	mayRead func(service string) bool,
-	before routing.Set,
+	previousResult routing.Set,
 ) routing.Set {
 	switch {
 	case sel.typeURL == routing.ClusterURL && s.isGRPC: // Every target gets a cluster, even if it has no endpoints.
-		return routing.APIClusters(sel.names, before)
+		return routing.APIClusters(sel.names, previousResult)
 	case sel.typeURL == routing.ClusterURL:
-		return table.NamedClusters(sel.names, mayRead, before)
+		return table.NamedClusters(sel.names, mayRead, previousResult)
 	case s.isGRPC:
-		return routing.APIListeners(sel.names, before)
+		return routing.APIListeners(sel.names, previousResult)
 	default:
 		return s.listeners.Only(sel.names)
 	}

@@ -215,13 +215,13 @@ func (f *configFeed) offer(s *configSubscriber) {
 func (f *configFeed) watch(
 	s *configSubscriber,
 	typeURL string,
-	change func(*configSubscription),
+	applyRequest func(*configSubscription),
 	send func(routing.Set),
 ) (cancel func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sub := s.subscriptionFor(typeURL)
-	change(sub)
+	applyRequest(sub)
 	sub.send = send
 	sub.watchCount++
 	f.noteProgress()

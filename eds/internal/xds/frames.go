@@ -72,9 +72,9 @@ type meteredConn struct {
 	onRefused func()
 	onPingAck func() // Called for each ping ACK. It may be nil.
 	// The client's machine, whose share of the budget is limited. See fleet.Party.
-	party  netip.Addr
-	ctx    context.Context // Canceled by Close.
-	cancel context.CancelFunc
+	machine netip.Addr
+	ctx     context.Context // Canceled by Close.
+	cancel  context.CancelFunc
 
 	// These fields belong to the goroutine that calls Read.
 	skip     int // Number of upcoming bytes that are neither a frame header nor message data.
@@ -90,11 +90,11 @@ type meteredConn struct {
 
 // dataFrame describes the DATA frame whose payload is being read.
 type dataFrame struct {
-	remaining int // Payload bytes that have not been read yet.
-	stream    uint32
-	flags     byte
-	padded    bool // True until the first byte, which holds the padding length, has been read.
-	padding   int
+	remaining         int // Payload bytes that have not been read yet.
+	stream            uint32
+	flags             byte
+	awaitingPadLength bool // True until the first byte, which holds the padding length, has been read.
+	padding           int
 }
 
 // partialMessage describes a gRPC message that has not arrived completely.
@@ -109,7 +109,7 @@ func newMeteredConn(conn net.Conn, budget *fairsem.Semaphore, onRefused func()) 
 		Conn:      conn,
 		budget:    budget,
 		onRefused: onRefused,
-		party:     fleet.PartyOf(conn.RemoteAddr().String()),
+		machine:   fleet.PartyOf(conn.RemoteAddr().String()),
 		skip:      len(http2Preface),
 		messages:  make(map[uint32]*partialMessage),
 	}
@@ -135,7 +135,7 @@ func (c *meteredConn) Close() error {
 	c.mu.Lock()
 	c.closed = true
 	if c.reserved > 0 {
-		c.budget.Release(c.party, c.reserved)
+		c.budget.Release(c.machine, c.reserved)
 		c.reserved = 0
 	}
 	c.mu.Unlock()
@@ -144,7 +144,7 @@ func (c *meteredConn) Close() error {
 
 // reserve takes n bytes from the budget, and waits for them if necessary.
 func (c *meteredConn) reserve(n int) error {
-	if err := c.budget.Acquire(c.ctx, c.party, int64(n)); err != nil {
+	if err := c.budget.Acquire(c.ctx, c.machine, int64(n)); err != nil {
 		if c.ctx.Err() == nil {
 			c.onRefused()
 		}
@@ -153,7 +153,7 @@ func (c *meteredConn) reserve(n int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		c.budget.Release(c.party, int64(n))
+		c.budget.Release(c.machine, int64(n))
 		return net.ErrClosed
 	}
 	c.reserved += int64(n)
@@ -164,7 +164,7 @@ func (c *meteredConn) release(n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n > 0 && !c.closed {
-		c.budget.Release(c.party, n)
+		c.budget.Release(c.machine, n)
 		c.reserved -= n
 	}
 }
@@ -202,10 +202,10 @@ func (c *meteredConn) beginFrame() {
 	switch h[3] {
 	case frameData:
 		c.frame = dataFrame{
-			remaining: length,
-			flags:     h[4],
-			stream:    stream,
-			padded:    h[4]&flagPadded != 0,
+			remaining:         length,
+			flags:             h[4],
+			stream:            stream,
+			awaitingPadLength: h[4]&flagPadded != 0,
 		}
 		if length == 0 {
 			c.endFrame()
@@ -227,8 +227,8 @@ func frameLength(head []byte) int { return int(head[0])<<16 | int(head[1])<<8 | 
 // parsePayload consumes part of a DATA frame's payload, and returns the number of bytes consumed.
 func (c *meteredConn) parsePayload(b []byte) (int, error) {
 	f := &c.frame
-	if f.padded {
-		f.padded, f.padding = false, int(b[0])
+	if f.awaitingPadLength {
+		f.awaitingPadLength, f.padding = false, int(b[0])
 		if f.remaining--; f.remaining == 0 {
 			c.endFrame()
 		}

@@ -68,7 +68,7 @@ func FuzzFrames(f *testing.F) {
 			t.Error("what is read is not what was sent")
 		}
 		must(t, m.Close())
-		if err := room.Acquire(t.Context(), m.party, 1<<20); err != nil {
+		if err := room.Acquire(t.Context(), m.machine, 1<<20); err != nil {
 			t.Errorf("something is kept: %v", err)
 		}
 	})

@@ -30,7 +30,7 @@ func (s *Server) limitHeaders() grpc.StreamServerInterceptor {
 		address, _ := peerOf(stream.Context())
 		from := fleet.PartyOf(address)
 		if budget.Acquire(stream.Context(), from, size) != nil {
-			s.opts.Refused(refusedBytes)
+			s.opts.Refused(refusedMemoryLimit)
 			return status.Errorf(codes.ResourceExhausted,
 				"stream headers are using too much memory: send less than %d bytes of headers", freeHeaderBytes)
 		}

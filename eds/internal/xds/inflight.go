@@ -35,13 +35,13 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // unhealthy. That is not guaranteed for an Envoy that receives only a subset (a part) of the service. Other clients
 // count by locality, or do not report at all.
 func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
-	confirmedIdle, lingering := s.loads.ConfirmedIdle(e), make(map[bool]bool)
+	confirmedIdle, lingersByNoPanic := s.loads.ConfirmedIdle(e), make(map[bool]bool)
 	for _, noPanic := range []bool{false, true} {
-		lingering[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
+		lingersByNoPanic[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
 	for _, sub := range s.ledger.ListSubscribers(e.Service) {
-		if confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}] && lingering[sub.NoPanic] &&
+		if confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}] && lingersByNoPanic[sub.NoPanic] &&
 			!sub.HasPart() && e.ServedSince.After(sub.Since.Add(clusterWarmupTime)) {
 			continue
 		}

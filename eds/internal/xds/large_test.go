@@ -37,8 +37,8 @@ func TestSubscriptionTo100000NamesIsRefusedAndKeepsNoMemory(t *testing.T) {
 				time.Sleep(time.Millisecond) // This paces the poll.
 			}
 			entries, _ := s.cache.Size()
-			if entries > 1 || len(s.ledger.Clients()) > 0 || refused.of(refusedNames) != 1 {
-				t.Errorf("%d names and %d clients are kept, %d refusals counted", entries, len(s.ledger.Clients()), refused.of(refusedNames))
+			if entries > 1 || len(s.ledger.Clients()) > 0 || refused.of(refusedNameLimit) != 1 {
+				t.Errorf("%d names and %d clients are kept, %d refusals counted", entries, len(s.ledger.Clients()), refused.of(refusedNameLimit))
 			}
 		})
 	}

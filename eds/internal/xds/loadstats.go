@@ -47,7 +47,7 @@ func (l loadService) StreamLoadStats(stream loadstatsv3.LoadReportingService_Str
 	r := loadReporter{
 		server:          l.server,
 		id:              id,
-		from:            fleet.PartyOf(address),
+		machine:         fleet.PartyOf(address),
 		requestInterval: intervals.Put,
 		loadReport:      loadReport{buffers: &l.server.reportBuffers},
 	}
@@ -109,7 +109,7 @@ func (s *Server) receiveReports(
 type loadReporter struct {
 	server          *Server
 	id              string // The ID in the client's certificate, or else its node ID.
-	from            netip.Addr
+	machine         netip.Addr
 	requestInterval func(every time.Duration)
 	client          *loadstats.Client // Nil until the client has sent its node.
 	lastMessage     time.Time         // When the client last sent a message.
@@ -143,7 +143,7 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 		return nil
 	}
 	if err := checkNode(r.node.GetId()); err != nil {
-		r.server.opts.Refused(refusedNode)
+		r.server.opts.Refused(refusedInvalidNode)
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	r.id = cmp.Or(r.id, r.node.GetId())
@@ -151,7 +151,7 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 	r.client = r.server.loads.Join(sanitize.Shorten(r.node.GetId(), ledger.MaxNode), fleet.Locality{
 		Region: locality.GetRegion(),
 		Zone:   locality.GetZone(),
-	}, r.from, r.requestInterval, r.lastMessage)
+	}, r.machine, r.requestInterval, r.lastMessage)
 	r.client.SetCountingMode(r.counting)
 	return nil
 }

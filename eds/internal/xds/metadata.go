@@ -19,8 +19,8 @@ const (
 
 // readMetadata extracts rollcall's settings from a node's encoded metadata, and adds them to mergeInto, which may be
 // nil. It skips all other keys, where users often store a lot of data.
-func readMetadata(b []byte, before *structpb.Struct) (*structpb.Struct, error) {
-	ours := before
+func readMetadata(b []byte, mergeInto *structpb.Struct) (*structpb.Struct, error) {
+	ours := mergeInto
 	for len(b) > 0 {
 		entry, err := nextField(b)
 		if err != nil {

@@ -58,8 +58,8 @@ func (p *progress) planNext(want routing.Set, mustWait func(*routing.Resource) b
 		}
 	})
 	// A partial first response would remove resources that the client got from another server.
-	first := p.accepted.Version == ""
-	if first && (waiting || want.Version == p.rejectedResponse && !p.mustRespond) {
+	isFirstResponse := p.accepted.Version == ""
+	if isFirstResponse && (waiting || want.Version == p.rejectedResponse && !p.mustRespond) {
 		return next, false
 	}
 	return next, p.mustRespond || next.Version != p.sent.Version

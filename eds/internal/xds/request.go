@@ -179,8 +179,8 @@ const (
 
 // readNode decodes a node's ID, its locality, rollcall's settings in its metadata and, for gRPC clients, its user
 // agent. It adds them to mergeInto, which may be nil.
-func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
-	n := before
+func readNode(b []byte, mergeInto *corev3.Node) (*corev3.Node, error) {
+	n := mergeInto
 	if n == nil {
 		n = &corev3.Node{}
 	}
@@ -218,8 +218,8 @@ func readNode(b []byte, before *corev3.Node) (*corev3.Node, error) {
 }
 
 // readErrorDetail decodes the code and message of an error detail, and adds them to mergeInto, which may be nil.
-func readErrorDetail(b []byte, before *status.Status) (*status.Status, error) {
-	s := before
+func readErrorDetail(b []byte, mergeInto *status.Status) (*status.Status, error) {
+	s := mergeInto
 	if s == nil {
 		s = &status.Status{}
 	}

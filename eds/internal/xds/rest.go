@@ -69,13 +69,13 @@ func (s *Server) serveREST(w http.ResponseWriter, r *http.Request, api restAPI) 
 		writeError(w, http.StatusUnauthorized, err)
 		return
 	}
-	c, ok := s.ledger.Poll(api.poller(req, r.RemoteAddr), r.RemoteAddr, time.Now())
+	c, admitted := s.ledger.Poll(api.poller(req, r.RemoteAddr), r.RemoteAddr, time.Now())
 	if err := s.authorizePoll(c, cmp.Or(id, req.GetNode().GetId()), req); err != nil {
 		writeError(w, http.StatusForbidden, err)
 		return
 	}
-	if !ok {
-		s.opts.Refused(refusedClient)
+	if !admitted {
+		s.opts.Refused(refusedTooManyClients)
 		writeError(w, http.StatusServiceUnavailable, errTooManyPollers)
 		return
 	}

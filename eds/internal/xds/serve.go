@@ -100,7 +100,7 @@ func (s *Server) newGRPCServer(ctx context.Context) *grpc.Server {
 	}
 	server := grpc.NewServer(
 		grpc.Creds(meteredCredentials{
-			transport, s.requestBudget, func() { s.opts.Refused(refusedBytes) },
+			transport, s.requestBudget, func() { s.opts.Refused(refusedMemoryLimit) },
 			certs.NewFailures("xds", s.logger, func() { s.opts.Refused(refusedHandshake) }),
 		}),
 		grpc.ForceServerCodecV2(newCodec(s.opts.MaxNames)),
@@ -152,7 +152,7 @@ func (s *Server) serveStream(ctx context.Context, transport, typeURL string, han
 	}
 	c, ok := s.ledger.Open(transport, address, time.Now())
 	if !ok {
-		s.opts.Refused(refusedClient)
+		s.opts.Refused(refusedTooManyClients)
 		s.logRefusal("stream refused: too many clients, in total or from this address",
 			"peer", address, "max", s.opts.MaxClients)
 		return status.Errorf(codes.ResourceExhausted,
@@ -229,7 +229,7 @@ func (s *Server) limitAuxiliaryStreams() grpc.StreamServerInterceptor {
 		address, _ := peerOf(stream.Context())
 		from := fleet.PartyOf(address)
 		if budget.Acquire(stream.Context(), from, 1) != nil {
-			s.opts.Refused(refusedClient)
+			s.opts.Refused(refusedTooManyClients)
 			return status.Errorf(codes.ResourceExhausted,
 				"too many streams of this kind: at most %d are allowed, at most a quarter of them from one address",
 				budget.Total)

@@ -75,11 +75,11 @@ func (s *stream) mayFollowClusterUpdate(nameCount int) bool {
 // go-control-plane would ignore such a request as stale, so its nonce is replaced with pendingNonce. The request must
 // not be lost, because it may be the client's last: gRPC clients do not answer a response of a type that they no longer
 // subscribe to.
-func (s *stream) adoptPendingNonce(req *discoveryv3.DiscoveryRequest, latest string) bool {
-	if latest == "" {
+func (s *stream) adoptPendingNonce(req *discoveryv3.DiscoveryRequest, pendingNonce string) bool {
+	if pendingNonce == "" {
 		return false
 	}
-	req.ResponseNonce = latest
+	req.ResponseNonce = pendingNonce
 	return true
 }
 

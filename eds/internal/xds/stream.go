@@ -158,7 +158,7 @@ func checkNode(id string) error {
 // request on a stream has to contain the node.
 func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	if err := checkNode(node.GetId()); err != nil {
-		s.server.opts.Refused(refusedNode)
+		s.server.opts.Refused(refusedInvalidNode)
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
 	agent := node.GetUserAgentName()
@@ -219,7 +219,7 @@ func (s *stream) stageSubscription(req stagedRequest) error {
 func (s *stream) checkNameLimits(count, size int) error {
 	if err := errors.Join(checkCount(count, s.server.opts.MaxNames),
 		checkSize(size, s.server.opts.MaxNameBytes)); err != nil {
-		s.server.opts.Refused(refusedNames)
+		s.server.opts.Refused(refusedNameLimit)
 		return status.Error(codes.InvalidArgument, err.Error())
 	}
 	return nil

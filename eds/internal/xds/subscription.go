@@ -15,7 +15,7 @@ type nameListCache struct {
 	mu   sync.Mutex
 	list resources.Names
 
-	before, added, result resources.Names // The arguments and the result of the latest call to union.
+	unionBase, unionAdded, unionResult resources.Names // The arguments and the result of the latest call to union.
 }
 
 // intern returns a list equal to l, which is shared with other streams if possible.
@@ -35,10 +35,10 @@ func (c *nameListCache) union(l, added resources.Names) resources.Names {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !slices.Equal(c.before, l) || !slices.Equal(c.added, added) {
-		c.before, c.added, c.result = l, added, l.Union(added)
+	if !slices.Equal(c.unionBase, l) || !slices.Equal(c.unionAdded, added) {
+		c.unionBase, c.unionAdded, c.unionResult = l, added, l.Union(added)
 	}
-	return c.result
+	return c.unionResult
 }
 
 // subscription holds the services whose endpoints a stream subscribes to. As the xDS protocol specifies, a request
