@@ -53,6 +53,7 @@ func (s *Server) authorize(id string, names []string) error {
 	for _, name := range names {
 		if !policy.Allows(id, name) {
 			s.opts.Refused(refusedPolicy)
+			// The limit on the length of node IDs also serves to keep other text from a client short.
 			s.logRefusal("client may not read a service",
 				"id", sanitize.Shorten(id, ledger.MaxNode), "service", sanitize.Shorten(name, ledger.MaxNode))
 			return fmt.Errorf("%q may not read service %q: the policy of this EDS server does not allow it",

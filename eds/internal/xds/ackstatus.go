@@ -130,12 +130,18 @@ func (f *configFeed) computeGroups() []*clientGroup {
 // findUnrouted fills in g.unrouted. A service is unrouted if the clients lack its cluster, or lack a virtual host that
 // routes to it. An outdated version of either is good enough.
 func (g *clientGroup) findUnrouted() {
+	// Diff returns the resources that are new or changed for the clients. Its second result, the removals, does not
+	// matter here.
 	pendingClusters, _ := g.clusters.want.Diff(g.clusters.has)
 	for _, r := range pendingClusters {
 		if g.clusters.has.Find(r.Name) == nil {
 			g.unrouted[r.Name] = struct{}{}
 		}
 	}
+	// A virtual host is held back until the clients have all its clusters. Suppose that it routes to services A and B,
+	// and only A's cluster is missing. A is already marked, and B must not be, because B may be reachable through
+	// another virtual host. Such virtual hosts are therefore skipped. The results go into a separate list, so that
+	// during the loop g.unrouted holds only the services with a missing cluster.
 	var awaitingRoute []string
 	pendingVirtualHosts, _ := g.virtualHosts.want.Diff(g.virtualHosts.has)
 	for _, r := range pendingVirtualHosts {
@@ -154,6 +160,8 @@ func (g *clientGroup) findUnrouted() {
 func (s *configSubscriber) wildcardStates(table *routing.Table) (clusters, virtualHosts typeState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Envoy applies the valid clusters even of a response that it rejects, which inUse allows for. It applies routes
+	// all or nothing, so only the accepted ones count.
 	if sub := s.subscriptionFor(routing.ClusterURL); sub.all {
 		clusters = typeState{true, sub.inUse(), s.desiredResources(table, sub)}
 	}

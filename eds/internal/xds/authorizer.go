@@ -108,6 +108,7 @@ func (a *authorizer) applyPolicy(policy Policy) {
 		before := s.client.Acks.SetAccessCheck(check)
 		var lost []string
 		a.cache.RecheckAccess(s.watcher, func(service string) bool {
+			// An access check returns the reason for a denial, so "" means that access is allowed.
 			had, has := before(service) == "", check(service) == ""
 			if had && !has {
 				lost = append(lost, service)

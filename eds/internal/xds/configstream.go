@@ -75,6 +75,7 @@ func (s *stream) recordVerdict(r *requestInfo) {
 		r.verdict, r.reason = verdictSubscribe, ""
 	}
 	version, names := s.config.recordVerdict(r.typeURL, r.verdict == verdictNACK, r.reason)
+	// The request has the nonce of the pending response, so if it is not a NACK, it is an ACK.
 	if r.verdict == verdictSubscribe {
 		r.verdict = verdictACK
 		return

@@ -172,8 +172,10 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 	s.trackRouteDelay(sub, delayed, now)
 	switch {
 	case !ok && len(sub.rejected) < rejectedCount:
+		// There is nothing to send, but a rejected resource is no longer wanted, so stop reporting it.
 		s.updateLedger(sub)
 	case !ok || now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < sub.priorServices:
+		// There is nothing to send, or this server has just started and would take services away from the client.
 	default:
 		sub.send, sub.previousSend, sub.sentAt = nil, send, time.Time{}
 		send(next)
@@ -185,6 +187,7 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 func (s *configSubscriber) trackRouteDelay(sub *configSubscription, delayed bool, now time.Time) {
 	switch {
 	case sub.typeURL != routing.RoutesURL || delayed == !s.routeDelayStart.IsZero():
+		// These are not routes, or the recorded state is already right.
 	case delayed:
 		s.routeDelayStart = now
 		time.AfterFunc(maxRouteDelay, s.feed.routeDelayOver.Set)
@@ -223,6 +226,7 @@ func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) confi
 		}
 		s.client.Acks.RecordClusterUpdates(r.warming, sub.sentAt)
 	case routing.RoutesURL:
+		// Progress is tracked per virtual host, but the client receives them all in one RouteConfiguration.
 		var routes []*routing.Resource
 		if sub.includesRoutes() {
 			routes = s.feed.routeConfigs.get(next, s.visibleTable).Resources

@@ -138,7 +138,7 @@ func (s *stream) OnStreamDeltaResponse(
 		return
 	}
 	if isServed(resp.GetTypeUrl()) {
-		s.recordSent(resp.GetNonce(), false)
+		s.recordSent(resp.GetNonce(), false) // Earlier responses stay pending.
 	}
 }
 
@@ -155,6 +155,6 @@ func (r deltaResponse) GetDeltaRequest() *discoveryv3.DeltaDiscoveryRequest { re
 
 // GetDeltaDiscoveryResponse collects the current assignments. They are added to the message by deltaStream.Send.
 func (r deltaResponse) GetDeltaDiscoveryResponse() (*discoveryv3.DeltaDiscoveryResponse, error) {
-	p := r.stream.collect(false)
+	p := r.stream.collect(false) // Collect only the services that changed.
 	return &discoveryv3.DeltaDiscoveryResponse{SystemVersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Encode()
 }

@@ -165,6 +165,7 @@ func (f *configFeed) applySnapshot(snap *registry.Snapshot) (hasNews bool) {
 		f.generation.Add(1)
 	}
 	hasNews = next != before || f.suspended.Load()
+	// Resume only if no newer snapshot is waiting, because that snapshot may have suspended the feed.
 	if f.newest.Load() == snap {
 		f.suspended.Store(false)
 	}
@@ -230,6 +231,7 @@ func (f *configFeed) watch(
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		// A late cancellation must not close a newer watch.
 		if sub.watchCount == watchCount {
 			sub.send, sub.previousSend = nil, nil
 		}

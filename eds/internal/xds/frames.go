@@ -53,6 +53,8 @@ func (creds meteredCredentials) ServerHandshake(raw net.Conn) (net.Conn, credent
 		creds.failures.Add(raw.RemoteAddr().String(), err.Error())
 		return nil, nil, err
 	}
+	// Two more wrappers use the same hook. prefaceConn reports clients that do not speak HTTP/2, and pingingConn keeps
+	// a busy Envoy from timing out.
 	pinging := &pingingConn{Conn: &prefaceConn{Conn: conn, failures: creds.failures}}
 	metered := newMeteredConn(pinging, creds.budget, creds.onRefused)
 	metered.onPingAck = pinging.onPingAck
@@ -197,6 +199,7 @@ func (c *meteredConn) parseFrames(b []byte) error {
 func (c *meteredConn) beginFrame() {
 	h := c.header
 	c.header = h[:0]
+	// The header has 3 bytes of length, the type (h[3]), the flags (h[4]), a reserved bit and a 31-bit stream ID.
 	length := frameLength(h)
 	stream := binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)
 	switch h[3] {

@@ -21,6 +21,7 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 	for _, sub := range s.ledger.ListSubscribers(e.Service) {
 		reporter := loadstats.Reporter{Node: sub.Node, From: sub.Machine}
 		othersExclude, known := notSentTo[reporter]
+		// A reporter may have several streams, and all of them must exclude the endpoint.
 		notSentTo[reporter] = sub.Excludes(e.Addr) && (othersExclude || !known)
 	}
 	e.NotSentTo = notSentTo
@@ -36,11 +37,15 @@ func (s *Server) Idle(e loadstats.DrainingEndpoint, now time.Time) bool {
 // count by locality, or do not report at all.
 func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr {
 	confirmedIdle, lingersByNoPanic := s.loads.ConfirmedIdle(e), make(map[bool]bool)
+	// Whether the endpoint stays in a client's assignment depends on whether the client has disabled Envoy's panic
+	// threshold, so look up both cases.
 	for _, noPanic := range []bool{false, true} {
 		lingersByNoPanic[noPanic] = s.publisher.IsLingering(e.Service, e.Addr, noPanic)
 	}
 	var machines []netip.Addr
 	for _, sub := range s.ledger.ListSubscribers(e.Service) {
+		// Trust a client that reports no requests only if it still has the endpoint, receives the whole service, and
+		// has not had its cluster replaced since the endpoint went into service.
 		if confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}] && lingersByNoPanic[sub.NoPanic] &&
 			!sub.HasPart() && e.ServedSince.After(sub.Since.Add(clusterWarmupTime)) {
 			continue

@@ -45,6 +45,7 @@ func (p *progress) planNext(want routing.Set, mustWait func(*routing.Resource) b
 	}
 	p.pruneRejected(want)
 	waiting, changes := false, 0
+	// The callback sees each new or changed resource, and returns true to keep it out of the next response.
 	next = want.HoldBack(p.accepted, func(r *routing.Resource) bool {
 		switch {
 		case p.rejected[r.Name] == r.Version:
@@ -102,6 +103,7 @@ func (p *progress) addUnaccepted(s routing.Set) {
 // ack records an ACK of the latest response.
 func (p *progress) ack() {
 	if p.maxChanges > 0 {
+		// A response below the limit held nothing back, so the bisection is over. Otherwise the limit doubles.
 		if changed, _ := p.sent.Diff(p.accepted); len(changed) < p.maxChanges {
 			p.maxChanges = 0
 		}
@@ -122,10 +124,13 @@ func (p *progress) nack(appliesPartially bool) (names []string) {
 		p.rejectedResponse, p.accepted = p.sent.Version, p.sent
 		return names
 	case p.initialVersion != "":
+		// This server does not know what the client has, so it cannot bisect the difference.
 		p.rejectedResponse = p.sent.Version
 	case len(changed) > 1:
+		// Any of the changes may be at fault, so try half of them.
 		p.maxChanges = len(changed) / 2
 	case len(changed) == 1:
+		// The faulty resource has been found.
 		if p.rejected == nil {
 			p.rejected = make(map[string]string)
 		}

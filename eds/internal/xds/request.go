@@ -89,6 +89,7 @@ func requestReader(v any, maxNames int) func([]byte) error {
 // truncateRequest shortens the fields whose length the client controls and that go-control-plane retains until the next
 // request. Any field that is retained must be handled here.
 func truncateRequest(r *discoveryv3.DiscoveryRequest) {
+	// The type URL keeps one byte more than the limit, so that it is later rejected as too long.
 	r.VersionInfo, r.ResponseNonce, r.TypeUrl = sanitize.Clip(r.VersionInfo, maxVersion),
 		sanitize.Clip(r.ResponseNonce, maxNonce), sanitize.Clip(r.TypeUrl, maxTypeURL+1)
 	r.ProtoReflect().SetUnknown(nil)

@@ -151,6 +151,8 @@ type pollQuery struct {
 // server may not know all endpoints yet. It records in the ledger which version the client has, and what it is about to
 // be sent.
 func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources.Push, ready bool) {
+	// A version that this server did not send comes from another server, which may have known more endpoints.
+	// Lookup withholds the response in that case, if this server has only just started.
 	prior := q.version
 	if c.Acks.WasSentVersion(q.version) {
 		prior = ""
@@ -162,6 +164,7 @@ func (s *Server) pollResponse(c *ledger.Account, q pollQuery) (current resources
 	if q.variant.Filter.Version(q.version) == current.Version { // The client has the same endpoints with more metadata.
 		current.Version = q.version
 	}
+	// The argument of LedgerEntry is the nonce, which polls do not have.
 	if c.Acks.AckPoll(q.version, current.LedgerEntry("")) {
 		// The removal of endpoints does not wait for REST clients, so CheckDeparturesSoon is not needed.
 		s.ledger.Signal()

@@ -48,6 +48,7 @@ func (s *stream) OnStreamRequest(_ int64, req *discoveryv3.DiscoveryRequest) err
 		sent, pending := s.client.Acks.Nack(req.GetResponseNonce(), reason, time.Now())
 		r.verdict, r.reason, r.version, r.repeated = verdictNACK, reason, sent.Version, !pending
 	} else if !s.client.Acks.IsPending(req.GetResponseNonce()) {
+		// The request is neither an ACK nor a NACK. It needs a response, unless one is already on its way.
 		s.staged.mustRespond = !s.adoptPendingNonce(req, s.client.Acks.LatestPendingNonce())
 		if s.staged.mustRespond && s.endpointsRequested && s.mayFollowClusterUpdate(len(staged.names)) {
 			s.client.Acks.RecordUnknownClusterUpdate(time.Now())
@@ -133,7 +134,7 @@ func (s *stream) OnStreamResponse(
 		return
 	}
 	if isServed(resp.GetTypeUrl()) {
-		s.recordSent(resp.GetNonce(), true)
+		s.recordSent(resp.GetNonce(), true) // This response replaces all pending responses.
 	}
 }
 
@@ -150,6 +151,6 @@ func (r sotwResponse) GetRequest() *discoveryv3.DiscoveryRequest { return r.req 
 
 // GetDiscoveryResponse collects the current assignments. They are added to the message by sotwStream.Send.
 func (r sotwResponse) GetDiscoveryResponse() (*discoveryv3.DiscoveryResponse, error) {
-	p := r.stream.collect(true)
+	p := r.stream.collect(true) // Collect all subscribed services, not only those that changed.
 	return &discoveryv3.DiscoveryResponse{VersionInfo: p.Version, TypeUrl: assignment.TypeURL}, p.Encode()
 }

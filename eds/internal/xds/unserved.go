@@ -77,12 +77,14 @@ func (s *stream) onUnservedType(typeURL string, node *corev3.Node, names []strin
 	}
 	isNew := func(name string) bool { return !state.names.Has(name) }
 	switch {
+	// An empty response would not help, or the request exceeds the limits.
 	case !acceptsEmptyReply(typeURL, delta), len(names) > s.server.opts.MaxNames,
 		totalLength(slices.Values(names)) > s.server.opts.MaxNameBytes:
 		return nil
 	case delta && len(names) > 0, typeURL == scopesURL && !state.answered:
 		// Answer a new delta subscription, and the first request for scoped routes, which has no names.
 	case !delta && slices.ContainsFunc(names, isNew):
+		// Answer a state-of-the-world request that adds a name.
 	default: // The request is an ACK.
 		return nil
 	}
