@@ -20,9 +20,10 @@ func (s Set) Has(r *Resource) bool {
 	return same != nil && same.Version == r.Version
 }
 
-// HoldBack returns the set with some of its changes postponed. before is what the client has now. A new or changed
-// resource for which shouldHold returns true keeps its version from before, or is omitted if before does not contain
-// it. For example, if before is {A1, B1}, the set is {A2, B2, C1}, and B and C are held, the result is {A2, B1}.
+// HoldBack returns the set with some of its changes postponed. clientSet is what the client has now. A new or changed
+// resource for which shouldHold returns true keeps its version from clientSet, or is omitted if the client does not
+// have it. For example, if clientSet is {A1, B1}, the set is {A2, B2, C1}, and B and C are held, the result is {A2,
+// B1}.
 func (s Set) HoldBack(before Set, shouldHold func(*Resource) bool) Set {
 	if s.Version == before.Version {
 		return s

@@ -27,6 +27,7 @@ func fetchTimeout(services int, previous time.Duration) time.Duration {
 	return max(fetchTimeoutFor(services), min(previous, fetchTimeoutFor(2*services)))
 }
 
+// fetchTimeoutFor returns the timeout without hysteresis: 1 s for up to 100 services, 4 s for up to 400, and so on.
 func fetchTimeoutFor(services int) time.Duration {
 	timeout := time.Second
 	for limit := servicesPerSecond; services > limit; limit *= fetchTimeoutStep {
@@ -44,7 +45,8 @@ const (
 // from a single member.
 type settings struct {
 	name, protocol, policy string
-	near                   zoneaware.Scope
+	// The scope, such as the zone, within which clients prefer endpoints. Empty means the server's default.
+	near zoneaware.Scope
 }
 
 func settingsOf(s *registry.Service) settings {
@@ -70,8 +72,8 @@ type service struct {
 	cluster      *Resource // Nil if Envoy would reject the cluster.
 }
 
-// buildServices builds a service for each entry of list, which is sorted by name. Unchanged services are reused from
-// before.
+// buildServices builds a service for each entry of list, which is sorted by name. It takes unchanged services from the
+// reusable list, which is an earlier result.
 func (bld *builder) buildServices(before []*service, list []settings) []*service {
 	next := make([]*service, len(list))
 	for i, s := range list {

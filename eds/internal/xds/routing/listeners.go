@@ -33,7 +33,7 @@ func Listeners(addrs []netip.AddrPort, subsets [][]string) (Set, error) {
 
 // APIListeners returns the listeners for proxyless gRPC clients, which request them before anything else. Each listener
 // is named after a channel's target, as in "xds:///payments" or "xds:///payments:80", and routes all calls to that
-// service's cluster. Listeners are reused from before, which is an earlier result of APIListeners.
+// service's cluster. Listeners that are in previousResult are reused.
 func APIListeners(targets []string, before Set) Set {
 	var bld builder
 	list := make([]*Resource, 0, len(targets))

@@ -163,7 +163,7 @@ func (s Set) Invalidate(names []string) Set {
 	return SetOf(all)
 }
 
-// Diff returns what a client must receive to get from the set before to this set: the new or changed resources, and the
+// Diff returns what a client that has clientSet must receive to end up with s: the new or changed resources, and the
 // names of the removed resources.
 func (s Set) Diff(before Set) (changed []*Resource, removed []string) {
 	slicediff.Shared(before.Resources, s.Resources,

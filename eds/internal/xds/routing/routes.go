@@ -28,7 +28,8 @@ type virtualHost struct {
 	resource *Resource    // Nil if Envoy would reject every rule.
 }
 
-// buildHosts builds the virtual hosts for rules. Unchanged hosts are reused from before.
+// buildHosts builds the virtual hosts for rules, which are sorted by host name. It takes unchanged virtual hosts from
+// the reusable list, which is an earlier result.
 func (bld *builder) buildHosts(before []*virtualHost, rules []route.Rule) []*virtualHost {
 	var next []*virtualHost
 	for len(rules) > 0 {

@@ -124,8 +124,8 @@ func (t *Table) Filter(mayRead func(service string) bool) *Table {
 // NamedClusters returns clusters for the given services, whether or not they exist. If Envoy subscribes to a cluster
 // and does not receive it, requests for that cluster hang until they time out.
 //
-// The clusters of unknown services are reused from before, which is an earlier result of NamedClusters. A service that
-// the client may not read is treated as unknown.
+// The clusters of unknown services are reused from previousResult. A service that the client may not read is treated as
+// unknown.
 func (t *Table) NamedClusters(names []string, mayRead func(service string) bool, before Set) Set {
 	bld := builder{options: t.options, fetchTimeout: t.fetchTimeout}
 	found := make([]*Resource, 0, len(names))
@@ -137,7 +137,7 @@ func (t *Table) NamedClusters(names []string, mayRead func(service string) bool,
 		if i, ok := t.Clusters.search(name); ok && !hidden {
 			found = append(found, t.Clusters.Resources[i])
 		} else if i, ok := before.search(name); ok && !hidden {
-			// For a hidden service, before may hold the real cluster, which must not be sent.
+			// For a hidden service, previousResult may hold the real cluster, which must not be sent.
 			found = append(found, before.Resources[i])
 		} else if s := bld.buildService(settings{name: name}); s.cluster != nil {
 			found = append(found, s.cluster)
@@ -147,8 +147,8 @@ func (t *Table) NamedClusters(names []string, mayRead func(service string) bool,
 }
 
 // APIClusters returns clusters for proxyless gRPC clients, whether or not the services exist. It uses default settings,
-// because those clients reject most of the settings that an operator can choose for Envoy. Clusters are reused from
-// before, which is an earlier result of APIClusters.
+// because those clients reject most of the settings that an operator can choose for Envoy. Clusters that are in
+// previousResult are reused.
 func APIClusters(names []string, before Set) Set {
 	return New(Options{}).NamedClusters(names, nil, before)
 }
