@@ -24,19 +24,19 @@ func (s Set) Has(r *Resource) bool {
 // resource for which shouldHold returns true keeps its version from clientSet, or is omitted if the client does not
 // have it. For example, if clientSet is {A1, B1}, the set is {A2, B2, C1}, and B and C are held, the result is {A2,
 // B1}.
-func (s Set) HoldBack(before Set, shouldHold func(*Resource) bool) Set {
-	if s.Version == before.Version {
+func (s Set) HoldBack(clientSet Set, shouldHold func(*Resource) bool) Set {
+	if s.Version == clientSet.Version {
 		return s
 	}
 	// Previous versions of the held resources, by name. The value is nil for a new resource.
 	var held map[string]*Resource
-	changed := before.Version == ""
-	slicediff.Shared(before.Resources, s.Resources,
+	hasUnheldChange := clientSet.Version == ""
+	slicediff.Shared(clientSet.Resources, s.Resources,
 		func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
 			switch {
 			case was != nil && is != nil && was.Version == is.Version:
 			case is == nil || !shouldHold(is):
-				changed = true
+				hasUnheldChange = true
 			default:
 				if held == nil {
 					held = make(map[string]*Resource)
@@ -47,8 +47,8 @@ func (s Set) HoldBack(before Set, shouldHold func(*Resource) bool) Set {
 	switch {
 	case held == nil:
 		return s
-	case !changed:
-		return before
+	case !hasUnheldChange:
+		return clientSet
 	}
 	mixed := make([]*Resource, 0, len(s.Resources))
 	for _, r := range s.Resources {

@@ -74,14 +74,14 @@ type service struct {
 
 // buildServices builds a service for each entry of list, which is sorted by name. It takes unchanged services from the
 // reusable list, which is an earlier result.
-func (bld *builder) buildServices(before []*service, list []settings) []*service {
+func (bld *builder) buildServices(reusable []*service, list []settings) []*service {
 	next := make([]*service, len(list))
 	for i, s := range list {
-		pos, known := slices.BinarySearchFunc(before, s.name, func(b *service, name string) int {
+		pos, known := slices.BinarySearchFunc(reusable, s.name, func(b *service, name string) int {
 			return b.compare(name)
 		})
-		if known && before[pos].settings == s && before[pos].fetchTimeout == bld.fetchTimeout {
-			next[i] = before[pos]
+		if known && reusable[pos].settings == s && reusable[pos].fetchTimeout == bld.fetchTimeout {
+			next[i] = reusable[pos]
 		} else {
 			next[i] = bld.buildService(s)
 		}

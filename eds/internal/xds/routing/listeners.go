@@ -34,7 +34,7 @@ func Listeners(addrs []netip.AddrPort, subsets [][]string) (Set, error) {
 // APIListeners returns the listeners for proxyless gRPC clients, which request them before anything else. Each listener
 // is named after a channel's target, as in "xds:///payments" or "xds:///payments:80", and routes all calls to that
 // service's cluster. Listeners that are in previousResult are reused.
-func APIListeners(targets []string, before Set) Set {
+func APIListeners(targets []string, previousResult Set) Set {
 	var bld builder
 	list := make([]*Resource, 0, len(targets))
 	for _, target := range targets {
@@ -47,8 +47,8 @@ func APIListeners(targets []string, before Set) Set {
 		if fleet.CheckService(service) != nil {
 			continue
 		}
-		if i, ok := before.search(target); ok {
-			list = append(list, before.Resources[i])
+		if i, ok := previousResult.search(target); ok {
+			list = append(list, previousResult.Resources[i])
 			continue
 		}
 		list = append(list, bld.listenerResource(target, bld.apiListener(target, service)))

@@ -30,18 +30,18 @@ type virtualHost struct {
 
 // buildHosts builds the virtual hosts for rules, which are sorted by host name. It takes unchanged virtual hosts from
 // the reusable list, which is an earlier result.
-func (bld *builder) buildHosts(before []*virtualHost, rules []route.Rule) []*virtualHost {
+func (bld *builder) buildHosts(reusable []*virtualHost, rules []route.Rule) []*virtualHost {
 	var next []*virtualHost
 	for len(rules) > 0 {
 		name, n := rules[0].Host, 1
 		for n < len(rules) && rules[n].Host == name {
 			n++
 		}
-		pos, known := slices.BinarySearchFunc(before, name, func(h *virtualHost, name string) int {
+		pos, known := slices.BinarySearchFunc(reusable, name, func(h *virtualHost, name string) int {
 			return strings.Compare(h.name, name)
 		})
-		if known && slices.EqualFunc(before[pos].rules, rules[:n], sameRouting) {
-			next = append(next, before[pos])
+		if known && slices.EqualFunc(reusable[pos].rules, rules[:n], sameRouting) {
+			next = append(next, reusable[pos])
 		} else {
 			next = append(next, bld.buildHost(name, rules[:n]))
 		}

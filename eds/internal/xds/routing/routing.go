@@ -126,7 +126,7 @@ func (t *Table) Filter(mayRead func(service string) bool) *Table {
 //
 // The clusters of unknown services are reused from previousResult. A service that the client may not read is treated as
 // unknown.
-func (t *Table) NamedClusters(names []string, mayRead func(service string) bool, before Set) Set {
+func (t *Table) NamedClusters(names []string, mayRead func(service string) bool, previousResult Set) Set {
 	bld := builder{options: t.options, fetchTimeout: t.fetchTimeout}
 	found := make([]*Resource, 0, len(names))
 	for _, name := range names {
@@ -136,9 +136,9 @@ func (t *Table) NamedClusters(names []string, mayRead func(service string) bool,
 		hidden := mayRead != nil && !mayRead(name)
 		if i, ok := t.Clusters.search(name); ok && !hidden {
 			found = append(found, t.Clusters.Resources[i])
-		} else if i, ok := before.search(name); ok && !hidden {
+		} else if i, ok := previousResult.search(name); ok && !hidden {
 			// For a hidden service, previousResult may hold the real cluster, which must not be sent.
-			found = append(found, before.Resources[i])
+			found = append(found, previousResult.Resources[i])
 		} else if s := bld.buildService(settings{name: name}); s.cluster != nil {
 			found = append(found, s.cluster)
 		}
@@ -149,6 +149,6 @@ func (t *Table) NamedClusters(names []string, mayRead func(service string) bool,
 // APIClusters returns clusters for proxyless gRPC clients, whether or not the services exist. It uses default settings,
 // because those clients reject most of the settings that an operator can choose for Envoy. Clusters that are in
 // previousResult are reused.
-func APIClusters(names []string, before Set) Set {
-	return New(Options{}).NamedClusters(names, nil, before)
+func APIClusters(names []string, previousResult Set) Set {
+	return New(Options{}).NamedClusters(names, nil, previousResult)
 }
