@@ -52,7 +52,7 @@ func (s Set) HoldBack(clientSet Set, shouldHold func(*Resource) bool) Set {
 	}
 	mixed := make([]*Resource, 0, len(s.Resources))
 	for _, r := range s.Resources {
-		if was, is := held[r.Name]; !is {
+		if was, isHeld := held[r.Name]; !isHeld {
 			mixed = append(mixed, r)
 		} else if was != nil {
 			mixed = append(mixed, was)

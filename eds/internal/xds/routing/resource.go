@@ -57,6 +57,7 @@ func newResource(typeURL, name, version string, message []byte) *Resource {
 	sotw, tail := appendBytes(nil, fieldResources, packed), appendBytes(nil, fieldName, name)
 	delta := appendBytes(nil, fieldResources,
 		slices.Concat(appendBytes(nil, fieldResourceVersion, r.Version), sotw, tail))
+	// The delta encoding contains the state-of-the-world encoding just before the name, so the two share their bytes.
 	end := len(delta) - len(tail)
 	r.delta, r.sotw = mem.SliceBuffer(delta), mem.SliceBuffer(delta[end-len(sotw):end:end])
 	return r

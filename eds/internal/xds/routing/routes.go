@@ -96,7 +96,7 @@ func (bld *builder) validateRule(r route.Rule) error {
 
 // routesOf returns the two routes for a rule: one for safe HTTP methods and one for all other methods.
 func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
-	routes := bld.Routes("")
+	routes := bld.Routes("") // The cluster name is left empty, because setTargets sets it.
 	for _, envoyRoute := range routes {
 		if r.Prefix != "/" {
 			envoyRoute.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: r.Prefix}
