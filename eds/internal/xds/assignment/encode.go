@@ -135,25 +135,25 @@ func groupByLocality(chunks []*chunk) ([]*locality, error) {
 // that carries it. Everything goes into one buffer, except that endpoints that have already been written elsewhere are
 // referenced instead of copied.
 func (e *encoding) write(name string) {
-	size, shared := fieldSize(fieldClusterName, len(name))+len(e.policy), 0
+	size, sharedSize := fieldSize(fieldClusterName, len(name))+len(e.policy), 0
 	for _, l := range e.localities {
 		size += fieldSize(fieldEndpoints, len(l.head)+l.size+len(l.tail))
-		shared += len(l.endpoints)
+		sharedSize += len(l.endpoints)
 	}
 	anySize := fieldSize(fieldAnyType, len(TypeURL)) + fieldSize(fieldAnyValue, size)
-	resource := fieldSize(fieldResourceVersion, len(e.version)) +
+	resourceSize := fieldSize(fieldResourceVersion, len(e.version)) +
 		fieldSize(fieldResource, anySize) + fieldSize(fieldName, len(name))
-	b := make([]byte, 0, fieldSize(fieldResources, resource)-shared)
+	b := make([]byte, 0, fieldSize(fieldResources, resourceSize)-sharedSize)
 
-	b = appendFieldHeader(b, fieldResources, resource)
+	b = appendFieldHeader(b, fieldResources, resourceSize)
 	b = appendString(b, fieldResourceVersion, e.version)
-	sotw := len(b)
+	sotwOffset := len(b)
 	b = appendFieldHeader(b, fieldResource, anySize)
 	b = appendString(b, fieldAnyType, TypeURL)
 	if size > 0 {
 		b = appendFieldHeader(b, fieldAnyValue, size)
 	}
-	value := len(b)
+	valueOffset := len(b)
 	b = appendString(b, fieldClusterName, name)
 	for _, l := range e.localities {
 		b = append(appendFieldHeader(b, fieldEndpoints, len(l.head)+l.size+len(l.tail)), l.head...)
@@ -168,8 +168,8 @@ func (e *encoding) write(name string) {
 	b = append(b, e.policy...)
 	b = appendString(b, fieldName, name)
 	e.delta = append(e.delta, mem.SliceBuffer(b))
-	e.sotw, e.value = trimBuffers(e.delta, sotw, fieldSize(fieldName, len(name))),
-		trimBuffers(e.delta, value, fieldSize(fieldName, len(name)))
+	e.sotw, e.value = trimBuffers(e.delta, sotwOffset, fieldSize(fieldName, len(name))),
+		trimBuffers(e.delta, valueOffset, fieldSize(fieldName, len(name)))
 }
 
 // write appends the locality's endpoints to b, and keeps a reference to them so that views can share the bytes.
