@@ -140,6 +140,8 @@ func (e *encoding) write(name string) {
 		size += fieldSize(fieldEndpoints, len(l.head)+l.size+len(l.tail))
 		sharedSize += len(l.endpoints)
 	}
+	// The assignment is nested in an Any, which is nested in a Resource. Each length precedes its content, so the
+	// sizes are computed first, from the inside out.
 	anySize := fieldSize(fieldAnyType, len(TypeURL)) + fieldSize(fieldAnyValue, size)
 	resourceSize := fieldSize(fieldResourceVersion, len(e.version)) +
 		fieldSize(fieldResource, anySize) + fieldSize(fieldName, len(name))
@@ -160,6 +162,7 @@ func (e *encoding) write(name string) {
 		if l.endpoints == nil {
 			b = l.write(b)
 		} else {
+			// End the current buffer, refer to the shared bytes, and continue in the unused capacity of b.
 			e.delta = append(e.delta, mem.SliceBuffer(b), mem.SliceBuffer(l.endpoints))
 			b = b[len(b):]
 		}
@@ -255,6 +258,7 @@ func dropPolicy(dropped split.Share) *endpointv3.ClusterLoadAssignment_Policy {
 	if dropped == 0 {
 		return nil
 	}
+	// A split.Share counts in units of 1/100,000, so it is multiplied by 10 to get millionths.
 	const baseFactor = 1000
 	return &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: wrapperspb.UInt32(
 		baseFactor + uint32(dropped)), DropOverloads: []*endpointv3.ClusterLoadAssignment_Policy_DropOverload{{

@@ -42,6 +42,7 @@ func ValidEndpoints(s registry.Service, previous []*registry.Endpoint) ([]*regis
 	var errs []error
 	var last *registry.Endpoint // The latest endpoint considered. Later endpoints may repeat its address.
 	for _, ep := range s.Endpoints {
+		// Both lists are sorted by address and are walked together. The same pointer means an unchanged endpoint.
 		if len(previous) > 0 && previous[0] == ep {
 			valid, previous, last = append(valid, ep), previous[1:], ep
 			continue

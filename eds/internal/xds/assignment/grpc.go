@@ -63,6 +63,7 @@ func nameSubZones(localities []*endpointv3.LocalityLbEndpoints, unreached bool) 
 	for _, l := range localities {
 		largest = max(largest, len(l.GetLbEndpoints()))
 	}
+	// A weight is rare if it has at most half as many endpoints as the most common weight.
 	usual := slices.IndexFunc(localities, func(l *endpointv3.LocalityLbEndpoints) bool {
 		return 2*len(l.GetLbEndpoints()) > largest
 	})

@@ -69,6 +69,7 @@ func (f MetadataFilter) trim(e *endpointv3.LbEndpoint) {
 	all := e.GetMetadata().GetFilterMetadata()
 	for namespace, data := range all {
 		maps.DeleteFunc(data.GetFields(), func(key string, v *structpb.Value) bool {
+			// The canary flag is the only boolean value.
 			return !v.GetBoolValue() && !strings.Contains(f.keys, "\x00"+key+"\x00")
 		})
 		if len(data.GetFields()) == 0 {
