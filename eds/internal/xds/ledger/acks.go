@@ -280,8 +280,8 @@ func (a *Acks) snapshot() ([]Progress, []TypeProgress, *NACK) {
 	return list, slices.Clone(a.types), a.nack
 }
 
-// Advance records that the content of name that the client has, or is being sent, is still current at push seq. If the
-// client's version is different, Advance records nothing and returns false.
+// Advance records that the version of a service that the client has, or is being sent, is still current at push seq. If
+// the client's version is different, Advance records nothing and returns false.
 func (a *Acks) Advance(name, version string, seq uint64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -328,7 +328,8 @@ func (a *Acks) lowerToAcked(acked map[string]uint64) {
 	}
 }
 
-// lookupSeq returns the push up to which the client has acknowledged name, or 0, and whether it subscribes to name.
+// lookupSeq returns the push up to which the client has acknowledged a service, or 0, and whether it subscribes to the
+// service.
 func (a *Acks) lookupSeq(name string) (uint64, bool) {
 	seq, _, subscribed := a.progress(name)
 	return seq, subscribed

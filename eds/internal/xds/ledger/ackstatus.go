@@ -159,11 +159,12 @@ const maxBehind = 10
 // address with the push that each client has acknowledged. For example, if push 7 removed an endpoint and three clients
 // have acknowledged pushes 6, 7 and 9, then two of the three have acknowledged the removal.
 type ServiceAcks struct {
-	byAddr       map[netip.AddrPort]pushedChange
-	acked        []clientProgress // Sorted by seq.
-	unrouted     []unroutedClient
-	proxyless    ProxylessClients
-	hasParts     bool // True if any client has only a part of the service.
+	byAddr    map[netip.AddrPort]pushedChange
+	acked     []clientProgress // Sorted by seq.
+	unrouted  []unroutedClient
+	proxyless ProxylessClients
+	hasParts  bool // True if any client has only a part of the service.
+	// Counts readers other than xDS clients. See WithOtherReaders.
 	otherReaders func(netip.AddrPort) (have int, behind []string)
 }
 

@@ -22,7 +22,8 @@ const (
 	maxSlowClients     = 5
 )
 
-// Removed identifies an endpoint that is no longer served.
+// Removed identifies an endpoint that a push (an update that this server publishes) took out of service. In the results
+// of Ledger.TakeChanges, it may also be an endpoint that was added or changed.
 type Removed struct {
 	Addr netip.AddrPort
 	ID   uuid.UUID // ID identifies the process that was at Addr.
@@ -39,10 +40,11 @@ type SlowClient struct {
 type Removal struct {
 	Service   string
 	Endpoints []Removed
-	At        time.Time
-	Clients   int
-	Median    time.Duration
-	Worst     []SlowClient // Worst lists the slowest clients, slowest first.
+	// At is when the push was published. All durations are measured from then.
+	At      time.Time
+	Clients int
+	Median  time.Duration
+	Worst   []SlowClient // Worst lists the slowest clients, slowest first.
 }
 
 // measurement is a Removal that is still being measured.

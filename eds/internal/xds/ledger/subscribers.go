@@ -81,8 +81,8 @@ func (a *Acks) RecordUnknownClusterUpdate(now time.Time) {
 	a.clusterUpdates = clusterUpdates{anyService: now}
 }
 
-// clusterUpdatedAt returns when the client's cluster for a service was last updated, or connected if it has not been
-// updated since then.
+// clusterUpdatedAt returns when the client's cluster for a service was last updated. It returns connectedAt if there
+// has been no update since that time.
 func (a *Acks) clusterUpdatedAt(service string, connected time.Time) time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
