@@ -330,8 +330,8 @@ func (a *Acks) lowerToAcked(acked map[string]uint64) {
 
 // lookupSeq returns the push up to which the client has acknowledged a service, or 0, and whether it subscribes to the
 // service.
-func (a *Acks) lookupSeq(name string) (uint64, bool) {
-	seq, _, subscribed := a.progress(name)
+func (a *Acks) lookupSeq(service string) (uint64, bool) {
+	seq, _, subscribed := a.progress(service)
 	return seq, subscribed
 }
 

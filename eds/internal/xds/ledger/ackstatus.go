@@ -271,9 +271,9 @@ func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 	if p.InService {
 		s.addUnrouted(&status, addr, seq)
 	} else if s.otherReaders != nil {
-		have, others := s.otherReaders(addr)
-		status.NumAcked, status.Total, status.Behind = status.NumAcked+have, status.Total+have+
-			len(others), append(status.Behind, others[:min(len(others), maxBehind-len(status.Behind))]...)
+		othersAcked, othersBehind := s.otherReaders(addr)
+		status.NumAcked, status.Total, status.Behind = status.NumAcked+othersAcked, status.Total+othersAcked+
+			len(othersBehind), append(status.Behind, othersBehind[:min(len(othersBehind), maxBehind-len(status.Behind))]...)
 	}
 	slices.Sort(status.Behind)
 	return status

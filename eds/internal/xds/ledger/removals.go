@@ -74,8 +74,8 @@ type latencyTracker struct {
 	count int
 }
 
-func (r *latencyTracker) begin(service string, seq uint64, removed []Removed) {
-	if len(removed) == 0 {
+func (r *latencyTracker) begin(service string, seq uint64, endpoints []Removed) {
+	if len(endpoints) == 0 {
 		return
 	}
 	r.mu.Lock()
@@ -87,7 +87,7 @@ func (r *latencyTracker) begin(service string, seq uint64, removed []Removed) {
 		r.open = make(map[string][]*measurement)
 	}
 	r.open[service] = append(r.open[service],
-		&measurement{Removal: Removal{Service: service, Endpoints: removed, At: time.Now()}, seq: seq, stride: 1})
+		&measurement{Removal: Removal{Service: service, Endpoints: endpoints, At: time.Now()}, seq: seq, stride: 1})
 	r.count++
 	r.anyOpen.Store(true)
 }

@@ -83,13 +83,13 @@ func (a *Acks) RecordUnknownClusterUpdate(now time.Time) {
 
 // clusterUpdatedAt returns when the client's cluster for a service was last updated. It returns connectedAt if there
 // has been no update since that time.
-func (a *Acks) clusterUpdatedAt(service string, connected time.Time) time.Time {
+func (a *Acks) clusterUpdatedAt(service string, connectedAt time.Time) time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, t := range []time.Time{a.clusterUpdates.anyService, a.clusterUpdates.byService[service]} {
-		if t.After(connected) {
-			connected = t
+		if t.After(connectedAt) {
+			connectedAt = t
 		}
 	}
-	return connected
+	return connectedAt
 }
