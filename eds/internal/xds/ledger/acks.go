@@ -215,6 +215,7 @@ func (a *Acks) AckPoll(version string, current Response) bool {
 	case i >= 0:
 		return a.accept(a.pending[i])
 	default:
+		// The client's content is unknown, so forget what it acknowledged, but keep what it was last sent.
 		for i := range a.entries {
 			ent := &a.entries[i]
 			sent := a.unacked.get(ent)
@@ -297,6 +298,8 @@ func (a *Acks) advance(name, version string, seq uint64) bool {
 		ent.seq = max(ent.seq, seq)
 		return true
 	}
+	// The version has been sent but not acknowledged. Note the push in the latest response that contains the name, so
+	// that the ACK of that response covers the push too.
 	for _, resp := range slices.Backward(a.pending) {
 		if i, ok := slices.BinarySearchFunc(resp.Items, name, func(i Item, name string) int {
 			return strings.Compare(i.Name, name)
@@ -313,6 +316,7 @@ func (a *Acks) advance(name, version string, seq uint64) bool {
 func (a *Acks) lowerToAcked(acked map[string]uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	// Both loops do the same. Iterate over whichever collection is smaller.
 	if len(a.entries) < len(acked) {
 		for _, ent := range a.entries {
 			if seq, ok := acked[ent.name.Value()]; ok {

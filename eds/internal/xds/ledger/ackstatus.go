@@ -258,6 +258,8 @@ func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 		NumAcked:  len(s.acked) - behind,
 		Proxyless: s.proxyless,
 	}
+	// The clients before the index behind have not acknowledged the push. If some clients have only a subset of the
+	// service, each must be checked, because the change may not affect it. Otherwise only a few names are needed.
 	if !s.hasParts {
 		behind = min(behind, maxBehind)
 	}
@@ -330,8 +332,10 @@ func (s ServiceAcks) addUnrouted(status *AckStatus, addr netip.AddrPort, seq uin
 	for _, c := range s.unrouted {
 		switch {
 		case !c.subscribed:
+			// The client has not been counted at all.
 			status.Total++
 		case c.seq >= seq || c.parts.isUnaffected(addr, seq):
+			// The client has been counted as having acknowledged.
 			status.NumAcked--
 		default: // The client is already counted as behind.
 			continue

@@ -46,11 +46,13 @@ func compareProgress(a, b Progress) int {
 	if c := strings.Compare(a.Name, b.Name); c != 0 || a.BehindSince.IsZero() == b.BehindSince.IsZero() {
 		return cmp.Or(c, a.BehindSince.Compare(b.BehindSince))
 	}
+	// Only one of the streams is behind. The reversed comparison puts the other, whose time is zero, last.
 	return b.BehindSince.Compare(a.BehindSince)
 }
 
 func (e *Envoy) merge(c Client) {
 	refusing := c.isRejecting()
+	// Prefer the NACK of a stream that is still rejecting. Among streams that are alike in this, prefer the latest.
 	if c.NACK != nil &&
 		(e.NACK == nil || refusing && !e.Refusing || refusing == e.Refusing && c.NACK.At.After(e.NACK.At)) {
 		e.NACK = c.NACK

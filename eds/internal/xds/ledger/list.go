@@ -132,7 +132,7 @@ func (l *Ledger) SubscribedNames(match func(name string) bool) (names []string) 
 
 // IsOnlyMachineInZone reports whether all clients in the zone run on the given machine.
 func (l *Ledger) IsOnlyMachineInZone(zone fleet.Locality, machine netip.Addr) bool {
-	list, _ := l.Connected(0)
+	list, _ := l.Connected(0) // The revision is 0 only if there has never been a client.
 	return !slices.ContainsFunc(list, func(c Client) bool {
 		return c.Locality == zone && fleet.PartyOf(c.Peer) != machine
 	})
