@@ -37,7 +37,8 @@ func (p *Population) Leave(client Client) (nowEmpty bool) {
 // endpoints. Changing the size affects every client, so it moves in large steps and has hysteresis: it shrinks only if
 // the smaller size would still suffice with 1/16 fewer clients.
 func (p *Population) PartSize(minSize, endpoints int) int {
-	// Clients with the same identity get the same part, so they count for less.
+	// Clients with the same identity get the same part, so they count for less. This formula yields n for n distinct
+	// clients, and 1 for n identical clients.
 	clients := p.total * p.total / max(1, p.sumOfSquares)
 	needed, ample := sufficientSize(minSize, endpoints, clients), sufficientSize(minSize, endpoints, clients*15/16)
 	size := needed
