@@ -110,6 +110,7 @@ const (
 // weight.
 func (g *group) setQuota(size, total uint64) {
 	n := uint64(len(g.keys))
+	// Adding fixedPointOne-1 makes the division round up. The test below is fair/actual < 96%, in integers.
 	quota := min(n, max(minPerGroup, (size*roundUpFraction(n, total)+fixedPointOne-1)/fixedPointOne))
 	g.quota = int(quota)
 	if fair, actual := n*size, quota*total; 25*fair < 24*actual {

@@ -62,6 +62,7 @@ func sufficientSize(minSize, endpoints, clients int) int {
 		n, k, total := int64(clients), int64(size), int64(endpoints)
 		// Both this margin and the deviation are multiplied by total, to stay in integers.
 		margin := n*k - minClientsPerEndpoint*total
+		// This compares the squares: margin² ≥ 4² × variance, where the scaled variance is n × k × (total-k).
 		if margin > 0 && margin >= 16*n*k*(total-k)/margin {
 			break
 		}
