@@ -69,7 +69,7 @@ func (c *Cache) Seq() uint64 {
 	return c.seq
 }
 
-// update stores the changed resources and empties the services in gone. It returns the resulting push sequence number
+// update stores the changed resources and empties the deleted services. It returns the resulting push sequence number
 // and the watchers to notify.
 func (c *Cache) update(settled bool, changed []*resource, gone []string) (seq uint64, touched []*Watcher) {
 	c.mu.Lock()
@@ -137,7 +137,8 @@ func (c *Cache) lockAndGather(names []string) Push {
 }
 
 // set replaces one resource, marks it stale in its watchers, and appends the watchers that need a notification to
-// touched. If only the list of leaving endpoints has changed, streams that already have the content are not marked.
+// toNotify. inSnapshot is false if the service has been deleted. If only the list of leaving endpoints has changed,
+// streams that already have the content are not marked.
 func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*Watcher {
 	e := c.ensureEntry(r.Name)
 	differs, discovered := !e.current.equal(r), known && !e.known

@@ -139,8 +139,8 @@ func (c *Cache) leavePopulation(e *entry, w *Watcher) {
 	c.resizeParts(e, s.population)
 }
 
-// updatePopulations adjusts the populations of a service after its assignment has changed from before. The caller must
-// hold mu.
+// updatePopulations adjusts the populations of a service after its current assignment has replaced oldAssignment. The
+// caller must hold mu.
 func (c *Cache) updatePopulations(e *entry, before *assignment.Assignment) {
 	if hasParts := e.current.HasParts(); hasParts != before.HasParts() || hasParts && before.Near != e.current.Near {
 		e.populations = nil

@@ -37,8 +37,8 @@ func (c *Cache) gatherForPoll(names []string, prior string) (Push, bool) {
 	return c.gather(names), true
 }
 
-// WaitForChange returns a channel that is closed as soon as the given variant of name has a version other than version.
-// The caller must call stop.
+// WaitForChange returns a channel that is closed as soon as the version of the named service, in the given variant,
+// differs from clientVersion. The caller must call stop.
 func (c *Cache) WaitForChange(name, version string, variant Variant) (changed <-chan struct{}, stop func()) {
 	done := make(chan struct{})
 	w := NewWatcher(longPollState{})

@@ -120,8 +120,8 @@ func (c *Cache) SetNames(w *Watcher, names Names) {
 	w.Names = names
 }
 
-// RecheckAccess resends each subscribed service for which changed returns true, meaning that the client has gained or
-// lost access to it.
+// RecheckAccess resends each subscribed service for which accessChanged returns true, meaning that the client has
+// gained or lost access to it.
 func (c *Cache) RecheckAccess(w *Watcher, changed func(name string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -252,8 +252,9 @@ func (c *Cache) markAllStale(w *Watcher) {
 	}
 }
 
-// markStale marks name stale, and appends w to touched if it needs a notification. It needs none if a name that is at
-// least as urgent and not withheld was already stale, because w is then about to be notified or has no open watch.
+// markStale marks a service stale, and appends w to toNotify if it needs a notification. It needs none if a service
+// that is at least as urgent and not withheld was already stale, because w is then about to be notified or has no open
+// watch.
 func (w *Watcher) markStale(name string, canWait bool, touched []*Watcher) []*Watcher {
 	if len(w.stale) == len(w.withheld) || !canWait && !w.urgent {
 		touched = append(touched, w)
