@@ -71,28 +71,28 @@ func (c *Cache) Seq() uint64 {
 
 // update stores the changed resources and empties the deleted services. It returns the resulting push sequence number
 // and the watchers to notify.
-func (c *Cache) update(settled bool, changed []*resource, gone []string) (seq uint64, touched []*Watcher) {
+func (c *Cache) update(settled bool, changed []*resource, deletedServices []string) (seq uint64, toNotify []*Watcher) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.seq
 	for _, r := range changed {
-		touched = c.set(r, true, before+1, touched)
+		toNotify = c.set(r, true, before+1, toNotify)
 	}
-	for _, name := range gone {
-		touched = c.set(emptyResource(name), false, before+1, touched)
+	for _, name := range deletedServices {
+		toNotify = c.set(emptyResource(name), false, before+1, toNotify)
 		c.prune(name)
 	}
 	if settled && !c.settled {
-		touched = slices.Collect(maps.Keys(c.watchers))
+		toNotify = slices.Collect(maps.Keys(c.watchers))
 	}
 	c.settled = settled
-	return c.seq, touched
+	return c.seq, toNotify
 }
 
 // notify notifies the watchers that have something to collect. It locks the cache for one watcher at a time, so that
 // the next update does not have to wait for all of them.
-func (c *Cache) notify(touched []*Watcher) {
-	for _, w := range touched {
+func (c *Cache) notify(watchers []*Watcher) {
+	for _, w := range watchers {
 		c.preEncode(c.initialNames(w))
 		c.notifyOne(w)
 	}
@@ -139,12 +139,12 @@ func (c *Cache) lockAndGather(names []string) Push {
 // set replaces one resource, marks it stale in its watchers, and appends the watchers that need a notification to
 // toNotify. inSnapshot is false if the service has been deleted. If only the list of leaving endpoints has changed,
 // streams that already have the content are not marked.
-func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*Watcher {
+func (c *Cache) set(r *resource, inSnapshot bool, seq uint64, toNotify []*Watcher) []*Watcher {
 	e := c.ensureEntry(r.Name)
-	differs, discovered := !e.current.equal(r), known && !e.known
+	differs, discovered := !e.current.equal(r), inSnapshot && !e.known
 	sameContent := r.Assignment == e.current.Assignment && r.IsEncoded()
 	before := e.current.Assignment
-	e.current, e.known = r, known
+	e.current, e.known = r, inSnapshot
 	c.updatePopulations(e, before)
 	mark := func(w *Watcher) {
 		if s := e.findPartSubscription(w); s != nil {
@@ -154,7 +154,7 @@ func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*
 		if (sameContent || w.client.Denied(r.Name) != "") && w.client.Advance(r.Name, w.version(r.Assignment), seq) {
 			return
 		}
-		touched = w.markStale(r.Name, r.canWait, touched)
+		toNotify = w.markStale(r.Name, r.canWait, toNotify)
 	}
 	if differs {
 		c.seq = seq
@@ -169,7 +169,7 @@ func (c *Cache) set(r *resource, known bool, seq uint64, touched []*Watcher) []*
 			}
 		}
 	}
-	return touched
+	return toNotify
 }
 
 // Watch applies a subscription change to w and opens a watch. The watch calls notify once, either immediately or when

@@ -141,11 +141,11 @@ func (c *Cache) leavePopulation(e *entry, w *Watcher) {
 
 // updatePopulations adjusts the populations of a service after its current assignment has replaced oldAssignment. The
 // caller must hold mu.
-func (c *Cache) updatePopulations(e *entry, before *assignment.Assignment) {
-	if hasParts := e.current.HasParts(); hasParts != before.HasParts() || hasParts && before.Near != e.current.Near {
+func (c *Cache) updatePopulations(e *entry, oldAssignment *assignment.Assignment) {
+	if hasParts := e.current.HasParts(); hasParts != oldAssignment.HasParts() || hasParts && oldAssignment.Near != e.current.Near {
 		e.populations = nil
 		for _, w := range e.watchers {
-			w.partSubscriptions.Delete(before.Name)
+			w.partSubscriptions.Delete(oldAssignment.Name)
 			e.addPartSubscription(w)
 		}
 	}

@@ -39,11 +39,11 @@ func (c *Cache) gatherForPoll(names []string, prior string) (Push, bool) {
 
 // WaitForChange returns a channel that is closed as soon as the version of the named service, in the given variant,
 // differs from clientVersion. The caller must call stop.
-func (c *Cache) WaitForChange(name, version string, variant Variant) (changed <-chan struct{}, stop func()) {
+func (c *Cache) WaitForChange(name, clientVersion string, variant Variant) (changed <-chan struct{}, stop func()) {
 	done := make(chan struct{})
 	w := NewWatcher(longPollState{})
 	w.Names, w.Variant = NamesOf([]string{name}), variant
-	c.Watch(w, WatchRequest{Add: []string{name}, Initial: map[string]string{name: version}}, func() { close(done) })
+	c.Watch(w, WatchRequest{Add: []string{name}, Initial: map[string]string{name: clientVersion}}, func() { close(done) })
 	return done, func() { c.RemoveWatcher(w) }
 }
 

@@ -237,13 +237,13 @@ func (c *Cache) reviewWatcher(w *Watcher, shortfalls map[prior]shortfall) {
 	if _, ok := c.priors.waiting[w]; !ok {
 		return
 	}
-	before, names, withheld := w.prior, w.priorNames.Strings(), maps.Clone(w.withheld)
+	priorVersion, names, withheld := w.prior, w.priorNames.Strings(), maps.Clone(w.withheld)
 	known := c.priors.known.sumFor(w)
 	delete(c.priors.waiting, w)
 	c.notifyIfDue(w)
 	active := c.priors.isActive(time.Now())
-	if before != "" && (w.prior != "" || !active) {
-		recordShortfall(shortfalls, priorOf(names, before), known)
+	if priorVersion != "" && (w.prior != "" || !active) {
+		recordShortfall(shortfalls, priorOf(names, priorVersion), known)
 	}
 	for name, version := range withheld {
 		if _, still := w.withheld[name]; still || !active {

@@ -122,12 +122,12 @@ func (c *Cache) SetNames(w *Watcher, names Names) {
 
 // RecheckAccess resends each subscribed service for which accessChanged returns true, meaning that the client has
 // gained or lost access to it.
-func (c *Cache) RecheckAccess(w *Watcher, changed func(name string) bool) {
+func (c *Cache) RecheckAccess(w *Watcher, accessChanged func(name string) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.urgent = true
 	for _, handle := range w.Names {
-		if changed(handle.Value()) {
+		if accessChanged(handle.Value()) {
 			w.stale[handle.Value()] = struct{}{}
 			if e := c.entries[handle.Value()]; e.isWatchedBy(w) {
 				c.leavePopulation(e, w)
@@ -137,7 +137,7 @@ func (c *Cache) RecheckAccess(w *Watcher, changed func(name string) bool) {
 	}
 	if w.all {
 		for name, e := range c.entries {
-			if e.known && changed(name) {
+			if e.known && accessChanged(name) {
 				w.stale[name] = struct{}{}
 			}
 		}
@@ -255,11 +255,11 @@ func (c *Cache) markAllStale(w *Watcher) {
 // markStale marks a service stale, and appends w to toNotify if it needs a notification. It needs none if a service
 // that is at least as urgent and not withheld was already stale, because w is then about to be notified or has no open
 // watch.
-func (w *Watcher) markStale(name string, canWait bool, touched []*Watcher) []*Watcher {
+func (w *Watcher) markStale(name string, canWait bool, toNotify []*Watcher) []*Watcher {
 	if len(w.stale) == len(w.withheld) || !canWait && !w.urgent {
-		touched = append(touched, w)
+		toNotify = append(toNotify, w)
 	}
 	w.stale[name] = struct{}{}
 	w.urgent = w.urgent || !canWait
-	return touched
+	return toNotify
 }
