@@ -147,10 +147,12 @@ func (c *Cache) set(r *resource, inSnapshot bool, seq uint64, toNotify []*Watche
 	e.current, e.known = r, inSnapshot
 	c.updatePopulations(e, before)
 	mark := func(w *Watcher) {
+		// The client receives only a subset of the service. A worker finds out whether that subset has changed.
 		if s := e.findPartSubscription(w); s != nil {
 			c.enqueue(s, r.canWait)
 			return
 		}
+		// If the client would receive what it already has, count it as up to date with this push and send nothing.
 		if (sameContent || w.client.Denied(r.Name) != "") && w.client.Advance(r.Name, w.version(r.Assignment), seq) {
 			return
 		}
@@ -215,6 +217,8 @@ func (c *Cache) notifyIfDue(w *Watcher) {
 		return
 	}
 	c.compareInitial(w, now)
+	// Withheld names stay stale, so equal lengths mean that there is nothing to send. If a response is already queued,
+	// it answers this watch, which is then closed without another notification.
 	if !w.queued && (!w.mustRespond && len(w.stale) == len(w.withheld) || c.deferForCooldown(w, now)) {
 		return
 	}

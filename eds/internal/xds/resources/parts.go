@@ -163,7 +163,7 @@ func (c *Cache) resizeParts(e *entry, pop *population) {
 	}
 	for _, w := range e.watchers {
 		if s := e.findPartSubscription(w); s != nil && s.population == pop {
-			c.enqueue(s, true)
+			c.enqueue(s, true) // A new part size can wait.
 		}
 	}
 }

@@ -215,6 +215,7 @@ func (c *Cache) reviewPriors() {
 			delete(c.priors.polls, names)
 		}
 	}
+	// Log twice at most: when clients first have to wait, and when priors expire without having been met.
 	shouldLog := !active || !c.priors.logged
 	c.priors.logged = c.priors.logged || len(shortfalls) > 0
 	if c.priors.timer = nil; active && len(c.priors.waiting)+len(c.priors.polls) > 0 {
@@ -239,6 +240,7 @@ func (c *Cache) reviewWatcher(w *Watcher, shortfalls map[prior]shortfall) {
 	}
 	priorVersion, names, withheld := w.prior, w.priorNames.Strings(), maps.Clone(w.withheld)
 	known := c.priors.known.sumFor(w)
+	// notifyIfDue clears the priors that are met or have expired. If any remains, it adds w to the waiting list again.
 	delete(c.priors.waiting, w)
 	c.notifyIfDue(w)
 	active := c.priors.isActive(time.Now())

@@ -96,6 +96,7 @@ func (r *resource) forStream(seq uint64, noPanic bool) *assignment.Assignment {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	// The departures that a client is sent are the lingering and the newest ones, so their number identifies them.
 	key := departureKey{n, noPanic}
 	if a := r.derived[key]; a != nil {
 		return a

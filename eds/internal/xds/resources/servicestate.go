@@ -54,6 +54,7 @@ func (s *serviceState) setEndpoints(endpoints []*registry.Endpoint, now time.Tim
 		return hasEndpoint(endpoints, d.Addr) || d.isExpired(now)
 	})
 	s.urgent = s.urgent || len(s.endpoints) == 0
+	// Walk the old and the new list together. Both are sorted by address.
 	old := s.endpoints
 	for _, ep := range endpoints {
 		for len(old) > 0 && old[0] != ep && old[0].Addr.Compare(ep.Addr) < 0 {
