@@ -52,8 +52,8 @@ type Registry interface {
 	// Preview returns the latest Snapshot, and the Snapshot that would result if the given overrides were the active
 	// ones. They must be sorted by key.
 	Preview(ctx context.Context, inForce []override.Override) (before, after *registry.Snapshot, err error)
-	// ReleaseGuard stops the guard from keeping a service's unresponsive endpoints in service. It reports whether the
-	// guard was active.
+	// ReleaseGuard ends a service's guard, which keeps its unresponsive endpoints in service when too many fail at
+	// once. It reports whether the guard was active.
 	ReleaseGuard(ctx context.Context, service string) (bool, error)
 }
 

@@ -64,7 +64,8 @@ func (a *apiHandler) listAudit(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, response)
 }
 
-// readAudit returns one page of the audit log, and the cursor for the next page. The cursor is "" on the last page.
+// readAudit returns the page of the audit log that starts at cursor, and the cursor for the next page. A cursor is the
+// ID of the last entry already returned. It is "" for the first page, and the result is "" on the last page.
 func (a *apiHandler) readAudit(
 	since time.Time,
 	limit int,

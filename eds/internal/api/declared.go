@@ -20,8 +20,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// listDeclared handles GET /declared. It returns the active overrides of all operators as a declared state, which is a
-// document that lists overrides and can be kept in version control (see declaration).
+// listDeclared handles GET /declared. It returns the active overrides of all operators as one declared state. See
+// declaration for what these terms mean.
 func (a *apiHandler) listDeclared(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -75,13 +75,17 @@ func viewSteps(steps []declared.Step) []client.PlanStep {
 	return views
 }
 
-// declaration is a parsed request to apply or compare a declared state. A declared state is a document that lists all
-// the overrides (instructions such as drains, pins and routes) that one owner wants, typically a file in version
-// control. The owner is the name of the caller's token or certificate.
+// declaration is a parsed request to apply or compare a declared state. An override is an operator's instruction, such
+// as a drain or a route. A declared state is a document that lists all the overrides that one owner wants, typically a
+// file in version control. The owner is the name of the caller's token or certificate.
 //
-// The server reconciles the owner's overrides with the document. Package declared computes a plan of steps that create,
-// change or revoke overrides, and applyDeclared commits them in one transaction. If another operator has changed one of
-// the owner's overrides in the meantime, that is a conflict, and the request fails unless it has force=true.
+// Package declared compares the document (Input.Wanted) with the active overrides (Input.Active), and computes a plan
+// of steps that create, change or revoke overrides. applyDeclared carries out the plan in one transaction. The request
+// chooses one of three modes:
+//   - By default, it fails with a conflict if it would undo another operator's change.
+//   - With force=true, it overwrites such changes.
+//   - With import=true, the owner only takes ownership of the active overrides that already match the document, so
+//     traffic is not affected.
 type declaration struct {
 	declared.Input
 	opts writeOptions
@@ -98,7 +102,8 @@ func (a *apiHandler) putDeclared(w http.ResponseWriter, r *http.Request) error {
 	return a.applyWithRetry(w, r, d)
 }
 
-// diffDeclared returns what putDeclared would change for the owner. It changes nothing, so viewers may call it.
+// diffDeclared returns what putDeclared would change for the owner. It takes the same path as a dry run, whose
+// transaction is always aborted. It therefore changes nothing, and viewers may call it.
 func (a *apiHandler) diffDeclared(w http.ResponseWriter, r *http.Request) (err error) {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -182,7 +187,8 @@ func readMode(query url.Values) (declared.Mode, error) {
 }
 
 // applyDeclared plans the changes, commits them and writes the response. It returns errConcurrentChange if the caller
-// should retry.
+// should retry. For a dry run, checkDeclared aborts the transaction with a *dryRunResult, which is returned as the
+// error.
 func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d declaration) error {
 	d.Active, _ = a.Overrides.Active()
 	tag := declared.ETag(declared.OwnedBy(d.Owner, d.Active))
@@ -203,7 +209,7 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		Expired:   d.expired,
 		Warnings:  slices.Concat(skippedImportWarnings(plan.Skipped), unknownNameWarnings(before, d.Wanted)),
 	}
-	setETag(w, tag) // This ETag remains if the request is a dry run.
+	setETag(w, tag) // A dry run responds with the current ETag. A real write replaces it below.
 	written, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(active []override.Override) error {
 		return a.checkDeclared(r, d, v, active)
 	})
@@ -223,8 +229,11 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 	return writeJSON(w, http.StatusOK, waitedResponse[client.Applied]{client.Applied{Plan: v}, acked})
 }
 
-// checkDeclared is the equivalent of checkWrite for a declared state. It also verifies that the overrides that are
-// about to become active match the declaration.
+// checkDeclared runs inside the transaction, and aborts it by returning an error. resulting holds the overrides that
+// would be active after the commit. They must match the declared state, and must not leave a service with too few
+// endpoints or with a traffic split that cannot be achieved.
+//
+// A dry run is always aborted. Its error is a *dryRunResult, which handleErrors sends as a successful response.
 func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan, active []override.Override) error {
 	d.Active = active
 	if again := declared.New(d.Input); len(again.Steps) > 0 {
@@ -244,8 +253,9 @@ func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan
 	return &dryRunResult{&declaredPreview{DryRun: true, Plan: v, Changes: changes}}
 }
 
-// declaredWrites returns the writes that clients must acknowledge, one for each service, route and selector. It
-// includes unchanged overrides, so that a request that is repeated after a timeout still waits for the original change.
+// declaredWrites returns the writes that xDS clients must acknowledge. The overrides of one service form one write. An
+// override that belongs to no service, such as a route or the drain of a whole zone, is a write of its own. Unchanged
+// overrides are included, so that a request that is repeated after a timeout still waits for the original change.
 func declaredWrites(
 	d declaration,
 	plan declared.Plan,
@@ -272,8 +282,8 @@ func declaredWrites(
 	return all
 }
 
-// skippedImportWarnings returns warnings about the overrides that an import leaves alone because they differ from the
-// file.
+// skippedImportWarnings returns warnings about the overrides that import=true leaves alone because they differ from the
+// declared state.
 func skippedImportWarnings(steps []declared.Step) (warnings []string) {
 	for _, s := range steps {
 		warnings = append(warnings, fmt.Sprintf("the %s differs from the file and was left unchanged", s.Key().Name()))

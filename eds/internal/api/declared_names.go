@@ -12,8 +12,9 @@ import (
 )
 
 // unknownName is a name in a declared state (a document that lists the overrides that one owner wants) that matches
-// nothing in the fleet. Either it is misspelled, or the override will take effect when the service or endpoint appears.
-// It therefore causes a warning rather than an error.
+// nothing in the fleet. It may be a service, an address, or a value in a selector, which picks endpoints of all
+// services by zone, region, address or tag. Either the name is misspelled, or the override will take effect when the
+// service or endpoint appears. It therefore causes a warning rather than an error.
 type unknownName struct {
 	warning, name string
 	candidates    func() []string // candidates returns the known names from which to suggest a correction.

@@ -66,7 +66,8 @@ func (a *apiHandler) holdRegistration(
 		case state = <-watch.Value:
 		case <-beat.C:
 		}
-		// Either the machine or the network path is down. Keep the request open, but stop renewing.
+		// The sender has not acknowledged a heartbeat, so its machine or the network path is down. Keep the request
+		// open, but stop renewing.
 		if a.sinceLastTCPAck(r) > heartbeatInterval+streamWriteTimeout {
 			slot.releaseIfHeld()
 			continue

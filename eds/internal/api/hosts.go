@@ -185,7 +185,8 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 	}))
 }
 
-// putOverride stores o, replacing any override with the same key, and waits until the registry has applied it.
+// putOverride stores o, replacing any override with the same key, and waits until the registry has applied it. match
+// checks the request's If-Match and If-None-Match headers against the current ETags.
 func (a *apiHandler) putOverride(
 	r *http.Request,
 	o override.Override,

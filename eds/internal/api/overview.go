@@ -15,6 +15,8 @@ import (
 // whole series.
 const overviewPoints = 60
 
+// getOverview handles GET /overview. For each service it returns the numbers that the console's overview shows: the
+// endpoints in service by zone, recent request counts, and summaries of the operators' overrides.
 func (a *apiHandler) getOverview(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service")
 	if err != nil {

@@ -47,9 +47,9 @@ func decodePatch(body []byte) (mergePatch, error) {
 	return p, nil
 }
 
-// apply returns the override that results from applying p to the previous override, was. The time now must include a
-// monotonic clock reading. If the patch changes another actor's override without giving a reason, the old reason is
-// cleared, because it explained only the old change.
+// apply returns the override that results from applying p to the previous override, prev. now must include a monotonic
+// clock reading. If the patch changes another actor's override without giving a reason, the old reason is cleared,
+// because it explained only the old change.
 //
 // The result is marked Revoked if no setting remains. The error either starts with the name of the invalid field, or is
 // override.ErrUnchanged.
@@ -210,7 +210,8 @@ func patchTags(was map[string]string, v jsontext.Value) (map[string]string, erro
 	return tags, nil
 }
 
-// decodeField decodes v, treating null as the zero value. The name and the description want are used in the error.
+// decodeField decodes v, treating null as the zero value. The error says that the field with the given name is not what
+// expected describes, such as "a string".
 func decodeField[T any](v jsontext.Value, name, want string, into *T) error {
 	*into = *new(T)
 	if isNull(v) {

@@ -69,8 +69,7 @@ func readETags(r *http.Request, header string) (*etagList, error) {
 	return t, nil
 }
 
-// matches reports whether the list contains the current ETag. "*" matches only if the resource exists, as given by
-// known.
+// matches reports whether the list contains the current ETag. "*" matches only if the resource exists.
 func (t *etagList) matches(tag string, known bool) bool {
 	return t.any && known || slices.Contains(t.list, tag)
 }
@@ -79,14 +78,14 @@ func (c precondition) allows(tag string, known bool) bool {
 	return (c.match == nil || c.match.matches(tag, known)) && (c.noneMatch == nil || !c.noneMatch.matches(tag, known))
 }
 
-// forService returns a check against the ETag that covers all of a service's overrides. known says whether the service
-// exists.
+// forService returns a check against the ETag that covers all of a service's overrides. serviceExists is needed for the
+// header value "*".
 func (c precondition) forService(known bool) func(serviceTag, overrideTag string) bool {
 	return func(serviceTag, _ string) bool { return c.allows(cmp.Or(serviceTag, noOverrideETag), known) }
 }
 
-// forOverride returns a check against the ETag of a single override. known says whether the resource exists even
-// without an override.
+// forOverride returns a check against the ETag of a single override. existsWithoutOverride says whether the resource,
+// such as an endpoint, exists even if it has no override. That matters only for the header value "*".
 func (c precondition) forOverride(known bool) func(service, overrideTag string) bool {
 	return func(_, overrideTag string) bool {
 		if overrideTag == "" {

@@ -225,8 +225,9 @@ func readRegistration(r *http.Request) (v registerRequest, err error) {
 // metadata.
 const maxRegistrationBody = 8 << 10
 
-// endpointFromRequest returns the service and address that a registration request is about. It rejects addresses that
-// the sender is not allowed to register.
+// endpointFromRequest returns the service and address that a registration request is about. If the path has no address,
+// it uses the sender's IP address and port, which comes from the body and may be nil. It rejects addresses that the
+// sender is not allowed to register.
 func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, netip.AddrPort, error) {
 	service, err := serviceName(r)
 	if err != nil {
@@ -256,7 +257,6 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 // member converts the request to the metadata that a gossip member would announce.
 func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Member, error) {
 	m := fleet.Member{
-		// The flags call the default protocol "http1", but the metadata uses "".
 		Version:  fleet.FormatVersion,
 		Service:  service,
 		Protocol: strings.TrimPrefix(b.Protocol, "http1"),

@@ -165,7 +165,7 @@ func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// describeClaim explains why a service owns a route, and how to give the route to another service.
+// describeClaim explains why a service holds a route, and how to give the route to another service.
 func describeClaim(r *route.Rule) string {
 	why := "since its members claim it with --route"
 	if r.Source == route.ServiceName {
@@ -175,7 +175,7 @@ func describeClaim(r *route.Rule) string {
 		r.To[0].Service, why, r.Route)
 }
 
-// routeExists reports whether any service currently owns the route.
+// routeExists reports whether any service currently holds the route.
 func (a *apiHandler) routeExists(k override.Key) bool {
 	return findRule(routeTable(a.Registry.Snapshot()), k.Route) != nil
 }
@@ -241,7 +241,7 @@ func decodeTargets(body []byte) ([]override.Target, error) {
 type routePreview struct {
 	DryRun   bool                                  `json:"dry_run"`
 	Route    string                                `json:"route"`
-	Services client.BeforeAfter[map[string]uint32] `json:"services"` // Empty if no service owns the route.
+	Services client.BeforeAfter[map[string]uint32] `json:"services"` // Empty if no service holds the route.
 	Replaces *client.Override                      `json:"replaces,omitempty"`
 }
 

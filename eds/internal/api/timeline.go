@@ -16,6 +16,8 @@ const (
 	maxTimelineEndpoints = 50_000 // Reading stops once the entries have contained this many endpoints.
 )
 
+// getTimeline handles GET /timeline. It returns the outages and the operators' changes of at most the last 24 hours, so
+// that the console can show them side by side.
 func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "service", "since")
 	if err != nil {

@@ -59,8 +59,8 @@ type committedWrite struct {
 // maxConcurrentWaits limits how many services and routes one write waits for in parallel.
 const maxConcurrentWaits = 32
 
-// extendDeadline lifts the server's timeouts so that a handler can wait until end, and returns a context that is done
-// at that time.
+// extendDeadline lifts the server's timeouts so that a handler can wait until the deadline, and returns a context that
+// is done at that time.
 func extendDeadline(w http.ResponseWriter, r *http.Request, end time.Time) (context.Context, context.CancelFunc) {
 	control := http.NewResponseController(w) // The calls fail only if the server does not support deadlines.
 	_ = control.SetReadDeadline(time.Time{})
@@ -120,7 +120,7 @@ func (a *apiHandler) stampsOf(write committedWrite) (stamps map[string]replica.S
 	return stamps, false
 }
 
-// waitForAll waits for each question concurrently until end, and combines the results.
+// waitForAll waits for each question concurrently until the deadline, and combines the results.
 func (a *apiHandler) waitForAll(r *http.Request, end time.Time, questions []await.Question) *client.Waited {
 	v := &client.Waited{Acked: true}
 	var (
@@ -185,7 +185,7 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 			addrs = append(addrs, affectedAddresses(write.before, after)...)
 		case override.KindSettings:
 			q.Cluster = true
-			// The clients keep the same endpoints.
+			// Unless the size of each client's subset (the aperture) changes, the clients keep the same endpoints.
 			if n := len(after.Endpoints); write.before.ApertureSize(n, aperture) == after.ApertureSize(n, aperture) {
 				continue
 			}

@@ -12,16 +12,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// Limits on checking the addresses in a new manual list. The audit log records those addresses together with the
-// operator who listed them.
+// Limits on checking the addresses in a new manual list, which is a list of endpoints that an operator has given by
+// hand.
 const (
 	maxWarnedAddresses = 16
 	warningDialTimeout = 500 * time.Millisecond
 )
 
-// listWarnings returns warnings about a manual list (endpoints that an operator listed by hand) that has just been
-// stored. It flags addresses that are dead or refuse connections. If the list pins the service, which means that it
-// replaces the registered endpoints, it also flags addresses that no member has registered.
+// manualListWarnings returns warnings about the manual list o, which has just been stored. It flags addresses that are
+// dead or refuse connections. If the list pins the service, which means that it replaces the registered endpoints, it
+// also flags addresses that no member has registered.
 func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
 	var warnings []string
 	var unregistered []netip.AddrPort

@@ -31,7 +31,8 @@ type writeOptions struct {
 }
 
 // readWriteOptions parses a write's actor, query and preconditions. It rejects unknown parameters, because a misspelled
-// expires_in would otherwise create a permanent override.
+// expires_in would otherwise create a permanent override. allowed lists the parameters that the request accepts in
+// addition to the common ones. now is used only for until and expires_in, and may be zero if those are not allowed.
 func readWriteOptions(r *http.Request, now time.Time, allowed ...string) (writeOptions, error) {
 	query, err := readQuery(r, append(allowed, "dry_run", "keep", "wait", "timeout")...)
 	if err != nil {
