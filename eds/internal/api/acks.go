@@ -22,14 +22,14 @@ type fleetAcks struct {
 func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[string]fleetAcks {
 	all, peerAcks := make(map[string]fleetAcks, len(services)), a.Peers.Acks(ctx, services, nil)
 	for _, name := range services {
-		service := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name)}
+		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name)}
 		for _, peerState := range peerAcks {
 			if s, ok := peerState.Services[name]; ok {
-				service.remote, service.load = append(service.remote,
-					s), service.load.With(s.Reporting, s.Load, s.Loads())
+				acks.remote, acks.load = append(acks.remote,
+					s), acks.load.With(s.Reporting, s.Load, s.Loads())
 			}
 		}
-		all[name] = service
+		all[name] = acks
 	}
 	return all
 }
@@ -37,8 +37,8 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 // clientCount returns the number of clients that subscribe to the service.
 func (s fleetAcks) clientCount() int {
 	n := s.local.Clients()
-	for _, o := range s.remote {
-		n += o.Clients
+	for _, peer := range s.remote {
+		n += peer.Clients
 	}
 	return n
 }
@@ -46,8 +46,8 @@ func (s fleetAcks) clientCount() int {
 // statusAt returns how many clients have acknowledged the current state of the endpoint at addr.
 func (s fleetAcks) statusAt(addr netip.AddrPort) ledger.AckStatus {
 	ackStatus := s.local.StatusAt(addr)
-	for _, o := range s.remote {
-		ackStatus = o.AckAt(addr).Add(ackStatus)
+	for _, peer := range s.remote {
+		ackStatus = peer.AckAt(addr).Add(ackStatus)
 	}
 	return ackStatus
 }

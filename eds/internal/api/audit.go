@@ -44,16 +44,16 @@ func (a *apiHandler) listAudit(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	limit, before := defaultAuditLimit, query.Get("before")
+	limit, cursor := defaultAuditLimit, query.Get("before")
 	if query.Has("limit") {
 		if limit, err = strconv.Atoi(query.Get("limit")); err != nil || limit < 1 || limit > maxAuditLimit {
 			return problemf(http.StatusBadRequest, "limit is %.60q: want 1 to %d", query.Get("limit"), maxAuditLimit)
 		}
 	}
-	if _, err := replica.ParseID(before); before != "" && err != nil {
+	if _, err := replica.ParseID(cursor); cursor != "" && err != nil {
 		return problemf(http.StatusBadRequest, "before: %v", err)
 	}
-	page, next, err := a.readAudit(since, limit, before)
+	page, next, err := a.readAudit(since, limit, cursor)
 	if err != nil {
 		return err
 	}
@@ -69,23 +69,23 @@ func (a *apiHandler) listAudit(w http.ResponseWriter, r *http.Request) error {
 func (a *apiHandler) readAudit(
 	since time.Time,
 	limit int,
-	before string,
+	cursor string,
 ) (page []jsontext.Value, next string, err error) {
 	page, size := []jsontext.Value{}, 0
 	for {
-		entries, err := a.Overrides.Audit(since, auditBatchSize, before)
+		entries, err := a.Overrides.Audit(since, auditBatchSize, cursor)
 		if err != nil {
 			return nil, "", err
 		}
 		for _, e := range entries {
 			if len(page) == limit || size > maxAuditPageBytes {
-				return page, before, nil
+				return page, cursor, nil
 			}
 			b, err := json.Marshal(viewAuditEntry(e), json.Deterministic(true))
 			if err != nil {
 				return nil, "", err
 			}
-			page, size, before = append(page, b), size+len(b), e.ID
+			page, size, cursor = append(page, b), size+len(b), e.ID
 		}
 		if len(entries) < auditBatchSize {
 			return page, "", nil

@@ -112,7 +112,7 @@ func (a *apiHandler) diffDeclared(w http.ResponseWriter, r *http.Request) (err e
 	if d.Owner, err = ownerName(r); err != nil {
 		return err
 	}
-	if err := a.readDesiredState(w, r, &d); err != nil {
+	if err := a.readDeclaredState(w, r, &d); err != nil {
 		return err
 	}
 	// A comparison blocks writes to the override store. Running one at a time means that an operator waits for at most
@@ -153,11 +153,11 @@ func (a *apiHandler) readDeclaration(w http.ResponseWriter, r *http.Request) (d 
 	if d.Mode, err = readMode(r.URL.Query()); err != nil {
 		return d, err
 	}
-	err = a.readDesiredState(w, r, &d)
+	err = a.readDeclaredState(w, r, &d)
 	return d, err
 }
 
-func (a *apiHandler) readDesiredState(w http.ResponseWriter, r *http.Request, d *declaration) error {
+func (a *apiHandler) readDeclaredState(w http.ResponseWriter, r *http.Request, d *declaration) error {
 	body, err := readBody(w, r, "application/json")
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		return conflictError(plan.Conflicts)
 	}
 	before := a.Registry.Snapshot()
-	v := client.Plan{
+	planView := client.Plan{
 		Owner:     d.Owner,
 		Steps:     viewSteps(plan.Steps),
 		Conflicts: viewSteps(plan.Conflicts),
@@ -211,7 +211,7 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 	}
 	setETag(w, tag) // A dry run responds with the current ETag. A real write replaces it below.
 	written, revision, err := a.Overrides.EditAll(plan.Edits(d.Owner), func(active []override.Override) error {
-		return a.checkDeclared(r, d, v, active)
+		return a.checkDeclared(r, d, planView, active)
 	})
 	if errors.Is(err, override.ErrStale) {
 		return errConcurrentChange
@@ -226,7 +226,7 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 	acked := a.waitAcked(w, r, d.opts, declaredWrites(d, plan, written, before)...)
 	list, _ := a.Overrides.Active()
 	setETag(w, declared.ETag(declared.OwnedBy(d.Owner, list)))
-	return writeJSON(w, http.StatusOK, waitedResponse[client.Applied]{client.Applied{Plan: v}, acked})
+	return writeJSON(w, http.StatusOK, waitedResponse[client.Applied]{client.Applied{Plan: planView}, acked})
 }
 
 // checkDeclared runs inside the transaction, and aborts it by returning an error. resulting holds the overrides that
@@ -234,15 +234,15 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 // endpoints or with a traffic split that cannot be achieved.
 //
 // A dry run is always aborted. Its error is a *dryRunResult, which handleErrors sends as a successful response.
-func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan, active []override.Override) error {
-	d.Active = active
-	if again := declared.New(d.Input); len(again.Steps) > 0 {
+func (a *apiHandler) checkDeclared(r *http.Request, d declaration, planView client.Plan, resulting []override.Override) error {
+	d.Active = resulting
+	if remaining := declared.New(d.Input); len(remaining.Steps) > 0 {
 		return errConcurrentChange
 	}
-	if len(v.Steps) == 0 && !d.opts.dryRun {
+	if len(planView.Steps) == 0 && !d.opts.dryRun {
 		return nil
 	}
-	before, after, err := a.previewSnapshots(r, active)
+	before, after, err := a.previewSnapshots(r, resulting)
 	if err != nil {
 		return err
 	}
@@ -250,7 +250,7 @@ func (a *apiHandler) checkDeclared(r *http.Request, d declaration, v client.Plan
 	if err != nil || !d.opts.dryRun {
 		return err
 	}
-	return &dryRunResult{&declaredPreview{DryRun: true, Plan: v, Changes: changes}}
+	return &dryRunResult{&declaredPreview{DryRun: true, Plan: planView, Changes: changes}}
 }
 
 // declaredWrites returns the writes that xDS clients must acknowledge. The overrides of one service form one write. An
@@ -261,25 +261,25 @@ func declaredWrites(
 	plan declared.Plan,
 	written []override.Override,
 	before *registry.Snapshot,
-) (all []committedWrite) {
-	changed := make(map[override.Key]override.Override, len(written))
+) (writes []committedWrite) {
+	writtenByKey := make(map[override.Key]override.Override, len(written))
 	for i, s := range plan.Steps {
-		changed[s.Key()] = written[i]
+		writtenByKey[s.Key()] = written[i]
 	}
 	for _, o := range d.Wanted {
-		if _, ok := changed[o.Key]; !ok {
-			changed[o.Key] = override.Override{}
+		if _, ok := writtenByKey[o.Key]; !ok {
+			writtenByKey[o.Key] = override.Override{}
 		}
 	}
-	for _, k := range slices.SortedFunc(maps.Keys(changed), override.Key.Compare) {
-		if n := len(all); n == 0 || k.Service == "" || all[n-1].keys[0].Service != k.Service {
+	for _, k := range slices.SortedFunc(maps.Keys(writtenByKey), override.Key.Compare) {
+		if n := len(writes); n == 0 || k.Service == "" || writes[n-1].keys[0].Service != k.Service {
 			was, _ := before.Find(k.Service)
-			all = append(all, committedWrite{before: was})
+			writes = append(writes, committedWrite{before: was})
 		}
-		last := &all[len(all)-1]
-		last.keys, last.written = append(last.keys, k), append(last.written, changed[k])
+		last := &writes[len(writes)-1]
+		last.keys, last.written = append(last.keys, k), append(last.written, writtenByKey[k])
 	}
-	return all
+	return writes
 }
 
 // skippedImportWarnings returns warnings about the overrides that import=true leaves alone because they differ from the

@@ -29,8 +29,8 @@ func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (w
 	all := slices.Concat(unknownServices(snap, wanted), unmatchedSelectors(snap, wanted), unknownAddresses(snap, wanted))
 	// Finding a suggestion is slow, so do it only for the listed names.
 	for _, unknown := range all[:min(maxListedMessages, len(all))] {
-		if near := spelling.Nearest(unknown.name, unknown.candidates()); near != "" {
-			unknown.warning += fmt.Sprintf("; did you mean %q?", near)
+		if suggestion := spelling.Nearest(unknown.name, unknown.candidates()); suggestion != "" {
+			unknown.warning += fmt.Sprintf("; did you mean %q?", suggestion)
 		}
 		warnings = append(warnings, unknown.warning)
 	}
@@ -48,19 +48,19 @@ func unknownServices(snap *registry.Snapshot, wanted []override.Override) (all [
 			known[s.Name] = true
 		}
 	}
-	named := make(map[string]bool)
+	referenced := make(map[string]bool)
 	for _, o := range wanted {
 		if o.Mode != "" {
 			known[o.Service] = true
 		}
-		named[o.Service] = true
+		referenced[o.Service] = true
 		for _, t := range o.To {
-			named[t.Service] = true
+			referenced[t.Service] = true
 		}
 	}
-	delete(named, "") // Routes and selectors have an empty service name.
+	delete(referenced, "") // Routes and selectors have an empty service name.
 	names := func() []string { return slices.Sorted(maps.Keys(known)) }
-	for _, name := range slices.Sorted(maps.Keys(named)) {
+	for _, name := range slices.Sorted(maps.Keys(referenced)) {
 		if !known[name] {
 			all = append(all, unknownName{
 				fmt.Sprintf("service %q has no members: its overrides will apply once it has some", name), name, names,

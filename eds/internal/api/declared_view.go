@@ -112,13 +112,13 @@ func viewState(list []override.Override) stateView {
 			Tags:         v.Tags,
 			declaredMeta: meta,
 		}
-		_, parseErr := uuid.Parse(o.Endpoint)
+		_, notUUID := uuid.Parse(o.Endpoint)
 		switch {
 		case o.Kind() == override.KindRoute:
 			s.Routes[o.Route] = viewTargets(v.Services, meta)
 		case o.Kind() == override.KindSelection:
 			s.Hosts = append(s.Hosts, host)
-		case parseErr != nil:
+		case notUUID != nil:
 			if s.Services[o.Service] == nil {
 				s.Services[o.Service] = &declaredService{}
 			}

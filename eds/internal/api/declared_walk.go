@@ -106,8 +106,8 @@ func (r *stateReader) readObject(pointer jsontext.Pointer, v jsontext.Value, nam
 			return nil
 		}
 		err := fmt.Errorf("%.100q is unknown: want one of %s", name, strings.Join(names, ", "))
-		if near := suggestField(name, names); near != "" {
-			err = fmt.Errorf("%.100q is unknown: did you mean %s?", name, near)
+		if suggestion := suggestField(name, names); suggestion != "" {
+			err = fmt.Errorf("%.100q is unknown: did you mean %s?", name, suggestion)
 		}
 		r.addMistake(childPointer(pointer, name), err)
 		delete(fields, name)
@@ -118,9 +118,9 @@ func (r *stateReader) readObject(pointer jsontext.Pointer, v jsontext.Value, nam
 // suggestField returns the entry of names that the user probably meant: the equivalent of a CLI flag or request
 // parameter, or else the closest spelling.
 func suggestField(name string, names []string) string {
-	same := map[string]string{"expires_in": fieldUntil, "for": fieldUntil, "weight": "load_balancing_weight"}[name]
-	if slices.Contains(names, same) {
-		return same
+	equivalent := map[string]string{"expires_in": fieldUntil, "for": fieldUntil, "weight": "load_balancing_weight"}[name]
+	if slices.Contains(names, equivalent) {
+		return equivalent
 	}
 	return spelling.Nearest(name, names)
 }
@@ -137,20 +137,20 @@ func (r *stateReader) hasMistakeIn(pointer jsontext.Pointer) bool {
 // field path, such as near, tags.version or hosts[2].port.
 func pointerForError(pointer jsontext.Pointer, fields map[string]jsontext.Value, err error) jsontext.Pointer {
 	path, _, _ := strings.Cut(err.Error(), " ")
-	first, rest, inside := strings.Cut(strings.TrimSuffix(path, ":"), ".")
-	name, index, inList := strings.Cut(strings.TrimSuffix(first, "]"), "[")
+	first, rest, hasSubfield := strings.Cut(strings.TrimSuffix(path, ":"), ".")
+	name, index, hasIndex := strings.Cut(strings.TrimSuffix(first, "]"), "[")
 	if _, ok := fields[name]; !ok {
 		return pointer
 	}
-	if pointer = childPointer(pointer, name); inList {
+	if pointer = childPointer(pointer, name); hasIndex {
 		pointer = childPointer(pointer, index)
 		name, rest, _ = strings.Cut(rest, ".") // A field of the list element, possibly followed by a nested field.
-		if inside {
+		if hasSubfield {
 			pointer = childPointer(pointer, name)
 		}
-		inside = rest != ""
+		hasSubfield = rest != ""
 	}
-	if inside {
+	if hasSubfield {
 		pointer = childPointer(pointer, rest)
 	}
 	return pointer

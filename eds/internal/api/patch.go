@@ -53,25 +53,25 @@ func decodePatch(body []byte) (mergePatch, error) {
 //
 // The result is marked Revoked if no setting remains. The error either starts with the name of the invalid field, or is
 // override.ErrUnchanged.
-func (p mergePatch) apply(was override.Override, actor string, now time.Time) (override.Override, error) {
-	o := was
+func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (override.Override, error) {
+	o := prev
 	o.Actor = actor
 	if o.Since = override.WallTime(now); !p.hasExpiry() {
-		o = o.WithExpiryOf(was, now)
+		o = o.WithExpiryOf(prev, now)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p)) {
 		if err := p.applyField(&o, name, now); err != nil {
-			return was, err
+			return prev, err
 		}
 	}
-	if !o.HasEffect() && (p.changesServing() || was.HasEffect()) {
+	if !o.HasEffect() && (p.changesServing() || prev.HasEffect()) {
 		return p.tombstone(o)
 	}
-	if !was.Stamp.IsZero() && hasSameEffect(o, was) && o.Reason == was.Reason &&
-		(!p.hasExpiry() || o.Until.Equal(was.Until)) {
-		return was, override.ErrUnchanged
+	if !prev.Stamp.IsZero() && hasSameEffect(o, prev) && o.Reason == prev.Reason &&
+		(!p.hasExpiry() || o.Until.Equal(prev.Until)) {
+		return prev, override.ErrUnchanged
 	}
-	if actor != was.Actor && p["reason"] == nil && !hasSameEffect(o, was) {
+	if actor != prev.Actor && p["reason"] == nil && !hasSameEffect(o, prev) {
 		o.Reason = ""
 	}
 	return o, o.Check()
@@ -212,13 +212,13 @@ func patchTags(was map[string]string, v jsontext.Value) (map[string]string, erro
 
 // decodeField decodes v, treating null as the zero value. The error says that the field with the given name is not what
 // expected describes, such as "a string".
-func decodeField[T any](v jsontext.Value, name, want string, into *T) error {
+func decodeField[T any](v jsontext.Value, name, expected string, into *T) error {
 	*into = *new(T)
 	if isNull(v) {
 		return nil
 	}
 	if err := json.Unmarshal(v, into); err != nil {
-		return fmt.Errorf("%s is not %s", name, want)
+		return fmt.Errorf("%s is not %s", name, expected)
 	}
 	return nil
 }

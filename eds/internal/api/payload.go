@@ -195,8 +195,8 @@ func describeJSONError(err error) error {
 
 // unknownField returns the error for an unknown field at path, with a suggestion from names if one is close.
 func unknownField(path, name string, names []string) error {
-	if near := suggestField(name, names); near != "" {
-		return fmt.Errorf("%.100s is not a field that can be set: did you mean %s?", path, near)
+	if suggestion := suggestField(name, names); suggestion != "" {
+		return fmt.Errorf("%.100s is not a field that can be set: did you mean %s?", path, suggestion)
 	}
 	return fmt.Errorf("%.100s is not a field that can be set", path)
 }

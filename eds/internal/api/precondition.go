@@ -70,26 +70,26 @@ func readETags(r *http.Request, header string) (*etagList, error) {
 }
 
 // matches reports whether the list contains the current ETag. "*" matches only if the resource exists.
-func (t *etagList) matches(tag string, known bool) bool {
-	return t.any && known || slices.Contains(t.list, tag)
+func (t *etagList) matches(tag string, exists bool) bool {
+	return t.any && exists || slices.Contains(t.list, tag)
 }
 
-func (c precondition) allows(tag string, known bool) bool {
-	return (c.match == nil || c.match.matches(tag, known)) && (c.noneMatch == nil || !c.noneMatch.matches(tag, known))
+func (c precondition) allows(tag string, exists bool) bool {
+	return (c.match == nil || c.match.matches(tag, exists)) && (c.noneMatch == nil || !c.noneMatch.matches(tag, exists))
 }
 
 // forService returns a check against the ETag that covers all of a service's overrides. serviceExists is needed for the
 // header value "*".
-func (c precondition) forService(known bool) func(serviceTag, overrideTag string) bool {
-	return func(serviceTag, _ string) bool { return c.allows(cmp.Or(serviceTag, noOverrideETag), known) }
+func (c precondition) forService(serviceExists bool) func(serviceTag, overrideTag string) bool {
+	return func(serviceTag, _ string) bool { return c.allows(cmp.Or(serviceTag, noOverrideETag), serviceExists) }
 }
 
 // forOverride returns a check against the ETag of a single override. existsWithoutOverride says whether the resource,
 // such as an endpoint, exists even if it has no override. That matters only for the header value "*".
-func (c precondition) forOverride(known bool) func(service, overrideTag string) bool {
+func (c precondition) forOverride(existsWithoutOverride bool) func(service, overrideTag string) bool {
 	return func(_, overrideTag string) bool {
 		if overrideTag == "" {
-			return c.allows(noOverrideETag, known)
+			return c.allows(noOverrideETag, existsWithoutOverride)
 		}
 		return c.allows(overrideTag, true)
 	}

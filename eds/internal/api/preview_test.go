@@ -188,7 +188,7 @@ func TestListIsAnsweredWithWarnings(t *testing.T) {
 	for i := range 20 {
 		many = append(many, 9000+i)
 	}
-	if got := warned("PUT", list(many...)); strings.Count(got, "\n") != maxWarnedAddresses || !strings.HasSuffix(got, "4 more addresses are not endpoints that registered themselves for service \"myservice\"") {
+	if got := warned("PUT", list(many...)); strings.Count(got, "\n") != maxCheckedAddresses || !strings.HasSuffix(got, "4 more addresses are not endpoints that registered themselves for service \"myservice\"") {
 		t.Errorf("the warnings are\n%s", got)
 	}
 	r.form()(answers{200, "PUT", "/edsservice/myservice", list(9)})

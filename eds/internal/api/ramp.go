@@ -30,8 +30,8 @@ func (a *apiHandler) viewRamp(service string) *client.Ramp {
 	case v.Step == v.Of:
 		v.State = "done"
 	default:
-		due, since := r.Split.Ramp.Due(r.Course, r.Elapsed)
-		v.Next = override.WallTime(time.Now().Add(since + steps[due].For - r.Elapsed))
+		due, stepStart := r.Split.Ramp.Due(r.Course, r.Elapsed)
+		v.Next = override.WallTime(time.Now().Add(stepStart + steps[due].For - r.Elapsed))
 	}
 	if lastChange != nil {
 		v.Actor, v.Reason = lastChange.Actor, lastChange.Reason

@@ -201,8 +201,8 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	}
 	ctx, cancel := extendDeadline(w, r, time.Now().Add(wait))
 	defer cancel()
-	gone := a.Lifecycle.WaitDrained(ctx, endpoint)
-	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: gone.Drained, Behind: gone.Behind})
+	drainStatus := a.Lifecycle.WaitDrained(ctx, endpoint)
+	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: drainStatus.Drained, Behind: drainStatus.Behind})
 }
 
 // readRegistration decodes the request body, which may be empty. It ignores the content type, because curl -d labels
@@ -233,8 +233,8 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 	if err != nil {
 		return "", netip.AddrPort{}, err
 	}
-	text, named := mux.Vars(r)["address"]
-	if !named {
+	text, hasAddress := mux.Vars(r)["address"]
+	if !hasAddress {
 		if port == nil || *port < 1 || *port > 65535 {
 			return "", netip.AddrPort{}, problemf(http.StatusBadRequest,
 				`port is missing, or not 1 to 65535: want PUT /register/%s/IP:PORT, or a body such as {"port":9000}`,

@@ -228,7 +228,7 @@ func (a *apiHandler) writeListResponse(
 		s, _ = after.Find(o.Service)
 	}
 	v := a.viewService(s, snap.Refusals(), a.collectAcks(r.Context(), o.Service)[o.Service])
-	v.Warnings = a.listWarnings(r.Context(), o, s)
+	v.Warnings = a.manualListWarnings(r.Context(), o, s)
 	return writeJSON(w, status, waitedResponse[client.Service]{v, acked})
 }
 

@@ -28,8 +28,8 @@ func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if day := now.Add(-maxTimelineAge); since.Before(day) {
-		since = day
+	if earliest := now.Add(-maxTimelineAge); since.Before(earliest) {
+		since = earliest
 	}
 	marks, err := a.timelineMarks(query.Get("service"), since)
 	if err != nil {
@@ -46,14 +46,14 @@ func (a *apiHandler) getTimeline(w http.ResponseWriter, r *http.Request) error {
 // as marks on its timeline. If service is not empty, it returns only changes to that service and changes that are not
 // specific to one service.
 func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Mark, error) {
-	marks, snap, last, listed := []client.Mark{}, a.Registry.Snapshot(), "", 0
+	marks, snap, cursor, endpointsRead := []client.Mark{}, a.Registry.Snapshot(), "", 0
 	for {
-		entries, err := a.Overrides.Audit(since, timelineBatchSize, last)
+		entries, err := a.Overrides.Audit(since, timelineBatchSize, cursor)
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range entries {
-			last, listed = e.ID, listed+len(e.Override.Endpoints)
+			cursor, endpointsRead = e.ID, endpointsRead+len(e.Override.Endpoints)
 			if entryService := e.Override.Service; e.Action != override.Deregistered &&
 				(service == "" || entryService == "" || entryService == service) {
 				marks = append(marks, client.Mark{
@@ -68,7 +68,7 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 				return marks, nil
 			}
 		}
-		if len(entries) < timelineBatchSize || listed > maxTimelineEndpoints {
+		if len(entries) < timelineBatchSize || endpointsRead > maxTimelineEndpoints {
 			return marks, nil
 		}
 	}

@@ -61,11 +61,11 @@ const maxConcurrentWaits = 32
 
 // extendDeadline lifts the server's timeouts so that a handler can wait until the deadline, and returns a context that
 // is done at that time.
-func extendDeadline(w http.ResponseWriter, r *http.Request, end time.Time) (context.Context, context.CancelFunc) {
+func extendDeadline(w http.ResponseWriter, r *http.Request, deadline time.Time) (context.Context, context.CancelFunc) {
 	control := http.NewResponseController(w) // The calls fail only if the server does not support deadlines.
 	_ = control.SetReadDeadline(time.Time{})
-	_ = control.SetWriteDeadline(end.Add(responseWriteTimeout))
-	return context.WithDeadline(r.Context(), end)
+	_ = control.SetWriteDeadline(deadline.Add(responseWriteTimeout))
+	return context.WithDeadline(r.Context(), deadline)
 }
 
 // waitAcked waits until all xDS clients have acknowledged the writes. It returns nil if the request did not ask to
@@ -83,8 +83,8 @@ func (a *apiHandler) waitAcked(
 	if opts.wait == 0 {
 		return nil
 	}
-	end := time.Now().Add(opts.wait)
-	ctx, cancel := extendDeadline(w, r, end)
+	deadline := time.Now().Add(opts.wait)
+	ctx, cancel := extendDeadline(w, r, deadline)
 	defer cancel()
 	_, revision := a.Overrides.Active()
 	if err := a.Registry.Wait(ctx, revision); err != nil {
@@ -101,7 +101,7 @@ func (a *apiHandler) waitAcked(
 			questions = append(questions, q)
 		}
 	}
-	return a.waitForAll(r, end, questions)
+	return a.waitForAll(r, deadline, questions)
 }
 
 // stampsOf returns the stamps (version timestamps) of a write's overrides by ID, or reports that a later write has
@@ -121,7 +121,7 @@ func (a *apiHandler) stampsOf(write committedWrite) (stamps map[string]replica.S
 }
 
 // waitForAll waits for each question concurrently until the deadline, and combines the results.
-func (a *apiHandler) waitForAll(r *http.Request, end time.Time, questions []await.Question) *client.Waited {
+func (a *apiHandler) waitForAll(r *http.Request, deadline time.Time, questions []await.Question) *client.Waited {
 	v := &client.Waited{Acked: true}
 	var (
 		mu    sync.Mutex // Guards v.
@@ -130,7 +130,7 @@ func (a *apiHandler) waitForAll(r *http.Request, end time.Time, questions []awai
 	group.SetLimit(maxConcurrentWaits)
 	for _, q := range questions {
 		group.Go(func() error {
-			acked, clients, behind := a.WaitForAcks(r.Context(), q, time.Until(end))
+			acked, clients, behind := a.WaitForAcks(r.Context(), q, time.Until(deadline))
 			mu.Lock()
 			defer mu.Unlock()
 			v.Acked, v.By = v.Acked && acked, max(v.By, clients)

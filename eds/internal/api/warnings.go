@@ -15,14 +15,14 @@ import (
 // Limits on checking the addresses in a new manual list, which is a list of endpoints that an operator has given by
 // hand.
 const (
-	maxWarnedAddresses = 16
-	warningDialTimeout = 500 * time.Millisecond
+	maxCheckedAddresses = 16
+	warningDialTimeout  = 500 * time.Millisecond
 )
 
 // manualListWarnings returns warnings about the manual list o, which has just been stored. It flags addresses that are
 // dead or refuse connections. If the list pins the service, which means that it replaces the registered endpoints, it
 // also flags addresses that no member has registered.
-func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
+func (a *apiHandler) manualListWarnings(ctx context.Context, o override.Override, s registry.Service) []string {
 	var warnings []string
 	var unregistered []netip.AddrPort
 	for _, listed := range o.Endpoints {
@@ -31,11 +31,11 @@ func (a *apiHandler) listWarnings(ctx context.Context, o override.Override, s re
 		switch {
 		case i < 0:
 			unregistered = append(unregistered, listed.Addr)
-		case atAddress[i].State == registry.StateDead && len(warnings) < maxWarnedAddresses:
+		case atAddress[i].State == registry.StateDead && len(warnings) < maxCheckedAddresses:
 			warnings = append(warnings, fmt.Sprintf("%s is dead", listed.Addr))
 		}
 	}
-	sample := unregistered[:min(len(unregistered), maxWarnedAddresses)]
+	sample := unregistered[:min(len(unregistered), maxCheckedAddresses)]
 	refuses := a.dialAll(ctx, sample)
 	for i, addr := range sample {
 		switch {

@@ -102,9 +102,9 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 	addr, _ := netip.ParseAddrPort(ref.key.Endpoint)
 	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
-		here := m.Service == ref.key.Service &&
+		matches := m.Service == ref.key.Service &&
 			(addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
-		if here && (last == nil || m.Since.After(last.Since)) {
+		if matches && (last == nil || m.Since.After(last.Since)) {
 			last = m
 		}
 	}
