@@ -65,6 +65,7 @@ func viewSteps(steps []declared.Step) []client.PlanStep {
 	views := make([]client.PlanStep, len(steps))
 	for i, s := range steps {
 		views[i].Action = string(s.Action)
+		// Every stored override has a stamp, so a zero stamp means that there was no previous override.
 		if !s.Before.Stamp.IsZero() {
 			views[i].Before = new(viewOverride(s.Before))
 		}
@@ -143,6 +144,7 @@ func (a *apiHandler) readDeclaration(w http.ResponseWriter, r *http.Request) (d 
 	if d.Owner, err = ownerName(r); err != nil {
 		return d, err
 	}
+	// No time is needed, because this request has no expiry parameters.
 	if d.opts, err = readWriteOptions(r, time.Time{}, "force", "import"); err != nil {
 		return d, err
 	}
@@ -162,6 +164,7 @@ func (a *apiHandler) readDeclaredState(w http.ResponseWriter, r *http.Request, d
 	if err != nil {
 		return err
 	}
+	// The planner calls this function to find out whether another operator has revoked an override.
 	d.Newest = a.Overrides.Newest
 	d.Wanted, d.expired, err = readState(body, time.Now(), a.Overrides.MaxActive())
 	return err
@@ -192,6 +195,8 @@ func readMode(query url.Values) (declared.Mode, error) {
 func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d declaration) error {
 	d.Active, _ = a.Overrides.Active()
 	tag := declared.ETag(declared.OwnedBy(d.Owner, d.Active))
+	// Check If-Match and If-None-Match. The argument true says that the resource exists: a declared state always does,
+	// even if it is empty.
 	if !d.opts.match.allows(cmp.Or(tag, noOverrideETag), true) {
 		return fmt.Errorf("the declared state of %s: %w", d.Owner, override.ErrStale)
 	}
@@ -205,7 +210,7 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 		Steps:     viewSteps(plan.Steps),
 		Conflicts: viewSteps(plan.Conflicts),
 		Same:      plan.Unchanged,
-		Owned:     plan.Owned,
+		Owned:     plan.Owned, // How many overrides the owner has before the change.
 		Expired:   d.expired,
 		Warnings:  slices.Concat(skippedImportWarnings(plan.Skipped), unknownNameWarnings(before, d.Wanted)),
 	}
@@ -266,12 +271,15 @@ func declaredWrites(
 	for i, s := range plan.Steps {
 		writtenByKey[s.Key()] = written[i]
 	}
+	// The zero Override stands for a key that the request did not change.
 	for _, o := range d.Wanted {
 		if _, ok := writtenByKey[o.Key]; !ok {
 			writtenByKey[o.Key] = override.Override{}
 		}
 	}
 	for _, k := range slices.SortedFunc(maps.Keys(writtenByKey), override.Key.Compare) {
+		// Sorting puts a service's keys next to each other. Start a new write unless k belongs to the same service as
+		// the previous key.
 		if n := len(writes); n == 0 || k.Service == "" || writes[n-1].keys[0].Service != k.Service {
 			was, _ := before.Find(k.Service)
 			writes = append(writes, committedWrite{before: was})

@@ -44,12 +44,14 @@ func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (w
 func unknownServices(snap *registry.Snapshot, wanted []override.Override) (all []unknownName) {
 	known := make(map[string]bool, len(snap.Services))
 	for _, s := range snap.Services {
+		// Last is set for a service that has lost its last endpoint.
 		if len(s.Endpoints) > 0 || s.Last != nil {
 			known[s.Name] = true
 		}
 	}
 	referenced := make(map[string]bool)
 	for _, o := range wanted {
+		// Only an endpoint list has a mode.
 		if o.Mode != "" {
 			known[o.Service] = true
 		}

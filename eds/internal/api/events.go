@@ -33,6 +33,8 @@ func (a *apiHandler) streamEvents(w http.ResponseWriter, r *http.Request) error 
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // Without this, nginx buffers the events.
 	out := stream.New(w, r, streamWriteTimeout)
+	// A line that starts with a colon is a comment, here and in the heartbeat. The retry field tells the client to
+	// reconnect after 1000 ms.
 	if !tryWrite(out, []byte(": rollcall\nretry: 1000\n\n")) {
 		return nil
 	}

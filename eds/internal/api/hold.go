@@ -50,6 +50,7 @@ func (a *apiHandler) holdRegistration(
 	for {
 		// Rebuild the line every time, because it lists the EDS servers that the application can fail over to.
 		line := view()
+		// If nothing has changed, send an empty line as a heartbeat.
 		if bytes.Equal(line, last) {
 			line = nil
 		} else {

@@ -138,6 +138,7 @@ func (a *apiHandler) revokeKeys(
 	match func(service, overrideTag string) bool,
 	keys ...override.Key,
 ) error {
+	// Validate the actor and the reason in advance, so that a mistake in them gets status 400.
 	if err := (override.Override{
 		Key:     keys[0],
 		Revoked: true,
@@ -199,6 +200,7 @@ func revocationEdits(
 	for i, k := range keys {
 		edits[i] = override.Edit{Key: k, Actor: opts.actor,
 			Change: func(_ override.Override, exists bool) (override.Override, error) {
+				// The edits run in order, so only the last one can tell that no key had an override.
 				if found = found || exists; !found && i == len(keys)-1 {
 					return override.Override{}, fmt.Errorf("%s: %w", keys[0].Name(), override.ErrNotFound)
 				}

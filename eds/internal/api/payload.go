@@ -128,6 +128,7 @@ func decodeHosts(body []byte) ([]override.Endpoint, error) {
 		}
 		hosts = append(hosts, override.Endpoint{Endpoint: e, Probe: h.Probe})
 	}
+	// Only the endpoints are of interest, so the service and the mode are placeholders.
 	if err := (override.Override{
 		Key:       override.Key{Service: "any"},
 		Mode:      override.Pin,

@@ -50,6 +50,8 @@ func (a *apiHandler) commitEdits(
 	opts writeOptions,
 	edits ...override.Edit,
 ) ([]override.Override, uint64, error) {
+	// A write needs no preview unless it is a dry run, must keep a minimum of endpoints, or sets a traffic split, which
+	// may be unachievable.
 	if !opts.dryRun && opts.minServed == 0 && edits[0].Key.Kind() != override.KindSplit {
 		return a.Overrides.EditAll(edits, nil)
 	}
@@ -162,6 +164,7 @@ func (a *apiHandler) previewChanges(opts writeOptions, before, after *registry.S
 		if !serviceChanged(was, next) {
 			return
 		}
+		// A service that is already below the minimum is rejected only if it would lose more endpoints.
 		served, _ := was.Count()
 		if left, _ := next.Count(); left < min(opts.minServed, served) && firstErr == nil {
 			firstErr = tooFewEndpointsError(left, next.Name, opts.minServed)
@@ -221,6 +224,8 @@ func changedHosts(was, next *registry.Service) []client.HostPreview {
 		if b != nil {
 			v.Host, v.Share.After = b.Addr.String(), float64(b.Weight)/after.sum
 		}
+		// Skip an endpoint that differs at most in its weight, if its configured weight or its share of the traffic
+		// stays the same.
 		if a != nil && b != nil {
 			same := *b
 			same.Weight = a.Weight

@@ -96,6 +96,7 @@ func asProblem(err error) *problem.Problem {
 // made.
 func internalErrorProblem(r *http.Request) *problem.Problem {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		// An error that asProblem does not recognize, including nil, yields the generic 500 response.
 		return asProblem(nil)
 	}
 	return problemf(http.StatusInternalServerError,

@@ -71,6 +71,7 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// Validate the actor and the reason in advance, so that a mistake in them gets status 400.
 	if err := (override.Override{
 		Key:     ramp.Key,
 		Revoked: true,

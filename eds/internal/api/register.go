@@ -257,8 +257,9 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 // member converts the request to the metadata that a gossip member would announce.
 func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Member, error) {
 	m := fleet.Member{
-		Version:  fleet.FormatVersion,
-		Service:  service,
+		Version: fleet.FormatVersion,
+		Service: service,
+		// The flags call the default protocol "http1", but the metadata uses "".
 		Protocol: strings.TrimPrefix(b.Protocol, "http1"),
 		Endpoint: fleet.Endpoint{
 			Addr:     addr,

@@ -158,6 +158,8 @@ func (a *apiHandler) deleteRoute(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	err = a.revokeKeys(w, r, opts, opts.match.forOverride(a.routeExists(k)), k)
+	// If the route exists because a service claims it and not because an operator set it, there is nothing to revoke.
+	// Explain that.
 	if rule := findRule(routeTable(a.Registry.Snapshot()), k.Route); errors.Is(err, override.ErrNotFound) &&
 		rule != nil && rule.Override == nil {
 		return problemf(http.StatusNotFound, "%v: %s", err, describeClaim(rule))

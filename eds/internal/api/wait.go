@@ -184,6 +184,7 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 		case override.KindList:
 			addrs = append(addrs, affectedAddresses(write.before, after)...)
 		case override.KindSettings:
+			// Settings are sent in the service's xDS cluster.
 			q.Cluster = true
 			// Unless the size of each client's subset (the aperture) changes, the clients keep the same endpoints.
 			if n := len(after.Endpoints); write.before.ApertureSize(n, aperture) == after.ApertureSize(n, aperture) {

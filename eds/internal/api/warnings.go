@@ -15,7 +15,7 @@ import (
 // Limits on checking the addresses in a new manual list, which is a list of endpoints that an operator has given by
 // hand.
 const (
-	maxCheckedAddresses = 16
+	maxCheckedAddresses = 16 // Limits both the dead addresses that are reported and the unregistered ones that are dialed.
 	warningDialTimeout  = 500 * time.Millisecond
 )
 

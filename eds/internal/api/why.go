@@ -42,20 +42,24 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	}
 	v.Tags = tagsOf(endpoint)
 	switch {
+	// The service lists the endpoint.
 	case v.Host.IsValid():
 		v.Cause, v.Rules = s.Cause(&ref.endpoint), s.Rules(&ref.endpoint)
 		if spread := (zoneaware.Client{Scope: cmp.Or(s.Near, a.Near), Locality: ref.endpoint.Locality}).DescribeSpread(
 			s.Localities()); spread != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
+	// Neither the service nor the member list knows it.
 	case m == nil:
 		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s",
 			ref.key.Service, ref.key.Endpoint, a.unreadyHint(ref.key.Service, ref.key.Endpoint))
+	// The member exists, but this server rejected it.
 	case m.Quarantine != "":
 		v.State, v.Cause, v.Rules = registry.StateRefused, m.Quarantine, []client.Rule{
 			{Rule: "admission", Result: m.Quarantine},
 		}
 	default:
+		// The member has left or died, and the service no longer lists it.
 		gone := &registry.Endpoint{
 			Endpoint: m.Endpoint,
 			ID:       m.ID,
@@ -81,6 +85,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 		Of:     ackStatus.Total,
 		Behind: append([]string{}, ackStatus.Behind...),
 	}
+	// If each client receives only a subset of the endpoints, report which clients have this one.
 	if s.ApertureSize(len(s.Endpoints), a.Aperture) > 0 {
 		holders := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
 		v.Holders = &client.Holders{Have: holders.Count, Of: holders.Total, Nodes: append([]string{}, holders.Nodes...)}
