@@ -42,8 +42,9 @@ func Address(r *http.Request) (netip.Addr, error) {
 	return from.Addr().Unmap().WithZone(""), nil
 }
 
-// CheckAddress returns an error unless a sender at from may register addr. It may if addr has the sender's own IP
-// address, if the sender is on loopback and addr belongs to this machine, or if addr is in one of the allowed networks.
+// CheckAddress returns an error unless a sender with the IP address senderIP may register addr. It may if addr has the
+// sender's own IP address, if the sender is on loopback and addr belongs to this machine, or if addr is in one of the
+// allowed networks.
 func CheckAddress(from netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) error {
 	if err := fleet.CheckAddr(addr); err != nil {
 		return problem.Errorf(http.StatusBadRequest, "address: %v", err)
