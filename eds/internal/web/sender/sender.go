@@ -77,6 +77,7 @@ func ResolveEndpoint(
 		from = senderIP // Behind NAT, this address may not be on any local interface.
 	}
 	if id, _ := auth.IdentityOf(r.Context()); id.Role == auth.Operator && r.Method == http.MethodDelete {
+		// Treat the operator as the owner of the address, so that the check passes.
 		from = addr.Addr()
 	}
 	return addr, CheckAddress(from, addr, allowed)
