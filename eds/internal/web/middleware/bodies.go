@@ -9,8 +9,8 @@ import (
 )
 
 // admitBody reserves space for r's body in the memory budget, waiting if necessary, before any of the body is read. The
-// caller must call done after the handler returns. Closing the body also releases the space, so a long-running handler
-// should close it as soon as it no longer needs the bytes.
+// caller must call release after the handler returns. Closing the body also releases the space, so a long-running
+// handler should close it as soon as it no longer needs the bytes.
 func (m *handler) admitBody(r *http.Request) (done func(), denied *rejection) {
 	size := r.ContentLength
 	if size < 0 || size > m.MaxBody {
