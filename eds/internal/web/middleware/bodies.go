@@ -19,6 +19,7 @@ func (m *handler) admitBody(r *http.Request) (release func(), denied *rejection)
 	if m.BodyBudget == nil || size == 0 {
 		return func() {}, nil
 	}
+	// The budget is shared fairly among parties. A party is roughly one client IP address.
 	party := fleet.PartyOf(r.RemoteAddr)
 	if err := m.BodyBudget.Acquire(r.Context(), party, size); err != nil {
 		return nil, &rejection{

@@ -68,6 +68,7 @@ func (m *handler) serveNext(w http.ResponseWriter, r *http.Request, kind request
 		reserve:        reserve,
 	}
 	m.next.ServeHTTP(out, r)
+	// finish sends the header unless the response did not fit in the budget.
 	if out.finish(); !out.headerSent {
 		clear(w.Header()) // Discard the handler's headers.
 		setSecurityHeaders(w.Header())
@@ -197,6 +198,7 @@ func AcceptsGzip(h http.Header) bool {
 		coding, quality, _ := strings.Cut(part, ";")
 		if strings.EqualFold(strings.TrimSpace(coding), "gzip") {
 			q, err := strconv.ParseFloat(strings.TrimPrefix(strings.TrimSpace(quality), "q="), 64)
+			// Without a quality value, gzip is allowed. q=0 forbids it.
 			return err != nil || q > 0
 		}
 	}
