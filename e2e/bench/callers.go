@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// callerRows returns the rows for proxyless gRPC clients. Each client makes back-to-back calls, one at a time, to three
-// servers under `rollcall run`.
+// callerRows returns the benchmarks (rows of the results table) for proxyless gRPC clients, which are called callers
+// here. Each caller makes back-to-back calls, one at a time, to three servers under `rollcall run`.
 func callerRows() []row {
 	var rows []row
 	for _, language := range []string{callers.Go, callers.Python, callers.Node, callers.Java} {
@@ -62,8 +62,8 @@ func drainBackend(ctx context.Context, b callers.Backend, l *callers.Load) (time
 	return encodeCount(failed), err
 }
 
-// callerSetup starts the bystander servers. Each trial then starts a caller and one more server, and calls end to stop
-// that server and measure the effect.
+// callerSetup starts the servers that keep running (the bystanders). Each trial then starts a caller and one more
+// server, and calls stopBackend to stop that server and measure the effect.
 func callerSetup(
 	language string,
 	end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error),

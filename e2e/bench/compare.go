@@ -17,7 +17,8 @@ import (
 // rounds is the number of trials per build in a comparison.
 const rounds = 10
 
-// comparison holds the measurements of one row for two builds.
+// comparison holds the measurements of one benchmark (a row of the results table) for two builds: the base commit and
+// the working tree.
 type comparison struct {
 	row
 	base, current []time.Duration

@@ -17,7 +17,8 @@ import (
 // manyQueries is the number of concurrent blocking queries for one service in the memory row.
 const manyQueries = 1000
 
-// consulRows returns the rows for blocking queries to the Consul-compatible API.
+// consulRows returns the benchmarks for blocking queries (long polls) to the Consul-compatible API. Each is one row of
+// the results table, and its name has the form "event → what is measured".
 func consulRows() []row {
 	return []row{
 		{
@@ -96,6 +97,7 @@ func startWithConsulAPI(ctx context.Context, f *localfleet.Fleet) (*localfleet.P
 	return eds, u, err
 }
 
+// queryAfterKill measures the time from killing an upstream until a blocking query returns.
 func queryAfterKill(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	_, _, err := startWithConsulAPI(ctx, f)
 	return func(ctx context.Context) (time.Duration, error) {
@@ -158,6 +160,8 @@ func mergeHosts(ctx context.Context, f *localfleet.Fleet, count int) error {
 	return err
 }
 
+// queryMemory measures how much the EDS server's resident memory grows, in KB, while it holds manyQueries blocking
+// queries.
 func queryMemory(_ context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		eds, u, err := startWithConsulAPI(ctx, f)

@@ -17,6 +17,8 @@ var sigtermRow = deathRow("SIGTERM → last request to it", func(ctx context.Con
 	return u.Stop(ctx)
 })
 
+// deathRow returns a benchmark that stops one upstream under load, and measures how long Envoy keeps sending it
+// requests.
 func deathRow(name string, end func(context.Context, *localfleet.Upstream) error) row {
 	return row{name: name, maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
@@ -31,6 +33,7 @@ func deathRow(name string, end func(context.Context, *localfleet.Upstream) error
 	}}
 }
 
+// measureRemoval starts an upstream and passes it to measureRemovalOf.
 func measureRemoval(
 	ctx context.Context,
 	f *localfleet.Fleet,
@@ -43,7 +46,7 @@ func measureRemoval(
 	return measureRemovalOf(ctx, f, u, end)
 }
 
-// measureRemovalOf stops u by calling end, and returns the time until the last request was sent to u.
+// measureRemovalOf calls stopUpstream, and returns the time from then until the last request was sent to u.
 func measureRemovalOf(
 	ctx context.Context,
 	f *localfleet.Fleet,

@@ -39,6 +39,7 @@ func startLoadForHost(ctx context.Context, f *localfleet.Fleet, host string) *lo
 	return localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true).WithHost(host), loadRate)
 }
 
+// newServiceSetup sets up dynamicRow. Each trial uses a new service name, so that Envoy has never seen it.
 func newServiceSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	services := 0
 	return func(ctx context.Context) (time.Duration, error) {
@@ -62,6 +63,7 @@ func newServiceSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, startDynamic(ctx, f)
 }
 
+// rerouteSetup sets up routeRow. Each trial points the route for the host "shop" at the other of two services.
 func rerouteSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startDynamic(ctx, f); err != nil {
 		return nil, err

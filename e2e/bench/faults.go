@@ -15,7 +15,13 @@ import (
 // longTimeout limits a trial of the rows that take minutes.
 const longTimeout = 10 * time.Minute
 
-// faultRows returns the rows about crashes, hangs and network faults.
+// faultRows returns the benchmarks for crashes, hangs and network faults. Each is one row of the results table, and its
+// name has the form "event → what is measured". "Out" is the time until Envoy stops using the upstream, "back" the time
+// until it uses it again, and "right" the time until it uses the restarted process. "Endpoints lost" counts endpoints
+// that Envoy removed although they should have stayed.
+//
+// A row with machines set runs each upstream in its own network namespace. The others run on loopback. Trials return a
+// time.Duration, so counts are packed into one with encodeCount.
 func faultRows() []row {
 	return []row{
 		{
@@ -199,6 +205,8 @@ func faultRows() []row {
 
 var wantRemoval = target{median: 2500 * time.Millisecond, max: 4 * time.Second}
 
+// killSetup kills killCount of ten upstreams at once, and measures the time until the last failed request. Envoy uses
+// the xDS transport api.
 func killSetup(api string, n int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, api, 10, "--no-retries")
@@ -226,6 +234,7 @@ func checkNoGuard(ctx context.Context, f *localfleet.Fleet) error {
 	return err
 }
 
+// killWithRetries kills ten upstreams, one after another, and counts the requests that fail despite Envoy's retries.
 func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 10)
 	return func(ctx context.Context) (time.Duration, error) {
@@ -245,6 +254,9 @@ func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
+// breakAndHealSetup breaks one of ten upstreams with breakSignal and repairs it with healSignal. The upstream hangs on
+// SIGUSR1, fails its health check on SIGUSR2, and recovers from both on SIGHUP. A trial returns the time until Envoy
+// removes the upstream or, if measureRecovery is set, until Envoy adds it again.
 func breakAndHealSetup(harm, heal syscall.Signal, measureRecovery bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 9, "--no-retries")
@@ -284,6 +296,7 @@ func pauseUpstreamSetup(d time.Duration) setup {
 	}
 }
 
+// flapSetup keeps starting and killing an upstream, and counts how often Envoy adds or removes it.
 func flap(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 3)
 	return func(ctx context.Context) (time.Duration, error) {
@@ -321,6 +334,8 @@ func restartUpstreamSetup(same bool, pause time.Duration) setup {
 // hostsTrial runs one trial of a row on hosts in network namespaces.
 type hostsTrial func(context.Context, *faults.Machines) (time.Duration, error)
 
+// disconnectHost disconnects and reconnects a different host in each trial. The trial returns the time until Envoy
+// removes the host's upstream or, if measureRecovery is set, until Envoy adds it again.
 func disconnectHost(measureRecovery bool) hostsTrial {
 	next := 0
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
@@ -333,6 +348,8 @@ func disconnectHost(measureRecovery bool) hostsTrial {
 	}
 }
 
+// majorityHosts lists six of the ten hosts with an upstream. When that many time out together, the EDS server's guard
+// against mass removal keeps them in service.
 var majorityHosts = []int{1, 2, 3, 4, 5, 6}
 
 func disconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, error) {
@@ -364,6 +381,8 @@ func reconnectMajority(ctx context.Context, m *faults.Machines) (time.Duration, 
 	return time.Since(since), err
 }
 
+// isolateServer disconnects host 0, which runs the EDS server and Envoy, for d. It counts the endpoints that Envoy
+// loses during that time or shortly afterwards.
 func isolateServer(d time.Duration) hostsTrial {
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		if err := m.Cut(ctx, true, 0); err != nil {
@@ -381,6 +400,8 @@ func isolateServer(d time.Duration) hostsTrial {
 	}
 }
 
+// reconnectServer disconnects host 0, which runs the EDS server, for d. It measures the time from reconnecting it until
+// the server reports all upstreams as alive.
 func reconnectServer(d time.Duration) hostsTrial {
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		if err := m.Cut(ctx, true, 0); err != nil {

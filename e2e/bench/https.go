@@ -18,8 +18,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// handshakeRow compares the CPU cost of a TLS handshake under --tls-dir with the cost under a minimal hand-written
-// listener.
+// handshakeRow compares Envoy's CPU time for a TLS handshake in two configurations: the listener that rollcall
+// generates for --tls-dir, and a minimal hand-written one. The result is the first as a percentage of the second.
 var handshakeRow = row{
 	name:      "Envoy's processor time for a TLS handshake with --tls-dir, of that with a listener written by hand",
 	want:      target{median: encodeCount(105)},
@@ -110,7 +110,8 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		})
 }
 
-// edgeRows returns rows that kill an upstream behind a dynamic Envoy, with and without HTTPS.
+// edgeRows returns benchmarks that kill an upstream, with and without HTTPS, behind an Envoy that gets its whole
+// configuration from the EDS server (a dynamic Envoy).
 func edgeRows() []row {
 	return []row{
 		{
@@ -165,6 +166,7 @@ func killBehindDynamicEnvoy(secure bool) func(context.Context, *localfleet.Fleet
 	}
 }
 
+// writeCertificate issues a certificate for host, and writes it to certPrefix.crt and certPrefix.key.
 func writeCertificate(ca *certs.CA, pair, host string) error {
 	cert, key, err := ca.Issue(certs.Leaf{Hosts: []string{host}})
 	if err != nil {

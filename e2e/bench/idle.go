@@ -44,8 +44,8 @@ func idleRows() []row {
 	}
 }
 
-// idleSetup starts ten upstreams. Each trial calls figure, which returns a total over all of them, and reports the
-// mean.
+// idleSetup starts ten upstreams. Each trial calls measureTotal, which returns a total over all of them, and reports
+// the mean.
 func idleSetup(figure func([]*localfleet.Upstream) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
@@ -57,6 +57,8 @@ func idleSetup(figure func([]*localfleet.Upstream) (time.Duration, error)) setup
 	}
 }
 
+// memoryOf returns a function that adds up the given fields of /proc/PID/smaps_rollup over all upstreams. The sum is in
+// KB, and encodeCount packs it into the time.Duration that all trials return.
 func memoryOf(fields ...string) func([]*localfleet.Upstream) (time.Duration, error) {
 	return func(upstreams []*localfleet.Upstream) (sum time.Duration, err error) {
 		for _, u := range upstreams {

@@ -24,6 +24,7 @@ const (
 	largeWeight           = "10000"
 )
 
+// largeRow measures how long requests keep failing after an upstream of a very large service is killed.
 var largeRow = row{
 	name:      "kill -9 of one of 10,000 endpoints → last failed request",
 	want:      wantMax(100 * time.Millisecond),

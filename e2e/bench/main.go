@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// rows lists the rows of the table in order.
+// rows lists the benchmarks, each of which is one row of the results table, in order.
 var rows = append([]row{
 	startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99(20*time.Millisecond)),
 	putRow("rest", wantMax(250*time.Millisecond)), routeRow, handshakeRow, largeRow,

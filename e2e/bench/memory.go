@@ -96,6 +96,8 @@ func manyServices() (names []string) {
 	return names
 }
 
+// streamMemory measures how much the EDS server's resident memory grows per stream, in KB, when one Envoy opens a
+// stream for each of manyClusters clusters.
 func streamMemory(api string) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {

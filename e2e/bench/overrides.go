@@ -12,7 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// overrideRows returns the rows for operators' overrides of single endpoints.
+// overrideRows returns the benchmarks for overrides, with which an operator changes the state or weight of single
+// endpoints. Each is one row of the results table, and its name has the form "event → what is measured".
 func overrideRows() []row {
 	return []row{
 		{name: "PATCH → Envoy follows, over grpc", want: wantP99(20 * time.Millisecond), setup: patchToEnvoy},
@@ -162,6 +163,7 @@ func seedOverrides(ctx context.Context, f *localfleet.Fleet) error {
 	return p.Stop(context.WithoutCancel(ctx))
 }
 
+// startWithOverrides measures how long an EDS server takes to become ready when it has to load manyOverrides overrides.
 func startWithOverrides(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) {
 		p, err := f.EDS(ctx)
@@ -192,6 +194,7 @@ func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, erro
 	return startUntilServed(f), nil
 }
 
+// manyWrites measures how long 16 concurrent clients take to create 2,500 overrides.
 func manyWrites(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if _, err := f.EDS(ctx, "--http-rate", "0"); err != nil {
 		return nil, err

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// putRow measures the time from sending a PUT until Envoy has applied it, which is when the new endpoint has answered
-// and the old one receives no more requests.
+// putRow measures the time from sending a PUT that replaces a service's list of endpoints until Envoy has applied it,
+// which is when the new endpoint has answered and the old one receives no more requests.
 func putRow(api string, want target) row {
 	name := "PUT → Envoy follows, over " + api
 	if api == "rest" {
@@ -51,8 +51,8 @@ func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, se
 	return first, second, err
 }
 
-// measureSwitch calls change and measures the time until all requests of the load go to next instead of now. It returns
-// an error if any request fails. It stops the load.
+// measureSwitch makes the given change, and measures the time until all requests of the load have moved from the
+// current upstream to the next one. It returns an error if any request fails. It stops the load.
 func measureSwitch(
 	ctx context.Context,
 	load *localfleet.Load,

@@ -12,7 +12,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// rampRows returns the rows for ramps (gradual traffic shifts) to a version that fails.
+// rampRows returns the benchmarks for ramps (gradual traffic shifts) to a version that fails. The EDS server should
+// notice the failure and roll the ramp back. Each benchmark is one row of the results table.
 func rampRows() []row {
 	return []row{
 		{
@@ -42,7 +43,7 @@ func rampRows() []row {
 }
 
 // badVersion starts a ramp that initially sends 5% of requests to a version that responds with 500. Each trial sends
-// requests for length and calls figure to compute the result.
+// requests for the given duration and passes the answers to computeResult.
 func badVersion(length time.Duration, figure func(answers localfleet.Answers, made time.Time) time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
@@ -84,6 +85,8 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 	}
 }
 
+// killLastOfRamp kills the only upstream of the version that a ramp shifts traffic to, and measures the time until the
+// last failed request.
 func killLastOfRamp(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err

@@ -9,7 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// registeredRows returns the rows for applications that register themselves over HTTP.
+// registeredRows returns the benchmarks for applications that register themselves over HTTP. Such an application either
+// keeps its registration request open (faults.Held) or repeats it periodically (faults.Renewed). Each benchmark is one
+// row of the results table, and its name has the form "event → what is measured".
 func registeredRows() []row {
 	const many = 10_000
 	return []row{
@@ -91,7 +93,7 @@ func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
-// newSelfRegisteringFleet starts a fleet of n applications that register themselves. The argument by is faults.Held or
+// newSelfRegisteringFleet starts a fleet of n applications that register themselves. The mode is faults.Held or
 // faults.Renewed.
 func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, by string, n int) (*faults.Fleet, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 0, "--no-retries")
@@ -126,6 +128,8 @@ func rollRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, err
 }
 
+// recoverySetup kills and restarts an EDS server that has 1,000 registrations, and counts the changes to Envoy's
+// endpoints.
 func recoverySetup(r faults.RegistrationRecovery) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
@@ -177,6 +181,8 @@ func renewalTrial(n int, api *localfleet.API, server *localfleet.Process) trial 
 	}
 }
 
+// unauthorizedSetup measures how much the EDS server's heap grows, in KB, when 200 unauthorized clients send 500
+// registration requests each.
 func unauthorizedSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// restartRows returns the rows for EDS servers that restart while their upstreams keep running. Each scenario has two
-// rows, with one trial each.
+// restartRows returns the benchmarks for EDS servers that restart while their upstreams keep running. Each scenario has
+// two rows in the results table, with one trial each. One counts failed requests, and the other counts the endpoints
+// that Envoy lost.
 func restartRows() (all []row) {
 	for _, upstreams := range []int{5, 50} {
 		for _, r := range faults.RestartCases(upstreams) {

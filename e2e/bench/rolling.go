@@ -11,7 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// rollingRows returns the rows for rolling restarts and graceful shutdown.
+// rollingRows returns the benchmarks for rolling restarts and graceful shutdown. Each is one row of the results table,
+// and its name has the form "event → what is measured".
 func rollingRows() []row {
 	return []row{
 		{
@@ -92,7 +93,8 @@ func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error
 	}, err
 }
 
-// timeRollingRestart measures how long a rolling restart takes. A trial fails if any request fails.
+// timeRollingRestart measures how long a rolling restart takes. If useRun is set, the upstreams are applications under
+// `rollcall run`. A trial fails if any request fails.
 func timeRollingRestart(programs bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
@@ -120,6 +122,8 @@ func stopAndCountFailures(loads faults.Loads) (time.Duration, error) {
 	return encodeCount(len(failed)), nil
 }
 
+// rollingRestartWithTwoServers counts the requests that fail during three rolling restarts, while one of two EDS
+// servers is restarted too.
 func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
@@ -162,6 +166,8 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	}, nil
 }
 
+// drainSetup measures the time from SIGTERM until an idle upstream has closed its port or, if untilExit is set, has
+// exited.
 func drain(untilGone bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 3, "--no-retries")
@@ -183,6 +189,8 @@ func inFlight(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context) (time.Duration, error) { return fleet.DrainInFlight(ctx) }, err
 }
 
+// burstSetup starts 100 upstreams at once. It measures the time until all have answered through Envoy or, if
+// countUpdates is set, the number of updates that Envoy receives.
 func burstSetup(updates bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")

@@ -10,8 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// row is one line of the results table. Its trials run either in a fleet on loopback (setup) or on hosts in network
-// namespaces (machines and hosts).
+// row is one benchmark, and one line of the results table. Its trials run either in a fleet on loopback, which the
+// setup field starts, or on hosts in network namespaces, if the machines and hostsTrial fields are set.
 type row struct {
 	name      string
 	want      target

@@ -14,8 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// singleRows returns the rows for an application that serves one connection at a time under `rollcall run`. They
-// measure the added latency and how quickly its death is detected.
+// serialAppRows returns the benchmarks for an application that serves one connection at a time under `rollcall run`,
+// which is called the wrapper here. Health checks can delay such an application's requests. The benchmarks measure the
+// added latency and how quickly its death is detected.
 func singleRows() []row {
 	var rows []row
 	for _, servers := range []int{1, 3} {

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// target holds a row's performance targets. Zero means no limit, unless count is set.
+// target holds a benchmark's limits for the median, the 99th percentile and the maximum of its results. Zero means no
+// limit, unless enforceZeroMax is set. Counts and sizes are packed into a time.Duration as that many milliseconds.
 type target struct {
 	median, p99, max time.Duration
-	count            bool // If true, max applies even when it is zero.
+	count            bool // If true, a max of zero is a limit too.
 }
 
 func wantP99(d time.Duration) target { return target{p99: d} }
