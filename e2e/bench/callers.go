@@ -66,7 +66,7 @@ func drainBackend(ctx context.Context, b callers.Backend, l *callers.Load) (time
 // server, and calls stopBackend to stop that server and measure the effect.
 func callerSetup(
 	language string,
-	end func(context.Context, callers.Backend, *callers.Load) (time.Duration, error),
+	stopUpstream func(context.Context, callers.Backend, *callers.Load) (time.Duration, error),
 ) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if _, err := f.EDS(ctx); err != nil {
@@ -104,7 +104,7 @@ func callerSetup(
 			}); err != nil {
 				return 0, err
 			}
-			return end(ctx, b, c.StartLoad())
+			return stopUpstream(ctx, b, c.StartLoad())
 		}, nil
 	}
 }

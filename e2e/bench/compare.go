@@ -28,20 +28,20 @@ type comparison struct {
 // so that both run under nearly the same conditions. Only the binaries of the EDS server and the upstreams differ. If a
 // row fails, the results of the other rows are still printed.
 func (b bench) compareWithCommit(ctx context.Context, commit string, rows []row) error {
-	base, now := b, b
+	base, current := b, b
 	var err error
-	if now.binary, err = buildTree(ctx, "."); err != nil {
+	if current.binary, err = buildTree(ctx, "."); err != nil {
 		return err
 	}
 	if base.binary, err = buildCommit(ctx, commit, b.dir); err != nil {
 		return err
 	}
-	base.runner = now.binary
+	base.runner = current.binary
 	var all []comparison
 	var failed []error
 	for _, r := range rows {
 		c := comparison{row: r}
-		if err := c.measure(ctx, base, now); err != nil {
+		if err := c.measure(ctx, base, current); err != nil {
 			failed = append(failed, fmt.Errorf("%s: %w", r.name, err))
 			continue
 		}
@@ -50,27 +50,27 @@ func (b bench) compareWithCommit(ctx context.Context, commit string, rows []row)
 	return errors.Join(append(failed, printComparisons(os.Stdout, all))...)
 }
 
-func (c *comparison) measure(ctx context.Context, base, now bench) error {
+func (c *comparison) measure(ctx context.Context, base, current bench) error {
 	oldTrial, stopOld, err := base.setUp(ctx, c.row)
 	if err != nil {
 		return fmt.Errorf("base: %w", err)
 	}
 	defer func() { _ = stopOld() }() // A cleanup error does not affect the results.
-	newTrial, stopNew, err := now.setUp(ctx, c.row)
+	newTrial, stopNew, err := current.setUp(ctx, c.row)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = stopNew() }()
 	for i := range rounds {
 		turns := []struct {
-			once trial
-			took *[]time.Duration
+			runOnce trial
+			took    *[]time.Duration
 		}{{oldTrial, &c.base}, {newTrial, &c.current}}
 		if i%2 == 1 {
 			slices.Reverse(turns)
 		}
 		for _, t := range turns {
-			took, err := runTrial(ctx, t.once)
+			took, err := runTrial(ctx, t.runOnce)
 			if err != nil {
 				return fmt.Errorf("round %d: %w", i+1, err)
 			}
@@ -85,20 +85,20 @@ func (c *comparison) measure(ctx context.Context, base, now bench) error {
 // quartiles holds the 25th, 50th and 75th percentiles of a set of measurements.
 type quartiles struct{ low, median, high time.Duration }
 
-func quartilesOf(figures []time.Duration) quartiles {
-	sorted := slices.Sorted(slices.Values(figures))
+func quartilesOf(values []time.Duration) quartiles {
+	sorted := slices.Sorted(slices.Values(values))
 	return quartiles{percentile(sorted, 25), percentile(sorted, 50), percentile(sorted, 75)}
 }
 
 // verdict compares the results of two builds. It reports a difference only if their interquartile ranges do not
 // overlap.
-func verdict(base, now quartiles) string {
+func verdict(base, current quartiles) string {
 	ratio := func(more, less quartiles) float64 { return float64(more.median) / float64(max(less.median, 1)) }
 	switch {
-	case now.high < base.low:
-		return fmt.Sprintf("%.1f × less", ratio(base, now))
-	case now.low > base.high:
-		return fmt.Sprintf("%.1f × MORE", ratio(now, base))
+	case current.high < base.low:
+		return fmt.Sprintf("%.1f × less", ratio(base, current))
+	case current.low > base.high:
+		return fmt.Sprintf("%.1f × MORE", ratio(current, base))
 	default:
 		return "no difference beyond the spread"
 	}
@@ -108,11 +108,11 @@ func printComparisons(w io.Writer, all []comparison) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "rounds\tbase\tmiddle half\tnow\tmiddle half\tnow/base\t  what\t  verdict")
 	for _, c := range all {
-		base, now := quartilesOf(c.base), quartilesOf(c.current)
+		base, current := quartilesOf(c.base), quartilesOf(c.current)
 		fmt.Fprintf(t, "%d\t%s\t%s–%s\t%s\t%s–%s\t%.2f\t  %s\t  %s\n", len(c.current),
 			c.unit.format(base.median), c.unit.format(base.low), c.unit.format(base.high),
-			c.unit.format(now.median), c.unit.format(now.low), c.unit.format(now.high),
-			float64(now.median)/float64(max(base.median, 1)), c.name, verdict(base, now))
+			c.unit.format(current.median), c.unit.format(current.low), c.unit.format(current.high),
+			float64(current.median)/float64(max(base.median, 1)), c.name, verdict(base, current))
 	}
 	return t.Flush()
 }

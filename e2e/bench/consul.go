@@ -127,11 +127,11 @@ func queryAfterKill(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 
 // queryAfterOverride measures the time from the response to an override until a blocking query returns. The service has
 // one upstream and the given number of other endpoints.
-func queryAfterOverride(others int) setup {
+func queryAfterOverride(otherEndpoints int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		_, u, err := startWithConsulAPI(ctx, f)
-		if err == nil && others > 0 {
-			err = mergeHosts(ctx, f, others)
+		if err == nil && otherEndpoints > 0 {
+			err = mergeHosts(ctx, f, otherEndpoints)
 		}
 		weight := 1
 		return func(ctx context.Context) (time.Duration, error) {

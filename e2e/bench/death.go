@@ -19,7 +19,7 @@ var sigtermRow = deathRow("SIGTERM → last request to it", func(ctx context.Con
 
 // deathRow returns a benchmark that stops one upstream under load, and measures how long Envoy keeps sending it
 // requests.
-func deathRow(name string, end func(context.Context, *localfleet.Upstream) error) row {
+func deathRow(name string, stopUpstream func(context.Context, *localfleet.Upstream) error) row {
 	return row{name: name, maxTrials: 30, setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
@@ -29,7 +29,7 @@ func deathRow(name string, end func(context.Context, *localfleet.Upstream) error
 				return nil, err
 			}
 		}
-		return func(ctx context.Context) (time.Duration, error) { return measureRemoval(ctx, f, end) }, nil
+		return func(ctx context.Context) (time.Duration, error) { return measureRemoval(ctx, f, stopUpstream) }, nil
 	}}
 }
 
@@ -37,13 +37,13 @@ func deathRow(name string, end func(context.Context, *localfleet.Upstream) error
 func measureRemoval(
 	ctx context.Context,
 	f *localfleet.Fleet,
-	end func(context.Context, *localfleet.Upstream) error,
+	stopUpstream func(context.Context, *localfleet.Upstream) error,
 ) (time.Duration, error) {
 	u, err := startUpstream(ctx, f)
 	if err != nil {
 		return 0, err
 	}
-	return measureRemovalOf(ctx, f, u, end)
+	return measureRemovalOf(ctx, f, u, stopUpstream)
 }
 
 // measureRemovalOf calls stopUpstream, and returns the time from then until the last request was sent to u.
@@ -51,9 +51,9 @@ func measureRemovalOf(
 	ctx context.Context,
 	f *localfleet.Fleet,
 	u *localfleet.Upstream,
-	end func(context.Context, *localfleet.Upstream) error,
+	stopUpstream func(context.Context, *localfleet.Upstream) error,
 ) (time.Duration, error) {
-	return measureRemovalUnderLoad(ctx, f, startLoad(ctx, f), localfleet.Backend, u, end)
+	return measureRemovalUnderLoad(ctx, f, startLoad(ctx, f), localfleet.Backend, u, stopUpstream)
 }
 
 // measureRemovalUnderLoad is like measureRemovalOf, but uses an existing load that reaches u through the given cluster.
@@ -64,14 +64,14 @@ func measureRemovalUnderLoad(
 	load *localfleet.Load,
 	cluster string,
 	u *localfleet.Upstream,
-	end func(context.Context, *localfleet.Upstream) error,
+	stopUpstream func(context.Context, *localfleet.Upstream) error,
 ) (time.Duration, error) {
 	defer load.Stop()
 	if _, err := load.First(ctx, answeredBy(u.ID)); err != nil {
 		return 0, err
 	}
 	start := time.Now()
-	if err := end(ctx, u); err != nil {
+	if err := stopUpstream(ctx, u); err != nil {
 		return 0, err
 	}
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error {

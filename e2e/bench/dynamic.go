@@ -69,21 +69,21 @@ func rerouteSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		return nil, err
 	}
 	services := [2]string{"shop", "shop-next"}
-	now, next, err := startPair(ctx, f, services[0], services[1])
+	current, next, err := startPair(ctx, f, services[0], services[1])
 	if err != nil {
 		return nil, err
 	}
 	return func(ctx context.Context) (time.Duration, error) {
-			took, err := measureSwitch(ctx, startLoadForHost(ctx, f, "shop"), now, next, func() error {
+			took, err := measureSwitch(ctx, startLoadForHost(ctx, f, "shop"), current, next, func() error {
 				_, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut,
 					"/routes/shop", fmt.Sprintf(`{"service":%q}`, services[1]))
 				return err
 			})
-			now, next = next, now
+			current, next = next, current
 			services[0], services[1] = services[1], services[0]
 			return took, err
 		}, localfleet.Eventually(ctx, func(ctx context.Context) error {
-			if err := f.Client.WithHost(services[0]).ExpectIDs(ctx, now.ID); err != nil {
+			if err := f.Client.WithHost(services[0]).ExpectIDs(ctx, current.ID); err != nil {
 				return err
 			}
 			return f.Client.WithHost(services[1]).ExpectIDs(ctx, next.ID)

@@ -92,7 +92,7 @@ func faultRows() []row {
 			maxTrials:         30,
 			comparedByDefault: true,
 			machines:          10,
-			hosts:             disconnectHost(false),
+			hostsTrial:        disconnectHost(false),
 		},
 		{
 			name:              "it is reachable again → back",
@@ -100,74 +100,74 @@ func faultRows() []row {
 			maxTrials:         10,
 			comparedByDefault: true,
 			machines:          10,
-			hosts:             disconnectHost(true),
+			hostsTrial:        disconnectHost(true),
 		},
 		{
-			name:      "6 of 10 silent for 20 s → endpoints lost",
-			want:      wantZero,
-			unit:      count,
-			maxTrials: 3,
-			machines:  10,
-			hosts:     disconnectMajority,
+			name:       "6 of 10 silent for 20 s → endpoints lost",
+			want:       wantZero,
+			unit:       count,
+			maxTrials:  3,
+			machines:   10,
+			hostsTrial: disconnectMajority,
 		},
 		{
-			name:      "6 of 10 heard again → all normal",
-			want:      wantMax(3 * time.Second),
-			maxTrials: 3,
-			machines:  10,
-			hosts:     reconnectMajority,
+			name:       "6 of 10 heard again → all normal",
+			want:       wantMax(3 * time.Second),
+			maxTrials:  3,
+			machines:   10,
+			hostsTrial: reconnectMajority,
 		},
 		{
-			name:      "EDS server cut off for 60 s → endpoints lost",
-			want:      wantZero,
-			unit:      count,
-			maxTrials: 1,
-			machines:  10,
-			hosts:     isolateServer(time.Minute),
+			name:       "EDS server cut off for 60 s → endpoints lost",
+			want:       wantZero,
+			unit:       count,
+			maxTrials:  1,
+			machines:   10,
+			hostsTrial: isolateServer(time.Minute),
 		},
 		{
-			name:      "EDS server cut off for 2 s → gossip sees all again",
-			want:      wantMax(15 * time.Second),
-			maxTrials: 5,
-			machines:  10,
-			hosts:     reconnectServer(2 * time.Second),
+			name:       "EDS server cut off for 2 s → gossip sees all again",
+			want:       wantMax(15 * time.Second),
+			maxTrials:  5,
+			machines:   10,
+			hostsTrial: reconnectServer(2 * time.Second),
 		},
 		{
-			name:      "EDS server cut off for 60 s → gossip sees all again",
-			want:      wantMax(15 * time.Second),
-			maxTrials: 2,
-			machines:  10,
-			hosts:     reconnectServer(time.Minute),
+			name:       "EDS server cut off for 60 s → gossip sees all again",
+			want:       wantMax(15 * time.Second),
+			maxTrials:  2,
+			machines:   10,
+			hostsTrial: reconnectServer(time.Minute),
 		},
 		{
-			name:      "EDS server stopped for 5 s → endpoints lost",
-			want:      wantZero,
-			unit:      count,
-			maxTrials: 3,
-			machines:  10,
-			hosts:     pauseServer,
+			name:       "EDS server stopped for 5 s → endpoints lost",
+			want:       wantZero,
+			unit:       count,
+			maxTrials:  3,
+			machines:   10,
+			hostsTrial: pauseServer,
 		},
 		{
-			name:      "20 hosts, 20 % of packets lost, 5 min → endpoints lost",
-			want:      wantZero,
-			unit:      count,
-			maxTrials: 1,
-			machines:  20,
-			hosts:     packetLoss(20),
+			name:       "20 hosts, 20 % of packets lost, 5 min → endpoints lost",
+			want:       wantZero,
+			unit:       count,
+			maxTrials:  1,
+			machines:   20,
+			hostsTrial: packetLoss(20),
 		},
 		{
-			name:      "20 hosts, 30 % of packets lost, 5 min → endpoints lost",
-			unit:      count,
-			maxTrials: 1,
-			machines:  20,
-			hosts:     packetLoss(30),
+			name:       "20 hosts, 30 % of packets lost, 5 min → endpoints lost",
+			unit:       count,
+			maxTrials:  1,
+			machines:   20,
+			hostsTrial: packetLoss(30),
 		},
 		{
 			name:      "flapping each second for 60 s → changes of its place",
 			want:      wantCount(12),
 			unit:      count,
 			maxTrials: 1,
-			setup:     flap,
+			setup:     flapSetup,
 		},
 		{
 			name:      "16 busy loops for 2 min → endpoints lost",
@@ -207,7 +207,7 @@ var wantRemoval = target{median: 2500 * time.Millisecond, max: 4 * time.Second}
 
 // killSetup kills killCount of ten upstreams at once, and measures the time until the last failed request. Envoy uses
 // the xDS transport api.
-func killSetup(api string, n int) setup {
+func killSetup(api string, killCount int) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, api, 10, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
@@ -215,7 +215,7 @@ func killSetup(api string, n int) setup {
 				return 0, err
 			}
 			time.Sleep(rand.N(time.Second)) // Randomize the time of the kill relative to Envoy's polls.
-			took, err := fleet.Kill(ctx, n)
+			took, err := fleet.Kill(ctx, killCount)
 			if err == nil {
 				err = checkNoGuard(ctx, f)
 			}
@@ -257,7 +257,7 @@ func killWithRetries(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // breakAndHealSetup breaks one of ten upstreams with breakSignal and repairs it with healSignal. The upstream hangs on
 // SIGUSR1, fails its health check on SIGUSR2, and recovers from both on SIGHUP. A trial returns the time until Envoy
 // removes the upstream or, if measureRecovery is set, until Envoy adds it again.
-func breakAndHealSetup(harm, heal syscall.Signal, measureRecovery bool) setup {
+func breakAndHealSetup(breakSignal, healSignal syscall.Signal, measureRecovery bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 9, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
@@ -265,15 +265,15 @@ func breakAndHealSetup(harm, heal syscall.Signal, measureRecovery bool) setup {
 			if err != nil {
 				return 0, err
 			}
-			out, back, err := fleet.BreakAndHeal(ctx, p, harm, heal)
+			removalTime, recoveryTime, err := fleet.BreakAndHeal(ctx, p, breakSignal, healSignal)
 			p.Kill()
 			if err == nil {
 				err = fleet.Fill(ctx, 9) // This waits until Envoy has removed the killed upstream.
 			}
 			if measureRecovery {
-				return back, err
+				return recoveryTime, err
 			}
-			return out, err
+			return removalTime, err
 		}, err
 	}
 }
@@ -297,7 +297,7 @@ func pauseUpstreamSetup(d time.Duration) setup {
 }
 
 // flapSetup keeps starting and killing an upstream, and counts how often Envoy adds or removes it.
-func flap(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func flapSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 3)
 	return func(ctx context.Context) (time.Duration, error) {
 		n, err := fleet.Flap(ctx, time.Minute)
@@ -320,11 +320,11 @@ func cpuStarvationSetup(ctx context.Context, f *localfleet.Fleet) (trial, error)
 
 // restartUpstreamSetup restarts a different upstream in each trial, because flap damping would delay an upstream that
 // restarts repeatedly on the same port.
-func restartUpstreamSetup(same bool, pause time.Duration) setup {
+func restartUpstreamSetup(samePort bool, pause time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "grpc", 5, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
-			took, err := fleet.Restart(ctx, same, pause, 10*time.Second)
+			took, err := fleet.Restart(ctx, samePort, pause, 10*time.Second)
 			fleet.Upstreams = append(fleet.Upstreams[1:], fleet.Upstreams[0])
 			return took, err
 		}, err
@@ -340,11 +340,11 @@ func disconnectHost(measureRecovery bool) hostsTrial {
 	next := 0
 	return func(ctx context.Context, m *faults.Machines) (time.Duration, error) {
 		next = next%10 + 1
-		out, back, err := m.DisconnectAndReconnect(ctx, next)
+		removalTime, recoveryTime, err := m.DisconnectAndReconnect(ctx, next)
 		if measureRecovery {
-			return back, err
+			return recoveryTime, err
 		}
-		return out, err
+		return removalTime, err
 	}
 }
 
@@ -455,5 +455,5 @@ func (b *bench) setUpHosts(ctx context.Context, r row) (trial, func() error, err
 	if err != nil {
 		return nil, nil, err
 	}
-	return func(ctx context.Context) (time.Duration, error) { return r.hosts(ctx, m) }, m.Close, nil
+	return func(ctx context.Context) (time.Duration, error) { return r.hostsTrial(ctx, m) }, m.Close, nil
 }

@@ -25,7 +25,7 @@ var handshakeRow = row{
 	want:      target{median: encodeCount(105)},
 	unit:      percent,
 	maxTrials: 20,
-	setup:     handshakes,
+	setup:     handshakeSetup,
 }
 
 // referenceBootstrap has a listener that selects its certificate by SNI, as shown in Envoy's documentation. Compared
@@ -63,25 +63,25 @@ const (
 	handshakeConcurrency = 4
 )
 
-func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func handshakeSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	ca, err := certs.NewCA("bench", 0)
 	if err != nil {
 		return nil, err
 	}
 	config := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "shop.example.test", MinVersion: tls.VersionTLS13}
 	config.RootCAs.AddCert(ca.Certificate())
-	pair := filepath.Join(f.Dir, "certificates", "shop")
-	if err := writeCertificate(ca, pair, config.ServerName); err != nil {
+	certPrefix := filepath.Join(f.Dir, "certificates", "shop")
+	if err := writeCertificate(ca, certPrefix, config.ServerName); err != nil {
 		return nil, err
 	}
 	if _, err := f.EDS(ctx); err != nil {
 		return nil, err
 	}
-	own, err := f.StartDynamicEnvoy("delta-ads", "--tls-dir", filepath.Dir(pair))
+	rollcallEnvoy, err := f.StartDynamicEnvoy("delta-ads", "--tls-dir", filepath.Dir(certPrefix))
 	if err != nil {
 		return nil, err
 	}
-	other, at, err := startReferenceEnvoy(f, pair)
+	referenceEnvoy, referenceAddr, err := startReferenceEnvoy(f, certPrefix)
 	if err != nil {
 		return nil, err
 	}
@@ -90,10 +90,10 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			for range 5 { // Alternate, because the machine's speed varies over time.
 				for i, e := range []struct {
 					*localfleet.Process
-					at string
-				}{{own, f.Addresses.Listener}, {other, at}} {
+					referenceAddr string
+				}{{rollcallEnvoy, f.Addresses.Listener}, {referenceEnvoy, referenceAddr}} {
 					used, err := envoyCPUDuring(ctx, e.Process, func(ctx context.Context) error {
-						return runHandshakes(ctx, e.at, config)
+						return runHandshakes(ctx, e.referenceAddr, config)
 					})
 					if err != nil {
 						return 0, err
@@ -102,11 +102,11 @@ func handshakes(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 				}
 			}
 			return encodeCount(int(100 * took[0] / took[1])), nil
-		}, own.Await(ctx, func(ctx context.Context) error {
+		}, rollcallEnvoy.Await(ctx, func(ctx context.Context) error {
 			if err := runHandshakes(ctx, f.Addresses.Listener, config); err != nil {
 				return err
 			}
-			return runHandshakes(ctx, at, config)
+			return runHandshakes(ctx, referenceAddr, config)
 		})
 }
 
@@ -129,10 +129,10 @@ func edgeRows() []row {
 	}
 }
 
-func killBehindDynamicEnvoy(secure bool) func(context.Context, *localfleet.Fleet) (trial, error) {
+func killBehindDynamicEnvoy(useHTTPS bool) func(context.Context, *localfleet.Fleet) (trial, error) {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		client, args := localfleet.NewClient(f.Addresses.Listener, true).WithHost(f.Service), []string(nil)
-		if secure {
+		if useHTTPS {
 			ca, err := certs.NewCA("bench", 0)
 			if err != nil {
 				return nil, err
@@ -167,22 +167,22 @@ func killBehindDynamicEnvoy(secure bool) func(context.Context, *localfleet.Fleet
 }
 
 // writeCertificate issues a certificate for host, and writes it to certPrefix.crt and certPrefix.key.
-func writeCertificate(ca *certs.CA, pair, host string) error {
+func writeCertificate(ca *certs.CA, certPrefix, host string) error {
 	cert, key, err := ca.Issue(certs.Leaf{Hosts: []string{host}})
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(pair), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(certPrefix), 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(pair+".crt", cert, 0o600); err != nil {
+	if err := os.WriteFile(certPrefix+".crt", cert, 0o600); err != nil {
 		return err
 	}
-	return os.WriteFile(pair+".key", key, 0o600)
+	return os.WriteFile(certPrefix+".key", key, 0o600)
 }
 
 // startReferenceEnvoy starts an Envoy with referenceBootstrap, and returns its process and listener address.
-func startReferenceEnvoy(f *localfleet.Fleet, pair string) (p *localfleet.Process, at string, err error) {
+func startReferenceEnvoy(f *localfleet.Fleet, certPrefix string) (p *localfleet.Process, addr string, err error) {
 	var ports [2]int
 	for i := range ports {
 		if ports[i], err = localfleet.FreePort(); err != nil {
@@ -190,7 +190,7 @@ func startReferenceEnvoy(f *localfleet.Fleet, pair string) (p *localfleet.Proces
 		}
 	}
 	file := filepath.Join(f.Dir, "by-hand.yaml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, referenceBootstrap, ports[0], ports[1], pair), 0o600); err != nil {
+	if err := os.WriteFile(file, fmt.Appendf(nil, referenceBootstrap, ports[0], ports[1], certPrefix), 0o600); err != nil {
 		return nil, "", err
 	}
 	p, err = f.StartEnvoyWithBootstrap(file)
@@ -200,35 +200,35 @@ func startReferenceEnvoy(f *localfleet.Fleet, pair string) (p *localfleet.Proces
 // envoyCPUDuring returns the CPU time that p's child Envoy uses while do runs.
 func envoyCPUDuring(ctx context.Context, p *localfleet.Process, do func(context.Context) error) (time.Duration, error) {
 	lists, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.PID()))
-	envoy := 0
+	envoyPID := 0
 	for _, list := range lists {
 		if children, err := os.ReadFile(list); err == nil && len(children) > 0 {
-			if _, err := fmt.Sscan(string(children), &envoy); err != nil {
+			if _, err := fmt.Sscan(string(children), &envoyPID); err != nil {
 				return 0, err
 			}
 		}
 	}
-	if err != nil || envoy == 0 {
+	if err != nil || envoyPID == 0 {
 		return 0, fmt.Errorf("%s runs no Envoy (%w)", p.Name, err)
 	}
-	before, err := faults.CPUTimeOfPID(envoy)
+	before, err := faults.CPUTimeOfPID(envoyPID)
 	if err != nil {
 		return 0, err
 	}
 	if err := do(ctx); err != nil {
 		return 0, err
 	}
-	after, err := faults.CPUTimeOfPID(envoy)
+	after, err := faults.CPUTimeOfPID(envoyPID)
 	return after - before, err
 }
 
 // runHandshakes opens and closes a batch of TLS connections.
-func runHandshakes(ctx context.Context, at string, config *tls.Config) error {
+func runHandshakes(ctx context.Context, addr string, config *tls.Config) error {
 	var group errgroup.Group
 	for range handshakeConcurrency {
 		group.Go(func() error {
 			for range handshakesPerBatch / handshakeConcurrency {
-				conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", at)
+				conn, err := (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", addr)
 				if err != nil {
 					return err
 				}

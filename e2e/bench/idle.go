@@ -46,12 +46,12 @@ func idleRows() []row {
 
 // idleSetup starts ten upstreams. Each trial calls measureTotal, which returns a total over all of them, and reports
 // the mean.
-func idleSetup(figure func([]*localfleet.Upstream) (time.Duration, error)) setup {
+func idleSetup(measureTotal func([]*localfleet.Upstream) (time.Duration, error)) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 10)
 		time.Sleep(2 * idleDuration) // Let the garbage from startup be collected.
 		return func(context.Context) (time.Duration, error) {
-			sum, err := figure(fleet.Upstreams)
+			sum, err := measureTotal(fleet.Upstreams)
 			return sum / time.Duration(len(fleet.Upstreams)), err
 		}, err
 	}

@@ -24,15 +24,15 @@ import (
 var rows = append([]row{
 	startRow, dynamicRow, sigtermRow, putRow("grpc", wantP99(20*time.Millisecond)),
 	putRow("rest", wantMax(250*time.Millisecond)), routeRow, handshakeRow, largeRow,
-}, slices.Concat(edgeRows(), overrideRows(), rollingRows(), restartRows(), singleRows(), zoneRows(),
+}, slices.Concat(edgeRows(), overrideRows(), rollingRows(), restartRows(), serialAppRows(), zoneRows(),
 	rampRows(), callerRows(), consulRows(), registeredRows(), faultRows(), idleRows(), memoryRows())...)
 
 func main() {
 	trials := flag.Int("trials", 100, "trials for each row, 1 or more; the long rows have fewer")
-	only := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
-	against := flag.String("against", "", "build this commit and compare it with the working tree")
+	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
+	baseCommit := flag.String("against", "", "build this commit and compare it with the working tree")
 	flag.Parse()
-	if odd, err := faults.RunIfChild(); odd {
+	if isChild, err := faults.RunIfChild(); isChild {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "helper process:", err)
 			os.Exit(1)
@@ -41,17 +41,17 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, *trials, *only, *against); err != nil {
+	if err := run(ctx, *trials, *rowPattern, *baseCommit); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, trials int, only, against string) error {
+func run(ctx context.Context, trials int, rowPattern, baseCommit string) error {
 	if trials < 1 {
 		return fmt.Errorf("-trials is %d, give 1 or more", trials)
 	}
-	wanted, err := regexp.Compile(only)
+	wanted, err := regexp.Compile(rowPattern)
 	if err != nil {
 		return fmt.Errorf("-rows: %w", err)
 	}
@@ -64,9 +64,9 @@ func run(ctx context.Context, trials int, only, against string) error {
 	if b.envoy, err = envoy.Find(""); err != nil {
 		return err
 	}
-	if against != "" {
-		return b.compareWithCommit(ctx, against, slices.DeleteFunc(rows, func(r row) bool {
-			return !wanted.MatchString(r.name) || only == "" && !r.comparedByDefault
+	if baseCommit != "" {
+		return b.compareWithCommit(ctx, baseCommit, slices.DeleteFunc(rows, func(r row) bool {
+			return !wanted.MatchString(r.name) || rowPattern == "" && !r.comparedByDefault
 		}))
 	}
 	if b.binary, err = e2e.Build(ctx, dir); err != nil {

@@ -184,11 +184,11 @@ func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, erro
 	if err := startFleet(ctx, f, "grpc"); err != nil {
 		return nil, err
 	}
-	var inForce struct{ Overrides []struct{} }
-	if err := f.API.Get(ctx, "/overrides", &inForce); err != nil {
+	var active struct{ Overrides []struct{} }
+	if err := f.API.Get(ctx, "/overrides", &active); err != nil {
 		return nil, err
 	}
-	if n := len(inForce.Overrides); n != manyOverrides {
+	if n := len(active.Overrides); n != manyOverrides {
 		return nil, fmt.Errorf("%d overrides are in force, want %d", n, manyOverrides)
 	}
 	return startUntilServed(f), nil

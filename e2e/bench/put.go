@@ -24,19 +24,19 @@ func putRow(api string, want target) row {
 			if err := startFleet(ctx, f, api); err != nil {
 				return nil, err
 			}
-			now, next, err := startPair(ctx, f, "other", "other")
+			current, next, err := startPair(ctx, f, "other", "other")
 			if err != nil {
 				return nil, err
 			}
-			if err := putHosts(ctx, f, http.MethodPost, now, http.StatusCreated); err != nil {
+			if err := putHosts(ctx, f, http.MethodPost, current, http.StatusCreated); err != nil {
 				return nil, err
 			}
-			err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, now.ID) })
+			err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, current.ID) })
 			return func(ctx context.Context) (time.Duration, error) {
-				took, err := measureSwitch(ctx, startLoad(ctx, f), now, next, func() error {
+				took, err := measureSwitch(ctx, startLoad(ctx, f), current, next, func() error {
 					return putHosts(ctx, f, http.MethodPut, next, http.StatusOK)
 				})
-				now, next = next, now
+				current, next = next, current
 				return took, err
 			}, err
 		},
@@ -56,11 +56,11 @@ func startPair(ctx context.Context, f *localfleet.Fleet, a, b string) (first, se
 func measureSwitch(
 	ctx context.Context,
 	load *localfleet.Load,
-	now, next *localfleet.Upstream,
+	current, next *localfleet.Upstream,
 	change func() error,
 ) (time.Duration, error) {
 	defer load.Stop()
-	if _, err := load.First(ctx, answeredBy(now.ID)); err != nil {
+	if _, err := load.First(ctx, answeredBy(current.ID)); err != nil {
 		return 0, err
 	}
 	start := time.Now()
@@ -75,10 +75,10 @@ func measureSwitch(
 	if failed := answers.Failed(); err == nil && len(failed) > 0 {
 		err = fmt.Errorf("%d requests failed, the first: %w", len(failed), failed[0].Failure())
 	}
-	return max(first.Received.Sub(start), timeOfLast(answers, start, answeredBy(now.ID))), err
+	return max(first.Received.Sub(start), timeOfLast(answers, start, answeredBy(current.ID))), err
 }
 
-func putHosts(ctx context.Context, f *localfleet.Fleet, method string, u *localfleet.Upstream, want int) error {
-	_, err := f.API.Expect(ctx, want, method, "/edsservice/"+f.Service, localfleet.HostList(u.Port))
+func putHosts(ctx context.Context, f *localfleet.Fleet, method string, u *localfleet.Upstream, wantStatus int) error {
+	_, err := f.API.Expect(ctx, wantStatus, method, "/edsservice/"+f.Service, localfleet.HostList(u.Port))
 	return err
 }

@@ -20,8 +20,8 @@ func rampRows() []row {
 			name:      "ramp to a version that answers 500 → last request to it",
 			want:      wantMax(5 * time.Second),
 			maxTrials: 20,
-			setup: badVersion(6*time.Second, func(answers localfleet.Answers, made time.Time) time.Duration {
-				return timeOfLast(answers, made, func(a localfleet.Answer) bool { return a.Failure() != nil })
+			setup: badVersion(6*time.Second, func(answers localfleet.Answers, sent time.Time) time.Duration {
+				return timeOfLast(answers, sent, func(a localfleet.Answer) bool { return a.Failure() != nil })
 			}),
 		},
 		{
@@ -44,7 +44,7 @@ func rampRows() []row {
 
 // badVersion starts a ramp that initially sends 5% of requests to a version that responds with 500. Each trial sends
 // requests for the given duration and passes the answers to computeResult.
-func badVersion(length time.Duration, figure func(answers localfleet.Answers, made time.Time) time.Duration) setup {
+func badVersion(duration time.Duration, computeResult func(answers localfleet.Answers, sent time.Time) time.Duration) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err
@@ -52,9 +52,9 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 		if _, err := startUpstream(ctx, f, "--tag", "version=1"); err != nil {
 			return nil, err
 		}
-		split := "/edsservice/" + f.Service + "/split?wait=acked"
+		splitPath := "/edsservice/" + f.Service + "/split?wait=acked"
 		if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut,
-			split, `{"tag":"version","shares":{"2":0},"rest":100}`); err != nil {
+			splitPath, `{"tag":"version","shares":{"2":0},"rest":100}`); err != nil {
 			return nil, err
 		}
 		// This server runs until the benchmark exits.
@@ -70,17 +70,17 @@ func badVersion(length time.Duration, figure func(answers localfleet.Answers, ma
 			if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Failure() == nil }); err != nil {
 				return 0, err
 			}
-			made := time.Now()
-			if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, split,
+			sent := time.Now()
+			if _, err := f.API.Expect(ctx, http.StatusOK, http.MethodPut, splitPath,
 				`{"tag":"version","shares":{"2":100},"rest":0,"ramp":[{"share":5,"for":"1h"},{"share":100}],"abort_on":["errors"]}`); err != nil {
 				return 0, err
 			}
-			time.Sleep(time.Until(made.Add(length)))
+			time.Sleep(time.Until(sent.Add(duration)))
 			answers, err := finishLoad(ctx, load)
 			if err == nil && len(answers.Failed()) == 0 {
 				err = fmt.Errorf("none of %d requests reached the bad version", len(answers))
 			}
-			return figure(answers, made), err
+			return computeResult(answers, sent), err
 		}, err
 	}
 }

@@ -38,7 +38,7 @@ func registeredRows() []row {
 			want:      wantZero,
 			unit:      count,
 			maxTrials: 1,
-			setup:     rollRegistered,
+			setup:     rollingRestartRegistered,
 		},
 		{
 			name:      "EDS server with 1,000 registrations: kill -9, data kept → changes in Envoy",
@@ -95,18 +95,18 @@ func registerSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 
 // newSelfRegisteringFleet starts a fleet of n applications that register themselves. The mode is faults.Held or
 // faults.Renewed.
-func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, by string, n int) (*faults.Fleet, error) {
+func newSelfRegisteringFleet(ctx context.Context, f *localfleet.Fleet, mode string, n int) (*faults.Fleet, error) {
 	fleet, err := faults.NewFleet(ctx, f, "grpc", 0, "--no-retries")
 	if err != nil {
 		return nil, err
 	}
-	fleet.SelfRegistration = by
+	fleet.SelfRegistration = mode
 	return fleet, fleet.Fill(ctx, n)
 }
 
-func killRegistered(by string) setup {
+func killRegistered(mode string) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-		fleet, err := newSelfRegisteringFleet(ctx, f, by, 5)
+		fleet, err := newSelfRegisteringFleet(ctx, f, mode, 5)
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 5); err != nil {
 				return 0, err
@@ -116,7 +116,7 @@ func killRegistered(by string) setup {
 	}
 }
 
-func rollRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rollingRestartRegistered(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := newSelfRegisteringFleet(ctx, f, faults.Held, 10)
 	return func(ctx context.Context) (time.Duration, error) {
 		loads := faults.StartLoads(ctx, 500, f.Addresses.Listener)
@@ -134,9 +134,9 @@ func recoverySetup(r faults.RegistrationRecovery) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			r.Programs = 1000
-			changes, left, err := r.Run(ctx, f)
-			if err == nil && left != r.Programs {
-				err = fmt.Errorf("%d of %d programs are left", left, r.Programs)
+			changes, remaining, err := r.Run(ctx, f)
+			if err == nil && remaining != r.Programs {
+				err = fmt.Errorf("%d of %d programs are left", remaining, r.Programs)
 			}
 			return encodeCount(changes), err
 		}, nil

@@ -44,7 +44,7 @@ func missingEndpoints(r faults.Restart, outcome faults.RestartResult) int {
 	return r.Upstreams - outcome.MinEndpoints
 }
 
-func serverRestartSetup(r faults.Restart, figure func(faults.Restart, faults.RestartResult) int) setup {
+func serverRestartSetup(r faults.Restart, computeResult func(faults.Restart, faults.RestartResult) int) setup {
 	return func(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		return func(ctx context.Context) (time.Duration, error) {
 			outcome, err := r.Run(ctx, f)
@@ -52,7 +52,7 @@ func serverRestartSetup(r faults.Restart, figure func(faults.Restart, faults.Res
 				"%d requests, %d failed %v, at least %d endpoints in Envoy, all served again after %s\n",
 				outcome.Requests, len(outcome.Failed), errors.Join(outcome.Failed[:min(len(outcome.Failed), 3)]...),
 				outcome.MinEndpoints, outcome.Took.Round(time.Millisecond))
-			return encodeCount(figure(r, outcome)), err
+			return encodeCount(computeResult(r, outcome)), err
 		}, nil
 	}
 }

@@ -27,20 +27,20 @@ func rollingRows() []row {
 			want:      wantZero,
 			unit:      count,
 			maxTrials: 1,
-			setup:     rollPair,
+			setup:     rollingRestartWithTwoServers,
 		},
 		{
 			name:      "SIGTERM, idle → port closed, delta-ads",
 			want:      wantMax(100 * time.Millisecond),
 			maxTrials: 30,
-			setup:     drain(false),
+			setup:     drainSetup(false),
 		},
 		{
 			name:              "SIGTERM, idle → process gone",
 			want:              target{median: 200 * time.Millisecond},
 			maxTrials:         10,
 			comparedByDefault: true,
-			setup:             drain(true),
+			setup:             drainSetup(true),
 		},
 		{
 			name:              "rolling restart of 10, one after the other → all restarted",
@@ -60,7 +60,7 @@ func rollingRows() []row {
 			name:      "SIGTERM with a 2 s request in flight, answered → process gone",
 			want:      wantMax(4 * time.Second),
 			maxTrials: 5,
-			setup:     inFlight,
+			setup:     inFlightSetup,
 		},
 		{
 			name:              "100 upstreams started together → all have answered through Envoy",
@@ -95,20 +95,20 @@ func rollingRestartSetup(ctx context.Context, f *localfleet.Fleet) (trial, error
 
 // timeRollingRestart measures how long a rolling restart takes. If useRun is set, the upstreams are applications under
 // `rollcall run`. A trial fails if any request fails.
-func timeRollingRestart(programs bool) setup {
+func timeRollingRestart(useRun bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		if err != nil {
 			return nil, err
 		}
-		fleet.UseRun = programs
+		fleet.UseRun = useRun
 		return func(ctx context.Context) (time.Duration, error) {
 			loads := faults.StartLoads(ctx, 200, f.Addresses.Listener)
 			since := time.Now()
 			_, err := fleet.RollingRestart(ctx)
 			took := time.Since(since)
-			if made, failed := loads.Stop(); err == nil && len(failed) > 0 {
-				err = fmt.Errorf("%d of %d requests failed: %w", len(failed), made, failed[0])
+			if sent, failed := loads.Stop(); err == nil && len(failed) > 0 {
+				err = fmt.Errorf("%d of %d requests failed: %w", len(failed), sent, failed[0])
 			}
 			return took, err
 		}, fleet.Fill(ctx, 10)
@@ -117,14 +117,14 @@ func timeRollingRestart(programs bool) setup {
 
 // stopAndCountFailures stops the loads and returns the number of failed requests.
 func stopAndCountFailures(loads faults.Loads) (time.Duration, error) {
-	made, failed := loads.Stop()
-	fmt.Fprintf(os.Stderr, "%d requests, %d failed %v\n", made, len(failed), errors.Join(failed[:min(len(failed), 5)]...))
+	sent, failed := loads.Stop()
+	fmt.Fprintf(os.Stderr, "%d requests, %d failed %v\n", sent, len(failed), errors.Join(failed[:min(len(failed), 5)]...))
 	return encodeCount(len(failed)), nil
 }
 
 // rollingRestartWithTwoServers counts the requests that fail during three rolling restarts, while one of two EDS
 // servers is restarted too.
-func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func rollingRestartWithTwoServers(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	addrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		Addresses: addrs,
 		Pool:      f.Pool,
 	})
-	pair, err := faults.NewPair(ctx, f, second, 10)
+	certPrefix, err := faults.NewPair(ctx, f, second, 10)
 	if err != nil {
 		second.Kill()
 		return nil, err
@@ -154,7 +154,7 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			restarted <- err
 		}()
 		for range 3 {
-			if _, err := pair.RollingRestart(ctx, second.Admin); err != nil {
+			if _, err := certPrefix.RollingRestart(ctx, second.Admin); err != nil {
 				loads.Stop()
 				return 0, err
 			}
@@ -168,35 +168,35 @@ func rollPair(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 
 // drainSetup measures the time from SIGTERM until an idle upstream has closed its port or, if untilExit is set, has
 // exited.
-func drain(untilGone bool) setup {
+func drainSetup(untilExit bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 3, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			if err := fleet.Fill(ctx, 3); err != nil {
 				return 0, err
 			}
-			closed, gone, err := fleet.Drain(ctx)
-			if untilGone {
-				return gone, err
+			closed, exited, err := fleet.Drain(ctx)
+			if untilExit {
+				return exited, err
 			}
 			return closed, err
 		}, err
 	}
 }
 
-func inFlight(ctx context.Context, f *localfleet.Fleet) (trial, error) {
+func inFlightSetup(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 	return func(ctx context.Context) (time.Duration, error) { return fleet.DrainInFlight(ctx) }, err
 }
 
 // burstSetup starts 100 upstreams at once. It measures the time until all have answered through Envoy or, if
 // countUpdates is set, the number of updates that Envoy receives.
-func burstSetup(updates bool) setup {
+func burstSetup(countUpdates bool) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		fleet, err := faults.NewFleet(ctx, f, "delta-ads", 0, "--no-retries")
 		return func(ctx context.Context) (time.Duration, error) {
 			took, n, err := fleet.StartBurst(ctx, 100)
-			if updates {
+			if countUpdates {
 				return encodeCount(n), err
 			}
 			return took, err

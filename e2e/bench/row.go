@@ -20,9 +20,9 @@ type row struct {
 
 	comparedByDefault bool // The row is included in an -against comparison when -rows is not given.
 
-	setup    setup
-	machines int // Number of upstreams, each on its own host. Zero selects a fleet on loopback.
-	hosts    hostsTrial
+	setup      setup
+	machines   int // Number of upstreams, each on its own host. Zero selects a fleet on loopback.
+	hostsTrial hostsTrial
 }
 
 // setup starts the processes that a row needs in a new fleet, and returns the function that runs one trial.
@@ -60,7 +60,7 @@ type bench struct {
 }
 
 func (b *bench) measure(ctx context.Context, r row) ([]time.Duration, error) {
-	once, stop, err := b.setUp(ctx, r)
+	runOnce, stop, err := b.setUp(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (b *bench) measure(ctx context.Context, r row) ([]time.Duration, error) {
 	}
 	var all []time.Duration
 	for i := range trials {
-		took, err := runTrial(ctx, once)
+		took, err := runTrial(ctx, runOnce)
 		if err != nil {
 			return nil, fmt.Errorf("trial %d: %w", i+1, err)
 		}
@@ -103,15 +103,15 @@ func (b *bench) setUp(ctx context.Context, r row) (trial, func() error, error) {
 		Addresses:   addrs,
 		Pool:        localfleet.UniquePoolName(),
 	})
-	once, err := r.setup(ctx, f)
+	runOnce, err := r.setup(ctx, f)
 	if err != nil {
 		f.Kill()
 		return nil, nil, err
 	}
-	return once, func() error { f.Kill(); return nil }, nil
+	return runOnce, func() error { f.Kill(); return nil }, nil
 }
 
-func runTrial(ctx context.Context, once trial) (time.Duration, error) {
+func runTrial(ctx context.Context, runOnce trial) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, longTimeout)
 	defer cancel()
 	select {
@@ -119,7 +119,7 @@ func runTrial(ctx context.Context, once trial) (time.Duration, error) {
 		return 0, ctx.Err()
 	case <-time.After(rand.N(maxTrialJitter)):
 	}
-	return once(ctx)
+	return runOnce(ctx)
 }
 
 // startFleet starts an EDS server, and an Envoy that uses api and does not retry requests.

@@ -17,84 +17,84 @@ import (
 // serialAppRows returns the benchmarks for an application that serves one connection at a time under `rollcall run`,
 // which is called the wrapper here. Health checks can delay such an application's requests. The benchmarks measure the
 // added latency and how quickly its death is detected.
-func singleRows() []row {
+func serialAppRows() []row {
 	var rows []row
 	for _, servers := range []int{1, 3} {
-		for p, limit := range map[int]int{50: 110, 99: 150} {
-			rows = append(rows, latencyRow(servers, p, limit))
+		for p, maxPercent := range map[int]int{50: 110, 99: 150} {
+			rows = append(rows, latencyRow(servers, p, maxPercent))
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int { return len(a.name) - len(b.name) })
 	return append(rows,
-		singleDeathRow("kill -9 of a program under run → last request to it",
-			func(_ *localfleet.Process, program int) error {
-				return syscall.Kill(program, syscall.SIGKILL)
+		serialAppDeathRow("kill -9 of a program under run → last request to it",
+			func(_ *localfleet.Process, appPID int) error {
+				return syscall.Kill(appPID, syscall.SIGKILL)
 			}),
-		singleDeathRow("kill -9 of wrapper and program together → last request to it",
-			func(wrapper *localfleet.Process, program int) error {
+		serialAppDeathRow("kill -9 of wrapper and program together → last request to it",
+			func(wrapper *localfleet.Process, appPID int) error {
 				if err := wrapper.Signal(syscall.SIGKILL); err != nil {
 					return err
 				}
 				// The application dies with its wrapper, so it may be gone already.
-				_ = syscall.Kill(program, syscall.SIGKILL)
+				_ = syscall.Kill(appPID, syscall.SIGKILL)
 				return nil
 			}))
 }
 
 // latencyRow compares the application's latency with and without `rollcall run`, at percentile p. It alternates between
 // the two, with a new connection for each request.
-func latencyRow(servers, p, limit int) row {
+func latencyRow(servers, p, maxPercent int) row {
 	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone",
 		map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
 	return row{
 		name:      name,
 		unit:      percent,
-		want:      target{median: encodeCount(limit)},
+		want:      target{median: encodeCount(maxPercent)},
 		maxTrials: 5,
 		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
-			alone, under, err := startBoth(ctx, f, servers)
+			direct, wrapped, err := startBoth(ctx, f, servers)
 			if err != nil {
 				return nil, err
 			}
-			return func(ctx context.Context) (time.Duration, error) { return compareLatency(ctx, alone, under, p) }, nil
+			return func(ctx context.Context) (time.Duration, error) { return compareLatency(ctx, direct, wrapped, p) }, nil
 		},
 	}
 }
 
 // startBoth starts the given number of EDS servers and two copies of the application, one directly and one under
 // `rollcall run`.
-func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, under faults.SerialApp, err error) {
+func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (direct, wrapped faults.SerialApp, err error) {
 	if _, err := f.EDS(ctx); err != nil {
-		return alone, under, err
+		return direct, wrapped, err
 	}
 	for range servers - 1 {
 		at, err := localfleet.FreeAddresses()
 		if err != nil {
-			return alone, under, err
+			return direct, wrapped, err
 		}
 		if _, err := f.StartEDSAt(at, "--join", f.Addresses.Gossip); err != nil {
-			return alone, under, err
+			return direct, wrapped, err
 		}
 	}
-	for _, s := range []*faults.SerialApp{&alone, &under} {
+	for _, s := range []*faults.SerialApp{&direct, &wrapped} {
 		dir, err := os.MkdirTemp(f.Dir, "program-")
 		if err != nil {
-			return alone, under, err
+			return direct, wrapped, err
 		}
 		if *s, err = faults.NewSerialApp(dir, "python", 0); err != nil {
-			return alone, under, err
+			return direct, wrapped, err
 		}
 	}
-	if _, err := alone.Start(); err != nil {
-		return alone, under, err
+	if _, err := direct.Start(); err != nil {
+		return direct, wrapped, err
 	}
-	if _, err := under.Run(f); err != nil {
-		return alone, under, err
+	if _, err := wrapped.Run(f); err != nil {
+		return direct, wrapped, err
 	}
-	if err := alone.AwaitReady(ctx); err != nil {
-		return alone, under, err
+	if err := direct.AwaitReady(ctx); err != nil {
+		return direct, wrapped, err
 	}
-	return alone, under, localfleet.Eventually(ctx, func(ctx context.Context) error {
+	return direct, wrapped, localfleet.Eventually(ctx, func(ctx context.Context) error {
 		svc, err := f.API.Service(ctx, f.Service)
 		if err == nil && len(svc.Hosts) != 1 {
 			err = fmt.Errorf("%d hosts", len(svc.Hosts))
@@ -105,11 +105,11 @@ func startBoth(ctx context.Context, f *localfleet.Fleet, servers int) (alone, un
 
 // compareLatency returns the p-th percentile of the latency under `rollcall run`, as a percentage of the same
 // percentile without it.
-func compareLatency(ctx context.Context, alone, under faults.SerialApp, p int) (time.Duration, error) {
+func compareLatency(ctx context.Context, direct, wrapped faults.SerialApp, p int) (time.Duration, error) {
 	const requests = 1000
 	var took [2][]time.Duration
 	for range requests {
-		for i, s := range []faults.SerialApp{alone, under} {
+		for i, s := range []faults.SerialApp{direct, wrapped} {
 			c := localfleet.NewClient(localfleet.LoopbackAddr(s.Port), false)
 			a := c.Get(ctx)
 			if a.Err != nil {
@@ -124,7 +124,7 @@ func compareLatency(ctx context.Context, alone, under faults.SerialApp, p int) (
 	return encodeCount(int(100 * percentile(took[1], p) / percentile(took[0], p))), nil
 }
 
-func singleDeathRow(name string, kill func(wrapper *localfleet.Process, program int) error) row {
+func serialAppDeathRow(name string, kill func(wrapper *localfleet.Process, appPID int) error) row {
 	return row{name: name, want: wantMax(25 * time.Millisecond),
 		setup: func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 			if err := startFleet(ctx, f, "grpc"); err != nil {

@@ -10,12 +10,12 @@ import (
 // limit, unless enforceZeroMax is set. Counts and sizes are packed into a time.Duration as that many milliseconds.
 type target struct {
 	median, p99, max time.Duration
-	count            bool // If true, a max of zero is a limit too.
+	enforceZeroMax   bool // If true, a max of zero is a limit too.
 }
 
 func wantP99(d time.Duration) target { return target{p99: d} }
 func wantMax(d time.Duration) target { return target{max: d} }
-func wantCount(n int) target         { return target{max: encodeCount(n), count: true} }
+func wantCount(n int) target         { return target{max: encodeCount(n), enforceZeroMax: true} }
 
 var wantZero = wantCount(0)
 
@@ -23,15 +23,15 @@ var wantZero = wantCount(0)
 func (w target) verdict(median, p99, longest time.Duration, u unit) string {
 	var parts []string
 	met := true
-	check := func(name string, got, limit time.Duration, matters bool) {
-		if matters {
+	check := func(name string, got, limit time.Duration, applies bool) {
+		if applies {
 			parts = append(parts, fmt.Sprintf("%s ≤ %s", name, u.format(limit)))
 			met = met && got <= limit
 		}
 	}
 	check("median", median, w.median, w.median > 0)
 	check("99 %", p99, w.p99, w.p99 > 0)
-	check("max", longest, w.max, w.max > 0 || w.count)
+	check("max", longest, w.max, w.max > 0 || w.enforceZeroMax)
 	switch {
 	case len(parts) == 0:
 		return ""
