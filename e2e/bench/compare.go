@@ -36,7 +36,7 @@ func (b bench) compareWithCommit(ctx context.Context, commit string, rows []row)
 	if base.binary, err = buildCommit(ctx, commit, b.dir); err != nil {
 		return err
 	}
-	base.runner = current.binary
+	base.runner = current.binary // Both sides start Envoy with the same binary.
 	var all []comparison
 	var failed []error
 	for _, r := range rows {
@@ -66,7 +66,7 @@ func (c *comparison) measure(ctx context.Context, base, current bench) error {
 			runOnce trial
 			took    *[]time.Duration
 		}{{oldTrial, &c.base}, {newTrial, &c.current}}
-		if i%2 == 1 {
+		if i%2 == 1 { // Alternate which build goes first.
 			slices.Reverse(turns)
 		}
 		for _, t := range turns {

@@ -181,7 +181,7 @@ func queryMemory(_ context.Context, f *localfleet.Fleet) (trial, error) {
 		time.Sleep(gcSettleTime)
 		after, err := residentKB(eds.PID())
 		u.Kill()
-		_ = queries.Wait()
+		_ = queries.Wait() // The kill is the change that makes the queries return.
 		return encodeCount(after - before), err
 	}, nil
 }

@@ -24,6 +24,7 @@ func putRow(api string, want target) row {
 			if err := startFleet(ctx, f, api); err != nil {
 				return nil, err
 			}
+			// The upstreams register under another name, so the measured service gets them only through the API.
 			current, next, err := startPair(ctx, f, "other", "other")
 			if err != nil {
 				return nil, err

@@ -30,6 +30,7 @@ func rampRows() []row {
 			unit:      count,
 			maxTrials: 3,
 			setup: badVersion(30*time.Second, func(answers localfleet.Answers, _ time.Time) time.Duration {
+				// Failures per 1,000 requests, rounded up.
 				return encodeCount((1000*len(answers.Failed()) + len(answers) - 1) / len(answers))
 			}),
 		},

@@ -20,6 +20,7 @@ import (
 func serialAppRows() []row {
 	var rows []row
 	for _, servers := range []int{1, 3} {
+		// The median latency may be 110% of that without rollcall, and the 99th percentile 150%.
 		for p, maxPercent := range map[int]int{50: 110, 99: 150} {
 			rows = append(rows, latencyRow(servers, p, maxPercent))
 		}
@@ -149,6 +150,7 @@ func serialAppDeathRow(name string, kill func(wrapper *localfleet.Process, appPI
 					return 0, err
 				}
 				defer wrapper.Kill()
+				// Args[3] is the body of the application's responses, which identifies it.
 				u := &localfleet.Upstream{Process: wrapper, Port: s.Port, ID: s.Args[3]}
 				return measureRemovalOf(ctx, f, u, func(context.Context, *localfleet.Upstream) error {
 					pid, err := s.PID()

@@ -39,6 +39,7 @@ func startUntilServed(f *localfleet.Fleet) trial {
 		if err := p.Stop(ctx); err != nil {
 			return 0, err
 		}
+		// Wait until Envoy has removed the upstream, so that the next trial starts with an empty service.
 		_, err = load.First(ctx, func(a localfleet.Answer) bool {
 			return a.Sent.After(first.Received) &&
 				a.Status == http.StatusServiceUnavailable && a.Body == "no healthy upstream"
