@@ -47,7 +47,7 @@ func (l *Load) run(c *Caller) {
 		var seen map[string]int
 		seen, l.err = c.Calls(1)
 		call.Received = time.Now()
-		for call.Outcome = range seen {
+		for call.Outcome = range seen { // The map has one key, the outcome of this call.
 		}
 		l.calls = append(l.calls, call)
 	}
