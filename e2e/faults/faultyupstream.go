@@ -19,15 +19,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// faultyEnv is the environment variable that makes RunIfChild run a faulty upstream. Its value is the listen address,
-// the seed and the name of the gossip pool, separated by commas.
+// faultyEnv is the environment variable that makes RunIfHelperProcess run a faulty upstream. Its value is the listen
+// address, the seed and the name of the gossip pool, separated by commas.
 const faultyEnv = "ROLLCALL_E2E_ODD"
 
-// RunIfChild must be the first call in the main function of any binary that uses this package, because the package
-// starts helper processes by re-executing the current binary. In such a child it serves until SIGTERM and returns true.
-// Otherwise it returns false at once.
+// RunIfHelperProcess must be the first call in the main function of any binary that uses this package, because the
+// package starts helper processes by re-executing the current binary. In such a process it serves until SIGTERM and
+// returns true. Otherwise it returns false at once.
 //
-// The child is either a plain application (see programEnv) or a faulty upstream. A faulty upstream hangs on every
+// The helper is either a plain application (see programEnv) or a faulty upstream. A faulty upstream hangs on every
 // request after SIGUSR1, fails its health check with 503 after SIGUSR2, and recovers after SIGHUP. It keeps gossiping
 // throughout.
 func RunIfChild() (isChild bool, err error) {
@@ -78,6 +78,7 @@ type faultyUpstream struct {
 	responsive chan struct{} // Closed except while the upstream is hanging.
 }
 
+// handleSignal ends the current fault, and starts the fault that the signal selects, if any.
 func (o *faultyUpstream) handleSignal(s os.Signal) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

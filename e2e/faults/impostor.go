@@ -11,9 +11,9 @@ import (
 // victimPort is a port on an upstream's host that no member has registered.
 const victimPort = "5432"
 
-// StartImpostors starts two members on host that try to register a port on the host victim. One advertises its real
-// gossip address, and the other also claims a gossip address on the victim. It waits until the EDS server has rejected
-// both.
+// StartImpostors starts two members on the given host that try to register a port of victimHost. One advertises its
+// real gossip address, and the other also claims a gossip address on victimHost. It waits until the EDS server has
+// rejected both.
 func (m *Machines) StartImpostors(ctx context.Context, host, victim int) error {
 	target := m.Net.Addr(victim)
 	common := []string{"register", "--service", "myservice",

@@ -13,13 +13,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// Fleet is an EDS server, an Envoy and upstreams on loopback.
+// Fleet is an EDS server, an Envoy and upstreams on loopback, with methods that inject faults and measure their effect
+// on Envoy. Envoy calls an endpoint a host. On loopback, the hosts differ only in their ports.
 type Fleet struct {
 	*localfleet.Fleet
 	Upstreams []*localfleet.Upstream
 	Join      string // Seeds for the upstreams. Defaults to the fleet's own EDS server.
 	UseRun    bool   // If true, the upstreams are applications under `rollcall run`.
-	// If set to Held or Renewed, the upstreams are applications that register themselves over HTTP in that way.
+	// If set, the upstreams are applications that register themselves over HTTP. They either keep one request open
+	// (Held) or repeat the request periodically (Renewed).
 	SelfRegistration string
 }
 
@@ -111,8 +113,8 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 	return last, nil
 }
 
-// StartFaulty starts an upstream that fails on command (see RunIfChild) and waits until Envoy has it. The upstream is
-// not added to f.Upstreams.
+// StartFaulty starts an upstream that hangs or fails its health check when it gets a signal (see RunIfHelperProcess),
+// and waits until Envoy has it. The upstream is not added to f.Upstreams.
 func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -138,8 +140,8 @@ func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 	return p, nil
 }
 
-// BreakAndHeal sends the signal harm to p and measures how long Envoy takes to stop using it (out). It then sends the
-// signal heal and measures how long Envoy takes to use it again (back). The upstream p must not be in f.Upstreams.
+// BreakAndHeal sends breakSignal to p and measures how long Envoy takes to stop using it. It then sends healSignal and
+// measures how long Envoy takes to use it again. The upstream p must not be in f.Upstreams.
 func (f *Fleet) BreakAndHeal(
 	ctx context.Context,
 	p *localfleet.Process,
@@ -239,9 +241,9 @@ func (f *Fleet) WatchLosses(ctx context.Context, d time.Duration) (int, error) {
 	return watchLosses(ctx, f.Admin, len(f.Upstreams), d)
 }
 
-// Restart kills an upstream and, after pause, starts a replacement on the same port or a new one. It returns how long
-// it took until Envoy sent requests to the new process. It then watches Envoy for the duration watch, and returns an
-// error if an endpoint is removed.
+// Restart kills an upstream and, after the given downtime, starts a replacement on the same port or a new one. It
+// returns how long it took until Envoy sent requests to the new process. It then watches Envoy for watchDuration, and
+// returns an error if an endpoint is removed.
 func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Duration) (time.Duration, error) {
 	old := f.Upstreams[0]
 	port := old.Port

@@ -108,7 +108,7 @@ func (m *Machines) start(ctx context.Context) (err error) {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error { return m.CheckEndpointCount(ctx, m.upstreams) })
 }
 
-// Upstream starts an upstream on a host, without waiting for it.
+// StartUpstream starts an upstream on a host, without waiting for it.
 func (m *Machines) Upstream(host int, args ...string) error {
 	flags := []string{
 		"upstream", "-p", strconv.Itoa(upstreamPort), "--address",
@@ -158,7 +158,7 @@ func (m *Machines) gossipAddr(host int) string {
 	return net.JoinHostPort(m.Net.Addr(host), strconv.Itoa(gossipPort))
 }
 
-// Server starts another EDS server on a host and waits until it is ready.
+// StartServer starts another EDS server on a host and waits until it is ready.
 func (m *Machines) Server(ctx context.Context, host int) error {
 	name := "eds-" + strconv.Itoa(host)
 	args := []string{
@@ -296,7 +296,7 @@ func (m *Machines) awaitGuards(ctx context.Context, check func(guardsResponse) e
 	})
 }
 
-// Cut disconnects the hosts if cut is true, and reconnects them otherwise.
+// Cut disconnects the hosts from the network or, if disconnect is false, reconnects them.
 func (m *Machines) Cut(ctx context.Context, cut bool, hosts ...int) error {
 	var errs []error
 	for _, i := range hosts {
@@ -305,8 +305,8 @@ func (m *Machines) Cut(ctx context.Context, cut bool, hosts ...int) error {
 	return errors.Join(errs...)
 }
 
-// Reject adds a firewall rule that rejects the EDS server's TCP connections to every upstream. The argument with is
-// "tcp reset" or "icmp port-unreachable", or "" to remove the rule.
+// Reject adds a firewall rule that rejects the EDS server's TCP connections to every upstream. The rejectType is "tcp
+// reset" or "icmp port-unreachable", or "" to remove the rule.
 func (m *Machines) Reject(ctx context.Context, with string) error {
 	return m.Net.Reject(ctx, 0, with, upstreamPort, gossipPort)
 }
@@ -341,8 +341,8 @@ func (m *Machines) AliveCount(ctx context.Context) (int, error) {
 	return n, nil
 }
 
-// DisconnectAndReconnect disconnects a host and measures how long Envoy takes to stop using it (out). It then
-// reconnects the host and, once it is reachable, measures how long Envoy takes to use it again (back).
+// DisconnectAndReconnect disconnects a host and measures how long Envoy takes to stop using it. It then reconnects the
+// host and, once it is reachable, measures how long Envoy takes to use it again.
 func (m *Machines) DisconnectAndReconnect(ctx context.Context, host int) (out, back time.Duration, err error) {
 	if err := m.Cut(ctx, true, host); err != nil {
 		return 0, 0, err

@@ -15,9 +15,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// programEnv is the environment variable that makes RunIfChild run a plain application, which does not use rollcall's
-// library. Its value is the listen address. The name has no ROLLCALL_ prefix because `rollcall run` does not pass such
-// variables to its child.
+// programEnv is the environment variable that makes RunIfHelperProcess run a plain application, which does not use
+// rollcall's library. Its value is the listen address. The name has no ROLLCALL_ prefix because `rollcall run` does not
+// pass such variables to its child.
 const programEnv = "E2E_PROGRAM"
 
 // startUnderRun starts the plain application under `rollcall run`.

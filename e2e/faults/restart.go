@@ -14,12 +14,14 @@ import (
 // Restart describes a scenario in which all EDS servers of a fleet stop at once and are restarted, while the upstreams
 // keep running.
 type Restart struct {
+	// Envoy's xDS transport, such as "grpc" or "rest".
 	API       string
 	Upstreams int
-	Signal    syscall.Signal
-	LoseData  bool // The servers' data directories are deleted before the restart.
-	Pair      bool // There are two servers, which join each other.
-	Early     bool // The servers stop as soon as Envoy has the upstreams, which all join at once.
+	// The signal that stops the servers.
+	Signal   syscall.Signal
+	LoseData bool // The servers' data directories are deleted before the restart.
+	Pair     bool // There are two servers, which join each other.
+	Early    bool // The servers stop as soon as Envoy has the upstreams, which all join at once.
 }
 
 // String describes what happens to the servers.

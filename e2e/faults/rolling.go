@@ -46,7 +46,7 @@ func otherFleet(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 }
 
 // RollingRestart restarts each upstream in turn on the same port: it sends SIGTERM, waits for the exit, starts a new
-// process, and waits until f's Envoy and the Envoys in also have it. It returns how long each process took to exit.
+// process, and waits until f's Envoy and all otherEnvoys have it. It returns how long each process took to exit.
 func (f *Fleet) RollingRestart(ctx context.Context, also ...*localfleet.Admin) ([]time.Duration, error) {
 	var exitTimes []time.Duration
 	for i, u := range f.Upstreams {

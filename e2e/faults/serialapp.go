@@ -39,7 +39,8 @@ type SerialApp struct {
 	Args []string // Arguments for python3, which must run in Dir.
 }
 
-// NewSerialApp writes an application to dir that responds with body. Its /health endpoint responds after pause seconds.
+// NewSerialApp writes an application to dir that responds with the given body. Its /health endpoint responds after
+// healthDelay seconds.
 func NewSerialApp(dir, body string, pause float64) (SerialApp, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
