@@ -21,7 +21,7 @@ func TestWhoGossipsFromElsewhereIsNoMember(t *testing.T) {
 	s := newSecrets(t)
 	m := machinesOf(t, faults.Options{MemberFlags: s.member(), ServerFlags: []string{"--allow-cidr", "10.77.0.0/30"}, SpareHosts: 1}, 2) // .1 to .3
 	outside := m.Net.Addr(3)
-	must(t, 0, m.Upstream(3, "--join", m.Net.Addr(1)+":7946"))
+	must(t, 0, m.StartUpstream(3, "--join", m.Net.Addr(1)+":7946"))
 	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 		n, err := metricOf(ctx, m.API, `rollcall_gossip_refused_total{cause="stranger"}`)
 		if err == nil && n < 2 { // directly, and through other members

@@ -63,7 +63,7 @@ func TestStrangersAtTheGossipPortCostLittleAndBlockNoMember(t *testing.T) {
 		}
 		return err
 	}))
-	must(t, 0, m.Upstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
+	must(t, 0, m.StartUpstream(newcomer, "--join", m.Net.Addr(0)+":7946"))
 	mustFunc(m.AwaitEndpointCount(ctx, 3))(t) // while the attack lasts
 	most := 0.0
 	for range 20 {

@@ -30,7 +30,7 @@ func TestAFirewallThatRejectsTakesNoEndpointOut(t *testing.T) {
 			if must(t, took, err) > 10*time.Second {
 				t.Errorf("a process that died behind the firewall is out after %s", took)
 			}
-			must(t, 0, m.Upstream(1))
+			must(t, 0, m.StartUpstream(1))
 			must(t, 0, m.Reject(ctx, ""))
 			must(t, 0, m.AwaitUnguarded(ctx))
 			assertKeepsEndpoints(t, m, 2*time.Second)
@@ -60,7 +60,7 @@ func TestAFirewallThatRejectsAllByDefaultTakesNoEndpointOut(t *testing.T) {
 		t.Run(family, func(t *testing.T) {
 			m := machinesOf(t, faults.Options{IPv6: ipv6, Mixed: true, SpareHosts: 1}, upstreams)
 			ctx := testContext(t, 5*waitTimeout)
-			must(t, 0, m.Server(ctx, upstreams+1))
+			must(t, 0, m.StartServer(ctx, upstreams+1))
 			for _, apart := range [][]int{{1}, {2}, {3}, {1, 2, 3, 4}, {1, 2, 3, 4, 5, 6}} {
 				must(t, 0, m.Net.RejectHosts(ctx, 0, "output", apart...))
 				assertKeepsEndpoints(t, m, 3*time.Second)

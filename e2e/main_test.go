@@ -27,7 +27,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if odd, err := faults.RunIfChild(); odd {
+	if odd, err := faults.RunIfHelperProcess(); odd {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "helper process:", err)
 			os.Exit(1)

@@ -32,7 +32,7 @@ func main() {
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression")
 	baseCommit := flag.String("against", "", "build this commit and compare it with the working tree")
 	flag.Parse()
-	if isChild, err := faults.RunIfChild(); isChild {
+	if isChild, err := faults.RunIfHelperProcess(); isChild {
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "helper process:", err)
 			os.Exit(1)

@@ -101,7 +101,7 @@ func timeRollingRestart(useRun bool) setup {
 		if err != nil {
 			return nil, err
 		}
-		fleet.UseRun = useRun
+		fleet.WrapWithRollcallRun = useRun
 		return func(ctx context.Context) (time.Duration, error) {
 			loads := faults.StartLoads(ctx, 200, f.Addresses.Listener)
 			since := time.Now()

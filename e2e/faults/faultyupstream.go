@@ -30,7 +30,7 @@ const faultyEnv = "ROLLCALL_E2E_ODD"
 // The helper is either a plain application (see programEnv) or a faulty upstream. A faulty upstream hangs on every
 // request after SIGUSR1, fails its health check with 503 after SIGUSR2, and recovers after SIGHUP. It keeps gossiping
 // throughout.
-func RunIfChild() (isChild bool, err error) {
+func RunIfHelperProcess() (isHelper bool, err error) {
 	if addr := os.Getenv(programEnv); addr != "" {
 		return true, serveProgram(addr)
 	}
@@ -44,24 +44,24 @@ func RunIfChild() (isChild bool, err error) {
 	signals := make(chan os.Signal, 1)
 	// Handle these signals before registering, because a test may send one as soon as the upstream is visible.
 	signal.Notify(signals, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGHUP)
-	o := &faultyUpstream{responsive: make(chan struct{})}
-	close(o.responsive)
+	faulty := &faultyUpstream{responsive: make(chan struct{})}
+	close(faulty.responsive)
 	lis, err := net.Listen("tcp", listen)
 	if err != nil {
 		return true, err
 	}
 	reg, err := upstream.Register(ctx, lis, upstream.Service{Name: "myservice"},
-		upstream.WithSeeds(seed), upstream.WithFleet(pool), upstream.WithHealth(o.health),
+		upstream.WithSeeds(seed), upstream.WithFleet(pool), upstream.WithHealth(faulty.health),
 		upstream.WithGossip(netip.AddrPortFrom(netip.MustParseAddrPort(listen).Addr(), 0)))
 	if err != nil {
 		return true, err
 	}
 	go func() { // Runs until the process exits.
 		for s := range signals {
-			o.handleSignal(s)
+			faulty.handleSignal(s)
 		}
 	}()
-	return true, reg.Serve(ctx, &http.Server{Handler: o.handler(reg)})
+	return true, reg.Serve(ctx, &http.Server{Handler: faulty.handler(reg)})
 }
 
 // A request for slowPath takes slowTime to answer.
@@ -79,25 +79,25 @@ type faultyUpstream struct {
 }
 
 // handleSignal ends the current fault, and starts the fault that the signal selects, if any.
-func (o *faultyUpstream) handleSignal(s os.Signal) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (u *faultyUpstream) handleSignal(s os.Signal) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	select {
-	case <-o.responsive:
+	case <-u.responsive:
 	default:
-		close(o.responsive)
+		close(u.responsive)
 	}
-	o.unhealthy.Store(s == syscall.SIGUSR2)
+	u.unhealthy.Store(s == syscall.SIGUSR2)
 	if s == syscall.SIGUSR1 {
-		o.responsive = make(chan struct{})
+		u.responsive = make(chan struct{})
 	}
 }
 
 // waitWhileHanging blocks for as long as the upstream simulates a hang, or until ctx is done.
-func (o *faultyUpstream) waitWhileHanging(ctx context.Context) error {
-	o.mu.Lock()
-	responsive := o.responsive
-	o.mu.Unlock()
+func (u *faultyUpstream) waitWhileHanging(ctx context.Context) error {
+	u.mu.Lock()
+	responsive := u.responsive
+	u.mu.Unlock()
 	select {
 	case <-responsive:
 		return nil
@@ -106,16 +106,16 @@ func (o *faultyUpstream) waitWhileHanging(ctx context.Context) error {
 	}
 }
 
-func (o *faultyUpstream) health(ctx context.Context) error {
-	if err := o.waitWhileHanging(ctx); err != nil || !o.unhealthy.Load() {
+func (u *faultyUpstream) health(ctx context.Context) error {
+	if err := u.waitWhileHanging(ctx); err != nil || !u.unhealthy.Load() {
 		return err
 	}
 	return errors.New("ill")
 }
 
-func (o *faultyUpstream) handler(reg *upstream.Registration) http.Handler {
+func (u *faultyUpstream) handler(reg *upstream.Registration) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := o.waitWhileHanging(r.Context()); err != nil {
+		if err := u.waitWhileHanging(r.Context()); err != nil {
 			return
 		}
 		if r.URL.Path == slowPath {

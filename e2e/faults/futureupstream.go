@@ -30,18 +30,18 @@ func NewFutureUpstream(pool, seed, service string) (*FutureUpstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &FutureUpstream{ID: uuid.New(), done: make(chan struct{})}
-	l.srv = &http.Server{ReadHeaderTimeout: time.Minute,
+	u := &FutureUpstream{ID: uuid.New(), done: make(chan struct{})}
+	u.srv = &http.Server{ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set(fleet.IDHeader, l.ID.String())
-			_, _ = io.WriteString(w, l.ID.String())
+			w.Header().Set(fleet.IDHeader, u.ID.String())
+			_, _ = io.WriteString(w, u.ID.String())
 		})}
-	l.pool, err = gossip.Start(gossip.Options{
+	u.pool, err = gossip.Start(gossip.Options{
 		Fleet: pool,
 		Bind:  netip.MustParseAddrPort("127.0.0.1:0"),
 		Seeds: []string{seed},
 		Member: fleet.Member{
-			ID:       l.ID,
+			ID:       u.ID,
 			Role:     fleet.RoleUpstream,
 			Started:  time.Now(),
 			Service:  service,
@@ -54,18 +54,18 @@ func NewFutureUpstream(pool, seed, service string) (*FutureUpstream, error) {
 		return nil, errors.Join(err, ln.Close())
 	}
 	go func() {
-		defer close(l.done)
-		_ = l.srv.Serve(ln) // Serve returns when Close is called.
+		defer close(u.done)
+		_ = u.srv.Serve(ln) // Serve returns when Close is called.
 	}()
-	return l, nil
+	return u, nil
 }
 
 // Leave leaves the gossip pool gracefully.
-func (l *FutureUpstream) Leave(ctx context.Context) error { return l.pool.Leave(ctx) }
+func (u *FutureUpstream) Leave(ctx context.Context) error { return u.pool.Leave(ctx) }
 
 // Close stops gossiping and shuts down the HTTP server.
-func (l *FutureUpstream) Close() {
-	_ = l.pool.Close()
-	_ = l.srv.Close()
-	<-l.done
+func (u *FutureUpstream) Close() {
+	_ = u.pool.Close()
+	_ = u.srv.Close()
+	<-u.done
 }

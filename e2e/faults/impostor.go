@@ -14,16 +14,16 @@ const victimPort = "5432"
 // StartImpostors starts two members on the given host that try to register a port of victimHost. One advertises its
 // real gossip address, and the other also claims a gossip address on victimHost. It waits until the EDS server has
 // rejected both.
-func (m *Machines) StartImpostors(ctx context.Context, host, victim int) error {
-	target := m.Net.Addr(victim)
+func (m *Machines) StartImpostors(ctx context.Context, host, victimHost int) error {
+	target := m.Net.Addr(victimHost)
 	common := []string{"register", "--service", "myservice",
 		"--address", target + ":" + victimPort, "--health", "exec:true",
 		"--join", m.Net.Addr(0) + ":7946", "--insecure"}
-	for name, more := range map[string][]string{
+	for name, extraFlags := range map[string][]string{
 		"declares":   {"--gossip", m.Net.Addr(host) + ":17946"},
 		"advertises": {"--gossip", m.Net.Addr(host) + ":17947", "--advertise", target + ":17947"},
 	} {
-		if _, err := m.startRollcall(host, name, append(common[:len(common):len(common)], more...)...); err != nil {
+		if _, err := m.startRollcall(host, name, append(common[:len(common):len(common)], extraFlags...)...); err != nil {
 			return err
 		}
 	}
@@ -49,9 +49,9 @@ func (m *Machines) rejectionReasons(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	var reasons []string
-	for _, one := range got.Members {
-		if one.Quarantine != "" {
-			reasons = append(reasons, one.Quarantine)
+	for _, member := range got.Members {
+		if member.Quarantine != "" {
+			reasons = append(reasons, member.Quarantine)
 		}
 	}
 	return reasons, nil

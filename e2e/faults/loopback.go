@@ -17,9 +17,9 @@ import (
 // on Envoy. Envoy calls an endpoint a host. On loopback, the hosts differ only in their ports.
 type Fleet struct {
 	*localfleet.Fleet
-	Upstreams []*localfleet.Upstream
-	Join      string // Seeds for the upstreams. Defaults to the fleet's own EDS server.
-	UseRun    bool   // If true, the upstreams are applications under `rollcall run`.
+	Upstreams           []*localfleet.Upstream
+	Join                string // Seeds for the upstreams. Defaults to the fleet's own EDS server.
+	WrapWithRollcallRun bool   // If true, the upstreams are applications under `rollcall run`.
 	// If set, the upstreams are applications that register themselves over HTTP. They either keep one request open
 	// (Held) or repeat the request periodically (Renewed).
 	SelfRegistration string
@@ -56,7 +56,7 @@ func (f *Fleet) Fill(ctx context.Context, n int) error {
 
 func (f *Fleet) start(ctx context.Context, port int) (*localfleet.Upstream, error) {
 	switch {
-	case f.UseRun:
+	case f.WrapWithRollcallRun:
 		return f.startUnderRun(ctx, port)
 	case f.SelfRegistration != "":
 		return f.startSelfRegistering(ctx, port)
@@ -145,21 +145,21 @@ func (f *Fleet) StartFaulty(ctx context.Context) (*localfleet.Process, error) {
 func (f *Fleet) BreakAndHeal(
 	ctx context.Context,
 	p *localfleet.Process,
-	harm, heal syscall.Signal,
-) (out, back time.Duration, err error) {
+	breakSignal, healSignal syscall.Signal,
+) (removalTime, recoveryTime time.Duration, err error) {
 	since := time.Now()
-	if err := p.Signal(harm); err != nil {
+	if err := p.Signal(breakSignal); err != nil {
 		return 0, 0, err
 	}
 	if err := f.awaitHostCount(ctx, len(f.Upstreams)); err != nil {
 		return time.Since(since), 0, err
 	}
-	out, since = time.Since(since), time.Now()
-	if err := p.Signal(heal); err != nil {
-		return out, 0, err
+	removalTime, since = time.Since(since), time.Now()
+	if err := p.Signal(healSignal); err != nil {
+		return removalTime, 0, err
 	}
 	err = f.awaitHostCount(ctx, len(f.Upstreams)+1)
-	return out, time.Since(since), err
+	return removalTime, time.Since(since), err
 }
 
 // Flap alternately starts and kills an upstream on one port, once a second for d. It returns how many times Envoy added
@@ -244,7 +244,7 @@ func (f *Fleet) WatchLosses(ctx context.Context, d time.Duration) (int, error) {
 // Restart kills an upstream and, after the given downtime, starts a replacement on the same port or a new one. It
 // returns how long it took until Envoy sent requests to the new process. It then watches Envoy for watchDuration, and
 // returns an error if an endpoint is removed.
-func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Duration) (time.Duration, error) {
+func (f *Fleet) Restart(ctx context.Context, samePort bool, downtime, watchDuration time.Duration) (time.Duration, error) {
 	old := f.Upstreams[0]
 	port := old.Port
 	if !samePort {
@@ -254,7 +254,7 @@ func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Du
 		}
 	}
 	old.Kill()
-	time.Sleep(pause)
+	time.Sleep(downtime)
 	since := time.Now()
 	u, err := f.Upstream(ctx, port)
 	if err != nil {
@@ -273,7 +273,7 @@ func (f *Fleet) Restart(ctx context.Context, samePort bool, pause, watch time.Du
 	if err := f.awaitRemoval(ctx, old); err != nil {
 		return took, err
 	}
-	lost, err := f.WatchLosses(ctx, watch)
+	lost, err := f.WatchLosses(ctx, watchDuration)
 	if err == nil && lost > 0 {
 		err = errors.New("the new process was taken out")
 	}

@@ -89,7 +89,7 @@ func (m *Machines) start(ctx context.Context) (err error) {
 		return err
 	}
 	for i := range m.upstreams {
-		start := func(host int) error { return m.Upstream(host) }
+		start := func(host int) error { return m.StartUpstream(host) }
 		if m.opts.Mixed {
 			start = []func(int) error{start, m.startUnderRun, m.startWithRegister}[i%3]
 		}
@@ -109,7 +109,7 @@ func (m *Machines) start(ctx context.Context) (err error) {
 }
 
 // StartUpstream starts an upstream on a host, without waiting for it.
-func (m *Machines) Upstream(host int, args ...string) error {
+func (m *Machines) StartUpstream(host int, args ...string) error {
 	flags := []string{
 		"upstream", "-p", strconv.Itoa(upstreamPort), "--address",
 		m.Net.Addr(host), "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0),
@@ -159,7 +159,7 @@ func (m *Machines) gossipAddr(host int) string {
 }
 
 // StartServer starts another EDS server on a host and waits until it is ready.
-func (m *Machines) Server(ctx context.Context, host int) error {
+func (m *Machines) StartServer(ctx context.Context, host int) error {
 	name := "eds-" + strconv.Itoa(host)
 	args := []string{
 		"eds", "--gossip", m.gossipAddr(host), "--join", m.gossipAddr(0), "--data-dir", filepath.Join(m.opts.Dir, name),
@@ -190,12 +190,12 @@ func (m *Machines) startRollcall(host int, name string, args ...string) (*localf
 }
 
 // startCommand starts an arbitrary command on a host.
-func (m *Machines) startCommand(host int, name string, line ...string) (*localfleet.Process, error) {
-	program, all := m.Net.Command(host, line[0], line[1:]...)
+func (m *Machines) startCommand(host int, name string, commandLine ...string) (*localfleet.Process, error) {
+	program, args := m.Net.Command(host, commandLine[0], commandLine[1:]...)
 	p, err := localfleet.Start(localfleet.Command{
 		Name:    name,
 		Path:    program,
-		Args:    all,
+		Args:    args,
 		Env:     []string{"TMPDIR=" + m.opts.Dir},
 		LogFile: filepath.Join(m.opts.Dir, name+".log"),
 	})
@@ -265,8 +265,8 @@ type guardsResponse struct {
 func (m *Machines) AwaitGuarded(ctx context.Context, n int) error {
 	return m.awaitGuards(ctx, func(g guardsResponse) error {
 		held := 0
-		for _, one := range g.Guards {
-			held += one.Held
+		for _, guard := range g.Guards {
+			held += guard.Held
 		}
 		if held != n {
 			return fmt.Errorf("the guard holds %d endpoints, not %d", held, n)
@@ -297,18 +297,18 @@ func (m *Machines) awaitGuards(ctx context.Context, check func(guardsResponse) e
 }
 
 // Cut disconnects the hosts from the network or, if disconnect is false, reconnects them.
-func (m *Machines) Cut(ctx context.Context, cut bool, hosts ...int) error {
+func (m *Machines) Cut(ctx context.Context, disconnect bool, hosts ...int) error {
 	var errs []error
 	for _, i := range hosts {
-		errs = append(errs, m.Net.Cut(ctx, i, cut))
+		errs = append(errs, m.Net.Cut(ctx, i, disconnect))
 	}
 	return errors.Join(errs...)
 }
 
 // Reject adds a firewall rule that rejects the EDS server's TCP connections to every upstream. The rejectType is "tcp
 // reset" or "icmp port-unreachable", or "" to remove the rule.
-func (m *Machines) Reject(ctx context.Context, with string) error {
-	return m.Net.Reject(ctx, 0, with, upstreamPort, gossipPort)
+func (m *Machines) Reject(ctx context.Context, rejectType string) error {
+	return m.Net.Reject(ctx, 0, rejectType, upstreamPort, gossipPort)
 }
 
 // Drop adds a firewall rule that drops the EDS server's packets to the upstreams' application port. To remove the rule,
@@ -343,21 +343,21 @@ func (m *Machines) AliveCount(ctx context.Context) (int, error) {
 
 // DisconnectAndReconnect disconnects a host and measures how long Envoy takes to stop using it. It then reconnects the
 // host and, once it is reachable, measures how long Envoy takes to use it again.
-func (m *Machines) DisconnectAndReconnect(ctx context.Context, host int) (out, back time.Duration, err error) {
+func (m *Machines) DisconnectAndReconnect(ctx context.Context, host int) (removalTime, recoveryTime time.Duration, err error) {
 	if err := m.Cut(ctx, true, host); err != nil {
 		return 0, 0, err
 	}
-	if out, err = m.AwaitEndpointCount(ctx, m.upstreams-1); err != nil {
-		return out, 0, err
+	if removalTime, err = m.AwaitEndpointCount(ctx, m.upstreams-1); err != nil {
+		return removalTime, 0, err
 	}
 	if err := m.Cut(ctx, false, host); err != nil {
-		return out, 0, err
+		return removalTime, 0, err
 	}
 	if err := m.awaitReachable(ctx, host); err != nil {
-		return out, 0, err
+		return removalTime, 0, err
 	}
-	back, err = m.AwaitEndpointCount(ctx, m.upstreams)
-	return out, back, err
+	recoveryTime, err = m.AwaitEndpointCount(ctx, m.upstreams)
+	return removalTime, recoveryTime, err
 }
 
 // awaitReachable waits until the EDS server's host can connect to host. That can take two seconds after the link comes

@@ -54,7 +54,7 @@ func serveProgram(addr string) error {
 	case err := <-served:
 		return err
 	case <-ctx.Done():
-		after := context.WithoutCancel(ctx)
-		return errors.Join(deregister(after), srv.Shutdown(after))
+		shutdownCtx := context.WithoutCancel(ctx)
+		return errors.Join(deregister(shutdownCtx), srv.Shutdown(shutdownCtx))
 	}
 }

@@ -33,37 +33,37 @@ func NewAppGroup(n int) (*AppGroup, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, id := new(AppGroup), uuid.NewString()
+	g, id := new(AppGroup), uuid.NewString()
 	for i := range n {
 		addr := fmt.Sprintf("127.0.%d.%d:%d", 1+i/250, 1+i%250, port)
 		lis, err := net.Listen("tcp", addr)
 		if err != nil {
-			c.Close()
+			g.Close()
 			return nil, err
 		}
 		server := &http.Server{ReadHeaderTimeout: time.Minute,
 			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				_, _ = io.WriteString(w, id) // This fails only if the client has disconnected.
 			})}
-		c.Addrs, c.servers = append(c.Addrs, addr), append(c.servers, server)
-		c.serving.Go(func() { _ = server.Serve(lis) }) // Serve returns when Close is called.
+		g.Addrs, g.servers = append(g.Addrs, addr), append(g.servers, server)
+		g.serving.Go(func() { _ = server.Serve(lis) }) // Serve returns when Close is called.
 	}
-	return c, nil
+	return g, nil
 }
 
 // Close stops all the applications.
-func (c *AppGroup) Close() {
-	for _, s := range c.servers {
+func (g *AppGroup) Close() {
+	for _, s := range g.servers {
 		_ = s.Close()
 	}
-	c.serving.Wait()
+	g.serving.Wait()
 }
 
 // Register registers every application with an EDS server over HTTP.
-func (c *AppGroup) Register(ctx context.Context, api *localfleet.API, service string) error {
+func (g *AppGroup) Register(ctx context.Context, api *localfleet.API, service string) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(64) // The server batches concurrent registrations.
-	for _, addr := range c.Addrs {
+	for _, addr := range g.Addrs {
 		all.Go(func() error {
 			_, err := api.Expect(ctx, http.StatusOK, http.MethodPut, RegistrationPath(service, addr), "")
 			return err
@@ -143,7 +143,7 @@ type RegistrationRecovery struct {
 
 // Run runs the scenario in f. It returns how many times Envoy's endpoints changed after the server was killed, and how
 // many endpoints Envoy has at the end.
-func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (changes, left int, err error) {
+func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (changes, remaining int, err error) {
 	eds, err := f.EDS(ctx)
 	if err != nil {
 		return 0, 0, err
@@ -190,8 +190,8 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 	if err != nil {
 		return 0, 0, err
 	}
-	left, err = f.Admin.HealthyCount(ctx, localfleet.Backend)
-	return after - before, left, err
+	remaining, err = f.Admin.HealthyCount(ctx, localfleet.Backend)
+	return after - before, remaining, err
 }
 
 // restartServer restarts the EDS server, waits until it serves all the applications, and then allows time for late

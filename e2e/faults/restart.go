@@ -26,12 +26,12 @@ type Restart struct {
 
 // String describes what happens to the servers.
 func (r Restart) String() string {
-	servers, ends, data, when := "EDS server", "kill -9", "data kept", ""
+	servers, stopMethod, data, when := "EDS server", "kill -9", "data kept", ""
 	if r.Pair {
 		servers = "two EDS servers that join each other"
 	}
 	if r.Signal == syscall.SIGTERM {
-		ends = "SIGTERM"
+		stopMethod = "SIGTERM"
 	}
 	if r.LoseData {
 		data = "data lost"
@@ -39,7 +39,7 @@ func (r Restart) String() string {
 	if r.Early {
 		when = " just after its upstreams joined"
 	}
-	return fmt.Sprintf("%s: %s%s, %s, %s, %d upstreams", servers, ends, when, data, r.API, r.Upstreams)
+	return fmt.Sprintf("%s: %s%s, %s, %s, %d upstreams", servers, stopMethod, when, data, r.API, r.Upstreams)
 }
 
 // RestartResult is the effect of a Restart on Envoy and its callers.

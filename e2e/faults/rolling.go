@@ -47,7 +47,7 @@ func otherFleet(f, first, second *localfleet.Fleet) *localfleet.Fleet {
 
 // RollingRestart restarts each upstream in turn on the same port: it sends SIGTERM, waits for the exit, starts a new
 // process, and waits until f's Envoy and all otherEnvoys have it. It returns how long each process took to exit.
-func (f *Fleet) RollingRestart(ctx context.Context, also ...*localfleet.Admin) ([]time.Duration, error) {
+func (f *Fleet) RollingRestart(ctx context.Context, otherEnvoys ...*localfleet.Admin) ([]time.Duration, error) {
 	var exitTimes []time.Duration
 	for i, u := range f.Upstreams {
 		since := time.Now()
@@ -60,7 +60,7 @@ func (f *Fleet) RollingRestart(ctx context.Context, also ...*localfleet.Admin) (
 			return exitTimes, err
 		}
 		f.Upstreams[i] = restarted
-		for _, admin := range append(also, f.Admin) {
+		for _, admin := range append(otherEnvoys, f.Admin) {
 			if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 				return checkHostCount(ctx, admin, len(f.Upstreams))
 			}); err != nil {
@@ -86,26 +86,26 @@ func StartLoads(ctx context.Context, rate int, listeners ...string) Loads {
 
 // CheckEnough returns an error unless enough requests have completed for the absence of failures to be meaningful.
 func (ls Loads) CheckEnough(context.Context) error {
-	made := 0
+	completed := 0
 	for _, l := range ls {
-		made += len(l.Answers())
+		completed += len(l.Answers())
 	}
-	if made < 500 {
-		return fmt.Errorf("only %d requests were answered, too few to say anything", made)
+	if completed < 500 {
+		return fmt.Errorf("only %d requests were answered, too few to say anything", completed)
 	}
 	return nil
 }
 
 // Stop stops the loads. It returns the number of requests, and an error for each request that failed.
-func (ls Loads) Stop() (made int, failed []error) {
+func (ls Loads) Stop() (sent int, failed []error) {
 	for _, l := range ls {
 		answers := l.Stop()
-		made += len(answers)
+		sent += len(answers)
 		for _, a := range answers.Failed() {
 			failed = append(failed, fmt.Errorf("sent at %s: %w", a.Sent.Format("15:04:05.000"), a.Failure()))
 		}
 	}
-	return made, failed
+	return sent, failed
 }
 
 // Drain sends SIGTERM to an upstream, and returns how long it took until its port was closed and

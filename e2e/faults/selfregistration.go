@@ -69,7 +69,7 @@ func StartProgram(ctx context.Context, f *localfleet.Fleet, port int, env ...str
 
 // register keeps this process registered until ctx is done. The returned function deregisters it and waits until all
 // clients have acknowledged the removal.
-func register(ctx context.Context, target, instance string) (leave func(context.Context) error) {
+func register(ctx context.Context, target, instance string) (deregister func(context.Context) error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -41,12 +41,12 @@ type SerialApp struct {
 
 // NewSerialApp writes an application to dir that responds with the given body. Its /health endpoint responds after
 // healthDelay seconds.
-func NewSerialApp(dir, body string, pause float64) (SerialApp, error) {
+func NewSerialApp(dir, body string, healthDelay float64) (SerialApp, error) {
 	port, err := localfleet.FreePort()
 	if err != nil {
 		return SerialApp{}, err
 	}
-	s := SerialApp{Dir: dir, Port: port, Args: []string{"app.py", strconv.Itoa(port), fmt.Sprint(pause), body}}
+	s := SerialApp{Dir: dir, Port: port, Args: []string{"app.py", strconv.Itoa(port), fmt.Sprint(healthDelay), body}}
 	return s, os.WriteFile(filepath.Join(dir, "app.py"), []byte(serialAppSource), 0o600)
 }
 
