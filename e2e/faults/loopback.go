@@ -84,10 +84,12 @@ func checkHostCount(ctx context.Context, admin *localfleet.Admin, n int) error {
 // Kill kills the first n upstreams at once, under load. It returns the time from the kill to the last request that
 // failed.
 func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
+	// Send 1,000 requests per second over keep-alive connections.
 	client := localfleet.NewClient(f.Addresses.Listener, true)
 	defer client.Close()
 	load := localfleet.StartLoad(ctx, client, 1000)
 	defer load.Stop()
+	// Wait for the first successful response, which contains the ID of an upstream.
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
 		return 0, err
 	}
@@ -102,6 +104,7 @@ func (f *Fleet) Kill(ctx context.Context, n int) (time.Duration, error) {
 	if err := f.awaitHostCount(ctx, len(rest)); err != nil {
 		return 0, err
 	}
+	// Keep sending for another 50 ms, to catch failures that occur after Envoy reports the removal.
 	until := time.Now().Add(50 * time.Millisecond)
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.Sent.After(until) }); err != nil {
 		return 0, err

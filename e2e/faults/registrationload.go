@@ -104,6 +104,7 @@ func (r Renewals) Run(
 		}
 		return all.Wait()
 	}
+	// Send the initial registrations as fast as possible. They are not measured.
 	if err := sendAll(r.Programs, 100_000); err != nil {
 		return 0, 0, err
 	}

@@ -137,6 +137,7 @@ func MeasureRegistration(ctx context.Context, f *localfleet.Fleet, u *localfleet
 	target := RegistrationPath(f.Service, localfleet.LoopbackAddr(u.Port))
 	load := localfleet.StartLoad(ctx, localfleet.NewClient(f.Addresses.Listener, true), 1000)
 	defer load.Stop()
+	// Wait for the first successful response, which contains the ID of an upstream.
 	if _, err := load.First(ctx, func(a localfleet.Answer) bool { return a.ID() != "" }); err != nil {
 		return 0, err
 	}
