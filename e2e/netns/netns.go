@@ -111,7 +111,7 @@ func (n *Net) Command(i int, program string, args ...string) (string, []string) 
 	return "ip", append([]string{"netns", "exec", n.Namespace(i), program}, args...)
 }
 
-// Cut disconnects host i if cut is true, and reconnects it otherwise.
+// Cut disconnects host i from the network or, if disconnect is false, reconnects it.
 func (n *Net) Cut(ctx context.Context, i int, cut bool) error {
 	state := "up"
 	if cut {
@@ -130,8 +130,8 @@ func (n *Net) SetPacketLoss(ctx context.Context, i, percent int) error {
 	return n.nft(ctx, i, rules)
 }
 
-// Reject adds a firewall rule on host i that rejects its outgoing TCP connections to the given ports. The argument with
-// is "tcp reset" or "icmp port-unreachable", or "" to remove the rule. UDP is not affected.
+// Reject adds a firewall rule on host i that rejects its outgoing TCP connections to the given ports. The rejectType is
+// "tcp reset" or "icmp port-unreachable", or "" to remove the rule. UDP is not affected.
 func (n *Net) Reject(ctx context.Context, i int, with string, ports ...int) error {
 	if with != "" {
 		with = "reject with " + with
@@ -168,15 +168,15 @@ func (n *Net) DropUDP(ctx context.Context, i int, drop bool) error {
 	return n.nft(ctx, i, rules)
 }
 
-// Partition drops all packets between host i and the hosts in others, and leaves their other links intact. If others is
+// Partition drops all packets between host i and otherHosts, and leaves their other links intact. If otherHosts is
 // empty, it removes the rule.
 func (n *Net) Partition(ctx context.Context, i int, others ...int) error {
 	return n.filterHosts(ctx, i, "drop", []string{"input", "output"}, others)
 }
 
-// RejectHosts adds a firewall rule on host i that rejects TCP and UDP from the hosts in others (chain "input") or to
-// them (chain "output"). Like the default of nftables and iptables, it rejects with ICMP "port unreachable", which the
-// kernel rate-limits. If others is empty, it removes the rule.
+// RejectHosts adds a firewall rule on host i that rejects TCP and UDP from otherHosts (chain "input") or to them (chain
+// "output"). Like the default of nftables and iptables, it rejects with ICMP "port unreachable", which the kernel
+// rate-limits. If otherHosts is empty, it removes the rule.
 func (n *Net) RejectHosts(ctx context.Context, i int, chain string, others ...int) error {
 	return n.filterHosts(ctx, i, "meta l4proto { tcp, udp } reject", []string{chain}, others)
 }
