@@ -112,9 +112,9 @@ func (n *Net) Command(i int, program string, args ...string) (string, []string) 
 }
 
 // Cut disconnects host i from the network or, if disconnect is false, reconnects it.
-func (n *Net) Cut(ctx context.Context, i int, cut bool) error {
+func (n *Net) Cut(ctx context.Context, i int, disconnect bool) error {
 	state := "up"
-	if cut {
+	if disconnect {
 		state = "down"
 	}
 	return run(ctx, "ip", "-n", n.bridge(), "link", "set", fmt.Sprintf("port%d", i), state)
@@ -132,11 +132,11 @@ func (n *Net) SetPacketLoss(ctx context.Context, i, percent int) error {
 
 // Reject adds a firewall rule on host i that rejects its outgoing TCP connections to the given ports. The rejectType is
 // "tcp reset" or "icmp port-unreachable", or "" to remove the rule. UDP is not affected.
-func (n *Net) Reject(ctx context.Context, i int, with string, ports ...int) error {
-	if with != "" {
-		with = "reject with " + with
+func (n *Net) Reject(ctx context.Context, i int, rejectType string, ports ...int) error {
+	if rejectType != "" {
+		rejectType = "reject with " + rejectType
 	}
-	return n.filterPorts(ctx, i, with, ports)
+	return n.filterPorts(ctx, i, rejectType, ports)
 }
 
 // Drop is like Reject, but silently drops the packets.
@@ -170,23 +170,23 @@ func (n *Net) DropUDP(ctx context.Context, i int, drop bool) error {
 
 // Partition drops all packets between host i and otherHosts, and leaves their other links intact. If otherHosts is
 // empty, it removes the rule.
-func (n *Net) Partition(ctx context.Context, i int, others ...int) error {
-	return n.filterHosts(ctx, i, "drop", []string{"input", "output"}, others)
+func (n *Net) Partition(ctx context.Context, i int, otherHosts ...int) error {
+	return n.filterHosts(ctx, i, "drop", []string{"input", "output"}, otherHosts)
 }
 
 // RejectHosts adds a firewall rule on host i that rejects TCP and UDP from otherHosts (chain "input") or to them (chain
 // "output"). Like the default of nftables and iptables, it rejects with ICMP "port unreachable", which the kernel
 // rate-limits. If otherHosts is empty, it removes the rule.
-func (n *Net) RejectHosts(ctx context.Context, i int, chain string, others ...int) error {
-	return n.filterHosts(ctx, i, "meta l4proto { tcp, udp } reject", []string{chain}, others)
+func (n *Net) RejectHosts(ctx context.Context, i int, chain string, otherHosts ...int) error {
+	return n.filterHosts(ctx, i, "meta l4proto { tcp, udp } reject", []string{chain}, otherHosts)
 }
 
-func (n *Net) filterHosts(ctx context.Context, i int, verdict string, chains []string, others []int) error {
+func (n *Net) filterHosts(ctx context.Context, i int, verdict string, chains []string, otherHosts []int) error {
 	var rules strings.Builder
 	rules.WriteString("table inet wall\ndelete table inet wall\n")
-	if len(others) > 0 {
-		addrs := make([]string, len(others))
-		for k, other := range others {
+	if len(otherHosts) > 0 {
+		addrs := make([]string, len(otherHosts))
+		for k, other := range otherHosts {
 			addrs[k] = n.Addr(other)
 		}
 		family := map[bool]string{false: "ip", true: "ip6"}[n.ipv6]
