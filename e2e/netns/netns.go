@@ -122,6 +122,7 @@ func (n *Net) Cut(ctx context.Context, i int, disconnect bool) error {
 
 // SetPacketLoss randomly drops the given percentage of host i's incoming packets. Zero removes the rule.
 func (n *Net) SetPacketLoss(ctx context.Context, i, percent int) error {
+	// Declaring a table before deleting it removes earlier rules, without an error if there were none.
 	rules := "table inet loss\ndelete table inet loss\n"
 	if percent > 0 {
 		rules += fmt.Sprintf("table inet loss { chain in { type filter hook input priority 0; "+
