@@ -179,10 +179,11 @@ func sendRequests(ctx context.Context, envoys []*localfleet.Client, service stri
 	}
 }
 
-// play spreads the events of an ordinary day over the history, and ends it with one problem.
+// playEvents spreads the events of an ordinary day over the given duration, so that the console's charts have something
+// to show. The last event is a problem.
 func (f *shopFleet) play(ctx context.Context, history time.Duration) error {
 	events := []struct {
-		at float64 // Fraction of the history.
+		at float64 // When the event happens, as a fraction of the duration.
 		do func(context.Context) error
 	}{
 		{0.3, f.scaleUpSearch},
