@@ -101,19 +101,19 @@ func (f *shopFleet) start(ctx context.Context) error {
 }
 
 func (f *shopFleet) startEnvoy(ctx context.Context, zone string) (*localfleet.Client, error) {
-	own, err := localfleet.FreeAddresses()
+	envoyAddrs, err := localfleet.FreeAddresses()
 	if err != nil {
 		return nil, err
 	}
 	options := f.Options
-	options.Addresses.Listener, options.Addresses.Admin = own.Listener, own.Admin
+	options.Addresses.Listener, options.Addresses.Admin = envoyAddrs.Listener, envoyAddrs.Admin
 	envoy := localfleet.NewFleet(options)
 	f.envoys = append(f.envoys, envoy)
 	process, err := envoy.StartDynamicEnvoy("delta-ads", "--node-id", "edge-"+zone, "--zone", zone)
 	if err != nil {
 		return nil, err
 	}
-	return localfleet.NewClient(own.Listener, true), process.Await(ctx, envoy.Admin.Ready)
+	return localfleet.NewClient(envoyAddrs.Listener, true), process.Await(ctx, envoy.Admin.Ready)
 }
 
 // addEndpoints starts and registers one endpoint of a service in each of the zones.
@@ -181,7 +181,7 @@ func sendRequests(ctx context.Context, envoys []*localfleet.Client, service stri
 
 // playEvents spreads the events of an ordinary day over the given duration, so that the console's charts have something
 // to show. The last event is a problem.
-func (f *shopFleet) play(ctx context.Context, history time.Duration) error {
+func (f *shopFleet) playEvents(ctx context.Context, duration time.Duration) error {
 	events := []struct {
 		at float64 // When the event happens, as a fraction of the duration.
 		do func(context.Context) error
@@ -193,14 +193,14 @@ func (f *shopFleet) play(ctx context.Context, history time.Duration) error {
 	}
 	began := time.Now()
 	for _, event := range events {
-		if err := sleep(ctx, time.Duration(event.at*float64(history))-time.Since(began)); err != nil {
+		if err := sleep(ctx, time.Duration(event.at*float64(duration))-time.Since(began)); err != nil {
 			return err
 		}
 		if err := event.do(ctx); err != nil {
 			return err
 		}
 	}
-	return sleep(ctx, history-time.Since(began))
+	return sleep(ctx, duration-time.Since(began))
 }
 
 func (f *shopFleet) scaleUpSearch(ctx context.Context) error {

@@ -67,7 +67,7 @@ func run(history time.Duration, out string) error {
 	}
 	console := "http://" + fleet.Addresses.HTTP
 	fmt.Printf("the fleet runs for %s; its console is at %s/\n", history, console)
-	if err := fleet.play(ctx, history); err != nil {
+	if err := fleet.playEvents(ctx, history); err != nil {
 		return fmt.Errorf("play the fleet's history: %w", err)
 	}
 	return photograph(ctx, console, out)
@@ -83,18 +83,18 @@ func photograph(ctx context.Context, console, out string) error {
 		return err
 	}
 	for _, p := range pictures {
-		if err := take(ctx, page, console+p.address, p.shows, filepath.Join(out, p.name+".png")); err != nil {
+		if err := takeScreenshot(ctx, page, console+p.address, p.shows, filepath.Join(out, p.name+".png")); err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
 	}
 	return nil
 }
 
-func take(ctx context.Context, p *browser.Page, url, shows, file string) error {
+func takeScreenshot(ctx context.Context, p *browser.Page, url, readyText, file string) error {
 	if err := p.Do(chromedp.Navigate(url)); err != nil {
 		return err
 	}
-	if err := p.AwaitText(ctx, shows); err != nil {
+	if err := p.AwaitText(ctx, readyText); err != nil {
 		return err
 	}
 	// The charts are loaded by a separate request, after the text.
