@@ -103,7 +103,8 @@ func (ac accessControl) certificates() (list []status.Certificate) {
 	return list
 }
 
-// caSuccession returns the expiry and planned replacement of the fleet's own CA, if it has one.
+// caSuccession returns when the fleet's own CA expires and when its successor starts signing. The result is zero if the
+// fleet has no CA of its own.
 func (ac accessControl) caSuccession(now time.Time) (s status.CARotation) {
 	if ac.verifier != nil {
 		s.Expires, s.NextSignsFrom = ac.verifier.Authority.Succession(now)
@@ -113,7 +114,8 @@ func (ac accessControl) caSuccession(now time.Time) (s status.CARotation) {
 
 func (ac accessControl) countRefusal(reason string) { ac.refused.Add(reason) }
 
-// limitListener limits the connections that one IP address may have to a port.
+// limitListener limits the connections that one IP address may have to a port. Rejected connections are counted under
+// the given reason.
 func (ac accessControl) limitListener(lis net.Listener, a Access, reason string) net.Listener {
 	lis = middleware.LimitConnections(lis, a.Connections, func() { ac.countRefusal(reason) })
 	if ac.verifier != nil {

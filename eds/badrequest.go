@@ -24,7 +24,7 @@ type badRequestLogger struct {
 // badRequestLogInterval limits how often the warning is logged, because any client can send such requests.
 const badRequestLogInterval = time.Minute
 
-// attach hooks u into the connections and requests of srv.
+// attach hooks the logger into the connections and requests of srv.
 func (u *badRequestLogger) attach(srv *http.Server) {
 	next := srv.Handler
 	u.unhandled = make(map[net.Conn]struct{})

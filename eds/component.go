@@ -10,7 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// component describes how one part of an EDS server is wired to the rest. Hooks that it does not need are nil.
+// component describes how one part of an EDS server is wired to the rest. Most parts react to Snapshots, which are the
+// decision loop's immutable results: every service, and which of its endpoints get traffic. Hooks that a component does
+// not need are nil.
 type component struct {
 	name        string
 	onSnapshot  func(*registry.Snapshot) // Receives each Snapshot, in the order of the components. It must not block.

@@ -8,63 +8,72 @@
 // # Limits
 //
 // Every resource that a client can consume has a limit. The lists below give the flags of `rollcall eds`, which
-// correspond to fields of [Access], [Trust] and [DNS]. An IPv6 /64 counts as one address. So do all loopback addresses
-// together, except at the gossip port, where they have no per-address limit.
+// correspond to fields of [Access], [Trust] and [DNS]. Defaults are in parentheses.
+//
+// Many limits apply per IP address. For that purpose, an IPv6 /64 counts as one address, and all loopback addresses
+// together count as one address. At the gossip port, loopback addresses have no per-address limit.
 //
 // On the HTTP and gRPC ports:
-//   - One address may have --max-connections connections to each port. Further ones are closed.
-//   - Requests that are being read may use --max-request-bytes (256 MiB) in total, and one address a quarter of that. A
-//     request waits up to 5 s for room. After that, a gRPC connection is closed and an HTTP request gets a 503. An
-//     Envoy without ADS sends its node, of up to 50 KB, for each of its clusters when it reconnects.
-//   - There may be --xds-max-clients streams and polling clients. One address may use half of that for streams and 10%
-//     for polling clients. Further ones get RESOURCE_EXHAUSTED or a 503.
-//   - The requests of one client cause at most 10 log lines per second, and those of one address 50, with a burst of
-//     2,000. Further lines are only counted.
+//   - --max-connections limits the connections from one address to each port. Further ones are closed.
+//   - --max-request-bytes (256 MiB) limits the total size of the requests that are being read. One address may use a
+//     quarter of that. A request waits up to 5 s for room. After that, a gRPC connection is closed and an HTTP request
+//     gets a 503. When you choose this limit, allow for reconnects: an Envoy without ADS then sends its node
+//     description, of up to 50 KB, once for each of its clusters.
+//   - --xds-max-clients limits xDS streams and polling clients together. One address may use half of that for streams
+//     and 10% for polling clients. Further ones get RESOURCE_EXHAUSTED or a 503.
+//   - The requests of one client cause at most 10 log lines per second. Those of one address cause at most 50 lines per
+//     second, with a burst of 2,000. Further lines are only counted.
 //
 // Over gRPC:
-//   - A connection may have --xds-max-streams streams. Further ones wait.
-//   - There may be 1,000 health and reflection streams, and --xds-max-clients load report streams. One address may use
-//     a quarter of each. Further ones get RESOURCE_EXHAUSTED.
-//   - A subscription, or a request that unsubscribes, may have --xds-max-names names with a total of
-//     --xds-max-name-bytes (1 MiB). A larger one gets INVALID_ARGUMENT.
+//   - --xds-max-streams limits the streams of one connection. Further ones wait.
+//   - Health and reflection streams are limited to 1,000, and load report streams to the value of --xds-max-clients.
+//     One address may use a quarter of each. Further ones get RESOURCE_EXHAUSTED.
+//   - --xds-max-names limits the number of names in a subscription, or in a request that unsubscribes, and
+//     --xds-max-name-bytes (1 MiB) limits their total size. A larger request gets INVALID_ARGUMENT.
 //   - The size limit of a request is 1 MiB, plus twice --xds-max-name-bytes, plus 96 bytes for each of --xds-max-names,
 //     which is 4.1 MB by default. A larger one gets RESOURCE_EXHAUSTED. Compressed requests are rejected, because no
 //     decompressor is linked in.
-//   - A stream may have 64 KiB of headers and a type URL of 256 bytes, or it is closed. Headers beyond 2 KiB may use 64
-//     MiB across all open streams, and one address a quarter of that. Further streams are rejected.
-//   - A client may send 10 load reports per second, and further ones wait. A report may list 50,000 endpoints, and all
-//     clients together 1,000,000. The clients on one machine may only use as many of those as remain for the others,
-//     and the rest is ignored. The clients on one machine may report from 4 zones, and further ones are treated as
-//     having no zone.
+//   - A stream may have 64 KiB of headers and a type URL of 256 bytes, or it is closed. The first 2 KiB of each
+//     stream's headers are free. The rest is charged to a budget of 64 MiB for all open streams, of which one address
+//     may use a quarter. Streams that exceed the budget are rejected.
+//   - A client may send 10 load reports per second, and further ones wait. One report may list 50,000 endpoints.
+//   - The server stores 1,000,000 reported endpoints for all clients together. The clients on one machine may use at
+//     most half of the room that other machines leave free, and their further endpoints are ignored.
+//   - The clients on one machine may report from 4 different zones. Clients that claim yet another zone are treated as
+//     having none.
 //
 // Over HTTP:
-//   - One address may send --http-rate requests per second, and --http-discovery-rate discovery requests. Further ones
-//     get a 429.
+//   - --http-rate limits the requests per second from one address, and --http-discovery-rate its discovery requests per
+//     second. Further ones get a 429.
 //   - A body over 1 MiB gets a 413, and a poll whose body takes more than 5 s gets a 408. Headers are limited to 64
 //     KiB, 200 fields and 5 s.
 //   - A poll for more than 100 services or 32 KiB of names gets a 400. Beyond 16 MiB of names from one address, polls
 //     get a 503.
-//   - One address may use half of --max-connections for long polls and for registration requests that stay open.
-//     Further ones are answered at once.
+//   - One address may use half of --max-connections for long polls, and for the registration requests that applications
+//     keep open as a sign that they are alive. Further ones are answered at once.
 //   - The API builds 16 responses at a time, and 4 for one address. Further requests wait up to 5 s and then get a 429.
 //     For queries with tags to Consul's API, the limits are 4 in total and 1 per address, with a wait of 30 s.
 //   - Responses over 64 KiB that clients are still reading may use 256 MiB, and one address a quarter of that. Further
 //     requests get a 429.
-//   - 1,000 Envoys, and 20 at one address, may each report 10 certificate problems. Further reports get a 507.
-//   - GET /events may have --max-event-readers readers. Further ones get a 503.
-//   - There may be --max-overrides active overrides, and further ones get a 507. The same number of ended overrides is
+//   - `rollcall envoy run` reports problems with its Envoy's HTTPS certificates, up to 10 in one report. The server
+//     keeps the reports of 1,000 Envoys, at most 20 of them from one address. Further reports get a 507.
+//   - --max-event-readers limits the concurrent readers of GET /events. Further ones get a 503.
+//   - --max-overrides limits the active overrides, and further ones get a 507. The same number of ended overrides is
 //     remembered.
 //
 // In the gossip pool, where a newcomer never displaces an existing member:
-//   - There may be --max-members members (10,000), and as many may join per minute. One address may have
-//     --max-members-per-address (1,000).
-//   - Members may register --max-services services with --max-endpoints endpoints each, and one agent
-//     --max-agent-endpoints endpoints. Further ones are not served, and their member logs the reason.
-//   - The gossip port handles --max-gossip-connections connections (512) and --max-gossip-bytes of messages (64 MiB) at
-//     a time, and one address may use a quarter. Further connections queue for up to 10 s and are then closed.
+//   - --max-members (10,000) limits both the number of members and the number of joins per minute.
+//     --max-members-per-address (1,000) limits the members at one address.
+//   - --max-services limits the services that members may register, --max-endpoints the endpoints of one service, and
+//     --max-agent-endpoints the endpoints of one agent. Further ones are not served, and their member logs the reason.
+//   - --max-gossip-connections (512) and --max-gossip-bytes (64 MiB) limit the connections and the messages that the
+//     gossip port handles at a time. One address may use a quarter of each. Further connections queue for up to 10 s
+//     and are then closed.
 //
 // On the DNS port:
-//   - The server sends --dns-rate answers per second (10,000). Beyond that, a network gets empty answers over UDP so
-//     that its resolvers retry over TCP, where an address has to wait.
-//   - There may be 1,000 connections, and further ones wait. One address may have 100, and further ones are closed.
+//   - --dns-rate (10,000) limits the answers per second. Over UDP it applies to each client network (a /24 for IPv4 and
+//     a /56 for IPv6). Further queries get empty, truncated answers, which make resolvers retry over TCP. Over TCP it
+//     applies to each address, and further queries are delayed.
+//   - TCP connections are limited to 1,000, and further ones wait. One address may have 100, and its further ones are
+//     closed.
 package eds

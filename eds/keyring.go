@@ -24,8 +24,11 @@ type keyringPool interface {
 	Members() []*fleet.Member
 }
 
-// keyring lists and changes the gossip keys of all members. It never locks a member out unless the operator allows
-// that.
+// keyring lists and changes the gossip keys of all members. A member encrypts with its first (primary) key and decrypts
+// with any of its keys. Operators identify a key by its fingerprint, or by a prefix of it.
+//
+// A member that lacks the key that the others use is locked out of the gossip pool. The keyring rejects a change that
+// could cause this, unless the operator lists that member's ID in the argument named excluded.
 type keyring struct{ pool keyringPool }
 
 // List implements api.Keyring.
@@ -82,8 +85,8 @@ func (k keyring) change(ctx context.Context, op gossip.KeyOp, fingerprint string
 	return fingerprint, k.query(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}), nil
 }
 
-// findKey returns the one fingerprint that starts with prefix, and the members' keys. Every member must answer, except
-// those in without, which the operator allows to be locked out. The keys of a member that did not answer are unknown.
+// findKey returns the one fingerprint that starts with prefix, and the members' keys. Every member must answer, because
+// its keys are otherwise unknown. The excluded members are exempt, because the operator allows them to be locked out.
 func (k keyring) findKey(ctx context.Context, prefix string, without []string) (string, client.Keys, error) {
 	keys, _ := k.List(ctx)
 	if err := k.excludeMembers(&keys, without); err != nil {
@@ -115,8 +118,8 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 	}
 }
 
-// excludeMembers removes the members that the operator allows to be locked out from keys. It fails for an EDS server
-// that still answers, because that server's Envoys would stop receiving updates.
+// excludeMembers removes the excluded members, which the operator allows to be locked out, from the result in keys. It
+// fails for an EDS server that still answers, because that server's Envoys would stop receiving updates.
 func (k keyring) excludeMembers(keys *client.Keys, without []string) error {
 	for _, id := range without {
 		m := k.findMember(id)

@@ -12,8 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// lossTracker tracks which endpoints each service has recently lost, for the status report. It stores the losses on
-// disk, so that they survive a restart.
+// lossTracker records, for the status report, which endpoints each service has recently lost, meaning that they went
+// down unexpectedly and have not been replaced. It feeds Snapshots to a status.LossTracker and stores the result on
+// disk, so that it survives a restart.
 type lossTracker struct {
 	latest  latest.Value[*registry.Snapshot]
 	current atomic.Pointer[status.Losses]

@@ -112,7 +112,8 @@ func certificateHosts(o Options) []string {
 	return slices.Compact(hosts)
 }
 
-// makeKeyFile writes the given gossip keys to path, or a new key if given is nil. It does nothing if the file exists.
+// makeKeyFile writes a gossip key file with the given contents, or with a new key if contents is nil. It does nothing
+// if the file exists.
 func makeKeyFile(path string, given []byte) error {
 	if given == nil {
 		key, err := gossip.NewKey()
@@ -170,7 +171,7 @@ func openJoinHandler(
 		Logger: opts.Logger,
 	})
 	return joinHandler, []component{
-		// It waits until the HTTP port is serving.
+		// Components start before the HTTP port is serving, so the join request waits until it is.
 		{name: "this machine", run: func(ctx context.Context) { inviteOwnMachine(ctx, opts, joinHandler) }},
 		{name: "machines", run: joinHandler.Run},
 		{name: "revoked machines", run: verifier.Run},

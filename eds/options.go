@@ -239,7 +239,7 @@ func (o Options) Check() error {
 	if o.ProbeInterval < 100*time.Millisecond || o.ProbeInterval > time.Minute {
 		errs = append(errs, opterr.Errorf("%s is %s: want 100ms to 1m", opterr.Name("ProbeInterval"), o.ProbeInterval))
 	}
-	// Their CA could sign a certificate that passes for a machine's.
+	// The CA of separately configured certificates could sign one that passes for a joined machine's.
 	if o.Machines.Join && (o.Access.HTTP.Given() || o.Access.XDS.Given()) {
 		errs = append(errs, opterr.Errorf("%s provides its own certificates for all ports: remove those of %s",
 			opterr.Name("Machines"), opterr.Name("Access")))
@@ -281,8 +281,8 @@ func (o Options) CheckFiles() error {
 	return nil
 }
 
-// NamedFiles returns the files that the Notifications file refers to, provided that it is valid. The secrets should
-// only be readable by the user that runs the EDS server.
+// NamedFiles returns the paths that appear in the notification configuration (Options.Notifications), provided that it
+// is valid. The files in secrets should only be readable by the user that runs the EDS server.
 func (o Options) NamedFiles() (secrets, others []string) {
 	if o.Notifications != "" {
 		secrets, others, _ = notify.Files(o.Notifications)

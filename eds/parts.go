@@ -14,7 +14,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// parts holds all parts of an EDS server, after they have been created and before they are started.
+// parts holds all parts of an EDS server, after they have been created and before they are started. At their center is
+// the decision loop, which combines the members, the operators' overrides and the health evidence into Snapshots:
+// immutable lists of all services and of the endpoints that get traffic. Each embedded group of parts is built in one
+// of the parts_*.go files.
 type parts struct {
 	*baseParts
 	*clusterParts
@@ -78,7 +81,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 }
 
 // components lists the components that do not depend on the HTTP API. They start and receive each Snapshot in this
-// order, and stop in the reverse order.
+// order, and stop in the reverse order. A component's name appears in the log if it fails to stop in time.
 func (p *parts) components() []component {
 	components := []component{
 		{

@@ -10,7 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// ackParts tells the parts that wait for clients what those clients have acknowledged.
+// ackParts provides what clients have acknowledged (ACKed), so that a draining endpoint or an operator can wait until a
+// change has reached all of them.
 type ackParts struct {
 	xdsAcks      func(service string) ledger.ServiceAcks
 	consulDrains *consul.DrainTracker // Nil unless Consul's API is enabled.

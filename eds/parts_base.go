@@ -26,8 +26,9 @@ import (
 // baseParts holds what all other parts of an EDS server build on: its configuration, its exclusive resources and the
 // state that it stored before the last shutdown.
 type baseParts struct {
-	opts         Options // Includes the keys that are generated if machines join by invitation.
-	zoneScope    zoneaware.Scope
+	opts      Options // Includes the keys that are generated if machines join by invitation.
+	zoneScope zoneaware.Scope
+	// Publishes the decision loop's Snapshots to the other parts.
 	feed         *decide.Feed
 	self         fleet.Member
 	panicked     metric.Counts
@@ -40,10 +41,12 @@ type baseParts struct {
 	verifier     *joinserver.CertVerifier // Nil unless machines join by invitation.
 	access       accessControl
 	memberStore  *checkpoint.Members
-	remembered   []*fleet.Member
-	states       *checkpoint.States
-	priorStates  registry.PriorStates
-	departed     []*fleet.Member
+	// The members that this server knew before it was restarted.
+	remembered []*fleet.Member
+	states     *checkpoint.States
+	// Each endpoint's state before the restart, and when it entered that state.
+	priorStates registry.PriorStates
+	departed    []*fleet.Member
 }
 
 // openBase acquires the ports and the database, registers their release with stops, and loads the stored state.
@@ -107,8 +110,9 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 
 // clusterParts connects an EDS server to the gossip pool, to the other EDS servers and to the machines that join.
 type clusterParts struct {
-	pool           *gossip.Pool
-	otherServers   *peers.Peers
+	pool         *gossip.Pool
+	otherServers *peers.Peers
+	// Routes replication messages between EDS servers to the store that they are meant for.
 	topics         *antientropy.Mux
 	joinHandler    *joinserver.Handler // Nil unless machines join by invitation.
 	joinComponents []component

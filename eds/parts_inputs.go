@@ -19,7 +19,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
 
-// storeParts holds the operators' overrides and the HTTP registrations, and replicates both among the EDS servers.
+// storeParts holds the overrides (operators' instructions, such as drains) and the registrations made over HTTP, and
+// replicates both among the EDS servers.
 type storeParts struct {
 	overrides              *override.Store
 	overrideReplicator     *antientropy.Replicator[override.Override]
@@ -73,7 +74,9 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 	}, nil
 }
 
-// evidenceParts gathers the evidence about endpoints: admission, probes and clients' load reports.
+// evidenceParts gathers the evidence from which the decision loop decides whether an endpoint gets traffic: admission
+// (whether its member may serve the service), probes (health checks), and the load reports in which clients count
+// failed requests.
 type evidenceParts struct {
 	// These are signalled when a gossip key is removed.
 	keyRemovedForMembers, keyRemovedForAgents latest.Signal

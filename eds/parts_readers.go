@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// readerParts holds the readers that serve, export or record the Snapshots.
+// readerParts holds the parts that serve, export or record the decision loop's Snapshots without influencing them.
 type readerParts struct {
 	discovery        *xds.Server
 	dnsServer        *dns.Server // Nil if DNS is disabled.

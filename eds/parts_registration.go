@@ -16,7 +16,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
 
-// registrationParts serves the applications and agents that register endpoints without being upstreams.
+// registrationParts serves the applications and agents that register endpoints over HTTP, unlike upstreams, which
+// announce themselves by gossip.
 type registrationParts struct {
 	apps                *lifecycle.Tracker
 	registrationService *registration.Service

@@ -30,7 +30,8 @@ func openStatus(
 	if err != nil {
 		return nil, err
 	}
-	// This omits the notifier's own failure, about which no notification is ever sent.
+	// This is the input for the status report, except for the notifier's own failure, about which no notification is
+	// ever sent. statusInput below adds that.
 	notifierInput := func(now time.Time) status.Input {
 		active, _ := stores.overrides.Active()
 		return status.Input{

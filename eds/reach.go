@@ -52,12 +52,15 @@ func (r reachChecker) ping(ctx context.Context, t probe.Target) bool {
 	return t.Gossip.IsValid() && r.pool.Ping(ctx, t.ID, t.Gossip)
 }
 
-// challenge asks the process at t's gossip address to prove that it is the member with t's ID.
+// challenge asks the process at t's gossip address to prove that it is the member with t's ID, by echoing a random
+// value.
 func (r reachChecker) challenge(ctx context.Context, t probe.Target) bool {
 	return t.ID != uuid.Nil && t.Gossip.IsValid() && r.pool.Vouch(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip})
 }
 
-// challengeIndirectly asks other members to challenge the member at t's gossip address.
+// challengeIndirectly asks other members to challenge the member at t's gossip address, in case only the network path
+// from this server is broken. An application that registered over HTTP does not gossip and cannot be challenged, so
+// other evidence is used for it.
 func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, evidence probe.EvidenceFunc) bool {
 	if t.Registered {
 		return r.isRegisteredAlive(ctx, t.Key)
@@ -194,7 +197,8 @@ func (r *healthStream) Close() error {
 	return r.link.Close()
 }
 
-// openOptionalStream opens a stream to a member if enough file descriptors are left.
+// openOptionalStream opens a stream to a member if enough file descriptors are left. Such a stream only speeds up
+// noticing that the member has exited, so health checks take priority.
 func (r reachChecker) openOptionalStream(ctx context.Context, m *fleet.Member) (membersync.Stream, error) {
 	release, err := r.fdBudget.AcquireOptional()
 	if err != nil {

@@ -54,8 +54,9 @@ func (s *stopper) goRun(name string, run func(context.Context)) {
 	})
 }
 
-// goServe is like goRun for a function that can fail. Its error is sent to failed, and is not returned by stop. If
-// failed is full, the error is dropped, because an earlier failure is already shutting the server down.
+// goServe is like goRun for a function that can fail. Its error is sent on the given channel, and is not returned by
+// stopper.stop. If the channel is full, the error is dropped, because an earlier failure is already shutting the server
+// down.
 func (s *stopper) goServe(name string, failed chan<- error, serve func(context.Context) error) {
 	s.goRun(name, func(ctx context.Context) {
 		if err := serve(ctx); err != nil {

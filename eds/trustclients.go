@@ -10,10 +10,13 @@ import (
 // 15 s for which Envoy waits for the endpoints of a new cluster.
 const trustClientsWithPeer = 10 * time.Second
 
-// trustClientsUntil returns a function that says until when a newly started server assumes that a client with more
-// endpoints is right, and so holds back its own shorter list. Without an older peer, the server only knows all HTTP
-// registrations once every application has had time to renew its lease. The length of the lease depends on the number
-// of registrations, so it is evaluated on each call.
+// trustClientsUntil returns a function that computes the end of a newly started server's warm-up. Until then the server
+// may not know all endpoints yet, so if a client already has more endpoints, the server trusts the client and holds
+// back its own shorter list.
+//
+// The warm-up is short if another EDS server had been running for a whole lease TTL, because that server knows all HTTP
+// registrations and replicates them. Otherwise it lasts for one TTL, in which every application renews its
+// registration. The TTL depends on the number of registrations, so it is evaluated on each call.
 func trustClientsUntil(
 	start time.Time,
 	terms func() regstore.LeaseTerms,
