@@ -52,9 +52,9 @@ func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (
 		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals,
 			middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
 	var httpErr, xdsErr, policyErr, authErr error
-	var machine func(id string) (auth.Identity, bool)
+	var identifyMachine func(id string) (auth.Identity, bool)
 	if verifier != nil {
-		ac.httpTLS, ac.xdsTLS, machine = verifier.TLS(tls.VerifyClientCertIfGiven, "h2",
+		ac.httpTLS, ac.xdsTLS, identifyMachine = verifier.TLS(tls.VerifyClientCertIfGiven, "h2",
 			"http/1.1"), verifier.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
 	}
 	if a.HTTP.Given() {
@@ -72,7 +72,7 @@ func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (
 	ac.auth, authErr = auth.New(auth.Options{
 		TokenFile:  a.Tokens,
 		ClientCA:   a.HTTP.PeerCA != "" || verifier != nil,
-		Machine:    machine,
+		Machine:    identifyMachine,
 		Viewers:    a.Viewers,
 		Operators:  a.Operators,
 		Registrars: a.Registrars,

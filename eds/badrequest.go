@@ -25,40 +25,40 @@ type badRequestLogger struct {
 const badRequestLogInterval = time.Minute
 
 // attach hooks the logger into the connections and requests of srv.
-func (u *badRequestLogger) attach(srv *http.Server) {
+func (b *badRequestLogger) attach(srv *http.Server) {
 	next := srv.Handler
-	u.unhandled = make(map[net.Conn]struct{})
-	u.warnings = logthrottle.NewLines(badRequestLogInterval)
-	srv.ConnState = u.onConnState
+	b.unhandled = make(map[net.Conn]struct{})
+	b.warnings = logthrottle.NewLines(badRequestLogInterval)
+	srv.ConnState = b.onConnState
 	srv.ConnContext = sender.WithConn
 	srv.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if c := sender.Conn(r); c != nil {
-			u.markHandled(c)
+			b.markHandled(c)
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
 // markHandled records that a handler received a request on c.
-func (u *badRequestLogger) markHandled(c net.Conn) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	delete(u.unhandled, c)
+func (b *badRequestLogger) markHandled(c net.Conn) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.unhandled, c)
 }
 
 // onConnState is the http.Server's ConnState hook. A connection becomes active with the first bytes of a request,
 // whether it is valid or not.
-func (u *badRequestLogger) onConnState(c net.Conn, s http.ConnState) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+func (b *badRequestLogger) onConnState(c net.Conn, s http.ConnState) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	if s == http.StateActive {
-		u.unhandled[c] = struct{}{}
+		b.unhandled[c] = struct{}{}
 		return
 	}
-	_, bad := u.unhandled[c]
-	delete(u.unhandled, c)
-	if bad && s == http.StateClosed && u.warnings.Allow("bad request", time.Now()) {
-		u.logger.Warn("HTTP request could not be read: answered with 400, or the client went away",
+	_, bad := b.unhandled[c]
+	delete(b.unhandled, c)
+	if bad && s == http.StateClosed && b.warnings.Allow("bad request", time.Now()) {
+		b.logger.Warn("HTTP request could not be read: answered with 400, or the client went away",
 			"remote", c.RemoteAddr().String(),
 			"hint", `Envoy sends the name of its cluster for the EDS servers as Host: give that cluster a host name, not one such as "outbound|8080||web"`)
 	}

@@ -16,23 +16,23 @@ const (
 // warnAboutCertificates logs a warning for each of this server's certificates that is about to expire or has expired.
 // It runs until ctx is done.
 func warnAboutCertificates(ctx context.Context, certificates func() []status.Certificate, logger *slog.Logger) {
-	type line struct {
+	type certState struct {
 		kind  status.Kind
 		until time.Time
 	}
-	last, loggedAt := make(map[string]line), make(map[string]time.Time) // Both maps are keyed by flag name.
+	last, loggedAt := make(map[string]certState), make(map[string]time.Time) // Both maps are keyed by flag name.
 	tick := time.NewTicker(certCheckInterval)
 	defer tick.Stop()
 	for {
 		for _, c := range certificates() {
 			now := time.Now()
-			next := line{c.Kind(now), c.NotAfter}
-			if next == last[c.Flag] && now.Sub(loggedAt[c.Flag]) < certReminderInterval {
+			current := certState{c.Kind(now), c.NotAfter}
+			if current == last[c.Flag] && now.Sub(loggedAt[c.Flag]) < certReminderInterval {
 				continue
 			}
-			last[c.Flag], loggedAt[c.Flag] = next, now
+			last[c.Flag], loggedAt[c.Flag] = current, now
 			logger := logger.With("flag", c.Flag, "file", c.File, "end", c.NotAfter.UTC().Format(time.RFC3339))
-			switch next.kind {
+			switch current.kind {
 			case status.KindCertExpired:
 				logger.Warn(
 					"certificate of this server has expired, and clients cannot connect: replace the certificate file")

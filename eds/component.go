@@ -24,13 +24,13 @@ type component struct {
 
 // wireComponents subscribes the components to the Snapshots, and registers their shutdown hooks with the HTTP servers.
 func wireComponents(components []component, feed *decide.Feed, ports []httpPort) {
-	for _, p := range components {
-		if p.onSnapshot != nil {
-			feed.Subscribe(p.onSnapshot)
+	for _, c := range components {
+		if c.onSnapshot != nil {
+			feed.Subscribe(c.onSnapshot)
 		}
 		for _, port := range ports {
-			if p.onShutdown != nil {
-				port.srv.RegisterOnShutdown(p.onShutdown)
+			if c.onShutdown != nil {
+				port.srv.RegisterOnShutdown(c.onShutdown)
 			}
 		}
 	}
@@ -38,9 +38,9 @@ func wireComponents(components []component, feed *decide.Feed, ports []httpPort)
 
 // startComponents starts each component that has a run function.
 func startComponents(components []component, stops *stopper) {
-	for _, p := range components {
-		if p.run != nil {
-			stops.goRun(p.name, p.run)
+	for _, c := range components {
+		if c.run != nil {
+			stops.goRun(c.name, c.run)
 		}
 	}
 }
@@ -53,11 +53,11 @@ type peerQueryHandler func(ctx context.Context, question []byte) (answer []byte,
 func routePeerQueries(components []component, catcher panics.Catcher) func(context.Context, []byte) []byte {
 	return func(ctx context.Context, query []byte) []byte {
 		defer catcher.Catch(panics.Gossip, nil)
-		for _, p := range components {
-			if p.onPeerQuery == nil {
+		for _, c := range components {
+			if c.onPeerQuery == nil {
 				continue
 			}
-			if answer, handled := p.onPeerQuery(ctx, query); handled {
+			if answer, handled := c.onPeerQuery(ctx, query); handled {
 				return answer
 			}
 		}

@@ -41,40 +41,40 @@ func (k keyring) List(ctx context.Context) (client.Keys, error) {
 func (k keyring) Use(
 	ctx context.Context,
 	fingerprint string,
-	without []string,
+	excluded []string,
 ) (changed string, keys client.Keys, err error) {
-	found, current, err := k.findKey(ctx, fingerprint, without)
+	fullFingerprint, current, err := k.findKey(ctx, fingerprint, excluded)
 	if err != nil {
 		return "", current, err
 	}
 	for _, h := range current.Holders {
-		if !slices.Contains(h.Keys, found) {
+		if !slices.Contains(h.Keys, fullFingerprint) {
 			return "", current, api.KeyRejectedError(fmt.Sprintf("%d of %d members have key %s, but %s does not: "+
 				"add the key to its --gossip-key-file, or continue without that member",
-				findOrAddKey(&current, found).Members, current.Members, found, h.Member))
+				findOrAddKey(&current, fullFingerprint).Members, current.Members, fullFingerprint, h.Member))
 		}
 	}
-	return k.change(ctx, gossip.UseKey, found)
+	return k.change(ctx, gossip.UseKey, fullFingerprint)
 }
 
 // Remove implements api.Keyring. It fails if any member still encrypts with the key.
 func (k keyring) Remove(
 	ctx context.Context,
 	fingerprint string,
-	without []string,
+	excluded []string,
 ) (changed string, keys client.Keys, err error) {
-	found, current, err := k.findKey(ctx, fingerprint, without)
+	fullFingerprint, current, err := k.findKey(ctx, fingerprint, excluded)
 	if err != nil {
 		return "", current, err
 	}
 	for _, h := range current.Holders {
-		if len(h.Keys) > 0 && h.Keys[0] == found {
+		if len(h.Keys) > 0 && h.Keys[0] == fullFingerprint {
 			return "", current, api.KeyRejectedError(
 				fmt.Sprintf("%d of %d members encrypt with key %s, such as %s: switch them to another key first",
-					findOrAddKey(&current, found).Primary, current.Members, found, h.Member))
+					findOrAddKey(&current, fullFingerprint).Primary, current.Members, fullFingerprint, h.Member))
 		}
 	}
-	return k.change(ctx, gossip.RemoveKey, found)
+	return k.change(ctx, gossip.RemoveKey, fullFingerprint)
 }
 
 func (k keyring) change(ctx context.Context, op gossip.KeyOp, fingerprint string) (string, client.Keys, error) {
@@ -87,9 +87,9 @@ func (k keyring) change(ctx context.Context, op gossip.KeyOp, fingerprint string
 
 // findKey returns the one fingerprint that starts with prefix, and the members' keys. Every member must answer, because
 // its keys are otherwise unknown. The excluded members are exempt, because the operator allows them to be locked out.
-func (k keyring) findKey(ctx context.Context, prefix string, without []string) (string, client.Keys, error) {
+func (k keyring) findKey(ctx context.Context, prefix string, excluded []string) (string, client.Keys, error) {
 	keys, _ := k.List(ctx)
-	if err := k.excludeMembers(&keys, without); err != nil {
+	if err := k.excludeMembers(&keys, excluded); err != nil {
 		return "", keys, err
 	}
 	if len(keys.Silent) > 0 {
@@ -120,8 +120,8 @@ func (k keyring) findKey(ctx context.Context, prefix string, without []string) (
 
 // excludeMembers removes the excluded members, which the operator allows to be locked out, from the result in keys. It
 // fails for an EDS server that still answers, because that server's Envoys would stop receiving updates.
-func (k keyring) excludeMembers(keys *client.Keys, without []string) error {
-	for _, id := range without {
+func (k keyring) excludeMembers(keys *client.Keys, excluded []string) error {
+	for _, id := range excluded {
 		m := k.findMember(id)
 		if m == nil {
 			return api.KeyNotFoundError(fmt.Sprintf("no member has the id %q", id))
@@ -154,16 +154,16 @@ func (k keyring) findMember(id string) *fleet.Member {
 func (k keyring) query(ctx context.Context, q gossip.KeyQuery) client.Keys {
 	ctx, cancel := context.WithTimeout(ctx, keyQueryTimeout)
 	defer cancel()
-	alive := make(map[uuid.UUID]bool)
+	unanswered := make(map[uuid.UUID]bool)
 	for _, m := range k.pool.Members() {
 		if m.Liveness == fleet.Alive {
-			alive[m.ID] = true
+			unanswered[m.ID] = true
 		}
 	}
 	var keys client.Keys
 	for _, a := range k.pool.AskKeys(ctx, q) {
 		keys.Members++
-		delete(alive, a.Member)
+		delete(unanswered, a.Member)
 		holder := client.KeyHolder{Member: a.Member.String()}
 		for i, f := range a.Keys {
 			key := findOrAddKey(&keys, f.String())
@@ -177,7 +177,7 @@ func (k keyring) query(ctx context.Context, q gossip.KeyQuery) client.Keys {
 			keys.Problems = append(keys.Problems, client.KeyProblem{Member: a.Member.String(), Problem: a.Problem})
 		}
 	}
-	for id := range alive {
+	for id := range unanswered {
 		keys.Members++
 		keys.Silent = append(keys.Silent, id.String())
 	}

@@ -18,7 +18,7 @@ import (
 type lossTracker struct {
 	latest  latest.Value[*registry.Snapshot]
 	current atomic.Pointer[status.Losses]
-	memory  status.LossTracker // Owned by run.
+	tracker status.LossTracker // Owned by run.
 	store   *checkpoint.Map[*status.Loss]
 }
 
@@ -28,7 +28,7 @@ func openLossTracker(opts Options, db database.Transactor, onUnreadable func(kin
 	if err != nil {
 		return nil, err
 	}
-	l := &lossTracker{latest: latest.New[*registry.Snapshot](), memory: status.NewLossTracker(prior), store: store}
+	l := &lossTracker{latest: latest.New[*registry.Snapshot](), tracker: status.NewLossTracker(prior), store: store}
 	l.current.Store(new(status.Losses))
 	return l, nil
 }
@@ -45,7 +45,7 @@ func (l *lossTracker) run(ctx context.Context) {
 			return
 		case snap := <-l.latest:
 			// A zero time means that the fleet is not known yet.
-			if losses := l.memory.Observe(time.Now(), snap); !losses.TrackedSince.IsZero() {
+			if losses := l.tracker.Observe(time.Now(), snap); !losses.TrackedSince.IsZero() {
 				l.current.Store(&losses)
 				l.store.Update(losses.ByService)
 			}

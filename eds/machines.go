@@ -114,20 +114,20 @@ func certificateHosts(o Options) []string {
 
 // makeKeyFile writes a gossip key file with the given contents, or with a new key if contents is nil. It does nothing
 // if the file exists.
-func makeKeyFile(path string, given []byte) error {
-	if given == nil {
+func makeKeyFile(path string, contents []byte) error {
+	if contents == nil {
 		key, err := gossip.NewKey()
 		if err != nil {
 			return err
 		}
-		given = []byte(key + "\n")
+		contents = []byte(key + "\n")
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	if err == nil {
-		_, err = f.Write(given)
+		_, err = f.Write(contents)
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {

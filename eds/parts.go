@@ -112,17 +112,17 @@ func (p *parts) components() []component {
 				metric.Gauge("rollcall_agents", "Agents that are connected to this server.", p.agents.Agents),
 			},
 		},
-		{name: "endings", run: p.endings.Run, onSnapshot: p.endings.Update},
+		{name: "endings", run: p.orphans.Run, onSnapshot: p.orphans.Update},
 		{name: "claims", run: p.claims.Run, onSnapshot: p.claims.Update},
 		{name: "ramps", run: p.ramps.Run, onSnapshot: p.ramps.Update},
 		{name: "witnesses", run: p.outliers.Run},
 		{
 			name:       "events",
-			run:        p.hub.Run,
-			onSnapshot: p.hub.Update,
-			onShutdown: p.hub.Close,
+			run:        p.eventHub.Run,
+			onSnapshot: p.eventHub.Update,
+			onShutdown: p.eventHub.Close,
 			metrics: []prometheus.Collector{
-				metric.Gauge("rollcall_event_readers", "Current readers of GET /events.", p.hub.Readers),
+				metric.Gauge("rollcall_event_readers", "Current readers of GET /events.", p.eventHub.Readers),
 			},
 		},
 		{name: "probes", run: p.prober.Run, metrics: []prometheus.Collector{p.probeTimes}},
@@ -144,14 +144,14 @@ func (p *parts) components() []component {
 			latest.FanOut(ctx, p.pool.KeyRemoved(), p.keyRemovedForMembers, p.keyRemovedForAgents)
 		}},
 		{name: "load reports", run: func(ctx context.Context) {
-			latest.FanOut(ctx, p.reports.Updated(), p.ackedForMembers)
+			latest.FanOut(ctx, p.loadReports.Updated(), p.ackedForMembers)
 		}},
 		{name: "memory", run: p.memberStore.Run},
 		{name: "states", run: p.states.Run, onSnapshot: p.states.Update},
 		{name: "ages", run: func(ctx context.Context) {
 			p.otherServers.FetchPriorStates(ctx, p.loop.AdoptPriorStates)
 		}},
-		{name: "history", run: p.hist.Run, onSnapshot: p.hist.Update},
+		{name: "history", run: p.stateHistory.Run, onSnapshot: p.stateHistory.Update},
 		{name: "links", run: p.links.Run, onSnapshot: p.links.Update},
 		{name: "file descriptors", run: p.fdBudget.Run, metrics: []prometheus.Collector{
 			metric.Gauge("rollcall_probe_connections",

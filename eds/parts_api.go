@@ -18,7 +18,7 @@ import (
 
 // newAPI creates the HTTP API, which exposes the state of all parts and the metrics of the given components.
 func (p *parts) newAPI(components []component) (http.Handler, error) {
-	metrics, err := newMetricsRegistry(components, p.access.refused, p.panicked, p.onUnreadable,
+	metrics, err := newMetricsRegistry(components, p.access.refused, p.panicCount, p.unreadableRecords,
 		p.notificationMetrics, p.otherServers.Metrics(), serverMetrics(p.opts, p.fdBudget, p.pool.Refused),
 		metric.Gauge("rollcall_blocking_queries",
 			"Queries of Consul's API that wait for a change.", p.catalog.BlockingQueries))
@@ -45,7 +45,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		Near:                p.zoneScope,
 		Aperture:            p.opts.Aperture,
 		Consul:              consulAPI,
-		Loads:               p.reports,
+		Loads:               p.loadReports,
 		Clients:             p.clients.Clients,
 		ServiceAcks:         p.discovery.ServiceAcks,
 		RouteAcks:           p.discovery.RouteAckStatus,
@@ -53,8 +53,8 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		PreviewAssignment:   p.discovery.Preview,
 		Probe:               p.prober.Lookup,
 		RefusesConnections:  p.reach.refuses,
-		Events:              p.hub.Subscribe,
-		History:             p.hist.List,
+		Events:              p.eventHub.Subscribe,
+		History:             p.stateHistory.List,
 		TimeSeries:          p.series,
 		Keys:                keyring{p.pool},
 		JoinServer:          p.joinHandler,
@@ -75,7 +75,7 @@ func (p *parts) peerComponents(apiHandler http.Handler) []component {
 			Registered:   p.apps,
 			API:          apiHandler,
 			ServiceAcks:  p.discovery.ServiceAcks,
-			Loads:        p.reports.Loads,
+			Loads:        p.loadReports.Loads,
 			RouteAcks:    p.discovery.RouteAckStatus,
 			WriteError:   problem.Respond,
 		})},

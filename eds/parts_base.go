@@ -29,18 +29,18 @@ type baseParts struct {
 	opts      Options // Includes the keys that are generated if machines join by invitation.
 	zoneScope zoneaware.Scope
 	// Publishes the decision loop's Snapshots to the other parts.
-	feed         *decide.Feed
-	self         fleet.Member
-	panicked     metric.Counts
-	onUnreadable metric.Counts
-	catcher      panics.Catcher
-	fdBudget     *descriptors.Budget
-	reloader     *reload.Watcher
-	resources    exclusiveResources
-	db           *database.DB
-	verifier     *joinserver.CertVerifier // Nil unless machines join by invitation.
-	access       accessControl
-	memberStore  *checkpoint.Members
+	feed              *decide.Feed
+	self              fleet.Member
+	panicCount        metric.Counts
+	unreadableRecords metric.Counts
+	catcher           panics.Catcher
+	fdBudget          *descriptors.Budget
+	reloader          *reload.Watcher
+	resources         exclusiveResources
+	db                *database.DB
+	verifier          *joinserver.CertVerifier // Nil unless machines join by invitation.
+	access            accessControl
+	memberStore       *checkpoint.Members
 	// The members that this server knew before it was restarted.
 	remembered []*fleet.Member
 	states     *checkpoint.States
@@ -58,8 +58,8 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 		Started: time.Now(),
 		Version: fleet.FormatVersion,
 	}
-	panicked, onUnreadable := newPanicCounter(), newUnreadableCounter()
-	catcher := panics.Catcher{Logger: opts.Logger, Count: panicked.Add}
+	panicCount, unreadableRecords := newPanicCounter(), newUnreadableCounter()
+	catcher := panics.Catcher{Logger: opts.Logger, Count: panicCount.Add}
 	fdBudget := descriptors.New(descriptors.Options{Logger: opts.Logger})
 	reloader := &reload.Watcher{Logger: opts.Logger}
 
@@ -68,7 +68,7 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 		return nil, err
 	}
 	db := resources.db
-	verifier, err := openCertVerifier(&opts, db, self.ID, onUnreadable.Add)
+	verifier, err := openCertVerifier(&opts, db, self.ID, unreadableRecords.Add)
 	if err != nil {
 		return nil, err
 	}
@@ -76,35 +76,35 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 	if err != nil {
 		return nil, err
 	}
-	memberStore := checkpoint.NewMembers(db, self.ID, onUnreadable.Add, opts.Logger)
+	memberStore := checkpoint.NewMembers(db, self.ID, unreadableRecords.Add, opts.Logger)
 	remembered, err := memberStore.Load()
 	if err != nil {
 		return nil, err
 	}
-	states := checkpoint.NewStates(db, onUnreadable.Add, opts.Logger)
+	states := checkpoint.NewStates(db, unreadableRecords.Add, opts.Logger)
 	priorStates, departed, err := states.Load()
 	if err != nil {
 		return nil, err
 	}
 	return &baseParts{
-		opts:         opts,
-		zoneScope:    zoneScope,
-		feed:         feed,
-		self:         self,
-		panicked:     panicked,
-		onUnreadable: onUnreadable,
-		catcher:      catcher,
-		fdBudget:     fdBudget,
-		reloader:     reloader,
-		resources:    resources,
-		db:           db,
-		verifier:     verifier,
-		access:       access,
-		memberStore:  memberStore,
-		remembered:   remembered,
-		states:       states,
-		priorStates:  priorStates,
-		departed:     departed,
+		opts:              opts,
+		zoneScope:         zoneScope,
+		feed:              feed,
+		self:              self,
+		panicCount:        panicCount,
+		unreadableRecords: unreadableRecords,
+		catcher:           catcher,
+		fdBudget:          fdBudget,
+		reloader:          reloader,
+		resources:         resources,
+		db:                db,
+		verifier:          verifier,
+		access:            access,
+		memberStore:       memberStore,
+		remembered:        remembered,
+		states:            states,
+		priorStates:       priorStates,
+		departed:          departed,
 	}, nil
 }
 

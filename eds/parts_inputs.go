@@ -33,7 +33,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 		MaxActive:   base.opts.Access.Overrides,
 		Reserved:    base.opts.Trust.Reserved,
 		ClocksAgree: cluster.otherServers.ClocksAgree,
-		Unreadable:  base.onUnreadable.Add,
+		Unreadable:  base.unreadableRecords.Add,
 		Logger:      base.opts.Logger,
 	})
 	if err != nil {
@@ -52,7 +52,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 		Self:         base.self.ID,
 		DB:           base.db,
 		ListEndedFor: base.opts.Forget,
-		Unreadable:   base.onUnreadable.Add,
+		Unreadable:   base.unreadableRecords.Add,
 		Logger:       base.opts.Logger,
 	})
 	if err != nil {
@@ -81,13 +81,13 @@ type evidenceParts struct {
 	// These are signalled when a gossip key is removed.
 	keyRemovedForMembers, keyRemovedForAgents latest.Signal
 
-	admission  *admit.Admission
-	reach      reachChecker
-	probeTimes metric.Durations
-	prober     *probe.Prober
-	clients    *ledger.Ledger
-	reports    *loadstats.Table
-	outliers   *outlier.Detector
+	admission   *admit.Admission
+	reach       reachChecker
+	probeTimes  metric.Durations
+	prober      *probe.Prober
+	clients     *ledger.Ledger
+	loadReports *loadstats.Table
+	outliers    *outlier.Detector
 }
 
 func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*evidenceParts, error) {
@@ -126,9 +126,9 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		Stream:              reach.openHealthStream,
 		OnProbe:             probeTimes.Add,
 	})
-	clients, reports := ledger.New(base.opts.Access.Clients, base.opts.Access.Names), loadstats.New(time.Now())
+	clients, loadReports := ledger.New(base.opts.Access.Clients, base.opts.Access.Names), loadstats.New(time.Now())
 	outliers := outlier.New(outlier.Options{
-		Reports:       reports.Evidence,
+		Reports:       loadReports.Evidence,
 		Snapshot:      base.feed.Snapshot,
 		Machines:      clients.Machines,
 		QueryPeers:    cluster.otherServers.QueryObservations,
@@ -142,7 +142,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		probeTimes:           probeTimes,
 		prober:               prober,
 		clients:              clients,
-		reports:              reports,
+		loadReports:          loadReports,
 		outliers:             outliers,
 	}, nil
 }

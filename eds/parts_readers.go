@@ -22,10 +22,10 @@ type readerParts struct {
 	dnsServer        *dns.Server // Nil if DNS is disabled.
 	persistDNSNames  func(context.Context)
 	tracer           *trace.Tracer // Nil unless a collector is configured.
-	hist             *history.History
+	stateHistory     *history.History
 	series           *timeseries.Store
 	seriesComponents []component
-	hub              *events.Hub
+	eventHub         *events.Hub
 }
 
 func openReaders(
@@ -36,27 +36,27 @@ func openReaders(
 	loop *decide.Loop,
 ) (*readerParts, error) {
 	discovery := newXDSServer(base, cluster, stores, evidence, loop)
-	dnsServer, persistDNSNames, err := base.opts.DNS.open(base.db, base.onUnreadable.Add,
+	dnsServer, persistDNSNames, err := base.opts.DNS.open(base.db, base.unreadableRecords.Add,
 		dns.Options{Refused: base.access.countRefusal, Panics: base.catcher, Logger: base.opts.Logger})
 	if err != nil {
 		return nil, err
 	}
 	tracer := openTracer(base.opts, base.self.ID, evidence.clients)
-	hist, err := history.New(history.Options{
+	stateHistory, err := history.New(history.Options{
 		DB:         base.db,
-		Unreadable: base.onUnreadable.Add,
+		Unreadable: base.unreadableRecords.Add,
 		Logger:     base.opts.Logger,
 		Removals:   evidence.clients.TakeRemovals,
 	})
 	if err != nil {
 		return nil, err
 	}
-	series, seriesComponents, err := openTimeSeries(base.opts, base.db, base.onUnreadable.Add,
-		evidence.reports, cluster.otherServers, cluster.pool)
+	series, seriesComponents, err := openTimeSeries(base.opts, base.db, base.unreadableRecords.Add,
+		evidence.loadReports, cluster.otherServers, cluster.pool)
 	if err != nil {
 		return nil, err
 	}
-	hub := events.New(events.Options{
+	eventHub := events.New(events.Options{
 		Overrides:  stores.overrides.Active,
 		Clients:    evidence.clients.Connected,
 		Rollouts:   evidence.clients,
@@ -67,10 +67,10 @@ func openReaders(
 		dnsServer:        dnsServer,
 		persistDNSNames:  persistDNSNames,
 		tracer:           tracer,
-		hist:             hist,
+		stateHistory:     stateHistory,
 		series:           series,
 		seriesComponents: seriesComponents,
-		hub:              hub,
+		eventHub:         eventHub,
 	}, nil
 }
 
@@ -81,13 +81,13 @@ func newXDSServer(
 	evidence *evidenceParts,
 	loop *decide.Loop,
 ) *xds.Server {
-	priorsEnd := trustClientsUntil(base.self.Started, stores.registrations.LeaseTerms,
+	trustClientsDeadline := trustClientsUntil(base.self.Started, stores.registrations.LeaseTerms,
 		cluster.otherServers.AnyStartedBefore)
 	return xds.New(xds.Options{
 		TLS:             base.access.xdsTLS,
 		Policy:          base.access.policy,
 		Ledger:          evidence.clients,
-		Loads:           evidence.reports,
+		Loads:           evidence.loadReports,
 		HasReadyPeer:    cluster.otherServers.AnySettled,
 		WasPaused:       loop.PausedSinceSnapshot,
 		MaxClients:      base.opts.Access.Clients,
@@ -97,7 +97,7 @@ func newXDSServer(
 		MaxRequestBytes: base.opts.Access.RequestBytes,
 		CutExpired:      base.opts.Access.CutExpired,
 		MaxLongPolls:    max(1, base.opts.Access.Connections/2), // Each long poll occupies a connection.
-		PriorsEnd:       priorsEnd,
+		PriorsEnd:       trustClientsDeadline,
 		Subsets:         base.opts.Subsets,
 		Lean:            base.opts.LeanEndpoints,
 		Aperture:        base.opts.Aperture,
@@ -112,7 +112,7 @@ func newXDSServer(
 // controllerParts holds the controllers, which act on Snapshots by connecting to members or by changing overrides.
 type controllerParts struct {
 	links   *membersync.Links
-	endings *reconcile.Orphans
+	orphans *reconcile.Orphans
 	claims  *reconcile.Claims
 	ramps   *reconcile.Ramps
 }
@@ -126,19 +126,19 @@ func newControllers(
 	links := membersync.NewLinks(evidence.reach.openOptionalStream, func(m *fleet.Member, closedCleanly bool) {
 		evidence.prober.Check(probe.KeyOf(m), closedCleanly)
 	}, base.opts.Logger)
-	endings := reconcile.NewOrphans(stores.overrides, base.opts.Logger)
+	orphans := reconcile.NewOrphans(stores.overrides, base.opts.Logger)
 	claims := reconcile.NewClaims(stores.overrides, base.opts.Logger)
 	ramps := reconcile.NewRamps(reconcile.RampsOptions{
 		Overrides:      stores.overrides,
 		Rollout:        evidence.clients.Rollout,
 		Clients:        evidence.clients.ClientsIfChanged,
 		PeersReachable: cluster.otherServers.AllReached,
-		Completed:      evidence.reports.Completed,
+		Completed:      evidence.loadReports.Completed,
 		Logger:         base.opts.Logger,
 	})
 	return &controllerParts{
 		links:   links,
-		endings: endings,
+		orphans: orphans,
 		claims:  claims,
 		ramps:   ramps,
 	}

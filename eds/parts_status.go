@@ -26,7 +26,7 @@ func openStatus(
 	readers *readerParts,
 	registrars *registrationParts,
 ) (*statusParts, error) {
-	losses, err := openLossTracker(base.opts, base.db, base.onUnreadable.Add)
+	losses, err := openLossTracker(base.opts, base.db, base.unreadableRecords.Add)
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +48,8 @@ func openStatus(
 			DNS:              readers.dnsServer.Gaps(),
 			Certificates:     base.access.certificates(),
 			Near:             base.zoneScope,
-			FailingClients:   evidence.reports.FailingClients,
-			Traffic:          evidence.reports.Traffic(now),
+			FailingClients:   evidence.loadReports.FailingClients,
+			Traffic:          evidence.loadReports.Traffic(now),
 			MaxFailed:        base.opts.MaxFailed,
 			Losses:           *losses.current.Load(),
 			Ramps:            stores.overrides.Ramps(),
@@ -75,7 +75,7 @@ func openStatus(
 			return status.Evaluate(in)
 		},
 		Sent:       sent,
-		Unreadable: base.onUnreadable.Add,
+		Unreadable: base.unreadableRecords.Add,
 		Logger:     base.opts.Logger,
 	})
 	if err != nil {

@@ -84,15 +84,15 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, e
 func isRegisteredAlive(
 	ctx context.Context,
 	endpoint probe.Key,
-	registered *regstore.Store,
+	registrations *regstore.Store,
 	otherServers *peers.Peers,
 ) bool {
 	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
 	}
 	reached, tried := otherServers.Reaches(ctx, endpoint)
-	_, held := registered.Status(endpoint)
-	return reached || !tried && held
+	_, requestIsOpen := registrations.Status(endpoint)
+	return reached || !tried && requestIsOpen
 }
 
 // isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the
@@ -179,22 +179,22 @@ type healthStream struct {
 }
 
 // Ask implements probe.Stream.
-func (r *healthStream) Ask() error { return r.link.Ask() }
+func (s *healthStream) Ask() error { return s.link.Ask() }
 
 // Read implements probe.Stream. A draining endpoint counts as healthy, because it still answers.
-func (r *healthStream) Read() (healthy bool, err error) {
-	report := r.link.First
-	if !r.first {
-		report, err = r.link.Read()
+func (s *healthStream) Read() (healthy bool, err error) {
+	report := s.link.First
+	if !s.first {
+		report, err = s.link.Read()
 	}
-	r.first = false
+	s.first = false
 	return report.Health != fleet.Unhealthy, err
 }
 
 // Close implements probe.Stream.
-func (r *healthStream) Close() error {
-	defer r.release()
-	return r.link.Close()
+func (s *healthStream) Close() error {
+	defer s.release()
+	return s.link.Close()
 }
 
 // openOptionalStream opens a stream to a member if enough file descriptors are left. Such a stream only speeds up
@@ -253,7 +253,7 @@ func (r reachChecker) checkOnce(ctx context.Context, m fleet.Member) error {
 // contains neither text from the application nor the query string, which may hold a secret.
 func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
 	resp, err := healthcheck.Get(conn, addr, path, "rollcall-probe")
-	if _, unsent := errors.AsType[*healthcheck.SendError](err); unsent {
+	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError {
 		return fmt.Errorf("cannot send a request to %s", addr)
 	}
 	safePath, _, _ := strings.Cut(path, "?")

@@ -72,17 +72,17 @@ func (s *stopper) goServe(name string, failed chan<- error, serve func(context.C
 func (s *stopper) stop() error {
 	deadline := time.Now().Add(s.total)
 	var errs []error
-	for _, p := range slices.Backward(s.steps) {
-		errs = append(errs, s.stopComponent(p, max(min(p.timeout, time.Until(deadline)), minStopTimeout)))
+	for _, step := range slices.Backward(s.steps) {
+		errs = append(errs, s.stopComponent(step, max(min(step.timeout, time.Until(deadline)), minStopTimeout)))
 	}
 	s.steps = nil
 	return errors.Join(errs...)
 }
 
 // stopComponent stops one component, and waits for it for at most timeout.
-func (s *stopper) stopComponent(p stopStep, timeout time.Duration) error {
+func (s *stopper) stopComponent(step stopStep, timeout time.Duration) error {
 	done := make(chan error, 1)
-	go func() { done <- p.stop() }() // If the component hangs, this goroutine leaks until the process exits.
+	go func() { done <- step.stop() }() // If the component hangs, this goroutine leaks until the process exits.
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
@@ -91,8 +91,8 @@ func (s *stopper) stopComponent(p stopStep, timeout time.Duration) error {
 	case <-timer.C:
 		if s.logger != nil {
 			s.logger.Warn("part of the server did not stop in time; continuing without it",
-				"part", p.name, "after", timeout)
+				"part", step.name, "after", timeout)
 		}
-		return fmt.Errorf("%s did not stop within %s", p.name, timeout.Round(time.Millisecond))
+		return fmt.Errorf("%s did not stop within %s", step.name, timeout.Round(time.Millisecond))
 	}
 }

@@ -19,19 +19,19 @@ const (
 // notifySystemd reports readiness and status to systemd until ctx is done. It only feeds the watchdog while the
 // decision loop responds.
 func notifySystemd(ctx context.Context, loop *decide.Loop, clients *ledger.Ledger) {
-	m := systemd.Open()
-	if m == nil {
+	manager := systemd.Open()
+	if manager == nil {
 		return
 	}
-	defer m.Close()
-	m.Notify(systemd.Ready) // The ports are open. Clients are answered once gossip has settled.
-	watchdog, stop := m.WatchdogTicker()
+	defer manager.Close()
+	manager.Notify(systemd.Ready) // The ports are open. Clients are answered once gossip has settled.
+	watchdog, stop := manager.WatchdogTicker()
 	defer stop()
 	tick := time.NewTicker(systemdStatusInterval)
 	defer tick.Stop()
 	for reported := ""; ; {
 		if status := statusLine(loop.Snapshot(), clients.Count()); status != reported {
-			m.Notify(systemd.Status(status))
+			manager.Notify(systemd.Status(status))
 			reported = status
 		}
 		select {
@@ -39,11 +39,11 @@ func notifySystemd(ctx context.Context, loop *decide.Loop, clients *ledger.Ledge
 		case <-watchdog:
 			pingCtx, cancel := context.WithTimeout(ctx, loopPingTimeout)
 			if loop.Ping(pingCtx) == nil {
-				m.Notify(systemd.Alive)
+				manager.Notify(systemd.Alive)
 			}
 			cancel()
 		case <-ctx.Done():
-			m.Notify(systemd.Stopping)
+			manager.Notify(systemd.Stopping)
 			return
 		}
 	}

@@ -26,7 +26,7 @@ func openTimeSeries(
 	if err != nil {
 		return nil, nil, err
 	}
-	f := timeseries.New(timeseries.Options{
+	store := timeseries.New(timeseries.Options{
 		TakeRequests: reports.DrainCounts,
 		Servers:      otherServers.Alive,
 		QueryPeer:    pool.Ask,
@@ -34,13 +34,13 @@ func openTimeSeries(
 		PastOutages:  priorOutages,
 		SaveOutages:  outages.Update,
 	})
-	return f, []component{
+	return store, []component{
 		{name: "outages", run: outages.Run},
 		{
 			name:        "figures",
-			run:         f.Run,
-			onSnapshot:  f.Update,
-			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return f.Answer(query) },
+			run:         store.Run,
+			onSnapshot:  store.Update,
+			onPeerQuery: func(_ context.Context, query []byte) ([]byte, bool) { return store.Answer(query) },
 		},
 	}, nil
 }

@@ -20,11 +20,11 @@ const trustClientsWithPeer = 10 * time.Second
 func trustClientsUntil(
 	start time.Time,
 	terms func() regstore.LeaseTerms,
-	ranBefore func(time.Time) bool,
+	anyPeerStartedBefore func(time.Time) bool,
 ) func() time.Time {
 	return func() time.Time {
 		ttl := terms().TTL
-		if ranBefore(start.Add(-ttl)) {
+		if anyPeerStartedBefore(start.Add(-ttl)) {
 			return start.Add(trustClientsWithPeer)
 		}
 		return start.Add(ttl)

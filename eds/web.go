@@ -86,7 +86,7 @@ func newTunnelServer(
 		Logger:        opts.Logger,
 		Panics:        catcher,
 	})
-	forwarded := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	forwardToAPI := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if access.auth != nil {
 			// With authentication enabled, an unverified actor name must not be accepted.
 			r.Header.Del(fleet.ActorHeader)
@@ -94,7 +94,7 @@ func newTunnelServer(
 		apiHandler.ServeHTTP(w, r)
 	})
 	for _, path := range slices.Concat([]string{regapi.RegisterPath}, regapi.ConsulPaths) {
-		mux.Handle(path, forwarded)
+		mux.Handle(path, forwardToAPI)
 	}
 	srv := &http.Server{
 		Handler:           mux,

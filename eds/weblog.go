@@ -25,8 +25,8 @@ func newHTTPErrorLog(logger *slog.Logger, refused func(reason string)) *log.Logg
 // Write handles one log line.
 func (w httpErrorLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
-	if failed, ok := strings.CutPrefix(text, "http: TLS handshake error from "); ok {
-		if address, err, ok := strings.Cut(failed, ": "); ok {
+	if detail, ok := strings.CutPrefix(text, "http: TLS handshake error from "); ok {
+		if address, err, ok := strings.Cut(detail, ": "); ok {
 			w.failures.Add(address, err)
 			return len(line), nil
 		}
