@@ -40,8 +40,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-// Server is a fake EDS server that only serves the HTTP API. The service "web" always has an active guard to release.
-// There is one gossip key, 0123456789abcdef, and requests to use or remove it are rejected.
+// Server is a fake EDS server that only serves the HTTP API. A request to release a guard (which keeps unresponsive
+// endpoints in service) always succeeds for the service "web", and for no other. There is one gossip key,
+// 0123456789abcdef, and requests to use or remove it are rejected.
 type Server struct {
 	*httptest.Server
 
@@ -179,7 +180,8 @@ func (s *Server) Clients(n int) { s.clients.Store(int32(n)) }
 // Members replaces the members. It is safe for concurrent use.
 func (s *Server) Members(members ...*fleet.Member) { s.registry.members.Store(&members) }
 
-// Settled sets whether gossip has settled, which it has by default. It is safe for concurrent use.
+// Settled sets whether the server has finished discovering the fleet after startup, which it has by default. It is safe
+// for concurrent use.
 func (s *Server) Settled(settled bool) { s.registry.unsettled.Store(!settled) }
 
 // fakeLoop stands in for the decision loop. It has no goroutine, and computes a Snapshot on each call.
