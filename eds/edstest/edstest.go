@@ -46,10 +46,10 @@ import (
 type Server struct {
 	*httptest.Server
 
-	before   atomic.Pointer[func(*http.Request)]
-	behind   atomic.Pointer[[]string]
-	clients  atomic.Int32 // Number of clients that acknowledge a write.
-	registry *fakeLoop
+	before  atomic.Pointer[func(*http.Request)]
+	behind  atomic.Pointer[[]string]
+	clients atomic.Int32 // Number of clients that acknowledge a write.
+	loop    *fakeLoop
 }
 
 // Start returns a Server with the given members, which runs until the test ends.
@@ -77,12 +77,12 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{registry: &fakeLoop{store: store, hub: hub, stateHistory: stateHistory}}
-	s.registry.members.Store(&members)
+	s := &Server{loop: &fakeLoop{store: store, hub: hub, stateHistory: stateHistory}}
+	s.loop.members.Store(&members)
 	s.clients.Store(1)
 	tracker := lifecycle.New(lifecycle.Options{Store: registrations})
 	handler := api.New(api.Options{
-		Registry:           s.registry,
+		Registry:           s.loop,
 		Overrides:          store,
 		Registrations:      registrations,
 		Discovery:          discovery,
@@ -108,7 +108,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 				Now:            now,
 				Server:         client.Server{ID: uuid.UUID{1}.String(), Address: "127.0.0.1:8080"},
 				Version:        "test",
-				Snapshot:       s.registry.Snapshot(),
+				Snapshot:       s.loop.Snapshot(),
 				Overrides:      active,
 				Envoys:         ledger.Envoys(clients.Clients()),
 				FailingClients: reports.FailingClients,
@@ -123,7 +123,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Keys:    fakeKeyring{},
 		Metrics: http.NotFoundHandler(),
 		Logger:  logger,
-		History: s.registry.history,
+		History: s.loop.history,
 	})
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if before := s.before.Load(); before != nil {
@@ -132,9 +132,9 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		handler.ServeHTTP(w, r)
 	}))
 	t.Cleanup(s.Close)
-	discovery.Update(s.registry.Snapshot())
+	discovery.Update(s.loop.Snapshot())
 	runHub(t, hub)
-	if err := s.registry.Wait(t.Context(), 0); err != nil {
+	if err := s.loop.Wait(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -178,11 +178,11 @@ func (s *Server) Behind(names ...string) { s.behind.Store(&names) }
 func (s *Server) Clients(n int) { s.clients.Store(int32(n)) }
 
 // Members replaces the members. It is safe for concurrent use.
-func (s *Server) Members(members ...*fleet.Member) { s.registry.members.Store(&members) }
+func (s *Server) Members(members ...*fleet.Member) { s.loop.members.Store(&members) }
 
 // Settled sets whether the server has finished discovering the fleet after startup, which it has by default. It is safe
 // for concurrent use.
-func (s *Server) Settled(settled bool) { s.registry.unsettled.Store(!settled) }
+func (s *Server) Settled(settled bool) { s.loop.unsettled.Store(!settled) }
 
 // fakeLoop stands in for the decision loop. It has no goroutine, and computes a Snapshot on each call.
 type fakeLoop struct {
