@@ -50,8 +50,9 @@ func ackOf(st ledger.AckStatus) Ack {
 	}
 }
 
-// Add returns st, which holds this server's counts, plus a, which holds another server's. If the two servers disagree
-// on whether the endpoint is in service, none of the other server's clients counts as up to date.
+// Add returns the sum of this server's counts, which are in the argument, and another server's counts, which are in the
+// receiver. If the two servers disagree on whether the endpoint is in service, none of the other server's clients
+// counts as up to date.
 func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
 	if st.Total += a.Total; a.InService == st.InService {
 		st.NumAcked += a.Acked

@@ -13,8 +13,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// digestCache caches the digest of the latest Snapshot. Two servers have the same digest if they send the same
-// endpoints to their Envoys.
+// digestCache caches the digest of the latest Snapshot. The digest is a hash of the endpoints in service, so two
+// servers have the same digest if they send the same endpoints to their Envoys. Servers of different releases compare
+// digests, so the hashed bytes must not change.
 type digestCache struct {
 	mu   sync.Mutex
 	snap *registry.Snapshot

@@ -13,7 +13,7 @@ import (
 const clientQueryTimeout = 500 * time.Millisecond
 
 // QueryObservations asks all other servers what their clients report about the given endpoints, for outlier detection.
-// complete is true if every server responded. Older releases never respond.
+// The second result is true if every server responded. Older releases never respond.
 func (p *Peers) QueryObservations(
 	ctx context.Context,
 	about loadstats.EndpointSet,

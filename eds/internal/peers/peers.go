@@ -46,8 +46,9 @@ const (
 
 // Options holds the dependencies of Peers. All fields are required.
 type Options struct {
-	Self     uuid.UUID
-	Members  func() []*fleet.Member
+	Self    uuid.UUID
+	Members func() []*fleet.Member
+	// Sends a request to another EDS server over the gossip transport, and returns the response.
 	Ask      func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Snapshot func() *registry.Snapshot
 	API, XDS string // This server's addresses as other machines reach them. Empty if they cannot.
@@ -76,9 +77,10 @@ type Peers struct {
 type peer struct {
 	status.Server           // Guarded by Peers.mu.
 	started       time.Time // When it started, by its own clock.
-	polled        bool
-	xds           string // Its xDS address. Guarded by Peers.mu.
-	settled       bool   // Whether it had discovered the fleet at the last poll. Guarded by Peers.mu.
+	// Whether the polls have given a verdict yet, either reachable or unreachable.
+	polled  bool
+	xds     string // Its xDS address. Guarded by Peers.mu.
+	settled bool   // Whether it had discovered the fleet at the last poll. Guarded by Peers.mu.
 
 	nextPoll               time.Time
 	failedPolls            int    // Consecutive polls without a response.

@@ -33,8 +33,8 @@ func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	return states
 }
 
-// FetchPriorStates waits for another server that has finished starting, and passes that server's endpoint states to
-// restore. A server that has just started uses them to learn how long each endpoint has been in its state.
+// FetchPriorStates waits for another server that has finished starting, and calls the given function with that server's
+// endpoint states. A server that has just started uses them to learn how long each endpoint has been in its state.
 func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Context, registry.PriorStates)) {
 	ctx, cancel := context.WithTimeout(ctx, priorStatesTimeout)
 	defer cancel()

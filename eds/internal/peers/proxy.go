@@ -25,9 +25,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
 
-// request is a message from one EDS server to another. Type determines which of the other fields are used.
+// request is a message from one EDS server to another. Type selects the question, and determines which of the other
+// fields are used:
+//   - "state": the server's digest of its endpoints, its clock and its addresses
+//   - "ages": since when each endpoint has been in its state
+//   - "requests": what the server's clients report about their requests to some endpoints
+//   - "report": the server's status report
+//   - "acks": what its clients have acknowledged
+//   - "holders": which of its clients have been sent an endpoint
+//   - "reaches": whether it can connect to an endpoint
+//   - "gone": whether its clients have stopped using a draining endpoint
+//   - "api": a proxied request to its HTTP API
 type request struct {
-	Type   string    `json:"peer"` // One of state, ages, requests, report, acks, holders, api, reaches and gone.
+	Type   string    `json:"peer"`
 	Method string    `json:"method,omitempty"`
 	Path   string    `json:"path,omitempty"` // The escaped path, including the query.
 	Actor  string    `json:"actor,omitempty"`
@@ -54,7 +64,7 @@ type Response struct {
 // maxResponseSize is the largest API response that is sent to another server, in bytes.
 const maxResponseSize = 3 << 20
 
-// Errors returned by Get.
+// Errors returned by Proxy.
 var (
 	ErrUnknownServer = errors.New("no EDS server of the pool has this id")
 	ErrNotProxied    = errors.New(
@@ -86,7 +96,8 @@ func isProxied(method, path string) bool {
 	return false
 }
 
-// Get proxies a request to another server's API on behalf of actor. The request must already have been authorized.
+// Proxy forwards a request to another server's API on behalf of the given actor. The request must already have been
+// authorized.
 func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, actor auth.Identity) (Response, error) {
 	if !isProxied(method, path) {
 		return Response{}, ErrNotProxied

@@ -14,23 +14,25 @@ const (
 	// Time allowed for one round of asking whether clients have stopped using an endpoint.
 	drainQueryTimeout = 2 * time.Second
 
-	// maxConcurrentDrainQueries limits the number of endpoints for which Gone runs at once. Each query may take a
-	// second, and a server handles only 256 concurrent requests of all kinds.
+	// maxConcurrentDrainQueries limits the number of endpoints for which RemoteDrainStatus runs at once. The other
+	// server may hold each query for a second while it waits for its clients, and it handles only 256 concurrent
+	// requests of all kinds.
 	maxConcurrentDrainQueries = 64
 )
 
-// Registered answers other servers' questions about endpoints that registered over HTTP.
+// RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.CanAnyReach and
+// Peers.RemoteDrainStatus send these questions.
 type Registered interface {
 	// CanReach reports whether the endpoint's port accepts a connection from this server.
 	CanReach(ctx context.Context, endpoint probe.Key) bool
 
-	// LocalDrainStatus reports whether this server's clients have stopped using an endpoint that is deregistering. It waits briefly
-	// for them.
+	// LocalDrainStatus reports whether this server's clients have stopped using an endpoint that is deregistering. It
+	// waits up to a second for them.
 	LocalDrainStatus(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus
 }
 
-// Reaches asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any of
-// them succeeded, and whether any of them tried.
+// CanAnyReach asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any
+// of them succeeded, and whether any of them tried.
 func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
 	req := request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}
 	for r := range peerquery.All[bool](ctx, p.Ask, p.Alive(), reachTimeout, req) {
@@ -42,11 +44,14 @@ func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried
 	return false, tried
 }
 
-// Gone asks all other servers whether their clients have stopped using an endpoint that is deregistering.
+// RemoteDrainStatus asks all other servers whether their clients have stopped using an endpoint that is deregistering.
+// The result is Drained only if all of them say so. Otherwise its Behind field is a message that says what the drain is
+// waiting for.
 func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus {
 	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout) // The wait for a slot counts too.
 	defer cancel()
-	// Try first, because Acquire fails if ctx has already expired.
+	// Acquire fails once ctx is done, even if a slot is free. Trying first ensures that the message below is only
+	// returned if all slots really are in use.
 	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
 		return lifecycle.DrainStatus{
 			Behind: "other EDS servers: not queried yet, because many endpoints are deregistering",
@@ -57,7 +62,7 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainSta
 	req := request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}
 	for r := range peerquery.All[lifecycle.DrainStatus](ctx, p.Ask, p.Alive(), drainQueryTimeout, req) {
 		switch {
-		case r.Empty: // An older release, whose clients never had the endpoint.
+		case r.Empty: // An empty response comes from an older release, whose clients never had the endpoint.
 		case !all.Drained: // The first server that is behind is the one that is reported.
 		case r.Err != nil:
 			all = lifecycle.DrainStatus{Behind: "EDS server at " + r.Server.Gossip.String() + ": no answer"}
