@@ -39,7 +39,7 @@ func newRegistration(
 		Acked:           acks.ackedForApps,
 		Accepts:         evidence.reach.accepts,
 		LocalAddr:       cluster.pool.Self().Gossip.Addr(),
-		PeerDrainStatus: cluster.otherServers.Gone,
+		PeerDrainStatus: cluster.otherServers.RemoteDrainStatus,
 		Audit:           stores.overrides.RecordEvent,
 		LostAfter:       max(base.opts.Forget, gossip.DefaultForget),
 		Logger:          base.opts.Logger,

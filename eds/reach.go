@@ -90,7 +90,7 @@ func isRegisteredAlive(
 	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
 	}
-	reached, tried := otherServers.Reaches(ctx, endpoint)
+	reached, tried := otherServers.CanAnyReach(ctx, endpoint)
 	_, requestIsOpen := registrations.Status(endpoint)
 	return reached || !tried && requestIsOpen
 }

@@ -249,7 +249,7 @@ func (fakePeers) Holders(context.Context, string, netip.AddrPort) ledger.Holders
 	return ledger.Holders{}
 }
 
-func (fakePeers) Get(_ context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error) {
+func (fakePeers) Proxy(_ context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error) {
 	switch {
 	case server != otherID:
 		return peers.Response{}, peers.ErrUnknownServer

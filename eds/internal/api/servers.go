@@ -35,7 +35,7 @@ func (a *apiHandler) proxyToPeer(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.RawQuery != "" {
 		path += "?" + r.URL.RawQuery
 	}
-	v, err := a.Peers.Get(r.Context(), id, method, path, caller)
+	v, err := a.Peers.Proxy(r.Context(), id, method, path, caller)
 	switch {
 	case errors.Is(err, peers.ErrUnknownServer):
 		return problemf(http.StatusNotFound, "%v: GET /status lists the servers", err)

@@ -30,8 +30,8 @@ type Peers interface {
 	APIs() []string          // APIs returns the addresses of the other servers' HTTP APIs.
 	LegacyServers() []string // The gossip addresses of the servers that predate HTTP registration.
 
-	// Get forwards a request to another server's API on behalf of an authorized caller.
-	Get(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error)
+	// Proxy forwards a request to another server's API on behalf of an authorized caller.
+	Proxy(ctx context.Context, server uuid.UUID, method, path string, by auth.Identity) (peers.Response, error)
 }
 
 // callerIdentity returns the caller's name and role. If authentication is off, the caller is an operator, and the name

@@ -53,11 +53,11 @@ func ackOf(st ledger.AckStatus) Ack {
 // Add returns the sum of this server's counts, which are in the argument, and another server's counts, which are in the
 // receiver. If the two servers disagree on whether the endpoint is in service, none of the other server's clients
 // counts as up to date.
-func (a Ack) Add(st ledger.AckStatus) ledger.AckStatus {
-	if st.Total += a.Total; a.InService == st.InService {
-		st.NumAcked += a.Acked
+func (a Ack) Add(local ledger.AckStatus) ledger.AckStatus {
+	if local.Total += a.Total; a.InService == local.InService {
+		local.NumAcked += a.Acked
 	}
-	return st.WithBehind(a.Behind)
+	return local.WithBehind(a.Behind)
 }
 
 // Loads iterates over the reported load of each endpoint.
@@ -81,7 +81,7 @@ func (s ServiceAcks) AckAt(addr netip.AddrPort) Ack {
 
 // acks answers another server's request for this server's Acks, using the local data sources.
 func (src Sources) acks(q request) Acks {
-	all := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
+	result := Acks{Services: make(map[string]ServiceAcks), Routes: make(map[string]Ack)}
 	for _, name := range q.Services {
 		acks, reported := src.ServiceAcks(name), src.Loads(name)
 		s := ServiceAcks{
@@ -100,14 +100,14 @@ func (src Sources) acks(q request) Acks {
 				s.Endpoints[addr] = ack
 			}
 		}
-		all.Services[name] = s
+		result.Services[name] = s
 	}
 	for _, name := range q.Routes {
 		if r, err := fleet.ParseRoute(name); err == nil {
-			all.Routes[name] = ackOf(src.RouteAcks(r))
+			result.Routes[name] = ackOf(src.RouteAcks(r))
 		}
 	}
-	return all
+	return result
 }
 
 // holders answers another server's call of Peers.Holders: it says which local clients have been sent an endpoint.

@@ -16,9 +16,9 @@ const clientQueryTimeout = 500 * time.Millisecond
 // The second result is true if every server responded. Older releases never respond.
 func (p *Peers) QueryObservations(
 	ctx context.Context,
-	about loadstats.EndpointSet,
+	endpoints loadstats.EndpointSet,
 ) (observations []loadstats.ServerEvidence, complete bool) {
-	servers, req := p.otherServers(), request{Type: "requests", About: about}
+	servers, req := p.otherServers(), request{Type: "requests", About: endpoints}
 	answers := peerquery.Map(servers, func(m *fleet.Member) loadstats.ServerEvidence {
 		if m.Liveness == fleet.Dead {
 			return loadstats.ServerEvidence{}

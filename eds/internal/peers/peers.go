@@ -92,8 +92,8 @@ type peer struct {
 
 // offset returns how far the peer's clock is ahead of now. It uses the monotonic clock, so it stays correct if this
 // server's clock has been set since the last poll.
-func (o *peer) offset(now time.Time) time.Duration {
-	return o.theirClock.Add(now.Sub(o.sampledAt)).Sub(now)
+func (other *peer) offset(now time.Time) time.Duration {
+	return other.theirClock.Add(now.Sub(other.sampledAt)).Sub(now)
 }
 
 // peerState is a server's response to a poll.
@@ -112,9 +112,9 @@ func (p *Peers) APIs() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []string
-	for _, o := range p.known {
-		if o.Reached && o.API != "" {
-			all = append(all, o.API)
+	for _, other := range p.known {
+		if other.Reached && other.API != "" {
+			all = append(all, other.API)
 		}
 	}
 	slices.Sort(all)
@@ -126,9 +126,9 @@ func (p *Peers) Reachable() []joinclient.Server {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []joinclient.Server
-	for _, o := range p.known {
-		if o.Reached && o.API != "" && o.xds != "" {
-			all = append(all, joinclient.Server{HTTP: o.API, XDS: o.xds, Gossip: o.Address})
+	for _, other := range p.known {
+		if other.Reached && other.API != "" && other.xds != "" {
+			all = append(all, joinclient.Server{HTTP: other.API, XDS: other.xds, Gossip: other.Address})
 		}
 	}
 	slices.SortFunc(all, func(a, b joinclient.Server) int { return cmp.Compare(a.HTTP, b.HTTP) })
@@ -140,9 +140,9 @@ func (p *Peers) LegacyServers() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all []string
-	for _, o := range p.known {
-		if o.Reached && o.Server.IsLegacy {
-			all = append(all, o.Address)
+	for _, other := range p.known {
+		if other.Reached && other.Server.IsLegacy {
+			all = append(all, other.Address)
 		}
 	}
 	slices.Sort(all)
@@ -177,8 +177,8 @@ func (p *Peers) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		var wg sync.WaitGroup
-		for m, o := range p.duePeers(time.Now()) {
-			wg.Go(func() { p.poll(ctx, m, o) })
+		for m, other := range p.duePeers(time.Now()) {
+			wg.Go(func() { p.poll(ctx, m, other) })
 		}
 		wg.Wait()
 		select {
@@ -197,16 +197,16 @@ func (p *Peers) duePeers(now time.Time) map[*fleet.Member]*peer {
 	present, due := make(map[uuid.UUID]bool), make(map[*fleet.Member]*peer)
 	for _, m := range p.otherServers() {
 		present[m.ID] = true
-		o := p.known[m.ID]
-		if o == nil {
-			o = &peer{Server: status.Server{ID: m.ID, Address: m.Gossip.String()}, started: m.Started}
-			p.known[m.ID] = o
+		other := p.known[m.ID]
+		if other == nil {
+			other = &peer{Server: status.Server{ID: m.ID, Address: m.Gossip.String()}, started: m.Started}
+			p.known[m.ID] = other
 		}
 		switch {
 		case m.Liveness == fleet.Dead:
-			o.polled, o.Reached, o.failedPolls = true, false, maxFailedPolls
-		case !now.Before(o.nextPoll):
-			due[m] = o
+			other.polled, other.Reached, other.failedPolls = true, false, maxFailedPolls
+		case !now.Before(other.nextPoll):
+			due[m] = other
 		}
 	}
 	for id := range p.known {
@@ -225,8 +225,8 @@ func (p *Peers) otherServers() []*fleet.Member {
 		return m.Role != fleet.RoleEDS || m.Quarantine != "" || m.Liveness == fleet.Left
 	})
 	for _, m := range list {
-		was := newest[m.Gossip]
-		if was == nil || m.Started.After(was.Started) || m.Started.Equal(was.Started) && was.Liveness == fleet.Dead {
+		newestSoFar := newest[m.Gossip]
+		if newestSoFar == nil || m.Started.After(newestSoFar.Started) || m.Started.Equal(newestSoFar.Started) && newestSoFar.Liveness == fleet.Dead {
 			newest[m.Gossip] = m
 		}
 	}
@@ -239,7 +239,7 @@ func (p *Peers) Alive() []*fleet.Member {
 }
 
 // poll requests one server's state, records the result and schedules the next poll.
-func (p *Peers) poll(ctx context.Context, m *fleet.Member, o *peer) {
+func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	sent := time.Now()
@@ -250,26 +250,26 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, o *peer) {
 		err = s.decode(b)
 	}
 	if err != nil {
-		o.failedPolls++
+		other.failedPolls++
 	} else {
-		o.failedPolls = 0
+		other.failedPolls = 0
 		snap := p.Snapshot()
-		o.compareDigests(s, p.digest.get(snap), snap.Settled)
+		other.compareDigests(s, p.digest.get(snap), snap.Settled)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case err == nil:
-		o.polled, o.Reached, o.Agrees, o.settled = true, true, o.mismatches < maxMismatches, s.Settled
-		o.API, o.xds, o.IsLegacy = s.API, s.XDS, !s.SupportsRegistration
-		o.theirClock, o.sampledAt = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
-		o.Offset = minClockOffset(o.offset(o.sampledAt), received.Sub(sent)/2)
-	case o.failedPolls >= maxFailedPolls:
-		o.polled, o.Reached = true, false
+		other.polled, other.Reached, other.Agrees, other.settled = true, true, other.mismatches < maxMismatches, s.Settled
+		other.API, other.xds, other.IsLegacy = s.API, s.XDS, !s.SupportsRegistration
+		other.theirClock, other.sampledAt = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
+		other.Offset = minClockOffset(other.offset(other.sampledAt), received.Sub(sent)/2)
+	case other.failedPolls >= maxFailedPolls:
+		other.polled, other.Reached = true, false
 	}
-	if o.nextPoll = received.Add(pollInterval); o.failedPolls > 0 ||
-		o.theirDigest != o.ourDigest || o.Offset.Abs() > grossClockOffset {
-		o.nextPoll = received.Add(retryInterval)
+	if other.nextPoll = received.Add(pollInterval); other.failedPolls > 0 ||
+		other.theirDigest != other.ourDigest || other.Offset.Abs() > grossClockOffset {
+		other.nextPoll = received.Add(retryInterval)
 	}
 }
 
@@ -284,14 +284,14 @@ func minClockOffset(offset, uncertainty time.Duration) time.Duration {
 
 // compareDigests counts consecutive digest mismatches. While the fleet is changing, either server may be ahead of the
 // other, so a mismatch counts only if neither digest has changed since the last poll.
-func (o *peer) compareDigests(s peerState, ours string, settled bool) {
-	switch unchanged := s.Digest == o.theirDigest && ours == o.ourDigest; {
+func (other *peer) compareDigests(s peerState, ours string, settled bool) {
+	switch unchanged := s.Digest == other.theirDigest && ours == other.ourDigest; {
 	case s.Digest == ours, !s.Settled, !settled:
-		o.mismatches = 0
+		other.mismatches = 0
 	case unchanged:
-		o.mismatches++
+		other.mismatches++
 	}
-	o.theirDigest, o.ourDigest = s.Digest, ours
+	other.theirDigest, other.ourDigest = s.Digest, ours
 }
 
 // Servers returns the state of each server that has been polled, sorted by ID.
@@ -299,9 +299,9 @@ func (p *Peers) Servers() []status.Server {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var list []status.Server
-	for _, o := range p.known {
-		if o.polled {
-			list = append(list, o.Server)
+	for _, other := range p.known {
+		if other.polled {
+			list = append(list, other.Server)
 		}
 	}
 	slices.SortFunc(list, func(a, b status.Server) int { return slices.Compare(a.ID[:], b.ID[:]) })
@@ -313,24 +313,24 @@ func (p *Peers) Servers() []status.Server {
 func (p *Peers) ClocksAgree(within time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, answers := time.Now(), false
-	for _, o := range p.known {
-		if !o.Reached {
+	now, anyReachable := time.Now(), false
+	for _, other := range p.known {
+		if !other.Reached {
 			continue
 		}
-		if answers = true; o.offset(now).Abs() > within {
+		if anyReachable = true; other.offset(now).Abs() > within {
 			return false
 		}
 	}
-	return answers
+	return anyReachable
 }
 
 // AnySettled reports whether another reachable server has finished discovering the fleet.
 func (p *Peers) AnySettled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, o := range p.known {
-		if o.Reached && o.settled {
+	for _, other := range p.known {
+		if other.Reached && other.settled {
 			return true
 		}
 	}
@@ -341,8 +341,8 @@ func (p *Peers) AnySettled() bool {
 func (p *Peers) AnyStartedBefore(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, o := range p.known {
-		if o.Reached && o.started.Before(t) {
+	for _, other := range p.known {
+		if other.Reached && other.started.Before(t) {
 			return true
 		}
 	}
@@ -355,7 +355,7 @@ func (p *Peers) AllReached() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, m := range p.otherServers() {
-		if o := p.known[m.ID]; o == nil || !o.Reached {
+		if other := p.known[m.ID]; other == nil || !other.Reached {
 			return false
 		}
 	}

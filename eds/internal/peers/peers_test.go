@@ -252,7 +252,7 @@ func TestAPIOfAnotherServerIsShown(t *testing.T) {
 		{Name: "ann", Role: auth.Viewer}: `"actor":"ann","role":"viewer","known":true}`,
 		{Name: "bob"}:                    `"actor":"bob","role":"","known":false}`,
 	} {
-		v, err := p.here.Get(t.Context(), p.member.ID, "GET", "/clients?service=a%20b", by)
+		v, err := p.here.Proxy(t.Context(), p.member.ID, "GET", "/clients?service=a%20b", by)
 		if want = `{"asked":"GET /clients service=a%20b",` + want; err != nil || v.Status != http.StatusTeapot || v.Type != "application/json" || string(v.Body) != want {
 			t.Errorf("%v, %d %s %s, want %s", err, v.Status, v.Type, v.Body, want)
 		}
@@ -268,7 +268,7 @@ func TestHeadersThatSayMoreOfAnAnswerAreShown(t *testing.T) {
 		}
 		w.Header().Set("Set-Cookie", "a=b")
 	}
-	if v, err := p.here.Get(t.Context(), p.member.ID, "GET", "/edsservice?limit=1", auth.Identity{}); err != nil || !maps.Equal(v.Headers, want) {
+	if v, err := p.here.Proxy(t.Context(), p.member.ID, "GET", "/edsservice?limit=1", auth.Identity{}); err != nil || !maps.Equal(v.Headers, want) {
 		t.Errorf("%v, %v", v.Headers, err)
 	}
 }
@@ -281,7 +281,7 @@ func TestOnlyWhatDiffersFromServerToServerIsShown(t *testing.T) {
 		{"GET", "/servers/" + p.member.ID.String() + "/clients"}, {"GET", "/keys"}, {"GET", "/audit"}, {"GET", "/statuses"}, {"GET", "/events"}, {"GET", ""}, {"GET", "status"},
 		{"DELETE", "/edsservice/web"}, {"PUT", "/edsservice/web"}, {"PATCH", "/edsservice/web/hosts/10.0.0.1:80"}, {"DELETE", "/overrides"}, {"POST", "/status"},
 	} {
-		if _, err := p.here.Get(t.Context(), p.member.ID, tt[0], tt[1], auth.Identity{}); !errors.Is(err, ErrNotProxied) {
+		if _, err := p.here.Proxy(t.Context(), p.member.ID, tt[0], tt[1], auth.Identity{}); !errors.Is(err, ErrNotProxied) {
 			t.Errorf("%s: %v", tt, err)
 		}
 		if v := p.there.serveProxied(t.Context(), Sources{API: p.api, WriteError: problem.Respond}, request{Method: tt[0], Path: tt[1]}); v.Status != http.StatusForbidden && v.Status != http.StatusBadRequest {
@@ -289,7 +289,7 @@ func TestOnlyWhatDiffersFromServerToServerIsShown(t *testing.T) {
 		}
 	}
 	for _, id := range []uuid.UUID{{1}, {3}, {4}} { // itself, an upstream, none
-		if _, err := p.here.Get(t.Context(), id, "GET", "/clients", auth.Identity{}); !errors.Is(err, ErrUnknownServer) {
+		if _, err := p.here.Proxy(t.Context(), id, "GET", "/clients", auth.Identity{}); !errors.Is(err, ErrUnknownServer) {
 			t.Errorf("%s: %v", id, err)
 		}
 	}
@@ -301,7 +301,7 @@ func TestOtherServerSendsNoPage(t *testing.T) {
 		w.Header().Set("Content-Type", "text/html")
 		_, _ = io.WriteString(w, `"<a href='https://example.org'>log in again</a>"`)
 	}
-	if v, err := p.here.Get(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); err == nil {
+	if v, err := p.here.Proxy(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); err == nil {
 		t.Errorf("it is shown: %+v", v)
 	}
 }
@@ -311,7 +311,7 @@ func TestAnswersOfOtherServersAreBounded(t *testing.T) {
 	p.api = func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `"`+strings.Repeat("a", 2*maxResponseSize)+`"`)
 	}
-	if v, err := p.here.Get(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); err != nil || v.Status != http.StatusInsufficientStorage {
+	if v, err := p.here.Proxy(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); err != nil || v.Status != http.StatusInsufficientStorage {
 		t.Errorf("%v, status %d", err, v.Status)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -321,7 +321,7 @@ func TestAnswersOfOtherServersAreBounded(t *testing.T) {
 		var busy atomic.Int32
 		for range 3 * maxConcurrentProxied {
 			asking.Go(func() {
-				if _, err := p.here.Get(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); errors.Is(err, ErrBusy) {
+				if _, err := p.here.Proxy(t.Context(), p.member.ID, "GET", "/clients", auth.Identity{}); errors.Is(err, ErrBusy) {
 					busy.Add(1)
 				}
 			})

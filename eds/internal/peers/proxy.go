@@ -98,7 +98,7 @@ func isProxied(method, path string) bool {
 
 // Proxy forwards a request to another server's API on behalf of the given actor. The request must already have been
 // authorized.
-func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, actor auth.Identity) (Response, error) {
+func (p *Peers) Proxy(ctx context.Context, server uuid.UUID, method, path string, actor auth.Identity) (Response, error) {
 	if !isProxied(method, path) {
 		return Response{}, ErrNotProxied
 	}
@@ -108,7 +108,7 @@ func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, 
 	defer p.proxySlots.Release(1)
 	for _, m := range p.Members() {
 		if m.ID == server && m.Role == fleet.RoleEDS && m.Quarantine == "" && m.ID != p.Self {
-			return p.proxy(ctx, m, request{
+			return p.sendProxied(ctx, m, request{
 				Type:   "api",
 				Method: method,
 				Path:   path,
@@ -120,7 +120,7 @@ func (p *Peers) Get(ctx context.Context, server uuid.UUID, method, path string, 
 	return Response{}, ErrUnknownServer
 }
 
-func (p *Peers) proxy(ctx context.Context, m *fleet.Member, q request) (Response, error) {
+func (p *Peers) sendProxied(ctx context.Context, m *fleet.Member, q request) (Response, error) {
 	r := peerquery.One[Response](ctx, p.Ask, m, requestTimeout, q)
 	v, err := r.Value, r.Err
 	if err == nil && (v.Status < 200 || v.Status > 599 || v.Type != "" && !slices.Contains(proxiedTypes, v.Type)) {
@@ -140,7 +140,7 @@ type Sources struct {
 	ServiceAcks  func(service string) ledger.ServiceAcks
 	Loads        func(service string) loadstats.Loads
 	RouteAcks    func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
-	Registered   Registered
+	Registered   RegisteredEndpoints
 	// The API without access control, because the requesting server has already authorized the caller.
 	API http.Handler
 

@@ -22,7 +22,7 @@ const (
 
 // RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.CanAnyReach and
 // Peers.RemoteDrainStatus send these questions.
-type Registered interface {
+type RegisteredEndpoints interface {
 	// CanReach reports whether the endpoint's port accepts a connection from this server.
 	CanReach(ctx context.Context, endpoint probe.Key) bool
 
@@ -33,7 +33,7 @@ type Registered interface {
 
 // CanAnyReach asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any
 // of them succeeded, and whether any of them tried.
-func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
+func (p *Peers) CanAnyReach(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
 	req := request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}
 	for r := range peerquery.All[bool](ctx, p.Ask, p.Alive(), reachTimeout, req) {
 		if r.Value {
@@ -47,7 +47,7 @@ func (p *Peers) Reaches(ctx context.Context, endpoint probe.Key) (reached, tried
 // RemoteDrainStatus asks all other servers whether their clients have stopped using an endpoint that is deregistering.
 // The result is Drained only if all of them say so. Otherwise its Behind field is a message that says what the drain is
 // waiting for.
-func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus {
+func (p *Peers) RemoteDrainStatus(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus {
 	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout) // The wait for a slot counts too.
 	defer cancel()
 	// Acquire fails once ctx is done, even if a slot is free. Trying first ensures that the message below is only
@@ -58,19 +58,19 @@ func (p *Peers) Gone(ctx context.Context, endpoint probe.Key) lifecycle.DrainSta
 		}
 	}
 	defer p.drainSlots.Release(1)
-	all := lifecycle.DrainStatus{Drained: true}
+	combined := lifecycle.DrainStatus{Drained: true}
 	req := request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}
 	for r := range peerquery.All[lifecycle.DrainStatus](ctx, p.Ask, p.Alive(), drainQueryTimeout, req) {
 		switch {
 		case r.Empty: // An empty response comes from an older release, whose clients never had the endpoint.
-		case !all.Drained: // The first server that is behind is the one that is reported.
+		case !combined.Drained: // The first server that is behind is the one that is reported.
 		case r.Err != nil:
-			all = lifecycle.DrainStatus{Behind: "EDS server at " + r.Server.Gossip.String() + ": no answer"}
+			combined = lifecycle.DrainStatus{Behind: "EDS server at " + r.Server.Gossip.String() + ": no answer"}
 		case r.Value.Drained:
-			all.Unsure = append(all.Unsure, r.Value.Unsure...)
+			combined.Unsure = append(combined.Unsure, r.Value.Unsure...)
 		default:
-			all = r.Value
+			combined = r.Value
 		}
 	}
-	return all
+	return combined
 }

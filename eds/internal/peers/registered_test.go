@@ -36,7 +36,7 @@ func TestManyEndpointsThatLeaveLeaveRoomForOtherQuestions(t *testing.T) {
 		var waiting sync.WaitGroup
 		for port := range 500 {
 			waiting.Go(func() {
-				if p.Gone(t.Context(), probe.Key{Addr: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(port+1))}).Drained {
+				if p.RemoteDrainStatus(t.Context(), probe.Key{Addr: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(port+1))}).Drained {
 					gone.Add(1)
 				}
 			})

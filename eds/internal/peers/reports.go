@@ -19,7 +19,7 @@ const reportCacheTTL = time.Second
 // reportCache holds the other servers' latest status reports.
 type reportCache struct {
 	// When the fetch finished, so that queued callers do not wait for an unreachable server again.
-	at          time.Time
+	fetchedAt   time.Time
 	received    []status.Report
 	unreachable []client.Server // Their Address is the gossip address.
 }
@@ -31,9 +31,9 @@ func (p *Peers) Reports(ctx context.Context) ([]status.Report, []client.Server, 
 		return nil, nil, err
 	}
 	defer p.reportLock.Release(1)
-	if time.Since(p.reports.at) >= reportCacheTTL {
+	if time.Since(p.reports.fetchedAt) >= reportCacheTTL {
 		p.reports = p.fetchReports(context.WithoutCancel(ctx)) // Other callers will use the result too.
-		p.reports.at = time.Now()
+		p.reports.fetchedAt = time.Now()
 	}
 	return p.reports.received, p.reports.unreachable, nil
 }
@@ -64,16 +64,16 @@ func (p *Peers) fetchReports(ctx context.Context) (all reportCache) {
 func (p *Peers) isUnreachable(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o := p.known[m.ID]
-	return m.Liveness == fleet.Dead || o != nil && o.polled && !o.Reached
+	other := p.known[m.ID]
+	return m.Liveness == fleet.Dead || other != nil && other.polled && !other.Reached
 }
 
 // isLegacy reports whether m runs a release that predates HTTP registration.
 func (p *Peers) isLegacy(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o := p.known[m.ID]
-	return o != nil && o.Reached && o.Server.IsLegacy
+	other := p.known[m.ID]
+	return other != nil && other.Reached && other.Server.IsLegacy
 }
 
 // fetchReport fetches one server's report. It falls back to GET /status for older releases.
@@ -86,7 +86,7 @@ func (p *Peers) fetchReport(ctx context.Context, m *fleet.Member) (*status.Repor
 	if json.Unmarshal(b, &r) == nil && r.Server.ID != "" {
 		return &r, nil
 	}
-	v, err := p.proxy(ctx, m, request{Type: "api", Method: http.MethodGet, Path: "/status"})
+	v, err := p.sendProxied(ctx, m, request{Type: "api", Method: http.MethodGet, Path: "/status"})
 	if err == nil && v.Status != http.StatusOK {
 		err = errors.New("the server did not return its status")
 	}
