@@ -34,8 +34,8 @@ type LocalOptions struct {
 	Acked   <-chan struct{} // Acked signals that clients may have acknowledged something.
 }
 
-// Local answers a Question for this EDS server's own clients. Its methods are safe for concurrent use, except that only
-// one goroutine may call Run.
+// Local answers a Question, which asks whether clients have acknowledged (ACKed) a given state, for this EDS server's
+// own xDS clients. Its methods are safe for concurrent use, except that only one goroutine may call Run.
 type Local struct {
 	LocalOptions
 	updated latest.Signal
@@ -43,7 +43,7 @@ type Local struct {
 
 	mu      sync.Mutex
 	changed chan struct{}        // Closed and replaced whenever the ACK state may have changed.
-	cache   map[subject]ackState // States computed since changed was last replaced.
+	cache   map[subject]ackState // States computed since the last wake-up.
 }
 
 // subject identifies what a Question is about: a route, or a service's endpoints and optionally its cluster.

@@ -109,8 +109,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// askAll sends q to every EDS server, including this one, and combines the answers. Each server waits for its clients
-// for up to hold.
+// askAll sends q to every EDS server, including this one, and combines the answers. Each server waits up to maxWait for
+// its clients.
 func (p *Pool) askAll(
 	ctx context.Context,
 	q Question,

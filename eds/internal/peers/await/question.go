@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// maxAddresses limits the addresses in a Question. It allows for a manual list, the list that it replaces, and the
-	// members that these lists hide or reveal.
+	// maxAddresses limits the addresses in a Question. It allows for a list of endpoints set by an operator, the list
+	// that it replaces, and the members that these lists hide or reveal.
 	maxAddresses = 4 * override.MaxEndpoints
 
 	maxHold       = time.Second // The longest time that a server waits for its clients before it answers.
