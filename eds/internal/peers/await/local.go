@@ -111,23 +111,23 @@ func (l *Local) wake() {
 func (l *Local) currentState(key subject) (ackState, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v, ok := l.cache[key]
+	state, ok := l.cache[key]
 	if !ok {
-		v.snap = l.snap.Load() // Load this first, so that the ACK state is at least as new.
+		state.snap = l.snap.Load() // Load this first, so that the ACK state is at least as new.
 		switch {
-		case !v.snap.Settled:
+		case !state.snap.Settled:
 		case key.route != "":
 			r, _ := fleet.ParseRoute(key.route) // decodeQuestion has validated the route.
-			v.resource = l.Route(r)
+			state.resource = l.Route(r)
 		default:
-			v.endpoints = l.ServiceAcks(key.service)
+			state.endpoints = l.ServiceAcks(key.service)
 			if key.cluster {
-				v.resource = l.Cluster(key.service)
+				state.resource = l.Cluster(key.service)
 			}
 		}
-		l.cache[key] = v
+		l.cache[key] = state
 	}
-	return v, l.changed
+	return state, l.changed
 }
 
 // Ask waits until every local client has acknowledged the state that q describes. If q.Hold elapses first, the answer
@@ -137,28 +137,28 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 	defer cancel()
 	revision, received := uint64(0), false
 	for {
-		v, next := l.currentState(subject{q.Service, q.Route, q.Cluster})
+		state, changed := l.currentState(subject{q.Service, q.Route, q.Cluster})
 		if !received {
 			revision, received = l.hasOverrides(q)
 		}
 		var a Answer
 		switch {
-		case !v.snap.Settled:
+		case !state.snap.Settled:
 			a.Reason = "it has not settled"
-		case !received || v.snap.Revision < revision:
+		case !received || state.snap.Revision < revision:
 			a.Reason = "it has not received the override"
 		case q.Route != "":
 			a.Acked = true
-			a.add(v.resource)
+			a.add(state.resource)
 		default:
-			a = q.evaluate(v.endpoints)
-			a.add(v.resource)
+			a = q.evaluate(state.endpoints)
+			a.add(state.resource)
 		}
 		if a.Acked {
 			return a
 		}
 		select {
-		case <-next:
+		case <-changed:
 		case <-ctx.Done():
 			return a
 		}
@@ -169,11 +169,11 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 // that includes them.
 func (l *Local) hasOverrides(q Question) (revision uint64, ok bool) {
 	for id, stamp := range q.Overrides {
-		have, now := l.StampOf(id)
-		if have.Compare(stamp) < 0 {
+		localStamp, storeRevision := l.StampOf(id)
+		if localStamp.Compare(stamp) < 0 {
 			return 0, false
 		}
-		revision = max(revision, now)
+		revision = max(revision, storeRevision)
 	}
 	return revision, true
 }

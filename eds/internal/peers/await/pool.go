@@ -74,9 +74,9 @@ func (p *Pool) Wait(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.closed, cancel)()
-	end, confirming := time.Now().Add(timeout), false
+	deadline, confirming := time.Now().Add(timeout), false
 	for {
-		began, wait := time.Now(), min(longPollTimeout, max(time.Until(end), 0))
+		began, wait := time.Now(), min(longPollTimeout, max(time.Until(deadline), 0))
 		if confirming {
 			wait = 0
 		}
@@ -84,7 +84,7 @@ func (p *Pool) Wait(
 		switch {
 		case acked && confirming:
 			return true, ackedClients, nil
-		case !acked && !time.Now().Before(end):
+		case !acked && !time.Now().Before(deadline):
 			return false, ackedClients, behind
 		}
 		delay := time.Until(began.Add(minPollInterval))
@@ -114,10 +114,10 @@ func sleep(ctx context.Context, d time.Duration) bool {
 func (p *Pool) askAll(
 	ctx context.Context,
 	q Question,
-	hold time.Duration,
+	maxWait time.Duration,
 ) (acked bool, ackedClients int, behind []string) {
-	q.Hold = hold.Milliseconds()
-	ctx, cancel := context.WithTimeout(ctx, hold+roundTripAllowance)
+	q.Hold = maxWait.Milliseconds()
+	ctx, cancel := context.WithTimeout(ctx, maxWait+roundTripAllowance)
 	defer cancel()
 	question, err := json.Marshal(q)
 	if err != nil {

@@ -83,15 +83,15 @@ func (a *Answer) add(st ledger.AckStatus) {
 // is yes.
 func (q Question) evaluate(acks ServiceAcks) Answer {
 	a := Answer{Acked: true, AckedClients: math.MaxInt}
-	check := func(addr netip.AddrPort, wanted bool, otherwise string) {
+	check := func(addr netip.AddrPort, wantServed bool, mismatchReason string) {
 		st := acks.StatusAt(addr)
 		a.AckedClients = min(a.AckedClients, st.NumAcked)
 		// A manually listed address matches any process.
 		served := st.InService && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
 		switch {
-		case served != wanted || !st.InService && !st.Removed:
+		case served != wantServed || !st.InService && !st.Removed:
 			// If st says neither that the endpoint is in service nor that it is out, it is about to be removed.
-			a.Acked, a.AckedClients, a.Reason = false, 0, addr.String()+" "+otherwise
+			a.Acked, a.AckedClients, a.Reason = false, 0, addr.String()+" "+mismatchReason
 		case !st.Acked():
 			a.Acked = false
 			a.addLagging(st.Behind)
