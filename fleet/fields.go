@@ -19,9 +19,11 @@ var knownFields = func() []string {
 	return names
 }()
 
-// unknownFields returns the raw text of the fields in object that wireMember does not have. object must be a valid JSON
-// object. It rejects input that two decoders could interpret differently: a duplicate key (encoding/json uses the last
-// value), or a known key in a different case (encoding/json matches keys case-insensitively).
+// unknownFields returns the raw text of the fields of a valid JSON object that wireMember does not have. They come from
+// a later version, and are kept because the member's signature covers them.
+//
+// It rejects input that two decoders could interpret differently: a duplicate key (encoding/json uses the last value),
+// or a known key in a different case (encoding/json matches keys case-insensitively).
 func unknownFields(object []byte) (string, error) {
 	var unknown []string
 	err := eachField(object, func(name string, field, value []byte) error {
@@ -32,7 +34,8 @@ func unknownFields(object []byte) (string, error) {
 				return fmt.Errorf("field %q differs from %q only in case", name, knownFields[i])
 			}
 		}
-		// Check the tags for duplicates too. Tags of any other JSON type are rejected later.
+		// The key "k" holds the tags, which are checked for duplicates too. Tags of any other JSON type are rejected
+		// later.
 		if name == "k" && value[0] == '{' {
 			return eachField(value, func(string, []byte, []byte) error { return nil })
 		}

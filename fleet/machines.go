@@ -8,9 +8,11 @@ import (
 )
 
 const (
+	// anyMachine is the encoding of the set that contains every machine.
 	anyMachine     = "*"
-	machineHashLen = 4                                   // In bytes.
-	maxMachines    = (maxBehindLen - 4) / machineHashLen // Four bytes of the receipt are reserved for Receipt.Programs.
+	machineHashLen = 4 // In bytes.
+	// Four bytes of a receipt's details are reserved for Receipt.Programs.
+	maxMachines = (maxBehindLen - 4) / machineHashLen
 )
 
 // Machines is a set of machines that is compact enough to fit in a [Receipt], the message in which an EDS server

@@ -42,8 +42,8 @@ type Receipt struct {
 	Behind string
 }
 
-// hasProgramCount reports whether the encoded receipt includes Programs. Older members parse those bytes as part of
-// Behind, which they ignore in these states.
+// hasProgramCount reports whether the encoded receipt includes the Programs field. Members that run older versions
+// parse those bytes as part of the Behind field, which they ignore in these states.
 func (r Receipt) hasProgramCount() bool { return r.State == ReceiptServing || r.State == ReceiptGone }
 
 // EncodeReceipt returns the wire form of r. It omits r.Server.

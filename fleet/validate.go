@@ -113,7 +113,7 @@ func CheckTags(tags map[string]string) error {
 }
 
 // CheckText returns an error if s is longer than [MaxServiceName] bytes, or contains characters that are unsafe in a
-// protobuf string, a log line or a terminal. The error refers to the value by the name given in what.
+// protobuf string, a log line or a terminal. The error refers to the value as fieldName.
 func CheckText(what, s string) error {
 	if len(s) > MaxServiceName {
 		return fmt.Errorf("%s is %d bytes long, at most %d are allowed", what, len(s), MaxServiceName)
