@@ -56,11 +56,11 @@ func eachField(object []byte, yield func(name string, field, value []byte) error
 		if rest[0] == '}' {
 			return nil
 		}
-		quoted := rest[:valueEnd(rest)]
-		value := bytes.TrimLeft(rest[len(quoted):], ":"+jsonSpace)
+		quotedKey := rest[:valueEnd(rest)]
+		value := bytes.TrimLeft(rest[len(quotedKey):], ":"+jsonSpace)
 		start := len(rest) - len(value)
 		end := start + valueEnd(value)
-		name, err := unquote(quoted)
+		name, err := unquote(quotedKey)
 		switch {
 		case err != nil:
 			return err
@@ -77,17 +77,17 @@ func eachField(object []byte, yield func(name string, field, value []byte) error
 
 // valueEnd returns the length of the JSON value at the start of b, which must be part of a valid JSON document.
 func valueEnd(b []byte) int {
-	depth, quoted := 0, false
+	depth, inString := 0, false
 	for i := 0; i < len(b); i++ {
 		switch c := b[i]; {
-		case quoted && c == '\\':
+		case inString && c == '\\':
 			i++
 		case c == '"':
-			quoted = !quoted
-			if !quoted && depth == 0 {
+			inString = !inString
+			if !inString && depth == 0 {
 				return i + 1
 			}
-		case quoted:
+		case inString:
 		case c == '{' || c == '[':
 			depth++
 		case c == '}' || c == ']':
