@@ -32,7 +32,7 @@ type agent struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	from      netip.Addr
-	registrar string          // from as a string, shared by all of the agent's registrations.
+	registrar string          // machineIP as a string, shared by all of the agent's registrations.
 	engine    json.RawMessage // The container engine's name, which tells apart several agents on one machine.
 	// The number of this connection among the agent's sessions. Later sessions have higher numbers.
 	session       int64
@@ -213,7 +213,8 @@ func (a *agent) removeEndpoint(addr netip.AddrPort) {
 	ep := a.endpoints[addr]
 	ep.cancelTask()
 	if ep.release != nil {
-		a.Store.MarkLeft(ep.key) // Completes the drain, if there was one.
+		// MarkLeft completes a drain, and MarkRefused ends a registration that is still active.
+		a.Store.MarkLeft(ep.key)
 		a.Store.MarkRefused(ep.key)
 		ep.release()
 	}
