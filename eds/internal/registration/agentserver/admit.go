@@ -61,9 +61,9 @@ func (a *agent) checkCandidates() {
 		if a.firstCheckSlots.Acquire(cand.ctx, 1) != nil {
 			continue
 		}
-		failed := a.tryAdmit(&cand)
+		retry := a.tryAdmit(&cand)
 		a.firstCheckSlots.Release(1)
-		if failed {
+		if retry {
 			a.work.Go(func() { a.retryCandidate(cand) })
 		}
 	}
@@ -72,15 +72,15 @@ func (a *agent) checkCandidates() {
 // retryCandidate retries a failed candidate with exponential backoff. Retries have their own concurrency limits, so
 // they never delay new endpoints.
 func (a *agent) retryCandidate(cand candidate) {
-	for wait, failed := minBackoff, true; failed; wait = backoff.Next(wait, minBackoff, maxBackoff) {
+	for wait, retry := minBackoff, true; retry; wait = backoff.Next(wait, minBackoff, maxBackoff) {
 		if backoff.Sleep(cand.ctx, wait) != nil {
 			return
 		}
 		if a.agentRetrySlots.Acquire(cand.ctx, 1) != nil {
 			return
 		}
-		if failed = a.retrySlots.Acquire(cand.ctx, 1) == nil; failed {
-			failed = a.tryAdmit(&cand)
+		if retry = a.retrySlots.Acquire(cand.ctx, 1) == nil; retry {
+			retry = a.tryAdmit(&cand)
 			a.retrySlots.Release(1)
 		}
 		a.agentRetrySlots.Release(1)
@@ -89,7 +89,7 @@ func (a *agent) retryCandidate(cand candidate) {
 
 // tryAdmit registers a candidate if it passes a health check. Otherwise it tells the agent why, and reports whether to
 // retry.
-func (a *agent) tryAdmit(cand *candidate) (failed bool) {
+func (a *agent) tryAdmit(cand *candidate) (retry bool) {
 	err := a.admit(cand)
 	if err == nil || cand.ctx.Err() != nil {
 		return false

@@ -31,7 +31,7 @@ type agent struct {
 	*Server
 	ctx       context.Context
 	cancel    context.CancelFunc
-	from      netip.Addr
+	machineIP netip.Addr
 	registrar string          // machineIP as a string, shared by all of the agent's registrations.
 	engine    json.RawMessage // The container engine's name, which tells apart several agents on one machine.
 	// The number of this connection among the agent's sessions. Later sessions have higher numbers.
@@ -62,17 +62,17 @@ type endpoint struct {
 	release func()
 }
 
-func (s *Server) newAgent(ctx context.Context, from netip.Addr, engine string, session int64, out io.Writer) *agent {
+func (s *Server) newAgent(ctx context.Context, machineIP netip.Addr, engine string, session int64, out io.Writer) *agent {
 	conn, _ := ctx.Value(connKey{}).(Conn)
-	ctx, end := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	name, _ := json.Marshal(engine) // Marshaling a string never fails.
 	return &agent{
 		Server:          s,
 		conn:            conn,
 		ctx:             ctx,
-		cancel:          end,
-		from:            from,
-		registrar:       from.String(),
+		cancel:          cancel,
+		machineIP:       machineIP,
+		registrar:       machineIP.String(),
 		engine:          name,
 		session:         session,
 		replyQueue:      replyQueue{out: agentproto.Writer{Out: out}, pending: make(map[netip.AddrPort]agentproto.Reply)},

@@ -135,7 +135,7 @@ func (s *Server) addAgent(a *agent) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for other := range s.agents {
-		if other.session < a.session && other.from == a.from && bytes.Equal(other.engine, a.engine) {
+		if other.session < a.session && other.machineIP == a.machineIP && bytes.Equal(other.engine, a.engine) {
 			other.cancel()
 		}
 	}
@@ -205,7 +205,7 @@ func (a *agent) toRequest(e agentproto.Entry) (req regstore.Request, err error) 
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != e.Addr || e.Instance == "":
 		return req, fmt.Errorf("the metadata does not describe an endpoint at %s", e.Addr)
 	}
-	if err := sender.CheckAddress(a.from, e.Addr, a.Allow); err != nil {
+	if err := sender.CheckAddress(a.machineIP, e.Addr, a.Allow); err != nil {
 		return req, err
 	}
 	return regstore.Request{
@@ -214,6 +214,6 @@ func (a *agent) toRequest(e agentproto.Entry) (req regstore.Request, err error) 
 		Instance: e.Instance,
 		ViaAgent: true,
 		Session:  a.session,
-		Lease:    regstore.Lease{Names: []string{registrationName(a.from, e.Addr)}, Note: a.engine},
+		Lease:    regstore.Lease{Names: []string{registrationName(a.machineIP, e.Addr)}, Note: a.engine},
 	}, nil
 }

@@ -28,7 +28,7 @@ func entry(t *testing.T, address string) agentproto.Entry {
 }
 
 func TestAgentRegistersAtItsOwnAddressAlone(t *testing.T) {
-	a := &agent{Server: New(Options{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.8.0/24")}}), from: netip.MustParseAddr("10.0.0.7")}
+	a := &agent{Server: New(Options{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.8.0/24")}}), machineIP: netip.MustParseAddr("10.0.0.7")}
 	for address, allowed := range map[string]bool{"10.0.0.7:9000": true, "10.0.8.1:9000": true, "10.0.0.8:9000": false, "127.0.0.1:9000": false} {
 		if _, err := a.toRequest(entry(t, address)); (err == nil) != allowed {
 			t.Errorf("an endpoint at %s: %v", address, err)
@@ -46,7 +46,7 @@ func TestAgentBringsSoManyEndpoints(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // nothing is tried
 	a := &agent{
-		Server: New(Options{MaxEndpoints: 1, Logger: slog.New(slog.DiscardHandler)}), ctx: ctx, cancel: cancel, from: netip.MustParseAddr("10.0.0.7"),
+		Server: New(Options{MaxEndpoints: 1, Logger: slog.New(slog.DiscardHandler)}), ctx: ctx, cancel: cancel, machineIP: netip.MustParseAddr("10.0.0.7"),
 		replyQueue: replyQueue{out: agentproto.Writer{Out: &said}, pending: make(map[netip.AddrPort]agentproto.Reply)}, endpoints: map[netip.AddrPort]*endpoint{netip.MustParseAddrPort("10.0.0.7:9000"): {instance: "first"}},
 	}
 	a.onRunning(entry(t, "10.0.0.7:9001"))

@@ -95,7 +95,7 @@ func (s *Server) forEachAgent(do func(*agent)) {
 // markTimedOut marks the agents that have just timed out as unreachable and returns them. It also restores those that
 // respond again. If many agents are quiet at once or this process was paused, the fault is probably here, so the longer
 // timeout applies.
-func (s *Server) markTimedOut(now time.Time) (list []*agent) {
+func (s *Server) markTimedOut(now time.Time) (timedOut []*agent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	quiet := 0
@@ -106,7 +106,7 @@ func (s *Server) markTimedOut(now time.Time) (list []*agent) {
 			a.handleRecovery()
 		case ago > agentTimeout:
 			if !a.unreachable && now.Sub(a.machineSeenAt) > agentTimeout {
-				list = append(list, a)
+				timedOut = append(timedOut, a)
 			}
 			// An agent that vanished long ago is no evidence of a fault at this server.
 			if !a.unreachable || ago <= extendedAgentTimeout {
@@ -115,18 +115,18 @@ func (s *Server) markTimedOut(now time.Time) (list []*agent) {
 		}
 	}
 	if quiet > max(1, len(s.agents)/4) || s.WasPaused(now.Add(-agentTimeout)) {
-		kept := list[:0]
-		for _, a := range list {
+		kept := timedOut[:0]
+		for _, a := range timedOut {
 			if now.Sub(a.lastReceived()) > extendedAgentTimeout {
 				kept = append(kept, a)
 			}
 		}
-		list = kept
+		timedOut = kept
 	}
-	for _, a := range list {
+	for _, a := range timedOut {
 		a.unreachable = true
 	}
-	return list
+	return timedOut
 }
 
 // reportDecisions tells the agent which of its new endpoints snap serves, and why the others are not served.
@@ -134,7 +134,7 @@ func (a *agent) reportDecisions(snap *registry.Snapshot) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.hasNewUndecided.Store(false)
-	asked := len(a.undecided)
+	undecidedBefore := len(a.undecided)
 	for addr, lastCause := range a.undecided {
 		ep := a.endpoints[addr]
 		m, known := snap.Member(ep.key.ID)
@@ -142,18 +142,18 @@ func (a *agent) reportDecisions(snap *registry.Snapshot) {
 		if changed, _ := a.Store.ChangedAt(ep.key); !known || !m.Since.Equal(changed) {
 			continue
 		}
-		s := agentproto.Reply{Addr: addr, Instance: ep.instance, Served: snap.Serves(m)}
-		if s.Served {
+		msg := agentproto.Reply{Addr: addr, Instance: ep.instance, Served: snap.Serves(m)}
+		if msg.Served {
 			delete(a.undecided, addr)
 		} else {
-			s.Cause = snap.WhyNotServed(m)
-			a.undecided[addr] = s.Cause
+			msg.Cause = snap.WhyNotServed(m)
+			a.undecided[addr] = msg.Cause
 		}
-		if s.Served || s.Cause != lastCause {
-			a.reply(s)
+		if msg.Served || msg.Cause != lastCause {
+			a.reply(msg)
 		}
 	}
-	if asked > 0 && len(a.undecided) == 0 {
+	if undecidedBefore > 0 && len(a.undecided) == 0 {
 		a.undecided = make(map[netip.AddrPort]string) // Replace the map, because maps never shrink.
 	}
 }
@@ -181,7 +181,7 @@ func (a *agent) handleTimeout(ctx context.Context) {
 		return
 	}
 	a.Logger.Warn("agent stopped responding; all EDS servers now check its endpoints",
-		"address", a.from, "vanished", vanished)
+		"address", a.machineIP, "vanished", vanished)
 	for _, key := range a.releaseAll() {
 		a.Store.MarkAgentUnreachable(key, vanished)
 	}
@@ -196,7 +196,7 @@ func (a *agent) samplePorts() (addrs []netip.AddrPort) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for addr := range a.endpoints {
-		if addr.Addr() == a.from && len(addrs) < machineProbePorts {
+		if addr.Addr() == a.machineIP && len(addrs) < machineProbePorts {
 			addrs = append(addrs, addr)
 		}
 	}
@@ -207,7 +207,7 @@ func (a *agent) samplePorts() (addrs []netip.AddrPort) {
 // kept watching its endpoints.
 func (a *agent) handleRecovery() {
 	a.work.Go(func() {
-		a.Logger.Info("agent is responding again", "address", a.from)
+		a.Logger.Info("agent is responding again", "address", a.machineIP)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		for _, ep := range a.endpoints {

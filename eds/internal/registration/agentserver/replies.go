@@ -23,13 +23,13 @@ type replyQueue struct {
 }
 
 // reply queues a message about an endpoint without blocking. It disconnects an agent whose queue overflows.
-func (a *agent) reply(s agentproto.Reply) {
+func (a *agent) reply(msg agentproto.Reply) {
 	a.replyMu.Lock()
 	defer a.replyMu.Unlock()
-	if _, waits := a.pending[s.Addr]; !waits {
-		a.order = append(a.order, s.Addr)
+	if _, queued := a.pending[msg.Addr]; !queued {
+		a.order = append(a.order, msg.Addr)
 	}
-	a.pending[s.Addr] = s
+	a.pending[msg.Addr] = msg
 	if len(a.pending) > a.MaxEndpoints+maxExtraReplies {
 		a.cancel()
 	} else if !a.writing {
@@ -54,7 +54,7 @@ func (a *agent) writeReplies() {
 		delete(a.pending, addr)
 		a.replyMu.Unlock()
 		if err := a.out.Write(msg); err != nil && a.ctx.Err() == nil {
-			a.Logger.Debug("could not write a reply to an agent", "address", a.from, "err", err)
+			a.Logger.Debug("could not write a reply to an agent", "address", a.machineIP, "err", err)
 			a.cancel()
 		}
 	}
