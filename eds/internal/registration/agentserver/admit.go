@@ -76,6 +76,8 @@ func (a *agent) retryCandidate(cand candidate) {
 		if backoff.Sleep(cand.ctx, wait) != nil {
 			return
 		}
+		// A retry needs one of this agent's slots and one of the server's. Acquiring fails only if the candidate was
+		// canceled, which ends the loop.
 		if a.agentRetrySlots.Acquire(cand.ctx, 1) != nil {
 			return
 		}

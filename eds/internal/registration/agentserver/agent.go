@@ -137,7 +137,7 @@ func (a *agent) onStarting(e agentproto.Entry) {
 		return
 	}
 	ep.release()
-	a.Store.MarkAgentUnreachable(ep.key, false)
+	a.Store.MarkAgentUnreachable(ep.key, false) // The machine has not vanished.
 	ep.key, ep.release = probe.Key{}, nil
 	delete(a.undecided, e.Addr)
 }
@@ -323,6 +323,6 @@ func (a *agent) disconnect() {
 		return
 	}
 	for _, key := range held {
-		a.Store.MarkAgentUnreachable(key, false)
+		a.Store.MarkAgentUnreachable(key, false) // A closed connection does not mean that the machine has vanished.
 	}
 }

@@ -98,6 +98,8 @@ func (s *Server) forEachAgent(do func(*agent)) {
 func (s *Server) markTimedOut(now time.Time) (timedOut []*agent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// quiet counts the agents that have sent nothing for agentTimeout. Many means more than one, and more than a
+	// quarter of all agents.
 	quiet := 0
 	for a := range s.agents {
 		switch ago := now.Sub(a.lastReceived()); {
@@ -229,6 +231,7 @@ func (a *agent) releaseAll() (keys []probe.Key) {
 	for _, ep := range a.endpoints {
 		if ep.release != nil {
 			ep.release()
+			// A nil release function would mean that the endpoint is not registered.
 			ep.release = func() {}
 			keys = append(keys, ep.key)
 		}
