@@ -18,6 +18,7 @@ const (
 )
 
 // Run deregisters services that have been down for longer than their DeregisterCriticalServiceAfter, until ctx is done.
+// Consul calls this reaping.
 func (a *Agent) Run(ctx context.Context) {
 	tick := time.NewTicker(reapInterval)
 	defer tick.Stop()

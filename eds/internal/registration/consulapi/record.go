@@ -114,8 +114,8 @@ func (r *record) lease(machine netip.Addr) (l regstore.Lease, err error) {
 	return l, err
 }
 
-// serviceName and checkName return the lease names for Consul IDs. IDs are scoped to the machine that registered them,
-// because many applications build their ID from a name and port that are the same on every machine.
+// serviceLeaseName and checkLeaseName return the lease names for Consul IDs. IDs are scoped to the machine that
+// registered them, because many applications build their ID from a name and port that are the same on every machine.
 func serviceName(machine netip.Addr, id string) string { return machine.String() + " service " + id }
 func checkName(machine netip.Addr, id string) string   { return machine.String() + " check " + id }
 

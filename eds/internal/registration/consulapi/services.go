@@ -64,7 +64,8 @@ func (a *Agent) endpointAddr(r *http.Request, machine netip.Addr, d serviceDefin
 }
 
 // register stores a service's registration, and ends its previous one if the address has changed. A rejected request
-// changes nothing, neither the previous registration nor another one at the same address.
+// changes nothing, neither the previous registration nor another one at the same address. replaceChecks drops the
+// previous checks that rec does not have.
 func (a *Agent) register(
 	r *http.Request,
 	machine netip.Addr,
