@@ -42,7 +42,7 @@ func (a *Agent) registerCheck(r *http.Request) (any, error) {
 		return nil, err
 	}
 	errNotFound := problem.Errorf(http.StatusNotFound, "ServiceID %.200q does not exist", d.ServiceID)
-	return nil, a.updateDurably(r, machine, serviceName(machine, d.ServiceID), errNotFound, func(rec *record) error {
+	return nil, a.updateDurably(r, machine, serviceLeaseName(machine, d.ServiceID), errNotFound, func(rec *record) error {
 		if i := rec.checkIndex(chk.ID); i >= 0 {
 			chk.Status, chk.Output = rec.Checks[i].Status, rec.Checks[i].Output
 			rec.Checks[i] = chk
@@ -59,7 +59,7 @@ func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return nil, a.updateDurably(r, machine, checkName(machine, id), unknownCheck(id), func(rec *record) error {
+	return nil, a.updateDurably(r, machine, checkLeaseName(machine, id), unknownCheck(id), func(rec *record) error {
 		rec.Checks = slices.DeleteFunc(rec.Checks, func(c check) bool { return c.ID == id })
 		return nil
 	})
@@ -92,7 +92,7 @@ func (a *Agent) setCheckStatus(r *http.Request, status, output string) error {
 	if err != nil {
 		return err
 	}
-	_, err = a.update(r, machine, checkName(machine, id), unknownCheck(id), func(rec *record) error {
+	_, err = a.update(r, machine, checkLeaseName(machine, id), unknownCheck(id), func(rec *record) error {
 		i := rec.checkIndex(id)
 		if i < 0 {
 			return unknownCheck(id)
@@ -146,7 +146,7 @@ func (a *Agent) getService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	prev, _, known := a.opts.Store.Find(serviceName(machine, id))
+	prev, _, known := a.opts.Store.Find(serviceLeaseName(machine, id))
 	if !known {
 		return nil, problem.Errorf(http.StatusNotFound, "unknown service ID: %.200s", id)
 	}
@@ -222,7 +222,7 @@ func (a *Agent) forEachService(r *http.Request, f func(record, *registry.Endpoin
 		return err
 	}
 	snap := a.opts.Snapshot()
-	for _, reg := range a.opts.Store.List(serviceName(machine, "")) {
+	for _, reg := range a.opts.Store.List(serviceLeaseName(machine, "")) {
 		rec, err := recordOf(reg)
 		if err != nil {
 			return err

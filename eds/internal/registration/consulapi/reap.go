@@ -35,7 +35,7 @@ func (a *Agent) Run(ctx context.Context) {
 
 // reap deregisters the services that have been down for too long. It takes and returns the time since which each
 // endpoint has been down.
-func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key]time.Time {
+func (a *Agent) reap(now time.Time, prevDownSince map[probe.Key]time.Time) map[probe.Key]time.Time {
 	snap, downSince := a.opts.Snapshot(), make(map[probe.Key]time.Time)
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
@@ -44,12 +44,12 @@ func (a *Agent) reap(now time.Time, since map[probe.Key]time.Time) map[probe.Key
 			if !failing {
 				continue
 			}
-			from, known := since[key]
+			wentDown, known := prevDownSince[key]
 			if !known {
-				from = now
+				wentDown = now
 			}
-			if downSince[key] = from; now.Sub(from) >= rec.reapDelay() {
-				a.remove(s.Name, rec.Service.ID, key, now.Sub(from))
+			if downSince[key] = wentDown; now.Sub(wentDown) >= rec.reapDelay() {
+				a.remove(s.Name, rec.Service.ID, key, now.Sub(wentDown))
 			}
 		}
 	}
@@ -76,13 +76,13 @@ func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key pro
 	return rec, err == nil && rec.Maintenance == nil
 }
 
-func (a *Agent) remove(service, id string, key probe.Key, after time.Duration) {
+func (a *Agent) remove(service, id string, key probe.Key, downFor time.Duration) {
 	if _, _, err := a.opts.Store.Deregister(service, key.Addr, ""); err != nil {
 		return // The next pass retries.
 	}
 	a.opts.Store.MarkLeft(key)
 	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow",
-		"service", service, "address", key.Addr, "consul", id, "after", after.Round(time.Second))
+		"service", service, "address", key.Addr, "consul", id, "after", downFor.Round(time.Second))
 }
 
 // endpointOf returns the endpoint of a registration, or nil if the registry does not know it yet.

@@ -102,9 +102,9 @@ func (r *record) status() string {
 
 // lease returns the lease for r, whose names are the service and check IDs on the given machine.
 func (r *record) lease(machine netip.Addr) (l regstore.Lease, err error) {
-	l.Names = []string{serviceName(machine, r.Service.ID)}
+	l.Names = []string{serviceLeaseName(machine, r.Service.ID)}
 	for _, c := range r.Checks {
-		l.Names = append(l.Names, checkName(machine, c.ID))
+		l.Names = append(l.Names, checkLeaseName(machine, c.ID))
 		l.TTL = max(l.TTL, c.TTL) // An update of any check shows that the application is alive.
 	}
 	if l.TTL == 0 {
@@ -116,8 +116,10 @@ func (r *record) lease(machine netip.Addr) (l regstore.Lease, err error) {
 
 // serviceLeaseName and checkLeaseName return the lease names for Consul IDs. IDs are scoped to the machine that
 // registered them, because many applications build their ID from a name and port that are the same on every machine.
-func serviceName(machine netip.Addr, id string) string { return machine.String() + " service " + id }
-func checkName(machine netip.Addr, id string) string   { return machine.String() + " check " + id }
+func serviceLeaseName(machine netip.Addr, id string) string {
+	return machine.String() + " service " + id
+}
+func checkLeaseName(machine netip.Addr, id string) string { return machine.String() + " check " + id }
 
 // toMember returns the metadata of the endpoint that r registers.
 func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
@@ -138,8 +140,8 @@ func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
 		m.Endpoint.Health = fleet.Unhealthy
 	}
 	tags := tagsOf(s)
-	canary, marked := tags["canary"]
-	m.Endpoint.Canary, m.Endpoint.Locality = marked &&
+	canary, hasCanaryTag := tags["canary"]
+	m.Endpoint.Canary, m.Endpoint.Locality = hasCanaryTag &&
 		canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}
 	for _, reserved := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
 		delete(tags, reserved)
@@ -174,16 +176,16 @@ func tagsOf(s service) map[string]string {
 const defaultTimeout = 3 * time.Second
 
 // probe returns the health check that EDS servers run on the endpoint. They support only one port and path.
-func (r *record) probe(port uint16) (p fleet.Probe, err error) {
+func (r *record) probe(servicePort uint16) (p fleet.Probe, err error) {
 	p.Kind = fleet.ProbeTCP
-	probed := false
+	found := false
 	for _, c := range r.Checks {
 		switch {
 		case !c.isProbed():
-		case probed && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
+		case found && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
 			return p, invalid("Invalid check: %q asks for something else than the one before: "+
 				"a service has one check over HTTP or TCP, and any number with a TTL", c.ID)
-		case !probed || c.Path != "":
+		case !found || c.Path != "":
 			p.Port, p.Interval, p.Timeout = c.Port, clampDuration(c.Interval,
 				fleet.MinInterval), clampDuration(c.Timeout, 0)
 			if c.Path != "" {
@@ -192,10 +194,10 @@ func (r *record) probe(port uint16) (p fleet.Probe, err error) {
 			if p.Timeout == 0 && p.Kind == fleet.ProbeHTTP {
 				p.Timeout = defaultTimeout
 			}
-			probed = true
+			found = true
 		}
 	}
-	if p.Port == port {
+	if p.Port == servicePort {
 		p.Port = 0
 	}
 	return p, nil

@@ -38,7 +38,7 @@ func (a *Agent) registerService(r *http.Request) (any, error) {
 		return nil, err
 	}
 	replace := r.URL.Query()["replace-existing-checks"]
-	before, _, _ := a.opts.Store.Find(serviceName(machine, rec.Service.ID))
+	before, _, _ := a.opts.Store.Find(serviceLeaseName(machine, rec.Service.ID))
 	key, err := a.register(r, machine, addr, &rec, len(replace) > 0 && replace[0] != "false")
 	if err != nil {
 		return nil, err
@@ -71,18 +71,18 @@ func (a *Agent) register(
 	machine netip.Addr,
 	addr netip.AddrPort,
 	rec *record,
-	replace bool,
+	replaceChecks bool,
 ) (key probe.Key, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var prev *regstore.Registration
-	if reg, _, known := a.opts.Store.Find(serviceName(machine, rec.Service.ID)); known {
+	if reg, _, known := a.opts.Store.Find(serviceLeaseName(machine, rec.Service.ID)); known {
 		prev = &reg
 		old, err := recordOf(reg)
 		if err != nil {
 			return key, err
 		}
-		rec.carryOver(old, replace)
+		rec.carryOver(old, replaceChecks)
 	}
 	by, err := a.registrar(r, rec.Service.Service, prev)
 	if err != nil {
@@ -179,7 +179,7 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 func (a *Agent) deregisterByID(r *http.Request, machine netip.Addr, id string) (probe.Key, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	prev, _, known := a.opts.Store.Find(serviceName(machine, id))
+	prev, _, known := a.opts.Store.Find(serviceLeaseName(machine, id))
 	if !known {
 		return probe.Key{}, problem.Errorf(http.StatusNotFound,
 			"Unknown service ID %.200q. Ensure that the service ID is passed, not the service name.", id)
@@ -204,7 +204,7 @@ func (a *Agent) setMaintenance(r *http.Request) (any, error) {
 		return nil, err
 	}
 	errNotFound := problem.Errorf(http.StatusNotFound, "No service registered with ID %.200q", id)
-	return nil, a.updateDurably(r, machine, serviceName(machine, id), errNotFound, func(rec *record) error {
+	return nil, a.updateDurably(r, machine, serviceLeaseName(machine, id), errNotFound, func(rec *record) error {
 		rec.Maintenance = nil
 		if enable {
 			rec.Maintenance = new(sanitize.Clip(query.Get("reason"), maxOutputBytes))
