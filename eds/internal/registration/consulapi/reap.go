@@ -61,6 +61,7 @@ func (a *Agent) reap(now time.Time, prevDownSince map[probe.Key]time.Time) map[p
 func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key probe.Key) (rec record, ok bool) {
 	switch ep.State {
 	case registry.StateDead, registry.StateRefusing, registry.StateUnhealthy, registry.StateHanging, registry.StateSilent:
+		// These are the states that a failed check leads to.
 	default:
 		return rec, false
 	}
@@ -68,6 +69,7 @@ func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key pro
 		return rec, false
 	}
 	reg, _, known := a.opts.Store.Find(a.opts.Store.Name(key))
+	// The server that last wrote the registration is responsible for it, as long as that server is alive.
 	if other, exists := snap.Member(reg.Stamp.Server); !known ||
 		exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
 		return rec, false
@@ -77,6 +79,7 @@ func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key pro
 }
 
 func (a *Agent) remove(service, id string, key probe.Key, downFor time.Duration) {
+	// The empty actor has the rights of an operator, who may deregister anything.
 	if _, _, err := a.opts.Store.Deregister(service, key.Addr, ""); err != nil {
 		return // The next pass retries.
 	}

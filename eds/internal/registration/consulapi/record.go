@@ -181,11 +181,12 @@ func (r *record) probe(servicePort uint16) (p fleet.Probe, err error) {
 	found := false
 	for _, c := range r.Checks {
 		switch {
-		case !c.isProbed():
+		case !c.isProbed(): // TTL checks need no probe.
 		case found && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
 			return p, invalid("Invalid check: %q asks for something else than the one before: "+
 				"a service has one check over HTTP or TCP, and any number with a TTL", c.ID)
 		case !found || c.Path != "":
+			// Use the first probed check, but let an HTTP check replace a TCP check of the same port.
 			p.Port, p.Interval, p.Timeout = c.Port, clampDuration(c.Interval,
 				fleet.MinInterval), clampDuration(c.Timeout, 0)
 			if c.Path != "" {
@@ -198,7 +199,7 @@ func (r *record) probe(servicePort uint16) (p fleet.Probe, err error) {
 		}
 	}
 	if p.Port == servicePort {
-		p.Port = 0
+		p.Port = 0 // Zero stands for the endpoint's own port.
 	}
 	return p, nil
 }
