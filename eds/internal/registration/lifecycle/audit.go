@@ -21,8 +21,8 @@ type auditEntry struct {
 	done chan struct{} // Closed once the write has succeeded or failed.
 }
 
-// audit queues an audit log entry and waits briefly for it to be written. The wait is limited because the caller may
-// hold a lock that blocks other registrations.
+// audit queues an audit log entry about a deregistration, and waits briefly for it to be written. The wait is limited
+// because the caller may hold a lock that blocks other registrations.
 func (t *Tracker) audit(d override.AuditEvent) {
 	e := auditEntry{AuditEvent: d, done: make(chan struct{})}
 	select {

@@ -19,7 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
-// Deregister starts draining the endpoint at addr on behalf of the registrar in by. Use WaitDrained to wait for clients
+// Deregister starts draining the endpoint at addr on behalf of the given registrar. Use WaitDrained to wait for clients
 // to finish their requests. It reports false if the service has no registration at addr.
 func (t *Tracker) Deregister(
 	service string,
