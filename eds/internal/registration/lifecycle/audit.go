@@ -23,12 +23,12 @@ type auditEntry struct {
 
 // audit queues an audit log entry about a deregistration, and waits briefly for it to be written. The wait is limited
 // because the caller may hold a lock that blocks other registrations.
-func (t *Tracker) audit(d override.AuditEvent) {
-	e := auditEntry{AuditEvent: d, done: make(chan struct{})}
+func (t *Tracker) audit(event override.AuditEvent) {
+	e := auditEntry{AuditEvent: event, done: make(chan struct{})}
 	select {
 	case t.auditQueue <- e:
 	default:
-		t.logAuditFailure(d, errAuditQueueFull)
+		t.logAuditFailure(event, errAuditQueueFull)
 		return
 	}
 	if since := t.auditStarted.Load(); since != nil && time.Since(*since) >= auditWaitTimeout {
@@ -60,7 +60,7 @@ func (t *Tracker) writeAudit(e auditEntry) {
 	}
 }
 
-func (t *Tracker) logAuditFailure(d override.AuditEvent, err error) {
+func (t *Tracker) logAuditFailure(event override.AuditEvent, err error) {
 	t.Logger.Error("could not record a deregistration in the audit log: check the disk of --data-dir",
-		"service", d.Service, "address", d.Host, "actor", d.Actor, "err", err)
+		"service", event.Service, "address", event.Host, "actor", event.Actor, "err", err)
 }

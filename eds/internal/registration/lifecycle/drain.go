@@ -24,16 +24,16 @@ import (
 func (t *Tracker) Deregister(
 	service string,
 	addr netip.AddrPort,
-	by sender.Registrar,
+	registrar sender.Registrar,
 ) (endpoint probe.Key, known bool, err error) {
-	prev, known, err := t.Store.Deregister(service, addr, by.DeregisterAs())
+	prev, known, err := t.Store.Deregister(service, addr, registrar.DeregisterAs())
 	endpoint = probe.Key{ID: prev.ID, Addr: addr}
 	if err != nil || !known || prev.State == regstore.Leaving || prev.State == regstore.Left {
 		return endpoint, known, err
 	}
 	t.Logger.Info("registration ended by a request",
-		"service", service, "address", addr, "id", prev.ID, "actor", by.By, "remote", by.Remote)
-	if prev.By == by.By {
+		"service", service, "address", addr, "id", prev.ID, "actor", registrar.By, "remote", registrar.Remote)
+	if prev.By == registrar.By {
 		return endpoint, true, nil
 	}
 	reason := "it was registered by " + prev.By
@@ -44,7 +44,7 @@ func (t *Tracker) Deregister(
 		Action:  override.Deregistered,
 		Service: service,
 		Host:    addr.String(),
-		Actor:   by.By,
+		Actor:   registrar.By,
 		Reason:  reason,
 	})
 	return endpoint, true, nil
@@ -137,29 +137,29 @@ func (t *Tracker) isForgotten(endpoint probe.Key) bool {
 // done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
 // machine, and otherwise waits for UnobservedGracePeriod.
 func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
-	open, isLocal, deadline := openconns.New(endpoint.Addr),
+	conns, isLocal, graceEnd := openconns.New(endpoint.Addr),
 		localaddr.Has(endpoint.Addr.Addr()), time.Now().Add(UnobservedGracePeriod)
 	for {
 		drain := t.WaitReportedDrained(ctx, endpoint)
 		if !drain.Drained {
 			return drain
 		}
-		behind := ""
+		waitingFor := ""
 		switch {
 		case len(drain.Unsure) == 0:
 		case isLocal:
-			behind = strings.Join(open.WaitReasons(drain.Unsure), "; ")
-		case time.Now().Before(deadline):
-			behind = "requests may be in flight: only an EDS server on the program's machine sees its connections"
+			waitingFor = strings.Join(conns.WaitReasons(drain.Unsure), "; ")
+		case time.Now().Before(graceEnd):
+			waitingFor = "requests may be in flight: only an EDS server on the program's machine sees its connections"
 		}
-		if behind == "" {
+		if waitingFor == "" {
 			t.Store.MarkLeft(endpoint)
 			return DrainStatus{Drained: true}
 		}
 		select {
 		case <-time.After(drainPollInterval):
 		case <-ctx.Done():
-			return DrainStatus{Behind: behind}
+			return DrainStatus{Behind: waitingFor}
 		}
 	}
 }

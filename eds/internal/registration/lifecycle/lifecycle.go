@@ -227,11 +227,11 @@ func (t *Tracker) applySnapshot(snap *registry.Snapshot) {
 	t.snap = snap
 	t.pruneReceipts()
 	t.mu.Unlock()
-	registry.ForEachChange(before.Services, snap.Services, func(_, now *registry.Service) {
-		if now == nil {
+	registry.ForEachChange(before.Services, snap.Services, func(_, service *registry.Service) {
+		if service == nil {
 			return
 		}
-		for h := range now.Each() {
+		for h := range service.Each() {
 			if h.State == registry.StateDead {
 				t.Store.MarkRefused(probe.Key{ID: h.ID, Addr: h.Addr})
 			}
@@ -272,14 +272,14 @@ func liveServers(snap *registry.Snapshot) map[uuid.UUID]bool {
 func (t *Tracker) notifyAll() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	known := make(map[string]ledger.ServiceAcks)
+	acksByService := make(map[string]ledger.ServiceAcks)
 	for w := range t.watches {
-		st, ok := known[w.service]
+		acks, ok := acksByService[w.service]
 		if !ok {
-			st = t.ServiceAcks(w.service)
-			known[w.service] = st
+			acks = t.ServiceAcks(w.service)
+			acksByService[w.service] = acks
 		}
-		t.notify(w, st)
+		t.notify(w, acks)
 	}
 }
 
@@ -292,11 +292,11 @@ func (t *Tracker) notify(w *Watch, acks ledger.ServiceAcks) {
 	}
 	current := EndpointStatus{Decided: true, Cause: "its address is registered for another program"}
 	if seen {
-		at := acks.StatusAt(w.key.Addr)
+		ackStatus := acks.StatusAt(w.key.Addr)
 		current = EndpointStatus{
 			Decided: true,
 			Served:  t.snap.Serves(m),
-			Acked:   client.Acked{Have: at.NumAcked, Of: at.Total},
+			Acked:   client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total},
 		}
 		if !current.Served {
 			current.Cause = t.snap.WhyNotServed(m)
