@@ -36,6 +36,7 @@ func (t *Tracker) Deregister(
 	if prev.By == registrar.By {
 		return endpoint, true, nil
 	}
+	// Ending somebody else's registration goes into the audit log.
 	reason := "it was registered by " + prev.By
 	if !prev.LastRequest.IsZero() {
 		reason += ", and renewed at " + prev.LastRequest.Format(time.RFC3339)
@@ -109,6 +110,7 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 		case known && m.Liveness == fleet.Left:
 			return DrainStatus{Drained: true}
 		case r.State == fleet.ReceiptGone && r.Behind != "":
+			// In a final receipt, Behind lists the machines of the clients whose load reports are inconclusive.
 			return DrainStatus{
 				Drained: true,
 				Unsure:  []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}},
@@ -146,7 +148,7 @@ func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStat
 		}
 		waitingFor := ""
 		switch {
-		case len(drain.Unsure) == 0:
+		case len(drain.Unsure) == 0: // The load reports are conclusive, so there is nothing left to wait for.
 		case isLocal:
 			waitingFor = strings.Join(conns.WaitReasons(drain.Unsure), "; ")
 		case time.Now().Before(graceEnd):

@@ -246,6 +246,7 @@ func (t *Tracker) markLostEndpoints(now time.Time) {
 	snap := t.snap
 	t.forgetUnready(now)
 	t.mu.Unlock()
+	// If this server is still starting or is cut off from the fleet, an unreachable endpoint proves nothing.
 	if !snap.Ready() || snap.Isolated {
 		return
 	}
