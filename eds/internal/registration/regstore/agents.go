@@ -18,7 +18,7 @@ import (
 // session may still arrive later, because a server was paused or the network delayed them. Sessions are therefore
 // numbered, and messages from an earlier session are ignored.
 
-// agentKey identifies an agent by its machine and the container engine that it watches.
+// agentKey identifies an agent by its machine's IP address and the container engine that it watches.
 type agentKey struct{ by, engine string }
 
 // session holds the number of an agent's latest session, and all of that agent's registrations.

@@ -96,7 +96,7 @@ func (s *Store) sweep(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	ttl, overdue := s.leaseTerms().TTL, 0
-	// If this process was paused, renewals may have been waiting that long.
+	// If this process was paused, renewals may have been waiting that long, so every lease is extended by the pause.
 	paused := max(0, now.Sub(s.lastSweep)-2*sweepInterval)
 	s.lastSweep = now
 	for addr, e := range s.entries.All() {

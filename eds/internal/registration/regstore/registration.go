@@ -79,7 +79,7 @@ func (r Registration) Version() (id string, stamp replica.Stamp) {
 	return replica.FormatID(addrHash(r.Addr)), r.Stamp
 }
 
-// Length implements antientropy.Record.
+// Length implements antientropy.Record. It estimates the size of r's JSON, allowing 300 bytes for the fixed fields.
 func (r Registration) Length() int {
 	n := 300 + len(r.Metadata) + len(r.By) + len(r.Instance) + r.length()
 	for key, value := range r.Tags {

@@ -32,7 +32,7 @@ func (e *entry) VersionHash() replica.VersionHash {
 	return replica.HashVersion(e.Addr.String(), e.Stamp)
 }
 
-// Records returns the registrations in the buckets that wanted selects, in no particular order.
+// Records returns the registrations in the buckets for which include returns true, in no particular order.
 func (s *Store) Records(wanted func(bucket byte) bool) (records []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
