@@ -19,7 +19,7 @@ import (
 // numbered, and messages from an earlier session are ignored.
 
 // agentKey identifies an agent by its machine's IP address and the container engine that it watches.
-type agentKey struct{ by, engine string }
+type agentKey struct{ machine, engine string }
 
 // session holds the number of an agent's latest session, and all of that agent's registrations.
 type session struct {
@@ -38,17 +38,17 @@ func (s *session) latest() int64 {
 func (r Registration) agentKey() agentKey { return agentKey{r.By, string(r.Note)} }
 
 // LatestSession returns the highest session number that is known for an agent.
-func (s *Store) LatestSession(by string, engine json.RawMessage) int64 {
+func (s *Store) LatestSession(machine string, engine json.RawMessage) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.sessions[agentKey{by, string(engine)}].latest()
+	return s.sessions[agentKey{machine, string(engine)}].latest()
 }
 
 // AgentRegistrations returns an agent's registrations that have not been deregistered, in no particular order.
-func (s *Store) AgentRegistrations(by string, engine json.RawMessage) (list []Registration) {
+func (s *Store) AgentRegistrations(machine string, engine json.RawMessage) (list []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if last := s.sessions[agentKey{by, string(engine)}]; last != nil {
+	if last := s.sessions[agentKey{machine, string(engine)}]; last != nil {
 		for e := range last.registrations {
 			if e.isRegistered() {
 				list = append(list, e.Registration)

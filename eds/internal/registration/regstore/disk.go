@@ -90,13 +90,13 @@ func (s *Store) saveLoop(ctx context.Context) {
 // save writes the changed addresses and those that failed before. It returns the addresses that failed this time, and
 // logs only the first of consecutive failures.
 func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
-	addrs, put, forget := s.beginWrite(failed)
+	addrs, put, deleteKeys := s.beginWrite(failed)
 	defer s.endWrite()
 	if len(addrs) == 0 {
 		return nil
 	}
-	slices.Sort(forget)
-	err := s.opts.DB.Update(func(tx *bbolt.Tx) error { return table.Write(tx, put, forget) })
+	slices.Sort(deleteKeys)
+	err := s.opts.DB.Update(func(tx *bbolt.Tx) error { return table.Write(tx, put, deleteKeys) })
 	switch {
 	case err == nil && len(failed) > 0:
 		s.opts.Logger.Info("registrations are saved again")
@@ -114,7 +114,7 @@ func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
 // delete.
 func (s *Store) beginWrite(
 	failed map[netip.AddrPort]bool,
-) (addrs map[netip.AddrPort]bool, put map[string]Registration, forget []string) {
+) (addrs map[netip.AddrPort]bool, put map[string]Registration, deleteKeys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.saving, s.unsaved = s.unsaved, newPendingWrite()
@@ -125,10 +125,10 @@ func (s *Store) beginWrite(
 		if e := s.entries.Get(addr); e != nil {
 			put[addr.String()] = e.Registration
 		} else {
-			forget = append(forget, addr.String())
+			deleteKeys = append(deleteKeys, addr.String())
 		}
 	}
-	return addrs, put, forget
+	return addrs, put, deleteKeys
 }
 
 // endWrite wakes the requests that are waiting for the current write.

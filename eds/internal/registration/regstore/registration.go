@@ -166,7 +166,7 @@ func Decode(b []byte) ([]Registration, error) {
 	if err := json.Unmarshal(b, &sent); err != nil {
 		return nil, fmt.Errorf("registrations of another server: %w", err)
 	}
-	list, refused := make([]Registration, 0, len(sent)), []error(nil)
+	list, invalid := make([]Registration, 0, len(sent)), []error(nil)
 	for i, b := range sent {
 		var r Registration
 		err := json.Unmarshal(b, &r)
@@ -174,10 +174,10 @@ func Decode(b []byte) ([]Registration, error) {
 			_, err = r.Member()
 		}
 		if err != nil {
-			refused = append(refused, fmt.Errorf("registration %d of another server: %w", i, err))
+			invalid = append(invalid, fmt.Errorf("registration %d of another server: %w", i, err))
 			continue
 		}
 		list = append(list, r)
 	}
-	return list, errors.Join(refused[:min(len(refused), 3)]...)
+	return list, errors.Join(invalid[:min(len(invalid), 3)]...)
 }

@@ -48,11 +48,11 @@ var (
 func (s *Store) Metrics() []prometheus.Collector {
 	return []prometheus.Collector{metric.Set{Descs: []*prometheus.Desc{descRegistrations, descLate},
 		Read: func(w metric.Writer) {
-			renewed, late, longest := s.countOverdue(time.Now())
+			renewed, overdue, longest := s.countOverdue(time.Now())
 			w.Gauge(descRegistrations, float64(renewed), "renewed")
-			w.Gauge(descRegistrations, float64(late), "late")
-			for of, ago := range longest {
-				w.Gauge(descLate, ago.Seconds(), of.service, of.by)
+			w.Gauge(descRegistrations, float64(overdue), "late")
+			for key, ago := range longest {
+				w.Gauge(descLate, ago.Seconds(), key.service, key.by)
 			}
 		}}}
 }
@@ -61,7 +61,7 @@ type registrar struct{ service, by string }
 
 // countOverdue counts the renewed and the overdue registrations, and finds the longest time without a renewal for each
 // service and registrar.
-func (s *Store) countOverdue(now time.Time) (renewed, late int, longest map[registrar]time.Duration) {
+func (s *Store) countOverdue(now time.Time) (renewed, overdue int, longest map[registrar]time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	longest = make(map[registrar]time.Duration)
@@ -69,7 +69,7 @@ func (s *Store) countOverdue(now time.Time) (renewed, late int, longest map[regi
 		if e.State != Overdue {
 			continue
 		}
-		if late++; e.ViaAgent {
+		if overdue++; e.ViaAgent {
 			continue
 		}
 		key, last := registrar{e.member.Service, e.By}, e.lastRequest
@@ -78,5 +78,5 @@ func (s *Store) countOverdue(now time.Time) (renewed, late int, longest map[regi
 		}
 		longest[key] = max(longest[key], now.Sub(last))
 	}
-	return s.activeDirect + s.activeViaAgent - late, late, longest
+	return s.activeDirect + s.activeViaAgent - overdue, overdue, longest
 }

@@ -33,10 +33,10 @@ func (e *entry) VersionHash() replica.VersionHash {
 }
 
 // Records returns the registrations in the buckets for which include returns true, in no particular order.
-func (s *Store) Records(wanted func(bucket byte) bool) (records []Registration) {
+func (s *Store) Records(include func(bucket byte) bool) (records []Registration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := slices.AppendSeq(make([]*entry, 0, s.entries.Len()), s.entries.InBuckets(wanted))
+	all := slices.AppendSeq(make([]*entry, 0, s.entries.Len()), s.entries.InBuckets(include))
 	records = make([]Registration, len(all)) // Allocate once, because appending would use several times the memory.
 	for i, e := range all {
 		records[i] = e.Registration
