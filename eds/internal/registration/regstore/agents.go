@@ -93,6 +93,8 @@ func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 func (s *Store) MarkAgentUnreachable(endpoint probe.Key, vanished bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// Only the server that wrote the registration changes it. An overdue registration changes again only to record that
+	// its machine has vanished.
 	if e := s.entryOf(endpoint); e != nil && s.openRequests[endpoint] == 0 && e.Stamp.Server == s.opts.Self &&
 		(e.State == Renewed || e.State == Overdue && vanished && !e.Vanished) {
 		r := e.Registration
@@ -107,6 +109,7 @@ func (s *Store) ExpelUnreachableAgents() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := range s.entries.Values() {
+		// A registration that another live server wrote is left to that server.
 		if e.ViaAgent && e.State == Overdue && (e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server]) {
 			s.setState(time.Now(), e, Refused)
 		}

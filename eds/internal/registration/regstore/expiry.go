@@ -112,8 +112,9 @@ func (s *Store) sweep(now time.Time) {
 			} else if ago >= s.opts.ListEndedFor {
 				s.setListed(e, false)
 			}
-		case e.State != Renewed:
+		case e.State != Renewed: // The registration is already overdue.
 		case elsewhere:
+			// Keep restarting the lease, so that it has a full TTL left if the other server dies.
 			if e.leaseStart = now; e.TTL != Unlimited && now.Sub(e.refusedAt) > e.ttl(ttl) {
 				e.refusedAt = time.Time{} // The application must have renewed at the other server since.
 			}
@@ -122,7 +123,7 @@ func (s *Store) sweep(now time.Time) {
 			if e.Stamp.Server != s.opts.Self {
 				s.update(now, e.Registration)
 			}
-		case e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl):
+		case e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl): // The lease has not expired.
 		case e.refusedSinceRenewal(): // Another process may have the port by now.
 			s.setState(now, e, Refused)
 		default:
@@ -139,6 +140,7 @@ func (s *Store) sweep(now time.Time) {
 // makeRoom reports whether another address fits in the store. If the store is full, it first deletes the oldest 10% of
 // the ended registrations. The caller holds mu.
 func (s *Store) makeRoom() bool {
+	// There is room for the applications' active registrations, as many ended ones, and the agents' active ones.
 	limit := 2*s.maxActive() + s.activeViaAgent
 	if s.entries.Len() < limit {
 		return true

@@ -146,6 +146,8 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	case Renewed:
 		m.Liveness = fleet.Alive
 	case Overdue, Refused, Lost:
+		// This is like a member that gossip has declared dead. An overdue endpoint is still served while it passes its
+		// health check.
 		m.Liveness = fleet.Dead
 	case Leaving:
 		m.Liveness, m.Endpoint.Health = fleet.Alive, fleet.Draining

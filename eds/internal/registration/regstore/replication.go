@@ -57,6 +57,8 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 	for _, r := range others {
 		prev := s.entries.Get(r.Addr)
 		switch {
+		// Skip a version that is not newer than ours. Skip an unknown address if its registration ended long ago or the
+		// store is full.
 		case prev != nil && r.Stamp.Compare(prev.Stamp) <= 0,
 			prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
 			continue

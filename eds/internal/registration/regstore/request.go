@@ -77,6 +77,7 @@ func (e *entry) checkConflict(req Request) error {
 	case e.ownsAddress() && e.competesWith(req):
 		return TakenError{Addr: e.Addr, By: e.By, Service: e.member.Service}
 	case e != nil && !e.isRegistered() && req.Instance != "" && e.Instance == req.Instance:
+		// A late renewal must not bring back an instance that has deregistered.
 		return ErrEnded
 	}
 	return nil

@@ -112,6 +112,8 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 		return uuid.Nil, LeaseTerms{}, err
 	}
 	if prev != nil && prev.ID == r.ID && prev.State == Renewed && prev.hasSameContent(r) {
+		// This is a plain renewal. It is neither saved nor replicated, unless the application has moved to this server
+		// or the agent has started a new session.
 		prev.markRenewed(now, s.leaseTerms())
 		if prev.Stamp.Server == s.clock.Server && prev.Session == r.Session {
 			return r.ID, s.leaseTerms(), nil
@@ -319,6 +321,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 		e.listed = prev.listed
 	} else if prev != nil {
 		s.setListed(prev, false)
+		// The endpoint may have to stop receiving traffic. See Urgent.
 		if r.State != Renewed || r.ID != prev.ID && !prev.State.isEnded() || m.Endpoint.Health != fleet.Healthy {
 			s.urgent.Set()
 		}
