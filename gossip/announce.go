@@ -13,7 +13,8 @@ import (
 const announceTimeout = 2 * time.Second
 
 // Announce replaces this process's metadata with m, and returns the revision of the announcement without waiting for
-// delivery. EDS servers receive it directly over TCP. Other members receive it by gossip, usually within half a second.
+// delivery. The revision is a counter that grows with each announcement. EDS servers receive the metadata directly over
+// TCP. Other members receive it by gossip, usually within half a second.
 //
 // The ID cannot change. If m is identical to the previous announcement, nothing is sent unless m.Revision is higher
 // than the previous revision. If m is invalid or too large, Announce returns an error and publishes nothing.

@@ -47,7 +47,8 @@ func (p *Pool) Ask(ctx context.Context, m *fleet.Member, question []byte) ([]byt
 	return p.ask(ctx, m, message.ServerQuery, question)
 }
 
-// ask sends a query over TCP and waits for the answer, whose message kind must be kind+1.
+// ask sends a query over TCP and waits for the answer. By convention, the message kind of an answer is that of its
+// query plus one.
 func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, question []byte) ([]byte, error) {
 	var nonce [nonceSize]byte
 	_, _ = rand.Read(nonce[:]) // crypto/rand.Read never fails.

@@ -34,9 +34,9 @@ func (r *keyRemovalLog) add(key Fingerprint, servers []*fleet.Member) {
 	}
 }
 
-// refreshUninformed processes the acknowledgements that have arrived, and returns the servers in alive that have not
-// yet acknowledged the removals. It forgets the acknowledgements of servers that are not in alive, so a server that was
-// lost and has returned is informed again.
+// refreshUninformed processes the acknowledgements that have arrived, and returns those of the liveServers that have
+// not yet acknowledged the removals. It forgets the acknowledgements of all other servers, so a server that was lost
+// and has returned is informed again.
 func (r *keyRemovalLog) refreshUninformed(alive []*fleet.Member) (uninformed []*fleet.Member) {
 	for len(r.answers) > 0 {
 		r.informed[(<-r.answers).Member] = true

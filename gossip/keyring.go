@@ -64,11 +64,11 @@ type keyring struct {
 	lastLoaded [][]byte                // Contents of the key file at the last reload.
 }
 
-// newKeyring returns a keyring that keeps ring in sync with file. If the file cannot be read yet, it is loaded once it
-// becomes readable.
+// newKeyring returns a keyring that keeps memberlist's keys in sync with the given file. If the file cannot be read
+// yet, it is loaded once it becomes readable.
 func newKeyring(ring *memberlist.Keyring, file string, logger *slog.Logger) keyring {
 	k := keyring{ring: ring, watcher: &reload.Watcher{Logger: logger}}
-	// A pipe can be read only once, and ring already has its keys.
+	// A pipe can be read only once, and its keys have already been loaded.
 	if ring == nil || file == "" || reload.IsPipe(file) {
 		return k
 	}

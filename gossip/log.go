@@ -83,8 +83,8 @@ type logThrottle struct{ lines *logthrottle.Lines }
 
 func newLogThrottle() *logThrottle { return &logThrottle{logthrottle.NewLines(logthrottle.Window)} }
 
-// level returns the level at which to log a line with the given key. That is want, or DEBUG if such a line was logged
-// recently.
+// level returns the level at which to log a line with the given key. That is normalLevel, or DEBUG if such a line was
+// logged recently.
 func (t *logThrottle) level(key string, want slog.Level) slog.Level {
 	if want > slog.LevelDebug && !t.lines.Allow(key, time.Now()) {
 		return slog.LevelDebug

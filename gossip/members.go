@@ -52,7 +52,7 @@ type memberTable struct {
 	disruptedAt  time.Time          // Time of the latest disruption. See lastDisruption.
 	departed     int                // Number of members that have left or died.
 	perAddr      map[netip.Addr]int // Number of live members at each IP address, grouped by fleet.Party.
-	hasSeenOther bool               // True once joined is closed.
+	hasSeenOther bool               // True once the channel named joined is closed.
 	closed       bool               // Needed because memberlist can deliver events after its shutdown.
 }
 
@@ -61,8 +61,8 @@ type memberRecord struct {
 	*fleet.Member      // Shared with readers, so it is replaced but never modified.
 	hidden        bool // The member left or died longer ago than memberTable.retention.
 
-	// Member can be ahead of gossip, after a direct update or the detected crash of an EDS server. In that case
-	// gossiped is the last state that gossip reported, and aheadSince is when the two diverged. Otherwise gossiped is
+	// Member can be ahead of gossip, after a direct update or the detected crash of an EDS server. In that case these
+	// fields hold the last state that gossip reported, and the time at which the two diverged. Otherwise the pointer is
 	// nil.
 	gossiped   *fleet.Member
 	aheadSince time.Time
@@ -104,8 +104,8 @@ func (ms *memberTable) NotifyUpdate(n *memberlist.Node) {
 	ms.put(n.Name, ms.decodeNode(n))
 }
 
-// NotifyLeave implements memberlist.EventDelegate. memberlist does not say whether the member left or crashed. store
-// decides that from whether the member's last announcement was draining.
+// NotifyLeave implements memberlist.EventDelegate. memberlist does not say whether the member left or crashed, so
+// memberTable.store decides that from whether the member's last announcement was draining.
 func (ms *memberTable) NotifyLeave(n *memberlist.Node) {
 	defer ms.panics.Catch(panics.Gossip, nil)
 	m := ms.decodeNode(n)
@@ -113,8 +113,8 @@ func (ms *memberTable) NotifyLeave(n *memberlist.Node) {
 	ms.put(n.Name, m)
 }
 
-// NotifyConflict implements memberlist.ConflictDelegate. memberlist calls it when other claims the name of an existing
-// member from a different address, and ignores the claim.
+// NotifyConflict implements memberlist.ConflictDelegate. memberlist calls it when another node claims the name of an
+// existing member from a different address, and ignores the claim.
 func (ms *memberTable) NotifyConflict(existing, other *memberlist.Node) {
 	msg := "another process claims a member's id and is ignored"
 	if existing.Name == ms.selfName {
@@ -189,7 +189,8 @@ func (ms *memberTable) replace(r *memberRecord, m fleet.Member) {
 	ms.changed.Set()
 }
 
-// adjustCounts adds n to the counter that m belongs to: departed, or perAddr if m is alive. The caller must hold mu.
+// adjustCounts adds n to the counter that m belongs to: memberTable.perAddr if m is alive, and memberTable.departed
+// otherwise. The caller must hold mu.
 func (ms *memberTable) adjustCounts(m *fleet.Member, n int) {
 	if m.Liveness != fleet.Alive {
 		ms.departed += n

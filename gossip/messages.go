@@ -184,7 +184,7 @@ func (p *Pool) dispatch(m message.Message) error {
 	case h.forAny != nil:
 		return h.forAny(m)
 	case h.forSelf != nil && m.Member == p.id:
-		// Otherwise the message was meant for a previous owner of this address.
+		// A message about another member was meant for a previous owner of this address, and is ignored.
 		return h.forSelf(m)
 	default:
 		return nil

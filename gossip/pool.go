@@ -119,7 +119,7 @@ func (p *Pool) Join(shared func(from *fleet.Member, b []byte), answer func(ctx c
 	close(p.joinCalled)
 }
 
-// hasJoined reports whether Join has been called. The fields shared and answer may be read only after that.
+// hasJoined reports whether Join has been called. Pool.shared and Pool.answer may be read only after that.
 func (p *Pool) hasJoined() bool {
 	select {
 	case <-p.joinCalled:

@@ -38,8 +38,9 @@ const poolJoinSpacing = 50 * time.Millisecond
 // Rounds are more frequent while this process is alone or has just lost an EDS server. Only the goroutine that calls
 // run accesses the fields.
 type rejoiner struct {
-	seeds        []seed
-	remembered   []netip.AddrPort
+	seeds      []seed
+	remembered []netip.AddrPort
+	// The name of the fleet, for explaining why a join was rejected.
 	fleet        string
 	loopbackOnly bool // See Options.isLoopbackOnly.
 
@@ -48,9 +49,13 @@ type rejoiner struct {
 	resolver *seedResolver
 	log      *slog.Logger
 
-	recovering  bool      // Set from the loss of an EDS server until the interval has grown back to normal.
-	backoffStep int       // Backoff exponent: the number of shortened intervals so far.
-	disruptedAt time.Time // When this process last lost a member or first found one, as of the previous round.
+	recovering bool // Set from the loss of an EDS server until the interval has grown back to normal.
+	// The number of shortened intervals between rounds so far. Each is twice as long as the one before.
+	backoffStep int
+	// The latest disruption that has been handled. A disruption is an event after which part of the pool may be
+	// unknown: the loss of a member, or the very first contact with one.
+	disruptedAt time.Time
+	// Delays for individual seeds, independent of the interval between rounds.
 	backoffs    seedBackoffs
 	lastOutcome map[string]string // The outcome that was logged for each seed in the previous round.
 }
@@ -94,7 +99,7 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 	}
 }
 
-// advanceBackoff returns the time until the next round, and increases the backoff for the round after that.
+// advanceRoundBackoff returns the time until the next round, and increases the backoff for the round after that.
 func (r *rejoiner) advanceBackoff() time.Duration {
 	if r.members.countOthers() > 0 && !r.recovering {
 		r.backoffStep = 0
@@ -146,8 +151,10 @@ func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 	r.lastOutcome = outcome // A seed that was skipped in this round is logged afresh the next time.
 }
 
-// updateSeedBackoffs backs off from seeds that were joined successfully but are not the gossip address of any member,
-// provided this process is not alone. It clears the backoff of all other seeds.
+// updateSeedBackoffs backs off from seeds that are virtual addresses, such as a load balancer or NAT address. Joining
+// such a seed succeeds, but it never appears as the gossip address of a member, so it would otherwise be joined again
+// in every round. The backoff is cleared if the join failed, if the seed is a member's own address, or if this process
+// is still alone.
 func (r *rejoiner) updateSeedBackoffs(targets []joinTarget, errs []error) {
 	alive, _ := r.members.addresses()
 	for i, t := range targets {
@@ -162,7 +169,8 @@ func (r *rejoiner) updateSeedBackoffs(targets []joinTarget, errs []error) {
 }
 
 // targets returns the addresses to join in this round: every seed that is neither a live member nor in backoff, a
-// sample of dead members and, until the first other member is found, a sample of remembered ones.
+// sample of dead members and, until the first other member is found, a sample of remembered ones. It adds unusable
+// seeds to the outcomes map, as seedTargets describes.
 func (r *rejoiner) targets(outcome map[string]string) []joinTarget {
 	if lost := r.members.lastDisruption(); lost.After(r.disruptedAt) {
 		r.disruptedAt = lost
@@ -203,7 +211,8 @@ func (r *rejoiner) startLookups(ctx context.Context) {
 	}
 }
 
-// seedTargets returns the addresses of all seeds, as far as they have been resolved.
+// seedTargets returns the addresses of all seeds, as far as they have been resolved. If a seed cannot be used, it logs
+// the reason and stores it in the outcomes map, so that the next round can recognize a repeat.
 func (r *rejoiner) seedTargets(outcome map[string]string) []joinTarget {
 	var targets []joinTarget
 	for _, s := range r.seeds {

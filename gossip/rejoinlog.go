@@ -9,7 +9,7 @@ import (
 // logJoinResult logs the result of joining t. A changed result is logged at INFO or WARN and a repeated one at DEBUG. A
 // dead member that is still unreachable is expected, so that is logged at DEBUG too.
 //
-// The outcome map collects the result for each seed (a configured address to join through) in this round of attempts,
+// The outcomes map collects the result for each seed (a configured address to join through) in this round of attempts,
 // so that the next round can recognize repeats.
 func (r *rejoiner) logJoinResult(t joinTarget, err error, outcome map[string]string) {
 	switch {

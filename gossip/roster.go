@@ -15,11 +15,12 @@ const maxPatchedChanges = 32
 // because in a pool of thousands, collecting and sorting all members would cost more than everything else that one
 // change causes.
 type roster struct {
-	list    []*fleet.Member // Shared with readers, so it is replaced but never modified.
+	list []*fleet.Member // Shared with readers, so it is replaced but never modified.
+	// The IDs, by memberlist name, of the members that have changed since the list was built.
 	changed map[string]uuid.UUID
 }
 
-// markChanged records that the named member's entry in list is out of date.
+// markChanged records that the named member's entry in the cached list is out of date.
 func (r *roster) markChanged(name string, id uuid.UUID) {
 	if r.changed == nil {
 		r.changed = make(map[string]uuid.UUID)

@@ -27,7 +27,7 @@ type seedBackoff struct {
 	delay time.Duration
 }
 
-// expedite reschedules every seed to a random time between lostAt and lostAt+maxDelay, unless it is due sooner.
+// expedite reschedules every seed to a random time within maxDelay of the disruption, unless it is due sooner.
 func (b seedBackoffs) expedite(lostAt time.Time, maxDelay time.Duration) {
 	for addr, old := range b {
 		if next := lostAt.Add(rand.N(maxDelay)); next.Before(old.next) {
@@ -42,7 +42,7 @@ func (b seedBackoffs) isDue(addr netip.AddrPort, now time.Time) bool {
 }
 
 // recordJoin schedules the next attempt after a successful join through addr. For the settlingPeriod after disruptedAt
-// the delay is random, and its average is the given pause. After that it doubles each time.
+// the delay is random, and averages meanDelay. After that it doubles each time.
 func (b seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time, pause time.Duration) {
 	if now.Sub(disruptedAt) < settlingPeriod {
 		b[addr] = seedBackoff{next: now.Add(rand.N(2 * pause))}

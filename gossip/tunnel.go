@@ -148,8 +148,8 @@ func (ts *tunnelListener) closeAll() {
 	}
 }
 
-// deliver passes t to Accept, replacing the agent's previous tunnel. removed is the value of keysRemoved when t's
-// handshake began.
+// deliver passes t to Accept, replacing the agent's previous tunnel. keysRemovedAtStart is the value of keysRemoved
+// when t's handshake began.
 func (ts *tunnelListener) deliver(t *link.Tunnel, removed int64) {
 	ts.mu.Lock()
 	if ts.keysRemoved.Load() != removed { // The agent may have authenticated with the key that was just removed.

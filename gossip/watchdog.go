@@ -23,7 +23,7 @@ const (
 	watchdogMaxTicks = 10
 )
 
-// run returns true when check hangs, or false when ctx is done.
+// run calls the check function once per interval. It returns true when a call hangs, or false when ctx is done.
 func (w watchdog) run(ctx context.Context) bool {
 	tick := time.NewTicker(w.interval)
 	defer tick.Stop()
@@ -53,7 +53,7 @@ func (w watchdog) run(ctx context.Context) bool {
 	}
 }
 
-// startWatchdog runs w in the background, and marks the pool as wedged if it fires.
+// startWatchdog runs w in the background, and marks the pool as wedged (deadlocked) if it fires.
 func (p *Pool) startWatchdog(w watchdog) {
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stopWatchdog = cancel
