@@ -159,7 +159,7 @@ func (ms *memberTable) NotifyAlive(n *memberlist.Node) error {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	addr := nodeAddr(n).Addr()
-	party := fleet.Party(addr)
+	addrGroup := fleet.Party(addr)
 	if !ms.allowsAddr(addr) {
 		ms.rejections.outsideCIDRs.Add(1)
 		return errAddrNotAllowed
@@ -172,7 +172,7 @@ func (ms *memberTable) NotifyAlive(n *memberlist.Node) error {
 	case len(ms.byName)-ms.departed >= ms.MaxMembers:
 		ms.rejections.overMaxMembers.Add(1)
 		return errTooManyMembers
-	case ms.perAddr[party] >= ms.MaxMembersPerAddr:
+	case ms.perAddr[addrGroup] >= ms.MaxMembersPerAddr:
 		ms.rejections.overMaxPerAddr.Add(1)
 		return errTooManyMembersAtAddr
 	case old == nil && !ms.takeJoinToken(time.Now()):

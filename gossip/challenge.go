@@ -95,19 +95,19 @@ func awaitReply(ctx context.Context, answered <-chan struct{}, d time.Duration) 
 }
 
 // sendPacket sends a message over UDP. Errors are ignored, because callers expect packet loss.
-func (p *Pool) sendPacket(to *fleet.Member, msg message.Message) {
+func (p *Pool) sendPacket(receiver *fleet.Member, msg message.Message) {
 	if p.ctx.Err() == nil {
-		_ = p.memberlist.SendBestEffort(nodeOf(to), p.envelopes.Seal(to.ID, msg))
+		_ = p.memberlist.SendBestEffort(nodeOf(receiver), p.envelopes.Seal(receiver.ID, msg))
 	}
 }
 
 // answerChallenge echoes a challenge's nonce. It replies only to known members, and only at their known gossip address.
 // That includes members that are considered dead, which may be on the other side of a partition that has just healed.
-func (p *Pool) answerChallenge(m message.Message, answer message.Kind) {
+func (p *Pool) answerChallenge(m message.Message, replyKind message.Kind) {
 	asker, ok := p.members.find(m.Sender)
 	if ok && asker.Liveness != fleet.Left && len(m.Body) == nonceSize {
 		p.sendPacket(asker, message.Message{
-			Kind:   answer,
+			Kind:   replyKind,
 			Member: m.Sender,
 			Sender: p.id,
 			Body:   m.Body,

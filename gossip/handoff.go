@@ -41,19 +41,19 @@ func (p *Pool) onLeaveRequest(m message.Message) error {
 	if len(m.Body) < nonceSize {
 		return nil
 	}
-	from, known := p.members.find(m.Sender)
+	leaver, known := p.members.find(m.Sender)
 	injector, canInject := p.transport.(packetInjector)
 	if !known || !canInject {
 		return nil
 	}
-	answer, meta := slices.Clone(m.Body[:nonceSize]), slices.Clone(m.Body[nonceSize:])
-	last, err := decodeFinalMeta(from, meta)
+	nonce, meta := slices.Clone(m.Body[:nonceSize]), slices.Clone(m.Body[nonceSize:])
+	finalMeta, err := decodeFinalMeta(leaver, meta)
 	if err != nil {
 		return fmt.Errorf("leave of %s: %w", m.Sender, err)
 	}
-	p.members.applyFinalUpdate(last)
+	p.members.applyFinalUpdate(finalMeta)
 	if p.report().Health == fleet.Draining {
-		p.answerLeave(from, append(answer, leaveDeclined))
+		p.answerLeave(leaver, append(nonce, leaveDeclined))
 		return nil
 	}
 	if !p.handoffSlots.TryAcquire(1) {
@@ -61,38 +61,38 @@ func (p *Pool) onLeaveRequest(m message.Message) error {
 	}
 	if !p.inBackground(func() {
 		defer p.handoffSlots.Release(1)
-		p.finishLeave(injector, from, meta)
+		p.finishLeave(injector, leaver, meta)
 	}) {
 		p.handoffSlots.Release(1)
 		return nil
 	}
-	p.answerLeave(from, append(answer, leaveAgreed))
+	p.answerLeave(leaver, append(nonce, leaveAgreed))
 	return nil
 }
 
 // decodeFinalMeta decodes the metadata in a leave request, and checks that it describes a draining upstream.
-func decodeFinalMeta(from *fleet.Member, meta []byte) (last fleet.Member, err error) {
-	last, err = fleet.Decode(meta)
-	switch last.ID = from.ID; {
+func decodeFinalMeta(from *fleet.Member, meta []byte) (finalMeta fleet.Member, err error) {
+	finalMeta, err = fleet.Decode(meta)
+	switch finalMeta.ID = from.ID; {
 	case err != nil:
-		return last, err
-	case last.Role != fleet.RoleUpstream || from.Role != last.Role:
-		return last, errors.New("the member is not an upstream")
-	case last.Endpoint.Health != fleet.Draining:
-		return last, errors.New("the member is not draining")
+		return finalMeta, err
+	case finalMeta.Role != fleet.RoleUpstream || from.Role != finalMeta.Role:
+		return finalMeta, errors.New("the member is not an upstream")
+	case finalMeta.Endpoint.Health != fleet.Draining:
+		return finalMeta, errors.New("the member is not draining")
 	}
-	return last, nil
+	return finalMeta, nil
 }
 
-func (p *Pool) answerLeave(to *fleet.Member, body []byte) {
+func (p *Pool) answerLeave(leaver *fleet.Member, body []byte) {
 	p.inBackground(func() {
-		if err := p.send(to, message.Message{
+		if err := p.send(leaver, message.Message{
 			Kind:   message.LeaveAnswer,
-			Member: to.ID,
+			Member: leaver.ID,
 			Sender: p.id,
 			Body:   body,
 		}); err != nil && p.ctx.Err() == nil {
-			p.log.Debug("could not answer a leaving member", "id", to.ID, "err", err)
+			p.log.Debug("could not answer a leaving member", "id", leaver.ID, "err", err)
 		}
 	})
 }

@@ -37,13 +37,13 @@ func (r *keyRemovalLog) add(key Fingerprint, servers []*fleet.Member) {
 // refreshUninformed processes the acknowledgements that have arrived, and returns those of the liveServers that have
 // not yet acknowledged the removals. It forgets the acknowledgements of all other servers, so a server that was lost
 // and has returned is informed again.
-func (r *keyRemovalLog) refreshUninformed(alive []*fleet.Member) (uninformed []*fleet.Member) {
+func (r *keyRemovalLog) refreshUninformed(liveServers []*fleet.Member) (uninformed []*fleet.Member) {
 	for len(r.answers) > 0 {
 		r.informed[(<-r.answers).Member] = true
 	}
 	informed := r.informed
-	r.informed = make(map[uuid.UUID]bool, len(alive))
-	for _, m := range alive {
+	r.informed = make(map[uuid.UUID]bool, len(liveServers))
+	for _, m := range liveServers {
 		if informed[m.ID] {
 			r.informed[m.ID] = true
 		} else {

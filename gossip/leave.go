@@ -169,17 +169,17 @@ func (p *Pool) handOffLeave(ctx context.Context) bool {
 // requestHandoff asks m to finish this process's leave, retrying until m answers. It reports whether m agreed. A member
 // declines if it is leaving too.
 func (p *Pool) requestHandoff(ctx context.Context, m *fleet.Member) (agrees bool, err error) {
-	for wait := initialHandoffTimeout; ; wait *= 2 {
-		try, cancel := context.WithTimeout(ctx, wait)
+	for timeout := initialHandoffTimeout; ; timeout *= 2 {
+		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		answer, err := p.ask(try, m, message.Leave, p.delegate.NodeMeta(0))
+		answer, err := p.ask(attemptCtx, m, message.Leave, p.delegate.NodeMeta(0))
 		switch {
 		case err == nil && len(answer) > 0:
 			return answer[0] == leaveAgreed, nil
 		case ctx.Err() != nil || errors.Is(err, syscall.ECONNREFUSED):
 			return false, err
 		}
-		<-try.Done() // Wait out the timeout even after an early error, to pace the retries.
+		<-attemptCtx.Done() // Wait out the timeout even after an early error, to pace the retries.
 	}
 }
 

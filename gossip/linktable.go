@@ -88,17 +88,17 @@ func (l *linkTable) beginHandshake(conn net.Conn) bool {
 		return false
 	}
 	if len(l.handshakes) >= maxHandshakes {
-		oldest := 0
+		victim := 0
 		for i, h := range l.handshakes {
-			if perParty[h.party] > perParty[l.handshakes[oldest].party] {
-				oldest = i
+			if perParty[h.party] > perParty[l.handshakes[victim].party] {
+				victim = i
 			}
 		}
-		if perParty[l.handshakes[oldest].party] <= perParty[party] {
+		if perParty[l.handshakes[victim].party] <= perParty[party] {
 			return false
 		}
-		_ = l.handshakes[oldest].conn.Close()
-		l.handshakes = slices.Delete(l.handshakes, oldest, oldest+1)
+		_ = l.handshakes[victim].conn.Close()
+		l.handshakes = slices.Delete(l.handshakes, victim, victim+1)
 	}
 	l.handshakes = append(l.handshakes, handshake{conn, party})
 	return true

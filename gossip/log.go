@@ -28,8 +28,8 @@ var levelPrefixes = []struct {
 
 // newMemberlistLogger returns a logger for memberlist that forwards each line to slog, at the level given by the line's
 // prefix. isDraining reports whether a member has announced that it is leaving.
-func newMemberlistLogger(to *slog.Logger, limiter *logThrottle, isDraining func(name string) bool) *log.Logger {
-	return log.New(memberlistLogWriter{log: to, throttle: limiter, isDraining: isDraining}, "", 0)
+func newMemberlistLogger(logger *slog.Logger, limiter *logThrottle, isDraining func(name string) bool) *log.Logger {
+	return log.New(memberlistLogWriter{log: logger, throttle: limiter, isDraining: isDraining}, "", 0)
 }
 
 type memberlistLogWriter struct {
@@ -85,9 +85,9 @@ func newLogThrottle() *logThrottle { return &logThrottle{logthrottle.NewLines(lo
 
 // level returns the level at which to log a line with the given key. That is normalLevel, or DEBUG if such a line was
 // logged recently.
-func (t *logThrottle) level(key string, want slog.Level) slog.Level {
-	if want > slog.LevelDebug && !t.lines.Allow(key, time.Now()) {
+func (t *logThrottle) level(key string, normalLevel slog.Level) slog.Level {
+	if normalLevel > slog.LevelDebug && !t.lines.Allow(key, time.Now()) {
 		return slog.LevelDebug
 	}
-	return want
+	return normalLevel
 }

@@ -102,17 +102,17 @@ func (p *Pool) Heard(ctx context.Context) bool {
 	if m := p.missingReporter.Load(); m != nil && m.Liveness != fleet.Alive {
 		targets = append(targets, m)
 	}
-	var lost atomic.Bool
+	var anyUnanswered atomic.Bool
 	var pings sync.WaitGroup
 	for _, m := range targets {
 		pings.Go(func() {
 			if !p.Ping(ctx, m.ID, m.Gossip) {
-				lost.Store(true)
+				anyUnanswered.Store(true)
 			}
 		})
 	}
 	pings.Wait()
-	return !lost.Load()
+	return !anyUnanswered.Load()
 }
 
 // Receipts returns a channel of the receipts that EDS servers send for this process's announcements. If the reader

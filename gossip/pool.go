@@ -190,12 +190,12 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 	r := &rejoiner{
 		seeds:        seeds,
 		remembered:   opts.Remembered,
-		fleet:        opts.Fleet,
+		fleetName:    opts.Fleet,
 		loopbackOnly: opts.isLoopbackOnly(),
 		members:      p.members,
 		join:         p.join,
 		resolver:     newSeedResolver(lookup),
-		backoffs:     make(seedBackoffs),
+		seedBackoffs: make(seedBackoffs),
 		log:          opts.Logger,
 	}
 	p.wg.Go(func() {

@@ -41,7 +41,7 @@ type rejoiner struct {
 	seeds      []seed
 	remembered []netip.AddrPort
 	// The name of the fleet, for explaining why a join was rejected.
-	fleet        string
+	fleetName    string
 	loopbackOnly bool // See Options.isLoopbackOnly.
 
 	members  *memberTable
@@ -51,13 +51,13 @@ type rejoiner struct {
 
 	recovering bool // Set from the loss of an EDS server until the interval has grown back to normal.
 	// The number of shortened intervals between rounds so far. Each is twice as long as the one before.
-	backoffStep int
+	roundBackoffStep int
 	// The latest disruption that has been handled. A disruption is an event after which part of the pool may be
 	// unknown: the loss of a member, or the very first contact with one.
 	disruptedAt time.Time
 	// Delays for individual seeds, independent of the interval between rounds.
-	backoffs    seedBackoffs
-	lastOutcome map[string]string // The outcome that was logged for each seed in the previous round.
+	seedBackoffs seedBackoffs
+	lastOutcomes map[string]string // The outcome that was logged for each seed in the previous round.
 }
 
 // joinTarget is an address that the rejoiner will try to join.
@@ -72,7 +72,7 @@ func (r *rejoiner) run(ctx context.Context) {
 	for lookUp := true; ctx.Err() == nil; {
 		began := time.Now()
 		r.round(ctx, lookUp)
-		pause := r.advanceBackoff()
+		pause := r.advanceRoundBackoff()
 		lookUp = r.wait(ctx, began.Add(pause+rand.N(pause/2)))
 	}
 }
@@ -89,8 +89,8 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 			// loop.
 			return false
 		case <-r.members.serverLost:
-			r.recovering, r.backoffStep = true, 0
-			if soon := time.Now().Add(rand.N(r.advanceBackoff())); soon.Before(next) {
+			r.recovering, r.roundBackoffStep = true, 0
+			if soon := time.Now().Add(rand.N(r.advanceRoundBackoff())); soon.Before(next) {
 				next = soon
 			}
 		case <-time.After(time.Until(next)):
@@ -100,17 +100,17 @@ func (r *rejoiner) wait(ctx context.Context, next time.Time) (lookUp bool) {
 }
 
 // advanceRoundBackoff returns the time until the next round, and increases the backoff for the round after that.
-func (r *rejoiner) advanceBackoff() time.Duration {
+func (r *rejoiner) advanceRoundBackoff() time.Duration {
 	if r.members.countOthers() > 0 && !r.recovering {
-		r.backoffStep = 0
+		r.roundBackoffStep = 0
 		return rejoinInterval
 	}
 	limit := rejoinInterval
 	if r.recovering && r.members.countServers() == 0 {
 		limit = noServerRejoinInterval
 	}
-	pause := min(minRejoinInterval<<min(r.backoffStep, 10), limit)
-	r.backoffStep++
+	pause := min(minRejoinInterval<<min(r.roundBackoffStep, 10), limit)
+	r.roundBackoffStep++
 	r.recovering = r.recovering && pause < rejoinInterval
 	return min(max(pause, r.scaledInterval()), rejoinInterval)
 }
@@ -127,8 +127,8 @@ func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 	if lookUp {
 		r.startLookups(ctx)
 	}
-	outcome := make(map[string]string)
-	targets := r.targets(outcome)
+	outcomes := make(map[string]string)
+	targets := r.targets(outcomes)
 	errs := make([]error, len(targets))
 	var g errgroup.Group
 	g.SetLimit(maxConcurrentJoins)
@@ -145,10 +145,10 @@ func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 		return
 	}
 	for i, t := range targets {
-		r.logJoinResult(t, errs[i], outcome)
+		r.logJoinResult(t, errs[i], outcomes)
 	}
 	r.updateSeedBackoffs(targets, errs)
-	r.lastOutcome = outcome // A seed that was skipped in this round is logged afresh the next time.
+	r.lastOutcomes = outcomes // A seed that was skipped in this round is logged afresh the next time.
 }
 
 // updateSeedBackoffs backs off from seeds that are virtual addresses, such as a load balancer or NAT address. Joining
@@ -161,9 +161,9 @@ func (r *rejoiner) updateSeedBackoffs(targets []joinTarget, errs []error) {
 		switch {
 		case t.seed == "":
 		case errs[i] != nil || alive[t.addr] || r.members.countOthers() == 0:
-			delete(r.backoffs, t.addr)
+			delete(r.seedBackoffs, t.addr)
 		default:
-			r.backoffs.recordJoin(t.addr, time.Now(), r.disruptedAt, r.scaledInterval())
+			r.seedBackoffs.recordJoin(t.addr, time.Now(), r.disruptedAt, r.scaledInterval())
 		}
 	}
 }
@@ -171,14 +171,14 @@ func (r *rejoiner) updateSeedBackoffs(targets []joinTarget, errs []error) {
 // targets returns the addresses to join in this round: every seed that is neither a live member nor in backoff, a
 // sample of dead members and, until the first other member is found, a sample of remembered ones. It adds unusable
 // seeds to the outcomes map, as seedTargets describes.
-func (r *rejoiner) targets(outcome map[string]string) []joinTarget {
-	if lost := r.members.lastDisruption(); lost.After(r.disruptedAt) {
-		r.disruptedAt = lost
-		r.backoffs.expedite(lost, r.scaledInterval())
+func (r *rejoiner) targets(outcomes map[string]string) []joinTarget {
+	if latestDisruption := r.members.lastDisruption(); latestDisruption.After(r.disruptedAt) {
+		r.disruptedAt = latestDisruption
+		r.seedBackoffs.expedite(latestDisruption, r.scaledInterval())
 	}
 	now := time.Now()
-	targets := slices.DeleteFunc(r.seedTargets(outcome), func(t joinTarget) bool {
-		return !r.backoffs.isDue(t.addr, now)
+	targets := slices.DeleteFunc(r.seedTargets(outcomes), func(t joinTarget) bool {
+		return !r.seedBackoffs.isDue(t.addr, now)
 	})
 	alive, dead := r.members.addresses()
 	for _, a := range sample(dead, deadPerRound) {
@@ -192,14 +192,14 @@ func (r *rejoiner) targets(outcome map[string]string) []joinTarget {
 			targets = append(targets, joinTarget{addr: a})
 		}
 	}
-	missing := targets[:0]
+	toJoin := targets[:0]
 	for _, t := range targets {
 		if !alive[t.addr] {
 			alive[t.addr] = true // This prevents duplicates.
-			missing = append(missing, t)
+			toJoin = append(toJoin, t)
 		}
 	}
-	return missing
+	return toJoin
 }
 
 // startLookups starts resolving the seeds' host names. If a result changes, the next round starts early.
@@ -213,27 +213,27 @@ func (r *rejoiner) startLookups(ctx context.Context) {
 
 // seedTargets returns the addresses of all seeds, as far as they have been resolved. If a seed cannot be used, it logs
 // the reason and stores it in the outcomes map, so that the next round can recognize a repeat.
-func (r *rejoiner) seedTargets(outcome map[string]string) []joinTarget {
+func (r *rejoiner) seedTargets(outcomes map[string]string) []joinTarget {
 	var targets []joinTarget
 	for _, s := range r.seeds {
 		if s.host == "" {
 			targets = append(targets, joinTarget{addr: s.addr, seed: s.text})
 			continue
 		}
-		known := r.resolver.result(s.host)
+		lookup := r.resolver.result(s.host)
 		switch {
-		case known.err != nil:
+		case lookup.err != nil:
 			r.logSeedOutcome(s.text, slog.LevelWarn,
-				"its name cannot be resolved: "+rootCause(known.err.Error()), outcome)
-		case !known.completed && time.Since(known.startedAt) > slowLookupThreshold:
-			r.logSeedOutcome(s.text, slog.LevelWarn, "no nameserver has answered yet", outcome)
+				"its name cannot be resolved: "+rootCause(lookup.err.Error()), outcomes)
+		case !lookup.completed && time.Since(lookup.startedAt) > slowLookupThreshold:
+			r.logSeedOutcome(s.text, slog.LevelWarn, "no nameserver has answered yet", outcomes)
 		}
-		for _, addr := range known.addrs {
+		for _, addr := range lookup.addrs {
 			t := joinTarget{addr: netip.AddrPortFrom(addr.Unmap(), s.addr.Port()), seed: s.text}
 			if r.loopbackOnly && isRemoteAddr(t.addr) {
 				r.logSeedOutcome(t.String(), slog.LevelWarn,
 					"it is on another machine, which cannot reach this member's loopback address: "+
-						"start this process with an address that the seed can reach", outcome)
+						"start this process with an address that the seed can reach", outcomes)
 				continue
 			}
 			targets = append(targets, t)

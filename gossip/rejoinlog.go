@@ -11,24 +11,24 @@ import (
 //
 // The outcomes map collects the result for each seed (a configured address to join through) in this round of attempts,
 // so that the next round can recognize repeats.
-func (r *rejoiner) logJoinResult(t joinTarget, err error, outcome map[string]string) {
+func (r *rejoiner) logJoinResult(t joinTarget, err error, outcomes map[string]string) {
 	switch {
 	case err != nil:
-		why, denied := explainJoinError(err, r.fleet)
+		why, denied := explainJoinError(err, r.fleetName)
 		switch {
 		case t.seed != "":
-			r.logSeedOutcome(t.String(), slog.LevelWarn, why, outcome)
+			r.logSeedOutcome(t.String(), slog.LevelWarn, why, outcomes)
 		case denied && len(r.remembered) > 0:
-			r.logSeedOutcome("remembered members", slog.LevelWarn, why, outcome)
+			r.logSeedOutcome("remembered members", slog.LevelWarn, why, outcomes)
 		default:
 			r.log.Debug("member still not reachable", "gossip", t.addr, "reason", why)
 		}
 	case t.seed == "":
 		r.log.Info("joined a lost member again", "gossip", t.addr, "others", r.members.countOthers())
 	case r.members.countOthers() == 0:
-		r.logSeedOutcome(t.String(), slog.LevelInfo, "it is this process itself", outcome)
+		r.logSeedOutcome(t.String(), slog.LevelInfo, "it is this process itself", outcomes)
 	default:
-		r.logSeedOutcome(t.String(), slog.LevelInfo, outcomeJoined, outcome)
+		r.logSeedOutcome(t.String(), slog.LevelInfo, outcomeJoined, outcomes)
 	}
 }
 
@@ -44,11 +44,11 @@ const outcomeJoined = "" // The outcome of a successful join.
 
 // logSeedOutcome records and logs a seed's outcome. It logs at DEBUG if the outcome is the same as in the previous
 // round.
-func (r *rejoiner) logSeedOutcome(seed string, level slog.Level, why string, outcome map[string]string) {
-	if last, ok := r.lastOutcome[seed]; ok && last == why {
+func (r *rejoiner) logSeedOutcome(seed string, level slog.Level, why string, outcomes map[string]string) {
+	if last, ok := r.lastOutcomes[seed]; ok && last == why {
 		level = slog.LevelDebug
 	}
-	outcome[seed] = why
+	outcomes[seed] = why
 	if why == outcomeJoined {
 		r.log.Log(noContext, level, "joined the pool", "seed", seed, "others", r.members.countOthers())
 		return

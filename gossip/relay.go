@@ -64,15 +64,15 @@ func (p *Pool) onRelayRequest(m message.Message) {
 		return
 	}
 	asker, known := p.members.find(m.Sender)
-	subject, inPool := p.members.find(uuid.UUID(m.Body[nonceSize:]))
+	target, inPool := p.members.find(uuid.UUID(m.Body[nonceSize:]))
 	nonce := [nonceSize]byte(m.Body)
 	if !known || asker.Role != fleet.RoleEDS || asker.Liveness == fleet.Left || !inPool ||
-		subject.Liveness == fleet.Left || !p.relays.begin(nonce, asker.Gossip.Addr()) {
+		target.Liveness == fleet.Left || !p.relays.begin(nonce, asker.Gossip.Addr()) {
 		return
 	}
 	p.wg.Go(func() {
 		defer p.relays.end(nonce)
-		if p.Vouch(p.ctx, subject) {
+		if p.Vouch(p.ctx, target) {
 			p.sendPacket(asker, message.Message{
 				Kind:   message.RelayAck,
 				Member: asker.ID,

@@ -28,9 +28,9 @@ type seedBackoff struct {
 }
 
 // expedite reschedules every seed to a random time within maxDelay of the disruption, unless it is due sooner.
-func (b seedBackoffs) expedite(lostAt time.Time, maxDelay time.Duration) {
+func (b seedBackoffs) expedite(disruptedAt time.Time, maxDelay time.Duration) {
 	for addr, old := range b {
-		if next := lostAt.Add(rand.N(maxDelay)); next.Before(old.next) {
+		if next := disruptedAt.Add(rand.N(maxDelay)); next.Before(old.next) {
 			b[addr] = seedBackoff{next: next}
 		}
 	}
@@ -43,9 +43,9 @@ func (b seedBackoffs) isDue(addr netip.AddrPort, now time.Time) bool {
 
 // recordJoin schedules the next attempt after a successful join through addr. For the settlingPeriod after disruptedAt
 // the delay is random, and averages meanDelay. After that it doubles each time.
-func (b seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time, pause time.Duration) {
+func (b seedBackoffs) recordJoin(addr netip.AddrPort, now, disruptedAt time.Time, meanDelay time.Duration) {
 	if now.Sub(disruptedAt) < settlingPeriod {
-		b[addr] = seedBackoff{next: now.Add(rand.N(2 * pause))}
+		b[addr] = seedBackoff{next: now.Add(rand.N(2 * meanDelay))}
 		return
 	}
 	wait := backoff.Next(b[addr].delay, 2*rejoinInterval, maxSeedBackoff)

@@ -108,7 +108,7 @@ func (p *Pool) acceptTunnel(conn net.Conn) {
 		return
 	}
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	removed := p.tunnels.keysRemoved.Load()
+	keysRemovedAtStart := p.tunnels.keysRemoved.Load()
 	t, err := p.authenticateAgent(conn)
 	p.links.endHandshake(conn)
 	if err != nil {
@@ -117,7 +117,7 @@ func (p *Pool) acceptTunnel(conn net.Conn) {
 		return
 	}
 	_ = conn.SetDeadline(noDeadline)
-	p.tunnels.deliver(t, removed)
+	p.tunnels.deliver(t, keysRemovedAtStart)
 }
 
 // authenticateAgent is the server's side of the handshake. It verifies that the peer is an agent in the pool.
@@ -150,9 +150,9 @@ func (ts *tunnelListener) closeAll() {
 
 // deliver passes t to Accept, replacing the agent's previous tunnel. keysRemovedAtStart is the value of keysRemoved
 // when t's handshake began.
-func (ts *tunnelListener) deliver(t *link.Tunnel, removed int64) {
+func (ts *tunnelListener) deliver(t *link.Tunnel, keysRemovedAtStart int64) {
 	ts.mu.Lock()
-	if ts.keysRemoved.Load() != removed { // The agent may have authenticated with the key that was just removed.
+	if ts.keysRemoved.Load() != keysRemovedAtStart { // The agent may have authenticated with the key that was just removed.
 		ts.mu.Unlock()
 		_ = t.Close()
 		return
