@@ -15,14 +15,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/model"
 )
 
-// rumorsPerReplacement is the number of rumors that replacing one member causes: the old one drains, the old one
-// leaves, and the new one joins.
+// rumorsPerReplacement is the number of rumors (gossiped messages) that replacing one member causes: the old one
+// drains, the old one leaves, and the new one joins.
 const rumorsPerReplacement = 3
 
 type bench struct {
-	out   io.Writer
+	out io.Writer
+	// The numbers of members to simulate.
 	sizes []int
 	meta  int // Metadata size per member, in bytes.
+	// Members replaced per second.
 	churn float64
 }
 
@@ -65,6 +67,7 @@ func (b bench) options(profile gossip.Profile, n int) model.Options {
 	return o
 }
 
+// print writes two Markdown tables for a profile: how fast news spreads, and how much traffic one member sends.
 func (b bench) print(profile gossip.Profile) {
 	fmt.Fprintf(b.out, "\nProfile `%s`, median seconds until this share of members knows:\n\n", profile)
 	fmt.Fprintf(b.out, "| members | a change: 50 %% | 99 %% | all | a join: 99 %% | all | a crash: "+
