@@ -93,9 +93,9 @@ func (i Identity) dial(conn net.Conn, member uuid.UUID, preamble string) (*Conn,
 	return newConn(conn, member, key, transcript, labelServerFrames, labelMemberFrames)
 }
 
-// Accept performs the member's side of the handshake, after the caller has read the preamble from conn. known reports
-// whether an ID belongs to an EDS server in the pool. The caller must set a deadline on conn, and close it if Accept
-// fails.
+// Accept performs the member's side of the handshake, after the caller has read the preamble from conn. isKnownServer
+// reports whether an ID belongs to an EDS server in the pool. The caller must set a deadline on conn, and close it if
+// Accept fails.
 func (i Identity) Accept(conn net.Conn, known func(server uuid.UUID) bool) (*Conn, error) {
 	return i.accept(conn, known, Preamble)
 }
