@@ -69,8 +69,8 @@ func (i Identity) Dial(conn net.Conn, member uuid.UUID) (*Conn, error) {
 // dial performs the server's side of the handshake. The proofs cover the preamble, so a proof for a link is not valid
 // for a tunnel, and vice versa.
 func (i Identity) dial(conn net.Conn, member uuid.UUID, preamble string) (*Conn, error) {
-	fleet := sha256.Sum256([]byte(i.Fleet))
-	transcript := slices.Concat([]byte(preamble), i.ID[:], member[:], fleet[:], newNonce())
+	fleetHash := sha256.Sum256([]byte(i.Fleet))
+	transcript := slices.Concat([]byte(preamble), i.ID[:], member[:], fleetHash[:], newNonce())
 	if _, err := conn.Write(transcript); err != nil {
 		return nil, err
 	}
@@ -96,25 +96,25 @@ func (i Identity) dial(conn net.Conn, member uuid.UUID, preamble string) (*Conn,
 // Accept performs the member's side of the handshake, after the caller has read the preamble from conn. isKnownServer
 // reports whether an ID belongs to an EDS server in the pool. The caller must set a deadline on conn, and close it if
 // Accept fails.
-func (i Identity) Accept(conn net.Conn, known func(server uuid.UUID) bool) (*Conn, error) {
-	return i.accept(conn, known, Preamble)
+func (i Identity) Accept(conn net.Conn, isKnownServer func(server uuid.UUID) bool) (*Conn, error) {
+	return i.accept(conn, isKnownServer, Preamble)
 }
 
-func (i Identity) accept(conn net.Conn, known func(server uuid.UUID) bool, preamble string) (*Conn, error) {
+func (i Identity) accept(conn net.Conn, isKnownServer func(server uuid.UUID) bool, preamble string) (*Conn, error) {
 	transcript := append(make([]byte, 0, helloSize+nonceSize), preamble...)
 	transcript = transcript[:helloSize]
 	if _, err := io.ReadFull(conn, transcript[len(Preamble):]); err != nil {
 		return nil, fmt.Errorf("read the hello: %w", err)
 	}
 	rest := transcript[len(Preamble):]
-	server, member, fleet := uuid.UUID(rest[:idSize]),
+	server, member, fleetHash := uuid.UUID(rest[:idSize]),
 		uuid.UUID(rest[idSize:2*idSize]), [sha256.Size]byte(rest[2*idSize:])
 	switch {
-	case fleet != sha256.Sum256([]byte(i.Fleet)):
+	case fleetHash != sha256.Sum256([]byte(i.Fleet)):
 		return nil, ErrFleet
 	case member != i.ID:
 		return nil, ErrID
-	case !known(server):
+	case !isKnownServer(server):
 		return nil, ErrUnknownServer
 	}
 	nonce := newNonce()

@@ -42,8 +42,8 @@ func (i Identity) DialTunnel(conn net.Conn, member uuid.UUID) (*Tunnel, error) {
 
 // AcceptTunnel is like Accept, but for a tunnel. The member calls it on the connection that it opened, to verify the
 // EDS server.
-func (i Identity) AcceptTunnel(conn net.Conn, known func(server uuid.UUID) bool) (*Tunnel, error) {
-	c, err := i.accept(conn, known, TunnelPreamble)
+func (i Identity) AcceptTunnel(conn net.Conn, isKnownServer func(server uuid.UUID) bool) (*Tunnel, error) {
+	c, err := i.accept(conn, isKnownServer, TunnelPreamble)
 	return &Tunnel{Conn: c}, err
 }
 
