@@ -14,7 +14,8 @@ const (
 	compoundOverhead = 2   // Overhead per message in a compound packet.
 )
 
-// Cost is the traffic that one member sends in an idle pool, excluding IP, UDP and TCP headers.
+// Cost is the traffic that one member sends in an idle pool, excluding IP, UDP and TCP headers. It consists of the
+// failure detector's probes and of push/pulls, in which two members exchange their full member lists.
 type Cost struct {
 	Packets       float64 // Probe and ACK packets per second.
 	ProbeBytes    float64 // Probe and ACK bytes per second.
@@ -26,7 +27,7 @@ type Cost struct {
 	DeadSize  int // Size in bytes of a suspect or dead message.
 }
 
-// CostOf returns the cost for members that each have meta bytes of metadata.
+// CostOf returns the cost for members that each have metaSize bytes of metadata.
 func CostOf(o Options, meta int) Cost {
 	rate := 1 / o.Config.ProbeInterval.Seconds()
 	every := o.pushPullInterval().Seconds()

@@ -69,8 +69,7 @@ func (c *crashSim) scheduleFirstProbe(i int) {
 	c.schedule(c.views[i].roundStart+turn+c.Config.ProbeInterval, i, timerEvent, suspectedBy(i))
 }
 
-// onTimer handles a timer of member i: either its suspicion has expired (msg is the constant dead), or its probe has
-// failed.
+// onTimer handles a timer of member i: either its suspicion has expired (msg is deadRumor), or its probe has failed.
 func (c *crashSim) onTimer(i int, msg rumor) {
 	view := &c.views[i]
 	switch {

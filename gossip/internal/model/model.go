@@ -40,6 +40,8 @@ func Change(o Options) Times { return simulateSpread(o, 0) }
 // Join simulates the spread of a new member, which both that member and its seed gossip.
 func Join(o Options) Times { return simulateSpread(o, 0, 1) }
 
+// simulateSpread simulates one rumor (a gossiped message) that starts at the members with the given indexes. There is
+// no other rumor to tell it apart from, so it always has the number 0.
 func simulateSpread(o Options, origins ...int) Times {
 	p := newPool(o, o.Members)
 	knows := make([]bool, o.Members)

@@ -19,7 +19,7 @@ type rumor int32
 type pool struct {
 	Options
 	rand        *rand.Rand
-	alive       int // Members 0 to alive-1 are running. Messages to the others are lost.
+	alive       int // Members 0 to numAlive-1 are running. Messages to the others are lost.
 	retransmits int
 	now         time.Duration
 	queue       eventHeap
@@ -68,7 +68,7 @@ func (e *eventHeap) Pop() any {
 	return last
 }
 
-// newPool returns a simulation in which only the first alive members are running.
+// newPool returns a simulation in which only the first numAlive members are running.
 func newPool(o Options, alive int) *pool {
 	p := &pool{
 		Options:     o,
