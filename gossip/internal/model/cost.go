@@ -28,17 +28,17 @@ type Cost struct {
 }
 
 // CostOf returns the cost for members that each have metaSize bytes of metadata.
-func CostOf(o Options, meta int) Cost {
-	rate := 1 / o.Config.ProbeInterval.Seconds()
-	every := o.pushPullInterval().Seconds()
-	state := o.Members*(stateSize+meta) + headerSize + labelSize(o.Config)
+func CostOf(o Options, metaSize int) Cost {
+	probesPerSecond := 1 / o.Config.ProbeInterval.Seconds()
+	pushPullSeconds := o.pushPullInterval().Seconds()
+	state := o.Members*(stateSize+metaSize) + headerSize + labelSize(o.Config)
 	return Cost{
-		Packets:       2 * rate,
-		ProbeBytes:    rate * float64(pingSize+ackSize+2*labelSize(o.Config)),
-		PushPullEvery: every,
-		PushPullBytes: 2 * float64(state) / every,
+		Packets:       2 * probesPerSecond,
+		ProbeBytes:    probesPerSecond * float64(pingSize+ackSize+2*labelSize(o.Config)),
+		PushPullEvery: pushPullSeconds,
+		PushPullBytes: 2 * float64(state) / pushPullSeconds,
 		StateSize:     state,
-		AliveSize:     aliveSize + meta,
+		AliveSize:     aliveSize + metaSize,
 		DeadSize:      suspectSize,
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 // In a crash simulation, a rumor (a gossiped message) is either this constant, which says that the crashed member is
 // dead, or the index of a member that suspects it.
-const dead rumor = -1
+const deadRumor rumor = -1
 
 func suspectedBy(member int) rumor { return rumor(member) }
 
@@ -74,12 +74,12 @@ func (c *crashSim) onTimer(i int, msg rumor) {
 	view := &c.views[i]
 	switch {
 	case view.dead:
-	case msg != dead:
+	case msg != deadRumor:
 		view.roundStart += c.roundDuration()
 		c.schedule(view.roundStart+c.randDuration(c.roundDuration())+c.Config.ProbeInterval, i, timerEvent, msg)
 		c.deliver(i, msg)
 	case view.deadline == c.now:
-		c.deliver(i, dead)
+		c.deliver(i, deadRumor)
 	}
 }
 
@@ -89,7 +89,7 @@ func (c *crashSim) onRumor(i int, msg rumor) bool {
 	switch {
 	case view.dead:
 		return false
-	case msg == dead:
+	case msg == deadRumor:
 		view.dead = true
 		c.markInformed(i)
 		return true
@@ -100,7 +100,7 @@ func (c *crashSim) onRumor(i int, msg rumor) bool {
 	}
 	view.suspicions = append(view.suspicions, msg)
 	view.deadline = max(c.now, view.since+c.suspicionTimeout(len(view.suspicions)-1))
-	c.schedule(view.deadline, i, timerEvent, dead)
+	c.schedule(view.deadline, i, timerEvent, deadRumor)
 	return true
 }
 
@@ -117,11 +117,11 @@ func (c *crashSim) suspicionTimeout(confirmed int) time.Duration {
 // dead.
 func (c *crashSim) onPushPull(i, j int) {
 	suspects := func(m memberView) bool { return m.dead || len(m.suspicions) > 0 }
-	mine, theirs := suspects(c.views[i]), suspects(c.views[j])
-	if theirs {
+	iSuspects, jSuspects := suspects(c.views[i]), suspects(c.views[j])
+	if jSuspects {
 		c.deliver(i, suspectedBy(i))
 	}
-	if mine {
+	if iSuspects {
 		c.deliver(j, suspectedBy(j))
 	}
 }

@@ -46,12 +46,12 @@ func simulateSpread(o Options, origins ...int) Times {
 	p := newPool(o, o.Members)
 	knows := make([]bool, o.Members)
 	p.onRumor = func(i int, _ rumor) bool {
-		news := !knows[i]
-		if news {
+		isNew := !knows[i]
+		if isNew {
 			knows[i] = true
 			p.markInformed(i)
 		}
-		return news
+		return isNew
 	}
 	p.onPushPull = func(i, j int) {
 		if knows[i] != knows[j] {

@@ -19,7 +19,7 @@ type rumor int32
 type pool struct {
 	Options
 	rand        *rand.Rand
-	alive       int // Members 0 to numAlive-1 are running. Messages to the others are lost.
+	numAlive    int // Members 0 to numAlive-1 are running. Messages to the others are lost.
 	retransmits int
 	now         time.Duration
 	queue       eventHeap
@@ -69,15 +69,15 @@ func (e *eventHeap) Pop() any {
 }
 
 // newPool returns a simulation in which only the first numAlive members are running.
-func newPool(o Options, alive int) *pool {
+func newPool(o Options, numAlive int) *pool {
 	p := &pool{
 		Options:     o,
 		rand:        rand.New(rand.NewPCG(o.Seed, uint64(o.Members))),
-		alive:       alive,
+		numAlive:    numAlive,
 		retransmits: o.Retransmits(),
-		broadcasts:  make([]broadcast, alive),
+		broadcasts:  make([]broadcast, numAlive),
 	}
-	p.observer = p.rand.IntN(alive)
+	p.observer = p.rand.IntN(numAlive)
 	for i := range p.broadcasts {
 		p.broadcasts[i].phase = p.randDuration(o.Config.GossipInterval)
 		p.schedule(p.randDuration(o.pushPullInterval()), i, pushPullEvent, 0)
@@ -100,7 +100,7 @@ func (p *pool) schedule(t time.Duration, member int, k eventKind, msg rumor) {
 
 // run processes events until every member knows, or maxSimulatedTime has passed.
 func (p *pool) run() {
-	for len(p.informedAt) < p.alive && p.now < maxSimulatedTime {
+	for len(p.informedAt) < p.numAlive && p.now < maxSimulatedTime {
 		e := heap.Pop(&p.queue).(event)
 		p.now = e.at
 		switch i := int(e.member); e.kind {
@@ -108,7 +108,7 @@ func (p *pool) run() {
 			p.gossipTick(i)
 		case pushPullEvent:
 			p.schedule(p.now+p.pushPullInterval(), i, pushPullEvent, 0)
-			if j := p.rand.IntN(p.alive - 1); j < i {
+			if j := p.rand.IntN(p.numAlive - 1); j < i {
 				p.onPushPull(i, j)
 			} else {
 				p.onPushPull(i, j+1)
@@ -141,7 +141,7 @@ func (p *pool) gossipTick(i int) {
 			break
 		}
 		b.remaining--
-		if j < p.alive {
+		if j < p.numAlive {
 			p.deliver(j, b.rumor)
 		}
 	}
@@ -170,13 +170,13 @@ func (p *pool) markInformed(i int) {
 }
 
 func (p *pool) times() Times {
-	for len(p.informedAt) < p.alive {
+	for len(p.informedAt) < p.numAlive {
 		p.informedAt = append(p.informedAt, maxSimulatedTime)
 		if p.observedAt == 0 {
 			p.observedAt = maxSimulatedTime
 		}
 	}
-	percentile := func(percent int) time.Duration { return p.informedAt[(p.alive*percent+99)/100-1] }
+	percentile := func(percent int) time.Duration { return p.informedAt[(p.numAlive*percent+99)/100-1] }
 	return Times{
 		Half:     percentile(50),
 		P99:      percentile(99),
