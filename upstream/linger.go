@@ -23,9 +23,11 @@ type connTracker struct {
 	mu   sync.Mutex
 	open map[net.Conn]bool
 
+	// Signalled whenever a connection stops being tracked.
 	closed latest.Signal
 }
 
+// connKey is the context key for a function that records whether a connection's latest request is a health check.
 type connKey struct{}
 
 // trackConns installs hooks on srv that track its connections. Existing hooks are still called.

@@ -27,6 +27,7 @@ type clientSample struct {
 
 func countEnvoys(r fleet.Receipt) int { return r.Clients - r.Programs }
 
+// countGRPCClients returns the number of proxyless gRPC applications, which a receipt calls Programs.
 func countGRPCClients(r fleet.Receipt) int { return r.Programs }
 
 // appendSample adds a sample to one server's samples, dropping the oldest if there are too many.
@@ -86,8 +87,8 @@ func isActive(m *fleet.Member) bool {
 }
 
 // missingClients returns how many fewer clients the active EDS servers have now than all servers had when one of the
-// lost servers crashed. count selects the kind of client. It adds up only counts from the same point in time, so that a
-// client that moved between servers is not counted twice.
+// lost servers crashed. countClients selects the kind of client. It adds up only counts from the same point in time, so
+// that a client that moved between servers is not counted twice.
 func (l *receiptLedger) missingClients(s serverSet, count func(fleet.Receipt) int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()

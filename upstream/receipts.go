@@ -84,8 +84,8 @@ func (l *receiptLedger) record(r fleet.Receipt) {
 // the gossip key could fill the ledger with invented servers.
 const maxReceipts = 64
 
-// trim drops the receipts of servers that are not in members, if the ledger has reached maxReceipts. members must be
-// sorted by ID.
+// trim drops the receipts of servers that are not among the given members, if the ledger has reached maxReceipts. The
+// members must be sorted by ID.
 func (l *receiptLedger) trim(members []*fleet.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -139,7 +139,7 @@ type drainProgress struct {
 	changed     <-chan struct{} // Closed when the next receipt arrives.
 }
 
-// progress returns the state of the drain that started at began and was announced with the given revision.
+// progress returns the state of the drain that was announced with the given revision at startedAt.
 func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began time.Time) (progress drainProgress) {
 	s, now := classifyServers(members, began), time.Now()
 	progress.waitingFor, progress.clients, progress.changed = l.unconfirmed(s.active, revision)

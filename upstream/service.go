@@ -82,8 +82,8 @@ func parseRoutes(list []string) ([]fleet.Route, error) {
 // now returns the current time, truncated to the millisecond precision of the metadata.
 func now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
-// endpointAddr returns the address that clients should use. That is advertise if it is set, with the listener's port if
-// it has none, and otherwise the listener's address.
+// endpointAddr returns the address that clients should use. That is advertisedAddr if it is set, with the listener's
+// port if it has none, and otherwise the listener's address.
 func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error) {
 	bound, err := listenAddr(ln)
 	if err != nil {

@@ -9,10 +9,11 @@ import (
 )
 
 const (
-	// upgradedPollInterval is how often wait checks for closed connections.
+	// upgradedPollInterval is how often upgradedConns.wait checks for closed connections.
 	upgradedPollInterval = 20 * time.Millisecond
 
-	// minPruneThreshold is the smallest number of tracked connections above which add prunes the closed ones.
+	// minPruneThreshold is the smallest number of tracked connections above which upgradedConns.add prunes the closed
+	// ones.
 	minPruneThreshold = 64
 )
 
