@@ -27,11 +27,11 @@ type drainTracker struct {
 // account for the requests that those Envoys may have in flight.
 func (d *drainTracker) refreshProgress(members []*fleet.Member) drainProgress {
 	progress := d.receiptLedger.progress(members, d.revision, d.began)
-	due := d.failoverDeadline(members)
-	if d.reannounce == nil || !due.After(d.announcedAt) {
+	failoverDone := d.failoverDeadline(members)
+	if d.reannounce == nil || !failoverDone.After(d.announcedAt) {
 		return progress
 	}
-	if now := time.Now(); !now.Before(due) {
+	if now := time.Now(); !now.Before(failoverDone) {
 		if revision, err := d.reannounce(); err == nil { // After an error, the next call retries.
 			d.revision, d.announcedAt = revision, now
 			return d.receiptLedger.progress(members, d.revision, d.began)

@@ -34,29 +34,29 @@ func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opt
 //     on loopback
 //   - the source address that this machine uses to reach addr
 func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (netip.AddrPort, error) {
-	toEndpoint, err := sourceAddrFor(ctx, addr)
-	if err == nil && (toEndpoint.Addr() == addr.Addr().Unmap() || toEndpoint.Addr().IsLoopback()) {
-		return toEndpoint, nil
+	endpointSource, err := sourceAddrFor(ctx, addr)
+	if err == nil && (endpointSource.Addr() == addr.Addr().Unmap() || endpointSource.Addr().IsLoopback()) {
+		return endpointSource, nil
 	}
-	var local netip.AddrPort
+	var loopbackSource netip.AddrPort
 	for _, seed := range seeds {
-		to, ok := gossip.SeedAddr(seed)
+		seedAddr, ok := gossip.SeedAddr(seed)
 		if !ok {
 			continue
 		}
-		source, err := sourceAddrFor(ctx, to)
+		source, err := sourceAddrFor(ctx, seedAddr)
 		switch {
 		case err != nil:
 		case source.Addr().IsLoopback():
-			local = source
+			loopbackSource = source
 		default:
 			return source, nil
 		}
 	}
-	if local.IsValid() {
-		return local, nil
+	if loopbackSource.IsValid() {
+		return loopbackSource, nil
 	}
-	return toEndpoint, err
+	return endpointSource, err
 }
 
 // CheckEndpoint validates the announcement that [RegisterEndpoint] would make with the same arguments, without

@@ -37,12 +37,12 @@ func trackConns(srv *http.Server) *connTracker {
 	srv.ConnState = func(conn net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew:
-			c.set(conn, true)
+			c.setTracked(conn, true)
 		case http.StateHijacked:
 			c.upgraded.add(conn)
-			c.set(conn, false)
+			c.setTracked(conn, false)
 		case http.StateClosed:
-			c.set(conn, false)
+			c.setTracked(conn, false)
 		default:
 		}
 		if connState != nil {
@@ -50,7 +50,7 @@ func trackConns(srv *http.Server) *connTracker {
 		}
 	}
 	srv.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
-		ctx = context.WithValue(ctx, connKey{}, func(isHealthCheck bool) { c.set(conn, !isHealthCheck) })
+		ctx = context.WithValue(ctx, connKey{}, func(isHealthCheck bool) { c.setTracked(conn, !isHealthCheck) })
 		if connContext != nil {
 			ctx = connContext(ctx, conn)
 		}
@@ -59,10 +59,10 @@ func trackConns(srv *http.Server) *connTracker {
 	return c
 }
 
-func (c *connTracker) set(conn net.Conn, open bool) {
+func (c *connTracker) setTracked(conn net.Conn, tracked bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if open {
+	if tracked {
 		c.open[conn] = true
 		return
 	}

@@ -89,28 +89,28 @@ func isActive(m *fleet.Member) bool {
 // missingClients returns how many fewer clients the active EDS servers have now than all servers had when one of the
 // lost servers crashed. countClients selects the kind of client. It adds up only counts from the same point in time, so
 // that a client that moved between servers is not counted twice.
-func (l *receiptLedger) missingClients(s serverSet, count func(fleet.Receipt) int) int {
+func (l *receiptLedger) missingClients(s serverSet, countClients func(fleet.Receipt) int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := 0
+	missing := 0
 	for _, lost := range s.lost {
 		crashedAt, n := l.estimateCrashTime(lost, s), 0
 		for _, other := range s.lost {
 			if !l.estimateCrashTime(other, s).Before(crashedAt) {
-				n += count(l.sampleAt(other.id, crashedAt))
+				n += countClients(l.sampleAt(other.id, crashedAt))
 			}
 		}
 		for _, id := range s.active {
-			n += count(l.sampleAt(id, crashedAt))
+			n += countClients(l.sampleAt(id, crashedAt))
 		}
-		before = max(before, n)
+		missing = max(missing, n)
 	}
 	for _, id := range s.active {
 		if r := l.receipts[id]; r.State == fleet.ReceiptGone {
-			before -= count(r)
+			missing -= countClients(r)
 		}
 	}
-	return max(before, 0)
+	return max(missing, 0)
 }
 
 // maxDetectionDelay is how long gossip may take to detect a crash.

@@ -140,28 +140,28 @@ type drainProgress struct {
 }
 
 // progress returns the state of the drain that was announced with the given revision at startedAt.
-func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, began time.Time) (progress drainProgress) {
-	s, now := classifyServers(members, began), time.Now()
-	progress.waitingFor, progress.clients, progress.changed = l.unconfirmed(s.active, revision)
-	if now.Before(s.fastFailoverBy) {
+func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, startedAt time.Time) (progress drainProgress) {
+	servers, now := classifyServers(members, startedAt), time.Now()
+	progress.waitingFor, progress.clients, progress.changed = l.unconfirmed(servers.active, revision)
+	if now.Before(servers.fastFailoverBy) {
 		progress.waitingFor = append(progress.waitingFor,
 			"an EDS server was lost, and its Envoys have yet to find another")
 	}
 	if len(progress.waitingFor) > 0 {
 		return progress
 	}
-	if n := l.missingClients(s, countEnvoys); n > 0 {
+	if n := l.missingClients(servers, countEnvoys); n > 0 {
 		why := fmt.Sprintf("an EDS server was lost, and %d of its Envoys have not reached another", n)
-		if progress.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(s.slowFailoverBy) {
+		if progress.unaccounted = fmt.Errorf("%w: %s", ErrNotDrained, why); now.Before(servers.slowFailoverBy) {
 			progress.waitingFor = append(progress.waitingFor, why)
 		}
 	}
 	// Do not wait for these. A gRPC client that has not failed over by now is not going to (see gRFC A71).
-	if n := l.missingClients(s, countGRPCClients); n > 0 {
+	if n := l.missingClients(servers, countGRPCClients); n > 0 {
 		progress.unaccounted = errors.Join(progress.unaccounted,
 			fmt.Errorf("%w: an EDS server was lost, and %d of its gRPC programs have not reached another and may "+
 				"still call this endpoint "+
-				"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.lostGRPCClients(s)))
+				"(it had %s): give them one DNS name for all EDS servers", ErrNotDrained, n, l.lostGRPCClients(servers)))
 	}
 	return progress
 }

@@ -49,12 +49,12 @@ type recoveryPolicy struct {
 }
 
 func (p *recoveryPolicy) onMissing(now time.Time) recoveryAction {
-	since := now.Sub(p.reannouncedAt)
+	sinceReannounce := now.Sub(p.reannouncedAt)
 	switch {
-	case p.reannouncedAt.IsZero() || since >= incidentWindow:
+	case p.reannouncedAt.IsZero() || sinceReannounce >= incidentWindow:
 		p.reannouncedAt = now
 		return actionReannounce
-	case since < reannounceGrace || now.Sub(p.rejoinedAt) < minRejoinInterval:
+	case sinceReannounce < reannounceGrace || now.Sub(p.rejoinedAt) < minRejoinInterval:
 		return actionWait
 	default:
 		p.reannouncedAt, p.rejoinedAt = time.Time{}, now
@@ -137,25 +137,25 @@ func (r *Registration) replacePool() error {
 	if r.closed {
 		return ErrClosed
 	}
-	before, old := r.member.Load(), r.pool.Load()
-	m := *before
+	oldMember, oldPool := r.member.Load(), r.pool.Load()
+	m := *oldMember
 	m.ID, m.Started = uuid.New(), now()
-	remembered := peersToRejoin(old)
+	remembered := peersToRejoin(oldPool)
 	if r.opts.gossip.Port() != 0 {
-		_ = old.Close() // The new pool needs the same port.
+		_ = oldPool.Close() // The new pool needs the same port.
 	}
 	// Store the ID before joining, because a server that learns it expects it in the next health check response.
 	r.member.Store(&m)
 	joined := m
 	pool, err := r.opts.startPool(&joined, remembered)
 	if err != nil {
-		r.member.Store(before)
+		r.member.Store(oldMember)
 		return err
 	}
 	r.ledger.clear()
 	r.member.Store(&joined)
 	r.pool.Store(pool)
-	return old.Close()
+	return oldPool.Close()
 }
 
 // peersToRejoin returns live members to join through. EDS servers come first, so that they learn the new ID by gossip

@@ -84,13 +84,13 @@ func now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
 // endpointAddr returns the address that clients should use. That is advertisedAddr if it is set, with the listener's
 // port if it has none, and otherwise the listener's address.
-func endpointAddr(ln net.Addr, advertise netip.AddrPort) (netip.AddrPort, error) {
+func endpointAddr(ln net.Addr, advertisedAddr netip.AddrPort) (netip.AddrPort, error) {
 	bound, err := listenAddr(ln)
 	if err != nil {
 		return netip.AddrPort{}, err
 	}
-	if advertise.IsValid() {
-		return netip.AddrPortFrom(advertise.Addr().Unmap(), cmp.Or(advertise.Port(), bound.Port())), nil
+	if advertisedAddr.IsValid() {
+		return netip.AddrPortFrom(advertisedAddr.Addr().Unmap(), cmp.Or(advertisedAddr.Port(), bound.Port())), nil
 	}
 	if bound.Addr().IsUnspecified() {
 		return netip.AddrPort{}, opterr.Errorf("listener on %s is on every interface: set %s to the address at "+
