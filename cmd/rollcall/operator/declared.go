@@ -41,7 +41,7 @@ func (d *declareFlags) add(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 }
 
-// addWrite adds the flags of the commands that change overrides (apply and import).
+// addWriteFlags adds the flags of the commands that change overrides (apply and import).
 func (d *declareFlags) addWrite(c *cobra.Command) {
 	d.add(c)
 	fs := c.Flags()

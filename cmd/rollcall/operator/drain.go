@@ -18,7 +18,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
-// selectorFlags select endpoints across all services, by zone, region, IP address, machine or tag.
+// selectorFlags select endpoints across all services, by zone, region, IP address, machine or tag. Together they form a
+// selector: a set of conditions that an endpoint must all meet. A drain by selector is stored as a single override,
+// which also covers endpoints that register later.
 type selectorFlags struct {
 	zone, region, ip, machine string
 	tags                      []string

@@ -88,6 +88,8 @@ func requireFingerprintArg(c *cobra.Command, args []string) error {
 	return nil
 }
 
+// newKeysCommand returns a subcommand of rollcall keys. The function call makes its request, given the command's
+// arguments and the member ids from --without.
 func newKeysCommand(
 	use, example, short string,
 	args cobra.PositionalArgs,
@@ -133,7 +135,7 @@ func newKeysCommand(
 	return c
 }
 
-// countMembersWithProblems counts the members that report a problem or did not respond, except those listed in without.
+// countMembersWithProblems counts the members that report a problem or did not respond, except those in exemptIDs.
 func countMembersWithProblems(k client.Keys, without []string) (n int) {
 	for _, p := range k.Problems {
 		if !slices.Contains(without, p.Member) {

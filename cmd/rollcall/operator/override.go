@@ -42,14 +42,15 @@ type overrideFlags struct {
 	waitFlags
 }
 
+// add adds the flags of addWriteFlags, with the usual help for --yes, and the flags for waiting.
 func (f *overrideFlags) add(c *cobra.Command, hasDuration bool) {
 	f.addWrite(c, hasDuration,
 		"skip the confirmation; required in scripts to take a service's last endpoints out of service")
 	f.waitFlags.add(c)
 }
 
-// addWrite adds the flags that all override commands share. hasDuration adds --for, and yesUsage is the help text of
-// --yes.
+// addWriteFlags adds the flags that all override commands share. withForFlag is set for commands that create an
+// override, which take its duration with --for. Commands that revoke one do not. yesUsage is the help text of --yes.
 func (f *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage string) {
 	f.remoteFlags.add(c)
 	f.addActor(c.Flags())
@@ -72,6 +73,7 @@ func (f *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage st
 	}
 }
 
+// addAheadFlag adds --ahead, with which an override can be set before its service or endpoint has registered.
 func (f *overrideFlags) addAhead(c *cobra.Command) {
 	c.Flags().BoolVar(&f.ahead, "ahead", false, "accept a service or ip:port that has not registered yet")
 }

@@ -70,7 +70,7 @@ func (r *remoteFlags) add(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("server", cobra.NoFileCompletions)
 }
 
-// addActor adds --actor, for commands that change something.
+// addActorFlag adds --actor, for commands that change something.
 func (r *remoteFlags) addActor(fs *pflag.FlagSet) {
 	fs.StringVar(&r.actor, "actor", os.Getenv("USER"), "your name, shown to other operators and in the audit log")
 	r.hasActorFlag = true
@@ -154,7 +154,7 @@ func readToken(path string) (string, error) {
 	return token, nil
 }
 
-// print writes document as JSON or YAML, or calls table, depending on --output.
+// print writes document as JSON or YAML, or calls printTable, depending on --output.
 func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w io.Writer, now time.Time) error) error {
 	switch r.output {
 	case "json":

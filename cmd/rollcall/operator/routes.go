@@ -20,6 +20,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
+// newRoutes returns the command that lists routes. A route maps a host name and a path prefix to a service. Services
+// claim routes for themselves, and an operator can override those claims with the commands of newRoute.
 func newRoutes() *cobra.Command {
 	c := newListCommand(new(remoteFlags), "routes", "List which service handles each host and path",
 		"  rollcall routes\n  rollcall routes -o json | jq '.conflicts'",
@@ -50,6 +52,7 @@ for themselves. "rollcall routes" lists both kinds.`,
 	return c
 }
 
+// routeYesFlagHelp is the help text of --yes in the commands that change a route.
 const routeYesUsage = "skip the confirmation before leaving a route without a service"
 
 func newRouteSet() *cobra.Command {
@@ -111,6 +114,7 @@ func parseShares(args []string) (map[string]uint32, error) {
 	return services, nil
 }
 
+// setRoute creates or replaces the override that sends r's requests to the given services, by weight.
 func (f *overrideFlags) setRoute(
 	ctx context.Context,
 	c *client.Client,
@@ -148,7 +152,8 @@ func (f *overrideFlags) setRoute(
 	})
 }
 
-// requireServiceUnlessAhead returns an error for an unknown service, unless --ahead was given.
+// requireServiceUnlessAhead returns an error for an unknown service, which is probably a typo. With --ahead, the user
+// says that the override is being set ahead of the service's first registration, so any name is accepted.
 func (f *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client.Client, service string) error {
 	if f.ahead {
 		return nil
@@ -160,8 +165,9 @@ func (f *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client
 	return err
 }
 
-// replacementTerms returns the terms for an override that replaces previous, which may be nil. The expiry and the
-// reason default to those of previous, and the write fails if another operator has changed it in the meantime.
+// replacementTerms returns the terms of a write (its expiry, reason and If-Match precondition) for an override that
+// replaces previous, which may be nil. The expiry and the reason default to those of the previous override, and the
+// write fails if another operator has changed it in the meantime.
 func (f *overrideFlags) replacementTerms(
 	ctx context.Context,
 	c *client.Client,
@@ -186,7 +192,8 @@ func (f *overrideFlags) replacementTerms(
 
 // findRouteOverride returns the override for a route, or nil if there is none.
 func findRouteOverride(ctx context.Context, c *client.Client, r fleet.Route) (*client.Override, error) {
-	resp, err := c.Overrides(ctx, "") // GET /routes would show a new override only a moment later.
+	// Read the overrides instead of GET /routes, because the routing table lags slightly behind a new override.
+	resp, err := c.Overrides(ctx, "")
 	if err != nil {
 		return nil, err
 	}
