@@ -46,14 +46,14 @@ func (filter addrFilter) matches(addr netip.AddrPort) bool {
 func (filter addrFilter) selector() client.Selector { return client.Selector{"ip": filter.ip.String()} }
 
 // matchingAddrs returns the sorted, distinct addresses of the endpoints that match the filter.
-func (filter addrFilter) matchingAddrs(hosts []client.Host) (names []string) {
+func (filter addrFilter) matchingAddrs(hosts []client.Host) (addrs []string) {
 	for _, h := range hosts {
 		if filter.matches(h.Addr()) {
-			names = append(names, h.Addr().String())
+			addrs = append(addrs, h.Addr().String())
 		}
 	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	slices.Sort(addrs)
+	return slices.Compact(addrs)
 }
 
 // endpointsAt returns the addresses of the service's endpoints that match filter, or an error if there are none.
@@ -62,12 +62,12 @@ func endpointsAt(ctx context.Context, c *client.Client, service string, filter a
 	if err != nil {
 		return nil, err
 	}
-	names := filter.matchingAddrs(resp.Value.Hosts)
-	if len(names) == 0 {
+	addrs := filter.matchingAddrs(resp.Value.Hosts)
+	if len(addrs) == 0 {
 		return nil, cli.NotFound(fmt.Errorf("no endpoint of service %q is at %s: %s",
 			service, filter, suggestEndpoints(filter.String(), resp.Value.Hosts)))
 	}
-	return names, nil
+	return addrs, nil
 }
 
 // drainAt drains the endpoints that match filter, whichever service they belong to.
@@ -80,21 +80,21 @@ func (f *overrideFlags) drainAt(ctx context.Context, c *client.Client, out io.Wr
 	if err != nil {
 		return err
 	}
-	var names []string
+	var services []string
 	for name, s := range resp.Value {
 		if len(filter.matchingAddrs(s.Hosts)) > 0 {
-			names = append(names, name)
+			services = append(services, name)
 		}
 	}
-	slices.Sort(names)
-	switch len(names) {
+	slices.Sort(services)
+	switch len(services) {
 	case 0:
 		return cli.NotFound(fmt.Errorf("no service has an endpoint at %s: rollcall hosts lists them", filter))
 	case 1:
-		return f.overrideEndpoint(ctx, c, out, names[0], filter.String(), client.Change{"state": client.Drain})
+		return f.overrideEndpoint(ctx, c, out, services[0], filter.String(), client.Change{"state": client.Drain})
 	default:
 		return cli.Usage(fmt.Errorf("%s is an endpoint of several services: name one of %s before it",
-			filter, strings.Join(names, ", ")))
+			filter, strings.Join(services, ", ")))
 	}
 }
 
@@ -110,7 +110,7 @@ func (f *overrideFlags) overrideEndpoints(
 	if f.terms.IfMatch != "" {
 		return cli.Usage(fmt.Errorf("--if-match applies to a single endpoint: name one of %s", strings.Join(names, ", ")))
 	}
-	var all []client.Answer[client.HostOverride]
+	var results []client.Answer[client.HostOverride]
 	_, _, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
 			if t.DryRun {
@@ -122,7 +122,7 @@ func (f *overrideFlags) overrideEndpoints(
 				if resp, err = c.PatchHost(ctx, service, name, change, t); err != nil {
 					return resp, fmt.Errorf("%s: %w", name, err)
 				}
-				all = append(all, resp)
+				results = append(results, resp)
 				if resp.Waited != nil && !resp.Waited.Acked {
 					unacked = resp.Waited
 				}
@@ -132,7 +132,7 @@ func (f *overrideFlags) overrideEndpoints(
 			}
 			return resp, nil
 		})
-	for _, resp := range all { // Print the successful writes even if a later one failed.
+	for _, resp := range results { // Print the successful writes even if a later one failed.
 		err = errors.Join(err, f.printHostOverride(out, resp))
 	}
 	return err

@@ -34,7 +34,7 @@ type declareFlags struct {
 
 func (d *declareFlags) add(c *cobra.Command) {
 	d.remoteFlags.add(c)
-	d.addActor(c.Flags())
+	d.addActorFlag(c.Flags())
 	c.Flags().StringVarP(&d.file, "file", "f", "", "YAML or JSON file with overrides; - for standard input")
 	cli.MarkPathFlag(c.Flags(), "file")
 	_ = c.MarkFlagFilename("file", "yaml", "yml", "json")
@@ -42,7 +42,7 @@ func (d *declareFlags) add(c *cobra.Command) {
 }
 
 // addWriteFlags adds the flags of the commands that change overrides (apply and import).
-func (d *declareFlags) addWrite(c *cobra.Command) {
+func (d *declareFlags) addWriteFlags(c *cobra.Command) {
 	d.add(c)
 	fs := c.Flags()
 	fs.StringVar(&d.terms.IfMatch, "if-match", "", "fail unless the ETag of your declared overrides still has this value")
@@ -78,7 +78,7 @@ applied and the exit code is 4. Use --force to overwrite their change.`,
 		}
 		return flags.apply(ctx, api, c.InOrStdin(), out)
 	})
-	flags.addWrite(c)
+	flags.addWriteFlags(c)
 	c.Flags().BoolVar(&force, "force", false, "overwrite and take ownership of other operators' overrides that "+
 		"conflict with the file")
 	return c
@@ -100,7 +100,7 @@ these overrides. Traffic is not affected.`,
 	c.RunE = flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, _ []string) error {
 		return flags.apply(ctx, api, c.InOrStdin(), out)
 	})
-	flags.addWrite(c)
+	flags.addWriteFlags(c)
 	return c
 }
 
@@ -148,11 +148,11 @@ Exit codes:
 		return nil
 	})
 	flags.add(c)
-	addOwner(c, &owner, "who would apply the file: a certificate name, a token name or an --actor (default you)")
+	addOwnerFlag(c, &owner, "who would apply the file: a certificate name, a token name or an --actor (default you)")
 	return c
 }
 
-func addOwner(c *cobra.Command, owner *string, usage string) {
+func addOwnerFlag(c *cobra.Command, owner *string, usage string) {
 	c.Flags().StringVar(owner, "owner", "", usage)
 	_ = c.RegisterFlagCompletionFunc("owner", cobra.NoFileCompletions)
 }
@@ -304,7 +304,7 @@ that process exits.`,
 		}),
 	}
 	flags.add(c)
-	addOwner(c, &owner, "export only this owner's overrides: a certificate name, a token name or an --actor (default "+
+	addOwnerFlag(c, &owner, "export only this owner's overrides: a certificate name, a token name or an --actor (default "+
 		"everyone's)")
 	return c
 }

@@ -173,7 +173,7 @@ func (f *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out
 	resp, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Selected], error) {
 			resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
-			if err == nil && t.DryRun && resp.Preview.Of == 0 && !f.ahead {
+			if err == nil && t.DryRun && resp.Preview.Of == 0 && !f.allowUnregistered {
 				return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; use --ahead to set the override in advance", s))
 			}
 			return resp, err

@@ -66,7 +66,7 @@ the command asks for confirmation if no other endpoint would be left.`,
 	}
 	flags.add(c)
 	flags.addAtFlag(c)
-	flags.addActor(c.Flags())
+	flags.addActorFlag(c.Flags())
 	c.Flags().BoolVar(&yes, "yes", false, "skip the confirmation before taking a service's last endpoints out of service")
 	_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 	return c

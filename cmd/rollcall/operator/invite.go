@@ -48,12 +48,12 @@ The role determines what the machine may do:
 					return err
 				}
 			}
-			applied, err := c.Invite(ctx, invite)
+			resp, err := c.Invite(ctx, invite)
 			if err != nil {
 				return err
 			}
-			return flags.print(out, applied.JSON, func(w io.Writer, now time.Time) error {
-				invitation := applied.Value
+			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
+				invitation := resp.Value
 				flags.warn(fmt.Sprintf("run this on the other machine, until %s; role %s, uses: %d",
 					invitation.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"),
 					invitation.Role, invitation.Uses))
@@ -74,6 +74,6 @@ The role determines what the machine may do:
 	fs.IntVar(&invite.Uses, "uses", 1, "how many machines may use the token")
 	fs.StringVar(&invite.From, "from", "", "IP address of the only machine that may use the token")
 	fs.BoolVar(&yes, "yes", false, "skip the confirmation before giving another machine the CA's key")
-	flags.addActor(fs)
+	flags.addActorFlag(fs)
 	return c
 }

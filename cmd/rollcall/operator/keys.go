@@ -129,21 +129,21 @@ func newKeysCommand(
 		c.Flags().StringSliceVar(&without, "without", nil, "id of a member that may be locked out; may be repeated; "+
 			"cannot be an EDS server that responds")
 		c.Flags().BoolVar(&yes, "yes", false, "confirm that the members in --without will be locked out")
-		flags.addActor(c.Flags())
+		flags.addActorFlag(c.Flags())
 		_ = c.RegisterFlagCompletionFunc("actor", cobra.NoFileCompletions)
 	}
 	return c
 }
 
 // countMembersWithProblems counts the members that report a problem or did not respond, except those in exemptIDs.
-func countMembersWithProblems(k client.Keys, without []string) (n int) {
+func countMembersWithProblems(k client.Keys, exemptIDs []string) (n int) {
 	for _, p := range k.Problems {
-		if !slices.Contains(without, p.Member) {
+		if !slices.Contains(exemptIDs, p.Member) {
 			n++
 		}
 	}
 	for _, id := range k.Silent {
-		if !slices.Contains(without, id) {
+		if !slices.Contains(exemptIDs, id) {
 			n++
 		}
 	}

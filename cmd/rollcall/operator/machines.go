@@ -76,7 +76,7 @@ comes back.`,
 		}),
 	}
 	flags.add(c)
-	flags.addActor(c.Flags())
+	flags.addActorFlag(c.Flags())
 	c.Flags().DurationVar(&wait, "wait", 2*time.Minute, "how long to wait for all members to get the new gossip key")
 	return c
 }
@@ -84,7 +84,7 @@ comes back.`,
 // rotateGossipKey waits until every member except those on the revoked machine has the new key. It then makes them
 // encrypt with that key, and removes all other keys.
 func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation, wait time.Duration) error {
-	deadline, key, without := time.Now().Add(wait), r.Key, []string(nil)
+	deadline, key, lockedOut := time.Now().Add(wait), r.Key, []string(nil)
 	for {
 		resp, err := c.Keys(ctx)
 		if err != nil {
@@ -95,14 +95,14 @@ func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation,
 			return err
 		}
 		missing := membersWithoutKey(resp.Value, key)
-		without = nil
+		lockedOut = nil
 		for _, m := range members.Value {
 			if m.Gossip.Addr().String() == r.Machine.Address && slices.Contains(missing, m.ID.String()) {
-				without = append(without, m.ID.String())
+				lockedOut = append(lockedOut, m.ID.String())
 			}
 		}
 		if missing = slices.DeleteFunc(missing, func(id string) bool {
-			return slices.Contains(without, id)
+			return slices.Contains(lockedOut, id)
 		}); len(missing) == 0 {
 			break
 		}
@@ -123,7 +123,7 @@ func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation,
 			return ctx.Err()
 		}
 	}
-	used, err := c.UseKey(ctx, key, without...)
+	used, err := c.UseKey(ctx, key, lockedOut...)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation,
 		if k.Fingerprint == key {
 			continue
 		}
-		if _, err := c.RemoveKey(ctx, k.Fingerprint, without...); err != nil {
+		if _, err := c.RemoveKey(ctx, k.Fingerprint, lockedOut...); err != nil {
 			return err
 		}
 	}

@@ -26,9 +26,9 @@ import (
 // precondition.
 type overrideFlags struct {
 	remoteFlags
-	terms    client.Terms
-	ahead    bool // Accept a service or address that has not registered yet.
-	revoking bool // The command removes a value instead of setting one.
+	terms             client.Terms
+	allowUnregistered bool // Accept a service or address that has not registered yet.
+	revoking          bool // The command removes a value instead of setting one.
 
 	dryRun bool // Show what would change without changing anything.
 	yes    bool // Skip the confirmation, even for a dangerous change.
@@ -43,20 +43,20 @@ type overrideFlags struct {
 }
 
 // add adds the flags of addWriteFlags, with the usual help for --yes, and the flags for waiting.
-func (f *overrideFlags) add(c *cobra.Command, hasDuration bool) {
-	f.addWrite(c, hasDuration,
+func (f *overrideFlags) add(c *cobra.Command, withForFlag bool) {
+	f.addWriteFlags(c, withForFlag,
 		"skip the confirmation; required in scripts to take a service's last endpoints out of service")
 	f.waitFlags.add(c)
 }
 
 // addWriteFlags adds the flags that all override commands share. withForFlag is set for commands that create an
 // override, which take its duration with --for. Commands that revoke one do not. yesUsage is the help text of --yes.
-func (f *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage string) {
+func (f *overrideFlags) addWriteFlags(c *cobra.Command, withForFlag bool, yesUsage string) {
 	f.remoteFlags.add(c)
-	f.addActor(c.Flags())
+	f.addActorFlag(c.Flags())
 	fs := c.Flags()
 	f.replaceVerb = "revokes"
-	if hasDuration {
+	if withForFlag {
 		f.replaceVerb = "replaces"
 		fs.StringVar(&f.terms.For, "for", "", "how long the override lasts, such as 90m, 12h, 7d or forever (default "+
 			"forever, or the expiry of the override being changed)")
@@ -74,8 +74,8 @@ func (f *overrideFlags) addWrite(c *cobra.Command, hasDuration bool, yesUsage st
 }
 
 // addAheadFlag adds --ahead, with which an override can be set before its service or endpoint has registered.
-func (f *overrideFlags) addAhead(c *cobra.Command) {
-	c.Flags().BoolVar(&f.ahead, "ahead", false, "accept a service or ip:port that has not registered yet")
+func (f *overrideFlags) addAheadFlag(c *cobra.Command) {
+	c.Flags().BoolVar(&f.allowUnregistered, "ahead", false, "accept a service or ip:port that has not registered yet")
 }
 
 // requestTerms returns the terms of the write, with --if-match quoted as the If-Match header requires.
@@ -121,7 +121,7 @@ func newStateCommand(state client.State, short, long, example string) (*cobra.Co
 		}),
 	}
 	flags.add(c, true)
-	flags.addAhead(c)
+	flags.addAheadFlag(c)
 	return c, flags
 }
 
@@ -158,7 +158,7 @@ shows the current weights.`,
 		}),
 	}
 	flags.add(c, true)
-	flags.addAhead(c)
+	flags.addAheadFlag(c)
 	return c
 }
 
@@ -184,7 +184,7 @@ func (f *overrideFlags) overrideEndpoint(
 	if err != nil {
 		return err
 	}
-	if !f.ahead {
+	if !f.allowUnregistered {
 		if err := requireEndpoint(ctx, c, service, name); err != nil {
 			if _, unknown := errors.AsType[cli.NotFoundError](err); unknown && !f.revoking {
 				err = fmt.Errorf("%w; use --ahead to set the override in advance", err)

@@ -35,12 +35,12 @@ func previewAndWrite[T any](
 		return resp, false, err
 	}
 	planned := *resp.Preview
-	table := func(w io.Writer, _ time.Time) error { return show.Preview(w, planned) }
+	printPreview := func(w io.Writer, _ time.Time) error { return show.Preview(w, planned) }
 	if flags.dryRun {
-		return resp, false, flags.print(out, resp.JSON, table)
+		return resp, false, flags.print(out, resp.JSON, printPreview)
 	}
 	if flags.alwaysPreview && flags.output == "table" {
-		if err := table(out, time.Time{}); err != nil {
+		if err := printPreview(out, time.Time{}); err != nil {
 			return resp, false, err
 		}
 	}

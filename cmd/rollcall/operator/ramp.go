@@ -58,7 +58,7 @@ func newRampAction(action, short string) *cobra.Command {
 		}),
 	}
 	flags.add(c)
-	flags.addActor(c.Flags())
+	flags.addActorFlag(c.Flags())
 	c.Flags().StringVar(&reason, "reason", "", "reason for the change, shown to other operators and in the audit log")
 	_ = c.RegisterFlagCompletionFunc("reason", cobra.NoFileCompletions)
 	return c

@@ -71,7 +71,7 @@ func (r *remoteFlags) add(c *cobra.Command) {
 }
 
 // addActorFlag adds --actor, for commands that change something.
-func (r *remoteFlags) addActor(fs *pflag.FlagSet) {
+func (r *remoteFlags) addActorFlag(fs *pflag.FlagSet) {
 	fs.StringVar(&r.actor, "actor", os.Getenv("USER"), "your name, shown to other operators and in the audit log")
 	r.hasActorFlag = true
 }
@@ -155,7 +155,7 @@ func readToken(path string) (string, error) {
 }
 
 // print writes document as JSON or YAML, or calls printTable, depending on --output.
-func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w io.Writer, now time.Time) error) error {
+func (r *remoteFlags) print(w io.Writer, document json.RawMessage, printTable func(w io.Writer, now time.Time) error) error {
 	switch r.output {
 	case "json":
 		b, err := json.MarshalIndent(document, "", "  ")
@@ -176,7 +176,7 @@ func (r *remoteFlags) print(w io.Writer, document json.RawMessage, table func(w 
 			width, _ := terminalSize(tty)
 			w = show.Terminal{Writer: w, Width: width, Colours: coloursEnabled()}
 		}
-		return table(w, time.Now())
+		return printTable(w, time.Now())
 	}
 }
 

@@ -53,7 +53,7 @@ for themselves. "rollcall routes" lists both kinds.`,
 }
 
 // routeYesFlagHelp is the help text of --yes in the commands that change a route.
-const routeYesUsage = "skip the confirmation before leaving a route without a service"
+const routeYesFlagHelp = "skip the confirmation before leaving a route without a service"
 
 func newRouteSet() *cobra.Command {
 	var flags overrideFlags
@@ -83,9 +83,9 @@ changes the route at the same time.`,
 			return flags.setRoute(ctx, c, out, r, services)
 		}),
 	}
-	flags.addWrite(c, true, routeYesUsage)
+	flags.addWriteFlags(c, true, routeYesFlagHelp)
 	flags.waitFlags.add(c)
-	flags.addAhead(c)
+	flags.addAheadFlag(c)
 	return c
 }
 
@@ -155,7 +155,7 @@ func (f *overrideFlags) setRoute(
 // requireServiceUnlessAhead returns an error for an unknown service, which is probably a typo. With --ahead, the user
 // says that the override is being set ahead of the service's first registration, so any name is accepted.
 func (f *overrideFlags) requireServiceUnlessAhead(ctx context.Context, c *client.Client, service string) error {
-	if f.ahead {
+	if f.allowUnregistered {
 		return nil
 	}
 	err := requireService(ctx, c, service)
@@ -174,7 +174,7 @@ func (f *overrideFlags) replacementTerms(
 	previous *client.Override,
 ) (client.Terms, error) {
 	terms := f.requestTerms()
-	terms.Ahead = f.ahead
+	terms.Ahead = f.allowUnregistered
 	if previous == nil {
 		terms.IfMatch = cmp.Or(terms.IfMatch, `"auto"`)
 		return terms, nil
@@ -231,7 +231,7 @@ func newRouteRemove() *cobra.Command {
 			return flags.printDone(out, r.String()+": route revoked")
 		}),
 	}
-	flags.addWrite(c, false, routeYesUsage)
+	flags.addWriteFlags(c, false, routeYesFlagHelp)
 	flags.waitFlags.add(c)
 	return c
 }

@@ -116,9 +116,9 @@ func newSetting(field string, values []string, short, long, example string) *cob
 			return flags.changeSetting(ctx, c, out, args[0], change)
 		}),
 	}
-	flags.addWrite(c, true, "skip the confirmation at a terminal")
+	flags.addWriteFlags(c, true, "skip the confirmation at a terminal")
 	flags.waitFlags.add(c)
-	flags.addAhead(c)
+	flags.addAheadFlag(c)
 	return c
 }
 
@@ -134,7 +134,7 @@ func (f *overrideFlags) changeSetting(
 	}
 	f.alwaysPreview = true
 	terms := f.requestTerms()
-	terms.Ahead = f.ahead
+	terms.Ahead = f.allowUnregistered
 	resp, applied, err := previewAndWrite(ctx, f, out, terms,
 		func(t client.Terms) (client.Answer[client.Service], error) {
 			return c.PatchService(ctx, service, change, t)

@@ -77,7 +77,7 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 		}),
 	}
 	flags.add(c, true)
-	flags.addAhead(c)
+	flags.addAheadFlag(c)
 	c.Flags().BoolVar(&overflow, "overflow", false, "send a group's share to the other groups while it has no "+
 		"endpoint in service")
 	c.Flags().StringSliceVar(&ramp, "ramp", nil, "change one group's share in steps, each given as SHARE/DURATION; "+

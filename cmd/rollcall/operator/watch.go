@@ -156,10 +156,10 @@ func (w *watcher) filterClientEvent(ctx context.Context, c client.Changed) (bool
 // filterRouteEvent reports whether an operator's route leads to the watched service, or may have done so before this
 // change. The event does not include the route's previous services, so it records the result for the next event.
 func (w *watcher) filterRouteEvent(c client.Changed) bool {
-	led, known := w.routes[c.Route]
-	_, leads := c.Services[w.service]
-	w.routes[c.Route] = leads
-	return leads || led || !known && c.Change == "changed"
+	wasToService, known := w.routes[c.Route]
+	_, isToService := c.Services[w.service]
+	w.routes[c.Route] = isToService
+	return isToService || wasToService || !known && c.Change == "changed"
 }
 
 // loadSubscribers asks the server which clients subscribe to the watched service. A client that has disconnected stays
