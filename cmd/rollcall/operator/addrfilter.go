@@ -113,6 +113,7 @@ func (f *overrideFlags) overrideEndpoints(
 	var results []client.Answer[client.HostOverride]
 	_, _, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (resp client.Answer[client.HostOverride], err error) {
+			// A single dry run can cover all the endpoints, but each needs its own write.
 			if t.DryRun {
 				t.Also = strings.Join(names[1:], ",")
 				return c.PatchHost(ctx, service, names[0], change, t)
@@ -166,6 +167,7 @@ func overridesAt(
 		}
 	}
 	for _, o := range all.Value {
+		// An override identifies its endpoint either by address or by process id.
 		addr, err := netip.ParseAddrPort(o.Host)
 		if err != nil {
 			addr = addrs[o.Host]

@@ -199,7 +199,7 @@ func (d *declareFlags) printPlan(out io.Writer, doc json.RawMessage, p client.Pr
 		if err := show.Plan(w, p); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintln(w, show.PlanSummary(*p.Plan, false))
+		_, err := fmt.Fprintln(w, show.PlanSummary(*p.Plan, false /* isApplied */))
 		return err
 	})
 }
@@ -242,7 +242,7 @@ func (d *declareFlags) apply(ctx context.Context, c *client.Client, stdin io.Rea
 	}
 	d.waitResult = resp.Waited
 	return d.print(out, resp.JSON, func(w io.Writer, _ time.Time) error {
-		_, err := fmt.Fprintln(w, show.PlanSummary(resp.Value.Plan, true))
+		_, err := fmt.Fprintln(w, show.PlanSummary(resp.Value.Plan, true /* isApplied */))
 		return err
 	})
 }

@@ -54,7 +54,7 @@ the command asks for confirmation if no other endpoint would be left.`,
 			// If this request fails, the next one reports why.
 			if resp, err := c.Service(ctx, args[0]); err == nil && !yes && isServedOnlyByGuard(resp.Value) {
 				if err := flags.confirm(ctx,
-					fmt.Sprintf("no endpoint of service %q would be served any more", args[0]), false); err != nil {
+					fmt.Sprintf("no endpoint of service %q would be served any more", args[0]), false /* requireYes */); err != nil {
 					return err
 				}
 			}

@@ -44,7 +44,7 @@ The role determines what the machine may do:
 			// Without --from there is nothing to confirm, because the server rejects the request.
 			if invite.Role == string(joinclient.EDS) && invite.From != "" && !yes {
 				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA and will be "+
-					"able to admit other machines", true); err != nil {
+					"able to admit other machines", true /* requireYes */); err != nil {
 					return err
 				}
 			}

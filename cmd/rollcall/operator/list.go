@@ -100,7 +100,7 @@ many Envoys have acknowledged its latest change, and any override.`,
 					return err
 				}
 				return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-					return show.Hosts(w, now, resp.Value, true)
+					return show.Hosts(w, now, resp.Value, true /* withService */)
 				})
 			}
 			resp, err := findService(ctx, c, args[0])
@@ -109,7 +109,7 @@ many Envoys have acknowledged its latest change, and any override.`,
 			}
 			only := map[string]client.Service{args[0]: resp.Value}
 			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-				return show.Hosts(w, now, only, false)
+				return show.Hosts(w, now, only, false /* withService */)
 			})
 		}),
 	}

@@ -95,6 +95,7 @@ func rotateGossipKey(ctx context.Context, c *client.Client, r client.Revocation,
 			return err
 		}
 		missing := membersWithoutKey(resp.Value, key)
+		// The members on the revoked machine will never get the new key, so do not wait for them.
 		lockedOut = nil
 		for _, m := range members.Value {
 			if m.Gossip.Addr().String() == r.Machine.Address && slices.Contains(missing, m.ID.String()) {

@@ -120,7 +120,7 @@ func newStateCommand(state client.State, short, long, example string) (*cobra.Co
 			return flags.overrideEndpoint(ctx, c, out, args[0], args[1], client.Change{"state": state})
 		}),
 	}
-	flags.add(c, true)
+	flags.add(c, true /* withForFlag */)
 	flags.addAheadFlag(c)
 	return c, flags
 }
@@ -157,7 +157,7 @@ shows the current weights.`,
 			return flags.overrideEndpoint(ctx, c, out, args[0], args[1], change)
 		}),
 	}
-	flags.add(c, true)
+	flags.add(c, true /* withForFlag */)
 	flags.addAheadFlag(c)
 	return c
 }
@@ -248,7 +248,7 @@ func explainConflict(ctx context.Context, err error, find func(context.Context) 
 	}
 	current, findErr := find(ctx)
 	if q, ok := errors.AsType[*client.Problem](findErr); ok && q.Status == http.StatusNotFound {
-		findErr = nil
+		findErr = nil // The override is gone, which the switch reports.
 	}
 	switch {
 	case findErr != nil:

@@ -66,12 +66,12 @@ func newManualListCommand(
 		Long:              long,
 		Example:           example,
 		Args:              cli.NArgs(2, -1),
-		ValidArgsFunction: flags.completeEndpoint(1 << 20),
+		ValidArgsFunction: flags.completeEndpoint(1 << 20), // Any number of endpoints.
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			return store(&flags, ctx, c, out, args[0], args[1:], probe)
 		}),
 	}
-	flags.add(c, true)
+	flags.add(c, true /* withForFlag */)
 	c.Flags().BoolVar(&probe, "probe", false,
 		"remove a listed endpoint while GET /healthz on its port fails (default serve it in any case)")
 	return c
@@ -143,7 +143,7 @@ func (f *overrideFlags) storeList(
 		f.warn("warning: " + client.Printable(text))
 	}
 	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-		return show.Hosts(w, now, map[string]client.Service{service: resp.Value}, false)
+		return show.Hosts(w, now, map[string]client.Service{service: resp.Value}, false /* withService */)
 	})
 }
 
@@ -156,7 +156,7 @@ func (f *overrideFlags) inheritListTerms(ctx context.Context, c *client.Client, 
 		return terms, err
 	}
 	for _, o := range overrides.Value {
-		if o.Host != "" {
+		if o.Host != "" { // Among a service's overrides, only the manual list has no host.
 			continue
 		}
 		if terms.For == "" {
@@ -240,6 +240,6 @@ Overrides of individual endpoints are not affected.`,
 			return flags.printDone(out, args[0]+": list revoked")
 		}),
 	}
-	flags.add(c, false)
+	flags.add(c, false /* withForFlag */)
 	return c
 }

@@ -48,6 +48,7 @@ func previewAndWrite[T any](
 		if message == "" {
 			message = "this changes " + describeTarget(planned)
 		}
+		// Someone who gave only an IP address may not expect it to affect several services.
 		if n := len(planned.Changes); flags.servicesImplied && n > 1 && !dangerous {
 			message, dangerous = fmt.Sprintf("%s, of %d services", message, n), true
 		}
@@ -74,7 +75,7 @@ func previewAndWrite[T any](
 // minEndpointsLeft returns the value for client.Terms.Keep, which is how many endpoints each affected service must
 // keep. It is 1, or 0 if the preview already leaves a service without endpoints.
 func minEndpointsLeft(p client.Preview) int {
-	if len(p.Changes) == 0 {
+	if len(p.Changes) == 0 { // The write affects a single service, which p itself describes.
 		return min(p.Served.After, 1)
 	}
 	minimum := 1
@@ -110,7 +111,7 @@ func describeRisk(p client.Preview) (message string, dangerous bool) {
 		return "less than half of the endpoints in service would be left: " + strings.Join(depleted, ", ") + more, true
 	case p.Served.Before > 0 && p.Served.After == 0:
 		return fmt.Sprintf("no endpoint of service %q would be served any more", p.Service), true
-	case len(p.Services.Before) > 0 && len(p.Services.After) == 0:
+	case len(p.Services.Before) > 0 && len(p.Services.After) == 0: // Only a write to a route sets these.
 		return fmt.Sprintf("no service would answer %s any more", p.Route), false
 	default:
 		return "", false

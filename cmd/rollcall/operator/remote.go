@@ -45,7 +45,7 @@ type remoteFlags struct {
 	// These are set by withClient.
 	warn func(text string) // Prints to standard error.
 	// Calls confirm with the command's standard input and error.
-	confirm func(ctx context.Context, what string, inScripts bool) error
+	confirm func(ctx context.Context, message string, requireYes bool) error
 }
 
 // outputFormats are the valid values of --output.
@@ -108,7 +108,7 @@ func (r *remoteFlags) newClient() (*client.Client, error) {
 func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 	tlsConfig, err := certs.Client(r.certs)
 	switch {
-	case !reload.Usable(err):
+	case !reload.Usable(err): // Some errors, such as one bad certificate in a CA file, only deserve a warning.
 		return nil, cli.Usage(err)
 	case err != nil && r.warn != nil:
 		r.warn(err.Error())
@@ -201,7 +201,7 @@ func (r *remoteFlags) withClient(
 		r.confirm = func(ctx context.Context, message string, requireYes bool) error {
 			return confirm(ctx, cmd.InOrStdin(), cmd.ErrOrStderr(), message, requireYes)
 		}
-		if err := cli.CheckFiles(warn, false, cmd.Flags()); err != nil {
+		if err := cli.CheckFiles(warn, false /* strict */, cmd.Flags()); err != nil {
 			return err
 		}
 		var once sync.Once

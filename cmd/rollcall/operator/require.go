@@ -22,6 +22,7 @@ func findService(ctx context.Context, c *client.Client, name string) (client.Ans
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusNotFound {
 		return resp, err
 	}
+	// A service with overrides exists even without endpoints, so its name is not a typo.
 	if overrides, e := c.Overrides(ctx, name); e != nil || len(overrides.Value) > 0 {
 		return resp, err
 	}

@@ -70,7 +70,7 @@ changes the route at the same time.`,
 		Example: `  rollcall route set shop.example.org shop
   rollcall route set shop.example.org/api shop=95 shop-next=5 --for 1h --reason canary`,
 		Args:              cli.NArgs(2, -1),
-		ValidArgsFunction: flags.completeRoute(false),
+		ValidArgsFunction: flags.completeRoute(false /* onlyOverrides */),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			r, err := fleet.ParseRoute(args[0])
 			if err != nil {
@@ -83,7 +83,7 @@ changes the route at the same time.`,
 			return flags.setRoute(ctx, c, out, r, services)
 		}),
 	}
-	flags.addWriteFlags(c, true, routeYesFlagHelp)
+	flags.addWriteFlags(c, true /* withForFlag */, routeYesFlagHelp)
 	flags.waitFlags.add(c)
 	flags.addAheadFlag(c)
 	return c
@@ -176,6 +176,7 @@ func (f *overrideFlags) replacementTerms(
 	terms := f.requestTerms()
 	terms.Ahead = f.allowUnregistered
 	if previous == nil {
+		// The ETag "auto" stands for "no override", so the write fails if another operator creates one first.
 		terms.IfMatch = cmp.Or(terms.IfMatch, `"auto"`)
 		return terms, nil
 	}
@@ -210,7 +211,7 @@ func newRouteRemove() *cobra.Command {
 		Short:             "Revoke an operator's route, so that services' own claims apply again",
 		Example:           "  rollcall route rm shop.example.org/api",
 		Args:              cli.NArgs(1, 1),
-		ValidArgsFunction: flags.completeRoute(true),
+		ValidArgsFunction: flags.completeRoute(true /* onlyOverrides */),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			r, err := fleet.ParseRoute(args[0])
 			if err != nil {
@@ -231,7 +232,7 @@ func newRouteRemove() *cobra.Command {
 			return flags.printDone(out, r.String()+": route revoked")
 		}),
 	}
-	flags.addWriteFlags(c, false, routeYesFlagHelp)
+	flags.addWriteFlags(c, false /* withForFlag */, routeYesFlagHelp)
 	flags.waitFlags.add(c)
 	return c
 }

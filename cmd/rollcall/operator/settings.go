@@ -116,7 +116,7 @@ func newSetting(field string, values []string, short, long, example string) *cob
 			return flags.changeSetting(ctx, c, out, args[0], change)
 		}),
 	}
-	flags.addWriteFlags(c, true, "skip the confirmation at a terminal")
+	flags.addWriteFlags(c, true /* withForFlag */, "skip the confirmation at a terminal")
 	flags.waitFlags.add(c)
 	flags.addAheadFlag(c)
 	return c

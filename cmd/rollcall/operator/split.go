@@ -76,7 +76,7 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 			return flags.setSplit(ctx, c, out, args[0], s)
 		}),
 	}
-	flags.add(c, true)
+	flags.add(c, true /* withForFlag */)
 	flags.addAheadFlag(c)
 	c.Flags().BoolVar(&overflow, "overflow", false, "send a group's share to the other groups while it has no "+
 		"endpoint in service")
@@ -111,7 +111,7 @@ func parseSplit(args []string) (client.Split, error) {
 		case group == "rest" && s.Rest != nil:
 			return s, errors.New("rest: is given twice")
 		case group == "rest" && text == "":
-			s.Rest = new(float64(-1))
+			s.Rest = new(float64(-1)) // A placeholder until the sum of the other shares is known.
 			continue
 		case err != nil || !(share >= 0 && share <= 100):
 			return s, fmt.Errorf("the share of %q is %q: want 0%% to 100%%", group, arg[i+1:])

@@ -89,7 +89,7 @@ func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) e
 	}
 	b.WriteByte('{')
 	for field, v := range yamlfile.Fields(n) {
-		if field != yamlfile.Resolve(n.Content[0]) {
+		if field != yamlfile.Resolve(n.Content[0]) { // A comma precedes every field but the first.
 			b.WriteByte(',')
 		}
 		b.Write(append(stringJSON(field.Value), ':'))
@@ -120,7 +120,7 @@ func stringJSON(s string) []byte {
 func (file *stateFile) lineOf(pointer string) int {
 	n, line := file.root, file.root.Line
 	for token := range strings.SplitSeq(strings.TrimPrefix(pointer, "/"), "/") {
-		token = strings.NewReplacer("~1", "/", "~0", "~").Replace(token)
+		token = strings.NewReplacer("~1", "/", "~0", "~").Replace(token) // The escapes of RFC 6901.
 		next := -1
 		switch n = yamlfile.Resolve(n); n.Kind {
 		case yaml.MappingNode:

@@ -35,7 +35,7 @@ selector.`,
 			return flags.undrain(ctx, c, out, args[0], args[1])
 		}),
 	}
-	flags.add(c, false)
+	flags.add(c, false /* withForFlag */)
 	flags.acceptSelectors(c, flags.undrainSelected,
 		func(ctx context.Context, c *client.Client, out io.Writer, filter addrFilter) error {
 			return flags.undrainAt(ctx, c, out, "", filter)
@@ -118,7 +118,7 @@ pass the same selector.`,
 			return flags.undo(ctx, c, out, args[0], args[1])
 		}),
 	}
-	flags.add(c, false)
+	flags.add(c, false /* withForFlag */)
 	c.Flags().BoolVar(&all, "all", false, "remove all overrides of the service")
 	flags.acceptSelectors(c, flags.undrainSelected,
 		func(ctx context.Context, c *client.Client, out io.Writer, filter addrFilter) error {

@@ -64,6 +64,7 @@ func (f *overrideFlags) withClient(
 		}
 		err := run(ctx, c, out, args)
 		if err == nil && f.replaced != nil {
+			// This turns "replaces" into "replaced", and "revokes" into "revoked".
 			err = f.printDone(out, strings.TrimSuffix(f.replaceVerb, "s")+"d: "+show.Override(time.Now(), f.replaced))
 		}
 		if err != nil || f.waitResult == nil {
