@@ -149,7 +149,8 @@ func joinFromEnvironment(c *cobra.Command) error {
 	return nil
 }
 
-// isLongRunning reports whether c will run until it is stopped.
+// isLongRunning reports whether c will run until it is stopped: it has the LongRunning annotation, and --check is not
+// set.
 func isLongRunning(c *cobra.Command) bool {
 	check := c.Flags().Lookup(checkFlag)
 	return c.Annotations["service"] != "" && (check == nil || check.Value.String() != "true")
