@@ -31,7 +31,7 @@ func (a *accessFlags) add(fs *pflag.FlagSet) {
 	a.insecure.Add(fs)
 	x, defaults := &a.access, eds.DefaultOptions().Access
 	cli.FileVar(fs, &x.Tokens, "http-tokens",
-		"file of bearer tokens for the HTTP port (see rollcall keygen token); reloaded when it changes", cli.Plain)
+		"file of bearer tokens for the HTTP port (see rollcall keygen token); reloaded when it changes", cli.NonSecret)
 	fs.StringSliceVar(&x.Registrars, "http-registrars", nil,
 		"SPIFFE IDs or common names of client certificates that may only register endpoints")
 	fs.StringSliceVar(&x.Operators, "http-operators",
@@ -46,7 +46,7 @@ func (a *accessFlags) add(fs *pflag.FlagSet) {
 	fs.IntVar(&x.Connections, "max-connections", defaults.Connections,
 		"maximum number of open connections per address, counted separately for --http and --xds")
 	cli.FileVar(fs, &x.Policy, "xds-policy", "YAML file that lists the services each Envoy may read, by "+
-		"certificate or node ID, such as envoy-1: [payments, users]; reloaded when it changes", cli.Plain)
+		"certificate or node ID, such as envoy-1: [payments, users]; reloaded when it changes", cli.NonSecret)
 	fs.IntVar(&x.Clients, "xds-max-clients", defaults.Clients, "maximum number of xDS streams and polling clients")
 	fs.IntVar(&x.Streams, "xds-max-streams", defaults.Streams,
 		"maximum number of streams per connection; additional ones wait")

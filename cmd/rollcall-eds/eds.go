@@ -122,7 +122,7 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 			"health check passes; limited to the fraction set by --guard")
 	cli.FileVar(fs, &opts.Notifications, "notify",
 		"YAML file that lists a webhook or Alertmanagers to notify of persistent problems (docs/notify.md); "+
-			"reloaded when it changes", cli.Plain)
+			"reloaded when it changes", cli.NonSecret)
 	fs.Lookup("notify").Value = notifyFile{fs.Lookup("notify").Value}
 	cli.ShutdownTimeoutVar(fs, &opts.ShutdownTimeout, defaults.ShutdownTimeout,
 		"maximum time to shut down, including finishing requests and leaving the gossip pool")

@@ -118,7 +118,7 @@ envoy fills.`,
 	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.StopTimeout, envoy.DefaultStopTimeout,
 		"how long Envoy has to exit between SIGTERM and SIGKILL")
 	cli.FileVar(c.Flags(), &r.opts.BootstrapFile, "bootstrap",
-		"use this bootstrap file instead of generating one from the flags", cli.Plain)
+		"use this bootstrap file instead of generating one from the flags", cli.NonSecret)
 	cli.ChoiceVar(c.Flags(), &r.opts.LogLevel, "log-level", envoy.DefaultLogLevel,
 		"Envoy's own log level: trace, debug, info, warning, error, critical or off", envoy.LogLevels()...)
 	return c

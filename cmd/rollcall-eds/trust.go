@@ -24,10 +24,10 @@ func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 		"network whose endpoints may be registered from another machine; repeatable")
 	cli.FileVar(fs, &e.values.ServiceKeys, "service-keys",
 		"file with the public keys of reserved services (see rollcall keygen service NAME); reloaded when it "+
-			"changes", cli.Plain)
+			"changes", cli.NonSecret)
 	cli.FileVar(fs, &e.values.RoutePolicy, "route-policy",
 		"YAML file that lists the hosts that services without a key may claim, such as shop: "+
-			"[shop.example.org, \"*.shop.example.org\"]; reloaded when it changes", cli.Plain)
+			"[shop.example.org, \"*.shop.example.org\"]; reloaded when it changes", cli.NonSecret)
 	fs.StringSliceVar(&e.values.Reserved, "reserved-names", nil,
 		"comma-separated names that services may not use, because your Envoys have static clusters with "+
 			"those names; xds_cluster is always reserved")

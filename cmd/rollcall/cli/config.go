@@ -17,7 +17,7 @@ const configFlag = "config"
 
 func addConfigFlag(fs *pflag.FlagSet) {
 	FileVar(fs, new(string), configFlag, "YAML file of flag values, such as data-dir: /var/lib/rollcall; the command "+
-		"line and the environment take precedence", Plain)
+		"line and the environment take precedence", NonSecret)
 	// This fails only for an unknown flag.
 	_ = fs.SetAnnotation(configFlag, cobra.BashCompFilenameExt, []string{"yaml", "yml"})
 }
@@ -96,15 +96,15 @@ func setFlagFromConfig(c *cobra.Command, name string, values []string) error {
 		}
 		return err
 	}
-	list, slice := f.Value.(pflag.SliceValue)
+	list, isList := f.Value.(pflag.SliceValue)
 	switch {
 	case values == nil:
 		return fmt.Errorf("%s has no value", name)
-	case len(values) != 1 && !slice && f.Value.Type() != "cidr" && f.Value.Type() != "stringToString":
+	case len(values) != 1 && !isList && f.Value.Type() != "cidr" && f.Value.Type() != "stringToString":
 		return fmt.Errorf("%s takes one value, not %d", name, len(values))
 	case f.Changed:
 		return nil
-	case slice && len(values) != 1: // A single value goes through Set, because it may be a comma-separated list.
+	case isList && len(values) != 1: // A single value goes through Set, because it may be a comma-separated list.
 		f.Changed = true
 		return list.Replace(values)
 	}

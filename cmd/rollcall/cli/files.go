@@ -18,7 +18,7 @@ type FileKind string
 const (
 	Secret      FileKind = "secret" // No other user should be able to read it.
 	Certificate FileKind = "certificate"
-	Plain       FileKind = "plain"
+	NonSecret   FileKind = "plain"
 )
 
 // File is a file that a flag refers to.
@@ -84,7 +84,7 @@ func Files(flags *pflag.FlagSet) (files []File) {
 			return
 		}
 		dir := f.Value.String()
-		for _, file := range []File{{"--" + f.Name, dir, Plain}, {"--" + f.Name, filepath.Join(dir, secret[0]), Secret}} {
+		for _, file := range []File{{"--" + f.Name, dir, NonSecret}, {"--" + f.Name, filepath.Join(dir, secret[0]), Secret}} {
 			if _, err := os.Stat(file.Path); err == nil {
 				files = append(files, file)
 			}
@@ -108,7 +108,7 @@ func flagPaths(v pflag.Value) []string {
 func appendWithDir(files []File, file File) []File {
 	files = append(files, file)
 	if dir := filepath.Dir(file.Path); !slices.ContainsFunc(files, func(f File) bool { return f.Path == dir }) {
-		files = append(files, File{file.Flag, dir, Plain})
+		files = append(files, File{file.Flag, dir, NonSecret})
 	}
 	return files
 }

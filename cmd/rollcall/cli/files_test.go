@@ -49,7 +49,7 @@ func TestWhatEverybodyCanWriteIsToldOfAndRefusedIfStrict(t *testing.T) {
 		}
 	}
 	must(errors.Join(os.WriteFile(policy, nil, 0o600), os.Mkdir(folder, 0o700), os.Mkdir(shared, 0o700), os.Chmod(shared, 0o777|os.ModeSticky)))
-	files := flagSet(t, map[string]FileKind{"xds-policy": Plain}, "--xds-policy", policy, "--data-dir", folder)
+	files := flagSet(t, map[string]FileKind{"xds-policy": NonSecret}, "--xds-policy", policy, "--data-dir", folder)
 	in := flagSet(t, nil, "--data-dir", shared)
 	said := 0
 	warn := func(string, ...any) { said++ }
@@ -76,7 +76,7 @@ func TestAFolderThatEverybodyCanWriteIsToldOf(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	files := flagSet(t, map[string]FileKind{"gossip-key-file": Secret, "eds-pub": Plain}, "--gossip-key-file", key, "--eds-pub", pub)
+	files := flagSet(t, map[string]FileKind{"gossip-key-file": Secret, "eds-pub": NonSecret}, "--gossip-key-file", key, "--eds-pub", pub)
 	for mode, open := range map[os.FileMode]bool{0o700: false, 0o755: false, 0o777: true, 0o777 | os.ModeSticky: false} {
 		if err := os.Chmod(dir, mode); err != nil {
 			t.Fatal(err)

@@ -89,11 +89,11 @@ func differsFromSaved(f *pflag.Flag, saved []string) bool {
 	if f == nil || !f.Changed || f.Name == "address" { // A machine may have several addresses.
 		return false
 	}
-	servers, ok := f.Value.(pflag.SliceValue)
+	list, ok := f.Value.(pflag.SliceValue)
 	if !ok {
 		return !slices.Contains(saved, f.Value.String())
 	}
-	return slices.ContainsFunc(servers.GetSlice(), func(given string) bool {
+	return slices.ContainsFunc(list.GetSlice(), func(given string) bool {
 		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(saved, func(known string) bool {
 			return userinput.Host(known) == userinput.Host(given)
 		})

@@ -26,13 +26,13 @@ func ReadYAML(path string, stdin io.Reader) (*yaml.Node, error) {
 		defer f.Close()
 		stdin = f
 	}
-	file, err := io.ReadAll(io.LimitReader(stdin, maxYAMLBytes+1))
-	if err == nil && len(file) > maxYAMLBytes {
+	content, err := io.ReadAll(io.LimitReader(stdin, maxYAMLBytes+1))
+	if err == nil && len(content) > maxYAMLBytes {
 		err = fmt.Errorf("it is longer than %d bytes", maxYAMLBytes)
 	}
 	var root *yaml.Node
 	if err == nil {
-		root, err = yamlfile.Parse(file)
+		root, err = yamlfile.Parse(content)
 	}
 	if err != nil {
 		return nil, FileError(path, err)

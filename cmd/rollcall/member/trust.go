@@ -28,7 +28,7 @@ func AddBoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 // AddEDSPublicFlag defines --eds-pub, the file with the EDS servers' public keys.
 func AddEDSPublicFlag(fs *pflag.FlagSet, path *string) {
 	cli.FileVar(fs, path, "eds-pub", "file with the EDS servers' public keys (see rollcall keygen eds); only "+
-		"members with one of these keys are trusted as EDS servers", cli.Plain)
+		"members with one of these keys are trusted as EDS servers", cli.NonSecret)
 }
 
 // trustFlags holds an upstream's flags for gossip limits, its service key and the EDS servers' public keys.
