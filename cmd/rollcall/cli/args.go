@@ -30,6 +30,7 @@ func Help(c *cobra.Command, _ []string) error { return c.Help() }
 // command's help instead of reporting the mistake.
 func UnknownSubcommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
+	// Arguments that start with __ are cobra's hidden commands for shell completion.
 	c, rest, err := root.Find(args)
 	if err != nil || !c.HasSubCommands() || len(rest) == 0 ||
 		strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], "__") {

@@ -40,7 +40,7 @@ func applyConfigFile(c *cobra.Command) error {
 	}
 	var errs []error
 	seen := make(map[string]bool)
-	for i := 0; i+1 < len(settings.Content); i += 2 {
+	for i := 0; i+1 < len(settings.Content); i += 2 { // A mapping node's content alternates keys and values.
 		name := settings.Content[i]
 		values, err := yamlFlagValues(settings.Content[i+1])
 		if err == nil && seen[name.Value] {
@@ -74,7 +74,7 @@ func yamlFlagValues(n *yaml.Node) ([]string, error) {
 		if v = yamlfile.Resolve(v); v.Kind != yaml.ScalarNode {
 			return nil, errors.New("a value must be a string, a list of strings or a mapping of strings")
 		}
-		if n.Kind == yaml.MappingNode && i%2 == 1 {
+		if n.Kind == yaml.MappingNode && i%2 == 1 { // Join a mapping's value to the key before it, as key=value.
 			values[len(values)-1] = quoteListItem(values[len(values)-1] + "=" + v.Value)
 		} else {
 			values = append(values, v.Value)
@@ -100,9 +100,10 @@ func setFlagFromConfig(c *cobra.Command, name string, values []string) error {
 	switch {
 	case values == nil:
 		return fmt.Errorf("%s has no value", name)
+	// Network and tag flags are not pflag lists, but can be repeated.
 	case len(values) != 1 && !isList && f.Value.Type() != "cidr" && f.Value.Type() != "stringToString":
 		return fmt.Errorf("%s takes one value, not %d", name, len(values))
-	case f.Changed:
+	case f.Changed: // The command line and the environment take precedence.
 		return nil
 	case isList && len(values) != 1: // A single value goes through Set, because it may be a comma-separated list.
 		f.Changed = true

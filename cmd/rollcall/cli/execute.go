@@ -19,8 +19,8 @@ import (
 func Execute(root *cobra.Command) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop)
-	if os.Getpid() == 1 {
+	context.AfterFunc(ctx, stop) // Restore the default handling, so that a second signal kills the process.
+	if os.Getpid() == 1 {        // Process 1 of a container inherits all orphans and must reap them.
 		defer subprocess.Reap()()
 	}
 	root.SetErr(Stderr)

@@ -18,7 +18,7 @@ type FileKind string
 const (
 	Secret      FileKind = "secret" // No other user should be able to read it.
 	Certificate FileKind = "certificate"
-	NonSecret   FileKind = "plain"
+	NonSecret   FileKind = "plain" // Anyone may read it, but only trusted users should be able to write it.
 )
 
 // File is a file that a flag refers to.

@@ -71,7 +71,7 @@ func FromMachine(c *cobra.Command) {
 		delete(saved, "gossip-key-file") // The server keeps its own keys in --data-dir, and they may be newer.
 	}
 	if api := c.Flags().Lookup("api"); api != nil && api.Value.String() == "rest" {
-		saved["eds"] = saved.APIs()
+		saved["eds"] = saved.APIs() // REST discovery is served on the HTTP port, not the gRPC port.
 	}
 	for _, group := range machineFlagGroups {
 		differ := func(name string) bool { return differsFromSaved(c.Flags().Lookup(name), saved[name]) }
@@ -93,6 +93,7 @@ func differsFromSaved(f *pflag.Flag, saved []string) bool {
 	if !ok {
 		return !slices.Contains(saved, f.Value.String())
 	}
+	// The flag lists servers, which are compared by host only. An http:// URL cannot use the saved TLS credentials.
 	return slices.ContainsFunc(list.GetSlice(), func(given string) bool {
 		return strings.HasPrefix(given, "http://") || !slices.ContainsFunc(saved, func(known string) bool {
 			return userinput.Host(known) == userinput.Host(given)

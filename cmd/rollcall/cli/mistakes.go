@@ -67,7 +67,7 @@ func setFromUserInput(c *cobra.Command, f *pflag.Flag, name, text string) error 
 	value, quoted := userinput.Unquote(strings.TrimSpace(text))
 	keepQuotes := keepsQuotes[f.Name]
 	switch {
-	case f.Name != fleetFlag && value == "" && !f.Changed:
+	case f.Name != fleetFlag && value == "" && !f.Changed: // An empty variable leaves the default.
 		return nil
 	case keepQuotes || isPathFlag(f): // pathValue needs the literal text to find data from earlier versions.
 		value = text

@@ -15,7 +15,7 @@ var LongRunning = map[string]string{"service": "yes"}
 // prepare runs before every command. It resolves the flags, and joins the fleet or renews the machine's settings if
 // necessary.
 func prepare(c *cobra.Command, _ []string) error {
-	if c.Annotations["service"] != "" {
+	if c.Annotations["service"] != "" { // The command is LongRunning.
 		surviveSIGPIPE()
 	}
 	if err := ResolveFlags(c, os.Getenv); err != nil {
