@@ -84,6 +84,7 @@ type agentFlags struct {
 	flags *pflag.FlagSet
 }
 
+// noSocket is the value of --containers that disables containers.
 const noSocket = "none"
 
 // portFlagByOption maps the fields of agent.Ports to their flags, so that errors can mention the flag.

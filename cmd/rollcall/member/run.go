@@ -103,7 +103,7 @@ const restartOnFailure = "on-failure"
 // shutdown.
 func runProgram(ctx context.Context, opts run.Options) error {
 	signals := make(chan os.Signal, 8)
-	// These two stop the program. The rest are forwarded to it.
+	// SIGINT and SIGTERM stop the program. The other signals are forwarded to it.
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM,
 		syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1,
 		syscall.SIGUSR2, syscall.SIGALRM, syscall.SIGCONT, syscall.SIGWINCH)

@@ -11,7 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// AddBoundsFlags defines the flags that restrict who may join the gossip pool and how many resources members may use.
+// AddGossipLimitFlags defines the flags that restrict who may join the gossip pool and how many resources members may
+// use.
 func AddBoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 	defaults := gossip.Bounds{}.WithDefaults()
 	cli.NetworksVar(fs, &b.AllowCIDRs, "allow-cidr", "network that members may gossip from; repeatable (default: any)")
