@@ -19,7 +19,7 @@ type edsTrustFlags struct {
 
 func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 	defaults := eds.DefaultOptions().Trust
-	member.AddBoundsFlags(fs, &e.values.Bounds)
+	member.AddGossipLimitFlags(fs, &e.values.Bounds)
 	cli.NetworksVar(fs, &e.values.AllowAddresses, "allow-address",
 		"network whose endpoints may be registered from another machine; repeatable")
 	cli.FileVar(fs, &e.values.ServiceKeys, "service-keys",

@@ -74,7 +74,7 @@ type agentFlags struct {
 	ports           agent.Ports
 	locality        fleet.Locality
 	pool            PoolFlags
-	bounds          gossip.Bounds
+	gossipLimits    gossip.Bounds
 	edsPubFile      string
 	serviceKeyFiles []string
 	logs            cli.LogFlags
@@ -112,7 +112,7 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 	a.pool.Add(fs, "", []string{"127.0.0.1:7946"})
 	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: the local " +
 		"address used to reach the first seed)"
-	AddBoundsFlags(fs, &a.bounds)
+	AddGossipLimitFlags(fs, &a.gossipLimits)
 	AddEDSPublicFlag(fs, &a.edsPubFile)
 	cli.FilesVar(fs, &a.serviceKeyFiles, "service-key",
 		"private key file of a service that containers register (see rollcall "+
@@ -158,7 +158,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 			Keys:      keys,
 			KeyFile:   a.pool.KeyFile,
 			Profile:   a.pool.Profile,
-			Bounds:    a.bounds,
+			Bounds:    a.gossipLimits,
 		},
 	}
 	if a.edsPubFile != "" {

@@ -149,11 +149,11 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 	if len(undrained) == 0 {
 		return errors.Join(failed...)
 	}
-	why := errors.New(strings.Join(undrained, "\n"))
+	undrainedErr := errors.New(strings.Join(undrained, "\n"))
 	if len(failed) > 0 {
-		return fmt.Errorf("%w\n%v", errors.Join(failed...), why)
+		return fmt.Errorf("%w\n%v", errors.Join(failed...), undrainedErr)
 	}
-	return cli.ExitError{Code: cli.ExitProblem, Cause: why}
+	return cli.ExitError{Code: cli.ExitProblem, Cause: undrainedErr}
 }
 
 func stopError(name string, err error) error {

@@ -13,7 +13,7 @@ import (
 
 // AddGossipLimitFlags defines the flags that restrict who may join the gossip pool and how many resources members may
 // use.
-func AddBoundsFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
+func AddGossipLimitFlags(fs *pflag.FlagSet, b *gossip.Bounds) {
 	defaults := gossip.Bounds{}.WithDefaults()
 	cli.NetworksVar(fs, &b.AllowCIDRs, "allow-cidr", "network that members may gossip from; repeatable (default: any)")
 	fs.IntVar(&b.MaxMembers, "max-members", defaults.MaxMembers,
@@ -34,12 +34,12 @@ func AddEDSPublicFlag(fs *pflag.FlagSet, path *string) {
 
 // trustFlags holds an upstream's flags for gossip limits, its service key and the EDS servers' public keys.
 type trustFlags struct {
-	bounds                 gossip.Bounds
+	gossipLimits           gossip.Bounds
 	serviceKey, edsPubFile string
 }
 
 func (t *trustFlags) add(fs *pflag.FlagSet) {
-	AddBoundsFlags(fs, &t.bounds)
+	AddGossipLimitFlags(fs, &t.gossipLimits)
 	cli.FileVar(fs, &t.serviceKey, "service-key",
 		"file with the service's private key (see rollcall keygen service NAME)", cli.Secret)
 	AddEDSPublicFlag(fs, &t.edsPubFile)
@@ -47,7 +47,7 @@ func (t *trustFlags) add(fs *pflag.FlagSet) {
 
 // options reads the key files and returns the registration options for service.
 func (t *trustFlags) options(service, gossipKeyFile string) ([]upstream.Option, error) {
-	opts := []upstream.Option{upstream.WithBounds(t.bounds), upstream.WithKeyFile(gossipKeyFile)}
+	opts := []upstream.Option{upstream.WithBounds(t.gossipLimits), upstream.WithKeyFile(gossipKeyFile)}
 	if t.serviceKey != "" {
 		name, key, err := keyfile.ReadService(t.serviceKey)
 		if err != nil {

@@ -59,9 +59,9 @@ first, so no request is lost.`,
 			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise),
 				upstream.WithShutdownTimeout(shutdownTimeout))
 			if check {
-				free := netip.AddrPortFrom(bind.Addr(), cmp.Or(port, math.MaxUint16))
+				checkAddr := netip.AddrPortFrom(bind.Addr(), cmp.Or(port, math.MaxUint16))
 				return reportCheckResult(c,
-					opterr.Rename(upstream.Check(free, flags.service, pool...), helloFlagByOption))
+					opterr.Rename(upstream.Check(checkAddr, flags.service, pool...), helloFlagByOption))
 			}
 			gctune.ForMember()
 			return opterr.Rename(hello.Run(c.Context(), hello.Options{
