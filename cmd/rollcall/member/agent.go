@@ -192,6 +192,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 
 // defaultGossipAddr returns the local address that this machine uses to reach the seeds, with port 0.
 func (a *agentFlags) defaultGossipAddr(ctx context.Context) (netip.AddrPort, error) {
+	// Start from --address if it is set, and otherwise from the first seed that is an IP address.
 	target := netip.AddrPortFrom(a.address, gossip.DefaultPort)
 	for _, seed := range a.pool.Join {
 		if addr, ok := gossip.SeedAddr(seed); ok && !target.IsValid() {

@@ -114,6 +114,7 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 		StartTimeout: p.startTimeout,
 		Logger:       p.logs.Logger(),
 	}
+	// Leave the interval and the timeout zero unless they were given, so that EDS servers use their own defaults.
 	if p.flags.Changed("health-interval") {
 		e.HealthInterval = p.interval
 	}

@@ -59,6 +59,7 @@ first, so no request is lost.`,
 			pool = append(pool, upstream.WithGossip(gossip), upstream.WithAdvertise(advertise),
 				upstream.WithShutdownTimeout(shutdownTimeout))
 			if check {
+				// Nothing listens during a check, so an arbitrary port stands in for the one that port 0 would pick.
 				checkAddr := netip.AddrPortFrom(bind.Addr(), cmp.Or(port, math.MaxUint16))
 				return reportCheckResult(c,
 					opterr.Rename(upstream.Check(checkAddr, flags.service, pool...), helloFlagByOption))
@@ -89,6 +90,7 @@ first, so no request is lost.`,
 func listenAddrs(address, listen netip.Addr, port uint16) (bind, advertise netip.AddrPort, err error) {
 	switch {
 	case listen.IsValid():
+		// Advertising port 0 means the port that the upstream listens on.
 		return netip.AddrPortFrom(listen, port), netip.AddrPortFrom(address, 0), nil
 	case address.IsUnspecified():
 		return bind, advertise, cli.Usage(fmt.Errorf("--address %s means every interface, to which Envoy cannot "+
