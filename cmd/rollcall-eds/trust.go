@@ -11,7 +11,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 )
 
-// edsTrustFlags holds an EDS server's flags for keys and for limits on what members may register.
+// edsTrustFlags holds the flags that say how far an EDS server trusts the members of the gossip pool. They cover:
+//   - Keys. A service with a key can only be registered by members that have the key, which the help calls a reserved
+//     service. The EDS key lets members tell real EDS servers from impostors.
+//   - What a member may register: addresses other than its own, routes, and service names. --reserved-names forbids
+//     names outright, and has nothing to do with service keys.
+//   - Limits on the numbers of members, services and endpoints, so that a faulty member cannot exhaust the server's
+//     memory.
 type edsTrustFlags struct {
 	values           eds.Trust
 	keyFile, pubFile string
@@ -42,6 +48,7 @@ func (e *edsTrustFlags) add(fs *pflag.FlagSet) {
 		defaults.MaxEndpoints, "maximum number of live endpoints per service")
 }
 
+// trust validates the flags, reads the EDS key files, and returns the server's trust options.
 func (e *edsTrustFlags) trust() (eds.Trust, error) {
 	t := e.values
 	for name, n := range map[string]int{
