@@ -66,12 +66,12 @@ func (a *accessFlags) add(fs *pflag.FlagSet) {
 	addCertFlags(fs, &a.access.XDS, "xds", "the gRPC port")
 }
 
-func addCertFlags(fs *pflag.FlagSet, f *certs.Files, port, what string) {
-	cli.FileVar(fs, &f.Cert, port+"-cert",
-		"PEM certificate chain for "+what+"; reloaded when it changes", cli.Certificate)
-	cli.FileVar(fs, &f.Key, port+"-key", "PEM private key for --"+port+"-cert", cli.Secret)
-	cli.FileVar(fs, &f.PeerCA, port+"-client-ca",
-		"PEM file with the CA certificates that verify clients of "+what, cli.Certificate)
+func addCertFlags(fs *pflag.FlagSet, f *certs.Files, flagPrefix, portDescription string) {
+	cli.FileVar(fs, &f.Cert, flagPrefix+"-cert",
+		"PEM certificate chain for "+portDescription+"; reloaded when it changes", cli.Certificate)
+	cli.FileVar(fs, &f.Key, flagPrefix+"-key", "PEM private key for --"+flagPrefix+"-cert", cli.Secret)
+	cli.FileVar(fs, &f.PeerCA, flagPrefix+"-client-ca",
+		"PEM file with the CA certificates that verify clients of "+portDescription, cli.Certificate)
 }
 
 // apply validates the flags, checks that no address in opts is exposed without authentication, and copies the flags to

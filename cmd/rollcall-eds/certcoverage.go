@@ -63,12 +63,12 @@ func (cov *certCoverage) uncoveredHosts(
 	}
 	if version != cov.routesVersion {
 		cov.routesVersion, cov.hosts = version, nil
-		n := routeCount(version)
-		if n > maxComparedRoutes && !cov.tooManyRoutes {
+		routes := routeCount(version)
+		if routes > maxComparedRoutes && !cov.tooManyRoutes {
 			cov.logger.Warn("too many routes to compare with the certificates; hosts without a certificate will not "+
-				"be reported", "routes", n, "most", maxComparedRoutes)
+				"be reported", "routes", routes, "most", maxComparedRoutes)
 		}
-		if cov.tooManyRoutes = n > maxComparedRoutes; !cov.tooManyRoutes {
+		if cov.tooManyRoutes = routes > maxComparedRoutes; !cov.tooManyRoutes {
 			if cov.hosts, err = routedHosts(ctx, admin); err != nil {
 				cov.routesVersion = ""
 				return nil, err

@@ -37,13 +37,13 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 	if h.dir == "" {
 		return nil, nil
 	}
-	files, dirLock, err := makeLockedTempDir("rollcall-https-*")
+	dir, dirLock, err := makeLockedTempDir("rollcall-https-*")
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for Envoy's listeners: %w", err)
 	}
 	w := &certWatcher{
 		logger:      new(cli.LogFlags).Logger(),
-		dir:         files,
+		dir:         dir,
 		dirLock:     dirLock,
 		written:     make(map[string]string),
 		secretPaths: make(map[string]string),
@@ -105,14 +105,14 @@ func (w *certWatcher) writeFiles(o envoy.Options) error {
 	https := *o.HTTPS
 	https.Certificates = nil
 	for _, c := range defaultCertFirst(w.certificates.Certificates()) {
-		name := w.secretPaths[c.File]
-		if name == "" {
-			name = filepath.Join(w.dir, strconv.Itoa(len(w.secretPaths)+1), "certificate.json")
-			w.secretPaths[c.File] = name
+		secretPath := w.secretPaths[c.File]
+		if secretPath == "" {
+			secretPath = filepath.Join(w.dir, strconv.Itoa(len(w.secretPaths)+1), "certificate.json")
+			w.secretPaths[c.File] = secretPath
 		}
-		content, err := envoy.CertificateFile(name, c.Chain, c.ResolvedKey)
-		put(name, content, err)
-		https.Certificates = append(https.Certificates, envoy.Certificate{Names: c.Names, Followed: name})
+		content, err := envoy.CertificateFile(secretPath, c.Chain, c.ResolvedKey)
+		put(secretPath, content, err)
+		https.Certificates = append(https.Certificates, envoy.Certificate{Names: c.Names, Followed: secretPath})
 	}
 	o.HTTPS = &https
 	content, err := envoy.Listeners(o)

@@ -81,10 +81,10 @@ service is reachable by using its name as the Host header.`,
 // is Envoy's startup configuration file, and runs Envoy with it as a child process. With --tls-dir, a certWatcher runs
 // alongside.
 type envoyRunCommand struct {
-	flags bootstrapFlags
-	opts  envoy.RunOptions
-	path  string
-	apis  []string
+	flags      bootstrapFlags
+	opts       envoy.RunOptions
+	envoyPath  string
+	apiServers []string
 
 	insecure, check bool
 }
@@ -109,9 +109,9 @@ envoy fills.`,
 	r.flags.opts.LeanEndpoints = true // Users cannot extend this bootstrap, so nothing else can need the metadata.
 	c.Flags().BoolVar(&r.insecure, "insecure", false,
 		"let other machines reach Envoy's admin interface, which has no authentication")
-	c.Flags().StringVar(&r.path, "envoy", "", "path to the Envoy binary")
+	c.Flags().StringVar(&r.envoyPath, "envoy", "", "path to the Envoy binary")
 	cli.MarkPathFlag(c.Flags(), "envoy")
-	c.Flags().StringSliceVar(&r.apis, "server", nil,
+	c.Flags().StringSliceVar(&r.apiServers, "server", nil,
 		"EDS server APIs to report --tls-dir problems to, for rollcall status (default: those of the joined "+
 			"fleet or, without --eds, "+client.DefaultServer+")")
 	cli.CheckVar(c.Flags(), &r.check)
@@ -160,7 +160,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 		return err
 	}
 	if err := watcher.start(c.Context(), flags.opts, func() []string {
-		return apiAddresses(flags.opts, r.apis, c.Flags().Changed("server"))
+		return apiAddresses(flags.opts, r.apiServers, c.Flags().Changed("server"))
 	}); err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err error) {
 	r.flags.warnAboutSubsets(c.ErrOrStderr())
 	opts := r.opts
-	if opts.Path, err = findEnvoy(r.path); err != nil {
+	if opts.Path, err = findEnvoy(r.envoyPath); err != nil {
 		return err
 	}
 	if r.check {

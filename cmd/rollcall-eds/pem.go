@@ -58,18 +58,18 @@ func (b *bootstrapFlags) normalizePEMFiles(strict bool, warn func(message string
 // normalizedCopy returns the path of a cleaned-up copy of the file, or "" if it made none. The error describes a
 // problem with the file or with copying it, and may accompany a path.
 func (f pemFile) normalizedCopy() (copyPath string, err error) {
-	text, err := certs.NormalizedCopy(*f.path)
+	normalized, err := certs.NormalizedCopy(*f.path)
 	switch {
-	case f.secret && text != nil:
+	case f.secret && normalized != nil:
 		return "", f.formatError()
 	case f.secret:
 		return "", err
 	}
 	_, err = certs.Read(*f.path)
-	if text == nil {
+	if normalized == nil {
 		return "", err
 	}
-	copyPath, writeErr := writeTemp(text)
+	copyPath, writeErr := writeTemp(normalized)
 	if writeErr != nil {
 		return "", errors.Join(err, f.formatError(), fmt.Errorf("cannot create a corrected copy: %w", writeErr))
 	}
@@ -97,14 +97,14 @@ func writeTemp(text []byte) (path string, err error) {
 // warnAboutPEM warns about PEM content that Envoy or gRPC would skip.
 func warnAboutPEM(tls envoy.TLS, out io.Writer) {
 	for _, f := range pemFiles(&tls) {
-		text, err := certs.NormalizedCopy(*f.path)
+		normalized, err := certs.NormalizedCopy(*f.path)
 		if err != nil { // The flag is not set, or the file is on another machine.
 			continue
 		}
 		if !f.secret {
 			_, err = certs.Read(*f.path)
 		}
-		if text != nil {
+		if normalized != nil {
 			err = errors.Join(err, f.formatError())
 		}
 		if err != nil {
