@@ -70,7 +70,7 @@ func (cov *certCoverage) uncoveredHosts(
 		}
 		if cov.tooManyRoutes = routes > maxComparedRoutes; !cov.tooManyRoutes {
 			if cov.hosts, err = routedHosts(ctx, admin); err != nil {
-				cov.routesVersion = ""
+				cov.routesVersion = "" // Try again on the next call.
 				return nil, err
 			}
 		}

@@ -70,6 +70,7 @@ func (r *certProblemReporter) send(ctx context.Context, problems []client.Certif
 		return err
 	}
 	defer api.Close()
+	// If there are too many problems, use the report's last entry to count the rest.
 	if last := client.MaxCertificateProblems - 1; len(problems) > last+1 {
 		problems = append(problems[:last:last], client.CertificateProblem{
 			Name: "--tls-dir",

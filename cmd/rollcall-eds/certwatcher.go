@@ -107,6 +107,7 @@ func (w *certWatcher) writeFiles(o envoy.Options) error {
 	for _, c := range defaultCertFirst(w.certificates.Certificates()) {
 		secretPath := w.secretPaths[c.File]
 		if secretPath == "" {
+			// Each certificate gets its own directory, because Envoy watches the whole directory.
 			secretPath = filepath.Join(w.dir, strconv.Itoa(len(w.secretPaths)+1), "certificate.json")
 			w.secretPaths[c.File] = secretPath
 		}
@@ -163,6 +164,7 @@ func (w *certWatcher) onEnvoyReady(ctx context.Context, admin string, o envoy.Op
 	if err != nil {
 		return "", fmt.Errorf("list Envoy's listeners: %w", err)
 	}
+	// Envoy lists each open listener as NAME::ADDRESS. The redirect listener is named http, and the main one https.
 	if o.HTTPS.Redirect.IsValid() && !strings.Contains(list, "http::") {
 		return "", listenerError("--redirect", o.HTTPS.Redirect)
 	}

@@ -52,7 +52,7 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 	if !reload.Usable(err) {
 		return err.Error()
 	}
-	if config == nil {
+	if config == nil { // Envoy is configured without TLS.
 		answer, err := sendHTTP2Preface(ctx, server, nil)
 		switch {
 		case errors.As(err, new(*net.OpError)) && len(answer) == 0 && !speaksTLS(ctx, server):
@@ -101,6 +101,7 @@ func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([
 		return nil, err
 	}
 	defer conn.Close()
+	// Use only half of the time, to leave the rest for speaksTLS.
 	end, _ := ctx.Deadline()
 	if err := conn.SetDeadline(end.Add(-diagnoseTimeout / 2)); err != nil {
 		return nil, err

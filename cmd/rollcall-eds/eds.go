@@ -52,7 +52,7 @@ every registered endpoint, and serves the endpoints to Envoy over gRPC and REST.
 				}
 				return cli.PrintCheckOK(c)
 			}
-			opts.Notify = true
+			opts.Notify = true // This reports readiness to systemd, and is unrelated to --notify.
 			gctune.ForServer()
 			defer gctune.AdaptToHeap()()
 			defer reloadOnSIGHUP(c, &flags.logs)()
@@ -198,6 +198,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 		return fmt.Errorf("read this machine's fleet credentials: %w", err)
 	}
 	if !machine.Joined() {
+		// The running server calls this with an invitation for its own machine.
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
 			_, err := machine.Join(ctx, joinclient.Options{Server: server, Token: token})
 			if err == nil {

@@ -127,7 +127,7 @@ envoy fills.`,
 // run generates the bootstrap, unless --bootstrap supplies one, and starts Envoy.
 func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 	warn := func(message string, _ ...any) { fmt.Fprintln(c.ErrOrStderr(), "rollcall: "+message) }
-	if err := cli.CheckFiles(warn, false, c.Flags()); err != nil {
+	if err := cli.CheckFiles(warn, false /* strict */, c.Flags()); err != nil {
 		return err
 	}
 	flags := &r.flags
@@ -192,6 +192,7 @@ func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err err
 func validateBootstrap(ctx context.Context, opts envoy.RunOptions) error {
 	args := []string{"--mode", "validate", "--log-level", "critical", "--config-path", opts.BootstrapFile}
 	if opts.BootstrapFile == "" {
+		// Replace --config-path and its value.
 		args = append(args[:4], "--config-yaml", string(opts.Bootstrap))
 	}
 	if out, err := exec.CommandContext(ctx, opts.Path, args...).CombinedOutput(); err != nil {
@@ -231,9 +232,9 @@ func runGeneratedBootstrap(
 	switch {
 	case ctx.Err() != nil:
 		return err
-	case runCtx.Err() != nil:
+	case runCtx.Err() != nil: // The Ready callback stopped Envoy because a listener had not opened.
 		return errors.Join(context.Cause(runCtx), err)
-	case err != nil:
+	case err != nil: // An address that is in use is a common reason for Envoy to fail.
 		return errors.Join(checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin), err)
 	}
 	return nil
@@ -369,6 +370,7 @@ func (b *bootstrapFlags) watchMachineFiles(fs *pflag.FlagSet) {
 		return
 	}
 	b.opts.Followed.Certificate = certificate
+	// The watched files also set the servers and their names, so they must not replace explicit flags.
 	if !fs.Changed("eds") && !fs.Changed("tls-name") {
 		b.opts.Followed.Servers, b.opts.Followed.CA = servers, ca
 	}

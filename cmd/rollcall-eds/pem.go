@@ -58,14 +58,14 @@ func (b *bootstrapFlags) normalizePEMFiles(strict bool, warn func(message string
 // normalizedCopy returns the path of a cleaned-up copy of the file, or "" if it made none. The error describes a
 // problem with the file or with copying it, and may accompany a path.
 func (f pemFile) normalizedCopy() (copyPath string, err error) {
-	normalized, err := certs.NormalizedCopy(*f.path)
+	normalized, err := certs.NormalizedCopy(*f.path) // Nil if the file needs no cleaning up.
 	switch {
 	case f.secret && normalized != nil:
 		return "", f.formatError()
 	case f.secret:
 		return "", err
 	}
-	_, err = certs.Read(*f.path)
+	_, err = certs.Read(*f.path) // Only to find certificates that cannot be parsed.
 	if normalized == nil {
 		return "", err
 	}

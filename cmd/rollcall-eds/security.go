@@ -118,7 +118,7 @@ func readProcessArgs(pid int) (args []string, getenv func(string) string, err er
 func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Command, error) {
 	root := newRoot()
 	command, rest, err := root.Find(args)
-	if err != nil || command == root || command.Annotations == nil {
+	if err != nil || command == root || command.Annotations == nil { // Only cli.LongRunning commands have annotations.
 		return nil, cli.Usage(errors.New(
 			"want a command that runs as a service, such as eds, upstream, run, register or envoy run, and its flags"))
 	}
@@ -193,8 +193,8 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 	fleetCA := s.usesFleetCA()
 	gossipSecured := fleetCA || s.flagValue("gossip-key-file") != ""
 	for _, a := range []struct {
-		flag, lock string
-		locked     bool
+		flag, authHint string
+		secured        bool
 	}{
 		{
 			"http", httpAuthHint, fleetCA ||
@@ -211,17 +211,18 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 		}
 		s.addresses++
 		reachable = reachable || !addr.Addr().Unmap().IsLoopback()
-		exposed, _ := exposure.Check(true, exposure.Address{
+		exposed, _ := exposure.Check(true /* insecure */, exposure.Address{
 			Flag:     "--" + a.flag,
 			Addr:     addr.Addr(),
-			Secured:  a.locked,
-			AuthHint: a.lock,
+			Secured:  a.secured,
+			AuthHint: a.authHint,
 		})
 		for _, o := range exposed {
 			s.addFinding("open: %s %s can be reached from other machines without authentication: pass %s",
 				o.Flag, o.Addr, o.AuthHint)
 		}
 	}
+	// An upstream without --gossip gossips at its --address.
 	ip, err := netip.ParseAddr(s.flagValue("address"))
 	return reachable || err == nil && !ip.IsLoopback()
 }
@@ -255,7 +256,7 @@ func (s *securityScan) checkFile(f cli.File) {
 	s.files++
 	group, everyone := f.UnsafeAccess(info.Mode())
 	if filepath.Dir(f.Path) == string(s.machine) {
-		group.Read = false
+		group.Read = false // The group is meant to read the machine's credentials.
 	}
 	// The EDS server's systemd unit needs to write here, and the units of applications cannot.
 	if f.Path == string(s.machine) {

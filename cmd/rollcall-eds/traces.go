@@ -17,7 +17,7 @@ import (
 // server from starting.
 type otelEnv struct {
 	getenv func(string) string
-	warn   func(said string, attrs ...any)
+	warn   func(message string, attrs ...any)
 }
 
 // apply sets the trace collector in opts, if the environment specifies one.
