@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 )
 
-// History writes a row for each state change, with its cause below it. It uses the time zone of the now argument, and
-// shows that zone in the header. withService adds the SERVICE column.
+// History writes a row for each state change, with its cause below it. Times are shown in now.Location(), and the
+// header names that zone. withService adds the SERVICE column.
 func History(w io.Writer, now time.Time, changes []client.StateChange, withService bool) error {
 	zone, offset := now.Zone()
 	t := newTable(historyRow(withService, "AT ("+zone+")", "SERVICE", "ENDPOINT", "ID", "STATE", "SERVED")...)

@@ -47,7 +47,7 @@ func overrideTarget(o client.Override) string {
 	return fmt.Sprintf("list of %d", len(o.Hosts))
 }
 
-// Audit writes a row for each audit log entry, with times in the time zone of now.
+// Audit writes a row for each audit log entry, with times in now.Location().
 func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 	t := newTable("AT", "ACTION", "SERVICE", "ABOUT", "OVERRIDE", "BEFORE", "BY", "REASON")
 	for _, e := range entries {

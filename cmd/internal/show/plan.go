@@ -26,6 +26,8 @@ func Plan(w io.Writer, p client.Preview) error {
 	return writeServiceChanges(w, p.Changes)
 }
 
+// addPlanRow adds the row for one step. The OVERRIDE column shows the override after the step, and NOW and BY show the
+// current one.
 func addPlanRow(t *table, action string, s client.PlanStep) {
 	o, after, before, actor := s.After, "", "", ""
 	if s.Before != nil {
@@ -55,7 +57,7 @@ func writeServiceChanges(w io.Writer, list []client.Preview) error {
 	return err
 }
 
-// PlanSummary summarizes a plan in one line. It uses the past tense if done is set.
+// PlanSummary summarizes a plan in one line. It uses the past tense if isApplied is set.
 func PlanSummary(p client.Plan, done bool) string {
 	counts := make(map[string]int)
 	for _, s := range p.Steps {
