@@ -58,21 +58,21 @@ func writeServiceChanges(w io.Writer, list []client.Preview) error {
 }
 
 // PlanSummary summarizes a plan in one line. It uses the past tense if isApplied is set.
-func PlanSummary(p client.Plan, done bool) string {
+func PlanSummary(p client.Plan, isApplied bool) string {
 	counts := make(map[string]int)
 	for _, s := range p.Steps {
 		counts[s.Action]++
 	}
 	text := ""
-	for _, a := range []struct{ action, done string }{
+	for _, a := range []struct{ action, isApplied string }{
 		{"create", "created"},
 		{"change", "changed"},
 		{"revoke", "revoked"},
 		{"take", "taken over"},
 	} {
 		verb := "to " + a.action
-		if done {
-			verb = a.done
+		if isApplied {
+			verb = a.isApplied
 		}
 		if n := counts[a.action]; n > 0 {
 			text += fmt.Sprintf("%d %s, ", n, verb)

@@ -22,57 +22,57 @@ const (
 // with counts for the whole fleet.
 func Verdict(w io.Writer, v client.Verdict) error {
 	var b bytes.Buffer
-	line := func(format string, args ...any) { fmt.Fprintln(&b, client.Printable(fmt.Sprintf(format, args...))) }
+	printLine := func(format string, args ...any) { fmt.Fprintln(&b, client.Printable(fmt.Sprintf(format, args...))) }
 	problems, notes := groupByCause(v.Problems), groupByCause(v.Notes)
 	switch n := len(problems); {
 	case n == 0 && slices.ContainsFunc(v.Notes, isAboutDownEndpoints):
-		line("no problem, but endpoints are down: see the notes")
+		printLine("no problem, but endpoints are down: see the notes")
 	case n == 0:
-		line("all is well")
+		printLine("all is well")
 	case n == 1:
-		line("problem: %s%s", problems[0].Text, commandSuffix(problems[0].Finding))
+		printLine("problem: %s%s", problems[0].Text, commandSuffix(problems[0].Finding))
 	default:
-		line("%d problems, the first: %s%s", n, problems[0].Text, commandSuffix(problems[0].Finding))
+		printLine("%d problems, the first: %s%s", n, problems[0].Text, commandSuffix(problems[0].Finding))
 	}
-	list := func(groups []findingGroup, alreadyShown int) {
+	printGroups := func(groups []findingGroup, alreadyShown int) {
 		for i, f := range groups {
 			if i >= alreadyShown {
-				line("  %s", f.Text)
+				printLine("  %s", f.Text)
 				for _, command := range suggestedCommands(f.Finding) {
-					line("    → %s", command)
+					printLine("    → %s", command)
 				}
 			}
 			if len(f.affected) > 0 {
-				line("    affects: %s", joinFirst(f.affected, maxAffectedListed))
+				printLine("    affects: %s", joinFirst(f.affected, maxAffectedListed))
 			}
 			for _, more := range f.summaries {
-				line("    and %s", more)
+				printLine("    and %s", more)
 			}
 		}
 	}
-	list(problems, 1)
+	printGroups(problems, 1)
 	if notes = slices.DeleteFunc(notes, func(n findingGroup) bool { return n.Because != "" }); len(notes) > 0 {
-		line("notes")
-		list(notes, 0)
+		printLine("notes")
+		printGroups(notes, 0)
 	}
-	line("")
-	line("services   %d, %d without an endpoint in service, %d guarded",
+	printLine("")
+	printLine("services   %d, %d without an endpoint in service, %d guarded",
 		v.Services.Known, v.Services.Empty, v.Services.Guarded)
-	line("endpoints  %d of %d in service, %d lost within an hour",
+	printLine("endpoints  %d of %d in service, %d lost within an hour",
 		v.Endpoints.Served, v.Endpoints.Known, v.Endpoints.Lost)
 	if share := v.Requests.Failed; share != nil {
-		line("requests   %s a second, %s %% fail", formatNumber(v.Requests.Each), formatNumber(100**share))
+		printLine("requests   %s a second, %s %% fail", formatNumber(v.Requests.Each), formatNumber(100**share))
 	}
-	line("Envoys     %d, %d behind, %d refusing", v.Clients.Connected, v.Clients.Behind, v.Clients.Refusing)
-	line("overrides  %d, %d expiring within an hour, %d without expiry",
+	printLine("Envoys     %d, %d behind, %d refusing", v.Clients.Connected, v.Clients.Behind, v.Clients.Refusing)
+	printLine("overrides  %d, %d expiring within an hour, %d without expiry",
 		v.Overrides.InForce, v.Overrides.EndingSoon, v.Overrides.WithoutEnd)
 	unreachable := ""
 	if n := len(v.Unheard); n > 0 {
 		unreachable = fmt.Sprintf(", %d of which did not answer", n)
 	}
-	line("servers    %s (%s) and %s%s", v.Server.Address, v.Version, plural.Count(len(v.Servers), "other"), unreachable)
+	printLine("servers    %s (%s) and %s%s", v.Server.Address, v.Version, plural.Count(len(v.Servers), "other"), unreachable)
 	if n := len(v.AskedOnly); n > 0 {
-		line("asked for  %s: never had a member, check the name", joinFirst(v.AskedOnly, maxUnknownListed))
+		printLine("asked for  %s: never had a member, check the name", joinFirst(v.AskedOnly, maxUnknownListed))
 	}
 	_, err := w.Write(b.Bytes())
 	return err
