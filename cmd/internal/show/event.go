@@ -32,12 +32,12 @@ func eventLine(timestamp time.Time, kind, change string, details ...string) stri
 func eventDetails(now time.Time, kind string, c client.Changed) []string {
 	switch kind {
 	case "endpoint":
-		now := ""
+		condition := ""
 		if c.Change != "removed" {
 			// Events do not include a cause.
-			now = describeCondition(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}})
+			condition = describeCondition(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}})
 		}
-		return []string{c.Service, c.Addr().String(), shortID(c.ID), now}
+		return []string{c.Service, c.Addr().String(), shortID(c.ID), condition}
 	case "override":
 		o := overrideFromEvent(c)
 		text := summarizeOverride(o)

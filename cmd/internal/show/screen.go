@@ -22,7 +22,7 @@ const maxShownEvents = 8
 // Lines renders s as at most height lines of at most width columns. If the table does not fit, its last line says how
 // many lines were omitted.
 func (s Screen) Lines(now time.Time, width, height int) []string {
-	head, hosts := hostsTable(now, s.Services, true)
+	head, hosts := hostsTable(now, s.Services, true /* withService */)
 	var table []line
 	for _, l := range head {
 		table = append(table, line{l, ""})

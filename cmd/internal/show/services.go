@@ -97,9 +97,9 @@ func Guards(w io.Writer, now time.Time, g client.Guards) error {
 		guard := g.Guards[name]
 		ends := "in " + age(now, guard.Until)
 		switch {
-		case guard.Held == guard.Contradicted:
+		case guard.Held == guard.Contradicted: // Every kept endpoint has a process that still responds.
 			ends = "when connections succeed, or the processes no longer answer"
-		case guard.Until.IsZero():
+		case guard.Until.IsZero(): // The server is isolated, so the guard has no time limit.
 			ends = "when any endpoint answers this server"
 		}
 		t.addRow(name, fmt.Sprint(guard.Held), age(now, guard.Since), ends)
@@ -160,6 +160,7 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 	for _, name := range slices.Sorted(maps.Keys(services)) {
 		s := services[name]
 		for i, h := range s.Hosts {
+			// The hosts are sorted by address, so only the neighbours can have the same one.
 			sharesAddr := i > 0 && s.Hosts[i-1].Addr() == h.Addr() ||
 				i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
 			status, _ := Condition(h)
@@ -196,7 +197,7 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 			t.setExtraCell(registeredHeader, describeRegistration(now, *h.Registered))
 		}
 		t.setNote(hostNote(now, h.Host))
-		t.setColour(map[int]colour{0: red, 1: yellow, 2: grey}[h.rank])
+		t.setColour(map[int]colour{0: red, 1: yellow, 2: grey}[h.rank]) // Down, failing and out; see urgencyRank.
 	}
 	return head, t
 }
@@ -237,6 +238,7 @@ func hostNote(now time.Time, h client.Host) string {
 	o := h.Override
 	status, reason := Condition(h)
 	switch {
+	// An override without a state sets only a weight or tags, which the reason does not mention.
 	case o != nil && o.State == "" && status == statusUp:
 		return Override(now, o)
 	case o != nil && o.State == "":
@@ -338,6 +340,7 @@ func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
 		if e.Served {
 			served = fmt.Sprintf("%s, served with weight %d", status, e.Tags.Weight)
 		}
+		// Another override may apply too, such as one for the endpoint's UUID instead of its address.
 		if o := e.Override; o != nil && (d.Override == nil || o.ID != d.Override.ID) {
 			served += fmt.Sprintf(" (as %s: %s)", overrideTarget(*o), Override(now, o))
 		}

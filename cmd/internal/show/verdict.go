@@ -50,7 +50,8 @@ func Verdict(w io.Writer, v client.Verdict) error {
 			}
 		}
 	}
-	printGroups(problems, 1)
+	printGroups(problems, 1) // The first problem is already in the first line.
+	// Omit the notes that are only effects of another finding.
 	if notes = slices.DeleteFunc(notes, func(n findingGroup) bool { return n.Because != "" }); len(notes) > 0 {
 		printLine("notes")
 		printGroups(notes, 0)
