@@ -53,12 +53,13 @@ func Listeners(o Options) ([]byte, error) {
 }
 
 // CertificateFile returns the content of a watched file for one certificate that Envoy presents to HTTPS callers. Write
-// it to path, and set the Followed field of that Certificate to the same path. chain is the PEM data itself, whereas
-// keyPath is the path of the private key. Existing connections are not affected when the file changes.
+// it to path, and set the Followed field of that Certificate to the same path. The argument chain is the PEM data
+// itself, whereas the argument key is the path of the private key's file. Existing connections are not affected when
+// the file changes.
 //
 // The file tells Envoy to reload the certificate when the file's own directory changes, so that directory should
-// contain nothing else. By default Envoy would watch the key, and would load a renewed key before the matching chain
-// has been written.
+// contain nothing else. By default Envoy would watch the private key, and would load a renewed one before the matching
+// chain has been written.
 func CertificateFile(path string, chain []byte, key string) ([]byte, error) {
 	return new(builder).encodeDiscoveryResponse(&tlsv3.Secret{Name: certificateSecret,
 		Type: &tlsv3.Secret_TlsCertificate{TlsCertificate: &tlsv3.TlsCertificate{
