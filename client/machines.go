@@ -12,10 +12,11 @@ import (
 type Machine struct {
 	Name string `json:"name"`
 	// Key is the fingerprint of the machine's public key. It distinguishes machines with the same name.
-	Key        string     `json:"key"`
-	Role       string     `json:"role"`       // One of upstream, envoy, eds or operator.
-	Address    string     `json:"ip_address"` // The address from which it last connected.
-	Invitation string     `json:"invitation"` // The invitation's id and who created it.
+	Key     string `json:"key"`
+	Role    string `json:"role"`       // One of upstream, envoy, eds or operator.
+	Address string `json:"ip_address"` // The address from which it last connected.
+	// The id of the invitation that it used and who created it, in the form "ID of CREATOR".
+	Invitation string     `json:"invitation"`
 	Joined     time.Time  `json:"joined"`
 	Until      time.Time  `json:"until"`                // When its certificate expires, unless it is renewed.
 	Revoked    *time.Time `json:"revoked,omitempty"`    // When it was revoked, or nil.
