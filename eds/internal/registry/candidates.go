@@ -72,6 +72,7 @@ type rankedCandidate struct {
 // a Snapshot is proportional to what changed.
 type serviceCandidates struct {
 	name string
+	// Whether an operator's manual list replaces the members' endpoints (a pin), adds to them, or is absent (Auto).
 	mode override.Mode
 	// The override that holds the manual list, with its Endpoints removed. Nil if the mode is override.Auto.
 	list        *override.Override
@@ -253,9 +254,9 @@ func (c *candidate) health() string {
 // isUnprobedManual reports whether an operator listed c without a probe, so that it is served regardless of its health.
 func (c *candidate) isUnprobedManual() bool { return c.base.Source == Manual && !c.base.Probe }
 
-// rank works out which of the candidates in ranked[from:to] are excluded, forced or superseded. The result depends on a
-// candidate's neighbours, because only the first candidate for an address can be served. An override for a single
-// endpoint takes precedence over the manual list.
+// rank works out which of the candidates in ranked[start:end] are excluded, forced or superseded. The bounds may lie
+// outside the list. The result depends on a candidate's neighbours, because only the first candidate for an address can
+// be served. An override for a single endpoint takes precedence over the manual list.
 func (svc *serviceCandidates) rank(from, to int) {
 	for i := max(from, 0); i < min(to, len(svc.ranked)); i++ {
 		cand := &svc.ranked[i]
@@ -283,6 +284,7 @@ func (svc *serviceCandidates) rank(from, to int) {
 
 // outcome is the final decision for one endpoint.
 type outcome struct {
+	// served means that the endpoint gets traffic, and held that it is kept in service despite the evidence against it.
 	served, held bool
 	// The endpoint passes its health check, but clients' requests to it fail.
 	lying        bool

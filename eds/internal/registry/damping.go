@@ -62,8 +62,8 @@ func (ds dampingTable) markUnhealthy(addr netip.AddrPort) {
 
 // waiveExcess ends the delay early for some endpoints of svc, so that at most the given share of the usable endpoints
 // is damped, and never all of them. Endpoints with the shortest remaining delay go first. An endpoint that is only in
-// service because the guard holds it or an operator forces it does not count as usable, because it may be unable to
-// serve.
+// service because an operator forces it, or because the guard keeps it during a mass failure (see guard.go), does not
+// count as usable, because it may be unable to serve.
 func (ds dampingTable) waiveExcess(now time.Time, svc *serviceCandidates, share float64) {
 	if len(ds) == 0 {
 		return

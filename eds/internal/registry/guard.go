@@ -175,7 +175,7 @@ func (t guardTally) count(now time.Time) (missing, held, holdable int) {
 }
 
 // release turns the guard off and removes the held endpoints until they answer again. They count as removed at the
-// given time.
+// given time. With the zero time, they no longer count as missing, and so cannot help to trigger the guard again.
 func (g *guardState) release(removedAt time.Time, silences []*silenceState) {
 	g.active = false
 	for _, silence := range silences {

@@ -148,8 +148,9 @@ type suspect struct {
 }
 
 // detectOutliers updates the outlier state of a service's endpoints from clients' load reports. If ejection is enabled,
-// an endpoint that fails for all clients is taken out of service. Nothing is ejected if that would remove more of the
-// service than the guard allows, or all of it, because a shared dependency is then the more likely cause.
+// an endpoint that fails for all clients is taken out of service. Nothing is ejected if that would leave more than
+// maxExcludedShare of the service out of service, or all of it, because a shared dependency is then the more likely
+// cause.
 func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earliestDeadline) {
 	reports, state := in.Reports[svc.name], r.states[svc.name]
 	isFailure := func(v loadstats.Verdict) bool { return v.Fails }

@@ -135,7 +135,8 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Probed:
 		// The endpoint has not been probed yet.
 	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):
-		// The last good probe may predate the loss of the machine.
+		// Gossip has lost the member, and no probe shows that the endpoint still serves. If the machine has vanished, a
+		// good result from before that time does not count.
 		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent,
 			reasonSilent, m.Since, !m.Registered.Vanished, !e.Probed, basisLostByGossip
 		switch {

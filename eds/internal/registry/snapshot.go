@@ -104,12 +104,13 @@ func (s *Service) applySettings(o *override.Override) {
 // Snapshot to the next.
 type Endpoint struct {
 	fleet.Endpoint
-	ID      uuid.UUID // The member's ID, or uuid.Nil for a manual endpoint.
-	Source  Source
-	Probe   bool      // The operator asked for this manual endpoint to be probed.
-	State   string    // One of the State constants.
-	Served  bool      // The endpoint is sent to clients and gets traffic.
-	Held    bool      // The endpoint is only served because the guard holds it or this server is isolated.
+	ID     uuid.UUID // The member's ID, or uuid.Nil for a manual endpoint.
+	Source Source
+	Probe  bool   // The operator asked for this manual endpoint to be probed.
+	State  string // One of the State constants.
+	Served bool   // The endpoint is sent to clients and gets traffic.
+	// The endpoint fails its probes, but is kept in service because the fault may be in the network. See Guard.
+	Held    bool
 	Warmth  uint8     // Tenths of its weight that the endpoint gets during warm-up. Zero means the full weight.
 	Until   time.Time // When a damped or ejected endpoint returns to service.
 	Since   time.Time // When State began, by this server's clock.

@@ -32,8 +32,9 @@ func (c *candidate) warmupStart() time.Time {
 }
 
 // warmupWeights returns the weight of each served endpoint, and how many tenths of its base weight that is. New
-// endpoints start with one tenth, and outliers on trial get one tenth. If most endpoints are new, none is slowed down,
-// because no other endpoint could take their requests.
+// endpoints start with one tenth. So does an outlier on trial, which is an endpoint that was ejected for failing
+// requests and is being tested again. If most endpoints are new, none is slowed down, because no other endpoint could
+// take their requests.
 func (svc *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCandidate) (weights, tenths []uint32) {
 	weights, tenths = make([]uint32, len(serving)), make([]uint32, len(serving))
 	maxWeight := uint32(0)
