@@ -257,15 +257,15 @@ func (c *candidate) isUnprobedManual() bool { return c.base.Source == Manual && 
 // rank works out which of the candidates in ranked[start:end] are excluded, forced or superseded. The bounds may lie
 // outside the list. The result depends on a candidate's neighbours, because only the first candidate for an address can
 // be served. An override for a single endpoint takes precedence over the manual list.
-func (svc *serviceCandidates) rank(from, to int) {
-	for i := max(from, 0); i < min(to, len(svc.ranked)); i++ {
+func (svc *serviceCandidates) rank(start, end int) {
+	for i := max(start, 0); i < min(end, len(svc.ranked)); i++ {
 		cand := &svc.ranked[i]
 		isDuplicate := i > 0 && svc.ranked[i-1].key.Addr == cand.key.Addr
 		cand.superseded = isDuplicate && svc.ranked[i-1].base.Source == Gossip
 		applied, member := cand.ownOverride, (*candidate)(nil)
 		if cand.base.Source == Manual && i+1 < len(svc.ranked) && svc.ranked[i+1].key.Addr == cand.key.Addr {
-			if own := svc.ranked[i+1].ownOverride; own.setsState() || !applied.setsState() {
-				applied = own // An override for the process also applies to the manual entry at its address.
+			if memberOverride := svc.ranked[i+1].ownOverride; memberOverride.setsState() || !applied.setsState() {
+				applied = memberOverride // An override for the process also applies to the manual entry at its address.
 			}
 			if cand.isUnprobedManual() {
 				member = svc.ranked[i+1].candidate
@@ -348,7 +348,7 @@ func compareCandidates(a, b *candidate) int {
 	if c := a.key.Addr.Compare(b.key.Addr); c != 0 {
 		return c
 	}
-	later := func() int {
+	laterFirst := func() int {
 		return cmp.Or(b.base.Started.Compare(a.base.Started), bytes.Compare(a.key.ID[:], b.key.ID[:]))
 	}
 	class := cmp.Or(
@@ -357,13 +357,13 @@ func compareCandidates(a, b *candidate) int {
 		cmpx.TrueFirst(!a.isFinished(), !b.isFinished()),
 	)
 	if class != 0 || a.isFinished() {
-		return cmp.Or(class, later())
+		return cmp.Or(class, laterFirst())
 	}
 	return cmp.Or(
 		cmpx.TrueFirst(a.alive, b.alive),
 		cmpx.TrueFirst(!a.onBehalf, !b.onBehalf),
 		cmpx.TrueFirst(!a.isDecliningRegistrar(), !b.isDecliningRegistrar()),
-		later(),
+		laterFirst(),
 	)
 }
 

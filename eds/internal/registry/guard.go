@@ -46,10 +46,10 @@ func (g *Guard) HoldsSilent() bool { return g != nil && g.Held > g.Contradicted 
 type silenceState struct {
 	contradicted bool // Held because the process recently proved that it is alive, and not by the guard.
 	// When the endpoint was removed, if it is not held. Zero means that the guard does not count it.
-	removedAt  time.Time
-	held       bool // The endpoint is kept in service despite the evidence.
-	cannotHold bool // The endpoint cannot be held again until it has answered.
-	released   bool // An operator released the endpoint, so not even a contradiction holds it again.
+	removedAt          time.Time
+	held               bool // The endpoint is kept in service despite the evidence.
+	cannotHold         bool // The endpoint cannot be held again until it has answered.
+	releasedByOperator bool // An operator released the endpoint, so not even a contradiction holds it again.
 }
 
 // newSilenceState returns the state for an endpoint that has just stopped answering. If it was out of service, it stays
@@ -80,7 +80,7 @@ func (s *silenceState) updateHanging(now time.Time, others reachability) {
 
 func (s *silenceState) isHeld() bool { return s != nil && s.held }
 
-func (s *silenceState) isReleased() bool { return s != nil && s.released }
+func (s *silenceState) isReleasedByOperator() bool { return s != nil && s.releasedByOperator }
 
 // wasRemovedRecently reports whether the endpoint was removed within guardWindow, so that it belongs to the same
 // incident as an endpoint that stops answering now.
@@ -193,7 +193,7 @@ func (g *guardState) confirm(silences map[probe.Key]*silenceState) bool {
 	for _, silence := range silences {
 		if silence.held {
 			anyHeld = true
-			*silence = silenceState{contradicted: silence.contradicted, cannotHold: true, released: true}
+			*silence = silenceState{contradicted: silence.contradicted, cannotHold: true, releasedByOperator: true}
 		}
 	}
 	return anyHeld

@@ -47,11 +47,11 @@ func (r *Registry) AdoptPriorStates(states PriorStates) {
 
 // stateSince returns when an endpoint's state began, given when this server first saw it. If the server saw it before
 // it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
-func (hist history) stateSince(id uuid.UUID, state string, seen time.Time) time.Time {
+func (hist history) stateSince(id uuid.UUID, state string, firstSeenAt time.Time) time.Time {
 	prior, known := hist.prior[id]
-	if !known || prior.State != state || !prior.Since.Before(seen) ||
-		!hist.settledAt.IsZero() && seen.After(hist.settledAt) {
-		return seen
+	if !known || prior.State != state || !prior.Since.Before(firstSeenAt) ||
+		!hist.settledAt.IsZero() && firstSeenAt.After(hist.settledAt) {
+		return firstSeenAt
 	}
 	return prior.Since
 }

@@ -29,7 +29,7 @@ func (r *Registry) updateIsolation(in Input, services []*serviceCandidates) {
 // unprobed endpoints is only used if no endpoint is probed, because gossip is slow to notice that all members are
 // unreachable.
 func isIsolated(in Input, services []*serviceCandidates) bool {
-	silent, probed, aliveInGossip := 0, 0, 0
+	numSilent, numProbed, aliveInGossip := 0, 0, 0
 	for _, svc := range services {
 		for _, cand := range svc.ranked {
 			switch p := &cand.proposal; {
@@ -40,16 +40,16 @@ func isIsolated(in Input, services []*serviceCandidates) bool {
 				if !cand.silence.canHold(in.Now) {
 					continue // The endpoint was removed before this incident.
 				}
-				silent++
+				numSilent++
 				if p.probed {
-					probed++
+					numProbed++
 				}
 			case p.reason == reasonNone && p.probed:
-				probed++
+				numProbed++
 			case p.reason == reasonNone && cand.alive:
 				aliveInGossip++
 			}
 		}
 	}
-	return silent > 0 && (probed > 0 || aliveInGossip == 0)
+	return numSilent > 0 && (numProbed > 0 || aliveInGossip == 0)
 }

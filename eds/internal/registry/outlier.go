@@ -195,7 +195,7 @@ func (state *serviceState) findSuspects(
 	now time.Time,
 	svc *serviceCandidates,
 	reportsOf func(*rankedCandidate) []loadstats.Verdict,
-) (list []suspect, usable, waiting int) {
+) (list []suspect, usable, damped int) {
 	for i := range svc.ranked {
 		cand := &svc.ranked[i]
 		if cand.excluded || cand.proposal.reason != reasonNone {
@@ -204,14 +204,14 @@ func (state *serviceState) findSuspects(
 		usable++
 		if d := state.damping[cand.key.Addr]; d != nil && !cand.forced &&
 			!cand.isUnprobedManual() && d.advanceDelay(now) {
-			waiting++
+			damped++
 			continue
 		}
 		if cand.health() == StateHealthy {
 			list = append(list, matchReports(cand, state.outliers[cand.key], reportsOf(cand))...)
 		}
 	}
-	return list, usable, waiting
+	return list, usable, damped
 }
 
 // trustedReports returns the reports about an endpoint. It ignores them for Options.ReportWindow after the endpoint
@@ -224,11 +224,11 @@ func (r *Registry) trustedReports(
 	reports []loadstats.Verdict,
 	due *earliestDeadline,
 ) []loadstats.Verdict {
-	matching, from := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.ReportWindow)
-	if len(matching) == 0 || len(state.outliers[cand.key]) > 0 || !now.Before(from) {
+	matching, trustFrom := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.ReportWindow)
+	if len(matching) == 0 || len(state.outliers[cand.key]) > 0 || !now.Before(trustFrom) {
 		return matching
 	}
-	due.add(from)
+	due.add(trustFrom)
 	return nil
 }
 

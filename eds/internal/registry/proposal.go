@@ -157,7 +157,7 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 // taken its address. An endpoint that was registered over HTTP is trusted whenever it answers, because its port has not
 // refused a connection.
 func outlivesMember(m *fleet.Member, e probe.Evidence) bool {
-	checked := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
-	unbroken := (e.WrapperGone || checked) && !e.Since.After(m.Since) || checked && m.Registered != (fleet.Registered{})
-	return e.Verdict == probe.Good && (e.Verified || unbroken)
+	probesApplication := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
+	trustedWithoutID := (e.WrapperGone || probesApplication) && !e.Since.After(m.Since) || probesApplication && m.Registered != (fleet.Registered{})
+	return e.Verdict == probe.Good && (e.Verified || trustedWithoutID)
 }

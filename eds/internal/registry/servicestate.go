@@ -49,7 +49,7 @@ func (r *Registry) prune(now time.Time) {
 // if it was removed before the proof arrived, and damping does not count that removal.
 func (state *serviceState) nextSilenceState(cand *candidate, inService func() bool) *silenceState {
 	prev := state.silences[cand.key]
-	if prev.isReleased() {
+	if prev.isReleasedByOperator() {
 		return prev
 	}
 	if cand.proposal.reason != reasonContradicted {
@@ -85,7 +85,7 @@ func (r *Registry) updateSilences(svc *serviceCandidates) {
 	silences := make(map[probe.Key]*silenceState)
 	for _, cand := range svc.ranked {
 		if cand.silence = nil; !cand.proposal.reason.isInconclusive() {
-			if cand.proposal.reason.isInvoluntary() && state != nil && state.silences[cand.key].isReleased() {
+			if cand.proposal.reason.isInvoluntary() && state != nil && state.silences[cand.key].isReleasedByOperator() {
 				// An operator's release also lasts while the endpoint is dead.
 				silences[cand.key] = state.silences[cand.key]
 			}

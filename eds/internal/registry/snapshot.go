@@ -189,12 +189,12 @@ func (s *Snapshot) InService() map[uuid.UUID]bool {
 // service, or would be if no override kept it out.
 func (s *Snapshot) findEndpoint(service string, key probe.Key) (ep Endpoint, inService bool) {
 	svc, _ := s.Find(service)
-	superseded := false
+	addressTaken := false
 	for _, ep := range svc.EndpointsAt(key.Addr) {
 		if ep.ID == key.ID {
-			return *ep, ep.Served || ((ep.State == StateHealthy || ep.State == StateUnprobed) && !superseded)
+			return *ep, ep.Served || ((ep.State == StateHealthy || ep.State == StateUnprobed) && !addressTaken)
 		}
-		superseded = superseded || ep.Source == Gossip
+		addressTaken = addressTaken || ep.Source == Gossip
 	}
 	return Endpoint{}, false
 }
