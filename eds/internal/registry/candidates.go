@@ -170,12 +170,12 @@ func (svc *serviceCandidates) mergeIncrementally() {
 			i++
 		}
 		svc.ranked = slices.Delete(svc.ranked, i, i+1)
-		svc.rank(i-1, i+1)
+		svc.rank(i-1, i+1) // The two candidates around the gap have new neighbours.
 	}
 	for _, cand := range svc.pending {
 		i, _ := svc.search(cand)
 		svc.ranked = slices.Insert(svc.ranked, i, rankedCandidate{candidate: cand})
-		svc.rank(i-1, i+2)
+		svc.rank(i-1, i+2) // Rank the new candidate and its two neighbours.
 	}
 }
 
@@ -307,6 +307,7 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 	if c.endpoint != nil && o.matches(c.endpoint) {
 		return
 	}
+	// In the common case nothing modifies the base endpoint, so no copy is needed.
 	if c.appliedOverride == nil && c.memberAtAddr == nil && o.matches(c.base) && !c.recoveredAt.After(c.base.Since) {
 		c.endpoint = c.base
 		return

@@ -131,6 +131,7 @@ func (d *dampingState) delay() time.Duration {
 	if d.removals < 2 {
 		return 0
 	}
+	// Six doublings already exceed the maximum, and limiting the shift prevents an overflow.
 	return min(initialDampingDelay<<min(d.removals-2, 6), maxDampingDelay)
 }
 

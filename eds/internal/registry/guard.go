@@ -131,6 +131,7 @@ func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
 	missing, held, holdable := tally.count(now)
 	total := tally.serving + missing
 	majority := opts.Guard > 0 && float64(missing+tally.timedOut) > opts.Guard*float64(total)
+	// A guard that was suspended starts its full time again.
 	if g.active && g.until.IsZero() {
 		g.until = now.Add(opts.GuardHold)
 	}
@@ -138,13 +139,16 @@ func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
 	case !g.active && majority && holdable > 0 && total >= minGuardEndpoints:
 		*g = guardState{active: true, since: now, until: now.Add(opts.GuardHold)}
 	case !g.active:
+		// The guard stays off. In all the cases below, it is on.
 	case held == 0:
 		g.active = false
 	case !now.Before(g.until):
+		// GuardHold has passed. The zero time keeps these endpoints from counting as missing.
 		g.release(time.Time{}, tally.silences)
 	case majority:
 		g.calmSince = time.Time{}
 	case g.calmSince.IsZero():
+		// Too few endpoints are missing now, so the cooldown begins.
 		g.calmSince = now
 	case now.Sub(g.calmSince) >= guardCooldown:
 		g.release(now, tally.silences)

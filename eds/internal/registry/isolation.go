@@ -32,6 +32,8 @@ func isIsolated(in Input, services []*serviceCandidates) bool {
 	numSilent, numProbed, aliveInGossip := 0, 0, 0
 	for _, svc := range services {
 		for _, cand := range svc.ranked {
+			// The proposal is what the endpoint's own probes and gossip state say about it. cand.silence is set if the
+			// endpoint has stopped answering, and reasonNone means that there is no evidence against it.
 			switch p := &cand.proposal; {
 			case p.answered:
 				return false

@@ -89,6 +89,7 @@ func (s outlierState) countsAsFailing(now time.Time, report clientReport) bool {
 // next returns the state that follows, given the current report. It is idempotent: a second call with the same
 // arguments changes nothing.
 func (s outlierState) next(now time.Time, report clientReport, mayEject bool) outlierState {
+	// First, begin a suspicion, clear the endpoint, or end its ejection.
 	switch {
 	case s.phase == phaseCleared && report.fails:
 		s.phase, s.since, s.until = phaseSuspected, now, time.Time{}
@@ -100,6 +101,8 @@ func (s outlierState) next(now time.Time, report clientReport, mayEject bool) ou
 	case s.phase == phaseEjected && (s.isPhaseOver(now) || !mayEject):
 		s.phase, s.until = phaseTrial, time.Time{}
 	}
+	// Then, eject an endpoint that is suspected or on trial if its failures are confirmed. Otherwise its phase lasts
+	// for as long as failures are reported, and for suspicionTimeout after that.
 	switch {
 	case s.phase == phaseEjected:
 	case report.fails && report.confirmed && mayEject:
@@ -170,6 +173,8 @@ func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earlie
 	state.outliers = nil
 	for _, suspected := range suspects {
 		mayEject := r.opts.EjectOutliers && !tooMany && !suspected.forced && !suspected.isUnprobedManual()
+		// An ejection for one zone only lowers the endpoint's priority there, so the limits above do not apply. It
+		// needs zone-aware routing, which provides the priorities.
 		if suspected.zone != (fleet.Locality{}) {
 			mayEject = svc.zoneScope(r.opts.Near).IsEnabled()
 		}

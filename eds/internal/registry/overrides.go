@@ -154,6 +154,8 @@ func (so *serviceOverrides) update(overrides []override.Override) bool {
 	if so.byID == nil {
 		so.byID, so.byAddr = make(map[uuid.UUID]*override.Override), make(map[netip.AddrPort]*override.Override)
 	}
+	// Walk the old and the new list together. The Endpoint field names an override's target, Stamp identifies the
+	// write that made it, and Step changes as a gradual traffic shift advances.
 	old := so.indexed
 	for i := range overrides {
 		o := &overrides[i]

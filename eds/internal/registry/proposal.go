@@ -112,6 +112,9 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	if lost && m.Registered.Watched && e.Verdict == probe.Good && e.Since.After(m.Since) {
 		reported = fleet.Healthy // The agent is gone, or it would have reported the recovery by now.
 	}
+	// The first matching case decides. m.Registered describes an endpoint that was registered over HTTP or by an agent:
+	// Watched means that an agent watches it, Refused that it is known to be gone, and Vanished that the agent's machine
+	// is unreachable.
 	switch {
 	case m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining:
 		p.state, p.reason, p.since, p.hidden = StateDraining, reasonGraceful, m.Since, m.Liveness != fleet.Alive
@@ -132,6 +135,7 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging,
 			reasonHanging, m.Since, lost, basisSelfReported, false
 	case p.reason != reasonNone:
+		// The probes have found a fault, so their proposal is kept.
 	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Probed:
 		// The endpoint has not been probed yet.
 	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):

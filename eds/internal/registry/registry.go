@@ -134,6 +134,7 @@ func (r *Registry) Confirm(service string) bool {
 // When a Snapshot removes the endpoint of a member that gossip has forgotten, Decide repeats the decision without that
 // member. This keeps the result independent of how often Decide is called.
 func (r *Registry) Decide(in Input) (*Snapshot, time.Time) {
+	// A Snapshot has more members than the input while it keeps forgotten ones. Repeat while their number shrinks.
 	snap, due := r.decideOnce(in)
 	for len(snap.Members) > len(in.Members) && len(r.withForgottenMembers(in.Members)) < len(snap.Members) {
 		snap, due = r.decideOnce(in)

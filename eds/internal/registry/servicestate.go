@@ -52,6 +52,7 @@ func (state *serviceState) nextSilenceState(cand *candidate, inService func() bo
 	if prev.isReleasedByOperator() {
 		return prev
 	}
+	// An endpoint is contradicted if connections to it fail although its process has proved that it is alive.
 	if cand.proposal.reason != reasonContradicted {
 		if prev == nil {
 			return newSilenceState(inService())
@@ -94,6 +95,7 @@ func (r *Registry) updateSilences(svc *serviceCandidates) {
 		if state == nil {
 			state = r.ensureState(svc.name)
 		}
+		// Another process has taken the address, so this endpoint must never be held.
 		if cand.superseded {
 			cand.silence = &silenceState{cannotHold: true}
 		} else {

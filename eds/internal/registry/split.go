@@ -117,6 +117,7 @@ func (svc *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope
 		weights, s.Weights = s.Weights, nil
 	}
 	for i, cand := range serving {
+		// Endpoint.Warmth represents the full weight as 0, hence the remainder.
 		cand.setWeight(weights[i], uint8(tenths[i]%fullWarmth))
 	}
 	if s != nil {

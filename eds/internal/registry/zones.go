@@ -49,6 +49,8 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 			preferred += preferredWeight(placements, zones, i)
 		}
 		for i := range zones {
+			// Zone i receives a fraction of this zone's requests, and spreads it over its endpoints by weight. This zone
+			// sends 1/len(zones) of all requests.
 			sharePerWeight := float64(preferredWeight(placements, zones, i)) / float64(
 				preferred) / float64(zones[i].Weight) / float64(len(zones))
 			for g, w := range groupWeights[i] {
