@@ -78,7 +78,7 @@ func (w *watcher) timeout() time.Duration {
 // takesTurns reports whether others check the endpoint too, so that each must only check it in its turn.
 func (w *watcher) takesTurns() bool { return w.target.Turn.Count > 1 && !w.mode().isPersistent() }
 
-// isSuspect reports whether the last check leaves the endpoint's health in doubt. Every server then checks it in each
+// isInDoubt reports whether the last check leaves the endpoint's health in doubt. Every server then checks it in each
 // interval, instead of taking turns.
 func (w *watcher) isSuspect() bool {
 	return w.detector.verdict != Good || w.detector.failures > 0 || w.detector.timedOut
@@ -137,10 +137,10 @@ const (
 	orphanIntervalDivisor = 20
 )
 
-// onPortTimeout handles an endpoint whose own port timed out after its member refused the stream. That only counts as a
-// timeout, because the port of an application with a full backlog does the same. By now the member has had time to
-// answer the inquiry's challenge, a UDP message that only its process can answer. If it did, the refusal came from the
-// network and not from the member.
+// onPortTimeout handles an endpoint whose own port timed out after its member refused the stream. q is the inquiry (see
+// inquiry.go) that cross-checks that refusal. The result only counts as a timeout, because the port of an application
+// with a full backlog does the same. By now the member has had time to answer the inquiry's challenge, a UDP message
+// that only its process can answer. If it did, the refusal came from the network and not from the member.
 func (w *watcher) onPortTimeout(q *inquiry) {
 	w.endInquiry()
 	w.probed = true

@@ -205,7 +205,7 @@ func (d *detector) onHostVanished() {
 	}
 }
 
-// suspect sets an inconclusive verdict, unless the process has already been proven to have exited.
+// setInconclusive sets an inconclusive verdict, unless the process has already been proven to have exited.
 func (d *detector) suspect(v Verdict) {
 	if d.verdict != Dead && d.verdict != Replaced {
 		d.verdict = v

@@ -11,8 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// parseSimpleResponse is a fast path that parses b without net/http. It only succeeds if b is exactly one HTTP/1.1
-// response that has a Content-Length and keeps the connection open. For anything unusual, ok is false.
+// parseSimpleResponse is a fast path that parses the response to a health check without net/http. It returns the status
+// code and the process ID in the headers, if any. It only succeeds if b is exactly one HTTP/1.1 response that has a
+// Content-Length and keeps the connection open. For anything unusual, ok is false.
 func parseSimpleResponse(b []byte) (status int, id uuid.UUID, ok bool) {
 	head, body, whole := bytes.Cut(b, []byte("\r\n\r\n"))
 	first, rest, _ := bytes.Cut(head, []byte("\r\n"))

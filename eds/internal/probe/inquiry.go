@@ -69,7 +69,7 @@ func (w *watcher) startInquiry(kind eventKind) {
 	}
 }
 
-// askWitness runs ask in the background, and delivers its result to the loop as an event.
+// askWitness runs the ask function in the background, and delivers its result to the loop as an event.
 func (w *watcher) askWitness(who witness, ask func(context.Context) witnessResult) {
 	q := w.inquiry
 	w.loop.wg.Go(func() {
@@ -236,6 +236,8 @@ func (w *watcher) checkRegistrar(ctx context.Context) witnessResult {
 	}
 }
 
+// refusalResult returns the result for a refused connection. accepted is true if the port was open on an earlier
+// attempt.
 func refusalResult(accepted bool) witnessResult {
 	if accepted {
 		return resultJustClosed

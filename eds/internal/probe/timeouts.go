@@ -6,6 +6,7 @@ type timeoutCounts struct{ total, timedOut, overdue, slow int }
 
 // timeoutStatus is one endpoint's contribution to timeoutCounts.
 type timeoutStatus struct {
+	// The endpoint is expected to answer, because it is not known to be down.
 	counted  bool
 	timedOut bool // A probe timed out recently.
 	overdue  bool // The pending response is taking longer than usual for this endpoint.

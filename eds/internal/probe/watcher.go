@@ -73,7 +73,7 @@ type watcher struct {
 }
 
 // newWatcher returns a watcher that continues from the existing evidence about its endpoint. Its first probe is sent at
-// first, or at once if that is in the past. Later probes follow at whole intervals from first.
+// firstProbeAt, or at once if that is in the past. Later probes follow at whole intervals from that time.
 func newWatcher(l *loop, t *Target, first time.Time) *watcher {
 	known, expect := l.evidenceFor(t.Key), t.ID
 	if t.Kind == fleet.ProbeNone {
