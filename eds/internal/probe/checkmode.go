@@ -80,14 +80,14 @@ func (w *watcher) takesTurns() bool { return w.target.Turn.Count > 1 && !w.mode(
 
 // isInDoubt reports whether the last check leaves the endpoint's health in doubt. Every server then checks it in each
 // interval, instead of taking turns.
-func (w *watcher) isSuspect() bool {
+func (w *watcher) isInDoubt() bool {
 	return w.detector.verdict != Good || w.detector.failures > 0 || w.detector.timedOut
 }
 
 // tickAfter returns the time of the tick after the one that is due now. A tick is a moment at which a health check or a
 // heartbeat is sent.
 func (w *watcher) tickAfter(now time.Time) time.Time {
-	if w.takesTurns() && !w.isSuspect() {
+	if w.takesTurns() && !w.isInDoubt() {
 		return w.nextTurn(now)
 	}
 	missed := now.Sub(w.nextTick) / w.tickInterval()

@@ -166,7 +166,7 @@ func (d *detector) onRefused(evidence refusalEvidence) Verdict {
 	case v == Refused && evidence.challenge == resultAnswered && d.verdict == Dead: // The answer to the challenge arrived late.
 		d.verdict = Refused
 	case v == Refused:
-		d.suspect(Refused)
+		d.setInconclusive(Refused)
 	default:
 		d.contradict()
 	}
@@ -206,7 +206,7 @@ func (d *detector) onHostVanished() {
 }
 
 // setInconclusive sets an inconclusive verdict, unless the process has already been proven to have exited.
-func (d *detector) suspect(v Verdict) {
+func (d *detector) setInconclusive(v Verdict) {
 	if d.verdict != Dead && d.verdict != Replaced {
 		d.verdict = v
 	}
@@ -263,11 +263,11 @@ func (d *detector) concludeIfReady() {
 func (d *detector) concludeTimeouts() {
 	switch d.pingResult {
 	case resultAnswered:
-		d.suspect(Hanging)
+		d.setInconclusive(Hanging)
 	case resultNetworkFault:
 		d.contradict()
 	default:
-		d.suspect(Silent)
+		d.setInconclusive(Silent)
 	}
 	d.down, d.early, d.timeouts, d.pingResult = true, false, 0, resultUnknown
 }

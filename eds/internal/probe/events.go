@@ -136,7 +136,7 @@ func (w *watcher) recordResult(good bool, id uuid.UUID) {
 	w.verified = id != uuid.Nil && id == w.target.ID
 	w.detector.onResponse(good, id)
 	if waited && w.mode() == modeHTTPOneShot {
-		if w.oneShotLatency = now.Sub(w.sentAt); w.takesTurns() && !w.isSuspect() {
+		if w.oneShotLatency = now.Sub(w.sentAt); w.takesTurns() && !w.isInDoubt() {
 			w.nextTick = w.nextTurn(now)
 		}
 	}

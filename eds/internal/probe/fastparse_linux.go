@@ -15,10 +15,10 @@ import (
 // code and the process ID in the headers, if any. It only succeeds if b is exactly one HTTP/1.1 response that has a
 // Content-Length and keeps the connection open. For anything unusual, ok is false.
 func parseSimpleResponse(b []byte) (status int, id uuid.UUID, ok bool) {
-	head, body, whole := bytes.Cut(b, []byte("\r\n\r\n"))
-	first, rest, _ := bytes.Cut(head, []byte("\r\n"))
-	code, plain := bytes.CutPrefix(first, []byte("HTTP/1.1 "))
-	if !whole || !plain || len(code) < 4 || code[3] != ' ' || !isPrintable(code) {
+	head, body, hasAllHeaders := bytes.Cut(b, []byte("\r\n\r\n"))
+	statusLine, rest, _ := bytes.Cut(head, []byte("\r\n"))
+	code, isHTTP11 := bytes.CutPrefix(statusLine, []byte("HTTP/1.1 "))
+	if !hasAllHeaders || !isHTTP11 || len(code) < 4 || code[3] != ' ' || !isPrintable(code) {
 		return 0, uuid.Nil, false
 	}
 	status = parseDecimal(code[:3])
@@ -29,9 +29,9 @@ func parseSimpleResponse(b []byte) (status int, id uuid.UUID, ok bool) {
 	for len(rest) > 0 {
 		var line []byte
 		line, rest, _ = bytes.Cut(rest, []byte("\r\n"))
-		name, value, field := bytes.Cut(line, []byte(": "))
+		name, value, hasColon := bytes.Cut(line, []byte(": "))
 		switch {
-		case !field || !isSimpleHeader(name, value):
+		case !hasColon || !isSimpleHeader(name, value):
 			return 0, uuid.Nil, false
 		case isHeader(name, "Content-Length") && length < 0 && len(value) < 4:
 			if length = parseDecimal(value); length < 0 {

@@ -95,21 +95,21 @@ func (w *watcher) endInquiry() {
 // and whether it answers other members.
 func (w *watcher) investigateTimeout() {
 	w.startInquiry(eventPingResult)
-	stream := w.mode() == modeMemberStream
+	usesStream := w.mode() == modeMemberStream
 	w.askWitness(witnessPing, func(ctx context.Context) witnessResult {
 		if w.loop.opts.Ping == nil || !w.target.Gossip.IsValid() {
 			return resultNoWitness
 		}
 		ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout*4/5) // Finish before the next probe times out.
 		defer cancel()
-		port, elsewhere := make(chan witnessResult, 1), make(chan bool, 1)
-		w.loop.wg.Go(func() { port <- w.checkTCPPort(ctx, w.target.Gossip) })
-		w.loop.wg.Go(func() { elsewhere <- w.loop.challengeIndirectly(ctx, *w.target) })
+		portResult, answersOthers := make(chan witnessResult, 1), make(chan bool, 1)
+		w.loop.wg.Go(func() { portResult <- w.checkTCPPort(ctx, w.target.Gossip) })
+		w.loop.wg.Go(func() { answersOthers <- w.loop.challengeIndirectly(ctx, *w.target) })
 		if w.loop.opts.Ping(ctx, *w.target) {
-			if stream && w.acceptsConnections(ctx) {
+			if usesStream && w.acceptsConnections(ctx) {
 				return resultServing
 			}
-			switch result := <-port; {
+			switch result := <-portResult; {
 			case result == resultNoAnswer || result == resultRefused:
 				return resultNetworkFault // A running member accepts connections on this port, so the network is at fault.
 			case result == resultJustClosed:
@@ -120,7 +120,7 @@ func (w *watcher) investigateTimeout() {
 				return result // With resultUnknown, it remains open whether the network works.
 			}
 		}
-		if <-elsewhere {
+		if <-answersOthers {
 			return resultNetworkFault
 		}
 		return resultNoAnswer
@@ -132,7 +132,7 @@ func (w *watcher) investigateTimeout() {
 // gossip port, the TCP check goes to the endpoint's own port instead.
 func (w *watcher) investigateRefusal() {
 	w.startInquiry(eventRefusalWitness)
-	port, stream := w.target.Gossip, w.mode() == modeMemberStream
+	port, usesStream := w.target.Gossip, w.mode() == modeMemberStream
 	switch {
 	case w.target.Registered:
 		w.askWitness(witnessTCP, func(context.Context) witnessResult { return resultRefused })
@@ -148,7 +148,7 @@ func (w *watcher) investigateRefusal() {
 		switch {
 		case w.target.ThirdParty:
 			return w.checkRegistrar(ctx)
-		case stream:
+		case usesStream:
 			return w.checkServingPort(ctx, w.target.Addr)
 		default:
 			return w.checkTCPPort(ctx, port)
@@ -159,9 +159,9 @@ func (w *watcher) investigateRefusal() {
 		return // Without a persistent connection, its death cannot be told from a firewall.
 	}
 	w.askWitness(witnessUDP, func(ctx context.Context) witnessResult { return w.checkUDPPort(ctx, port) })
-	overdue := min(max(minChallengeTimeout, 2*w.roundTrip, 2*w.slowest), maxChallengeTimeout)
+	challengeTimeout := min(max(minChallengeTimeout, 2*w.roundTrip, 2*w.slowest), maxChallengeTimeout)
 	w.askWitness(witnessChallengeTimer, func(ctx context.Context) witnessResult {
-		sleepUnlessStarved(ctx, overdue)
+		sleepUnlessStarved(ctx, challengeTimeout)
 		return resultNoAnswer
 	})
 }

@@ -209,9 +209,9 @@ func (l *loop) setTargets(targets []*Target) {
 		}
 	})
 	l.watched = targets
-	first := l.firstProbeTimes(len(added))
+	firstProbeTime := l.firstProbeTimes(len(added))
 	for _, t := range added {
-		w := newWatcher(l, t, first())
+		w := newWatcher(l, t, firstProbeTime())
 		l.byAddr[t.Addr] = append(l.byAddr[t.Addr], w)
 		l.reschedule(w)
 	}

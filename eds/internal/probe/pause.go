@@ -65,17 +65,17 @@ func (p *pauseDetector) run(ctx context.Context, onResume func()) {
 // tick records a tick, and reports whether it follows a pause.
 func (p *pauseDetector) tick() bool {
 	now := time.Since(p.start)
-	since := p.sinceLastTick(now)
-	if since >= pauseTickInterval+starvationThreshold {
+	gap := p.sinceLastTick(now)
+	if gap >= pauseTickInterval+starvationThreshold {
 		p.lastLateTick.Store(int64(now))
 	}
-	late := since >= pauseThreshold
-	if late {
+	wasPaused := gap >= pauseThreshold
+	if wasPaused {
 		p.lastResume.Store(int64(now)) // Store this before lastTick, or pausedSince could miss the pause.
 	}
 	p.lastTick.Store(int64(now))
 	p.lastLead.Store(int64(p.wallClockLead()))
-	return late
+	return wasPaused
 }
 
 // pausedSince reports whether the process was paused at any time since t, including a pause that is only just ending.
@@ -90,9 +90,9 @@ func (p *pauseDetector) pausedSince(t time.Time) bool {
 
 // starvedSince reports whether the process was short of CPU time at any time since t.
 func (p *pauseDetector) starvedSince(t time.Time) bool {
-	now, slow := time.Since(p.start), p.lastLateTick.Load()
+	now, lateTickAt := time.Since(p.start), p.lastLateTick.Load()
 	return p.sinceLastTick(now) >= pauseTickInterval+starvationThreshold ||
-		slow > 0 && time.Duration(slow) >= t.Sub(p.start)
+		lateTickAt > 0 && time.Duration(lateTickAt) >= t.Sub(p.start)
 }
 
 // resumedAt returns when the last pause ended, or zero if there was none.

@@ -17,11 +17,11 @@ type timeoutStatus struct {
 func (s timeoutStatus) isSlow() bool { return s.timedOut || s.overdue }
 
 // update replaces an endpoint's old status with its new one.
-func (c *timeoutCounts) update(from, to timeoutStatus) {
-	c.total += boolToInt(to.counted) - boolToInt(from.counted)
-	c.timedOut += boolToInt(to.timedOut) - boolToInt(from.timedOut)
-	c.overdue += boolToInt(to.overdue) - boolToInt(from.overdue)
-	c.slow += boolToInt(to.isSlow()) - boolToInt(from.isSlow())
+func (c *timeoutCounts) update(oldStatus, newStatus timeoutStatus) {
+	c.total += boolToInt(newStatus.counted) - boolToInt(oldStatus.counted)
+	c.timedOut += boolToInt(newStatus.timedOut) - boolToInt(oldStatus.timedOut)
+	c.overdue += boolToInt(newStatus.overdue) - boolToInt(oldStatus.overdue)
+	c.slow += boolToInt(newStatus.isSlow()) - boolToInt(oldStatus.isSlow())
 }
 
 // without returns the counts without the endpoint whose status is self.

@@ -74,7 +74,7 @@ type watcher struct {
 
 // newWatcher returns a watcher that continues from the existing evidence about its endpoint. Its first probe is sent at
 // firstProbeAt, or at once if that is in the past. Later probes follow at whole intervals from that time.
-func newWatcher(l *loop, t *Target, first time.Time) *watcher {
+func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 	known, expect := l.evidenceFor(t.Key), t.ID
 	if t.Kind == fleet.ProbeNone {
 		expect = uuid.Nil // The stream has already authenticated the process at its other end.
@@ -87,13 +87,13 @@ func newWatcher(l *loop, t *Target, first time.Time) *watcher {
 		probed:      known.Probed,
 		verified:    known.Verified,
 		reported:    known,
-		nextTick:    first,
+		nextTick:    firstProbeAt,
 		index:       -1,
 	}
 	if known.Verdict == Good && !t.Vanished.IsZero() && !known.Since.After(t.Vanished) {
 		w.detector.verdict = Unknown // Its next good response must register as a change.
 	}
-	if known.Probed && w.takesTurns() && !w.isSuspect() {
+	if known.Probed && w.takesTurns() && !w.isInDoubt() {
 		w.nextTick = w.nextTurn(time.Now())
 	}
 	return w
@@ -175,9 +175,9 @@ func (w *watcher) onTimeout(now time.Time) {
 	}
 	// An application that serves one request at a time is still busy with the abandoned ones, so every server that
 	// checks it gives it time to catch up.
-	if rest := now.Add(w.timeout() * time.Duration(w.target.Turn.Count)); w.mode() == modeHTTPOneShot &&
-		w.nextTick.Before(rest) {
-		w.nextTick = rest
+	if restUntil := now.Add(w.timeout() * time.Duration(w.target.Turn.Count)); w.mode() == modeHTTPOneShot &&
+		w.nextTick.Before(restUntil) {
+		w.nextTick = restUntil
 	}
 }
 
