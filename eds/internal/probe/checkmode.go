@@ -122,7 +122,7 @@ func (w *watcher) continueWithoutWrapper() bool {
 	}
 	now := time.Now()
 	w.wrapperGone, w.checksWithoutWrapper, w.wrapperGoneAt = true, 0, now
-	w.recordResult(true, uuid.Nil)
+	w.recordResult(true, uuid.Nil) // The open port counts as a passed check, without a process ID.
 	if soon := now.Add(w.tickInterval()); soon.Before(w.nextTick) {
 		w.nextTick = soon
 	}
@@ -175,7 +175,7 @@ func (w *watcher) checkServingPort(ctx context.Context, port netip.AddrPort) wit
 		}
 		switch classifyDialError(err) {
 		case eventRefused:
-			return refusalResult(i > 0)
+			return refusalResult(i > 0) // On a later attempt, the port has only just closed.
 		case eventLocalError:
 			return resultUnknown
 		case eventUnreachable:

@@ -84,6 +84,7 @@ type detector struct {
 func (d *detector) onResponse(good bool, id uuid.UUID) {
 	d.markReachable()
 	d.sendsID = d.sendsID || d.expectedID != uuid.Nil && id == d.expectedID
+	// Another process has responded if the ID is wrong, or if a good response lacks the ID that this one always sends.
 	if otherProcess := id != uuid.Nil && id != d.expectedID ||
 		id == uuid.Nil && good && d.sendsID; otherProcess && d.expectedID != uuid.Nil {
 		d.failures, d.verdict = 0, Replaced
@@ -127,18 +128,23 @@ func (e *refusalEvidence) add(who witness, result witnessResult) {
 func (e refusalEvidence) verdict(cautious bool) Verdict {
 	switch {
 	case e.tcp == resultNoWitness:
+		// Nothing can cross-check the refusal, so it is believed.
 		return Dead
 	case e.tcp == resultUnknown:
 		return Unknown
 	case e.tcp != resultRefused && e.tcp != resultNoAnswer:
+		// The gossip port accepts connections, so only the serving port is closed.
 		return Refused
 	case e.challenge == resultAnswered:
+		// TCP fails on both ports, but the process is alive.
 		return Contradicted
 	case e.tcp == resultNoAnswer && e.challenge == resultNoAnswer:
+		// Only the serving port has refused, and silence does not prove that the process has exited.
 		return Refused
 	case e.tcp == resultNoAnswer:
 		return Unknown
 	case e.challenge == resultNoAnswer, !cautious && (e.udp == resultRefused || e.overdue):
+		// Both ports refuse connections, and the process has not answered or is not expected to any more.
 		return Dead
 	default:
 		return Unknown
@@ -226,6 +232,7 @@ func (d *detector) onTimeout(slowShare float64) bool {
 		return false
 	}
 	d.concludeIfReady()
+	// A verdict resets the count to 0, and then there is nothing left to ask.
 	return d.timeouts > 0 && d.pingResult == resultUnknown
 }
 

@@ -146,6 +146,7 @@ func (w *watcher) recordResult(good bool, id uuid.UUID) {
 // reconnecting counts. However, closing a new connection instead of responding is a failed check.
 func (w *watcher) onBroken(pc *probeConn) {
 	w.dropConn(pc)
+	// A heartbeat is a cheap request between two health checks. The server may not tolerate it, so pause them.
 	if pc.isHeartbeat {
 		w.noHeartbeatUntil = time.Now().Add(heartbeatBackoff)
 	}
@@ -213,6 +214,8 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 		e.result = resultRefused
 	}
 	q.results.add(e.witness, e.result)
+	// In this mode, the refused connection was the stream to the wrapper, the member that checks the application.
+	// The TCP witness has tried the application's own port, which may have outlived the wrapper.
 	if w.mode() == modeMemberStream {
 		if q.results.tcp == resultAnswered && w.continueWithoutWrapper() {
 			return

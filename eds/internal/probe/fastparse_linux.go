@@ -62,6 +62,7 @@ func isHeader(name []byte, header string) bool { return bytes.EqualFold(name, []
 // leading or trailing space.
 func isSimpleHeader(name, value []byte) bool {
 	for _, c := range name {
+		// Setting the bit 0x20 converts an ASCII letter to lower case.
 		if c != '-' && (c|0x20 < 'a' || c|0x20 > 'z') {
 			return false
 		}

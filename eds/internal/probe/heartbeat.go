@@ -40,6 +40,8 @@ func (w *watcher) tickInterval() time.Duration {
 	case others.overdue > 0 && others.total < smallFleetSize:
 		floor = crossCheckInterval
 	}
+	// The shortest interval that keeps all endpoints within the budget. The result is the check interval divided by
+	// as many whole ticks as fit into it.
 	affordable := time.Duration(len(w.loop.watched)) * time.Second / maxHeartbeatsPerSecond
 	return interval / max(1, interval/max(floor, affordable))
 }

@@ -135,6 +135,8 @@ func (w *watcher) investigateRefusal() {
 	port, usesStream := w.target.Gossip, w.mode() == modeMemberStream
 	switch {
 	case w.target.Registered:
+		// An endpoint that was registered over HTTP or by an agent has no gossip port. Treat that port as refusing,
+		// so that the challenge alone decides.
 		w.askWitness(witnessTCP, func(context.Context) witnessResult { return resultRefused })
 		w.askWitness(witnessChallenge, w.challenge)
 		return

@@ -246,6 +246,7 @@ func (l *loop) firstProbeTimes(n int) func() time.Time {
 	if round := FirstRound(n, interval); round > 0 {
 		return func() time.Time { return now.Add(rand.N(round)) }
 	}
+	// A time in the past is due at once, and still gives the later probes a random phase.
 	return func() time.Time { return now.Add(rand.N(interval) - interval) }
 }
 

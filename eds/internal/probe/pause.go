@@ -31,6 +31,7 @@ func newPauseDetector() *pauseDetector { return &pauseDetector{start: time.Now()
 // when the machine is suspended, which the monotonic clock does not count, and when the wall clock is set forward.
 func (p *pauseDetector) wallClockLead() time.Duration {
 	now := time.Now()
+	// Round(0) strips the monotonic reading, so the first difference uses the wall clock.
 	return now.Round(0).Sub(p.start.Round(0)) - now.Sub(p.start)
 }
 

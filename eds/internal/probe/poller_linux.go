@@ -55,6 +55,7 @@ func newPollerFromFD(epoll int) (*poller, error) {
 		return nil, os.NewSyscallError("fcntl", err)
 	}
 	queue := os.NewFile(uintptr(epoll), "epoll")
+	// This sets no deadline. It only tests the registration, because it fails for a file that Go does not poll.
 	if err := queue.SetReadDeadline(time.Time{}); err != nil {
 		_ = queue.Close()
 		return nil, err
@@ -116,6 +117,8 @@ func (p *poller) run() {
 		return // The descriptor is already closed.
 	}
 	events := make([]unix.EpollEvent, 64)
+	// The callback handles all ready sockets without blocking. When it returns false, Go waits until the epoll
+	// descriptor is readable and calls it again.
 	_ = queue.Read(func(uintptr) bool {
 		for {
 			n, err := unix.EpollWait(p.epoll, events, 0)
@@ -153,7 +156,7 @@ func (p *poller) read(fd int32) {
 	p.mu.Unlock()
 	switch {
 	case simple:
-		sock.yield(status < 300, id, true)
+		sock.yield(status < 300, id, true) // The response is complete, and any 2xx status is healthy.
 	case n == 0:
 		sock.onBroken(io.EOF)
 	case n < 0:

@@ -122,6 +122,8 @@ func (w *watcher) onHostResult(result witnessResult) {
 	w.endInquiry()
 	switch {
 	case result == resultAnswered || w.detector.down || overlaps || !w.othersAreHealthy(): // Leave the verdict to the timeouts.
+		// The silence may not be the host's fault: others are overdue too, this process was short of CPU time, or no
+	// endpoint has responded since the search began.
 	case w.loop.timeouts.without(w.timeoutStatus).overdue > 0 ||
 		w.loop.pauses.starvedSince(since) || !w.loop.lastResponseAt.After(since):
 		w.searchHost(searchExtension)

@@ -140,7 +140,9 @@ func (w *watcher) onTick(due, now time.Time) {
 	case w.isSilentPersistent() && !w.isConnected():
 		w.redial(now)
 	case w.waiting:
+		// The previous probe is still in flight.
 	case checkDue || w.mode() != modeHTTPKeepAlive && !w.detector.down:
+		// Subtracting half a tick makes sure that the tick one interval from now counts as due for a check.
 		w.nextCheck, w.reconnects = due.Add(w.interval()-w.tickInterval()/2), 0
 		w.probe(now)
 	case !w.detector.down:
