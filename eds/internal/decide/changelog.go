@@ -93,8 +93,9 @@ func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
 	}
 }
 
-// logGuard logs when a service's guard starts or stops keeping endpoints in service. Contradicted endpoints are logged
-// at once. For silent ones, which do not answer at all, the start is logged after a probe round (see pendingGuards).
+// logGuard logs when a service's guard starts or stops keeping endpoints in service. Contradicted endpoints, whose
+// processes are alive although connections to them fail, are logged at once. For silent ones, which do not answer at
+// all, the start is logged after a probe round (see pendingGuards).
 func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
 	alive, before := numContradicted(next.Guard), numContradicted(prev.Guard)
 	switch {
@@ -136,7 +137,8 @@ func (l *changeLogger) logSplit(prevProblem string, next registry.Service) {
 	}
 }
 
-// logOutliers logs when a service gets its first outlier, and when it has none any more.
+// logOutliers logs when a service gets its first outlier, and when it has none any more. An outlier is an endpoint that
+// passes its health check although clients' requests to it fail.
 func (l *changeLogger) logOutliers(prev, next registry.Service) {
 	switch {
 	case len(prev.Outliers) == 0 && len(next.Outliers) > 0:

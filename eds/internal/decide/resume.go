@@ -31,7 +31,7 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 }
 
 // checkCatchUp reports whether the server is still catching up, and when to check again. Once the server has caught up,
-// it forgets the pause. refreshed is when the last full exchange with the gossip pool began. hasUnknowns reports
+// it forgets the pause. refreshedAt is when the last full exchange with the gossip pool began. hasUnknowns reports
 // whether address challenges, first probes or overrides are still outstanding.
 func (r *resumeTracker) checkCatchUp(now, refreshed time.Time, hasUnknowns func() bool) (bool, time.Time) {
 	earliest, latest := r.noticedAt.Add(minResumeWait), r.firstNoticedAt.Add(maxResumeWait)

@@ -127,8 +127,8 @@ func newTargetSet(self uuid.UUID, departed []*fleet.Member, prior registry.Prior
 	return t
 }
 
-// keepFinalEvidence copies a conclusive verdict on an abandoned target into final. The prober drops a target's evidence
-// together with the target, but the endpoint must stay dead.
+// keepFinalEvidence copies a conclusive verdict on an abandoned target into nextFinalEvidence. The prober drops a
+// target's evidence together with the target, but the endpoint must stay dead.
 func (t *targetSet) keepFinalEvidence(key probe.Key, evidence, final map[probe.Key]probe.Evidence) {
 	if e := evidence[key]; e.Verdict == probe.Dead || e.Verdict == probe.Replaced {
 		// Leave the other fields unset, because the endpoint must not count as answering.
