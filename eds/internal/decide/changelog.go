@@ -66,8 +66,8 @@ func (l *changeLogger) logChanges(now time.Time, prev, next *registry.Snapshot) 
 			l.logEndpoints(next, s, registry.Service{Name: s.Name})
 		}
 	}
-	for _, then := range l.pendingGuards {
-		due = sooner(due, then)
+	for _, logAt := range l.pendingGuards {
+		due = sooner(due, logAt)
 	}
 	return due
 }
@@ -97,13 +97,13 @@ func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
 // processes are alive although connections to them fail, are logged at once. For silent ones, which do not answer at
 // all, the start is logged after a probe round (see pendingGuards).
 func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
-	alive, before := numContradicted(next.Guard), numContradicted(prev.Guard)
+	contradicted, wasContradicted := numContradicted(next.Guard), numContradicted(prev.Guard)
 	switch {
-	case alive > 0 && before == 0:
+	case contradicted > 0 && wasContradicted == 0:
 		l.logger.Error("connections to endpoints fail, but their processes are alive: "+
 			"check for a firewall, a broken link or a hung application; keeping them in service",
-			"service", next.Name, "endpoints", alive, "of", len(next.Endpoints))
-	case alive == 0 && before > 0:
+			"service", next.Name, "endpoints", contradicted, "of", len(next.Endpoints))
+	case contradicted == 0 && wasContradicted > 0:
 		l.logger.Info("no endpoint is unreachable with a live process any more", "service", next.Name)
 	}
 	switch {
@@ -113,7 +113,7 @@ func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
 		delete(l.pendingGuards, next.Name)
 		l.logger.Info("guard released", "service", next.Name, "kept", prev.Guard.Held-prev.Guard.Contradicted)
 	}
-	if then, pending := l.pendingGuards[next.Name]; !pending || now.Before(then) {
+	if logAt, pending := l.pendingGuards[next.Name]; !pending || now.Before(logAt) {
 		return
 	}
 	delete(l.pendingGuards, next.Name)

@@ -42,9 +42,9 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 			continue
 		}
 		for _, plan := range lost[m.Endpoint.Addr] {
-			later := m.Started.After(plan.member.Started) &&
+			startedLater := m.Started.After(plan.member.Started) &&
 				m.Started.After(plan.member.Since.Add(-maxGossipDetectionTime))
-			if later && !plan.abandoned && m.Service != plan.member.Service && !isRestartedRegistrar(m, plans) {
+			if startedLater && !plan.abandoned && m.Service != plan.member.Service && !isRestartedRegistrar(m, plans) {
 				plan.abandoned = true
 				displaced = append(displaced, plan)
 			}

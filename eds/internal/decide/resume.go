@@ -33,14 +33,14 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 // checkCatchUp reports whether the server is still catching up, and when to check again. Once the server has caught up,
 // it forgets the pause. refreshedAt is when the last full exchange with the gossip pool began. hasUnknowns reports
 // whether address challenges, first probes or overrides are still outstanding.
-func (r *resumeTracker) checkCatchUp(now, refreshed time.Time, hasUnknowns func() bool) (bool, time.Time) {
+func (r *resumeTracker) checkCatchUp(now, refreshedAt time.Time, hasUnknowns func() bool) (bool, time.Time) {
 	earliest, latest := r.noticedAt.Add(minResumeWait), r.firstNoticedAt.Add(maxResumeWait)
 	switch {
 	case r.noticedAt.IsZero():
 		return false, time.Time{}
 	case now.Before(earliest) && now.Before(latest):
 		return true, earliest
-	case now.Before(latest) && (refreshed.Before(r.noticedAt) || hasUnknowns()):
+	case now.Before(latest) && (refreshedAt.Before(r.noticedAt) || hasUnknowns()):
 		return true, latest
 	default:
 		r.noticedAt = time.Time{}

@@ -129,12 +129,12 @@ func newTargetSet(self uuid.UUID, departed []*fleet.Member, prior registry.Prior
 
 // keepFinalEvidence copies a conclusive verdict on an abandoned target into nextFinalEvidence. The prober drops a
 // target's evidence together with the target, but the endpoint must stay dead.
-func (t *targetSet) keepFinalEvidence(key probe.Key, evidence, final map[probe.Key]probe.Evidence) {
+func (t *targetSet) keepFinalEvidence(key probe.Key, evidence, nextFinalEvidence map[probe.Key]probe.Evidence) {
 	if e := evidence[key]; e.Verdict == probe.Dead || e.Verdict == probe.Replaced {
 		// Leave the other fields unset, because the endpoint must not count as answering.
-		final[key] = probe.Evidence{Verdict: e.Verdict, Since: e.Since}
+		nextFinalEvidence[key] = probe.Evidence{Verdict: e.Verdict, Since: e.Since}
 	} else if e, proven := t.finalEvidence[key]; proven {
-		final[key] = e
+		nextFinalEvidence[key] = e
 	}
 }
 
