@@ -25,6 +25,7 @@ const maxGossipDetectionTime = time.Minute
 func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	var lost map[netip.AddrPort][]*probePlan
 	for i := range plans {
+		// A plan says how one member is probed. It is lost if gossip considers the member dead.
 		if plan := &plans[i]; plan.lost && !plan.abandoned && plan.target != nil && plan.member.Probe.OnBehalf {
 			if lost == nil {
 				lost = make(map[netip.AddrPort][]*probePlan)
@@ -42,6 +43,7 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 			continue
 		}
 		for _, plan := range lost[m.Endpoint.Addr] {
+			// Since is when gossip declared the lost member dead, which may be some time after it died.
 			startedLater := m.Started.After(plan.member.Started) &&
 				m.Started.After(plan.member.Since.Add(-maxGossipDetectionTime))
 			if startedLater && !plan.abandoned && m.Service != plan.member.Service && !isRestartedRegistrar(m, plans) {

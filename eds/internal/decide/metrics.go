@@ -62,6 +62,7 @@ func writeMetrics(w metric.Writer, snap *registry.Snapshot) {
 		w.Gauge(descEndpoints, float64(len(s.Endpoints)-served), s.Name, "false")
 		w.Gauge(descHeld, float64(guard.Held), s.Name)
 		w.Gauge(descContradicted, float64(guard.Contradicted), s.Name)
+		// The mode "auto" means that no operator has listed endpoints for the service by hand.
 		if s.Mode != "auto" {
 			modes[string(s.Mode)]++
 		}

@@ -91,8 +91,8 @@ func (t *targetSet) update(
 	}
 	changed = changed || slices.ContainsFunc(old, func(plan probePlan) bool { return plan.activeTarget() != nil })
 	t.plans = plans
-	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(plan, b *probe.Target) bool {
-		return *plan == *b
+	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool {
+		return *a == *b
 	}) {
 		t.manual, changed = manual, true
 	}
