@@ -54,7 +54,7 @@ type Admission struct {
 	// The following fields are owned by the goroutine that calls Admit.
 	gate           *gate
 	rights         *route.Permissions
-	rightsKeys     *keyfile.Services // The service keys from which rights was built.
+	rightsKeys     *keyfile.Services // The service keys from which routePermissions was built.
 	protocols      protocolResolver
 	logWindowStart time.Time // Start of the minute for which logged counts warnings.
 	logged         int
@@ -149,8 +149,9 @@ func (a *Admission) Admit(
 	return r
 }
 
-// RefusalReason explains why the registrar may not register any endpoint of the service, or returns "" if it may. It
-// does not consider the limits on services and endpoints. It is safe for concurrent use.
+// RefusalReason explains why the registrar, which registers endpoints over HTTP or as an agent, may not register any
+// endpoint of the service. It returns "" if it may. It does not consider the limits on services and endpoints. It is
+// safe for concurrent use.
 func (a *Admission) RefusalReason(service string, registrar fleet.Registered) string {
 	opts := a.gate.opts // The options never change, so reading them is safe.
 	if err := opts.Reserved.Check(service); err != nil {

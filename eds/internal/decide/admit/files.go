@@ -61,7 +61,8 @@ func readHostPolicy(path string) (*route.HostPolicy, error) {
 	return p, err
 }
 
-// currentRights returns which routes services may claim. It returns a new pointer after either file has changed.
+// currentPermissions returns which routes services may claim. It returns a new pointer after the file of service keys
+// or the route policy has changed.
 func (a *Admission) currentRights() *route.Permissions {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
 	if a.rights == nil || a.rightsKeys != keys || a.rights.Hosts != hosts {
