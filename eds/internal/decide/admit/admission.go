@@ -52,12 +52,12 @@ type Admission struct {
 	total      metric.Counts // Counts rejections by cause.
 
 	// The following fields are owned by the goroutine that calls Admit.
-	gate           *gate
-	rights         *route.Permissions
-	rightsKeys     *keyfile.Services // The service keys from which routePermissions was built.
-	protocols      protocolResolver
-	logWindowStart time.Time // Start of the minute for which logged counts warnings.
-	logged         int
+	gate             *gate
+	routePermissions *route.Permissions
+	permissionKeys   *keyfile.Services // The service keys from which routePermissions was built.
+	protocols        protocolResolver
+	logWindowStart   time.Time // Start of the minute for which logged counts warnings.
+	logged           int
 
 	refused atomic.Pointer[map[Cause]int] // Number of currently rejected members, by cause.
 }
@@ -138,7 +138,7 @@ func (a *Admission) Admit(
 	}
 	a.protocols.apply(&r, overrides, observed)
 	a.refused.Store(&r.Refused)
-	r.Rights = a.currentRights()
+	r.Rights = a.currentPermissions()
 	for _, refusal := range r.NewRefusals {
 		a.total.WithLabelValues(string(refusal.Cause)).Inc()
 		a.logger.Log(context.Background(), a.nextRefusalLogLevel(now),
@@ -157,7 +157,7 @@ func (a *Admission) RefusalReason(service string, registrar fleet.Registered) st
 	if err := opts.Reserved.Check(service); err != nil {
 		return err.Error()
 	}
-	if _, owned := a.keys.Get().KeysFor(service); owned && !(registrar.Named && opts.ServersSign) {
+	if _, requiresKey := a.keys.Get().KeysFor(service); requiresKey && !(registrar.Named && opts.ServersSign) {
 		return registeredReason(&fleet.Member{Service: service, Registered: registrar}, opts.ServersSign)
 	}
 	return ""

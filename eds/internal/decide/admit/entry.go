@@ -66,15 +66,15 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	if err := g.opts.Reserved.Check(m.Service); err != nil {
 		return verdict{Reserved, err.Error()}
 	}
-	keys, owned := g.owners.KeysFor(m.Service)
+	keys, requiresKey := g.owners.KeysFor(m.Service)
 	// The endpoint was registered over HTTP or by an agent, and its address was checked then.
 	if m.Registered != (fleet.Registered{}) {
-		if owned && !(m.Registered.Named && g.opts.ServersSign) && !g.checkSignature(e, m, keys) {
+		if requiresKey && !(m.Registered.Named && g.opts.ServersSign) && !g.checkSignature(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}
 		}
 		return verdict{}
 	}
-	if owned && !g.checkSignature(e, m, keys) {
+	if requiresKey && !g.checkSignature(e, m, keys) {
 		return verdict{Signature, signatureReason(m, keys)}
 	}
 	endpoint := m.Endpoint.Addr.Addr()
@@ -82,8 +82,8 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 		return verdict{Address, fmt.Sprintf("it gossips at %s, which is a loopback address: "+
 			"set --gossip to an address that other machines can reach", gossipAddr)}
 	}
-	allowed := slices.ContainsFunc(g.opts.Allow, func(p netip.Prefix) bool { return p.Contains(endpoint) })
-	if !allowed && !sameHost(endpoint, m.Gossip.Addr()) {
+	inAllowedNetwork := slices.ContainsFunc(g.opts.Allow, func(p netip.Prefix) bool { return p.Contains(endpoint) })
+	if !inAllowedNetwork && !sameHost(endpoint, m.Gossip.Addr()) {
 		return verdict{Address,
 			fmt.Sprintf("its endpoint is at %s but it gossips at %s, and a member may only register its own address: "+
 				"if this is intended, pass --allow-address %s to the EDS servers",
@@ -95,7 +95,7 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 		return verdict{
 			Unproven, "gossip has lost it, and it has not proven that it has a valid gossip key since a key was removed",
 		}
-	case allowed, state != challenger.Unchallenged && state != challenger.Unanswered:
+	case inAllowedNetwork, state != challenger.Unchallenged && state != challenger.Unanswered:
 		return verdict{}
 	default:
 		e.unchallenged = state == challenger.Unchallenged

@@ -63,14 +63,14 @@ func readHostPolicy(path string) (*route.HostPolicy, error) {
 
 // currentPermissions returns which routes services may claim. It returns a new pointer after the file of service keys
 // or the route policy has changed.
-func (a *Admission) currentRights() *route.Permissions {
+func (a *Admission) currentPermissions() *route.Permissions {
 	keys, hosts := a.keys.Get(), a.hosts.Get()
-	if a.rights == nil || a.rightsKeys != keys || a.rights.Hosts != hosts {
-		a.rightsKeys, a.rights = keys, &route.Permissions{Local: a.gate.opts.OnLoopback,
+	if a.routePermissions == nil || a.permissionKeys != keys || a.routePermissions.Hosts != hosts {
+		a.permissionKeys, a.routePermissions = keys, &route.Permissions{Local: a.gate.opts.OnLoopback,
 			Hosts: hosts, HasKeys: func(service string) bool {
 				signed, _ := keys.KeysFor(service)
 				return len(signed) > 0
 			}}
 	}
-	return a.rights
+	return a.routePermissions
 }

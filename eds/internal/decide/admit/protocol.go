@@ -205,19 +205,19 @@ func resolveProtocols(
 		return members
 	}
 	for _, m := range members {
-		if p := groups[m.Service]; p != nil && m.Role == fleet.RoleUpstream && m.Quarantine == "" {
-			own := &p[protocolIndex(m)]
+		if byProtocol := groups[m.Service]; byProtocol != nil && m.Role == fleet.RoleUpstream && m.Quarantine == "" {
+			own := &byProtocol[protocolIndex(m)]
 			own.incumbent = own.incumbent || !observed.Snapshot.Settled && observed.PriorStates[m.ID].Served
 			own.add(m, observed.rank(m, endpoints[m.ID]))
 		}
 	}
 	resolved := slices.Clone(members)
 	for i, m := range members {
-		p := groups[m.Service]
-		if p == nil || !mayServe(m) {
+		byProtocol := groups[m.Service]
+		if byProtocol == nil || !mayServe(m) {
 			continue
 		}
-		if own := protocolIndex(m); p[1-own].beats(&p[own]) {
+		if own := protocolIndex(m); byProtocol[1-own].beats(&byProtocol[own]) {
 			refused := *m
 			refused.Quarantine = fmt.Sprintf("it uses %s, but its service uses %s: "+
 				"change its --protocol, or set the service's protocol with rollcall protocol",
