@@ -70,6 +70,7 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	// The endpoint was registered over HTTP or by an agent, and its address was checked then.
 	if m.Registered != (fleet.Registered{}) {
 		if requiresKey && !(m.Registered.Named && g.opts.ServersSign) && !g.checkSignature(e, m, keys) {
+			// There is no signature, and no EDS server vouches that the registrar's token lists this service.
 			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}
 		}
 		return verdict{}
@@ -92,10 +93,12 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	e.needsProof = true
 	switch state := g.opts.Proofs.State(m); {
 	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
+		// The member has not renewed its proof since a gossip key was removed.
 		return verdict{
 			Unproven, "gossip has lost it, and it has not proven that it has a valid gossip key since a key was removed",
 		}
 	case inAllowedNetwork, state != challenger.Unchallenged && state != challenger.Unanswered:
+		// The operator trusts the endpoint's network, or the member has answered a challenge at some time.
 		return verdict{}
 	default:
 		e.unchallenged = state == challenger.Unchallenged

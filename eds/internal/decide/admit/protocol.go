@@ -217,6 +217,7 @@ func resolveProtocols(
 		if byProtocol == nil || !mayServe(m) {
 			continue
 		}
+		// The index is 0 or 1, so 1-own is the other protocol.
 		if own := protocolIndex(m); byProtocol[1-own].beats(&byProtocol[own]) {
 			refused := *m
 			refused.Quarantine = fmt.Sprintf("it uses %s, but its service uses %s: "+
