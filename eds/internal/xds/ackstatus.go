@@ -18,7 +18,8 @@ import (
 // of endpoints are tracked separately, in package ledger.
 type clientGroup struct {
 	clusters, virtualHosts typeState
-	clients                []*ledger.Account
+	// The ledger's record of each client in the group.
+	clients []*ledger.Account
 	// The services that these clients cannot send requests to yet, because they lack the cluster or a virtual host.
 	unrouted map[string]struct{}
 }
