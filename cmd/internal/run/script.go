@@ -42,7 +42,7 @@ func checkScript(path string) error {
 	line, hasShebang := strings.CutPrefix(line, "#!")
 	line, endsInCR := strings.CutSuffix(line, "\r")
 	words := strings.Fields(line)
-	// The CR is only fatal if it becomes part of the interpreter's name, as in "#!/bin/sh" and "#!/usr/bin/env python3".
+	// The CR is only fatal if it ends the interpreter's name, as in "#!/bin/sh" and "#!/usr/bin/env python3".
 	// If it ends up in an argument, as in "#!/usr/bin/perl -w" or after "env -S", the interpreter may accept it.
 	if !hasShebang || !endsInCR || len(words) == 0 ||
 		len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
