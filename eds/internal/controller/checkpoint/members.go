@@ -164,17 +164,17 @@ func (m *Members) Update(snap *registry.Snapshot) <-chan struct{} {
 // newlyLive returns the members that are live peers now but were not in the previous Snapshot. members must be sorted
 // by ID.
 func (m *Members) newlyLive(members []*fleet.Member) (fresh []*fleet.Member) {
-	seen := m.lastMembers
+	prev := m.lastMembers
 	for _, member := range members {
 		// Compare only pointers, because reading thousands of members causes cache misses.
-		if len(seen) > 0 && seen[0] == member {
-			seen = seen[1:]
+		if len(prev) > 0 && prev[0] == member {
+			prev = prev[1:]
 			continue
 		}
-		for len(seen) > 0 && fleet.CompareIDs(seen[0], member) < 0 {
-			seen = seen[1:]
+		for len(prev) > 0 && fleet.CompareIDs(prev[0], member) < 0 {
+			prev = prev[1:]
 		}
-		known := len(seen) > 0 && seen[0].ID == member.ID && m.isLivePeer(seen[0])
+		known := len(prev) > 0 && prev[0].ID == member.ID && m.isLivePeer(prev[0])
 		if !known && m.isLivePeer(member) {
 			fresh = append(fresh, member)
 		}
@@ -196,7 +196,7 @@ func (m *Members) isPeer(member *fleet.Member) bool {
 // partitioned, it knows only part of the pool. It then adds members to the saved list but removes none.
 func (m *Members) Run(ctx context.Context) {
 	var snap *registry.Snapshot // The Snapshot that has not been written yet.
-	var pause <-chan time.Time
+	var throttle <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -205,16 +205,16 @@ func (m *Members) Run(ctx context.Context) {
 			m.saveNew(n)
 			continue
 		case snap = <-m.latest:
-		case <-pause:
-			pause = nil
+		case <-throttle:
+			throttle = nil
 		}
-		if snap == nil || pause != nil {
+		if snap == nil || throttle != nil {
 			continue
 		}
 		if !snap.Settled || snap.Isolated || m.replace(m.membersToSave(snap)) {
 			snap = nil
 		}
-		pause = time.After(saveInterval)
+		throttle = time.After(saveInterval)
 	}
 }
 

@@ -114,12 +114,12 @@ func (s *States) Run(ctx context.Context) {
 // statesOf returns the states in snap that should be saved.
 func statesOf(snap *registry.Snapshot) map[uuid.UUID]storedState {
 	all := make(map[uuid.UUID]storedState)
-	add := func(ep *registry.Endpoint, departed bool) {
+	add := func(ep *registry.Endpoint, saveMember bool) {
 		if ep.ID == uuid.Nil || len(all) >= maxMembers {
 			return
 		}
 		current := storedState{State: ep.State, Since: ep.Since, Served: ep.Served}
-		if departed {
+		if saveMember {
 			if m, known := snap.Member(ep.ID); known && m.Liveness != fleet.Alive {
 				current.Member = m
 			}
