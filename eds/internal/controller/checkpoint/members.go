@@ -211,6 +211,8 @@ func (m *Members) Run(ctx context.Context) {
 		if snap == nil || throttle != nil {
 			continue
 		}
+		// Discard a Snapshot that may be incomplete, and one that has been written. Keep it for a retry if the write
+		// failed.
 		if !snap.Settled || snap.Isolated || m.replace(m.membersToSave(snap)) {
 			snap = nil
 		}
@@ -228,6 +230,7 @@ func (m *Members) saveNew(n newBatch) {
 	for _, n := range all {
 		put = append(put, n.members...)
 	}
+	// Drop the members that would exceed maxMembers.
 	put = put[:max(0, min(len(put), maxMembers-len(m.stored)))]
 	m.write(put, nil)
 	for _, n := range all {

@@ -114,6 +114,7 @@ func (s *States) Run(ctx context.Context) {
 // statesOf returns the states in snap that should be saved.
 func statesOf(snap *registry.Snapshot) map[uuid.UUID]storedState {
 	all := make(map[uuid.UUID]storedState)
+	// If saveMember is true and the endpoint's member is no longer alive, add saves the member too.
 	add := func(ep *registry.Endpoint, saveMember bool) {
 		if ep.ID == uuid.Nil || len(all) >= maxMembers {
 			return
@@ -127,6 +128,7 @@ func statesOf(snap *registry.Snapshot) map[uuid.UUID]storedState {
 		all[ep.ID] = current
 	}
 	for _, svc := range snap.Services {
+		// Last is the endpoint that left service last. It is set only while the service has none in service.
 		for _, ep := range svc.Endpoints {
 			add(ep, svc.Last != nil)
 		}
