@@ -127,8 +127,8 @@ func needsLink(m *fleet.Member) bool {
 		m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
 }
 
-// dial opens a link after wait, retrying with exponential backoff. It reads the link in a new goroutine, so that the
-// large stack that dialing needs is not kept for the life of the link.
+// dial opens a link after the given delay, retrying with exponential backoff. It reads the link in a new goroutine, so
+// that the large stack that dialing needs is not kept for the life of the link.
 func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
 	for ; ; wait = backoff.Next(wait, minLinkBackoff, maxLinkBackoff) {
 		if backoff.Sleep(ctx, wait) != nil {

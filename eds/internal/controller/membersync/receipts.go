@@ -47,7 +47,8 @@ const (
 //   - Denied: this server rejects the member (it is quarantined), and the receipt says why.
 //
 // Run keeps a receiptState for each member. After every Snapshot or acknowledgement it compares those states with what
-// the clients have acknowledged, and sends the receipts that are due.
+// the clients have acknowledged, and sends the receipts that are due. A member that was removed without draining is
+// called lost. It gets no receipt.
 type Receipts struct {
 	serviceAcks func(service string) ledger.ServiceAcks
 	acked       <-chan struct{} // Signaled when a client has acknowledged an update or reported its load.
