@@ -129,9 +129,9 @@ func needsLink(m *fleet.Member) bool {
 
 // dial opens a link after the given delay, retrying with exponential backoff. It reads the link in a new goroutine, so
 // that the large stack that dialing needs is not kept for the life of the link.
-func (l *Links) dial(ctx context.Context, m *fleet.Member, wait time.Duration) {
-	for ; ; wait = backoff.Next(wait, minLinkBackoff, maxLinkBackoff) {
-		if backoff.Sleep(ctx, wait) != nil {
+func (l *Links) dial(ctx context.Context, m *fleet.Member, delay time.Duration) {
+	for ; ; delay = backoff.Next(delay, minLinkBackoff, maxLinkBackoff) {
+		if backoff.Sleep(ctx, delay) != nil {
 			return
 		}
 		if l.dialSlots.Acquire(ctx, 1) != nil {

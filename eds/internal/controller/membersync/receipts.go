@@ -89,7 +89,7 @@ type receiptState struct {
 	// The revision of the member's metadata that the receipt is for.
 	revision       uint64
 	revisionSeenAt time.Time       // When the member reached revision. Zero if it was lost and expects no receipt.
-	refusal        string          // Why this server rejects the member, if it does.
+	denialReason   string          // Why this server rejects the member, if it does.
 	endpoint       *fleet.Endpoint // The version of the endpoint that clients should acknowledge.
 	// When the change began, for the latency metric.
 	since time.Time
@@ -100,8 +100,8 @@ type receiptState struct {
 	clients     int       // Number of clients in the last receipt.
 	isUpdate    bool      // The endpoint was already served, and an attribute such as its weight has changed.
 	// The final receipt for this revision has been sent.
-	done     bool
-	observed bool // The latency has been recorded in the metric.
+	done            bool
+	latencyRecorded bool // The latency has been recorded in the metric.
 }
 
 // drainState tracks the progress of removing an endpoint from the clients.
@@ -207,11 +207,11 @@ func (r *Receipts) process(ctx context.Context, snap *registry.Snapshot, members
 	var waiting []*fleet.Member
 	for _, m := range r.addNewlySubscribed(snap, members, acksOf) {
 		// A rejected member that drains waits for a receipt like any other.
-		refused := m.Quarantine != "" && !(m.Endpoint.Health == fleet.Draining && m.Endpoint.Addr.IsValid())
+		denied := m.Quarantine != "" && !(m.Endpoint.Health == fleet.Draining && m.Endpoint.Addr.IsValid())
 		if m.Role != fleet.RoleUpstream {
 			continue
 		}
-		if refused {
+		if denied {
 			if !r.sendDenial(ctx, m, now) {
 				waiting = append(waiting, m)
 			}
@@ -238,7 +238,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		return r.stateForLost(m, now)
 	}
 	state := r.states[m.ID]
-	if state == nil || state.isRemoval() != draining || state.refusal != "" ||
+	if state == nil || state.isRemoval() != draining || state.denialReason != "" ||
 		state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
 		prev := state
 		state = &receiptState{
@@ -253,7 +253,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 				connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr()),
 			}
 		}
-		if prev != nil && prev.refusal == "" {
+		if prev != nil && prev.denialReason == "" {
 			state.servedSince = prev.servedSince
 		}
 		r.states[m.ID] = state
@@ -261,8 +261,8 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 	if !draining && state.endpoint != &m.Endpoint {
 		same := state.endpoint.Equal(&m.Endpoint)
 		// Otherwise the change is measured together with the one in progress.
-		if state.endpoint = &m.Endpoint; !same && state.observed {
-			state.isUpdate, state.observed, state.since = true, false, now
+		if state.endpoint = &m.Endpoint; !same && state.latencyRecorded {
+			state.isUpdate, state.latencyRecorded, state.since = true, false, now
 		}
 	}
 	if state.revision != m.Revision {
@@ -275,7 +275,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 // the latency of its removal is still measured.
 func (r *Receipts) stateForLost(m *fleet.Member, now time.Time) *receiptState {
 	state := r.states[m.ID]
-	if state != nil && state.refusal != "" {
+	if state != nil && state.denialReason != "" {
 		delete(r.states, m.ID) // If the member is rejected again, it is told again.
 		return nil
 	}
@@ -299,9 +299,9 @@ func (r *Receipts) sendIfDue(
 	if now.Before(state.retryAt) || state.done && acks.Total <= state.clients && !r.recheckUnconfirmed(m, state, now) {
 		return
 	}
-	removed, busy := acks.Removed || acks.ID != m.ID && acks.InService, false
+	removed, hasRequests := acks.Removed || acks.ID != m.ID && acks.InService, false
 	if state.isRemoval() && !acks.InService && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
-		removed, busy = r.advanceDrain(m, state, acks, now)
+		removed, hasRequests = r.advanceDrain(m, state, acks, now)
 	}
 	switch {
 	case state.isRemoval() && removed && acks.Acked():
@@ -313,14 +313,14 @@ func (r *Receipts) sendIfDue(
 	case state.isRemoval() && !state.done && now.Sub(state.since) >= pendingInterval &&
 		now.Sub(state.lastProgressAt) >= pendingInterval:
 		receipt.State, receipt.Behind, state.lastProgressAt = fleet.ReceiptPending, strings.Join(acks.Behind, ", "), now
-		if busy {
+		if hasRequests {
 			receipt.Behind = "requests in flight"
 		}
 	default:
 		return
 	}
-	if state.done && !state.observed {
-		state.observed = true
+	if state.done && !state.latencyRecorded {
+		state.latencyRecorded = true
 		r.observe(changeKind(m, state), now.Sub(state.since))
 	}
 	if state.done {
@@ -398,8 +398,8 @@ func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.DrainingEn
 		QuietSince:  state.quietSince,
 		RequestedAt: state.revisionSeenAt,
 	}
-	if first := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.ServedSince.Before(first) {
-		e.ServedSince = first
+	if graceStart := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.ServedSince.Before(graceStart) {
+		e.ServedSince = graceStart
 	}
 	return e
 }
@@ -407,13 +407,13 @@ func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.DrainingEn
 // sendDenial tells a rejected member, once, why it is not served. It reports whether that has been done.
 func (r *Receipts) sendDenial(ctx context.Context, m *fleet.Member, now time.Time) bool {
 	state := r.states[m.ID]
-	if state == nil || state.refusal != m.Quarantine {
-		state = &receiptState{revision: m.Revision, refusal: m.Quarantine, since: now}
+	if state == nil || state.denialReason != m.Quarantine {
+		state = &receiptState{revision: m.Revision, denialReason: m.Quarantine, since: now}
 		r.states[m.ID] = state
 	}
 	if !state.done && m.Liveness == fleet.Alive && now.Sub(state.since) >= denialDelay && !now.Before(state.retryAt) {
 		state.done = true
-		r.deliver(ctx, m, state, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: state.refusal})
+		r.deliver(ctx, m, state, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: state.denialReason})
 	}
 	return state.done
 }
@@ -449,7 +449,7 @@ func (r *Receipts) deliver(ctx context.Context, m *fleet.Member, state *receiptS
 // address is unverified.
 func (state *receiptState) scheduleRetry(now time.Time) {
 	state.done, state.retryAt = false, now.Add(pendingInterval)
-	if state.refusal != "" {
+	if state.denialReason != "" {
 		state.retryAt = now.Add(denialRetryDelay)
 	}
 }
