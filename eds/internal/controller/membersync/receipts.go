@@ -152,6 +152,7 @@ func (r *Receipts) Update(snap *registry.Snapshot) {
 // Run sends receipts as clients acknowledge updates. When ctx is done, it waits for pending sends and returns.
 func (r *Receipts) Run(ctx context.Context) {
 	defer func() {
+		// Taking all slots waits for the sends in progress.
 		_ = r.sendSlots.Acquire(context.WithoutCancel(ctx), maxConcurrentSends)
 		_ = r.denialSlots.Acquire(context.WithoutCancel(ctx), maxConcurrentDenials)
 	}()
@@ -238,6 +239,8 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		return r.stateForLost(m, now)
 	}
 	state := r.states[m.ID]
+	// Start afresh if the endpoint has changed between serving and draining, if the member is no longer rejected, or if
+	// it was lost and is alive again.
 	if state == nil || state.isRemoval() != draining || state.denialReason != "" ||
 		state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
 		prev := state
@@ -250,6 +253,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		}
 		if draining {
 			state.drainState = &drainState{
+				// The endpoint was registered by a request, has no agent, and is on another machine.
 				connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr()),
 			}
 		}
@@ -296,10 +300,13 @@ func (r *Receipts) sendIfDue(
 	now time.Time,
 ) {
 	receipt := fleet.Receipt{Revision: state.revision, Clients: acks.Total}
+	// After the final receipt, send another only if there are more clients or fewer unconfirmed machines.
 	if now.Before(state.retryAt) || state.done && acks.Total <= state.clients && !r.recheckUnconfirmed(m, state, now) {
 		return
 	}
 	removed, hasRequests := acks.Removed || acks.ID != m.ID && acks.InService, false
+	// An endpoint counts as removed if clients no longer have it, or if another process now serves its address. An
+	// endpoint that is announced on an application's behalf must also wait for its requests to finish.
 	if state.isRemoval() && !acks.InService && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
 		removed, hasRequests = r.advanceDrain(m, state, acks, now)
 	}

@@ -59,6 +59,8 @@ func servedButDead(snap *registry.Snapshot) []*fleet.Member {
 		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream || !m.Gossip.IsValid() {
 			continue
 		}
+		// A held endpoint is served only because the guard limits how many are removed at once, not because it passes
+		// its health check.
 		if ep := snap.ServedEndpoint(m); ep != nil && !ep.Held {
 			dead = append(dead, m)
 		}
