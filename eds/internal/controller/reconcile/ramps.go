@@ -34,7 +34,8 @@ type RampsOptions struct {
 	Overrides *override.Store
 	// Returns how many of this server's clients are up to date.
 	Rollout func(service string) ledger.Rollout
-	// Returns a nil list if no client has rejected an update since revision known.
+	// Returns the clients and the revision of that list. The list is nil if no client has rejected an update since the
+	// revision that the caller passes.
 	Clients func(known uint64) (list []ledger.Client, revision uint64)
 	// Reports whether all other EDS servers respond.
 	PeersReachable func() bool
