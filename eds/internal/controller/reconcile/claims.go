@@ -40,7 +40,7 @@ func (c *Claims) Update(snap *registry.Snapshot) { c.latest.Put(snap) }
 // Run records changes of holders until ctx is done. It ignores Snapshots while this server may be partitioned.
 func (c *Claims) Run(ctx context.Context) {
 	var table *route.Table // Nil until gossip has settled.
-	started := false
+	recording := false
 	timer := time.NewTimer(claimsStartupDelay)
 	defer timer.Stop()
 	for {
@@ -54,13 +54,13 @@ func (c *Claims) Run(ctx context.Context) {
 			if table == nil {
 				timer.Reset(claimsStartupDelay)
 			}
-			if table = snap.Routes; !started {
+			if table = snap.Routes; !recording {
 				continue
 			}
 		case <-timer.C:
-			started = table != nil
+			recording = table != nil
 		}
-		if !started {
+		if !recording {
 			continue
 		}
 		timer.Reset(claimsInterval)

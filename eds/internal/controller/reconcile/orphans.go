@@ -92,7 +92,7 @@ func (r *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 			continue
 		}
 		m, known := snap.Member(id)
-		switch since, waiting := r.goneSince[id]; {
+		switch since, wasGone := r.goneSince[id]; {
 		case known && m.Liveness == fleet.Left:
 			orphans = append(orphans, orphan{o.Key, "the process has left"})
 		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout &&
@@ -101,9 +101,9 @@ func (r *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 		case known && m.Liveness == fleet.Dead:
 			gone[id] = m.Since // Remember the time, because the pool may forget the member before the timeout.
 		case known:
-		case waiting && now.Sub(since) > orphanTimeout:
+		case wasGone && now.Sub(since) > orphanTimeout:
 			orphans = append(orphans, orphan{o.Key, "the process has been gone for an hour"})
-		case waiting:
+		case wasGone:
 			gone[id] = since
 		default:
 			gone[id] = now
