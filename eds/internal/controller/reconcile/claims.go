@@ -51,6 +51,7 @@ func (c *Claims) Run(ctx context.Context) {
 			if !snap.Settled || snap.Isolated || snap.Routes == table {
 				continue
 			}
+			// The startup delay counts from the first usable Snapshot.
 			if table == nil {
 				timer.Reset(claimsStartupDelay)
 			}

@@ -38,6 +38,7 @@ func (r *Ramps) checkErrorRate(s registry.Service, ramp override.Ramp) string {
 			prev = loadstats.Completed{}
 		}
 		done, failed := n.AllDone-prev.AllDone, n.AllFailed-min(prev.AllFailed, n.AllFailed)
+		// The recent counts cover the last 5 to 10 seconds, which may reach back before this step, so they are capped.
 		wholeStep[group] = wholeStep[group].Plus(done, failed)
 		recent[group] = recent[group].Plus(min(n.Done, done), min(n.Failed, failed))
 	}

@@ -97,10 +97,12 @@ func (r *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 			orphans = append(orphans, orphan{o.Key, "the process has left"})
 		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout &&
 			(!snap.Serves(m) || o.State == override.Force):
+			// A member that is still served passes its health checks and keeps its overrides, unless an override is
+			// what forces it into service.
 			orphans = append(orphans, orphan{o.Key, "the process has been dead for an hour"})
 		case known && m.Liveness == fleet.Dead:
 			gone[id] = m.Since // Remember the time, because the pool may forget the member before the timeout.
-		case known:
+		case known: // The process is alive. In the remaining cases it is unknown.
 		case wasGone && now.Sub(since) > orphanTimeout:
 			orphans = append(orphans, orphan{o.Key, "the process has been gone for an hour"})
 		case wasGone:

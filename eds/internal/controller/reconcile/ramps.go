@@ -208,6 +208,7 @@ func (r *Ramps) abortReason(snap *registry.Snapshot, ramp override.Ramp) string 
 // "".
 func checkEndpoints(s registry.Service, groups *split.Split, createdAt time.Time) string {
 	for ep := range s.Each() {
+		// Group 0 is the ramped group.
 		if ep.IsDown() && ep.State != registry.StateDamped &&
 			ep.Since.After(createdAt) && groups.GroupOf(groups.TagValue(&ep.Endpoint)) == 0 {
 			return fmt.Sprintf("endpoint %s is %s", ep.Addr, ep.State)
