@@ -1,6 +1,7 @@
 package loadstats
 
-// drain returns the requests that were reported for s since the last call.
+// drain returns the requests that were reported for s since the last call. In this file, to drain means to collect
+// counts. It has nothing to do with draining an endpoint.
 func (s *serviceStats) drain() Requests {
 	n := s.total.Minus(s.drained)
 	s.drained = s.total

@@ -79,8 +79,8 @@ func (s ServerEvidence) Truncated() ServerEvidence {
 	return ServerEvidence{sent, s.Machines}
 }
 
-// Evidence returns evidence by service. It covers the wanted endpoints, and any other endpoint for which all requests
-// of some client fail.
+// Evidence returns evidence by service. It covers the requested endpoints, and any other endpoint for which all
+// requests of some client fail.
 func (t *Table) Evidence(wanted EndpointSet) map[string][]Evidence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -182,7 +182,6 @@ func Verdicts(evidence []Evidence) (all []Verdict) {
 // clients. Otherwise there is a passing verdict for all clients, and a verdict for each known zone. For example, if
 // requests succeed from zone a and all fail from zone b, the endpoint fails only for the clients in b.
 func (e Evidence) verdicts() (verdicts []Verdict) {
-	// bad holds the failing machines of each zone.
 	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)
 	for _, observer := range e.Succeeding {
 		good[observer.locality()] = true

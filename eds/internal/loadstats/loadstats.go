@@ -128,8 +128,8 @@ func New(now time.Time) *Table {
 	}
 }
 
-// Join adds a client, which must later call Leave. from is its machine (see fleet.Party). setInterval changes how often
-// the client reports. It must not block, and is never called concurrently.
+// Join adds a client, which must later call Leave. machineAddr identifies its machine (see fleet.Party). setInterval
+// changes how often the client reports. It must not block, and is never called concurrently.
 func (t *Table) Join(
 	node string,
 	zone fleet.Locality,

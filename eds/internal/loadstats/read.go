@@ -161,7 +161,8 @@ func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 }
 
 // rate converts the counts in w to requests per second. It divides by the average time that the clients' reports cover
-// and not by the elapsed time, because each client's last report may be up to an Interval old.
+// and not by the elapsed time, because each client's last report may be up to an Interval old. covered holds that time,
+// summed over the given number of clients. The number of requests in flight, active, is only copied to the result.
 func (w window) rate(covered window, clients int, active uint64) Load {
 	epoch := covered.epoch
 	n, seconds := w.asOf(epoch).sum(), float64(covered.sum().coveredMillis)/1000/float64(clients)
