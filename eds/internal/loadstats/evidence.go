@@ -81,24 +81,24 @@ func (s ServerEvidence) Truncated() ServerEvidence {
 
 // Evidence returns evidence by service. It covers the requested endpoints, and any other endpoint for which all
 // requests of some client fail.
-func (t *Table) Evidence(wanted EndpointSet) map[string][]Evidence {
+func (t *Table) Evidence(requested EndpointSet) map[string][]Evidence {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := make(map[string][]Evidence)
 	for name, s := range t.services {
-		asked := make(map[netip.AddrPort]bool, len(wanted[name]))
-		for _, addr := range wanted[name] {
-			asked[addr] = true
+		requestedAddrs := make(map[netip.AddrPort]bool, len(requested[name]))
+		for _, addr := range requested[name] {
+			requestedAddrs[addr] = true
 		}
 		for target, stats := range s.targets {
 			if !target.Addr.IsValid() {
 				continue
 			}
-			known := asked[target.Addr]
-			if !known && stats.recent.asOf(s.covered.epoch).sum().failed < minFailures {
+			isRequested := requestedAddrs[target.Addr]
+			if !isRequested && stats.recent.asOf(s.covered.epoch).sum().failed < minFailures {
 				continue
 			}
-			if evidence := stats.evidence(s.covered.epoch); known || len(evidence.Failing) > 0 {
+			if evidence := stats.evidence(s.covered.epoch); isRequested || len(evidence.Failing) > 0 {
 				all[name] = append(all[name], evidence)
 			}
 		}
@@ -164,14 +164,14 @@ type Verdict struct {
 // Verdicts combines evidence about a service's endpoints, possibly from several EDS servers, and returns the verdicts
 // sorted by address. One successful request outweighs any number of failures.
 func Verdicts(evidence []Evidence) (all []Verdict) {
-	together := make(map[netip.AddrPort]Evidence)
+	merged := make(map[netip.AddrPort]Evidence)
 	for _, e := range evidence {
-		sum := together[e.Endpoint]
-		together[e.Endpoint] = Evidence{
+		sum := merged[e.Endpoint]
+		merged[e.Endpoint] = Evidence{
 			e.Endpoint, slices.Concat(sum.Succeeding, e.Succeeding), slices.Concat(sum.Failing, e.Failing),
 		}
 	}
-	for _, e := range together {
+	for _, e := range merged {
 		all = append(all, e.verdicts()...)
 	}
 	slices.SortFunc(all, func(a, b Verdict) int { return cmp.Or(a.Addr.Compare(b.Addr), a.Zone.Compare(b.Zone)) })
@@ -182,25 +182,25 @@ func Verdicts(evidence []Evidence) (all []Verdict) {
 // clients. Otherwise there is a passing verdict for all clients, and a verdict for each known zone. For example, if
 // requests succeed from zone a and all fail from zone b, the endpoint fails only for the clients in b.
 func (e Evidence) verdicts() (verdicts []Verdict) {
-	good, bad := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)
+	succeedingZones, failingByZone := make(map[fleet.Locality]bool), make(map[fleet.Locality][]netip.Addr)
 	for _, observer := range e.Succeeding {
-		good[observer.locality()] = true
+		succeedingZones[observer.locality()] = true
 	}
 	for _, observer := range e.Failing {
-		bad[observer.locality()] = append(bad[observer.locality()], observer.Machine)
+		failingByZone[observer.locality()] = append(failingByZone[observer.locality()], observer.Machine)
 	}
-	if len(good) == 0 && len(bad) > 0 {
-		return []Verdict{failureVerdict(e.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(bad))...))}
+	if len(succeedingZones) == 0 && len(failingByZone) > 0 {
+		return []Verdict{failureVerdict(e.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(failingByZone))...))}
 	}
-	for zone, from := range bad {
-		if !good[zone] && zone != (fleet.Locality{}) {
-			verdicts = append(verdicts, failureVerdict(e.Endpoint, zone, from))
+	for zone, machines := range failingByZone {
+		if !succeedingZones[zone] && zone != (fleet.Locality{}) {
+			verdicts = append(verdicts, failureVerdict(e.Endpoint, zone, machines))
 		}
 	}
-	if len(good) > 0 {
-		good[fleet.Locality{}] = true
+	if len(succeedingZones) > 0 {
+		succeedingZones[fleet.Locality{}] = true
 	}
-	for zone := range good {
+	for zone := range succeedingZones {
 		verdicts = append(verdicts, Verdict{Addr: e.Endpoint, Zone: zone})
 	}
 	return verdicts

@@ -41,19 +41,19 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 		stats = s.targets[Target{Addr: e.Addr}]
 	}
 	for c := range t.clients {
-		if has := s != nil && c.services[e.Service] != nil; !has && c.lastReport.After(e.ServedSince) {
+		if usesService := s != nil && c.services[e.Service] != nil; !usesService && c.lastReport.After(e.ServedSince) {
 			continue // The client has reported without the service, so it does not use it.
 		}
 		if e.NotSentTo[Reporter{c.Node, c.machine.addr}] {
 			continue
 		}
-		since := e.QuietSince
-		if c.joined.After(since) && !c.joined.After(e.RequestedAt) {
-			since = c.joined
+		waitStart := e.QuietSince
+		if c.joined.After(waitStart) && !c.joined.After(e.RequestedAt) {
+			waitStart = c.joined
 		}
 		reported := c.lastReport.After(e.QuietSince)
 		if reported && (stats == nil || stats.byClient[c] == nil || stats.byClient[c].active == 0) ||
-			!reported && now.Sub(since) > reportTimeout {
+			!reported && now.Sub(waitStart) > reportTimeout {
 			continue
 		}
 		idle = false

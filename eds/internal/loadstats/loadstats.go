@@ -133,7 +133,7 @@ func New(now time.Time) *Table {
 func (t *Table) Join(
 	node string,
 	zone fleet.Locality,
-	from netip.Addr,
+	machineAddr netip.Addr,
 	setInterval func(every time.Duration),
 	now time.Time,
 ) *Client {
@@ -147,7 +147,7 @@ func (t *Table) Join(
 		joined:      now,
 		services:    make(map[string]*clientServiceStats),
 	}
-	c.machine, c.Locality = t.joinMachine(from, zone)
+	c.machine, c.Locality = t.joinMachine(machineAddr, zone)
 	t.clients[c] = struct{}{}
 	return c
 }
@@ -156,11 +156,11 @@ func (t *Table) Join(
 func (c *Client) Report(report []ServiceReport, now time.Time) {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
-	since := Interval
+	period := Interval
 	if c.reportSeq++; c.reportSeq > 1 {
-		since = now.Sub(c.lastReport)
+		period = now.Sub(c.lastReport)
 	}
-	covers := tally{coveredMillis: uint32(since.Milliseconds())}
+	covers := tally{coveredMillis: uint32(period.Milliseconds())}
 	c.lastReport = now
 	epoch := c.table.epoch(now)
 	for _, s := range report {
@@ -237,8 +237,8 @@ func (c *Client) record(svc *serviceStats, clientStats *clientServiceStats, n Ta
 	perClient.reportSeq, perClient.active = c.reportSeq, active
 	perClient.recent.add(n.tally(), epoch)
 	stats.recent.add(n.tally(), epoch)
-	ended := Requests{n.Done, n.Failed}
-	stats.total, svc.total = stats.total.Plus(ended), svc.total.Plus(ended)
+	completed := Requests{n.Done, n.Failed}
+	stats.total, svc.total = stats.total.Plus(completed), svc.total.Plus(completed)
 	svc.recent.add(n.tally(), epoch)
 }
 
