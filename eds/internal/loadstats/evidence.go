@@ -197,6 +197,7 @@ func (e Evidence) verdicts() (verdicts []Verdict) {
 			verdicts = append(verdicts, failureVerdict(e.Endpoint, zone, machines))
 		}
 	}
+	// The zero Locality stands for all clients.
 	if len(succeedingZones) > 0 {
 		succeedingZones[fleet.Locality{}] = true
 	}

@@ -51,6 +51,7 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 		if c.joined.After(waitStart) && !c.joined.After(e.RequestedAt) {
 			waitStart = c.joined
 		}
+		// Skip a client whose recent report shows no request in flight, and one whose report is overdue.
 		reported := c.lastReport.After(e.QuietSince)
 		if reported && (stats == nil || stats.byClient[c] == nil || stats.byClient[c].active == 0) ||
 			!reported && now.Sub(waitStart) > reportTimeout {
