@@ -73,8 +73,8 @@ const secretsKey = "secrets"
 // ErrOtherFleet means that the database contains the CA of a different fleet than the one that this machine has joined.
 var ErrOtherFleet = errors.New("it contains the CA of another fleet, not the one that this machine has joined")
 
-// OpenAuthority loads the authority from db. given holds another server's secrets as returned by Export, and is merged
-// in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
+// OpenAuthority loads the authority from db. exported holds another server's secrets as returned by Export, and is
+// merged in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
 // addresses at which others reach this server.
 func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Authority, error) {
 	a := &Authority{

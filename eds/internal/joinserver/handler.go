@@ -231,7 +231,7 @@ func sanitizeName(wanted string, from netip.Addr) string {
 	return name
 }
 
-// machineFromCert returns the machine that a certificate describes. server is true if it is an EDS server's own
+// machineFromCert returns the machine that a certificate describes. isServer is true if it is an EDS server's own
 // certificate.
 func machineFromCert(cert *x509.Certificate) (m Machine, server, ok bool) {
 	if len(cert.URIs) != 1 {

@@ -74,7 +74,7 @@ func (m Machine) hash() uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Length implements antientropy.Record.
+// Length implements antientropy.Record. It estimates the size of m's JSON, allowing 500 bytes for the fixed fields.
 func (m Machine) Length() int { return 500 + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) }
 
 // NeedsExtendedFormat implements antientropy.Record.

@@ -278,7 +278,7 @@ func (s *Store) Digest() replica.Digest {
 	return s.machines.Digest()
 }
 
-// Records returns the machines in the buckets that wanted selects, in no particular order.
+// Records returns the machines in the buckets for which include returns true, in no particular order.
 func (s *Store) Records(wanted func(bucket byte) bool) []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
