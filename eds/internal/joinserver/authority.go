@@ -76,7 +76,7 @@ var ErrOtherFleet = errors.New("it contains the CA of another fleet, not the one
 // OpenAuthority loads the authority from db. exported holds another server's secrets as returned by Export, and is
 // merged in if it is not empty. If there is no CA from either source, a new one is created. hosts lists the names and
 // addresses at which others reach this server.
-func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Authority, error) {
+func OpenAuthority(db database.Transactor, exported []byte, hosts []string) (*Authority, error) {
 	a := &Authority{
 		db: db,
 		serverLeaf: certs.Leaf{
@@ -104,20 +104,20 @@ func OpenAuthority(db database.Transactor, given []byte, hosts []string) (*Autho
 			return nil, fmt.Errorf("read the fleet's CA from the database: %w", err)
 		}
 	}
-	before := len(a.cas)
-	if len(given) > 0 {
-		overlaps, err := a.merge(given)
-		if err == nil && before > 0 && !overlaps {
+	storedCAs := len(a.cas)
+	if len(exported) > 0 {
+		overlaps, err := a.merge(exported)
+		if err == nil && storedCAs > 0 && !overlaps {
 			err = ErrOtherFleet
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if len(a.cas) > before {
+	if len(a.cas) > storedCAs {
 		return a, a.save()
 	}
-	if before > 0 {
+	if storedCAs > 0 {
 		return a, nil
 	}
 	_, key, err := ed25519.GenerateKey(rand.Reader)
@@ -269,13 +269,13 @@ func (a *Authority) signerCertificate() *x509.Certificate {
 
 // Succession returns when the signing CA expires and when its successor takes over. Both are zero if no replacement is
 // in progress.
-func (a *Authority) Succession(now time.Time) (ends, next time.Time) {
+func (a *Authority) Succession(now time.Time) (signerExpiry, takeover time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	signer, last := a.signer(now).Certificate(), a.cas[len(a.cas)-1].Certificate()
 	// Two servers may each have created a successor, so a newer CA alone does not mean a replacement.
 	if signer == last || now.Add(caRenewBefore).Before(signer.NotAfter) {
-		return ends, next
+		return signerExpiry, takeover
 	}
 	return signer.NotAfter, last.NotBefore.Add(backdate + leafLifetime)
 }

@@ -125,12 +125,12 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		Address: from,
 		At:      m.JoinedAt,
 	})
-	if refused, ok := errors.AsType[RejectedError](err); ok {
+	if rejection, ok := errors.AsType[RejectedError](err); ok {
 		if ok, leftOut := h.rejectionLogRate.Allow(fleet.Party(from), m.JoinedAt); ok {
 			h.Logger.Warn("join request rejected",
-				"name", m.Name, "address", from, "reason", string(refused), "left_out", leftOut)
+				"name", m.Name, "address", from, "reason", string(rejection), "left_out", leftOut)
 		}
-		return problem.Errorf(http.StatusForbidden, "%s", refused)
+		return problem.Errorf(http.StatusForbidden, "%s", rejection)
 	}
 	if err != nil {
 		return withStatusIfFull(err)
@@ -155,7 +155,7 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	if public != nil && !public.Equal(cert.PublicKey) {
 		return problem.Errorf(http.StatusForbidden, "csr is for a different key than the machine's certificate")
 	}
-	m, server, ok := machineFromCert(cert)
+	m, isServer, ok := machineFromCert(cert)
 	if !ok {
 		return problem.Errorf(http.StatusForbidden, "the certificate does not belong to a joined machine")
 	}
@@ -163,13 +163,13 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	if known := h.Store.machine(m.Key); known.Key != "" {
 		known.Role, known.Address = m.Role, from // The role in the signed certificate is authoritative.
 		m = known
-	} else if public == nil && !server {
+	} else if public == nil && !isServer {
 		// This database predates the machine. Add it, because otherwise nobody could revoke it.
 		if m, err = h.Store.Upsert(m); err != nil {
 			return withStatusIfFull(err)
 		}
 	}
-	return h.respond(w, r, requester{Machine: m, public: public, server: server})
+	return h.respond(w, r, requester{Machine: m, public: public, isServer: isServer})
 }
 
 // parseRequest decodes a request. It also returns the public key in its CSR, if there is one, and the sender's address.
@@ -233,7 +233,7 @@ func sanitizeName(wanted string, from netip.Addr) string {
 
 // machineFromCert returns the machine that a certificate describes. isServer is true if it is an EDS server's own
 // certificate.
-func machineFromCert(cert *x509.Certificate) (m Machine, server, ok bool) {
+func machineFromCert(cert *x509.Certificate) (m Machine, isServer, ok bool) {
 	if len(cert.URIs) != 1 {
 		return m, false, false
 	}
@@ -255,16 +255,16 @@ func machineFromCert(cert *x509.Certificate) (m Machine, server, ok bool) {
 // requester is an authenticated machine that is waiting for a response.
 type requester struct {
 	Machine
-	public *ecdsa.PublicKey // The key to issue a certificate for. Nil if none was requested.
-	port   uint16           // The port for the reachability test, or 0 to skip it.
-	server bool             // The request is from an EDS server process, not from the machine that it runs on.
+	public   *ecdsa.PublicKey // The key to issue a certificate for. Nil if none was requested.
+	port     uint16           // The port for the reachability test, or 0 to skip it.
+	isServer bool             // The request is from an EDS server process, not from the machine that it runs on.
 }
 
 // respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
 // records its expiry.
-func (h *Handler) respond(w http.ResponseWriter, r *http.Request, who requester) (err error) {
-	m := who.Machine
-	a := joinclient.Response{
+func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester) (err error) {
+	m := req.Machine
+	response := joinclient.Response{
 		Name:      m.Name,
 		Role:      m.Role,
 		Fleet:     h.Fleet,
@@ -273,20 +273,20 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, who requester)
 		Servers:   h.Servers(),
 		Now:       time.Now().UTC(),
 	}
-	if who.public != nil {
+	if req.public != nil {
 		chain, until, err := h.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))},
-			who.public)
+			req.public)
 		if err != nil {
 			return err
 		}
-		m.CertExpiry, a.Certificate = until.UTC(), string(chain)
+		m.CertExpiry, response.Certificate = until.UTC(), string(chain)
 		if m, err = h.Store.Upsert(m); err != nil {
 			return withStatusIfFull(err)
 		}
 	}
-	a.CA = string(h.Authority.PEM())
+	response.CA = string(h.Authority.PEM())
 	if m.Role.HasGossipKeys() {
-		if a.Keys, err = h.currentKeys(); err != nil {
+		if response.Keys, err = h.currentKeys(); err != nil {
 			return err
 		}
 	}
@@ -295,22 +295,22 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, who requester)
 	if h.Store.IsRevoked(m.Key) {
 		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
 	}
-	if who.server {
-		if a.Revoked, err = Encode(slices.DeleteFunc(h.Store.Machines(), func(m Machine) bool {
+	if req.isServer {
+		if response.Revoked, err = Encode(slices.DeleteFunc(h.Store.Machines(), func(m Machine) bool {
 			return m.RevokedAt.IsZero()
 		})); err != nil {
 			return err
 		}
 	}
 	if m.Role == joinclient.EDS {
-		a.Authority, a.Servers = h.Authority.Export(), withLocalServerFirst(m.Address, a.Servers)
+		response.Authority, response.Servers = h.Authority.Export(), withLocalServerFirst(m.Address, response.Servers)
 	}
-	if who.port != 0 {
-		a.UnreachableReason = checkReachable(r.Context(), netip.AddrPortFrom(m.Address, who.port))
+	if req.port != 0 {
+		response.UnreachableReason = checkReachable(r.Context(), netip.AddrPortFrom(m.Address, req.port))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	return json.NewEncoder(w).Encode(a)
+	return json.NewEncoder(w).Encode(response)
 }
 
 // withLocalServerFirst returns servers starting with the EDS server on the given machine, so that commands there

@@ -36,14 +36,14 @@ func (h *Handler) Run(ctx context.Context) {
 	defer maintenanceTicker.Stop()
 	defer syncTicker.Stop()
 	h.maintain(ctx)
-	for f := (keySyncer{Handler: h, known: slices.Clone(h.RememberedServers)}); ; {
+	for syncer := (keySyncer{Handler: h, knownAPIs: slices.Clone(h.RememberedServers)}); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-maintenanceTicker.C:
 			h.maintain(ctx)
 		case now := <-syncTicker.C:
-			f.sync(ctx, now)
+			syncer.sync(ctx, now)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (h *Handler) maintain(ctx context.Context) {
 // fingerprint is replicated, so the other servers fetch the key itself over HTTPS. Only Run uses a keySyncer.
 type keySyncer struct {
 	*Handler
-	known             []string  // API addresses of the EDS servers seen so far. The next one to query comes first.
+	knownAPIs         []string  // API addresses of the EDS servers seen so far. The next one to query comes first.
 	lostPeerQueriedAt time.Time // When a server that is missing from gossip was last queried.
 
 	retryAt time.Time     // When to retry fetching a missing key.
@@ -77,8 +77,8 @@ type keySyncer struct {
 func (f *keySyncer) sync(ctx context.Context, now time.Time) {
 	inGossip := make(map[string]bool)
 	for _, s := range f.Servers() {
-		if inGossip[s.HTTP] = true; !slices.Contains(f.known, s.HTTP) {
-			f.known = append(f.known, s.HTTP)[max(0, len(f.known)+1-maxKnownPeers):]
+		if inGossip[s.HTTP] = true; !slices.Contains(f.knownAPIs, s.HTTP) {
+			f.knownAPIs = append(f.knownAPIs, s.HTTP)[max(0, len(f.knownAPIs)+1-maxKnownPeers):]
 		}
 	}
 	if version, newest := f.Store.KeysVersion(); newest != nil && newest.Version > version {
@@ -86,12 +86,12 @@ func (f *keySyncer) sync(ctx context.Context, now time.Time) {
 		return
 	}
 	f.backoff = 0
-	lost := slices.IndexFunc(f.known, func(api string) bool { return !inGossip[api] })
+	lost := slices.IndexFunc(f.knownAPIs, func(api string) bool { return !inGossip[api] })
 	if lost < 0 || now.Sub(f.lostPeerQueriedAt) < lostPeerInterval {
 		return
 	}
-	api := f.known[lost]
-	f.lostPeerQueriedAt, f.known = now, append(slices.Delete(f.known, lost, lost+1), api)
+	api := f.knownAPIs[lost]
+	f.lostPeerQueriedAt, f.knownAPIs = now, append(slices.Delete(f.knownAPIs, lost, lost+1), api)
 	if err := f.syncFrom(ctx, api); err != nil {
 		f.Logger.Debug("cannot reach an EDS server that is missing from gossip", "server", api, "err", err)
 	}
@@ -108,7 +108,7 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 		err = f.Store.SetKeysVersion(r.Version)
 	}
 	errs := []error{err}
-	for _, api := range append([]string{r.API}, f.known...) {
+	for _, api := range append([]string{r.API}, f.knownAPIs...) {
 		if version, _ := f.Store.KeysVersion(); version >= r.Version {
 			return
 		}
@@ -127,17 +127,17 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 
 // syncFrom copies the gossip keys, CAs and revocations from another EDS server.
 func (h *Handler) syncFrom(ctx context.Context, api string) error {
-	a, err := h.queryPeer(ctx, api)
+	response, err := h.queryPeer(ctx, api)
 	if err == nil {
-		_, err = h.Authority.Merge(a.Authority)
+		_, err = h.Authority.Merge(response.Authority)
 	}
-	if err != nil || a.Keys == nil {
+	if err != nil || response.Keys == nil {
 		return err
 	}
 	// Apply revocations before keys. Otherwise a revoked machine could renew here and get the new key before gossip
 	// delivers its revocation.
-	if len(a.Revoked) > 0 {
-		revoked, err := Decode(a.Revoked)
+	if len(response.Revoked) > 0 {
+		revoked, err := Decode(response.Revoked)
 		if err != nil {
 			return err
 		}
@@ -148,27 +148,27 @@ func (h *Handler) syncFrom(ctx context.Context, api string) error {
 	}
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
-	if version, _ := h.Store.KeysVersion(); a.Keys.Version <= version {
+	if version, _ := h.Store.KeysVersion(); response.Keys.Version <= version {
 		return nil
 	}
-	if err := h.Keys.Replace(a.Keys.Keys...); err != nil {
+	if err := h.Keys.Replace(response.Keys.Keys...); err != nil {
 		return err
 	}
-	return h.Store.SetKeysVersion(a.Keys.Version)
+	return h.Store.SetKeysVersion(response.Keys.Version)
 }
 
 // queryPeer sends a renewal request to another EDS server, authenticated with this server's certificate.
-func (h *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Response, err error) {
+func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclient.Response, err error) {
 	cert, peers, err := h.Authority.certificate()
 	if err != nil {
-		return a, err
+		return response, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerRequestTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost,
 		"https://"+api+joinclient.RenewPath, bytes.NewReader([]byte("{}")))
 	if err != nil {
-		return a, err
+		return response, err
 	}
 	transport := &http.Transport{
 		DisableKeepAlives: true,
@@ -180,15 +180,15 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (a joinclient.Respo
 	}
 	resp, err := transport.RoundTrip(request)
 	if err != nil {
-		return a, err
+		return response, err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponseSize))
 	if resp.StatusCode != http.StatusOK {
-		return a, errors.Join(fmt.Errorf("it responded with %s: %.200s", resp.Status, b), err)
+		return response, errors.Join(fmt.Errorf("it responded with %s: %.200s", resp.Status, b), err)
 	}
 	if err == nil {
-		err = json.Unmarshal(b, &a)
+		err = json.Unmarshal(b, &response)
 	}
-	return a, err
+	return response, err
 }

@@ -50,7 +50,7 @@ func TestServerThatWasOffGetsTheKeyThatThePoolHasByNow(t *testing.T) {
 	off := serve(t, databasetest.New(t), 2, s.Authority.Export())
 	s.revokeNewMachine()
 	s.keyring.keys = []string{"new 1"} // the operator's command has removed the old one
-	f := keySyncer{Handler: off.Handler, known: []string{off.at, s.at}}
+	f := keySyncer{Handler: off.Handler, knownAPIs: []string{off.at, s.at}}
 	f.sync(t.Context(), time.Now())
 	off.wantKeys("new 1")
 }
@@ -144,7 +144,7 @@ func TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine(t *testing.T) {
 	m, key := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
 	off.mergeFrom(s)
 	s.revokes(key)
-	f := keySyncer{Handler: off.Handler, known: []string{s.at}}
+	f := keySyncer{Handler: off.Handler, knownAPIs: []string{s.at}}
 	f.sync(t.Context(), time.Now())
 	off.wantKeys("old", "new 1")
 	if a, refusal := m.ask(off, joinclient.RenewPath, joinclient.Request{}); refusal == "" {

@@ -97,7 +97,7 @@ func Decode(b []byte) ([]Machine, error) {
 	if err := json.Unmarshal(b, &sent); err != nil {
 		return nil, fmt.Errorf("machines of another server: %w", err)
 	}
-	list, refused := make([]Machine, 0, len(sent)), []error(nil)
+	list, invalid := make([]Machine, 0, len(sent)), []error(nil)
 	for i, b := range sent {
 		var m Machine
 		err := json.Unmarshal(b, &m)
@@ -105,10 +105,10 @@ func Decode(b []byte) ([]Machine, error) {
 			err = m.validate()
 		}
 		if err != nil {
-			refused = append(refused, fmt.Errorf("machine %d of another server: %w", i, err))
+			invalid = append(invalid, fmt.Errorf("machine %d of another server: %w", i, err))
 			continue
 		}
 		list = append(list, m)
 	}
-	return list, errors.Join(refused[:min(len(refused), 3)]...)
+	return list, errors.Join(invalid[:min(len(invalid), 3)]...)
 }

@@ -279,10 +279,10 @@ func (s *Store) Digest() replica.Digest {
 }
 
 // Records returns the machines in the buckets for which include returns true, in no particular order.
-func (s *Store) Records(wanted func(bucket byte) bool) []Machine {
+func (s *Store) Records(include func(bucket byte) bool) []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(s.machines.InBuckets(wanted))
+	return slices.Collect(s.machines.InBuckets(include))
 }
 
 // Restamp does nothing. No server rejects a machine's stamp for being in the future, and the next stamp is always
@@ -295,30 +295,30 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	latest, resolved := make(map[string]Machine), []Machine(nil)
+	winners, resolved := make(map[string]Machine), []Machine(nil)
 	for _, m := range others {
-		prev, known := latest[m.Key]
+		prev, known := winners[m.Key]
 		if !known {
 			prev, known = s.machines.Lookup(m.Key)
 		}
 		s.clock.Observe(m.Stamp)
 		later := !known || m.Stamp.Compare(prev.Stamp) > 0
 		switch {
-		case now.Sub(m.CertExpiry) > machineRetention, !known && s.machines.Len()+len(latest) >= maxMachines:
+		case now.Sub(m.CertExpiry) > machineRetention, !known && s.machines.Len()+len(winners) >= maxMachines:
 		case known && later && m.RevokedAt.IsZero() && !prev.RevokedAt.IsZero():
 			resolved = append(resolved, s.mergeRevocation(prev, m, now))
-			latest[m.Key] = resolved[len(resolved)-1]
+			winners[m.Key] = resolved[len(resolved)-1]
 		case known && !later && !m.RevokedAt.IsZero() && prev.RevokedAt.IsZero():
 			resolved = append(resolved, s.mergeRevocation(m, prev, now))
-			latest[m.Key] = resolved[len(resolved)-1]
+			winners[m.Key] = resolved[len(resolved)-1]
 		case later:
-			latest[m.Key] = m
+			winners[m.Key] = m
 		}
 	}
-	if len(latest) == 0 {
+	if len(winners) == 0 {
 		return nil, nil
 	}
-	changed = slices.Collect(maps.Values(latest))
+	changed = slices.Collect(maps.Values(winners))
 	err = s.save(now, changed...)
 	for _, m := range resolved {
 		s.outbox.Add(m)
