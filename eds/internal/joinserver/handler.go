@@ -61,6 +61,7 @@ type Handler struct {
 
 // NewHandler returns a Handler. Call Run to start its background work.
 func NewHandler(o Options) *Handler {
+	// Each address may cause one log line per second, in bursts of five.
 	return &Handler{Options: o, rejectionLogRate: ratelimit.New(1, 5)}
 }
 
@@ -237,6 +238,7 @@ func machineFromCert(cert *x509.Certificate) (m Machine, isServer, ok bool) {
 	if len(cert.URIs) != 1 {
 		return m, false, false
 	}
+	// The parts are the role, the name and the abbreviated key ID, which is empty in an EDS server's own certificate.
 	parts := strings.Split(strings.TrimPrefix(cert.URIs[0].String(), spiffePrefix), "/")
 	key, err := keyID(cert.PublicKey)
 	if _, known := Identify(cert.URIs[0].String()); !known || len(parts) != 3 || err != nil {

@@ -77,6 +77,7 @@ type keySyncer struct {
 func (f *keySyncer) sync(ctx context.Context, now time.Time) {
 	inGossip := make(map[string]bool)
 	for _, s := range f.Servers() {
+		// Remember each new server, but keep only the newest maxKnownPeers.
 		if inGossip[s.HTTP] = true; !slices.Contains(f.knownAPIs, s.HTTP) {
 			f.knownAPIs = append(f.knownAPIs, s.HTTP)[max(0, len(f.knownAPIs)+1-maxKnownPeers):]
 		}
@@ -103,6 +104,7 @@ func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
 	if now.Before(f.retryAt) {
 		return
 	}
+	// The key may be here already, with only its version not recorded.
 	list, err := f.Keys.List()
 	if err == nil && hasKey(list, r.Fingerprint) {
 		err = f.Store.SetKeysVersion(r.Version)

@@ -15,6 +15,7 @@ import (
 func (h *Handler) Revoke(key, by string) (Machine, error) {
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
+	// Revoke first and record the rotation afterwards, so that the machine can never receive the new key.
 	m, err := h.Store.Revoke(key, by, nil)
 	if m.Role.HasGossipKeys() {
 		rotation := m.Rotation

@@ -305,10 +305,13 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 		later := !known || m.Stamp.Compare(prev.Stamp) > 0
 		switch {
 		case now.Sub(m.CertExpiry) > machineRetention, !known && s.machines.Len()+len(winners) >= maxMachines:
+		// The record is due to be purged, or there is no room for it.
 		case known && later && m.RevokedAt.IsZero() && !prev.RevokedAt.IsZero():
+			// Their version is newer, but only ours is revoked.
 			resolved = append(resolved, s.mergeRevocation(prev, m, now))
 			winners[m.Key] = resolved[len(resolved)-1]
 		case known && !later && !m.RevokedAt.IsZero() && prev.RevokedAt.IsZero():
+			// Our version is newer, but only theirs is revoked.
 			resolved = append(resolved, s.mergeRevocation(m, prev, now))
 			winners[m.Key] = resolved[len(resolved)-1]
 		case later:
