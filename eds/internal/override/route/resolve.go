@@ -92,7 +92,7 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 		holder, taken := longestPrefixMatch(accepted, c.Route)
 		switch {
 		case c.rejection != "":
-		// The claim is not allowed, or its service has too many routes.
+			// The claim is not allowed, or its service has too many routes.
 		case taken && holder.Name != c.Name:
 			contested[holder.Route] = true
 			c.heldBy, c.rejection = holder.Name, fmt.Sprintf("%s has %s already", holder.Name, holder.Route)
