@@ -28,7 +28,7 @@ func (c Client) DescribeSpread(groups []Group) string {
 	for i, p := range placements {
 		switch g := groups[i]; {
 		case p.Priority > 0 || g.Endpoints == 0:
-		// The group gets no traffic while priority 0 is healthy.
+			// The group is only a fallback, or all of its endpoints are draining.
 		case c.distance(g) == local:
 			localWeight, totalUsed = localWeight+uint64(p.Weight), totalUsed+uint64(p.Weight)
 		default:

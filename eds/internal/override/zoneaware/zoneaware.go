@@ -55,7 +55,7 @@ func (c Client) Normalize(groups []Group) Client {
 	for _, g := range groups {
 		switch {
 		case g.Endpoints == 0:
-		// All endpoints of the group are draining, so it gets no traffic.
+			// All endpoints of the group are draining, so it gets no traffic.
 		case g.Unreachable:
 			// The client must avoid this group wherever it is itself, so it cannot be reduced to the zero Client.
 			return c
