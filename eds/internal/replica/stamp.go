@@ -96,7 +96,7 @@ func (c *Clock) Next(now time.Time) Stamp {
 	s := Stamp{Wall: now.UnixMilli(), Server: c.Server}
 	switch {
 	case s.Wall > c.Last.Wall:
-	// The wall clock is ahead of every stamp, so the count starts at zero.
+		// The wall clock is ahead of every stamp, so the count starts at zero.
 	case c.Last.Count == 1<<32-1:
 		// The count would overflow, so move on to the next millisecond.
 		s.Wall = c.Last.Wall + 1
