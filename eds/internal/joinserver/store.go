@@ -305,7 +305,7 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 		later := !known || m.Stamp.Compare(prev.Stamp) > 0
 		switch {
 		case now.Sub(m.CertExpiry) > machineRetention, !known && s.machines.Len()+len(winners) >= maxMachines:
-		// The record is due to be purged, or there is no room for it.
+			// The record is due to be purged, or there is no room for it.
 		case known && later && m.RevokedAt.IsZero() && !prev.RevokedAt.IsZero():
 			// Their version is newer, but only ours is revoked.
 			resolved = append(resolved, s.mergeRevocation(prev, m, now))
