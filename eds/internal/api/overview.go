@@ -66,8 +66,8 @@ func (a *apiHandler) overview(
 			Bar:      past.Bar,
 			Set:      truncateSummaries(summaries[s.Name]),
 		}
-		// Each is the number of requests per second in the latest interval, and Failed is the fraction of them that
-		// failed.
+		// row.Each is the number of requests per second in the latest interval, and row.Failed is the fraction of them
+		// that failed.
 		if n := past.Latest(); n.Done > 0 {
 			row.Each = roundToHundredths(float64(n.Done) / timeseries.Interval.Seconds())
 			row.Failed = new(math.Round(float64(n.Failed)/float64(n.Done)*1000) / 1000)
