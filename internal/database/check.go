@@ -14,10 +14,12 @@ import (
 const (
 	magic         = 0xED0CDAED
 	formatVersion = 2
-	headerSize    = 16 // A page header: id, flags, count, overflow.
-	elementSize   = 16 // An entry in a branch or leaf page.
-	metaSize      = 64
-	bucketSize    = 16 // A bucket header: root, sequence.
+	// A page starts with its number (8 bytes), its type (2), its number of entries (2), and the number of overflow
+	// pages that continue it (4).
+	headerSize  = 16
+	elementSize = 16 // An entry in a branch or leaf page.
+	metaSize    = 64
+	bucketSize  = 16 // A bucket header: root, sequence.
 
 	branchPage   = 0x01
 	leafPage     = 0x02
@@ -33,8 +35,10 @@ var byteOrder = binary.NativeEndian
 
 // meta is the content of a meta page. bbolt has two, and writes them alternately.
 type meta struct {
-	pageSize                  uint64
-	root, freelist, pageCount uint64 // Page numbers. pageCount is the first page after those in use.
+	pageSize uint64
+	// root and freelist are page numbers. pageCount is the number of pages that the database has allocated, so every
+	// valid page number is less than it.
+	root, freelist, pageCount uint64
 	transaction               uint64
 }
 
@@ -54,11 +58,11 @@ type checker struct {
 // subtree is a page to visit, with the range of keys that it may contain.
 type subtree struct {
 	page     uint64
-	from, to []byte // The range excludes to. Nil means unbounded.
+	from, to []byte // Keys must be at least minKey and less than endKey. Nil means that there is no limit.
 }
 
 // checkFile validates the structure of a bbolt file, using ordinary reads instead of mmap. A file that passes cannot
-// make bbolt panic or loop. It also reports whether only one of the two meta pages is valid, which bbolt tolerates.
+// make bbolt panic or loop. It also reports whether one of the two meta pages is damaged, which bbolt tolerates.
 func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	m, oneHeader, err := readMeta(file, size)
 	if err != nil {
@@ -86,8 +90,8 @@ func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 	return oneHeader, nil
 }
 
-// readMeta returns the meta page that bbolt would use, which is the newest valid one, and whether it is the only valid
-// one.
+// readMeta returns the meta page that bbolt would use, which is the newest valid one, and whether the other one is
+// damaged.
 func readMeta(file io.ReaderAt, size int64) (best meta, one bool, err error) {
 	first, err := metaAt(file, 0)
 	validCount := 0
@@ -114,6 +118,9 @@ func readMeta(file io.ReaderAt, size int64) (best meta, one bool, err error) {
 	return best, validCount == 1, nil
 }
 
+// metaAt reads and validates the meta page at offset. After the page header, it contains the magic number (at byte 0),
+// the format version (4), the page size (8), the root page (16), the free list's page (32), the page count (40), the
+// transaction ID (48) and a checksum (56).
 func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 	b := make([]byte, metaSize)
 	if _, err := file.ReadAt(b, offset+headerSize); err != nil {
@@ -184,6 +191,9 @@ func (c *checker) visit(tree subtree) error {
 	}
 }
 
+// checkBranch checks a branch page and queues its children. Each entry holds the position of a key (4 bytes), the key's
+// size (4) and the number of a child page (8). The child contains the keys from this entry's key up to the next
+// entry's.
 func (c *checker) checkBranch(b []byte, tree subtree) error {
 	count := int(byteOrder.Uint16(b[10:]))
 	if count == 0 {
@@ -227,6 +237,8 @@ func checkKeyOrder(previous, key []byte, tree subtree) error {
 	}
 }
 
+// checkLeaf checks a leaf page and the buckets in it. Each entry holds flags, the position of a key, the key's size and
+// the value's size, in 4 bytes each. The value follows the key.
 func (c *checker) checkLeaf(b []byte, tree subtree) error {
 	count := int(byteOrder.Uint16(b[10:]))
 	if headerSize+count*elementSize > len(b) {
@@ -262,7 +274,8 @@ func (c *checker) checkLeaf(b []byte, tree subtree) error {
 	return nil
 }
 
-// checkBucket queues a bucket's root page, or checks the page directly if the bucket is inline.
+// checkBucket queues a bucket's root page. If the root in the bucket header is 0, the bucket is inline: its only page
+// follows the header, and is checked directly.
 func (c *checker) checkBucket(value []byte) error {
 	if len(value) < bucketSize {
 		return errors.New("its description is truncated")
