@@ -16,10 +16,10 @@ const (
 	formatVersion = 2
 	// A page starts with its number (8 bytes), its type (2), its number of entries (2), and the number of overflow
 	// pages that continue it (4).
-	headerSize  = 16
-	elementSize = 16 // An entry in a branch or leaf page.
-	metaSize    = 64
-	bucketSize  = 16 // A bucket header: root, sequence.
+	pageHeaderSize   = 16
+	elementSize      = 16 // An entry in a branch or leaf page.
+	metaSize         = 64
+	bucketHeaderSize = 16 // A bucket header: root, sequence.
 
 	branchPage   = 0x01
 	leafPage     = 0x02
@@ -28,7 +28,7 @@ const (
 	bucketFlag = 0x01
 	noFreelist = ^uint64(0)
 
-	firstPage = 2 // Pages 0 and 1 are the meta pages.
+	firstDataPage = 2 // Pages 0 and 1 are the meta pages.
 )
 
 var byteOrder = binary.NativeEndian
@@ -57,19 +57,19 @@ type checker struct {
 
 // subtree is a page to visit, with the range of keys that it may contain.
 type subtree struct {
-	page     uint64
-	from, to []byte // Keys must be at least minKey and less than endKey. Nil means that there is no limit.
+	page           uint64
+	minKey, endKey []byte // Keys must be at least minKey and less than endKey. Nil means that there is no limit.
 }
 
 // checkFile validates the structure of a bbolt file, using ordinary reads instead of mmap. A file that passes cannot
 // make bbolt panic or loop. It also reports whether one of the two meta pages is damaged, which bbolt tolerates.
-func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
-	m, oneHeader, err := readMeta(file, size)
+func checkFile(file io.ReaderAt, size int64) (oneMetaDamaged bool, err error) {
+	m, oneMetaDamaged, err := readMeta(file, size)
 	if err != nil {
-		return oneHeader, err
+		return oneMetaDamaged, err
 	}
-	if m.pageCount < firstPage || m.pageCount > uint64(size)/m.pageSize {
-		return oneHeader, fmt.Errorf("%d bytes are missing at its end", int64(m.pageCount*m.pageSize)-size)
+	if m.pageCount < firstDataPage || m.pageCount > uint64(size)/m.pageSize {
+		return oneMetaDamaged, fmt.Errorf("%d bytes are missing at its end", int64(m.pageCount*m.pageSize)-size)
 	}
 	c := &checker{
 		file: file,
@@ -81,24 +81,24 @@ func checkFile(file io.ReaderAt, size int64) (oneHeader bool, err error) {
 		next := c.todo[len(c.todo)-1]
 		c.todo = c.todo[:len(c.todo)-1]
 		if err := c.visit(next); err != nil {
-			return oneHeader, fmt.Errorf("page %d: %w", next.page, err)
+			return oneMetaDamaged, fmt.Errorf("page %d: %w", next.page, err)
 		}
 	}
 	if err := c.checkFreelist(); err != nil {
-		return oneHeader, fmt.Errorf("list of free pages: %w", err)
+		return oneMetaDamaged, fmt.Errorf("list of free pages: %w", err)
 	}
-	return oneHeader, nil
+	return oneMetaDamaged, nil
 }
 
 // readMeta returns the meta page that bbolt would use, which is the newest valid one, and whether the other one is
 // damaged.
-func readMeta(file io.ReaderAt, size int64) (best meta, one bool, err error) {
+func readMeta(file io.ReaderAt, size int64) (best meta, oneMetaDamaged bool, err error) {
 	first, err := metaAt(file, 0)
 	validCount := 0
 	if err == nil {
 		best, validCount = first, 1
 	}
-	for pageSize := int64(1024); pageSize <= 1024<<14 && pageSize+headerSize+metaSize <= size; pageSize <<= 1 {
+	for pageSize := int64(1024); pageSize <= 1024<<14 && pageSize+pageHeaderSize+metaSize <= size; pageSize <<= 1 {
 		if validCount > 0 && first.pageSize != uint64(pageSize) {
 			continue
 		}
@@ -123,7 +123,7 @@ func readMeta(file io.ReaderAt, size int64) (best meta, one bool, err error) {
 // transaction ID (48) and a checksum (56).
 func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 	b := make([]byte, metaSize)
-	if _, err := file.ReadAt(b, offset+headerSize); err != nil {
+	if _, err := file.ReadAt(b, offset+pageHeaderSize); err != nil {
 		return meta{}, errors.New("it is too short for its header")
 	}
 	sum := fnv.New64a()
@@ -150,10 +150,10 @@ func metaAt(file io.ReaderAt, offset int64) (meta, error) {
 
 // readPage reads a page with its overflow pages. It fails if any of them has been read before.
 func (c *checker) readPage(id uint64) ([]byte, error) {
-	if id < firstPage || id >= c.pageCount {
+	if id < firstDataPage || id >= c.pageCount {
 		return nil, fmt.Errorf("it is outside of the file's %d pages", c.pageCount)
 	}
-	header := make([]byte, headerSize)
+	header := make([]byte, pageHeaderSize)
 	if _, err := c.file.ReadAt(header, int64(id*c.pageSize)); err != nil {
 		return nil, err
 	}
@@ -199,25 +199,25 @@ func (c *checker) checkBranch(b []byte, tree subtree) error {
 	if count == 0 {
 		return errors.New("it has no pages below it")
 	}
-	if headerSize+count*elementSize > len(b) {
+	if pageHeaderSize+count*elementSize > len(b) {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
 	children := make([]subtree, 0, count)
 	var previous []byte
 	for i := range count {
-		e := b[headerSize+i*elementSize:]
+		e := b[pageHeaderSize+i*elementSize:]
 		key, err := entryData(e, uint64(byteOrder.Uint32(e)), byteOrder.Uint32(e[4:]))
 		if err != nil {
 			return err
 		}
 		if i > 0 {
-			children[i-1].to = key
+			children[i-1].endKey = key
 		}
 		if err := checkKeyOrder(previous, key, tree); err != nil {
 			return err
 		}
 		previous = key
-		children = append(children, subtree{page: byteOrder.Uint64(e[8:]), from: key, to: tree.to})
+		children = append(children, subtree{page: byteOrder.Uint64(e[8:]), minKey: key, endKey: tree.endKey})
 	}
 	c.todo = append(c.todo, children...)
 	return nil
@@ -229,8 +229,8 @@ func checkKeyOrder(previous, key []byte, tree subtree) error {
 	case len(key) == 0:
 		return errors.New("a key is empty")
 	case previous != nil && bytes.Compare(previous, key) >= 0,
-		tree.from != nil && bytes.Compare(key, tree.from) < 0,
-		tree.to != nil && bytes.Compare(key, tree.to) >= 0:
+		tree.minKey != nil && bytes.Compare(key, tree.minKey) < 0,
+		tree.endKey != nil && bytes.Compare(key, tree.endKey) >= 0:
 		return errors.New("its keys are not in order")
 	default:
 		return nil
@@ -241,12 +241,12 @@ func checkKeyOrder(previous, key []byte, tree subtree) error {
 // the value's size, in 4 bytes each. The value follows the key.
 func (c *checker) checkLeaf(b []byte, tree subtree) error {
 	count := int(byteOrder.Uint16(b[10:]))
-	if headerSize+count*elementSize > len(b) {
+	if pageHeaderSize+count*elementSize > len(b) {
 		return fmt.Errorf("its %d entries do not fit in", count)
 	}
 	var previous []byte
 	for i := range count {
-		e := b[headerSize+i*elementSize:]
+		e := b[pageHeaderSize+i*elementSize:]
 		flags, pos, keySize, valueSize := byteOrder.Uint32(e),
 			uint64(byteOrder.Uint32(e[4:])), byteOrder.Uint32(e[8:]), byteOrder.Uint32(e[12:])
 		key, err := entryData(e, pos, keySize)
@@ -277,27 +277,27 @@ func (c *checker) checkLeaf(b []byte, tree subtree) error {
 // checkBucket queues a bucket's root page. If the root in the bucket header is 0, the bucket is inline: its only page
 // follows the header, and is checked directly.
 func (c *checker) checkBucket(value []byte) error {
-	if len(value) < bucketSize {
+	if len(value) < bucketHeaderSize {
 		return errors.New("its description is truncated")
 	}
 	if root := byteOrder.Uint64(value); root != 0 {
 		c.todo = append(c.todo, subtree{page: root})
 		return nil
 	}
-	page := value[bucketSize:]
-	if len(page) < headerSize || byteOrder.Uint16(page[8:]) != leafPage {
+	page := value[bucketHeaderSize:]
+	if len(page) < pageHeaderSize || byteOrder.Uint16(page[8:]) != leafPage {
 		return errors.New("its inline page is not a leaf")
 	}
 	return c.checkLeaf(page, subtree{})
 }
 
 // entryData returns the size bytes at offset pos from the start of an entry.
-func entryData(from []byte, pos uint64, size uint32) ([]byte, error) {
+func entryData(entry []byte, pos uint64, size uint32) ([]byte, error) {
 	end := pos + uint64(size)
-	if end > uint64(len(from)) {
+	if end > uint64(len(entry)) {
 		return nil, errors.New("an entry reaches beyond its page")
 	}
-	return from[pos:end:end], nil
+	return entry[pos:end:end], nil
 }
 
 // checkFreelist verifies that no page on the free list is in use.
@@ -312,7 +312,7 @@ func (c *checker) checkFreelist() error {
 	if byteOrder.Uint16(b[8:]) != freelistPage {
 		return fmt.Errorf("page %d is of another type", c.freelist)
 	}
-	count, ids := uint64(byteOrder.Uint16(b[10:])), b[headerSize:]
+	count, ids := uint64(byteOrder.Uint16(b[10:])), b[pageHeaderSize:]
 	if count == 0xFFFF { // The count overflowed, and is stored in the first element.
 		count, ids = byteOrder.Uint64(ids), ids[8:]
 	}
@@ -321,7 +321,7 @@ func (c *checker) checkFreelist() error {
 	}
 	for i := range count {
 		id := byteOrder.Uint64(ids[8*i:])
-		if id < firstPage || id >= c.pageCount || c.seen[id] {
+		if id < firstDataPage || id >= c.pageCount || c.seen[id] {
 			return fmt.Errorf("page %d is in use, listed twice or outside of the file", id)
 		}
 		c.seen[id] = true

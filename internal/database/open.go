@@ -46,13 +46,13 @@ func Open(opts Options) (*DB, error) {
 	path := filepath.Join(opts.Dir, File)
 	db, err := opts.open(path)
 	if _, damaged := errors.AsType[*DamagedError](err); damaged && opts.Recover {
-		aside := path + ".damaged-" + time.Now().UTC().Format("20060102T150405.000Z")
-		if e := os.Rename(path, aside); e != nil {
+		backupPath := path + ".damaged-" + time.Now().UTC().Format("20060102T150405.000Z")
+		if e := os.Rename(path, backupPath); e != nil {
 			return nil, fmt.Errorf("move the damaged database aside: %w", e)
 		}
 		opts.Logger.Warn(
 			"damaged database moved aside; starting with a new one, overrides come from the other EDS servers",
-			"moved_to", aside, "err", err)
+			"moved_to", backupPath, "err", err)
 		db, err = opts.open(path)
 	}
 	return db, err
@@ -103,11 +103,11 @@ func (o Options) inspect(path string) error {
 	if err != nil {
 		return err
 	}
-	oneHeader, err := checkFile(f, info.Size())
+	oneMetaDamaged, err := checkFile(f, info.Size())
 	if err != nil {
 		return &DamagedError{path, err}
 	}
-	if oneHeader {
+	if oneMetaDamaged {
 		o.Logger.Warn("one of the two headers of the database is damaged: the last change before the "+
 			"stop may be missing", "path", path)
 	}
