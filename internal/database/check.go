@@ -98,6 +98,8 @@ func readMeta(file io.ReaderAt, size int64) (best meta, oneMetaDamaged bool, err
 	if err == nil {
 		best, validCount = first, 1
 	}
+	// The second meta page starts one page into the file. If the first is damaged, the page size is unknown, so
+	// try each size that bbolt supports: the powers of two from 1 KiB to 16 MiB.
 	for pageSize := int64(1024); pageSize <= 1024<<14 && pageSize+pageHeaderSize+metaSize <= size; pageSize <<= 1 {
 		if validCount > 0 && first.pageSize != uint64(pageSize) {
 			continue
@@ -160,7 +162,7 @@ func (c *checker) readPage(id uint64) ([]byte, error) {
 	if headerID := byteOrder.Uint64(header); headerID != id {
 		return nil, fmt.Errorf("its header names page %d", headerID)
 	}
-	pages := uint64(byteOrder.Uint32(header[12:])) + 1
+	pages := uint64(byteOrder.Uint32(header[12:])) + 1 // This page and its overflow pages.
 	if pages > c.pageCount-id {
 		return nil, fmt.Errorf("its %d pages reach beyond the end", pages)
 	}
@@ -181,7 +183,7 @@ func (c *checker) visit(tree subtree) error {
 	if err != nil {
 		return err
 	}
-	switch byteOrder.Uint16(b[8:]) {
+	switch byteOrder.Uint16(b[8:]) { // The type in the page header.
 	case branchPage:
 		return c.checkBranch(b, tree)
 	case leafPage:
@@ -262,7 +264,7 @@ func (c *checker) checkLeaf(b []byte, tree subtree) error {
 			return err
 		}
 		switch flags {
-		case 0:
+		case 0: // An ordinary value.
 		case bucketFlag:
 			if err := c.checkBucket(value); err != nil {
 				return fmt.Errorf("bucket %.40q: %w", key, err)
