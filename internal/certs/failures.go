@@ -67,8 +67,8 @@ func isEmptyConnection(err string) bool {
 	return false
 }
 
-// handshakeHints maps fragments of error messages to troubleshooting hints. It matches on text because crypto/tls and
-// net/http have no distinct types for these errors. A test triggers each of them with a real handshake.
+// handshakeHints maps fragments of error messages to hints that say what to check. It matches on text because
+// crypto/tls and net/http have no distinct types for these errors. A test triggers each of them with a real handshake.
 var handshakeHints = []struct{ err, check string }{
 	{
 		"first record does not look like a TLS handshake",

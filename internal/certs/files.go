@@ -28,7 +28,7 @@ type Files struct {
 	PeerCA string
 }
 
-// Given reports whether TLS is configured.
+// IsSet reports whether any file is specified, which means that TLS is configured.
 func (f Files) Given() bool { return f.Cert != "" || f.Key != "" || f.PeerCA != "" }
 
 // Check returns an error if a required file is not specified. The error refers to flags that start with flagPrefix,
@@ -65,8 +65,8 @@ func (b caBundle) entries() (all []string) {
 }
 
 // Server returns a TLS server configuration that reloads the files in f. New connections use the current files, and
-// existing connections are unaffected. If f has a PeerCA, auth determines whether a client must present a certificate.
-// A certificate that is presented must always be valid. The protos are the ALPN protocols.
+// existing connections are unaffected. If f has a PeerCA, clientAuth determines whether a client must present a
+// certificate. A certificate that is presented must always be valid. The protos are the ALPN protocols.
 func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...string) (*tls.Config, error) {
 	pair, err := reload.Watch(files,
 		reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: keyMismatchGrace})
@@ -110,7 +110,7 @@ func Validity(server *tls.Config) (from, until time.Time) {
 	return from, until
 }
 
-// Pair reads the certificate chain and its key. If the error is a reload.Incomplete, the result is still usable.
+// ReadPair reads the certificate chain and its key. If the error is a reload.Incomplete, the result is still usable.
 func (f Files) Pair() (tls.Certificate, error) {
 	cert, err := readPEM(f.Cert)
 	if err != nil {
@@ -179,8 +179,8 @@ var (
 		"an id that contains :// is only accepted as a URI SAN")
 )
 
-// Expired returns an error if the client certificate of a verified connection has expired. TLS itself only checks this
-// during the handshake.
+// CheckNotExpired returns an error if the client certificate of a verified connection has expired. TLS itself only
+// checks this during the handshake.
 func Expired(state *tls.ConnectionState, now time.Time) error {
 	end := ClientExpiry(state)
 	if end.IsZero() || now.Before(end) {

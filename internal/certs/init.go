@@ -20,7 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
-// The file names of the leaf certificates that Init creates, and the identities in the client certificates.
+// The file names, without ".pem", of the certificates that Init creates, and the identities in the client certificates.
 const (
 	ServerLeaf   = "eds"      // For an EDS server.
 	EnvoyLeaf    = "envoy"    // For an Envoy.
@@ -103,13 +103,15 @@ type CA struct {
 	key  *ecdsa.PrivateKey
 }
 
-// Leaf describes a certificate to issue.
+// Leaf describes a certificate to issue. Without Hosts, it is a client certificate. With Hosts, it is a server
+// certificate, and also a client certificate if it has an ID.
 type Leaf struct {
 	Name     string        // The common name.
-	ID       string        // The SPIFFE ID of a client. Optional.
-	Hosts    []string      // IP addresses and DNS names of a server. Empty for a client.
+	ID       string        // The SPIFFE ID with which the holder authenticates as a client. Optional.
+	Hosts    []string      // The IP addresses and DNS names for which the holder may act as a server.
 	Validity time.Duration // Zero means a year. A negative value creates an expired certificate.
-	// Moves the start of validity back from its default of a minute ago, for clients whose clocks are behind.
+	// A certificate is valid from a minute before it is issued. Backdate moves that time further back, for peers whose
+	// clocks are behind.
 	Backdate time.Duration
 }
 
