@@ -96,7 +96,7 @@ func (a *Authenticator) Identify(r *http.Request) (Identity, error) {
 		}
 		return id, nil
 	}
-	if err := certs.Expired(r.TLS, time.Now()); err != nil {
+	if err := certs.CheckNotExpired(r.TLS, time.Now()); err != nil {
 		return Identity{}, err
 	}
 	name, err := certs.ID(r.TLS)

@@ -67,8 +67,8 @@ func (b caBundle) entries() (all []string) {
 // Server returns a TLS server configuration that reloads the files in f. New connections use the current files, and
 // existing connections are unaffected. If f has a PeerCA, clientAuth determines whether a client must present a
 // certificate. A certificate that is presented must always be valid. The protos are the ALPN protocols.
-func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...string) (*tls.Config, error) {
-	pair, err := reload.Watch(files,
+func Server(f Files, clientAuth tls.ClientAuthType, watcher *reload.Watcher, protos ...string) (*tls.Config, error) {
+	pair, err := reload.Watch(watcher,
 		reload.Source[tls.Certificate]{Paths: []string{f.Cert, f.Key}, Read: f.Pair, GracePeriod: keyMismatchGrace})
 	if err != nil {
 		return nil, err
@@ -76,8 +76,8 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...s
 	// peers stays nil if client certificates are not used. Its Get method then returns an empty bundle.
 	var peers *reload.Value[caBundle]
 	if f.PeerCA == "" {
-		auth = tls.NoClientCert
-	} else if peers, err = reload.Watch(files, reload.Source[caBundle]{
+		clientAuth = tls.NoClientCert
+	} else if peers, err = reload.Watch(watcher, reload.Source[caBundle]{
 		Paths: []string{f.PeerCA}, Read: f.readPeerCAs, Entries: caBundle.entries,
 	}); err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...s
 				MinVersion:             tls.VersionTLS12,
 				NextProtos:             protos,
 				Certificates:           []tls.Certificate{pair.Get()},
-				ClientAuth:             auth,
+				ClientAuth:             clientAuth,
 				ClientCAs:              peers.Get().pool,
 				SessionTicketsDisabled: true, // A ticket would let a client connect for days after its CA was removed.
 			}, nil
@@ -97,17 +97,17 @@ func Server(f Files, auth tls.ClientAuthType, files *reload.Watcher, protos ...s
 
 // Validity returns the validity period of the current certificate of a configuration from Server. It uses the
 // certificate in the chain that expires first.
-func Validity(server *tls.Config) (from, until time.Time) {
+func Validity(server *tls.Config) (notBefore, notAfter time.Time) {
 	current, err := server.GetConfigForClient(nil)
 	if err != nil {
-		return from, until
+		return notBefore, notAfter
 	}
 	for _, der := range current.Certificates[0].Certificate {
-		if c, err := x509.ParseCertificate(der); err == nil && (until.IsZero() || c.NotAfter.Before(until)) {
-			from, until = c.NotBefore, c.NotAfter
+		if c, err := x509.ParseCertificate(der); err == nil && (notAfter.IsZero() || c.NotAfter.Before(notAfter)) {
+			notBefore, notAfter = c.NotBefore, c.NotAfter
 		}
 	}
-	return from, until
+	return notBefore, notAfter
 }
 
 // ReadPair reads the certificate chain and its key. If the error is a reload.Incomplete, the result is still usable.
@@ -181,7 +181,7 @@ var (
 
 // CheckNotExpired returns an error if the client certificate of a verified connection has expired. TLS itself only
 // checks this during the handshake.
-func Expired(state *tls.ConnectionState, now time.Time) error {
+func CheckNotExpired(state *tls.ConnectionState, now time.Time) error {
 	end := ClientExpiry(state)
 	if end.IsZero() || now.Before(end) {
 		return nil

@@ -326,7 +326,7 @@ func TestACertificateEndsWithItsChain(t *testing.T) {
 		if want := now.Add(tt.want); tt.want == 0 != end.IsZero() || tt.want != 0 && !end.Equal(want) {
 			t.Errorf("%s: it ends at %s", name, end)
 		}
-		if tt.want != 0 && (Expired(state, end.Add(-time.Second)) != nil || Expired(state, end) == nil) {
+		if tt.want != 0 && (CheckNotExpired(state, end.Add(-time.Second)) != nil || CheckNotExpired(state, end) == nil) {
 			t.Errorf("%s: it does not expire then", name)
 		}
 	}
@@ -345,7 +345,7 @@ func TestInitMakesWhatTheServerTakesAndOverwritesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for leaf, id := range map[string]string{EnvoyLeaf: EnvoyID, OperatorLeaf: OperatorID} {
+	for leaf, id := range map[string]string{EnvoyFileStem: EnvoyID, OperatorFileStem: OperatorID} {
 		pair, err := tls.LoadX509KeyPair(at(leaf+".pem"), at(leaf+"-key.pem"))
 		if err != nil {
 			t.Fatal(err)

@@ -22,9 +22,9 @@ import (
 
 // The file names, without ".pem", of the certificates that Init creates, and the identities in the client certificates.
 const (
-	ServerLeaf   = "eds"      // For an EDS server.
-	EnvoyLeaf    = "envoy"    // For an Envoy.
-	OperatorLeaf = "operator" // For a person who uses the API.
+	ServerFileStem   = "eds"      // For an EDS server.
+	EnvoyFileStem    = "envoy"    // For an Envoy.
+	OperatorFileStem = "operator" // For a person who uses the API.
 
 	EnvoyID    = "spiffe://rollcall/envoy"
 	OperatorID = "operator"
@@ -54,8 +54,8 @@ func Init(o InitOptions) error {
 		server.Hosts = append(server.Hosts, userinput.Host(host))
 	}
 	for name, leaf := range map[string]Leaf{
-		ServerLeaf: server, EnvoyLeaf: {Name: "envoy", ID: EnvoyID, Validity: o.Validity},
-		OperatorLeaf: {Name: OperatorID, Validity: o.Validity},
+		ServerFileStem: server, EnvoyFileStem: {Name: "envoy", ID: EnvoyID, Validity: o.Validity},
+		OperatorFileStem: {Name: OperatorID, Validity: o.Validity},
 	} {
 		cert, key, err := ca.Issue(leaf)
 		if err != nil {
