@@ -121,6 +121,7 @@ func (f Files) Pair() (tls.Certificate, error) {
 		return tls.Certificate{}, fmt.Errorf("read the key: %w", err)
 	}
 	pair, err := tls.X509KeyPair(cert, key)
+	// crypto/tls skips damaged PEM blocks silently, so parse the chain again to find them.
 	_, parseErr := parseCertificates(cert)
 	switch {
 	case parseErr != nil && err == nil:
