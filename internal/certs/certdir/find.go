@@ -15,7 +15,8 @@ import (
 // shared base name.
 var layouts = []struct {
 	cert, key string
-	alone     bool // Whether a certificate with this name and no key is an error.
+	// Whether this file name alone identifies a server certificate, so that a missing key is an error.
+	alone bool
 }{
 	{"fullchain.pem", "privkey.pem", true}, // certbot
 	{".crt", ".key", true},                 // lego, Caddy, and tls.crt in a Kubernetes secret
