@@ -278,9 +278,9 @@ func sortedProblems(byName map[string]string) (problems []client.CertificateProb
 func defaultCertFirst(all []certdir.Certificate) []certdir.Certificate {
 	slices.SortStableFunc(all, func(a, b certdir.Certificate) int {
 		switch {
-		case a.IP == b.IP:
+		case a.CoversIP == b.CoversIP:
 			return 0
-		case a.IP:
+		case a.CoversIP:
 			return -1
 		}
 		return 1

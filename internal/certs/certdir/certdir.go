@@ -42,7 +42,7 @@ type Certificate struct {
 	// Key with symlinks resolved, so that it still matches Chain after a renewal changes the link.
 	ResolvedKey string
 	Names       []string  // Lower-case host names, including wildcards such as *.example.org.
-	IP          bool      // Whether the certificate is also valid for an IP address.
+	CoversIP    bool      // Whether the certificate is also valid for an IP address.
 	NotAfter    time.Time // When the certificate expires.
 }
 
@@ -108,7 +108,7 @@ func (d *Dir) Certificates() (all []Certificate) {
 			return longestLived[name] != i
 		})
 	}
-	return slices.DeleteFunc(all, func(c Certificate) bool { return len(c.Names) == 0 && !c.IP })
+	return slices.DeleteFunc(all, func(c Certificate) bool { return len(c.Names) == 0 && !c.CoversIP })
 }
 
 // Scan reads the files that have changed, and reports whether the result of Certificates has changed. It logs problems
@@ -160,14 +160,14 @@ func (d *Dir) recordProblems(problems map[string]error, now time.Time) {
 		}
 	}
 	for path, err := range problems {
-		c := d.problems[path]
-		if c == nil || c.text != err.Error() {
-			c = &problem{text: err.Error(), since: now}
-			d.problems[path] = c
+		p := d.problems[path]
+		if p == nil || p.text != err.Error() {
+			p = &problem{text: err.Error(), since: now}
+			d.problems[path] = p
 		}
-		if !c.logged && (!d.scanned || now.Sub(c.since) >= renewalGrace) {
-			c.logged = true
-			d.logger.Warn("certificate needs attention", "file", path, "err", c.text)
+		if !p.logged && (!d.scanned || now.Sub(p.since) >= renewalGrace) {
+			p.logged = true
+			d.logger.Warn("certificate needs attention", "file", path, "err", p.text)
 		}
 	}
 }
@@ -175,8 +175,8 @@ func (d *Dir) recordProblems(problems map[string]error, now time.Time) {
 // Err returns all problems found by the last Scan.
 func (d *Dir) Err() error {
 	var all []error
-	for path, c := range d.problems {
-		all = append(all, fmt.Errorf("%s: %s", path, c.text))
+	for path, p := range d.problems {
+		all = append(all, fmt.Errorf("%s: %s", path, p.text))
 	}
 	slices.SortFunc(all, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errors.Join(all...)
@@ -185,9 +185,9 @@ func (d *Dir) Err() error {
 // LoggedProblems returns the problems that Scan has logged and that still exist, by path.
 func (d *Dir) LoggedProblems() map[string]string {
 	logged := make(map[string]string)
-	for path, c := range d.problems {
-		if c.logged {
-			logged[path] = c.text
+	for path, p := range d.problems {
+		if p.logged {
+			logged[path] = p.text
 		}
 	}
 	return logged
@@ -284,7 +284,7 @@ func (p pair) certificate(key string, loaded tls.Certificate) (*Certificate, err
 		File:        p.cert,
 		Key:         p.key,
 		ResolvedKey: key,
-		IP:          len(loaded.Leaf.IPAddresses) > 0,
+		CoversIP:    len(loaded.Leaf.IPAddresses) > 0,
 		NotAfter:    loaded.Leaf.NotAfter,
 	}
 	for _, der := range loaded.Certificate {
@@ -296,7 +296,7 @@ func (p pair) certificate(key string, loaded tls.Certificate) (*Certificate, err
 			c.Names = append(c.Names, name)
 		}
 	}
-	if len(c.Names) == 0 && !c.IP {
+	if len(c.Names) == 0 && !c.CoversIP {
 		return nil, errors.New("it covers no host: clients require subject alternative names, and ignore the common name")
 	}
 	return c, nil

@@ -73,11 +73,11 @@ func findPairsIn(dir string, problems map[string]error) (pairs []pair, subdirs [
 			subdirs = append(subdirs, path)
 			continue
 		}
-		key, needed := keyFileFor(name)
+		key, keyRequired := keyFileFor(name)
 		switch {
 		case key != "" && has[key] && !strings.HasPrefix(name, "ca."):
 			pairs = append(pairs, pair{path, filepath.Join(dir, key)})
-		case needed && !isCAFile(name, path):
+		case keyRequired && !isCAFile(name, path):
 			problems[path] = fmt.Errorf("its key is missing: want %s in the same directory", key)
 		}
 	}
@@ -86,10 +86,10 @@ func findPairsIn(dir string, problems map[string]error) (pairs []pair, subdirs [
 
 // keyFileFor returns the name of the key file for a certificate file, or "" if name matches no layout. It also reports
 // whether the key must exist.
-func keyFileFor(name string) (key string, needed bool) {
+func keyFileFor(name string) (key string, required bool) {
 	for _, l := range layouts {
-		if before, ok := strings.CutSuffix(name, l.cert); ok && (before == "") == (l.cert[0] != '.') {
-			return before + l.key, l.alone
+		if stem, ok := strings.CutSuffix(name, l.cert); ok && (stem == "") == (l.cert[0] != '.') {
+			return stem + l.key, l.alone
 		}
 	}
 	return "", false
