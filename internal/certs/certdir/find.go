@@ -88,6 +88,7 @@ func findPairsIn(dir string, problems map[string]error) (pairs []pair, subdirs [
 // whether the key must exist.
 func keyFileFor(name string) (key string, required bool) {
 	for _, l := range layouts {
+		// A layout that starts with a dot is a suffix and needs a stem. Any other must be the whole name.
 		if stem, ok := strings.CutSuffix(name, l.cert); ok && (stem == "") == (l.cert[0] != '.') {
 			return stem + l.key, l.alone
 		}
