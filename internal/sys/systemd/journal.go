@@ -36,7 +36,8 @@ func IsJournal(f *os.File) bool {
 	return ok && os.Getenv("JOURNAL_STREAM") == fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
 }
 
-// NewHandler wraps the handler created by newHandler, so that each line goes to w with its priority prefix.
+// NewHandler returns a handler that writes each line to w with its priority prefix. The lines are formatted by the
+// handler that makeInner returns, such as a slog.TextHandler.
 func NewHandler(w io.Writer, newHandler func(io.Writer) slog.Handler) slog.Handler {
 	l := &prefixWriter{out: w}
 	return handler{newHandler(l), l}
@@ -63,8 +64,9 @@ func (h handler) WithGroup(name string) slog.Handler {
 
 // prefixWriter adds the priority prefix to each Write. It relies on slog's handlers writing one whole line at a time.
 type prefixWriter struct {
-	out   io.Writer
-	mu    sync.Mutex // Held while a record is written.
+	out io.Writer
+	mu  sync.Mutex // Held while a record is written.
+	// The prefix for the record that is being written.
 	level string
 }
 
