@@ -38,9 +38,9 @@ func IsJournal(f *os.File) bool {
 
 // NewHandler returns a handler that writes each line to w with its priority prefix. The lines are formatted by the
 // handler that makeInner returns, such as a slog.TextHandler.
-func NewHandler(w io.Writer, newHandler func(io.Writer) slog.Handler) slog.Handler {
-	l := &prefixWriter{out: w}
-	return handler{newHandler(l), l}
+func NewHandler(w io.Writer, makeInner func(io.Writer) slog.Handler) slog.Handler {
+	out := &prefixWriter{out: w}
+	return handler{makeInner(out), out}
 }
 
 type handler struct {
@@ -51,7 +51,7 @@ type handler struct {
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	h.out.mu.Lock()
 	defer h.out.mu.Unlock()
-	h.out.level = LevelPrefix(r.Level)
+	h.out.prefix = LevelPrefix(r.Level)
 	return h.Handler.Handle(ctx, r)
 }
 
@@ -67,11 +67,11 @@ type prefixWriter struct {
 	out io.Writer
 	mu  sync.Mutex // Held while a record is written.
 	// The prefix for the record that is being written.
-	level string
+	prefix string
 }
 
 func (w *prefixWriter) Write(line []byte) (int, error) {
-	if _, err := w.out.Write(append([]byte(w.level), line...)); err != nil {
+	if _, err := w.out.Write(append([]byte(w.prefix), line...)); err != nil {
 		return 0, err
 	}
 	return len(line), nil
