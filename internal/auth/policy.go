@@ -41,7 +41,8 @@ func parsePolicy(file []byte) (Policy, error) {
 	return p, err
 }
 
-// Allows reports whether the client id may read service. Pass "*" to ask whether it may read every service.
+// Allows reports whether the client with the given ID may read the service. Pass "*" as the service to ask whether it
+// may read every service.
 func (p Policy) Allows(id, service string) bool {
 	list, ok := p.services[id]
 	if !ok || id == "" {

@@ -22,8 +22,8 @@ type Options struct {
 	// The client certificates that have each role, by SPIFFE ID or common name.
 	Viewers, Operators, Registrars []string
 
-	// Machine returns the identity of the joined machine whose certificate has the given SPIFFE ID. It is nil if
-	// machines cannot join.
+	// IdentifyMachine returns the identity of the joined machine whose certificate has the given SPIFFE ID. It is nil
+	// if machines cannot join.
 	Machine func(id string) (Identity, bool)
 
 	Files *reload.Watcher // Reloads TokenFile when it changes.

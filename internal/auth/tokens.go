@@ -48,7 +48,8 @@ func ParseRole(s string) (Role, error) {
 	}
 }
 
-// Includes reports whether r has all the permissions of want.
+// Includes reports whether r has all the permissions of the other role. Operator includes every role, and Machine
+// includes Viewer and Registrar.
 func (r Role) Includes(want Role) bool {
 	return r == Operator || r == want && want != "" || r == Machine && (want == Viewer || want == Registrar)
 }
