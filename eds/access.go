@@ -70,13 +70,13 @@ func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (
 		ac.policy = func() xds.Policy { return policy() }
 	}
 	ac.auth, authErr = auth.New(auth.Options{
-		TokenFile:  a.Tokens,
-		ClientCA:   a.HTTP.PeerCA != "" || verifier != nil,
-		Machine:    identifyMachine,
-		Viewers:    a.Viewers,
-		Operators:  a.Operators,
-		Registrars: a.Registrars,
-		Files:      files,
+		TokenFile:       a.Tokens,
+		ClientCA:        a.HTTP.PeerCA != "" || verifier != nil,
+		IdentifyMachine: identifyMachine,
+		Viewers:         a.Viewers,
+		Operators:       a.Operators,
+		Registrars:      a.Registrars,
+		Files:           files,
 	})
 	if err := errors.Join(httpErr, xdsErr, policyErr, authErr); err != nil {
 		return ac, Mistake{err}

@@ -9,9 +9,9 @@ import (
 // entries lists each client ID and each pair of ID and service. Package reload compares these lists to notice that a
 // changed file has lost an entry, which may mean that it is only half written.
 func (p *Policy) entries() (all []string) {
-	for id, list := range p.services {
+	for id, services := range p.services {
 		all = append(all, id)
-		for service := range list {
+		for service := range services {
 			all = append(all, id+"\n"+service)
 		}
 	}

@@ -43,12 +43,12 @@ func parsePolicy(file []byte) (Policy, error) {
 
 // Allows reports whether the client with the given ID may read the service. Pass "*" as the service to ask whether it
 // may read every service.
-func (p Policy) Allows(id, service string) bool {
-	list, ok := p.services[id]
-	if !ok || id == "" {
-		list = p.services["*"]
+func (p Policy) Allows(clientID, service string) bool {
+	allowed, ok := p.services[clientID]
+	if !ok || clientID == "" {
+		allowed = p.services["*"]
 	}
-	return list[service] || list[everyService]
+	return allowed[service] || allowed[everyService]
 }
 
 // readPolicy reads and parses a policy file.
@@ -69,8 +69,8 @@ func readPolicy(path string) (*Policy, error) {
 
 // WatchPolicy loads a policy file and reloads it when it changes. The returned function gives the current policy.
 // Callers can compare the pointers to detect a reload.
-func WatchPolicy(path string, files *reload.Watcher) (current func() *Policy, err error) {
-	watched, err := reload.Watch(files, reload.Source[*Policy]{
+func WatchPolicy(path string, watcher *reload.Watcher) (current func() *Policy, err error) {
+	watched, err := reload.Watch(watcher, reload.Source[*Policy]{
 		Paths:   []string{path},
 		Entries: (*Policy).entries,
 		Read:    func() (*Policy, error) { return readPolicy(path) },

@@ -24,7 +24,7 @@ type Options struct {
 
 	// IdentifyMachine returns the identity of the joined machine whose certificate has the given SPIFFE ID. It is nil
 	// if machines cannot join.
-	Machine func(id string) (Identity, bool)
+	IdentifyMachine func(id string) (Identity, bool)
 
 	Files *reload.Watcher // Reloads TokenFile when it changes.
 }
@@ -42,7 +42,7 @@ func New(o Options) (*Authenticator, error) {
 	if o.TokenFile == "" && !o.ClientCA {
 		return nil, nil
 	}
-	a := &Authenticator{certRoles: make(map[string]Role), identifyMachine: o.Machine}
+	a := &Authenticator{certRoles: make(map[string]Role), identifyMachine: o.IdentifyMachine}
 	for _, id := range o.Registrars {
 		a.certRoles[id] = Registrar
 	}

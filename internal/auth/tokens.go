@@ -50,8 +50,8 @@ func ParseRole(s string) (Role, error) {
 
 // Includes reports whether r has all the permissions of the other role. Operator includes every role, and Machine
 // includes Viewer and Registrar.
-func (r Role) Includes(want Role) bool {
-	return r == Operator || r == want && want != "" || r == Machine && (want == Viewer || want == Registrar)
+func (r Role) Includes(other Role) bool {
+	return r == Operator || r == other && other != "" || r == Machine && (other == Viewer || other == Registrar)
 }
 
 // Identity is an authenticated client of the API.
@@ -65,12 +65,12 @@ type Identity struct {
 
 // MayRegister reports whether id may register endpoints of service, and whether that is because Services lists it
 // explicitly.
-func (id Identity) MayRegister(service string) (may, named bool) {
+func (id Identity) MayRegister(service string) (allowed, listed bool) {
 	if id.Role != Registrar || id.Services == "" {
 		return id.Role.Includes(Registrar), false
 	}
-	named = slices.Contains(strings.Split(id.Services, ","), service)
-	return named, named
+	listed = slices.Contains(strings.Split(id.Services, ","), service)
+	return listed, listed
 }
 
 type identityKey struct{}
