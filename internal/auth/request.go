@@ -43,6 +43,7 @@ func New(o Options) (*Authenticator, error) {
 		return nil, nil
 	}
 	a := &Authenticator{certRoles: make(map[string]Role), identifyMachine: o.IdentifyMachine}
+	// An ID that is in several lists gets the role that is assigned last.
 	for _, id := range o.Registrars {
 		a.certRoles[id] = Registrar
 	}

@@ -160,6 +160,7 @@ func ParseTokens(file []byte) (Tokens, error) {
 // log and in rollcall status.
 func parseEntry(line string) (e tokenEntry, err error) {
 	fields := strings.Fields(line)
+	// A registrar's line may end with the list of services that it may register.
 	if len(fields) > 3 && fields[0] == string(Registrar) {
 		services := userinput.List(strings.Join(fields[3:], " "))
 		if slices.ContainsFunc(services, func(name string) bool { return strings.Contains(name, " ") }) {
