@@ -148,6 +148,8 @@ func EDSPublicLine(key ed25519.PublicKey) string {
 	return edsPublic + " " + base64.StdEncoding.EncodeToString(key)
 }
 
+// generatePair generates a key pair, and returns the lines for the private and the public key, each starting with its
+// label.
 func generatePair(private, public string) (string, string, error) {
 	pub, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -169,8 +171,8 @@ func readPrivate(flag, path, kind string) (string, ed25519.PrivateKey, error) {
 	return name, key, nil
 }
 
-// parsePrivate parses a file with exactly one private key of the given kind. The name is the text between the kind and
-// the key.
+// parsePrivate parses a file with exactly one private key, whose line must start with the given label. It also returns
+// the text between the label and the key, which for a service's key is the name of the service.
 func parsePrivate(text []byte, kind string) (name string, key ed25519.PrivateKey, err error) {
 	err = eachLine(text, func(line string) error {
 		if key != nil {
