@@ -137,7 +137,7 @@ func FuzzKeyFiles(f *testing.F) {
 				}
 			}
 		}
-		for _, kind := range []string{servicePrivate, edsPrivate} {
+		for _, kind := range []string{servicePrivateLabel, edsPrivateLabel} {
 			if _, key, err := parsePrivate(text, kind); err == nil && len(key) != ed25519.PrivateKeySize {
 				t.Fatalf("key of %d bytes", len(key))
 			}
