@@ -19,8 +19,8 @@ type BrowserFilter struct {
 	crossOrigin  *http.CrossOriginProtection
 }
 
-// NewBrowserFilter returns a filter for a port that listens on listen. The operator's names are accepted as additional
-// host names, and "*" accepts any.
+// NewBrowserFilter returns a filter for a port that listens on listenAddr. It also accepts the host names in
+// allowedHosts, which the operator has configured. The name "*" accepts any host.
 func NewBrowserFilter(listen netip.Addr, names []string) *BrowserFilter {
 	p := &BrowserFilter{
 		listen:       listen.Unmap(),
