@@ -14,23 +14,23 @@ import (
 // request forgery and DNS rebinding. In DNS rebinding, a foreign host name is made to resolve to this port, which shows
 // in the Host header that the browser sends.
 type BrowserFilter struct {
-	listen       netip.Addr
+	listenAddr   netip.Addr
 	allowedHosts map[string]bool // Host names that the operator has allowed.
 	crossOrigin  *http.CrossOriginProtection
 }
 
 // NewBrowserFilter returns a filter for a port that listens on listenAddr. It also accepts the host names in
 // allowedHosts, which the operator has configured. The name "*" accepts any host.
-func NewBrowserFilter(listen netip.Addr, names []string) *BrowserFilter {
-	p := &BrowserFilter{
-		listen:       listen.Unmap(),
+func NewBrowserFilter(listenAddr netip.Addr, allowedHosts []string) *BrowserFilter {
+	f := &BrowserFilter{
+		listenAddr:   listenAddr.Unmap(),
 		allowedHosts: make(map[string]bool),
 		crossOrigin:  http.NewCrossOriginProtection(),
 	}
-	for _, name := range names {
-		p.allowedHosts[normalizeHost(userinput.Host(name))] = true
+	for _, name := range allowedHosts {
+		f.allowedHosts[normalizeHost(userinput.Host(name))] = true
 	}
-	return p
+	return f
 }
 
 // AllowsHost reports whether a Host header, with or without a port, refers to this listener.
@@ -46,7 +46,7 @@ func (f *BrowserFilter) AllowsHost(host string) bool {
 	ip = ip.Unmap()
 	// A listener on every interface does not know its own addresses. Accepting any IP address is safe, because DNS
 	// rebinding needs a host name.
-	return ip.IsLoopback() || ip == f.listen || f.listen.IsUnspecified()
+	return ip.IsLoopback() || ip == f.listenAddr || f.listenAddr.IsUnspecified()
 }
 
 // CheckOrigin returns an error if r is a state-changing request from a page of another site.
