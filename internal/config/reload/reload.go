@@ -143,11 +143,12 @@ func (v *Value[T]) poll(now time.Time) {
 		return
 	}
 	if !stats.unchangedFrom(v.lastStats) {
-		if now.Sub(v.changedAt) >= settleTime {
+		if now.Sub(v.changedAt) >= settleTime { // The files had settled, so this change starts a new burst.
 			v.unsettledSince, v.entryCount, v.entryCountSince = now, 0, now
 		}
 		v.lastStats, v.changedAt, v.rejectedAt = stats, now, time.Time{}
 	}
+	// Skip the read if the current value is up to date, or if these same files were rejected recently.
 	if v.problem.Load() == nil && stats.unchangedFrom(v.loadedStats) || now.Sub(v.rejectedAt) < retryInterval {
 		return
 	}
@@ -159,10 +160,13 @@ func (v *Value[T]) poll(now time.Time) {
 		err), now.Sub(v.changedAt) >= settleTime, now.Sub(v.unsettledSince)
 	switch {
 	case usable && (settled || !v.dropsEntries(value) || v.trackEntryCount(value, now)):
+		// A value that has lost entries gets here only if the files have settled, or if they keep changing but
+		// their number of entries is stable.
 		v.incomplete = err != nil
 		v.activate(value, stats)
 		v.announceChange(err)
 	case !usable && (settled || unsettledFor >= maxUnsettledTime) && unsettledFor >= v.source.GracePeriod:
+		// The files have been invalid for too long to assume that a write is still in progress.
 		v.rejectedAt = now
 		v.reportProblem(Problem{strings.Join(paths, " "), err.Error()})
 	}
