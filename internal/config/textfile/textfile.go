@@ -81,7 +81,8 @@ func checkLine(line []byte) error {
 }
 
 // utf16Order reports whether a file is UTF-16, and its byte order. Without a byte order mark it looks at the first
-// character, which is ASCII in all of rollcall's formats.
+// character, which is ASCII in all of rollcall's formats. In UTF-16, one of that character's two bytes is therefore
+// zero.
 func utf16Order(file []byte) (bigEndian, ok bool) {
 	switch {
 	case len(file) < 2 || len(file)%2 != 0:
