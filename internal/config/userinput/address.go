@@ -13,13 +13,13 @@ import (
 // HostPort parses a server address of the form host:port, with IPv6 addresses in brackets. If defaultPort is not 0, the
 // port may be omitted.
 func HostPort(text string, defaultPort uint16) (host string, port uint16, err error) {
-	form := "want host:port, such as 10.0.0.5:18000"
+	formatHint := "want host:port, such as 10.0.0.5:18000"
 	if defaultPort != 0 {
-		form = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6",
+		formatHint = fmt.Sprintf("want host or host:port, such as 10.0.0.5 or 10.0.0.5:%d, and [fd00::5]:%[1]d for IPv6",
 			defaultPort)
 	}
 	if scheme, _, ok := strings.Cut(text, "://"); ok {
-		return "", 0, fmt.Errorf("%s, without %s://", form, scheme)
+		return "", 0, fmt.Errorf("%s, without %s://", formatHint, scheme)
 	}
 	if defaultPort != 0 {
 		bare := text
@@ -30,11 +30,11 @@ func HostPort(text string, defaultPort uint16) (host string, port uint16, err er
 			return bare, defaultPort, nil
 		}
 	}
-	host, number, err := net.SplitHostPort(text)
+	host, portText, err := net.SplitHostPort(text)
 	if err != nil || host == "" {
-		return "", 0, errors.New(form)
+		return "", 0, errors.New(formatHint)
 	}
-	n, err := strconv.ParseUint(number, 10, 16)
+	n, err := strconv.ParseUint(portText, 10, 16)
 	if err != nil || n == 0 {
 		return "", 0, errors.New("want a port from 1 to 65535 after the last colon")
 	}
