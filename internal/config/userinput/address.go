@@ -22,6 +22,7 @@ func HostPort(text string, defaultPort uint16) (host string, port uint16, err er
 		return "", 0, fmt.Errorf("%s, without %s://", formatHint, scheme)
 	}
 	if defaultPort != 0 {
+		// The port was omitted if the text is an IP address, with or without brackets, or has no colon.
 		bare := text
 		if inner, ok := strings.CutPrefix(text, "["); ok && strings.HasSuffix(inner, "]") {
 			bare = strings.TrimSuffix(inner, "]")
