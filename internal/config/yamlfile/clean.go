@@ -78,8 +78,7 @@ func (c normalizer) normalize(n *yaml.Node) (values int, err error) {
 	return values, nil
 }
 
-// checkName rejects the invalid keys that a template leaves when it is not rendered, or is rendered with an empty
-// value.
+// checkKey rejects the invalid keys that a template leaves when it is not rendered, or is rendered with an empty value.
 func checkName(n *yaml.Node) error {
 	switch {
 	case n.Kind != yaml.ScalarNode:

@@ -20,8 +20,8 @@ const (
 	unknownAnchorPrefix = "unknown anchor "
 )
 
-// explanations maps go-yaml's messages to clearer ones. If begins is set, the error is reported at the line where the
-// value begins.
+// explanations maps go-yaml's messages to clearer ones. If the field "begins" is true, the error is reported at the
+// line where the value begins, instead of the line where the parser gave up.
 var explanations = map[string]struct {
 	text   string
 	begins bool
