@@ -60,7 +60,7 @@ func (c normalizer) normalize(n *yaml.Node) (values int, err error) {
 	values = 1
 	for i, v := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 {
-			if err := checkName(Resolve(v)); err != nil {
+			if err := checkKey(Resolve(v)); err != nil {
 				return 0, err
 			}
 		}
@@ -79,7 +79,7 @@ func (c normalizer) normalize(n *yaml.Node) (values int, err error) {
 }
 
 // checkKey rejects the invalid keys that a template leaves when it is not rendered, or is rendered with an empty value.
-func checkName(n *yaml.Node) error {
+func checkKey(n *yaml.Node) error {
 	switch {
 	case n.Kind != yaml.ScalarNode:
 		return ErrorAt(n, "a key must be a string: {{ }} suggests an unrendered template, and other brackets need quotes")

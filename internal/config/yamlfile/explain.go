@@ -69,14 +69,14 @@ func explain(text []byte, err error) *textfile.LineError {
 	if strings.HasPrefix(message, unknownAnchorPrefix) {
 		message = badAliasMessage
 	}
-	p, known := explanations[message]
-	switch at, hint := findNonYAMLLine(text, line); {
+	explanation, known := explanations[message]
+	switch hintLine, hint := findNonYAMLLine(text, line); {
 	case hint != "":
-		line, message = at, hint
+		line, message = hintLine, hint
 	case strings.Contains(message, " tab ") || message == badStartMessage && isTabIndented(text, line):
 		message = "the line is indented with a tab: YAML requires spaces"
 	case known:
-		if message = p.text; p.begins && e.ContextMark.Line > 0 {
+		if message = explanation.text; explanation.begins && e.ContextMark.Line > 0 {
 			line = e.ContextMark.Line
 		}
 		last := 1 + bytes.Count(bytes.TrimRight(text, " \t\n"), []byte("\n"))
