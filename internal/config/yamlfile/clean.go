@@ -59,7 +59,7 @@ func (c normalizer) normalize(n *yaml.Node) (values int, err error) {
 	}
 	values = 1
 	for i, v := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 0 {
+		if n.Kind == yaml.MappingNode && i%2 == 0 { // A mapping's content alternates between keys and values.
 			if err := checkKey(Resolve(v)); err != nil {
 				return 0, err
 			}
@@ -139,7 +139,7 @@ func trimScalar(n *yaml.Node) {
 			s = inner
 		}
 	}
-	if n.Style != 0 || s == n.Value {
+	if n.Style != 0 || s == n.Value { // Style 0 is a plain, unquoted scalar.
 		return
 	}
 	var reparsed yaml.Node

@@ -162,6 +162,7 @@ func listItems(n *yaml.Node) (items []*yaml.Node, invalid *yaml.Node, ok bool) {
 		switch v = Resolve(v); {
 		case v.Kind == yaml.ScalarNode && (v.Value != "" || v.Style&yaml.TaggedStyle == 0):
 			items = append(items, v)
+			// "!web" is an empty scalar with a tag, and "web:" is a mapping with one null value.
 		case v.Kind == yaml.ScalarNode, v.Kind == yaml.MappingNode && len(v.Content) == 2 && IsNull(v.Content[1]):
 			invalid = v
 		default:
