@@ -18,11 +18,11 @@ type Turn struct{ Index, Count int }
 // Checks by all processes together are one interval apart. If the check took longer than that, the interval is doubled
 // until it fits, because overlapping checks would keep the application constantly busy. Every other process gets its
 // turn before this one checks again.
-func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, took time.Duration) time.Time {
-	for took > interval {
+func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, checkDuration time.Duration) time.Time {
+	for checkDuration > interval {
 		interval *= 2
 	}
-	now = now.Add(took * time.Duration(max(t.Count, 1)-1))
+	now = now.Add(checkDuration * time.Duration(max(t.Count, 1)-1))
 	period := interval * time.Duration(max(t.Count, 1))
 	offset := addrOffset(addr)%interval + time.Duration(t.Index)*interval
 	wait := (offset - time.Duration(now.UnixNano())%period + period) % period
