@@ -22,8 +22,10 @@ func (t Turn) Next(now time.Time, addr netip.AddrPort, interval, checkDuration t
 	for checkDuration > interval {
 		interval *= 2
 	}
+	// Allow time for each of the other processes to run a check that takes as long as this one did.
 	now = now.Add(checkDuration * time.Duration(max(t.Count, 1)-1))
 	period := interval * time.Duration(max(t.Count, 1))
+	// This process's slots are the times at which the Unix time, modulo period, equals offset.
 	offset := addrOffset(addr)%interval + time.Duration(t.Index)*interval
 	wait := (offset - time.Duration(now.UnixNano())%period + period) % period
 	if wait == 0 {
