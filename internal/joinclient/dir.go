@@ -49,9 +49,10 @@ const (
 // None is the flag value that disables the use of a directory.
 const None = "none"
 
-// Find returns the directory for the current user. If given is not empty, it selects the directory, or none if it is
-// None. Otherwise root, and anyone else with write access, uses the system directory. Other users use their own, unless
-// only the system directory has joined and they can read it.
+// Find returns the directory for the current user. A flagValue that is not empty is the path of the directory, or None
+// to use no directory. Otherwise root, and anyone else with write access, uses the system directory. Other users use a
+// directory of their own. They fall back to the system directory if theirs has no credentials and that one has
+// credentials that they can read.
 func Find(given string) Dir {
 	switch {
 	case given == None:

@@ -156,9 +156,11 @@ func newCSR(key *ecdsa.PrivateKey) (string, error) {
 
 // joiner sends a join request to the server that created an invitation.
 type joiner struct {
-	invitation   Invitation
+	invitation Invitation
+	// The server as host:port, and its host alone, which its certificate must cover.
 	server, host string
-	address      netip.Addr
+	// The local address to connect from. If it is the zero value, the kernel chooses one.
+	address netip.Addr
 }
 
 // send sends r, and returns the response and this machine's source address on the connection.
@@ -224,8 +226,8 @@ func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 }
 
 // verifyServer returns an error unless it is safe to send the secret to a server with this certificate chain. The chain
-// must lead to the CA that the invitation pins, and must be valid for host. The host check matters if a company uses
-// its own CA, which also signs many unrelated servers.
+// must lead to the CA whose hash is in the invitation, and must be valid for the given host. The host check matters if
+// a company uses its own CA, which also signs many unrelated servers.
 func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now time.Time) error {
 	o := x509.VerifyOptions{
 		Roots:         x509.NewCertPool(),

@@ -52,6 +52,7 @@ func (d Dir) isWritable() bool {
 	return os.Remove(temp.Name()) == nil
 }
 
+// renewLoop calls renew every renewInterval, give or take 20%, until ctx is done or the machine leaves the fleet.
 func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 	for failed := 0; ; {
 		select {

@@ -24,7 +24,7 @@ const (
 	keysVersionSetting = "keys-since" // Keys.Version of the stored gossip keys.
 )
 
-// Settings that Renew reads.
+// Settings that correspond to flags, and that this package also reads or updates.
 const (
 	serverSetting = "server"
 	edsSetting    = "eds"
@@ -143,8 +143,8 @@ func (s Settings) marshal() []byte {
 	return b.Bytes()
 }
 
-// newSettings returns the settings that result from a server's response. before holds the previous settings, and
-// keysVersion is the version of the machine's gossip keys.
+// newSettings returns the settings that result from a server's response and the previous settings. keysVersion is the
+// version of the machine's gossip keys.
 func newSettings(response Response, before Settings, address string, keysVersion int64) Settings {
 	s := Settings{
 		nameSetting:  {response.Name},
@@ -160,7 +160,8 @@ func newSettings(response Response, before Settings, address string, keysVersion
 		s[edsSetting] = append(s[edsSetting], server.XDS)
 		s[joinSetting] = append(s[joinSetting], server.Gossip)
 	}
-	// The server may have just started and not know its peers yet, so keep the previous ones.
+	// A server that lists only itself may have just started and not know its peers yet, so keep the other servers from
+	// the previous settings.
 	if len(response.Servers) == 1 {
 		for i, api := range before[serverSetting] {
 			for _, name := range serverLists {
