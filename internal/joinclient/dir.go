@@ -53,14 +53,14 @@ const None = "none"
 // to use no directory. Otherwise root, and anyone else with write access, uses the system directory. Other users use a
 // directory of their own. They fall back to the system directory if theirs has no credentials and that one has
 // credentials that they can read.
-func Find(given string) Dir {
+func Find(flagValue string) Dir {
 	switch {
-	case given == None:
+	case flagValue == None:
 		return ""
-	case given != "":
-		dir, err := filepath.Abs(given)
+	case flagValue != "":
+		dir, err := filepath.Abs(flagValue)
 		if err != nil {
-			return Dir(given)
+			return Dir(flagValue)
 		}
 		return Dir(dir)
 	case os.Geteuid() == 0, syscall.Access(systemDir, 2) == nil:

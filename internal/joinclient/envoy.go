@@ -14,7 +14,7 @@ func (d Dir) envoyFiles(s Settings) map[string][]byte {
 	secret := func(name string) object {
 		return object{"@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret", "name": name}
 	}
-	var endpoints, hosts []object
+	var endpoints, serverSANs []object
 	for _, server := range s[edsSetting] {
 		addr, _ := netip.ParseAddrPort(server) // The address was validated by Server.isValid.
 		endpoints = append(endpoints, object{
@@ -22,15 +22,15 @@ func (d Dir) envoyFiles(s Settings) map[string][]byte {
 				"address": object{"socket_address": object{"address": addr.Addr().String(), "port_value": addr.Port()}},
 			},
 		})
-		hosts = append(hosts, object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
+		serverSANs = append(serverSANs, object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
 	}
 	servers := object{"@type": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
 		"cluster_name": "xds_cluster",
 		"endpoints":    []object{{"lb_endpoints": endpoints}}}
 	certificate, ca := secret("certificate"), secret("ca")
 	certificate["tls_certificate"] = object{"certificate_chain": file(certFile), "private_key": file(keyFile)}
-	ca["validation_context"] = object{"trusted_ca": file(caFile), "match_typed_subject_alt_names": hosts}
-	written := make(map[string][]byte)
+	ca["validation_context"] = object{"trusted_ca": file(caFile), "match_typed_subject_alt_names": serverSANs}
+	files := make(map[string][]byte)
 	for name, resource := range map[string]object{
 		envoyServersFile: servers,
 		envoyCertFile:    certificate,
@@ -38,14 +38,14 @@ func (d Dir) envoyFiles(s Settings) map[string][]byte {
 	} {
 		// Marshalling strings and numbers cannot fail.
 		b, _ := json.MarshalIndent(object{"resources": []object{resource}}, "", "  ")
-		written[name] = append(b, '\n')
+		files[name] = append(b, '\n')
 	}
-	return written
+	return files
 }
 
 // EnvoyFiles returns the paths of the xDS files for Envoy to watch. ok is false unless ca, cert and key are the
 // certificate files in the directory of a joined machine.
-func EnvoyFiles(ca, cert, key string) (servers, certificate, authorities string, ok bool) {
+func EnvoyFiles(ca, cert, key string) (serversPath, certificatePath, caPath string, ok bool) {
 	dir := Dir(filepath.Dir(ca))
 	if ca != dir.path(caFile) || cert != dir.path(certFile) || key != dir.path(keyFile) || !dir.Joined() {
 		return "", "", "", false

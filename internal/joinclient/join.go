@@ -160,7 +160,7 @@ type joiner struct {
 	// The server as host:port, and its host alone, which its certificate must cover.
 	server, host string
 	// The local address to connect from. If it is the zero value, the kernel chooses one.
-	address netip.Addr
+	sourceAddr netip.Addr
 }
 
 // send sends r, and returns the response and this machine's source address on the connection.
@@ -211,8 +211,8 @@ func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 			},
 		},
 	}
-	if j.address.IsValid() {
-		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.address, 0))
+	if j.sourceAddr.IsValid() {
+		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.sourceAddr, 0))
 	}
 	conn, err := d.DialContext(ctx, "tcp", j.server)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
@@ -235,16 +235,16 @@ func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now tim
 		DNSName:       host,
 		CurrentTime:   now,
 	}
-	known := false
+	hasInvitationCA := false
 	for _, c := range chain[1:] { // The TLS handshake has already rejected an empty chain.
 		if i.Trusts(c.Raw) {
-			known = true
+			hasInvitationCA = true
 			o.Roots.AddCert(c)
 		} else {
 			o.Intermediates.AddCert(c)
 		}
 	}
-	if !known {
+	if !hasInvitationCA {
 		return errors.New("it is not the server that created the invitation, because its CA does not match the token: " +
 			"nothing was sent to it")
 	}

@@ -173,7 +173,7 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 	if !bytes.Equal(current, key) || !isJoin && !d.Joined() {
 		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
 	}
-	before, err := d.Settings()
+	previous, err := d.Settings()
 	if err != nil && !isJoin {
 		return err
 	}
@@ -182,13 +182,13 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 			return err
 		}
 	}
-	keysVersion := before.keysVersion()
+	keysVersion := previous.keysVersion()
 	if response.Role.HasGossipKeys() {
 		if keysVersion, err = d.saveGossipKeys(response, keysVersion); err != nil {
 			return err
 		}
 	}
-	settings := newSettings(response, before, address, keysVersion)
+	settings := newSettings(response, previous, address, keysVersion)
 	files := d.envoyFiles(settings)
 	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA),
 		joinLines(response.EDSPublic), response.Authority
@@ -208,9 +208,9 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 func (d Dir) IsStale() bool { return d.notRenewedFor(staleAfter) && d.isWritable() }
 
 // notRenewedFor reports whether the last renewal was longer ago than the given duration.
-func (d Dir) notRenewedFor(ago time.Duration) bool {
+func (d Dir) notRenewedFor(duration time.Duration) bool {
 	info, err := os.Stat(d.path(settingsFile))
-	return err == nil && d != "" && time.Since(info.ModTime()) > ago
+	return err == nil && d != "" && time.Since(info.ModTime()) > duration
 }
 
 func joinLines(texts []string) []byte {

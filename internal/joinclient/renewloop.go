@@ -54,7 +54,7 @@ func (d Dir) isWritable() bool {
 
 // renewLoop calls renew every renewInterval, give or take 20%, until ctx is done or the machine leaves the fleet.
 func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
-	for failed := 0; ; {
+	for failures := 0; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -64,13 +64,13 @@ func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 		case ctx.Err() != nil, errors.Is(err, ErrNotJoined): // The machine has left the fleet.
 			return
 		case err != nil:
-			if failed++; failed == warnAfterFailures {
+			if failures++; failures == warnAfterFailures {
 				logger.Warn("cannot renew this machine's keys and certificates", "err", err)
 			}
 			continue
-		case failed >= warnAfterFailures:
+		case failures >= warnAfterFailures:
 			logger.Info("renewal of this machine's keys and certificates has recovered")
 		}
-		failed = 0
+		failures = 0
 	}
 }

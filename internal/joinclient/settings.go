@@ -77,8 +77,8 @@ func parseSettings(text []byte) (Settings, error) {
 		if !slices.Contains(allowedSettings, name.Value) {
 			return nil, yamlfile.ErrorAt(name, "%q is not allowed in this file: put it in a --config file", name.Value)
 		}
-		texts, list := yamlfile.Scalars(value)
-		if !list {
+		texts, isList := yamlfile.Scalars(value)
+		if !isList {
 			texts = append(texts, value)
 		}
 		for _, t := range texts {
@@ -145,7 +145,7 @@ func (s Settings) marshal() []byte {
 
 // newSettings returns the settings that result from a server's response and the previous settings. keysVersion is the
 // version of the machine's gossip keys.
-func newSettings(response Response, before Settings, address string, keysVersion int64) Settings {
+func newSettings(response Response, previous Settings, address string, keysVersion int64) Settings {
 	s := Settings{
 		nameSetting:  {response.Name},
 		roleSetting:  {string(response.Role)},
@@ -163,10 +163,10 @@ func newSettings(response Response, before Settings, address string, keysVersion
 	// A server that lists only itself may have just started and not know its peers yet, so keep the other servers from
 	// the previous settings.
 	if len(response.Servers) == 1 {
-		for i, api := range before[serverSetting] {
+		for i, api := range previous[serverSetting] {
 			for _, name := range serverLists {
-				if api != s[serverSetting][0] && i < len(before[name]) {
-					s[name] = append(s[name], before[name][i])
+				if api != s[serverSetting][0] && i < len(previous[name]) {
+					s[name] = append(s[name], previous[name][i])
 				}
 			}
 		}
