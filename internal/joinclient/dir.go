@@ -137,6 +137,7 @@ func (d Dir) fileMode() (fs.FileMode, error) {
 	if err != nil {
 		return 0, err
 	}
+	// The group must have read and search permission, and other users none.
 	if info.Mode()&fs.ModeSetgid != 0 && info.Mode().Perm()&0o057 == 0o050 {
 		return 0o640, nil
 	}

@@ -95,13 +95,13 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 	}
 	j := joiner{invitation, net.JoinHostPort(host, strconv.Itoa(int(port))), host, o.Address}
 	response, sourceAddr, err := j.send(ctx, request)
-	if errors.Is(err, errNoResponse) && ctx.Err() == nil {
+	if errors.Is(err, errNoResponse) && ctx.Err() == nil { // Retry once, because the response may have been lost.
 		response, sourceAddr, err = j.send(ctx, request)
 	}
 	if err != nil {
 		return Report{}, err
 	}
-	err = d.save(response, keyPEM, sourceAddr.String(), true)
+	err = d.save(response, keyPEM, sourceAddr.String(), true /* isJoin */)
 	report := response.report(j.server, sourceAddr.String())
 	report.CertExpiry = d.certExpiry()
 	return report, err

@@ -106,7 +106,7 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 		}
 		address := settings.Get(addrSetting)
 		report := response.report(server, address)
-		err = r.dir.save(response, keyPEM, address, false)
+		err = r.dir.save(response, keyPEM, address, false /* isJoin */)
 		report.CertExpiry = r.dir.certExpiry()
 		return report, err
 	}
@@ -200,6 +200,7 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 	if err := d.write(settingsFile, settings.marshal()); err != nil {
 		return err
 	}
+	// The file's modification time records the last renewal, so update it even if nothing has changed.
 	return d.touch(settingsFile, settings.marshal())
 }
 
