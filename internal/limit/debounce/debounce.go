@@ -51,6 +51,7 @@ func (d *Debouncer) Flushed(now time.Time) {
 		d.flushesSinceIdle = 0
 	}
 	d.flushesSinceIdle++
+	// A flush before the full delay has used the shortcut for urgent changes, unless it is one of the FastChanges.
 	if since < d.delay && d.flushesSinceIdle > FastChanges {
 		d.urgentBurst++
 	} else {
