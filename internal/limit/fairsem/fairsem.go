@@ -41,6 +41,7 @@ var (
 
 // Options configure a Semaphore.
 type Options struct {
+	// The capacity, in the units that callers acquire.
 	Total              int64
 	MaxWaiters         int           // The maximum number of queued requests.
 	MaxWaitersPerParty int           // The maximum number of queued requests of one party. Zero means MaxWaiters.
