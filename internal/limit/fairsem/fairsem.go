@@ -116,7 +116,7 @@ func (s *Semaphore) grantWaiters() {
 		party := s.order[i]
 		w := s.queues[party][0]
 		switch {
-		case !s.fitsPartyLimit(party, w.n):
+		case !s.fitsPartyLimit(party, w.n): // Only this party has to wait, so try the next.
 			i++
 		case s.used+w.n > s.Total:
 			return
