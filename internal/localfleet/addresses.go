@@ -77,8 +77,8 @@ func CheckFree(addr string) error {
 // LoopbackAddr returns the address of a port on 127.0.0.1.
 func LoopbackAddr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// FreePort picks ports below Linux's ephemeral range, so that no outgoing connection or listener on port 0 takes a port
-// before its caller has bound it.
+// The range of ports for FreePort. It is below Linux's ephemeral range, so that no outgoing connection or listener on
+// port 0 takes a port before the caller of FreePort has bound it.
 const (
 	firstPort = 20000
 	lastPort  = 31999

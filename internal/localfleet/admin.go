@@ -51,7 +51,7 @@ type hostStatus struct {
 	} `json:"stats"`
 }
 
-// Hosts returns the sorted ports of all hosts in a cluster.
+// HostPorts returns the sorted ports of all hosts in a cluster. "Host" is Envoy's term for an endpoint.
 func (a *Admin) Hosts(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
@@ -62,7 +62,7 @@ func (a *Admin) Hosts(ctx context.Context, cluster string) ([]int, error) {
 	return ports, err
 }
 
-// Healthy returns the sorted addresses of the hosts in a cluster whose EDS health status is HEALTHY.
+// HealthyAddrs returns the sorted addresses of the hosts in a cluster whose EDS health status is HEALTHY.
 func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	addrs := []string{}
@@ -75,7 +75,7 @@ func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
 	return addrs, err
 }
 
-// BusyHosts returns the sorted ports of the hosts in a cluster that have requests in flight.
+// BusyHostPorts returns the sorted ports of the hosts in a cluster that have requests in flight.
 func (a *Admin) BusyHosts(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
@@ -90,7 +90,7 @@ func (a *Admin) BusyHosts(ctx context.Context, cluster string) ([]int, error) {
 	return ports, err
 }
 
-// HealthyCount returns the number of healthy hosts in a cluster. It is cheaper than Healthy.
+// HealthyCount returns the number of healthy hosts in a cluster. It is cheaper than HealthyAddrs.
 func (a *Admin) HealthyCount(ctx context.Context, cluster string) (int, error) {
 	return a.readStat(ctx, "cluster."+cluster+".membership_healthy")
 }

@@ -53,7 +53,7 @@ func (a *API) Do(ctx context.Context, method, path, body string) (int, string, e
 	return resp.StatusCode, string(b), nil
 }
 
-// Expect is like Do, but returns an error unless the response has the status want.
+// Expect is like Do, but returns an error unless the status of the response is wantStatus.
 func (a *API) Expect(ctx context.Context, want int, method, path, body string) (string, error) {
 	status, got, err := a.Do(ctx, method, path, body)
 	if err != nil {

@@ -29,7 +29,8 @@ type Answer struct {
 	Err      error
 }
 
-// ID returns the UUID of the upstream that answered, or "" if no upstream did.
+// ID returns the UUID of the upstream that answered, or "" if no upstream did. The upstreams of a local fleet respond
+// to every request with their UUID as the body.
 func (a Answer) ID() string {
 	if a.Status != http.StatusOK || len(a.Body) != 36 || uuid.Validate(a.Body) != nil {
 		return ""
