@@ -61,7 +61,7 @@ func (s *shops) awaitContainers(want ...container) {
 	}
 	slices.Sort(addrs)
 	if err := localfleet.Eventually(testContext(s.t, waitTimeout), func(ctx context.Context) error {
-		got, err := s.admin.Healthy(ctx, localfleet.Backend)
+		got, err := s.admin.HealthyAddrs(ctx, localfleet.Backend)
 		if err == nil && !slices.Equal(got, addrs) {
 			err = fmt.Errorf("envoy has %q, want %q", got, addrs)
 		}

@@ -49,7 +49,7 @@ func (h *harness) furtherClients(xds string, n int) (leave func()) {
 func (h *harness) part(n int) (ports []int) {
 	h.t.Helper()
 	h.eventually("envoy's part", func(ctx context.Context) (err error) {
-		if ports, err = h.Admin.Hosts(ctx, localfleet.Backend); err == nil && len(ports) != n {
+		if ports, err = h.Admin.HostPorts(ctx, localfleet.Backend); err == nil && len(ports) != n {
 			err = fmt.Errorf("envoy has %d endpoints, want %d", len(ports), n)
 		}
 		return err

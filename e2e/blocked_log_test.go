@@ -24,7 +24,7 @@ func (h *harness) writesTo(redirection string) {
 func (h *harness) awaitEndpointCount(n int) {
 	h.t.Helper()
 	h.eventually(fmt.Sprintf("envoy has %d hosts", n), func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, localfleet.Backend)
+		ports, err := h.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != n {
 			err = fmt.Errorf("it has %v", ports)
 		}

@@ -103,7 +103,7 @@ func (h *harness) warms(what string, u *localfleet.Upstream, cluster string, tim
 	h.t.Helper()
 	began := time.Now()
 	h.eventually(what, func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, cluster)
+		ports, err := h.Admin.HostPorts(ctx, cluster)
 		if err != nil || len(ports) != 1 || ports[0] != u.Port {
 			return fmt.Errorf("cluster %s has ports %v: %w", cluster, ports, err)
 		}

@@ -185,7 +185,7 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	}
 	c.click("", "They are dead: remove them")
 	h.eventually("envoy lets go of them", func(ctx context.Context) error {
-		healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
+		healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if err == nil && len(healthy) != 1 {
 			err = fmt.Errorf("envoy uses %q", healthy)
 		}

@@ -71,7 +71,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 		admin, c := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, dial), localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, dial)
 		t.Cleanup(c.Close)
 		must(t, 0, p.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
-			served, err := admin.Healthy(ctx, localfleet.Backend)
+			served, err := admin.HealthyAddrs(ctx, localfleet.Backend)
 			if err == nil && len(served) != 2 {
 				err = fmt.Errorf("envoy has %q, want two containers", served)
 			}

@@ -95,7 +95,7 @@ func TestMostOfAServiceThatDiesGetsNoRequests(t *testing.T) {
 			want := []string{localfleet.LoopbackAddr(us[3].Port), localfleet.LoopbackAddr(us[4].Port)}
 			slices.Sort(want)
 			h.eventually("envoy has the deaths", func(ctx context.Context) error {
-				healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
+				healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 				if err == nil && !slices.Equal(healthy, want) {
 					err = fmt.Errorf("healthy are %v, want %v", healthy, want)
 				}

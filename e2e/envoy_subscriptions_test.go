@@ -102,7 +102,7 @@ func (h *harness) asking(api envoy.API) bootstrap {
 func (h *harness) clusterHas(cluster string, want ...int) {
 	h.t.Helper()
 	h.eventually("endpoints of "+cluster, func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, cluster)
+		ports, err := h.Admin.HostPorts(ctx, cluster)
 		if err == nil && !slices.Equal(ports, want) {
 			err = fmt.Errorf("it has %v, want %v", ports, want)
 		}

@@ -171,7 +171,7 @@ func (h *harness) awaitNoUpstreams() {
 func (h *harness) awaitRemoval(u *localfleet.Upstream) {
 	h.t.Helper()
 	h.eventually("envoy lets go of a host", func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, localfleet.Backend)
+		ports, err := h.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && slices.Contains(ports, u.Port) {
 			err = fmt.Errorf("envoy still has port %d", u.Port)
 		}

@@ -122,7 +122,7 @@ func TestForcedHostIsAlwaysServed(t *testing.T) {
 	h.awaitUpstreams(b)
 	has := func(want bool) {
 		h.eventually("the dead host in envoy", func(ctx context.Context) error {
-			healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
+			healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 			if got := strings.Contains(strings.Join(healthy, " "), local(a.Port)); err == nil && got != want {
 				err = fmt.Errorf("envoy uses %q, want %s among them: %v", healthy, local(a.Port), want)
 			}
@@ -151,7 +151,7 @@ func TestRequestsInFlightFinishOnADrainedHost(t *testing.T) {
 		addr := netip.MustParseAddrPort(slow.Listener.Addr().String())
 		h.requestService(http.StatusCreated, http.MethodPost, localfleet.HostList(int(addr.Port())))
 		h.eventually("envoy has the host", func(ctx context.Context) error {
-			healthy, err := h.Admin.Healthy(ctx, localfleet.Backend)
+			healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 			if err == nil && len(healthy) != 1 {
 				err = fmt.Errorf("envoy uses %q", healthy)
 			}

@@ -140,7 +140,7 @@ func TestEnvoyThatPollsLeavesAServerThatHangs(t *testing.T) {
 		if n, err := p.Admin.HealthyCount(ctx, words.XDSCluster); err != nil || n != 1 {
 			return fmt.Errorf("%d EDS servers pass its health checks: %w", n, err)
 		}
-		busy, err := p.Admin.BusyHosts(ctx, words.XDSCluster)
+		busy, err := p.Admin.BusyHostPorts(ctx, words.XDSCluster)
 		if err == nil && slices.Contains(busy, hung) {
 			err = errors.New("it still waits for an answer of the server that hangs")
 		}

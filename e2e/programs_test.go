@@ -120,7 +120,7 @@ func (p *sampleFleet) awaitRenewal(api *localfleet.API, name, addr string) {
 func (p *sampleFleet) awaitEndpoints() {
 	p.t.Helper()
 	p.eventually("the endpoints of Envoy", func(ctx context.Context) error {
-		got, err := p.Admin.Healthy(ctx, localfleet.Backend)
+		got, err := p.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if slices.Sort(got); err == nil && !slices.Equal(got, p.expect) {
 			err = fmt.Errorf("it has %v, not %v", got, p.expect)
 		}

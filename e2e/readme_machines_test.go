@@ -111,7 +111,7 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 	has := func(want int) {
 		t.Helper()
 		err := envoy.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
-			served, err := admin.Healthy(ctx, localfleet.Backend)
+			served, err := admin.HealthyAddrs(ctx, localfleet.Backend)
 			if err == nil && len(served) != want {
 				err = fmt.Errorf("envoy has %v, want %d", served, want)
 			}

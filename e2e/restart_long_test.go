@@ -42,7 +42,7 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 			began := time.Now()
 			again := mustFunc(f.EDS(testContext(t, waitTimeout)))(t)
 			err := localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
-				hosts, err := f.Admin.Healthy(ctx, localfleet.Backend)
+				hosts, err := f.Admin.HealthyAddrs(ctx, localfleet.Backend)
 				if err == nil && len(hosts) != 2 {
 					err = fmt.Errorf("envoy may use %d endpoints", len(hosts))
 				}

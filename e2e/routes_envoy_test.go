@@ -69,7 +69,7 @@ func TestOperatorsRouteRepeatsNoPost(t *testing.T) {
 	h.send(201, "POST", "/edsservice/bad", localfleet.HostList(int(netip.MustParseAddrPort(breaks.Listener.Addr().String()).Port())))
 	h.rollcall("route", "set", "shop", "bad", "--wait")
 	h.eventually("Envoy has the endpoint", func(ctx context.Context) error {
-		if hosts, err := h.Admin.Hosts(ctx, "bad"); err != nil || len(hosts) != 1 {
+		if hosts, err := h.Admin.HostPorts(ctx, "bad"); err != nil || len(hosts) != 1 {
 			return fmt.Errorf("it has %v, %w", hosts, err)
 		}
 		return nil

@@ -125,7 +125,7 @@ func (p *serverPair) hasHosts(us ...*localfleet.Upstream) {
 	p.t.Helper()
 	want := portsOf(us)
 	p.eventually("envoy's hosts", func(ctx context.Context) error {
-		got, err := p.Admin.Hosts(ctx, localfleet.Backend)
+		got, err := p.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && !slices.Equal(got, want) {
 			err = fmt.Errorf("envoy has %v, want %v", got, want)
 		}

@@ -64,7 +64,7 @@ func TestProgramEndsOnlyAfterRequestsOfBeforeItsClusterChanged(t *testing.T) {
 func (h *harness) hasNo(port string) {
 	h.t.Helper()
 	h.eventually("envoy lets go of a host", func(ctx context.Context) error {
-		ports, err := h.Admin.Hosts(ctx, h.Service)
+		ports, err := h.Admin.HostPorts(ctx, h.Service)
 		if err == nil && slices.Contains(ports, mustFunc(strconv.Atoi(port))(h.t)) {
 			err = fmt.Errorf("envoy still has port %s", port)
 		}

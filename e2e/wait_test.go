@@ -64,7 +64,7 @@ func TestAcknowledgedDrainHasReachedTheEnvoysOfAllServers(t *testing.T) {
 	for range 30 {
 		w := p.wait(a, `"drain"`, "10s")
 		for _, h := range []*harness{one, two} {
-			if ports := mustFunc(h.Admin.Hosts(testContext(t, waitTimeout), localfleet.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
+			if ports := mustFunc(h.Admin.HostPorts(testContext(t, waitTimeout), localfleet.Backend))(t); !w.Acked || slices.Contains(ports, a.Port) {
 				t.Fatalf("the answer is %+v, and an Envoy has the ports %v, with %d", w, ports, a.Port)
 			}
 		}

@@ -75,7 +75,7 @@ func measureRemovalUnderLoad(
 		return 0, err
 	}
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
-		ports, err := f.Admin.Hosts(ctx, cluster)
+		ports, err := f.Admin.HostPorts(ctx, cluster)
 		if err == nil && slices.Contains(ports, u.Port) {
 			err = fmt.Errorf("envoy still has port %d", u.Port)
 		}

@@ -107,7 +107,7 @@ func killMostOfZone(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 // awaitHostCount waits until Envoy has exactly n endpoints, which it calls hosts.
 func awaitHostCount(ctx context.Context, f *localfleet.Fleet, n int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
+		ports, err := f.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != n {
 			err = fmt.Errorf("envoy has %d hosts, not %d", len(ports), n)
 		}

@@ -74,7 +74,7 @@ func (f *Fleet) awaitHostCount(ctx context.Context, n int) error {
 
 // checkHostCount returns an error unless an Envoy has exactly n healthy hosts.
 func checkHostCount(ctx context.Context, admin *localfleet.Admin, n int) error {
-	hosts, err := admin.Healthy(ctx, localfleet.Backend)
+	hosts, err := admin.HealthyAddrs(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d hosts, not %d", len(hosts), n)
 	}
@@ -207,7 +207,7 @@ func (f *Fleet) awaitRemoval(ctx context.Context, old *localfleet.Upstream) erro
 				return fmt.Errorf("the EDS server serves %s", old.ID)
 			}
 		}
-		ports, err := f.Admin.Hosts(ctx, localfleet.Backend)
+		ports, err := f.Admin.HostPorts(ctx, localfleet.Backend)
 		if err == nil && len(ports) != len(f.Upstreams) {
 			err = fmt.Errorf("envoy has the ports %v", ports)
 		}

@@ -224,7 +224,7 @@ func (m *Machines) Logs(n int) string {
 
 // CheckEndpointCount returns an error unless Envoy has exactly n healthy endpoints.
 func (m *Machines) CheckEndpointCount(ctx context.Context, n int) error {
-	hosts, err := m.Admin.Healthy(ctx, localfleet.Backend)
+	hosts, err := m.Admin.HealthyAddrs(ctx, localfleet.Backend)
 	if err == nil && len(hosts) != n {
 		err = fmt.Errorf("envoy has %d endpoints, not %d: %v", len(hosts), n, hosts)
 	}

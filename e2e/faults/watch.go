@@ -17,7 +17,7 @@ func watchLosses(ctx context.Context, envoy *localfleet.Admin, n int, d time.Dur
 	tick := time.NewTicker(100 * time.Millisecond) // The counter catches changes between polls.
 	defer tick.Stop()
 	for end := time.Now().Add(d); time.Now().Before(end); {
-		hosts, err := envoy.Healthy(ctx, localfleet.Backend)
+		hosts, err := envoy.HealthyAddrs(ctx, localfleet.Backend)
 		if err != nil {
 			return lost, err
 		}

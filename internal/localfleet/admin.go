@@ -52,7 +52,7 @@ type hostStatus struct {
 }
 
 // HostPorts returns the sorted ports of all hosts in a cluster. "Host" is Envoy's term for an endpoint.
-func (a *Admin) Hosts(ctx context.Context, cluster string) ([]int, error) {
+func (a *Admin) HostPorts(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
 	for _, h := range hosts {
@@ -63,7 +63,7 @@ func (a *Admin) Hosts(ctx context.Context, cluster string) ([]int, error) {
 }
 
 // HealthyAddrs returns the sorted addresses of the hosts in a cluster whose EDS health status is HEALTHY.
-func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
+func (a *Admin) HealthyAddrs(ctx context.Context, cluster string) ([]string, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	addrs := []string{}
 	for _, h := range hosts {
@@ -76,7 +76,7 @@ func (a *Admin) Healthy(ctx context.Context, cluster string) ([]string, error) {
 }
 
 // BusyHostPorts returns the sorted ports of the hosts in a cluster that have requests in flight.
-func (a *Admin) BusyHosts(ctx context.Context, cluster string) ([]int, error) {
+func (a *Admin) BusyHostPorts(ctx context.Context, cluster string) ([]int, error) {
 	hosts, err := a.hosts(ctx, cluster)
 	ports := []int{}
 	for _, h := range hosts {

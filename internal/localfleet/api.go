@@ -54,13 +54,13 @@ func (a *API) Do(ctx context.Context, method, path, body string) (int, string, e
 }
 
 // Expect is like Do, but returns an error unless the status of the response is wantStatus.
-func (a *API) Expect(ctx context.Context, want int, method, path, body string) (string, error) {
+func (a *API) Expect(ctx context.Context, wantStatus int, method, path, body string) (string, error) {
 	status, got, err := a.Do(ctx, method, path, body)
 	if err != nil {
 		return "", err
 	}
-	if status != want {
-		return "", fmt.Errorf("%s %s: status %d, not %d: %s", method, path, status, want, strings.TrimSpace(got))
+	if status != wantStatus {
+		return "", fmt.Errorf("%s %s: status %d, not %d: %s", method, path, status, wantStatus, strings.TrimSpace(got))
 	}
 	return got, nil
 }

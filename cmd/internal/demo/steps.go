@@ -211,7 +211,7 @@ func (d *demo) expect(ctx context.Context, upstreams ...*localfleet.Upstream) er
 // awaitUnused waits until Envoy no longer uses the endpoint on port.
 func (d *demo) awaitUnused(ctx context.Context, port int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		hosts, err := d.fleet.Admin.Healthy(ctx, localfleet.Backend)
+		hosts, err := d.fleet.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if err == nil && slices.Contains(hosts, localfleet.LoopbackAddr(port)) {
 			err = fmt.Errorf("envoy still uses port %d", port)
 		}
@@ -222,7 +222,7 @@ func (d *demo) awaitUnused(ctx context.Context, port int) error {
 // awaitGone waits until Envoy no longer has an endpoint on port.
 func (d *demo) awaitGone(ctx context.Context, port int) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		hosts, err := d.fleet.Admin.Hosts(ctx, localfleet.Backend)
+		hosts, err := d.fleet.Admin.HostPorts(ctx, localfleet.Backend)
 		if err != nil {
 			return err
 		}
