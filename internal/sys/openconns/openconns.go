@@ -38,7 +38,8 @@ type Connections struct {
 
 // Clients describes the clients of one EDS server that may have requests in flight.
 type Clients struct {
-	Server   netip.Addr     `json:"server"` // The EDS server's gossip address.
+	Server netip.Addr `json:"server"` // The EDS server's gossip address.
+	// The addresses from which the clients connect to that server.
 	Machines fleet.Machines `json:"machines"`
 }
 
@@ -58,9 +59,9 @@ func New(endpoint netip.AddrPort) *Connections {
 	}}
 }
 
-// Published returns a tracker for a container's published port. The pid is the container's first process as seen from
-// this machine, and inner is the address on which the container listens. Some connections end at the container engine's
-// proxy. The kernel forwards the others, and lists them only in the container's network namespace.
+// NewForPublishedPort returns a tracker for a container's published port. The pid is the container's first process as
+// seen from this machine, and containerAddr is the address on which the container listens. Some connections end at the
+// container engine's proxy. The kernel forwards the others, and lists them only in the container's network namespace.
 func Published(endpoint netip.AddrPort, pid int, inner netip.AddrPort) *Connections {
 	return &Connections{endpoint: endpoint, list: func(netip.AddrPort) ([]netip.AddrPort, error) {
 		onHost, hostErr := listConnections("self", endpoint)
@@ -69,7 +70,7 @@ func Published(endpoint netip.AddrPort, pid int, inner netip.AddrPort) *Connecti
 	}}
 }
 
-// rewriteLocalSources gives connections from this machine the source address in the local argument, because a container
+// rewriteLocalSources replaces the source address of connections from this machine with newSource, because a container
 // sees them as coming from its gateway.
 func rewriteLocalSources(list []netip.AddrPort, local netip.Addr) []netip.AddrPort {
 	all, _ := net.InterfaceAddrs()
