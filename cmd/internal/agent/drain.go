@@ -194,7 +194,7 @@ func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
 		if !inner.IsValid() {
 			inner = addr
 		}
-		d.openConns[addr] = openconns.Published(addr, e.PID, inner)
+		d.openConns[addr] = openconns.NewForPublishedPort(addr, e.PID, inner)
 	}
 	return d.openConns[addr].WaitReasons(e.status.Unsure)
 }

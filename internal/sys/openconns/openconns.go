@@ -62,27 +62,27 @@ func New(endpoint netip.AddrPort) *Connections {
 // NewForPublishedPort returns a tracker for a container's published port. The pid is the container's first process as
 // seen from this machine, and containerAddr is the address on which the container listens. Some connections end at the
 // container engine's proxy. The kernel forwards the others, and lists them only in the container's network namespace.
-func Published(endpoint netip.AddrPort, pid int, inner netip.AddrPort) *Connections {
+func NewForPublishedPort(endpoint netip.AddrPort, pid int, containerAddr netip.AddrPort) *Connections {
 	return &Connections{endpoint: endpoint, list: func(netip.AddrPort) ([]netip.AddrPort, error) {
 		onHost, hostErr := listConnections("self", endpoint)
-		inContainer, err := listConnections(strconv.Itoa(pid), inner)
+		inContainer, err := listConnections(strconv.Itoa(pid), containerAddr)
 		return append(onHost, rewriteLocalSources(inContainer, endpoint.Addr())...), errors.Join(hostErr, err)
 	}}
 }
 
 // rewriteLocalSources replaces the source address of connections from this machine with newSource, because a container
 // sees them as coming from its gateway.
-func rewriteLocalSources(list []netip.AddrPort, local netip.Addr) []netip.AddrPort {
+func rewriteLocalSources(list []netip.AddrPort, newSource netip.Addr) []netip.AddrPort {
 	all, _ := net.InterfaceAddrs()
-	here := make(map[netip.Addr]bool, len(all))
+	isLocal := make(map[netip.Addr]bool, len(all))
 	for _, a := range all {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			here[p.Addr()] = true
+			isLocal[p.Addr()] = true
 		}
 	}
 	for i, c := range list {
-		if here[c.Addr()] {
-			list[i] = netip.AddrPortFrom(local, c.Port())
+		if isLocal[c.Addr()] {
+			list[i] = netip.AddrPortFrom(newSource, c.Port())
 		}
 	}
 	return list
@@ -95,13 +95,13 @@ func (tracker *Connections) Poll(clients []Clients, now time.Time) (addrs []stri
 	if len(clients) == 0 {
 		return nil
 	}
-	first := !slices.Equal(tracker.clients, clients)
-	if first || !now.Before(tracker.nextPoll) {
+	isFirstPoll := !slices.Equal(tracker.clients, clients)
+	if isFirstPoll || !now.Before(tracker.nextPoll) {
 		began := time.Now()
 		list, _ := tracker.list(tracker.endpoint)
 		open := make(map[netip.AddrPort]bool)
 		for _, c := range list {
-			if (first || tracker.open[c]) && slices.ContainsFunc(clients, func(f Clients) bool {
+			if (isFirstPoll || tracker.open[c]) && slices.ContainsFunc(clients, func(f Clients) bool {
 				return f.mayInclude(c.Addr(), tracker.endpoint.Addr())
 			}) {
 				open[c] = true
@@ -173,11 +173,11 @@ type socket struct {
 // them closed.
 func socketsOf(r io.Reader, port uint16) (list []socket, err error) {
 	suffix := fmt.Sprintf(":%04X", port)
-	named := []byte(suffix + " ")
+	portText := []byte(suffix + " ")
 	lines := bufio.NewScanner(r)
 	lines.Buffer(make([]byte, 64<<10), 64<<10) // The kernel generates as much per read as the buffer can take.
 	for lines.Scan() {
-		if !bytes.Contains(lines.Bytes(), named) {
+		if !bytes.Contains(lines.Bytes(), portText) {
 			continue
 		}
 		f := strings.Fields(lines.Text())

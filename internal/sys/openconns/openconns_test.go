@@ -125,11 +125,11 @@ func TestConnectionsToAPublishedPortAreThoseOfTheContainerToo(t *testing.T) {
 	defer conn.Close()
 	published, inner := netip.MustParseAddrPort("192.0.2.7:1"), netip.MustParseAddrPort(ln.Addr().String())
 	here := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{published.Addr()})}} // as others see this machine
-	if got := Published(published, os.Getpid(), inner).Poll(here, time.Now()); !slices.Equal(got, []string{"192.0.2.7"}) {
+	if got := NewForPublishedPort(published, os.Getpid(), inner).Poll(here, time.Now()); !slices.Equal(got, []string{"192.0.2.7"}) {
 		t.Errorf("there are connections from %q", got)
 	}
 	other := []Clients{{Machines: fleet.MachinesOf([]netip.Addr{netip.MustParseAddr("192.0.2.8")})}}
-	if got := Published(published, os.Getpid(), inner).Poll(other, time.Now()); len(got) > 0 {
+	if got := NewForPublishedPort(published, os.Getpid(), inner).Poll(other, time.Now()); len(got) > 0 {
 		t.Errorf("another machine has connections from %q", got)
 	}
 }
