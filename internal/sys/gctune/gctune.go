@@ -12,9 +12,9 @@ const (
 	// time, whereas at 25 it costs 50% more.
 	serverGCPercent = 50
 
-	// memberGCPercent is the GOGC value of a member that serves no Envoy. Its heap is a few megabytes, mostly types
-	// that only other commands need, and scanning them is a large part of the CPU time needed to join a pool of 100.
-	// The higher value costs up to 20 MB.
+	// memberGCPercent is the GOGC value of a gossip member that is not an EDS server. Its heap is a few megabytes,
+	// mostly types that only other commands need, and scanning them is a large part of the CPU time needed to join a
+	// pool of 100. The higher value costs up to 20 MB.
 	memberGCPercent = 400
 )
 
