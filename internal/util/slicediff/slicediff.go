@@ -10,7 +10,7 @@ func Same[T any](before, after []T) bool {
 	return len(before) == len(after) && (len(before) == 0 || &before[0] == &after[0])
 }
 
-// Sorted walks two slices that are sorted by compare. It calls pair for each two elements that compare equal, and with
+// Sorted walks two slices that are sorted by compare. It calls visit for each two elements that compare equal, and with
 // nil on one side for an element that has no counterpart.
 func Sorted[T any](before, after []T, compare func(a, b *T) int, pair func(a, b *T)) {
 	for len(before) > 0 || len(after) > 0 {
@@ -62,7 +62,7 @@ func Shared[T any](before, after []*T, compare func(a, b *T) int, pair func(a, b
 }
 
 // Merge merges two slices that are sorted by compare into a new one. It uses binary search, so it compares only a few
-// elements of long.
+// elements of the longer slice.
 func Merge[T any](long, short []T, compare func(a, b T) int) []T {
 	both := make([]T, 0, len(long)+len(short))
 	for _, v := range short {
