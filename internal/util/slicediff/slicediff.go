@@ -12,9 +12,9 @@ func Same[T any](before, after []T) bool {
 
 // Sorted walks two slices that are sorted by compare. It calls visit for each two elements that compare equal, and with
 // nil on one side for an element that has no counterpart.
-func Sorted[T any](before, after []T, compare func(a, b *T) int, pair func(a, b *T)) {
+func Sorted[T any](before, after []T, compare func(a, b *T) int, visit func(a, b *T)) {
 	for len(before) > 0 || len(after) > 0 {
-		pair(popPair(&before, &after, compare))
+		visit(popPair(&before, &after, compare))
 	}
 }
 
@@ -40,7 +40,7 @@ func popPair[T any](before, after *[]T, compare func(a, b *T) int) (a, b *T) {
 
 // Shared is like Sorted for slices of pointers in which unchanged elements are shared. It skips identical pointers
 // without dereferencing them, because cache misses dominate the cost for thousands of elements.
-func Shared[T any](before, after []*T, compare func(a, b *T) int, pair func(a, b *T)) {
+func Shared[T any](before, after []*T, compare func(a, b *T) int, visit func(a, b *T)) {
 	comparePointers := func(a, b **T) int { return compare(*a, *b) }
 	for {
 		n, limit := 0, min(len(before), len(after))
@@ -52,22 +52,22 @@ func Shared[T any](before, after []*T, compare func(a, b *T) int, pair func(a, b
 		}
 		switch a, b := popPair(&before, &after, comparePointers); {
 		case a == nil:
-			pair(nil, *b)
+			visit(nil, *b)
 		case b == nil:
-			pair(*a, nil)
+			visit(*a, nil)
 		default:
-			pair(*a, *b)
+			visit(*a, *b)
 		}
 	}
 }
 
 // Merge merges two slices that are sorted by compare into a new one. It uses binary search, so it compares only a few
 // elements of the longer slice.
-func Merge[T any](long, short []T, compare func(a, b T) int) []T {
-	both := make([]T, 0, len(long)+len(short))
-	for _, v := range short {
-		i, _ := slices.BinarySearchFunc(long, v, compare)
-		both, long = append(append(both, long[:i]...), v), long[i:]
+func Merge[T any](longer, shorter []T, compare func(a, b T) int) []T {
+	merged := make([]T, 0, len(longer)+len(shorter))
+	for _, v := range shorter {
+		i, _ := slices.BinarySearchFunc(longer, v, compare)
+		merged, longer = append(append(merged, longer[:i]...), v), longer[i:]
 	}
-	return append(both, long...)
+	return append(merged, longer...)
 }
