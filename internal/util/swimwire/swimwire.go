@@ -3,6 +3,8 @@
 // In memberlist's terms, a label names the gossip pool, and a node is a member's name. An incarnation is a version
 // number of a member's state: a message about a higher incarnation overrides one about a lower. Push/pull is the
 // exchange of whole member lists over TCP.
+//
+// The messages are in msgpack, where the byte 0xcd starts a uint16, 0xce a uint32, and 0xda a string.
 package swimwire
 
 import (
@@ -45,8 +47,8 @@ func Sealed(label string, key, packet []byte) ([]byte, error) {
 	return seal(head, key, packet[len(head):], []byte(label))
 }
 
-// PushPull returns the encrypted push/pull stream that joins a gossip pool and announces the members in listed, each
-// encoded by Listed.
+// PushPull returns the encrypted push/pull stream that joins a gossip pool and announces the given members, each
+// encoded by [Listed].
 func PushPull(label string, key []byte, listed ...[]byte) ([]byte, error) {
 	b := []byte{pushPullMsg, fixMap | 3}
 	b = binary.BigEndian.AppendUint32(append(appendString(b, "Nodes"), 0xce), uint32(len(listed)))
@@ -85,7 +87,7 @@ func appendString(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// seal encrypts plain with AES-GCM and appends it to head.
+// seal encrypts the plaintext with AES-GCM and appends it to the header.
 func seal(head, key, plain, associatedData []byte) ([]byte, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
