@@ -49,12 +49,12 @@ func Sealed(label string, key, packet []byte) ([]byte, error) {
 
 // PushPull returns the encrypted push/pull stream that joins a gossip pool and announces the given members, each
 // encoded by [Listed].
-func PushPull(label string, key []byte, listed ...[]byte) ([]byte, error) {
+func PushPull(label string, key []byte, members ...[]byte) ([]byte, error) {
 	b := []byte{pushPullMsg, fixMap | 3}
-	b = binary.BigEndian.AppendUint32(append(appendString(b, "Nodes"), 0xce), uint32(len(listed)))
+	b = binary.BigEndian.AppendUint32(append(appendString(b, "Nodes"), 0xce), uint32(len(members)))
 	b = append(appendString(b, "UserStateLen"), 0)
 	b = append(appendString(b, "Join"), 0xc3) // The msgpack encoding of true.
-	b = append(b, slices.Concat(listed...)...)
+	b = append(b, slices.Concat(members...)...)
 	const overhead = 1 + 12 + 16 // The version byte, nonce and tag that seal adds.
 	head := binary.BigEndian.AppendUint32([]byte{encryptMsg}, uint32(len(b)+overhead))
 	return seal(append(labelHeader(label), head...), key, b, append(head, label...))
@@ -88,7 +88,7 @@ func appendString(b []byte, s string) []byte {
 }
 
 // seal encrypts the plaintext with AES-GCM and appends it to the header.
-func seal(head, key, plain, associatedData []byte) ([]byte, error) {
+func seal(header, key, plaintext, associatedData []byte) ([]byte, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, fmt.Errorf("seal a packet: %w", err)
@@ -98,5 +98,5 @@ func seal(head, key, plain, associatedData []byte) ([]byte, error) {
 		return nil, fmt.Errorf("seal a packet: %w", err)
 	}
 	// Encryption version 1 has no padding.
-	return gcm.Seal(append(head, 1), nil, plain, associatedData), nil // #nosec G407 -- NewGCMWithRandomNonce makes the nonce, and takes none
+	return gcm.Seal(append(header, 1), nil, plaintext, associatedData), nil // #nosec G407 -- NewGCMWithRandomNonce makes the nonce, and takes none
 }
