@@ -16,7 +16,8 @@ test:
 test-all: setup build envoy
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="$(ARGS)" scripts/test-all.sh
 
-# Lints and tests what the last change touches, or everything that changed since the commit BASE.
+# Lints and tests your uncommitted changes, or the last commit if there are none. With BASE, it covers everything since
+# that commit.
 check:
 	scripts/check.sh $(BASE)
 
@@ -33,11 +34,11 @@ test-clients: setup build envoy
 	scripts/setup.sh clients
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) ARGS="-tags=grpcnotrace,clients -run ^TestClients -parallel 2 -timeout 15m $(ARGS)" scripts/test.sh ./e2e
 
-# Whether programs and data of earlier versions still work: compat/README.md.
+# Checks that programs and data from earlier releases still work. See compat/README.md.
 compat:
 	compat/check .
 
-# What rollcall version prints; outside of a git checkout, what Go knows.
+# The version that rollcall version prints. Outside a git checkout, Go's build information is used.
 git = $(shell git $(1) 2>/dev/null)
 VERSION ?= $(call git,describe --tags --always --dirty)
 VARIABLES = github.com/rollcall-fleet/rollcall/cmd/rollcall/cli
@@ -63,8 +64,7 @@ setup:
 	scripts/setup.sh
 	@scripts/fetch-axe.sh >/dev/null
 
-# Five minutes for each fuzz target unless FUZZTIME says otherwise; what is found is
-# kept under testdata/fuzz of its package, and make test tries it ever after.
+# Runs each fuzz target for FUZZTIME. Failing inputs are saved in the package's testdata/fuzz and become test cases.
 FUZZTIME ?= 5m
 
 fuzz:
@@ -73,13 +73,13 @@ fuzz:
 lint:
 	scripts/lint.sh
 
-# Whether Envoy, gRPC clients, memberlist and others behave as rollcall assumes, or one of them:
-# make assumptions PROGRAM=envoy ENVOY=/path/to/envoy. assumptions/README.md.
+# Checks that Envoy, gRPC clients, memberlist and others behave as rollcall assumes. To check one of them, run for example
+# make assumptions PROGRAM=envoy ENVOY=/path/to/envoy. See assumptions/README.md.
 assumptions:
 	assumptions/run $(PROGRAM)
 
-# What the binary is made of, and what is known against it: by the database of
-# vulnerabilities at VULNDB, a folder or a URL, or the one on the network.
+# Lists what the binaries contain and scans them for known vulnerabilities. VULNDB is the directory or URL of a
+# vulnerability database, and defaults to the public one.
 audit:
 	scripts/audit.sh $(VULNDB)
 
@@ -87,7 +87,7 @@ bench: setup build envoy
 	scripts/setup.sh clients
 	go run ./e2e/bench $(ARGS)
 
-# Builds the commit BASE too, and measures both builds in turns.
+# Also builds the commit BASE, and measures the two builds alternately.
 bench-against: envoy
 	go run ./e2e/bench -against $(or $(BASE),$(error say which commit: make bench-against BASE=COMMIT)) $(ARGS)
 
@@ -95,22 +95,22 @@ bench-fanout: setup envoy
 	go run ./eds/internal/bench/fanout $(ARGS)
 	go test ./eds/internal/xds/resources -run XXX -bench MergeToBytes -benchtime 300x
 
-# A thousand real members in virtual time, a model beyond, and a thousand machines with agents: some 25 minutes of one
-# core, and 6 GB of memory.
+# Measures 1,000 real members in virtual time, a model of larger pools, and 1,000 machines with agents. It needs about
+# 25 minutes of one core and 6 GB of memory.
 bench-gossip:
 	go test ./gossip -count=1 -timeout 3h -v -run 'NoEventIsLost|TheModelSays' -members 1000 -modelled 10,100,300,1000
 	go run ./gossip/internal/bench
 	go test ./eds -count=1 -v -run AllServersKnowSoon -machines 1000
 
-# What the agents of many machines cost an EDS server: ARGS="-machines 1000 -endpoints 100".
+# Measures what the agents of many machines cost an EDS server, for example with ARGS="-machines 1000 -endpoints 100".
 bench-agents: build
 	go run ./eds/internal/bench/agents $(ARGS)
 
-# Beside CoreDNS, with the same records.
+# Compares the DNS server with CoreDNS, using the same records.
 bench-dns:
 	scripts/setup.sh dns
 	go run ./eds/internal/bench/dns
 
-# The pictures of the console in the README, of a real fleet in a real browser.
+# Regenerates the console's screenshots from a real fleet, which runs for half an hour to fill the charts.
 screenshots: setup envoy
 	go run ./e2e/screenshots
