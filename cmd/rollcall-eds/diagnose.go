@@ -69,8 +69,8 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options) string 
 	invalid, _ := errors.AsType[x509.CertificateInvalidError](err)
 	switch {
 	case invalid.Cert != nil && invalid.Reason == x509.Expired:
-		return err.Error() + "(renew that server's --xds-cert, or its --http-cert with --api rest, or correct this " +
-			"machine's clock)"
+		return err.Error() + " (renew that server's --xds-cert, or its --http-cert with --api rest, or correct " +
+			"this machine's clock)"
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return err.Error() + " (--tls-ca must contain its CA, and --tls-name must match its name)"
 	case errors.As(err, new(tls.RecordHeaderError)):
