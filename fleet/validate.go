@@ -113,7 +113,7 @@ func CheckTags(tags map[string]string) error {
 }
 
 // CheckText returns an error if s is longer than [MaxServiceName] bytes, or contains characters that are unsafe in a
-// protobuf string, a log line or a terminal. The error refers to the value as fieldName.
+// protobuf string, a log line or a terminal. The first argument names the value in the error.
 func CheckText(what, s string) error {
 	if len(s) > MaxServiceName {
 		return fmt.Errorf("%s is %d bytes long, at most %d are allowed", what, len(s), MaxServiceName)
