@@ -18,9 +18,11 @@ import (
 )
 
 const (
-	sendInterval    = time.Second
-	maxCauseAge     = 10 * time.Second // An older message from a member is not considered the cause of a change.
-	updateRetention = 2 * time.Minute  // Longer than it can take to measure a change.
+	sendInterval = time.Second
+	maxCauseAge  = 10 * time.Second // An older message from a member is not considered the cause of a change.
+	// How long the arrival times of updates are kept. A trace is only built once clients have acknowledged the change,
+	// which the ledger waits up to a minute for.
+	updateRetention = 2 * time.Minute
 )
 
 // Options configure a Tracer. All are required.
@@ -28,7 +30,8 @@ type Options struct {
 	Collector Collector
 	Self      uuid.UUID // The ID of this EDS server.
 	Version   string
-	// Returns the changes that clients have acknowledged since the last call.
+	// Returns the changes that clients have acknowledged since the last call. Despite the name of its type, a change
+	// may add, modify or remove endpoints. Its At field is when it was pushed to the clients.
 	Changes func(now time.Time) []ledger.Removal
 	Logger  *slog.Logger
 }
@@ -94,7 +97,7 @@ func (t *Tracer) logResult(err error) {
 	t.failing = err != nil
 }
 
-// recordMemberUpdates records when each changed member was updated.
+// recordMemberUpdates records when the update of each changed member arrived, which is the member's Since field.
 func (t *Tracer) recordMemberUpdates(snap *registry.Snapshot) {
 	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(was, now *fleet.Member) {
 		if now != nil && (was == nil || !was.Since.Equal(now.Since)) {
@@ -115,8 +118,9 @@ func (t *Tracer) expireUpdates(now time.Time) {
 	}
 }
 
-// causeTime returns when the first member update that led to c arrived. It returns the zero time if the cause was an
-// operator or a health check.
+// causeTime returns when the member update that led to a change arrived. Each endpoint's cause is its latest update
+// before the push, and the earliest of those causes is returned. The result is the zero time if no member sent an
+// update, because the cause was an operator or a health check.
 func (t *Tracer) causeTime(c ledger.Removal) (first time.Time) {
 	for _, e := range c.Endpoints {
 		var last time.Time
@@ -132,8 +136,9 @@ func (t *Tracer) causeTime(c ledger.Removal) (first time.Time) {
 	return first
 }
 
-// spans returns the trace of a change. It has a root span, a child for the time until the change was pushed, and a
-// child for each of the slowest clients.
+// spans returns the trace of a change. The root span has these children:
+//   - "decide", from the arrival of the member's update until this server pushed the change to its clients
+//   - "acknowledge", one for each of the slowest clients, from the push until that client's ACK
 func (t *Tracer) spans(c ledger.Removal) []span {
 	causedAt := t.causeTime(c)
 	start, end := causedAt, c.At
