@@ -71,8 +71,8 @@ func (t *Tracer) Run(ctx context.Context) {
 			t.recordMemberUpdates(snap)
 		case now := <-tick.C:
 			var spans []span
-			for _, c := range t.Changes(now) {
-				spans = append(spans, t.spans(c)...)
+			for _, change := range t.Changes(now) {
+				spans = append(spans, t.spans(change)...)
 			}
 			t.expireUpdates(now)
 			if len(spans) == 0 {
@@ -99,9 +99,9 @@ func (t *Tracer) logResult(err error) {
 
 // recordMemberUpdates records when the update of each changed member arrived, which is the member's Since field.
 func (t *Tracer) recordMemberUpdates(snap *registry.Snapshot) {
-	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(was, now *fleet.Member) {
-		if now != nil && (was == nil || !was.Since.Equal(now.Since)) {
-			t.memberUpdates[now.ID] = append(t.memberUpdates[now.ID], now.Since)
+	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(previous, current *fleet.Member) {
+		if current != nil && (previous == nil || !previous.Since.Equal(current.Since)) {
+			t.memberUpdates[current.ID] = append(t.memberUpdates[current.ID], current.Since)
 		}
 	})
 	t.members = snap.Members
@@ -121,41 +121,41 @@ func (t *Tracer) expireUpdates(now time.Time) {
 // causeTime returns when the member update that led to a change arrived. Each endpoint's cause is its latest update
 // before the push, and the earliest of those causes is returned. The result is the zero time if no member sent an
 // update, because the cause was an operator or a health check.
-func (t *Tracer) causeTime(c ledger.Removal) (first time.Time) {
-	for _, e := range c.Endpoints {
-		var last time.Time
+func (t *Tracer) causeTime(change ledger.Removal) (earliest time.Time) {
+	for _, e := range change.Endpoints {
+		var latestUpdate time.Time
 		for _, at := range t.memberUpdates[e.ID] {
-			if !at.After(c.At) && c.At.Sub(at) < maxCauseAge {
-				last = at
+			if !at.After(change.At) && change.At.Sub(at) < maxCauseAge {
+				latestUpdate = at
 			}
 		}
-		if !last.IsZero() && (first.IsZero() || last.Before(first)) {
-			first = last
+		if !latestUpdate.IsZero() && (earliest.IsZero() || latestUpdate.Before(earliest)) {
+			earliest = latestUpdate
 		}
 	}
-	return first
+	return earliest
 }
 
 // spans returns the trace of a change. The root span has these children:
 //   - "decide", from the arrival of the member's update until this server pushed the change to its clients
 //   - "acknowledge", one for each of the slowest clients, from the push until that client's ACK
-func (t *Tracer) spans(c ledger.Removal) []span {
-	causedAt := t.causeTime(c)
-	start, end := causedAt, c.At
+func (t *Tracer) spans(change ledger.Removal) []span {
+	causedAt := t.causeTime(change)
+	start, end := causedAt, change.At
 	if causedAt.IsZero() {
-		start = c.At
+		start = change.At
 	}
-	root := newSpan(newID(16), "", "change of "+c.Service, start, end)
-	root.Attributes = []attribute{stringAttribute("rollcall.service", c.Service),
-		stringAttribute("rollcall.endpoints", formatAddresses(c.Endpoints)),
-		intAttribute("rollcall.clients", c.Clients), intAttribute("rollcall.median_ms", int(c.Median.Milliseconds()))}
+	root := newSpan(newID(16), "", "change of "+change.Service, start, end)
+	root.Attributes = []attribute{stringAttribute("rollcall.service", change.Service),
+		stringAttribute("rollcall.endpoints", formatAddresses(change.Endpoints)),
+		intAttribute("rollcall.clients", change.Clients), intAttribute("rollcall.median_ms", int(change.Median.Milliseconds()))}
 	var children []span
 	if !causedAt.IsZero() {
-		children = append(children, newSpan(root.Trace, root.ID, "decide", causedAt, c.At))
+		children = append(children, newSpan(root.Trace, root.ID, "decide", causedAt, change.At))
 	}
-	for _, slow := range c.Worst {
-		acked := c.At.Add(slow.Took)
-		child := newSpan(root.Trace, root.ID, "acknowledge", c.At, acked)
+	for _, slow := range change.Worst {
+		acked := change.At.Add(slow.Took)
+		child := newSpan(root.Trace, root.ID, "acknowledge", change.At, acked)
 		child.Attributes = []attribute{stringAttribute("rollcall.client", slow.Node)}
 		children = append(children, child)
 		if acked.After(end) {
