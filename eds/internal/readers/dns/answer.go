@@ -8,17 +8,20 @@ import (
 )
 
 const (
-	maxUDP      = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
-	maxTCP      = dns.MaxMsgSize - 1
+	maxUDP = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
+	// The largest TCP response, in bytes. It stays just below what the 16-bit length prefix allows.
+	maxTCP = dns.MaxMsgSize - 1
+	// The largest offset that a 14-bit name compression pointer can refer to.
 	maxPointer  = 1<<14 - 1
 	pointerSize = 2 // The size of a name compression pointer, in bytes.
 )
 
 // requester contains everything besides the query that affects a response.
 type requester struct {
-	tcp      bool
-	position uint64 // Selects the client's subset of a list that does not fit in a response.
-	rotation int    // Selects which address comes first.
+	tcp bool
+	// A hash of the client's address. If not all records fit, it selects the client's subset (see recordList).
+	position uint64
+	rotation int // A random number that selects which address comes first.
 }
 
 // answer writes the response to msg into b and returns it. It returns nil if the message should be ignored.
@@ -161,8 +164,9 @@ func (r *reply) incrementCount(section int) {
 	binary.BigEndian.PutUint16(r.b[section:], binary.BigEndian.Uint16(r.b[section:])+1)
 }
 
-// add appends a record to a section. The owner is the offset of the record's name in the message. The caller must have
-// checked that the record fits.
+// add appends a record to a section. The record's name is written as a compression pointer to nameOffset, where that
+// name already appears in the message. The question's name is at offset headerSize. The caller must have checked that
+// the record fits.
 func (r *reply) add(section, owner int, body []byte) {
 	r.b = append(append(r.b, 0xc0|byte(owner>>8), byte(owner)), body...)
 	r.incrementCount(section)

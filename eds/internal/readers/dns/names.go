@@ -57,9 +57,10 @@ func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) m
 	return byLabel
 }
 
-// winsLabel reports whether a gets the label rather than b, which comes later in the Snapshot. If neither is the owner,
-// the service with fewer endpoints loses, because it is more likely a mistake. In a tie, the upper-case name, which
-// sorts first, loses for the same reason.
+// winsLabel reports whether service a gets the label rather than service b, which comes later in the Snapshot. A vacant
+// service loses to one that is not, and otherwise the owner wins. If neither is the owner, the service with fewer
+// endpoints loses, because it is more likely a mistake. In a tie, the upper-case name, which sorts first, loses for the
+// same reason.
 func winsLabel(a, b *registry.Service, owner string) bool {
 	if isVacant(a) != isVacant(b) {
 		return isVacant(b)

@@ -23,7 +23,8 @@ type batchConn interface {
 }
 
 // newSocket wraps conn. A socket bound to all addresses must respond from the address that was queried, because
-// resolvers ignore responses from any other.
+// resolvers ignore responses from any other. An error means that this could not be arranged. The returned socket still
+// works then, but the kernel chooses its source address.
 func newSocket(conn *net.UDPConn) (socket, error) {
 	bound := conn.LocalAddr().(*net.UDPAddr).IP
 	if bound.To4() != nil {

@@ -12,8 +12,9 @@ import (
 // that follow its position. So a client gets the same subset from every server, clients together use all endpoints
 // evenly, and adding or removing an endpoint changes at most two records.
 type recordList struct {
-	records   []record
-	preferred int // The number of leading records that have priority, and come first for every client.
+	records []record
+	// The number of leading records that are in the preferred availability zone. They come first for every client.
+	preferred int
 }
 
 // recordForClient returns the ith record for the client at the given position on the ring. The position is a fraction
@@ -27,7 +28,7 @@ func (l recordList) recordForClient(position uint64, i int) record {
 	return group[(int(begin)+i)%len(group)] // #nosec G115 -- begin is less than the length
 }
 
-// countFitting returns how many records fit in bytesLeft.
+// countFitting returns how many records fit in bytesLeft for the client at the given position on the ring.
 func (l recordList) countFitting(position uint64, bytesLeft int) int {
 	for i := range l.records {
 		if bytesLeft -= pointerSize + len(l.recordForClient(position, i).body); bytesLeft < 0 {

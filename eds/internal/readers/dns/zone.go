@@ -42,7 +42,7 @@ type service struct {
 // recordSet contains the records of one DNS name, by type.
 type recordSet struct {
 	a, aaaa, srv []record
-	preferred    int // The number of leading SRV records that have priority.
+	preferred    int // The number of leading SRV records that are in the preferred availability zone.
 }
 
 // record is a resource record without its owner name.
@@ -124,7 +124,7 @@ func isLabel(s string) bool {
 // maxLabelLen is one less than DNS allows, because SRV names add a leading underscore.
 const maxLabelLen = 62
 
-// newZone builds the zone for a Snapshot, reusing unchanged services from the last one.
+// newZone builds the zone for a Snapshot, reusing unchanged services from the previous zone.
 func (d domain) newZone(snap *registry.Snapshot, last *zone) *zone {
 	z := &zone{settled: snap.Ready(), domain: d, services: make(map[string]*service, len(snap.Services))}
 	byLabel := z.assignLabels(snap, last.owners)
