@@ -8,20 +8,20 @@ import (
 )
 
 const (
-	maxUDP = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
+	maxUDPSize = 1232 // The largest UDP response, in bytes, chosen to avoid IP fragmentation.
 	// The largest TCP response, in bytes. It stays just below what the 16-bit length prefix allows.
-	maxTCP = dns.MaxMsgSize - 1
+	maxTCPSize = dns.MaxMsgSize - 1
 	// The largest offset that a 14-bit name compression pointer can refer to.
-	maxPointer  = 1<<14 - 1
-	pointerSize = 2 // The size of a name compression pointer, in bytes.
+	maxPointerOffset = 1<<14 - 1
+	pointerSize      = 2 // The size of a name compression pointer, in bytes.
 )
 
 // requester contains everything besides the query that affects a response.
 type requester struct {
 	tcp bool
 	// A hash of the client's address. If not all records fit, it selects the client's subset (see recordList).
-	position uint64
-	rotation int // A random number that selects which address comes first.
+	ringPosition uint64
+	rotation     int // A random number that selects which address comes first.
 }
 
 // answer writes the response to msg into b and returns it. It returns nil if the message should be ignored.
@@ -35,9 +35,9 @@ func (z *zone) answer(b, msg []byte, from requester) []byte {
 	if b == nil {
 		return nil
 	}
-	r := reply{b: b, maxSize: maxTCP}
+	r := reply{b: b, maxSize: maxTCPSize}
 	if !from.tcp {
-		r.maxSize = min(max(q.udpSize, dns.MinMsgSize), maxUDP)
+		r.maxSize = min(max(q.udpSize, dns.MinMsgSize), maxUDPSize)
 	}
 	if q.edns {
 		r.maxSize -= optSize
@@ -86,25 +86,25 @@ func (z *zone) addRecords(r *reply, q *query, from requester) (rcode int) {
 	switch {
 	case n < 0, q.qclass != dns.ClassINET, q.qtype == dns.TypeAXFR, q.qtype == dns.TypeIXFR:
 		return dns.RcodeRefused
-	case !z.settled:
+	case !z.ready:
 		return dns.RcodeServerFailure
 	}
 	r.b[2] |= authoritativeBit
 	found, exists := z.find(labels, n)
-	apex := q.end - questionTailSize - len(z.origin)
+	domainNameOffset := q.end - questionTailSize - len(z.origin)
 	switch {
 	case !exists:
-		r.add(authoritySection, apex, z.soa)
+		r.add(authoritySection, domainNameOffset, z.soa)
 		return dns.RcodeNameError
 	case n == 0 && q.qtype == dns.TypeSOA:
-		r.add(answerSection, apex, z.soa)
+		r.add(answerSection, domainNameOffset, z.soa)
 	case q.qtype == dns.TypeANY:
 		r.add(answerSection, headerSize, minimalAnyRecord)
 	default:
 		if list := found.recordsOfType(q.qtype); len(list.records) > 0 {
 			r.addAll(list, from)
 		} else {
-			r.add(authoritySection, apex, z.soa)
+			r.add(authoritySection, domainNameOffset, z.soa)
 		}
 	}
 	return dns.RcodeSuccess
@@ -141,7 +141,7 @@ func (set *recordSet) recordsOfType(kind uint16) recordList {
 	case dns.TypeAAAA:
 		return recordList{records: set.aaaa}
 	case dns.TypeSRV:
-		return recordList{records: set.srv, preferred: set.preferred}
+		return recordList{records: set.srv, numPreferred: set.numPreferred}
 	default:
 		return recordList{}
 	}
@@ -167,8 +167,8 @@ func (r *reply) incrementCount(section int) {
 // add appends a record to a section. The record's name is written as a compression pointer to nameOffset, where that
 // name already appears in the message. The question's name is at offset headerSize. The caller must have checked that
 // the record fits.
-func (r *reply) add(section, owner int, body []byte) {
-	r.b = append(append(r.b, 0xc0|byte(owner>>8), byte(owner)), body...)
+func (r *reply) add(section, nameOffset int, body []byte) {
+	r.b = append(append(r.b, 0xc0|byte(nameOffset>>8), byte(nameOffset)), body...)
 	r.incrementCount(section)
 }
 
@@ -179,24 +179,24 @@ func (r *reply) add(section, owner int, body []byte) {
 // The addresses of SRV targets are added while there is room. Clients query for the rest, so omitting them does not set
 // the truncation bit (RFC 2181, section 9).
 func (r *reply) addAll(l recordList, from requester) {
-	fit := l.countFitting(from.position, r.maxSize-len(r.b))
+	fit := l.countFitting(from.ringPosition, r.maxSize-len(r.b))
 	if fit < len(l.records) {
 		r.b[2] |= truncatedBit
 	}
-	if l.records[0].target != nil {
+	if l.records[0].targetAddress != nil {
 		from.rotation = 0
 	}
-	target := len(r.b) + pointerSize + targetOffset
+	targetNameOffset := len(r.b) + pointerSize + srvTargetOffset
 	for i := range fit {
-		r.add(answerSection, headerSize, l.recordForClient(from.position, (from.rotation+i)%fit).body)
+		r.add(answerSection, headerSize, l.recordForClient(from.ringPosition, (from.rotation+i)%fit).body)
 	}
 	for i := range fit {
-		rec := l.recordForClient(from.position, i)
-		if rec.target == nil || target > maxPointer || len(r.b)+pointerSize+len(rec.target) > r.maxSize {
+		rec := l.recordForClient(from.ringPosition, i)
+		if rec.targetAddress == nil || targetNameOffset > maxPointerOffset || len(r.b)+pointerSize+len(rec.targetAddress) > r.maxSize {
 			break
 		}
-		r.add(additionalSection, target, rec.target)
-		target += pointerSize + len(rec.body)
+		r.add(additionalSection, targetNameOffset, rec.targetAddress)
+		targetNameOffset += pointerSize + len(rec.body)
 	}
 }
 
@@ -205,7 +205,7 @@ var minimalAnyRecord = packRecord(&dns.HINFO{Hdr: header(dns.TypeHINFO), Cpu: "R
 
 // addOPT adds the EDNS OPT record, for which room is always reserved.
 func (r *reply) addOPT(rcode int, dnssec bool) {
-	r.b = append(r.b, 0, 0, byte(dns.TypeOPT), maxUDP>>8, maxUDP&0xff, byte(rcode>>4), 0, 0, 0, 0, 0)
+	r.b = append(r.b, 0, 0, byte(dns.TypeOPT), maxUDPSize>>8, maxUDPSize&0xff, byte(rcode>>4), 0, 0, 0, 0, 0)
 	if dnssec {
 		r.b[len(r.b)-4] = 0x80
 	}

@@ -20,7 +20,7 @@ func FuzzAnswer(f *testing.F) {
 	}
 	z := someZone(f)
 	f.Fuzz(func(t *testing.T, msg []byte, tcp bool, turn int) {
-		answer := z.answer(nil, msg, requester{tcp: tcp, rotation: turn & 0x7fffffff, position: uint64(turn)})
+		answer := z.answer(nil, msg, requester{tcp: tcp, rotation: turn & 0x7fffffff, ringPosition: uint64(turn)})
 		if answer == nil {
 			return
 		}
@@ -28,7 +28,7 @@ func FuzzAnswer(f *testing.F) {
 		if err := got.Unpack(answer); err != nil {
 			t.Fatalf("the answer %x cannot be read: %v", answer, err)
 		}
-		if !bytes.Equal(idOf(answer), idOf(msg)) || !got.Response || len(answer) > maxUDP && !tcp {
+		if !bytes.Equal(idOf(answer), idOf(msg)) || !got.Response || len(answer) > maxUDPSize && !tcp {
 			t.Errorf("%x is no answer to %x", answer, msg)
 		}
 		if len(got.Question) > 0 && (asked.Unpack(msg) == nil && got.Question[0] != asked.Question[0]) {

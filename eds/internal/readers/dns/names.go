@@ -37,11 +37,11 @@ func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) m
 			continue
 		}
 		label := strings.ToLower(s.Name)
-		if rival := byLabel[label]; rival != nil {
-			if winsLabel(rival, s, owners[label]) {
-				s, rival = rival, s
+		if competitor := byLabel[label]; competitor != nil {
+			if winsLabel(competitor, s, owners[label]) {
+				s, competitor = competitor, s
 			}
-			losers = append(losers, rival)
+			losers = append(losers, competitor)
 		}
 		byLabel[label] = s
 	}
@@ -80,10 +80,10 @@ func isVacant(s *registry.Service) bool {
 }
 
 // ownersOf returns the service that owns each label, which may differ from the one that currently uses it.
-func ownersOf(snap *registry.Snapshot, byLabel map[string]*registry.Service, last map[string]string) map[string]string {
+func ownersOf(snap *registry.Snapshot, byLabel map[string]*registry.Service, previousOwners map[string]string) map[string]string {
 	owners := make(map[string]string, len(byLabel))
 	for label, s := range byLabel {
-		owner := last[label]
+		owner := previousOwners[label]
 		if _, known := snap.Find(owner); known {
 			owners[label] = owner
 		} else if !isVacant(s) {

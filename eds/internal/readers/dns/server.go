@@ -191,7 +191,7 @@ func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []by
 // answer responds to one query from the current zone, and recovers from panics.
 func (s *Server) answer(b, msg []byte, client netip.Addr, tcp bool) (answer []byte) {
 	defer s.Panics.Catch(panics.DNS, func(any) { answer = nil })
-	return s.zone.Load().answer(b, msg, requester{tcp: tcp, position: hashAddr(client), rotation: int(rand.Int32())})
+	return s.zone.Load().answer(b, msg, requester{tcp: tcp, ringPosition: hashAddr(client), rotation: int(rand.Int32())})
 }
 
 // rateLimitKey returns the network that shares a rate limit: a /24 for IPv4 and a /56 for IPv6.

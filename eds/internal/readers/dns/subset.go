@@ -14,15 +14,15 @@ import (
 type recordList struct {
 	records []record
 	// The number of leading records that are in the preferred availability zone. They come first for every client.
-	preferred int
+	numPreferred int
 }
 
 // recordForClient returns the ith record for the client at the given position on the ring. The position is a fraction
 // of 2^64.
 func (l recordList) recordForClient(position uint64, i int) record {
-	group := l.records[:l.preferred]
-	if i >= l.preferred {
-		group, i = l.records[l.preferred:], i-l.preferred
+	group := l.records[:l.numPreferred]
+	if i >= l.numPreferred {
+		group, i = l.records[l.numPreferred:], i-l.numPreferred
 	}
 	begin, _ := bits.Mul64(position, uint64(len(group)))
 	return group[(int(begin)+i)%len(group)] // #nosec G115 -- begin is less than the length

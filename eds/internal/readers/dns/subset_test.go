@@ -36,7 +36,7 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 			q.SetEdns0(tt.edns, false)
 		}
 		z := zoneOf(t, registrytest.Settled(largeService(tt.endpoints)))
-		a := ask(t, z, q, requester{tcp: tt.tcp, position: 1 << 63, rotation: 5})
+		a := ask(t, z, q, requester{tcp: tt.tcp, ringPosition: 1 << 63, rotation: 5})
 		if len(slices.Compact(records(a.Answer))) != tt.want || a.Truncated != tt.truncated {
 			t.Errorf("%+v: %d records, truncated %t", tt, len(a.Answer), a.Truncated)
 		}
@@ -49,7 +49,7 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 // receivedRecords returns the sorted records that a client receives over UDP.
 func receivedRecords(t *testing.T, z *zone, name string, kind uint16, client uint64, turn int) []string {
 	t.Helper()
-	return records(ask(t, z, question(name, kind).SetEdns0(1232, false), requester{position: client, rotation: turn}).Answer)
+	return records(ask(t, z, question(name, kind).SetEdns0(1232, false), requester{ringPosition: client, rotation: turn}).Answer)
 }
 
 func TestClientGetsTheSameAddressesWhileNothingChanges(t *testing.T) {
@@ -103,7 +103,7 @@ func TestClientGetsEndpointsWithPriorityFirst(t *testing.T) {
 	}
 	for client := range 10 {
 		q, near := question("_crowd._tcp.rollcall.internal.", dns.TypeSRV).SetEdns0(1232, false), 0
-		for i, rr := range ask(t, zoneOf(t, registrytest.Settled(s)), q, requester{position: uint64(client) << 60}).Answer {
+		for i, rr := range ask(t, zoneOf(t, registrytest.Settled(s)), q, requester{ringPosition: uint64(client) << 60}).Answer {
 			if rr.(*dns.SRV).Priority == 0 {
 				near++
 				if i >= 10 {

@@ -83,11 +83,11 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn, client netip.Addr
 // waitForRateLimit blocks until client is within its rate limit. It returns false if ctx is done first. TCP has its own
 // limit, so spoofed UDP queries cannot use it up.
 func (s *Server) waitForRateLimit(ctx context.Context, client netip.Addr) bool {
-	for refused := false; ; refused = true {
+	for alreadyCounted := false; ; alreadyCounted = true {
 		if ok, _ := s.tcpLimits.Allow(client, time.Now()); ok {
 			return true
 		}
-		if !refused {
+		if !alreadyCounted {
 			s.Refused(RefusedRate)
 		}
 		select {

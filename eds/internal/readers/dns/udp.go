@@ -20,14 +20,14 @@ const maxReaders = 4
 // ServeUDP serves conn until ctx is done, and then closes it.
 func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	socket, err := newSocket(conn)
+	sock, err := newSocket(conn)
 	if err != nil {
 		s.Logger.Warn("DNS responses may be sent from a different address than was queried: "+
 			"pass a specific address to --dns", "err", err)
 	}
 	var readers sync.WaitGroup
 	for range min(runtime.GOMAXPROCS(0), maxReaders) {
-		readers.Go(func() { s.readUDP(ctx, socket) })
+		readers.Go(func() { s.readUDP(ctx, sock) })
 	}
 	readers.Wait()
 }
@@ -44,26 +44,26 @@ func (s *Server) readUDP(ctx context.Context, conn socket) {
 			s.backOffAfterError(ctx, err)
 			continue
 		}
-		now, answers := time.Now(), 0
-		for _, m := range in[:n] {
-			from, ok := m.Addr.(*net.UDPAddr)
+		now, numResponses := time.Now(), 0
+		for _, request := range in[:n] {
+			from, ok := request.Addr.(*net.UDPAddr)
 			if !ok {
 				continue
 			}
-			to := &out[answers]
-			if b := s.answerUDP(to.Buffers[0], m.Buffers[0][:m.N], from.AddrPort().Addr(), now); b != nil {
-				to.Buffers[0], to.Addr, to.OOB = b, from, conn.replyControlMessage(m.OOB[:m.NN])
-				answers++
+			response := &out[numResponses]
+			if b := s.answerUDP(response.Buffers[0], request.Buffers[0][:request.N], from.AddrPort().Addr(), now); b != nil {
+				response.Buffers[0], response.Addr, response.OOB = b, from, conn.replyControlMessage(request.OOB[:request.NN])
+				numResponses++
 			}
 		}
-		conn.write(out[:answers])
+		conn.write(out[:numResponses])
 	}
 }
 
 func newBatch() []ipv4.Message {
 	list := make([]ipv4.Message, batchSize)
 	for i := range list {
-		list[i].Buffers, list[i].OOB = [][]byte{make([]byte, maxUDP)}, make([]byte, controlSize)
+		list[i].Buffers, list[i].OOB = [][]byte{make([]byte, maxUDPSize)}, make([]byte, controlSize)
 	}
 	return list
 }

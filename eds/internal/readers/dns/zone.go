@@ -23,7 +23,7 @@ const ttl = 1
 // query only copies bytes. It is unrelated to availability zones, which only affect the priority of SRV records.
 type zone struct {
 	// Whether the Snapshot is complete enough to answer from. Until then, queries get SERVFAIL.
-	settled bool
+	ready bool
 	domain
 	services map[string]*service // Keyed by lower-case label.
 	owners   map[string]string   // The service that owns each label.
@@ -42,32 +42,32 @@ type service struct {
 // recordSet contains the records of one DNS name, by type.
 type recordSet struct {
 	a, aaaa, srv []record
-	preferred    int // The number of leading SRV records that are in the preferred availability zone.
+	numPreferred int // The number of leading SRV records that are in the preferred availability zone.
 }
 
 // record is a resource record without its owner name.
 type record struct {
-	body   []byte // The wire format, starting at the type field.
-	target []byte // For an SRV record, the body of its target's address record.
+	body          []byte // The wire format, starting at the type field.
+	targetAddress []byte // For an SRV record, the body of its target's address record.
 }
 
 // The offsets of an SRV record's fields within its body.
 const (
-	priorityOffset = 10
-	weightOffset   = 12
-	targetOffset   = 16
+	priorityOffset  = 10
+	weightOffset    = 12
+	srvTargetOffset = 16
 )
 
 // domain is the suffix that all names share, with the availability zone whose endpoints have priority.
 type domain struct {
-	name   string // Fully qualified.
-	origin []byte // The name in wire format.
-	soa    []byte // The body of the SOA record.
-	zone   string // The preferred availability zone, or "".
+	name          string // Fully qualified.
+	origin        []byte // The name in wire format.
+	soa           []byte // The body of the SOA record.
+	preferredZone string // The preferred availability zone, or "".
 }
 
-func newDomain(text, zone string) (domain, error) {
-	d := domain{name: strings.ToLower(dns.Fqdn(text)), zone: zone}
+func newDomain(text, preferredZone string) (domain, error) {
+	d := domain{name: strings.ToLower(dns.Fqdn(text)), preferredZone: preferredZone}
 	labels := dns.SplitDomainName(d.name)
 	if len(labels) == 0 || len(d.name) > maxDomainLen {
 		return d, fmt.Errorf("%q is not a domain name of 1 to %d bytes: want one such as rollcall.internal",
@@ -125,16 +125,16 @@ func isLabel(s string) bool {
 const maxLabelLen = 62
 
 // newZone builds the zone for a Snapshot, reusing unchanged services from the previous zone.
-func (d domain) newZone(snap *registry.Snapshot, last *zone) *zone {
-	z := &zone{settled: snap.Ready(), domain: d, services: make(map[string]*service, len(snap.Services))}
-	byLabel := z.assignLabels(snap, last.owners)
+func (d domain) newZone(snap *registry.Snapshot, previous *zone) *zone {
+	z := &zone{ready: snap.Ready(), domain: d, services: make(map[string]*service, len(snap.Services))}
+	byLabel := z.assignLabels(snap, previous.owners)
 	for i := range snap.Services {
 		s := &snap.Services[i]
 		label := strings.ToLower(s.Name)
 		if byLabel[label] != s {
 			continue
 		}
-		built := last.services[label]
+		built := previous.services[label]
 		if built == nil || built.source.Name != s.Name || !built.source.Same(*s) {
 			built = d.newService(label, *s)
 		}
@@ -162,7 +162,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 		target.add(address)
 		built.targets[host] = target
 		if d.priority(e) == 0 {
-			built.srv.preferred++
+			built.srv.numPreferred++
 		}
 		built.srv.srv = append(built.srv.srv, record{
 			body: packRecord(&dns.SRV{
@@ -172,7 +172,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 				Port:     e.Addr.Port(),
 				Target:   host + "." + label + "." + d.name,
 			}),
-			target: address.body,
+			targetAddress: address.body,
 		})
 	}
 	slices.SortStableFunc(built.srv.srv, func(a, b record) int {
@@ -186,7 +186,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 // findTruncations returns the record types of a name that do not fit even in a TCP response. The prefix is the part of
 // the name that precedes the domain.
 func (d domain) findTruncations(service, prefix string, set *recordSet) (truncations []Truncation) {
-	room := maxTCP - headerSize - len(prefix) - len(d.origin) - questionTailSize - optSize
+	room := maxTCPSize - headerSize - len(prefix) - len(d.origin) - questionTailSize - optSize
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
 		l := set.recordsOfType(kind)
 		if fit := l.countFitting(0, room); fit < len(l.records) {
@@ -213,7 +213,7 @@ func weightScale(s registry.Service) uint32 {
 
 // priority returns an endpoint's SRV priority. Lower values are preferred.
 func (d domain) priority(e *registry.Endpoint) uint16 {
-	if d.zone == "" || e.Locality.Zone == d.zone {
+	if d.preferredZone == "" || e.Locality.Zone == d.preferredZone {
 		return 0
 	}
 	return 1
