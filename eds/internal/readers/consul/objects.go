@@ -176,7 +176,7 @@ func metaOf(e *registry.Endpoint) map[string]string {
 	return e.Tags
 }
 
-// convertAll converts each endpoint with element.
+// convertAll applies a conversion to each endpoint.
 func convertAll[T any](svc string, endpoints []*registry.Endpoint, element func(string, *registry.Endpoint) T) []T {
 	list := make([]T, len(endpoints))
 	for i, e := range endpoints {

@@ -19,8 +19,8 @@ import (
 
 const (
 	maxAckWait = 5 * time.Second // The longest that a drain waits for readers.
-	// Limits tracked pairs of reader and list. An IP address can add pairs only while it has fewer than remain free, so
-	// it cannot fill the table. Additional readers are served but not shown.
+	// Limits the tracked pairs of reader and list. One IP address may use at most half of the room that other addresses
+	// leave free, so it cannot fill the table. Additional readers are served but not shown.
 	maxReaders       = 10_000
 	maxReaderNameLen = 200             // In bytes.
 	readerTTL        = 2 * time.Minute // How long a reader is remembered after its last query.
@@ -35,7 +35,7 @@ const (
 type readerTable struct {
 	mu           sync.Mutex
 	known        map[readerKey]*reader
-	countByParty map[netip.Addr]int // The number of entries in known for each address.
+	countByParty map[netip.Addr]int // The number of tracked readers at each IP address, grouped by fleet.Party.
 	lastSweep    time.Time
 }
 
@@ -53,7 +53,7 @@ type reader struct {
 	sentIndex           uint64 // The index in the last response.
 	// The last sent index that the reader has queried with, which proves that it read the response.
 	ackedIndex uint64
-	ack        bool // Whether drains wait for this reader.
+	ack        bool // Whether drains wait for this reader, which it requests with rollcall-ack=1.
 }
 
 func newReaderTable() *readerTable {

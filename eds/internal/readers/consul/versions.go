@@ -58,7 +58,7 @@ func newVersionTable(snapshot func() *registry.Snapshot) versionTable {
 	return versionTable{snapshot: snapshot, current: &registry.Snapshot{}, services: make(map[string]listVersion)}
 }
 
-// listKey identifies a list: either one service, or a list that covers all services.
+// listKey identifies a list: either one service, in which case the kind is zero, or a list that covers all services.
 type listKey struct {
 	all     listKind
 	service string
@@ -67,6 +67,7 @@ type listKey struct {
 type listKind int
 
 const (
+	// The names and tags of all services.
 	namesList  listKind = iota + 1
 	checksList          // The checks of all endpoints.
 )
