@@ -31,9 +31,9 @@ func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/agent/self", s.handleSelf)
 	mux.HandleFunc("GET /v1/status/leader", s.handleLeader)
-	mux.HandleFunc("GET /v1/catalog/services", s.listHandler(listKey{all: namesList}, s.renderServiceNames))
+	mux.HandleFunc("GET /v1/catalog/services", s.listHandler(listKey{kind: namesList}, s.renderServiceNames))
 	for _, state := range []string{"any", passing, "warning", critical} {
-		mux.HandleFunc("GET /v1/health/state/"+state, s.listHandler(listKey{all: checksList}, s.renderChecks(state)))
+		mux.HandleFunc("GET /v1/health/state/"+state, s.listHandler(listKey{kind: checksList}, s.renderChecks(state)))
 	}
 	mux.HandleFunc("GET /v1/catalog/service/{service...}", s.serviceHandler(s.renderCatalog))
 	mux.HandleFunc("GET /v1/health/service/{service...}", s.serviceHandler(s.renderHealth))
@@ -147,13 +147,13 @@ func (s *Server) awaitVersion(
 	switch err := fleet.CheckService(key.service); {
 	case key == listKey{}:
 		return nil, version, errNoService
-	case key.all == 0 && err != nil:
+	case key.kind == 0 && err != nil:
 		return nil, version, &apiError{http.StatusBadRequest, err.Error()}
 	case !snap.Settled, !s.opts.Snapshot().Ready(): // An empty list would cause an outage.
 		return nil, version, errNoLeader
 	}
 	reader := s.readers.recordQuery(r, cmp.Or(version.service, key.service), q)
-	if q.ack {
+	if q.blocksDrains {
 		s.opts.OnAck()
 	}
 	if q.index == version.index {

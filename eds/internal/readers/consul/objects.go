@@ -177,10 +177,10 @@ func metaOf(e *registry.Endpoint) map[string]string {
 }
 
 // convertAll applies a conversion to each endpoint.
-func convertAll[T any](svc string, endpoints []*registry.Endpoint, element func(string, *registry.Endpoint) T) []T {
+func convertAll[T any](svc string, endpoints []*registry.Endpoint, convert func(string, *registry.Endpoint) T) []T {
 	list := make([]T, len(endpoints))
 	for i, e := range endpoints {
-		list[i] = element(svc, e)
+		list[i] = convert(svc, e)
 	}
 	return list
 }

@@ -28,11 +28,11 @@ var unsupportedFilters = []string{"filter", "node-meta", "ns", "partition", "pee
 // query contains the parameters of a request for a list of endpoints, checks or services. The tool that sends the
 // request is called the reader.
 type query struct {
-	passing bool     // Return only endpoints that are in service.
-	tags    []string // Return only endpoints that have all of these tags.
-	index   uint64   // The index that the reader already has. Zero means do not block.
-	wait    time.Duration
-	ack     bool // Drains should wait until this reader has seen the removal.
+	passing      bool     // Return only endpoints that are in service.
+	tags         []string // Return only endpoints that have all of these tags.
+	index        uint64   // The index that the reader already has. Zero means do not block.
+	wait         time.Duration
+	blocksDrains bool // Drains should wait until this reader has seen the removal.
 }
 
 // parseQuery parses a URL's query string. Its errors are sent to the reader.
@@ -49,7 +49,7 @@ func parseQuery(raw, datacenter string) (q query, err error) {
 	if dc := params.Get("dc"); dc != "" && dc != datacenter {
 		return q, fmt.Errorf("dc is %.60q: want %q, or none", dc, datacenter)
 	}
-	q.passing, q.ack = params.Has("passing"), params.Get("rollcall-ack") == "1"
+	q.passing, q.blocksDrains = params.Has("passing"), params.Get("rollcall-ack") == "1"
 	if text := params.Get("passing"); text != "" {
 		if q.passing, err = strconv.ParseBool(text); err != nil {
 			return q, fmt.Errorf("passing is %.60q: want true or false", text)

@@ -41,19 +41,19 @@ type readerTable struct {
 
 // readerKey identifies a reader of one list. Readers with the same IP address and name are merged, unless drains wait
 // for them, in which case each connection is tracked separately.
-type readerKey struct{ peer, name, service string }
+type readerKey struct{ remoteAddr, name, service string }
 
 // reader is the state of one readerKey. It is guarded by table.mu.
 type reader struct {
 	table               *readerTable
 	party               netip.Addr
-	peer                string // The remote address of the last query.
+	remoteAddr          string // The remote address of the last query.
 	firstSeen, lastSeen time.Time
-	blocking            int
+	numBlocking         int
 	sentIndex           uint64 // The index in the last response.
 	// The last sent index that the reader has queried with, which proves that it read the response.
-	ackedIndex uint64
-	ack        bool // Whether drains wait for this reader, which it requests with rollcall-ack=1.
+	ackedIndex   uint64
+	blocksDrains bool // Whether drains wait for this reader, which it requests with rollcall-ack=1.
 }
 
 func newReaderTable() *readerTable {
@@ -63,8 +63,8 @@ func newReaderTable() *readerTable {
 // recordQuery records a query and returns its reader.
 func (t *readerTable) recordQuery(r *http.Request, service string, q query) *reader {
 	now, k := time.Now(), readerKey{r.RemoteAddr, cmp.Or(r.Header.Get(fleet.ActorHeader), r.UserAgent()), service}
-	if addr, err := netip.ParseAddrPort(k.peer); err == nil && !q.ack {
-		k.peer = addr.Addr().String()
+	if addr, err := netip.ParseAddrPort(k.remoteAddr); err == nil && !q.blocksDrains {
+		k.remoteAddr = addr.Addr().String()
 	}
 	k.name = sanitize.Clean(sanitize.Clip(k.name, maxReaderNameLen))
 	t.mu.Lock()
@@ -74,7 +74,7 @@ func (t *readerTable) recordQuery(r *http.Request, service string, q query) *rea
 		entry = &reader{table: t, party: fleet.PartyOf(r.RemoteAddr), firstSeen: now}
 		t.add(k, entry)
 	}
-	entry.peer, entry.lastSeen, entry.ack = r.RemoteAddr, now, q.ack
+	entry.remoteAddr, entry.lastSeen, entry.blocksDrains = r.RemoteAddr, now, q.blocksDrains
 	if q.index == entry.sentIndex {
 		entry.ackedIndex = q.index
 	}
@@ -99,7 +99,7 @@ func (t *readerTable) add(k readerKey, r *reader) {
 func (t *readerTable) sweep(now time.Time) {
 	t.lastSweep = now
 	maps.DeleteFunc(t.known, func(_ readerKey, r *reader) bool {
-		if r.blocking > 0 || now.Sub(r.lastSeen) < readerTTL {
+		if r.numBlocking > 0 || now.Sub(r.lastSeen) < readerTTL {
 			return false
 		}
 		if t.countByParty[r.party]--; t.countByParty[r.party] == 0 {
@@ -113,7 +113,7 @@ func (t *readerTable) sweep(now time.Time) {
 func (r *reader) addBlocking(n int) {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
-	r.blocking += n
+	r.numBlocking += n
 	r.lastSeen = time.Now()
 }
 
@@ -128,7 +128,7 @@ func (r *reader) recordSent(index uint64) {
 func (r *reader) stopAcking() {
 	r.table.mu.Lock()
 	defer r.table.mu.Unlock()
-	r.ack = false
+	r.blocksDrains = false
 }
 
 // Clients returns the readers, each with the services that it queries. The versions are Consul indexes.
@@ -139,18 +139,18 @@ func (s *Server) Clients() []ledger.Client {
 	t.sweep(time.Now())
 	positions, list := make(map[readerKey]int), []ledger.Client{}
 	keys := slices.SortedFunc(maps.Keys(t.known), func(a, b readerKey) int {
-		return cmp.Or(strings.Compare(a.peer, b.peer),
+		return cmp.Or(strings.Compare(a.remoteAddr, b.remoteAddr),
 			strings.Compare(a.name, b.name), strings.Compare(a.service, b.service))
 	})
 	for _, k := range keys {
-		r, clientKey := t.known[k], readerKey{peer: k.peer, name: k.name}
+		r, clientKey := t.known[k], readerKey{remoteAddr: k.remoteAddr, name: k.name}
 		i, known := positions[clientKey]
 		if !known {
 			i = len(list)
 			positions[clientKey], list = i, append(list, ledger.Client{
 				Node:      k.name,
 				Transport: ledger.TransportConsul,
-				Peer:      r.peer,
+				Peer:      r.remoteAddr,
 				Connected: r.firstSeen,
 				Seen:      r.lastSeen,
 			})
@@ -160,7 +160,7 @@ func (s *Server) Clients() []ledger.Client {
 			c.Connected = r.firstSeen
 		}
 		if r.lastSeen.After(c.Seen) {
-			c.Seen, c.Peer = r.lastSeen, r.peer
+			c.Seen, c.Peer = r.lastSeen, r.remoteAddr
 		}
 		if k.service != "" {
 			c.Services = append(c.Services,
@@ -196,13 +196,13 @@ func (d *DrainTracker) DrainProgress(service string) func(netip.AddrPort) (acked
 	if d == nil {
 		return nil
 	}
-	left := d.versions.departures(service, time.Now())
-	if len(left) == 0 {
+	departureIndexes := d.versions.departures(service, time.Now())
+	if len(departureIndexes) == 0 {
 		return nil
 	}
 	ackedIndexes := d.readers.ackedIndexes(service)
 	return func(addr netip.AddrPort) (acked int, behind []string) {
-		index, leftRecently := left[addr]
+		index, leftRecently := departureIndexes[addr]
 		for name, ackedIndex := range ackedIndexes {
 			switch {
 			case !leftRecently:
@@ -222,8 +222,8 @@ func (t *readerTable) ackedIndexes(service string) map[string]uint64 {
 	defer t.mu.Unlock()
 	acked := make(map[string]uint64)
 	for k, r := range t.known {
-		if k.service == service && r.ack {
-			acked[k.name+" at "+k.peer] = r.ackedIndex
+		if k.service == service && r.blocksDrains {
+			acked[k.name+" at "+k.remoteAddr] = r.ackedIndex
 		}
 	}
 	return acked

@@ -60,7 +60,7 @@ func newVersionTable(snapshot func() *registry.Snapshot) versionTable {
 
 // listKey identifies a list: either one service, in which case the kind is zero, or a list that covers all services.
 type listKey struct {
-	all     listKind
+	kind    listKind
 	service string
 }
 
@@ -78,7 +78,7 @@ func (t *versionTable) lookup(key listKey) (*registry.Snapshot, listVersion) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.advance()
-	switch key.all {
+	switch key.kind {
 	case namesList:
 		return t.current, t.names
 	case checksList:
