@@ -71,9 +71,10 @@ type Endpoint struct {
 	ID        uuid.UUID  `json:"id,omitzero"` // The member's ID. Absent for a manual endpoint.
 	State     string     `json:"state"`
 	Served    bool       `json:"served"`
-	Held      bool       `json:"held,omitempty"`
-	Weight    uint32     `json:"load_balancing_weight"`
-	Override  string     `json:"override,omitempty"` // The ID of the active override.
+	// The guard keeps the endpoint in service although it does not respond.
+	Held     bool   `json:"held,omitempty"`
+	Weight   uint32 `json:"load_balancing_weight"`
+	Override string `json:"override,omitempty"` // The ID of the active override.
 }
 
 // Override describes an operator's override.
@@ -109,10 +110,11 @@ type Client struct {
 // Guard describes a change of the guard, which keeps endpoints in service when most of them stop responding at once. An
 // empty Service means that this server is isolated and reaches no endpoint at all.
 type Guard struct {
-	Change  Change    `json:"change"`
-	Service string    `json:"service,omitempty"`
-	Held    int       `json:"held,omitempty"`
-	Until   time.Time `json:"until,omitzero"`
+	Change  Change `json:"change"`
+	Service string `json:"service,omitempty"`
+	// The number of unresponsive endpoints that the guard keeps in service.
+	Held  int       `json:"held,omitempty"`
+	Until time.Time `json:"until,omitzero"`
 }
 
 // Progress reports how many of a service's xDS clients have acknowledged its latest change.

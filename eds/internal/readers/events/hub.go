@@ -41,7 +41,9 @@ var (
 type Options struct {
 	// Returns the active overrides, sorted by key, and their revision.
 	Overrides func() ([]override.Override, uint64)
-	Clients   func(known uint64) ([]ledger.Client, uint64) // See ledger.Ledger.Connected.
+	// Returns the connected xDS clients and the revision of that list. The argument is the revision that the caller
+	// already has.
+	Clients func(known uint64) ([]ledger.Client, uint64)
 
 	Rollouts Rollouts
 

@@ -24,8 +24,8 @@ type Rollouts interface {
 // pushes, so a push number identifies a point in time.
 type rolloutTracker struct {
 	last   uint64 // The number of the last push that changed a service.
-	active bool   // Whether there is a reader.
-	// The value of last when the first reader subscribed. Completed rollouts up to it are not reported.
+	active bool   // Whether there was a reader at the previous poll.
+	// The value of lastPush when the first reader subscribed. Completed rollouts up to it are not reported.
 	baseline uint64
 	pending  []string // The services to check, because they changed or a client is behind.
 }

@@ -39,8 +39,9 @@ func (h *Hub) clearProgressIfUnread() (hasReaders bool) {
 	return len(h.readers) > 0
 }
 
-// postProgress replaces the progress entries that have changed. It omits services without clients, and rollouts up to
-// the push number baseline that were already complete.
+// postProgress replaces the progress entries that have changed. It omits services without clients. It also omits
+// complete rollouts whose push number is at most the given baseline, because those finished before the first reader
+// subscribed.
 func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 	now := time.Now()
 	h.mu.Lock()
