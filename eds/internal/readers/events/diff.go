@@ -36,7 +36,7 @@ func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 		pending = append(pending, diffGuards(a, b)...)
 	})
 	if was.Isolated != current.Isolated {
-		pending = append(pending, pendingEvent{KindGuard, Guard{Change: onOff(current.Isolated)}})
+		pending = append(pending, pendingEvent{KindGuard, Guard{Change: addedOrRemoved(current.Isolated)}})
 	}
 	return pending
 }
@@ -166,7 +166,7 @@ func newerOf[T any](a, b *T) *T {
 	return b
 }
 
-func onOff(on bool) Change {
+func addedOrRemoved(on bool) Change {
 	if on {
 		return Added
 	}

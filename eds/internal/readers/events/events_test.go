@@ -187,15 +187,15 @@ func TestReaderContinuesWhereItWas(t *testing.T) {
 func TestReaderThatCannotContinueGetsAReset(t *testing.T) {
 	h, other := newHub(new([]override.Override)), newHub(new([]override.Override))
 	h.add(manyEvents(1))
-	old := h.id(h.last)
+	old := h.id(h.lastEventNumber)
 	h.add(manyEvents(RingSize + 1))
-	for name, id := range map[string]string{"too old": old, "of another server": other.id(1), "not one": "x", "of the future": h.id(h.last + 1)} {
+	for name, id := range map[string]string{"too old": old, "of another server": other.id(1), "not one": "x", "of the future": h.id(h.lastEventNumber + 1)} {
 		r, err := h.Subscribe(id)
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, last := numbers(t, r)
-		if !slices.Equal(got, []string{"reset{}"}) || last != h.id(h.last) {
+		if !slices.Equal(got, []string{"reset{}"}) || last != h.id(h.lastEventNumber) {
 			t.Errorf("%s: got %v, %s", name, got, last)
 		}
 		r.Close()
@@ -290,7 +290,7 @@ func TestHubReportsSnapshotsAndClients(t *testing.T) {
 		next("client")
 		time.Sleep(clientPollInterval)
 		next() // nothing changed
-		last := h.id(h.last)
+		last := h.id(h.lastEventNumber)
 		r.Close()
 		clients.Store(&[]ledger.Client{{Node: "n", Connected: epoch}, {Node: "m", Connected: epoch}})
 		time.Sleep(clientPollInterval) // reported at once, even without a reader
@@ -343,8 +343,8 @@ func TestFloodOfClientsReachesActiveReaders(t *testing.T) {
 			}
 		}
 		h.pollClients()
-		if h.last != uint64(tc.want) {
-			t.Errorf("%d clients and %d readers make %d events, want %d", tc.clients, tc.readers, h.last, tc.want)
+		if h.lastEventNumber != uint64(tc.want) {
+			t.Errorf("%d clients and %d readers make %d events, want %d", tc.clients, tc.readers, h.lastEventNumber, tc.want)
 		}
 	}
 }

@@ -70,12 +70,12 @@ type Hub struct {
 	clientsRevision   uint64
 	rollouts          rolloutTracker
 
-	mu       sync.Mutex // Guards the fields below.
-	ring     []Event    // Event n is at index (n-1) % RingSize.
-	last     uint64     // The sequence number of the latest event. The first is 1.
-	progress progressBoard
-	readers  map[*Reader]struct{}
-	closed   bool
+	mu              sync.Mutex // Guards the fields below.
+	ring            []Event    // Event n is at index (n-1) % RingSize.
+	lastEventNumber uint64     // The sequence number of the latest event. The first is 1.
+	progress        progressBoard
+	readers         map[*Reader]struct{}
+	closed          bool
 }
 
 // New returns a Hub without events.
@@ -167,12 +167,12 @@ func (h *Hub) add(pending []pendingEvent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, e := range encoded {
-		h.last++
-		e.ID = h.id(h.last)
+		h.lastEventNumber++
+		e.ID = h.id(h.lastEventNumber)
 		if len(h.ring) < RingSize {
 			h.ring = append(h.ring, e)
 		} else {
-			h.ring[(h.last-1)%RingSize] = e
+			h.ring[(h.lastEventNumber-1)%RingSize] = e
 		}
 	}
 	for r := range h.readers {
@@ -186,7 +186,7 @@ func (h *Hub) id(n uint64) string { return fmt.Sprintf("%s-%d", h.epoch, n) }
 func (h *Hub) parseID(id string) (uint64, bool) {
 	epoch, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || epoch != h.epoch || n > h.last || n+uint64(len(h.ring)) < h.last {
+	if err != nil || epoch != h.epoch || n > h.lastEventNumber || n+uint64(len(h.ring)) < h.lastEventNumber {
 		return 0, false
 	}
 	return n, true
@@ -203,13 +203,13 @@ func (h *Hub) Subscribe(lastID string) (*Reader, error) {
 	case len(h.readers) >= cmp.Or(h.MaxReaders, DefaultMaxReaders):
 		return nil, ErrFull
 	}
-	r := &Reader{hub: h, lastEvent: h.last, more: latest.NewSignal()}
+	r := &Reader{hub: h, lastEvent: h.lastEventNumber, more: latest.NewSignal()}
 	if len(h.progress.entries) > 0 {
 		r.wake()
 	}
 	if lastID != "" {
 		n, known := h.parseID(lastID)
-		if r.reset = !known; known {
+		if r.needsReset = !known; known {
 			r.lastEvent = n
 		}
 		r.wake()
@@ -237,7 +237,7 @@ type Reader struct {
 	// Guarded by hub.mu.
 	lastEvent    uint64 // The sequence number of the last event taken.
 	lastProgress uint64 // The sequence number of the last progress entry taken.
-	reset        bool
+	needsReset   bool
 }
 
 // More returns a channel that receives when Take may have events.
@@ -252,12 +252,12 @@ func (r *Reader) Take() ([]Event, error) {
 	h := r.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if r.reset {
-		r.reset = false
+	if r.needsReset {
+		r.needsReset = false
 		r.wake()
 		return []Event{{ID: h.id(r.lastEvent), Kind: Reset, Data: []byte("{}")}}, nil
 	}
-	behind := h.last - r.lastEvent
+	behind := h.lastEventNumber - r.lastEvent
 	if behind > uint64(len(h.ring)) {
 		return nil, ErrSlow
 	}

@@ -23,8 +23,8 @@ type Rollouts interface {
 // to its xDS clients, and is complete once all of them have acknowledged it. The xDS server numbers each update that it
 // pushes, so a push number identifies a point in time.
 type rolloutTracker struct {
-	last   uint64 // The number of the last push that changed a service.
-	active bool   // Whether there was a reader at the previous poll.
+	lastPush   uint64 // The number of the last push that changed a service.
+	hasReaders bool   // Whether there was a reader at the previous poll.
 	// The value of lastPush when the first reader subscribed. Completed rollouts up to it are not reported.
 	baseline uint64
 	pending  []string // The services to check, because they changed or a client is behind.
@@ -37,16 +37,16 @@ func (h *Hub) pollProgress() {
 		return
 	}
 	tracker := &h.rollouts
-	changed, last := h.Rollouts.ChangedSince(tracker.last)
-	switch active := h.clearProgressIfUnread(); {
-	case !active:
-		*tracker = rolloutTracker{last: last}
+	changed, lastPush := h.Rollouts.ChangedSince(tracker.lastPush)
+	switch hasReaders := h.clearProgressIfUnread(); {
+	case !hasReaders:
+		*tracker = rolloutTracker{lastPush: lastPush}
 		return
-	case !tracker.active:
-		tracker.active, tracker.baseline = true, tracker.last
-		changed, last = h.Rollouts.ChangedSince(0) // Clients may be behind on any service.
+	case !tracker.hasReaders:
+		tracker.hasReaders, tracker.baseline = true, tracker.lastPush
+		changed, lastPush = h.Rollouts.ChangedSince(0) // Clients may be behind on any service.
 	}
-	tracker.last = last
+	tracker.lastPush = lastPush
 	slices.Sort(changed)
 	unchecked := slices.Concat(changed, slices.DeleteFunc(tracker.pending, func(name string) bool {
 		_, alsoChanged := slices.BinarySearch(changed, name)

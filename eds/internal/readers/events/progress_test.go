@@ -128,8 +128,8 @@ func TestProgressIsReportedUntilAllClientsHaveAcknowledged(t *testing.T) {
 		wantProgress(t, subscribe(t, h), "stuck 2/3", "old 3/3", "web 3/3")
 		time.Sleep(completedProgressTTL)
 		wantProgress(t, subscribe(t, h), "stuck 2/3")
-		if h.last > 0 {
-			t.Errorf("progress takes %d places in the ring", h.last)
+		if h.lastEventNumber > 0 {
+			t.Errorf("progress takes %d places in the ring", h.lastEventNumber)
 		}
 	})
 }

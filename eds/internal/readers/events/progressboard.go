@@ -18,8 +18,8 @@ const completedProgressTTL = 15 * time.Second
 // readers take the entries that are newer than their last one, so a slow reader only misses progress that has been
 // superseded.
 type progressBoard struct {
-	entries []progressEntry
-	last    uint64
+	entries    []progressEntry
+	lastNumber uint64
 }
 
 type progressEntry struct {
@@ -50,11 +50,11 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 	b.entries = slices.DeleteFunc(b.entries, func(p progressEntry) bool {
 		return p.NumAcked == p.Total && now.Sub(p.postedAt) > completedProgressTTL
 	})
-	was := b.last
+	numberBefore := b.lastNumber
 	for _, r := range found {
 		b.put(r, baseline, now)
 	}
-	if b.last > was {
+	if b.lastNumber > numberBefore {
 		for r := range h.readers {
 			r.wake()
 		}
@@ -74,10 +74,10 @@ func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 	if err != nil { // Plain values always encode.
 		return
 	}
-	b.last++
+	b.lastNumber++
 	b.entries = append(b.entries, progressEntry{
 		Rollout:  r,
-		number:   b.last,
+		number:   b.lastNumber,
 		postedAt: now,
 		event:    Event{Kind: KindProgress, Data: data},
 	})
