@@ -97,8 +97,9 @@ func serviceChange(was, current *registry.Service, endpoints []client.StateChang
 	return []client.StateChange{e}
 }
 
-// servedBy reports whether the service was sending traffic to the endpoint in change. The check is needed because an
-// endpoint that was already dead can also have a change: it is listed again when no other endpoint is left.
+// wasServing reports whether the service was sending traffic to the endpoint that the given entry is about. The check
+// is needed because an endpoint that was already dead can also get an entry: it is listed again when no other endpoint
+// is left.
 func servedBy(s *registry.Service, change client.StateChange) bool {
 	return slices.ContainsFunc(s.EndpointsAt(change.Host), func(h *registry.Endpoint) bool {
 		return h.Served && h.IDText() == change.ID

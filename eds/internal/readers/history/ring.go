@@ -111,7 +111,7 @@ func (r *ring) drop(old record) {
 }
 
 // attachExposure records how long clients took to acknowledge the removal of a process. It adds this exposure to the
-// first entry, at or after since, in which the process is not served.
+// first entry, at or after pushedAt, in which the process is not served.
 func (r *ring) attachExposure(s subject, id uuid.UUID, since time.Time, exposure *client.Exposure) {
 	records := r.subjects[s]
 	for i, rec := range records {
