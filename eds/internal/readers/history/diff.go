@@ -75,23 +75,23 @@ func findSameProcess(s *registry.Service, e *registry.Endpoint) *registry.Endpoi
 }
 
 // serviceChange returns an entry if the service has gained its first served endpoint or lost its last one.
-func serviceChange(was, current *registry.Service, endpoints []client.StateChange) []client.StateChange {
-	before, after := isUp(was), isUp(current)
-	if before == after {
+func serviceChange(was, current *registry.Service, endpointEntries []client.StateChange) []client.StateChange {
+	wasUp, nowUp := isUp(was), isUp(current)
+	if wasUp == nowUp {
 		return nil
 	}
 	e := client.StateChange{
 		Service: current.Name,
 		Kind:    KindService,
 		State:   Down,
-		Served:  after,
+		Served:  nowUp,
 	}
-	if after {
+	if nowUp {
 		e.State = Up
 	}
-	for _, last := range endpoints {
-		if last.Served == after && (after || servedBy(was, last)) {
-			e.Cause = fmt.Sprintf("%s: %s", last.Host, last.Cause)
+	for _, change := range endpointEntries {
+		if change.Served == nowUp && (nowUp || wasServing(was, change)) {
+			e.Cause = fmt.Sprintf("%s: %s", change.Host, change.Cause)
 		}
 	}
 	return []client.StateChange{e}
@@ -100,7 +100,7 @@ func serviceChange(was, current *registry.Service, endpoints []client.StateChang
 // wasServing reports whether the service was sending traffic to the endpoint that the given entry is about. The check
 // is needed because an endpoint that was already dead can also get an entry: it is listed again when no other endpoint
 // is left.
-func servedBy(s *registry.Service, change client.StateChange) bool {
+func wasServing(s *registry.Service, change client.StateChange) bool {
 	return slices.ContainsFunc(s.EndpointsAt(change.Host), func(h *registry.Endpoint) bool {
 		return h.Served && h.IDText() == change.ID
 	})

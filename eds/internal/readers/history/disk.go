@@ -39,9 +39,9 @@ func load(db database.Transactor, skip func(error)) (r *ring, last lastEntries, 
 				allReadable = false
 				return nil
 			}
-			r.last = binary.BigEndian.Uint64(k)
-			r.saved = r.last
-			r.put(e, r.last, slices.Clone(v))
+			r.lastSeq = binary.BigEndian.Uint64(k)
+			r.savedSeq = r.lastSeq
+			r.put(e, r.lastSeq, slices.Clone(v))
 			last[processKeyOf(e)] = e
 			return nil
 		})

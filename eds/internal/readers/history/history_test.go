@@ -374,7 +374,7 @@ func TestEntriesKeepTheirFormOnDisk(t *testing.T) {
 	r.add(&client.StateChange{At: epoch, Service: "web", Kind: KindService, State: Up, Served: true, Cause: "10.0.0.1:80: healthy"})
 	r.add(&client.StateChange{At: epoch, Kind: KindGuard, State: Active, Served: true, Cause: "no endpoint answers"})
 	var b strings.Builder
-	for seq := range r.last {
+	for seq := range r.lastSeq {
 		fmt.Fprintf(&b, "%s\n", r.unsaved.entries[seq+1])
 	}
 	golden.Check(t, "testdata/format.golden", b.String())

@@ -47,8 +47,8 @@ func (r record) size() int { return recordOverhead + len(r.body) + len(r.body)/8
 // yet. It has two limits: one per subject, so that a flapping endpoint cannot evict everything else, and one on total
 // memory.
 type ring struct {
-	last     uint64 // The sequence number of the latest entry.
-	saved    uint64 // No entry after this number is on disk.
+	lastSeq  uint64 // The sequence number of the latest entry.
+	savedSeq uint64 // No entry after this number is on disk.
 	subjects map[subject][]record
 	size     int // In bytes.
 	unsaved  batch
@@ -70,9 +70,9 @@ func (r *ring) add(e *client.StateChange) {
 	if err != nil { // Plain values always encode.
 		return
 	}
-	r.last++
-	r.unsaved.entries[r.last] = body
-	r.put(e, r.last, body)
+	r.lastSeq++
+	r.unsaved.entries[r.lastSeq] = body
+	r.put(e, r.lastSeq, body)
 }
 
 // put inserts an encoded entry and enforces the limits.
@@ -103,7 +103,7 @@ func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
 // drop accounts for a removed record, and schedules its deletion from disk.
 func (r *ring) drop(old record) {
 	r.size -= old.size()
-	if old.seq > r.saved {
+	if old.seq > r.savedSeq {
 		delete(r.unsaved.entries, old.seq)
 		return
 	}
@@ -112,11 +112,11 @@ func (r *ring) drop(old record) {
 
 // attachExposure records how long clients took to acknowledge the removal of a process. It adds this exposure to the
 // first entry, at or after pushedAt, in which the process is not served.
-func (r *ring) attachExposure(s subject, id uuid.UUID, since time.Time, exposure *client.Exposure) {
+func (r *ring) attachExposure(s subject, id uuid.UUID, pushedAt time.Time, exposure *client.Exposure) {
 	records := r.subjects[s]
 	for i, rec := range records {
 		var e client.StateChange
-		if rec.id != id || rec.at < since.Truncate(time.Millisecond).UnixNano() ||
+		if rec.id != id || rec.at < pushedAt.Truncate(time.Millisecond).UnixNano() ||
 			json.Unmarshal(rec.body, &e) != nil || e.Served {
 			continue
 		}
@@ -189,7 +189,7 @@ func (r *ring) find(q Query) []record {
 // takeUnsaved returns the pending changes and resets them.
 func (r *ring) takeUnsaved() batch {
 	b := r.unsaved
-	r.unsaved, r.saved = batch{entries: make(map[uint64][]byte)}, r.last
+	r.unsaved, r.savedSeq = batch{entries: make(map[uint64][]byte)}, r.lastSeq
 	return b
 }
 
