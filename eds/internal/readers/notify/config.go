@@ -178,7 +178,8 @@ func readURLs(name, value *yaml.Node) (urls []string, err error) {
 	return urls, nil
 }
 
-// check validates c and fills in its derived fields. The error may be a reload.Incomplete.
+// check validates c and fills in its derived fields. The error may be a reload.Incomplete, in which case c is still
+// usable.
 func (c *config) check() (err error) {
 	given := 0
 	for _, is := range []bool{c.Webhook != "", c.WebhookFile != "", len(c.Alertmanagers) > 0} {

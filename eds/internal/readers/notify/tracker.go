@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// Limits tracked conditions. An alert name can add conditions only while it has fewer than remain free, so it
-	// cannot fill the table. Additional conditions wait until others end.
+	// Limits the tracked conditions. Those with one alert name may use at most half of the room that the others leave
+	// free, so they cannot fill the table. Additional conditions wait until others end.
 	maxConditions = 1000
 	// Limits a notification from a peer, in bytes, so that all notifications fit in one sync message.
 	maxNotificationSize = 1500
@@ -177,8 +177,8 @@ func (t *tracker) markSent(now time.Time, notifications []Notification) {
 	}
 }
 
-// allNotifications returns the latest notification about every condition, using one from due where it is about to
-// replace the last one sent. Firing alerts get the text that this server currently observes.
+// allNotifications returns the latest notification about every condition. The given notifications, which are about to
+// be sent, take the place of earlier ones. Firing alerts get the text that this server currently observes.
 func (t *tracker) allNotifications(due []Notification) (notifications []Notification) {
 	latest := maps.Clone(t.notifications)
 	for _, n := range due {
