@@ -157,8 +157,8 @@ func (c *config) decode(root *yaml.Node, dir string) error {
 }
 
 func unknownKey(name *yaml.Node, known []string) error {
-	if near := spelling.Nearest(name.Value, known); near != "" {
-		return yamlfile.ErrorAt(name, "%q is unknown: did you mean %s?", name.Value, near)
+	if suggestion := spelling.Nearest(name.Value, known); suggestion != "" {
+		return yamlfile.ErrorAt(name, "%q is unknown: did you mean %s?", name.Value, suggestion)
 	}
 	return yamlfile.ErrorAt(name, "%q is unknown: want one of %s", name.Value, strings.Join(known, ", "))
 }
@@ -181,13 +181,13 @@ func readURLs(name, value *yaml.Node) (urls []string, err error) {
 // check validates c and fills in its derived fields. The error may be a reload.Incomplete, in which case c is still
 // usable.
 func (c *config) check() (err error) {
-	given := 0
-	for _, is := range []bool{c.Webhook != "", c.WebhookFile != "", len(c.Alertmanagers) > 0} {
-		if is {
-			given++
+	numReceiverKinds := 0
+	for _, isSet := range []bool{c.Webhook != "", c.WebhookFile != "", len(c.Alertmanagers) > 0} {
+		if isSet {
+			numReceiverKinds++
 		}
 	}
-	if given != 1 {
+	if numReceiverKinds != 1 {
 		return errors.New("want one of webhook, webhook_file and alertmanagers, such as webhook_file: slack-url")
 	}
 	if len(c.Alertmanagers) > 0 && c.Body != "" {

@@ -26,14 +26,14 @@ type Condition struct {
 }
 
 // fingerprint identifies a condition across servers and over time.
-func (s Condition) fingerprint() string {
-	sum := sha256.Sum256([]byte(s.Alert + "\x00" + s.Service + "\x00" + s.Subject))
+func (c Condition) fingerprint() string {
+	sum := sha256.Sum256([]byte(c.Alert + "\x00" + c.Service + "\x00" + c.Subject))
 	return hex.EncodeToString(sum[:8])
 }
 
-func (s Condition) size() int {
-	return len(s.Alert) + len(s.Severity) + len(s.Service) +
-		len(s.Subject) + len(s.Text) + len(s.Command) + len(s.Cause)
+func (c Condition) size() int {
+	return len(c.Alert) + len(c.Severity) + len(c.Service) +
+		len(c.Subject) + len(c.Text) + len(c.Command) + len(c.Cause)
 }
 
 // alertRule gives a kind of problem its alert name and severity, and how long it must last before it fires.

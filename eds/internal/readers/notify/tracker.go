@@ -84,23 +84,23 @@ func newTracker(self uuid.UUID, pendingFor func(alert string) time.Duration) *tr
 // set, which requires that this server has a complete view of the fleet.
 func (t *tracker) observe(now time.Time, canResolve bool, conditions []Condition) {
 	current := make(map[string]Condition, len(conditions))
-	for _, s := range conditions {
-		if _, twice := current[s.fingerprint()]; !twice {
-			current[s.fingerprint()] = s
+	for _, cond := range conditions {
+		if _, twice := current[cond.fingerprint()]; !twice {
+			current[cond.fingerprint()] = cond
 		}
 	}
 	maps.DeleteFunc(t.observed, func(id string, _ observation) bool { _, ok := current[id]; return !ok })
 	countByAlert := make(map[string]int)
-	for _, s := range t.observed {
-		countByAlert[s.Alert]++
+	for _, cond := range t.observed {
+		countByAlert[cond.Alert]++
 	}
-	for id, s := range current {
+	for id, cond := range current {
 		if known, ok := t.observed[id]; ok {
-			t.observed[id] = observation{s, known.since}
-		} else if countByAlert[s.Alert] < maxConditions-len(t.observed) {
+			t.observed[id] = observation{cond, known.since}
+		} else if countByAlert[cond.Alert] < maxConditions-len(t.observed) {
 			// One faulty Envoy can cause many conditions with the same alert name.
-			t.observed[id] = observation{s, now}
-			countByAlert[s.Alert]++
+			t.observed[id] = observation{cond, now}
+			countByAlert[cond.Alert]++
 		}
 	}
 	t.expire(now)
@@ -115,11 +115,11 @@ func (t *tracker) observe(now time.Time, canResolve bool, conditions []Condition
 
 func (t *tracker) expire(now time.Time) {
 	maps.DeleteFunc(t.peers, func(_ uuid.UUID, o peerView) bool { return now.Sub(o.receivedAt) > peerTTL })
-	known := len(t.notifications)
+	countBefore := len(t.notifications)
 	maps.DeleteFunc(t.notifications, func(_ string, n Notification) bool {
 		return !n.isFiring() && now.Sub(n.Ended) > resolvedRetention
 	})
-	t.dirty = t.dirty || len(t.notifications) < known
+	t.dirty = t.dirty || len(t.notifications) < countBefore
 }
 
 func (t *tracker) isObserved(id string) bool {
@@ -138,10 +138,10 @@ func (t *tracker) isObserved(id string) bool {
 // server with the lowest ID does so immediately. Each further server waits another peerDelay, and only sends if it has
 // not learned by then that the notification was sent.
 func (t *tracker) dueNotifications(now time.Time) (due []Notification) {
-	for id, s := range t.observed {
+	for id, obs := range t.observed {
 		observesIt := func(o peerView) bool { return o.observed[id] }
-		if !t.notifications[id].isFiring() && t.isTurn(now, s.since, s.Alert, observesIt) {
-			due = append(due, Notification{Condition: s.Condition, Began: s.since})
+		if !t.notifications[id].isFiring() && t.isTurn(now, obs.since, obs.Alert, observesIt) {
+			due = append(due, Notification{Condition: obs.Condition, Began: obs.since})
 		}
 	}
 	for id, since := range t.unseenSince {
@@ -185,8 +185,8 @@ func (t *tracker) allNotifications(due []Notification) (notifications []Notifica
 		latest[n.fingerprint()] = n
 	}
 	for id, n := range latest {
-		if s, ok := t.observed[id]; ok && n.Ended.IsZero() {
-			n.Condition = s.Condition
+		if obs, ok := t.observed[id]; ok && n.Ended.IsZero() {
+			n.Condition = obs.Condition
 		}
 		notifications = append(notifications, n)
 	}
@@ -196,20 +196,20 @@ func (t *tracker) allNotifications(due []Notification) (notifications []Notifica
 
 // mergePeer records the conditions that another server observes, and merges the notifications that it knows were sent.
 func (t *tracker) mergePeer(now time.Time, from uuid.UUID, observed []string, notifications []Notification) {
-	o := peerView{receivedAt: now, observed: make(map[string]bool)}
+	view := peerView{receivedAt: now, observed: make(map[string]bool)}
 	for _, id := range observed[:min(len(observed), maxConditions)] {
 		if len(id) == len(Condition{}.fingerprint()) {
-			o.observed[id] = true
+			view.observed[id] = true
 		}
 	}
 	if _, known := t.peers[from]; known || len(t.peers) < maxPeers {
-		t.peers[from] = o
+		t.peers[from] = view
 	}
 	for _, n := range notifications {
 		id := n.fingerprint()
 		known, ok := t.notifications[id]
-		old := !n.Ended.IsZero() && now.Sub(n.Ended) > resolvedRetention
-		if n.SentAt > known.SentAt && n.SentAt < now.Add(maxClockSkew).UnixMilli() && !old &&
+		expired := !n.Ended.IsZero() && now.Sub(n.Ended) > resolvedRetention
+		if n.SentAt > known.SentAt && n.SentAt < now.Add(maxClockSkew).UnixMilli() && !expired &&
 			n.size() <= maxNotificationSize && (ok || len(t.notifications) < 2*maxConditions) {
 			t.notifications[id], t.dirty = n, true
 		}
