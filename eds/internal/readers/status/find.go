@@ -106,8 +106,8 @@ func (s *statusBuilder) addProblem(kind Kind, f client.Finding) {
 	s.Problems = append(s.Problems, f)
 }
 
-// addNote adds the nth note of a kind, counting from 1. Notes beyond maxListedPerKind are dropped, because the totals
-// in the status cover them.
+// addNote adds an informational note. The ordinal is its position among the notes of its kind, counting from 1. Notes
+// beyond maxListedPerKind are dropped, because the totals in the status cover them.
 func (s *statusBuilder) addNote(n int, kind Kind, f client.Finding) {
 	if f.Kind = string(kind); n <= maxListedPerKind {
 		s.Notes = append(s.Notes, f)

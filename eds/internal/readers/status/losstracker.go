@@ -30,8 +30,8 @@ type LossTracker struct {
 	losses Losses
 }
 
-// NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of past,
-// which may be nil.
+// NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of the
+// map, which may be nil.
 func NewLossTracker(past map[string]*Loss) LossTracker {
 	return LossTracker{losses: Losses{ByService: past}}
 }
@@ -101,9 +101,10 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 	return t.losses
 }
 
-// update returns the loss after the service's working endpoints changed from previous to those of current. The argument
-// known says whether l is an existing loss. Newly lost endpoints are added to an existing loss if it is recent, and
-// otherwise start a new one. The second result is false if no endpoint is missing any more.
+// update returns the loss after a change of the service. It takes the endpoints that were working before the change,
+// and the service after it. If hasLoss is false, the service had no loss so far and l is the zero value. Newly lost
+// endpoints are added to an existing loss if it is recent, and otherwise start a new one. The second result is false if
+// no endpoint is missing any more.
 func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, current *registry.Service) (Loss, bool) {
 	serving := workingEndpoints(current)
 	var removed []netip.AddrPort

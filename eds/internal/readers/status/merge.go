@@ -33,7 +33,7 @@ type Report struct {
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now       time.Time
-	maxFailed float64  // Copied from Input.MaxFailed.
+	maxFailed float64  // Copied from Input.MaxFailureRatio.
 	served    []string // Services that have an endpoint in service.
 	causes    causeIndex
 }

@@ -117,8 +117,9 @@ func (s *statusBuilder) checkDrains(in Input, subscribers map[string]subscriberC
 	}
 }
 
-// checkRamps reports ramps (gradual traffic shifts) that the EDS servers rolled back or paused automatically. A
-// rollback becomes a note once the new group's endpoints have been stopped, or have been dead for a while.
+// checkRamps reports ramps that the EDS servers rolled back or paused automatically. A ramp gradually shifts traffic to
+// a new group of endpoints, which is group 0 of the service's traffic split. A rollback becomes a note once the new
+// group's endpoints have been stopped, or have been dead for a while.
 func (s *statusBuilder) checkRamps(in Input) {
 	notes := 0
 	for _, r := range in.Ramps {
@@ -201,7 +202,7 @@ func (s *statusBuilder) checkErrorRates(in Input) {
 // DefaultMaxFailed is the default share of failed requests at which a service is reported as failing.
 const DefaultMaxFailed = 0.1
 
-// findFailingServices returns a finding for each service in which at least the given share of requests fails. The
+// findFailingServices returns a finding for each service in which at least minFailureRatio of the requests fail. The
 // service with the most failures comes first.
 func findFailingServices(
 	traffic map[string]loadstats.Requests,

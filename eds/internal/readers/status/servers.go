@@ -10,7 +10,8 @@ import (
 )
 
 // checkServers lists the other EDS servers, and reports those that are unreachable, serve different endpoints or have
-// clock skew.
+// clock skew. A finding's Because field is not text, but the key of the finding that is its root cause. Here that is
+// the outage of the machine or zone in which an unreachable server runs.
 func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) {
 	for _, peer := range servers {
 		s.Servers = append(s.Servers, client.Peer{

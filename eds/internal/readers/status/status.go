@@ -32,9 +32,10 @@ type Input struct {
 	Started    time.Time     // When the local server started.
 	Snapshot   *registry.Snapshot
 	Overrides  []override.Override // The active overrides.
-	Envoys     []ledger.Envoy
-	Servers    []Server
-	Near       zoneaware.Scope // The default scope of zone-aware routing.
+	// The connected xDS clients, including proxyless gRPC applications.
+	Envoys  []ledger.Envoy
+	Servers []Server
+	Near    zoneaware.Scope // The default scope of zone-aware routing.
 	// Whether the last write to the data directory failed.
 	DiskWriteFailed bool
 	Files           []reload.Problem // Changed files that could not be reloaded.
@@ -42,9 +43,9 @@ type Input struct {
 	// The certificates that this server's ports present.
 	Certificates []Certificate
 	CA           CARotation // The pending rotation of the fleet's built-in CA.
-	// Whether members still use a gossip key that a revoked machine has.
+	// Whether a machine was revoked, but the gossip key that it knows has not been replaced yet.
 	Revoking bool
-	// Problems with the certificates that Envoys present to callers.
+	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
 	// Why the last notification could not be sent. Empty if it was sent.
 	NotifyError string
@@ -53,8 +54,8 @@ type Input struct {
 	Traffic        map[string]loadstats.Traffic // The clients' load reports, by service.
 	// The share of failed requests that makes a service a problem. Zero disables the check.
 	MaxFailed float64
-	Losses    Losses          // The latest result of LossTracker.Observe.
-	Ramps     []override.Ramp // The active ramps.
+	Losses    Losses          // The endpoints that each service has lost unexpectedly. See LossTracker.
+	Ramps     []override.Ramp // The active ramps, which shift traffic to a new group of endpoints step by step.
 	// Endpoints that tried to register but fail their health check.
 	Unready []UnreadyEndpoint
 	// ListAll lists every problem instead of summarizing long lists.
@@ -82,10 +83,16 @@ type Certificate struct {
 // successor yet.
 type CARotation struct{ Expires, NextSignsFrom time.Time }
 
-// Kind is the value of client.Finding.Kind. The strings are part of the API.
+// Kind is the value of client.Finding.Kind. The strings are part of the API, so they keep their spelling even where the
+// constant has a clearer name.
 type Kind string
 
-// Kinds of problems.
+// Kinds of problems. Three terms appear in the comments:
+//   - The guard is a panic threshold. If too many of a service's endpoints stop responding at once, it keeps them in
+//     service, because a network fault is the likelier explanation.
+//   - A split divides a service's traffic between groups of endpoints, such as versions. A ramp changes a split step by
+//     step.
+//   - A pin replaces a service's endpoints with a fixed list from an operator.
 const (
 	KindUnsettled         Kind = "unsettled"  // This server is still discovering the fleet.
 	KindIsolated          Kind = "isolated"   // This server cannot reach any endpoint.
@@ -96,13 +103,13 @@ const (
 	KindGuarded           Kind = "guard"      // The guard keeps unresponsive endpoints in service.
 	KindLying             Kind = "lying"      // An endpoint passes its health check but fails every request.
 	KindPartition         Kind = "partition"  // An endpoint fails requests from one zone only.
-	KindSplit             Kind = "split"      // A group does not get its configured share of traffic.
+	KindSplit             Kind = "split"      // A group of a split does not get its share of traffic.
 	KindRefused           Kind = "refused"    // Members' registrations were rejected.
 	KindRouteConflict     Kind = "conflict"   // A service was not granted a route that it claims.
 	KindClientBehind      Kind = "behind"     // A client has not acknowledged an update.
 	KindClientNACK        Kind = "refusing"   // A client rejected an update.
 	KindClientDenied      Kind = "denied"     // A client subscribes to services that it may not read.
-	KindHTTPS             Kind = "https"      // An Envoy's certificate for callers is missing or expiring.
+	KindHTTPS             Kind = "https"      // An Envoy's edge certificate is missing or expiring.
 	KindServerUnreachable Kind = "silent"     // Another EDS server does not respond.
 	KindServerDisagrees   Kind = "disagrees"  // Another EDS server serves different endpoints.
 	KindClockSkew         Kind = "clock"      // The clocks of two EDS servers differ.
@@ -123,7 +130,7 @@ const (
 // Kinds of notes, which are informational.
 const (
 	KindEndpointLost      Kind = "lost"        // An endpoint went down, but its service has others.
-	KindUnused            Kind = "unused"      // A service has no endpoint in service, but no client depends on it.
+	KindUnused            Kind = "unused"      // A service is empty, but no client depends on it.
 	KindLeavesZone        Kind = "leaves_zone" // A zone has too few endpoints for its own clients.
 	KindNoZone            Kind = "no_zone"     // Clients run in a zone that has no endpoints.
 	KindNoDNSName         Kind = "no_name"     // A service's name is not valid in DNS.
@@ -134,7 +141,9 @@ const (
 	KindOverridePermanent Kind = "without_end" // An override has no expiry.
 	KindCAExpiring        Kind = "ca_ends"     // The fleet's built-in CA expires within a year.
 	KindRevoking          Kind = "revoking"    // A revoked machine still has the gossip key.
-	KindUnrequested       Kind = "unasked"     // A service is served, but clients subscribe only to others.
+	// The opposite of KindUnused: a service has endpoints in service, but gets no traffic because no client subscribes
+	// to it. It is probably missing from an Envoy's configuration.
+	KindUnrequested Kind = "unasked"
 )
 
 // statusBuilder accumulates a client.Status. Each of its check methods looks for one family of problems or notes.
