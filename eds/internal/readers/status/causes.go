@@ -220,16 +220,16 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			Since:   since,
 			Command: "rollcall hosts",
 		}
-		where := string(c.kind) + " " + sanitize.Clean(c.name)
+		subject := string(c.kind) + " " + sanitize.Clean(c.name)
 		if c.kind == KindVersionDown {
-			where, f.Command = c.service+": "+where, f.Command+" "+shellQuote(c.service)
+			subject, f.Command = c.service+": "+subject, f.Command+" "+shellQuote(c.service)
 		}
 		if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(
 			c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
-			where += ", on machine " + sanitize.Clean(machine.String())
+			subject += ", on machine " + sanitize.Clean(machine.String())
 		}
 		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s",
-			where, len(c.endpoints), roundDuration(in.Now.Sub(since)))
+			subject, len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if len(c.services) > 1 {
 			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
 		}

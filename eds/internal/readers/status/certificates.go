@@ -46,7 +46,7 @@ func (s *statusBuilder) checkCertificates(in Input, kind Kind) {
 func (s *statusBuilder) checkEdgeCertificates(problems []certreports.Problem) {
 	for _, p := range problems {
 		name := fmt.Sprintf("Envoy %s at %s: %s", sanitize.Name(p.Node), p.From, sanitize.Clean(p.Name))
-		s.addProblem(KindHTTPS, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
+		s.addProblem(KindEdgeCert, client.Finding{Name: name, Text: name + ": " + sanitize.Clean(p.Text), Since: p.Since})
 	}
 }
 

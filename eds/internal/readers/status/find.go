@@ -56,7 +56,7 @@ func findAll(in Input) statusBuilder {
 	s.checkServers(in.Snapshot, in.Servers)
 	s.checkCertificates(in, KindCertExpiring)
 	s.checkCAExpiry(in.CA)
-	s.checkRevocation(in.Revoking)
+	s.checkRevocation(in.KeyRotationPending)
 	s.checkOverdueRenewals(in.Snapshot)
 	s.checkUnready(in.Now, in.Unready)
 	s.checkZones(in)
@@ -108,8 +108,8 @@ func (s *statusBuilder) addProblem(kind Kind, f client.Finding) {
 
 // addNote adds an informational note. The ordinal is its position among the notes of its kind, counting from 1. Notes
 // beyond maxListedPerKind are dropped, because the totals in the status cover them.
-func (s *statusBuilder) addNote(n int, kind Kind, f client.Finding) {
-	if f.Kind = string(kind); n <= maxListedPerKind {
+func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
+	if f.Kind = string(kind); ordinal <= maxListedPerKind {
 		s.Notes = append(s.Notes, f)
 	}
 }

@@ -38,7 +38,7 @@ type pool struct {
 func newPool(t *testing.T) *pool { return poolOf(t, "cart", "web") }
 
 func poolOf(t *testing.T, services ...string) *pool {
-	p := &pool{T: t, evidence: make(map[probe.Key]probe.Evidence), in: Input{Now: now, MaxFailed: DefaultMaxFailed}}
+	p := &pool{T: t, evidence: make(map[probe.Key]probe.Evidence), in: Input{Now: now, MaxFailureRatio: DefaultMaxFailed}}
 	p.registry = registry.New(registry.Options{Guard: registry.DefaultGuard, GuardHold: registry.DefaultGuardHold, ProbeRound: registry.DefaultProbeRound})
 	for i, service := range services {
 		for n := range byte(3) {
@@ -334,7 +334,7 @@ func TestManyRequestsFail(t *testing.T) {
 		p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: tt.done, Failed: tt.failed}}}
 		p.expectProblem(time.Second, tt.want)
 	}
-	p.in.MaxFailed = -1
+	p.in.MaxFailureRatio = -1
 	p.in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 100, Failed: 100}}}
 	p.expectProblem(time.Second, "")
 }

@@ -32,8 +32,8 @@ type LossTracker struct {
 
 // NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of the
 // map, which may be nil.
-func NewLossTracker(past map[string]*Loss) LossTracker {
-	return LossTracker{losses: Losses{ByService: past}}
+func NewLossTracker(saved map[string]*Loss) LossTracker {
+	return LossTracker{losses: Losses{ByService: saved}}
 }
 
 // Losses records the endpoints that services have lost unexpectedly and that have not been replaced.
@@ -105,32 +105,32 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 // and the service after it. If hasLoss is false, the service had no loss so far and l is the zero value. Newly lost
 // endpoints are added to an existing loss if it is recent, and otherwise start a new one. The second result is false if
 // no endpoint is missing any more.
-func (l Loss) update(now time.Time, known bool, previous []*registry.Endpoint, current *registry.Service) (Loss, bool) {
-	serving := workingEndpoints(current)
-	var removed []netip.AddrPort
-	serves := func(addr netip.AddrPort) bool { return findByAddr(serving, addr) != nil }
-	gone := slices.DeleteFunc(slices.Clone(l.LostAddrs), serves)
-	removedEarlier := slices.DeleteFunc(slices.Clone(l.RemovedAddrs), serves)
+func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint, current *registry.Service) (Loss, bool) {
+	working := workingEndpoints(current)
+	var newlyRemoved []netip.AddrPort
+	isWorking := func(addr netip.AddrPort) bool { return findByAddr(working, addr) != nil }
+	lostAddrs := slices.DeleteFunc(slices.Clone(l.LostAddrs), isWorking)
+	removedEarlier := slices.DeleteFunc(slices.Clone(l.RemovedAddrs), isWorking)
 	l.PreviousSize += len(l.RemovedAddrs) - len(removedEarlier)
 	noNewLoss := true
-	slicediff.Shared(previous, serving, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
-		func(e, still *registry.Endpoint) {
+	slicediff.Shared(previous, working, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
+		func(e, stillWorking *registry.Endpoint) {
 			switch {
-			case still != nil:
+			case stillWorking != nil:
 			case wasRemovedOnPurpose(current, e):
-				removed = append(removed, e.Addr)
+				newlyRemoved = append(newlyRemoved, e.Addr)
 			default:
 				if age := now.Sub(l.Since); noNewLoss &&
-					(!known || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
-					l, gone, removedEarlier = Loss{Since: now, PreviousSize: len(previous)}, nil, nil
+					(!hasLoss || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
+					l, lostAddrs, removedEarlier = Loss{Since: now, PreviousSize: len(previous)}, nil, nil
 				}
-				noNewLoss, known, gone = false, true, append(gone, e.Addr)
+				noNewLoss, hasLoss, lostAddrs = false, true, append(lostAddrs, e.Addr)
 			}
 		})
-	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = gone, append(removedEarlier, removed...), l.PreviousSize-len(removed)
-	missing := min(l.PreviousSize-len(serving), len(gone))
+	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = lostAddrs, append(removedEarlier, newlyRemoved...), l.PreviousSize-len(newlyRemoved)
+	missing := min(l.PreviousSize-len(working), len(lostAddrs))
 	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize
-	return l, known && missing > 0
+	return l, hasLoss && missing > 0
 }
 
 // workingEndpoints returns the endpoints of s that are in service and not down, sorted by address. s may be nil.

@@ -32,22 +32,22 @@ type Report struct {
 	HasWildcard bool `json:"asked_all,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
-	now       time.Time
-	maxFailed float64  // Copied from Input.MaxFailureRatio.
-	served    []string // Services that have an endpoint in service.
-	causes    causeIndex
+	now             time.Time
+	maxFailureRatio float64  // Copied from Input.MaxFailureRatio.
+	served          []string // Services that have an endpoint in service.
+	causes          causeIndex
 }
 
 // ReportOf returns the report that this server sends to its peers.
 func ReportOf(in Input) Report {
 	found := findAll(in)
 	r := Report{
-		Status:     found.Status,
-		GossipAddr: in.GossipAddr,
-		Traffic:    requestsByService(in),
-		now:        in.Now,
-		maxFailed:  in.MaxFailed,
-		causes:     found.causes,
+		Status:          found.Status,
+		GossipAddr:      in.GossipAddr,
+		Traffic:         requestsByService(in),
+		now:             in.Now,
+		maxFailureRatio: in.MaxFailureRatio,
+		causes:          found.causes,
 	}
 	for _, t := range in.Traffic {
 		r.Requests += t.Rate
@@ -151,7 +151,7 @@ func mergeClientStats(v *client.Verdict, reports []Report, local Report) (failin
 	slices.Sort(v.AskedOnly)
 	v.AskedOnly = slices.Compact(v.AskedOnly)
 	v.Requests.Failed = failureRatio(sum)
-	for _, f := range findFailingServices(sum, local.maxFailed, local.causes) {
+	for _, f := range findFailingServices(sum, local.maxFailureRatio, local.causes) {
 		failing = append(failing, client.Seen{Finding: f, SeenBy: reporters[f.Service]})
 	}
 	return failing

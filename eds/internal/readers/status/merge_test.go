@@ -50,7 +50,7 @@ func TestEachServerGivesTheSameVerdict(t *testing.T) {
 }
 
 func TestCauseThatOneServerKnowsCountsForAll(t *testing.T) {
-	alone := finding(KindLying, "web", "10.0.0.1:80", "")
+	alone := finding(KindFailsRequests, "web", "10.0.0.1:80", "")
 	caused := alone
 	caused.Because = "zone b"
 	if v := MergeReports([]Report{reportFrom("1", alone), reportFrom("2", finding(KindZoneDown, "", "b", ""), caused)}, nil); len(v.Problems) != 2 || v.Problems[1].Because != "zone b" {
@@ -76,8 +76,8 @@ func TestEnvoyOfSeveralServersCountsOnce(t *testing.T) {
 
 // A server of an earlier release says in its text alone what a problem is about.
 func TestProblemOfAnEarlierReleaseIsTheSame(t *testing.T) {
-	now, then := finding(KindLying, "web", "10.0.0.1:80", "web: all requests to 10.0.0.1:80 fail"), finding(KindLying, "web", "", "web: all requests of 12 Envoys to 10.0.0.1:80 fail")
-	other := finding(KindLying, "web", "", "web: all requests to 10.0.0.2:80 fail")
+	now, then := finding(KindFailsRequests, "web", "10.0.0.1:80", "web: all requests to 10.0.0.1:80 fail"), finding(KindFailsRequests, "web", "", "web: all requests of 12 Envoys to 10.0.0.1:80 fail")
+	other := finding(KindFailsRequests, "web", "", "web: all requests to 10.0.0.2:80 fail")
 	if v := MergeReports([]Report{reportFrom("1", now), reportFrom("2", then, other)}, nil); len(v.Problems) != 2 || len(v.Problems[0].SeenBy) != 2 {
 		t.Errorf("%+v", v.Problems)
 	}
@@ -109,7 +109,7 @@ func TestServiceThatNoEnvoyAsksForIsNoted(t *testing.T) {
 
 func TestFailuresOfAllClientsCountTogether(t *testing.T) {
 	a, b := reportFrom("1", finding(KindFailing, "web", "", "web: 50 % of the requests fail")), reportFrom("2")
-	a.maxFailed, b.maxFailed = DefaultMaxFailed, DefaultMaxFailed
+	a.maxFailureRatio, b.maxFailureRatio = DefaultMaxFailed, DefaultMaxFailed
 	a.Traffic = map[string]loadstats.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
 	b.Traffic = map[string]loadstats.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
 	v := MergeReports([]Report{a, b}, nil)

@@ -24,24 +24,24 @@ func (s *statusBuilder) checkPins(in Input) {
 		if svc.Mode != override.Pin || svc.List == nil {
 			continue
 		}
-		list := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"),
+		listText := fmt.Sprintf("the list that %s pinned %s ago%s", cmp.Or(sanitize.Clean(svc.List.Actor), "an operator"),
 			roundDuration(in.Now.Sub(svc.List.Since)), reasonSuffix(svc.List))
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + shellQuote(svc.Name)}
 		down, up := downEndpoints(svc)
-		kept := slices.DeleteFunc(slices.Clone(down), func(d downEndpoint) bool { return !d.Served || !d.IsDown() })
+		downButServed := slices.DeleteFunc(slices.Clone(down), func(d downEndpoint) bool { return !d.Served || !d.IsDown() })
 		switch {
 		case len(down) > 0 && up == 0:
 			f.Since = latestDownTime(down)
 			f.Text = fmt.Sprintf("%s: every endpoint in %s has been down for %s",
-				svc.Name, list, roundDuration(in.Now.Sub(f.Since)))
-		case len(kept) > 0:
-			f.Since = latestDownTime(kept)
-			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, plural.Phrase(len(kept),
-				"endpoint is down but stays", "endpoints are down but stay"), list, roundDuration(in.Now.Sub(f.Since)))
-		case in.MaxFailed > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) &&
+				svc.Name, listText, roundDuration(in.Now.Sub(f.Since)))
+		case len(downButServed) > 0:
+			f.Since = latestDownTime(downButServed)
+			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, plural.Phrase(len(downButServed),
+				"endpoint is down but stays", "endpoints are down but stay"), listText, roundDuration(in.Now.Sub(f.Since)))
+		case in.MaxFailureRatio > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) &&
 			!slices.ContainsFunc(workingEndpoints(svc), isChecked):
 			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have "+
-				"no health check", svc.Name, list)
+				"no health check", svc.Name, listText)
 		default:
 			continue
 		}
@@ -196,7 +196,7 @@ func (s *statusBuilder) checkLosses(in Input) {
 
 // checkErrorRates reports services with a high error rate, according to the load reports of this server's clients.
 func (s *statusBuilder) checkErrorRates(in Input) {
-	s.Problems = append(s.Problems, findFailingServices(requestsByService(in), in.MaxFailed, s.causes)...)
+	s.Problems = append(s.Problems, findFailingServices(requestsByService(in), in.MaxFailureRatio, s.causes)...)
 }
 
 // DefaultMaxFailed is the default share of failed requests at which a service is reported as failing.
@@ -206,11 +206,11 @@ const DefaultMaxFailed = 0.1
 // service with the most failures comes first.
 func findFailingServices(
 	traffic map[string]loadstats.Requests,
-	share float64,
+	minFailureRatio float64,
 	causes causeIndex,
 ) (found []client.Finding) {
 	names := slices.Collect(maps.Keys(traffic))
-	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].FailsAtLeast(share) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !traffic[name].FailsAtLeast(minFailureRatio) })
 	slices.SortFunc(names, func(a, b string) int {
 		return cmp.Or(cmp.Compare(traffic[b].Failed, traffic[a].Failed), strings.Compare(a, b))
 	})

@@ -14,8 +14,8 @@ import (
 var kindOrder = []Kind{
 	KindIsolated, KindZoneDown, KindMachineDown, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
-	KindLying, KindPartition,
-	KindClientNACK, KindClientBehind, KindClientDenied, KindHTTPS,
+	KindFailsRequests, KindPartition,
+	KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees,
 	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
 }
@@ -32,8 +32,8 @@ func rankOf(kind Kind) int {
 // taken as the cause.
 var causedByKinds = map[Kind][]Kind{
 	KindEmpty:       {KindPinned},
-	KindPartialLoss: {KindPinned, KindGuarded, KindLying},
-	KindFailing:     {KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindLying, KindPartition, KindSplit},
+	KindPartialLoss: {KindPinned, KindGuarded, KindFailsRequests},
+	KindFailing:     {KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindFailsRequests, KindPartition, KindSplit},
 }
 
 // coveredByKinds maps a kind of note to the kinds of broader findings that already cover it within the same service.
@@ -76,11 +76,11 @@ func (p problemList[T]) sortByCause() []T {
 		}
 	}
 	slices.SortStableFunc(order, func(a, b int) int {
-		first, second := causes[a], causes[b]
-		if first != second {
-			return cmp.Or(rank(first)-rank(second), first-second)
+		rootA, rootB := causes[a], causes[b]
+		if rootA != rootB {
+			return cmp.Or(rank(rootA)-rank(rootB), rootA-rootB)
 		}
-		return cmp.Or(cmpx.TrueFirst(a == first, b == first), rank(a)-rank(b))
+		return cmp.Or(cmpx.TrueFirst(a == rootA, b == rootA), rank(a)-rank(b))
 	})
 	arranged := make([]T, len(p.list))
 	for i, index := range order {
@@ -117,33 +117,33 @@ func (p problemList[T]) linkNotes(notes []T) {
 
 // rootCauses returns, for each problem, the index of its root cause. A problem without a cause is its own root.
 func (p problemList[T]) rootCauses() []int {
-	byKey, ofService := make(map[string]int, len(p.list)), make(map[[2]string]int, len(p.list))
+	byKey, byKindAndService := make(map[string]int, len(p.list)), make(map[[2]string]int, len(p.list))
 	for i := range p.list {
 		f := p.findingAt(i)
 		byKey[keyOf(f)] = i
-		if _, known := ofService[[2]string{f.Kind, f.Service}]; !known {
-			ofService[[2]string{f.Kind, f.Service}] = i
+		if _, known := byKindAndService[[2]string{f.Kind, f.Service}]; !known {
+			byKindAndService[[2]string{f.Kind, f.Service}] = i
 		}
 	}
-	next := make([]int, len(p.list))
+	causeOf := make([]int, len(p.list))
 	for i := range p.list {
 		f := p.findingAt(i)
 		if cause, known := byKey[f.Because]; known {
-			next[i] = cause
+			causeOf[i] = cause
 			continue
 		}
-		next[i] = i
+		causeOf[i] = i
 		for _, kind := range causedByKinds[Kind(f.Kind)] {
-			if cause, known := ofService[[2]string{string(kind), f.Service}]; known && f.Service != "" {
-				next[i] = cause
+			if cause, known := byKindAndService[[2]string{string(kind), f.Service}]; known && f.Service != "" {
+				causeOf[i] = cause
 				break
 			}
 		}
 	}
-	for i := range next {
-		for next[i] != next[next[i]] {
-			next[i] = next[next[i]]
+	for i := range causeOf {
+		for causeOf[i] != causeOf[causeOf[i]] {
+			causeOf[i] = causeOf[causeOf[i]]
 		}
 	}
-	return next
+	return causeOf
 }

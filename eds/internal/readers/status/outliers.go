@@ -24,7 +24,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 		for _, outlier := range svc.Outliers {
 			command := "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String()
 			if outlier.Zone == (fleet.Locality{}) {
-				s.addProblem(KindLying, client.Finding{
+				s.addProblem(KindFailsRequests, client.Finding{
 					Service: svc.Name,
 					Name:    outlier.Addr.String(),
 					Command: command,

@@ -33,9 +33,9 @@ type Input struct {
 	Snapshot   *registry.Snapshot
 	Overrides  []override.Override // The active overrides.
 	// The connected xDS clients, including proxyless gRPC applications.
-	Envoys  []ledger.Envoy
-	Servers []Server
-	Near    zoneaware.Scope // The default scope of zone-aware routing.
+	Envoys    []ledger.Envoy
+	Servers   []Server
+	ZoneScope zoneaware.Scope // The default scope of zone-aware routing.
 	// Whether the last write to the data directory failed.
 	DiskWriteFailed bool
 	Files           []reload.Problem // Changed files that could not be reloaded.
@@ -44,7 +44,7 @@ type Input struct {
 	Certificates []Certificate
 	CA           CARotation // The pending rotation of the fleet's built-in CA.
 	// Whether a machine was revoked, but the gossip key that it knows has not been replaced yet.
-	Revoking bool
+	KeyRotationPending bool
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
 	// Why the last notification could not be sent. Empty if it was sent.
@@ -53,9 +53,9 @@ type Input struct {
 	FailingClients func(service string, endpoint netip.AddrPort) int
 	Traffic        map[string]loadstats.Traffic // The clients' load reports, by service.
 	// The share of failed requests that makes a service a problem. Zero disables the check.
-	MaxFailed float64
-	Losses    Losses          // The endpoints that each service has lost unexpectedly. See LossTracker.
-	Ramps     []override.Ramp // The active ramps, which shift traffic to a new group of endpoints step by step.
+	MaxFailureRatio float64
+	Losses          Losses          // The endpoints that each service has lost unexpectedly. See LossTracker.
+	Ramps           []override.Ramp // The active ramps, which shift traffic to a new group of endpoints step by step.
 	// Endpoints that tried to register but fail their health check.
 	Unready []UnreadyEndpoint
 	// ListAll lists every problem instead of summarizing long lists.
@@ -101,7 +101,7 @@ const (
 	KindCertExpired       Kind = "expired"    // A certificate of this server has expired.
 	KindEmpty             Kind = "empty"      // Clients subscribe to a service with no endpoint in service.
 	KindGuarded           Kind = "guard"      // The guard keeps unresponsive endpoints in service.
-	KindLying             Kind = "lying"      // An endpoint passes its health check but fails every request.
+	KindFailsRequests     Kind = "lying"      // An endpoint passes its health check but fails every request.
 	KindPartition         Kind = "partition"  // An endpoint fails requests from one zone only.
 	KindSplit             Kind = "split"      // A group of a split does not get its share of traffic.
 	KindRefused           Kind = "refused"    // Members' registrations were rejected.
@@ -109,7 +109,7 @@ const (
 	KindClientBehind      Kind = "behind"     // A client has not acknowledged an update.
 	KindClientNACK        Kind = "refusing"   // A client rejected an update.
 	KindClientDenied      Kind = "denied"     // A client subscribes to services that it may not read.
-	KindHTTPS             Kind = "https"      // An Envoy's edge certificate is missing or expiring.
+	KindEdgeCert          Kind = "https"      // An Envoy's edge certificate is missing or expiring.
 	KindServerUnreachable Kind = "silent"     // Another EDS server does not respond.
 	KindServerDisagrees   Kind = "disagrees"  // Another EDS server serves different endpoints.
 	KindClockSkew         Kind = "clock"      // The clocks of two EDS servers differ.

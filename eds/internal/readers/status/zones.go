@@ -33,18 +33,18 @@ func (s *statusBuilder) checkZones(in Input) {
 	if len(clients) == 0 {
 		return
 	}
-	leaving, zoneAware, served := 0, false, make(map[fleet.Locality]bool)
+	numSpillovers, zoneAware, hasEndpoints := 0, false, make(map[fleet.Locality]bool)
 	for _, svc := range in.Snapshot.Services {
 		groups := svc.Localities()
 		for _, g := range groups {
-			served[g.Locality] = true
+			hasEndpoints[g.Locality] = true
 		}
-		scope := cmp.Or(svc.Near, in.Near)
+		scope := cmp.Or(svc.Near, in.ZoneScope)
 		zoneAware = zoneAware || scope.IsEnabled()
 		for _, zone := range slices.SortedFunc(maps.Keys(clientZones[svc.Name]), fleet.Locality.Compare) {
 			if text := (zoneaware.Client{Scope: scope, Locality: zone}).DescribeSpread(groups); text != "" {
-				leaving++
-				s.addNote(leaving, KindLeavesZone, client.Finding{
+				numSpillovers++
+				s.addNote(numSpillovers, KindLeavesZone, client.Finding{
 					Service: svc.Name,
 					Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 					Text:    svc.Name + ": " + sanitize.Clean(text),
@@ -56,11 +56,11 @@ func (s *statusBuilder) checkZones(in Input) {
 	if !zoneAware {
 		return
 	}
-	unmatched := 0
+	numEmptyZones := 0
 	for _, zone := range slices.SortedFunc(maps.Keys(clients), fleet.Locality.Compare) {
-		if !served[zone] {
-			unmatched++
-			s.addNote(unmatched, KindNoZone, client.Finding{
+		if !hasEndpoints[zone] {
+			numEmptyZones++
+			s.addNote(numEmptyZones, KindNoZone, client.Finding{
 				Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 				Command: "rollcall clients",
 				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
