@@ -28,7 +28,7 @@ const (
 // requests fail, and ends after recoveryTime without either.
 //
 // Outages are updated once per point, which is one ten-second sample of the service's time series. Throughout this
-// file, the parameter last is the ring buffer index of the latest point.
+// file, lastIndex is the ring buffer index of the latest point.
 type outage struct {
 	service  string
 	cause    string
@@ -77,8 +77,8 @@ func (series *serviceSeries) newOutage(s registry.Service, last int, at time.Tim
 	}
 }
 
-// updateOutage starts or updates the service's outage at the end of a point that started at began. It returns the
-// outage once it has ended.
+// updateOutage starts or updates the service's outage at the end of a point. The last two arguments are the start and
+// the end of that point. It returns the outage once it has ended.
 func (series *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
 	fails := series.pending.FailsAtLeast(maxFailed)
 	if fails && series.outage == nil {
@@ -159,7 +159,8 @@ func (store *Store) archiveOutage(o *outage, end, now time.Time) {
 	store.SaveOutages(past)
 }
 
-// Outages returns the outages that were ongoing at or after since, newest first. An empty service selects all services.
+// Outages returns the outages that were ongoing at or after the given time, newest first. An empty service selects all
+// services.
 func (store *Store) Outages(service string, since time.Time) []client.Outage {
 	store.mu.Lock()
 	defer store.mu.Unlock()

@@ -18,12 +18,12 @@ const (
 
 // serviceSeries is the last hour of one service, as one point (a sample of its requests and its state) per Interval.
 // The points are in ring buffers, which use the same indexes for all services. The Store therefore keeps the index of
-// the latest point, and passes it to these methods as the parameter last.
+// the latest point, and passes it to these methods as lastIndex.
 type serviceSeries struct {
 	localTotal loadstats.Requests // Cumulative requests of this server's clients. Peers compute their deltas from it.
 	pending    loadstats.Requests // Requests of all servers' clients since the last point.
 	done       []uint32           // Completed requests per point. Nil until there is one.
-	failed     []uint32           // Failed requests per point, a subset of done. Nil until there is one.
+	failed     []uint32           // The failed requests among them. Nil until there is one.
 	states     [Points]State
 
 	state      State // The current state.
