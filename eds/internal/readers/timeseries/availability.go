@@ -51,7 +51,7 @@ type Zone struct {
 // AvailabilityOf returns the availability of s at the given time.
 func AvailabilityOf(s registry.Service, now time.Time) Availability {
 	var result Availability
-	missed, hasDoubtful := 0, false // hasDoubtful means that an endpoint is in service but may be failing.
+	numFailed, hasDoubtful := 0, false // hasDoubtful means that an endpoint is in service but may be failing.
 	for rest := s.Endpoints; len(rest) > 0; {
 		atAddress := sameAddress(rest)
 		rest = rest[len(atAddress):]
@@ -67,22 +67,22 @@ func AvailabilityOf(s registry.Service, now time.Time) Availability {
 		case s.IsOutOnPurpose(e):
 			one.Out = 1
 		default:
-			missed++
+			numFailed++
 		}
 		result.add(e.Locality, one)
 	}
 	for _, e := range unreplacedEndpoints(s, now) {
-		missed++
+		numFailed++
 		result.add(e.Locality, Counts{Total: 1})
 	}
 	switch {
-	case result.Served == 0 && missed > 0:
+	case result.Served == 0 && numFailed > 0:
 		result.State = Down
 	case result.Served == 0 && result.Total == 0 && s.Last == nil:
 		result.State = Unknown
 	case result.Served == 0:
 		result.State = Out
-	case missed > 0 || hasDoubtful:
+	case numFailed > 0 || hasDoubtful:
 		result.State = Degraded
 	default:
 		result.State = Up

@@ -44,7 +44,7 @@ type outage struct {
 
 // trackEmpty starts an outage when a service loses its last endpoint, and records when it has one again. If the
 // endpoints were removed on purpose, it is only an outage if the service was receiving requests.
-func (series *serviceSeries) trackEmpty(s registry.Service, last int, now time.Time) {
+func (series *serviceSeries) trackEmpty(s registry.Service, lastIndex int, now time.Time) {
 	empty := series.state == Down || series.state == Out
 	switch o := series.outage; {
 	case empty && o == nil && series.everServed:
@@ -52,7 +52,7 @@ func (series *serviceSeries) trackEmpty(s registry.Service, last int, now time.T
 		if !s.OutSince.IsZero() {
 			since = s.OutSince
 		}
-		if o := series.newOutage(s, last, since); series.state == Down || o.baselineRate > 0 {
+		if o := series.newOutage(s, lastIndex, since); series.state == Down || o.baselineRate > 0 {
 			o.emptySince, series.outage = since, o
 		}
 	case o == nil:
@@ -63,10 +63,10 @@ func (series *serviceSeries) trackEmpty(s registry.Service, last int, now time.T
 	}
 }
 
-func (series *serviceSeries) newOutage(s registry.Service, last int, at time.Time) *outage {
+func (series *serviceSeries) newOutage(s registry.Service, lastIndex int, at time.Time) *outage {
 	requests := uint64(0)
 	for i := range baselinePoints {
-		requests += getPoint(series.done, (last-i+Points)%Points)
+		requests += getPoint(series.done, (lastIndex-i+Points)%Points)
 	}
 	return &outage{
 		service:      s.Name,
@@ -79,10 +79,10 @@ func (series *serviceSeries) newOutage(s registry.Service, last int, at time.Tim
 
 // updateOutage starts or updates the service's outage at the end of a point. The last two arguments are the start and
 // the end of that point. It returns the outage once it has ended.
-func (series *serviceSeries) updateOutage(s registry.Service, maxFailed float64, last int, began, now time.Time) *outage {
+func (series *serviceSeries) updateOutage(s registry.Service, maxFailed float64, lastIndex int, began, now time.Time) *outage {
 	fails := series.pending.FailsAtLeast(maxFailed)
 	if fails && series.outage == nil {
-		series.outage = series.newOutage(s, last, began)
+		series.outage = series.newOutage(s, lastIndex, began)
 	}
 	o := series.outage
 	if o == nil {
@@ -111,13 +111,13 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 		Cause:   o.cause,
 		Failed:  o.requests.Failed,
 	}
-	empty := o.emptyDuration
+	emptyFor := o.emptyDuration
 	if !o.emptySince.IsZero() {
-		empty += now.Sub(o.emptySince)
+		emptyFor += now.Sub(o.emptySince)
 	}
 	if state != Out {
-		missed := o.baselineRate*now.Sub(o.begin).Seconds() - float64(o.requests.Done)
-		v.Estimated = uint64(max(0, min(missed, o.baselineRate*empty.Seconds())))
+		shortfall := o.baselineRate*now.Sub(o.begin).Seconds() - float64(o.requests.Done)
+		v.Estimated = uint64(max(0, min(shortfall, o.baselineRate*emptyFor.Seconds())))
 	}
 	v.Failed += v.Estimated
 	return v

@@ -133,11 +133,11 @@ func (store *Store) seriesPage(after string) (list []encodedSeries, more bool) {
 	for _, name := range names[:min(len(names), servicesPerPage)] {
 		series, states := store.series[name], make([]byte, Points)
 		for i := range states {
-			states[i] = stateLetters[series.states[(store.last+1+i)%Points]]
+			states[i] = stateLetters[series.states[(store.lastIndex+1+i)%Points]]
 		}
 		list = append(list, encodedSeries{
-			name, encodeVarints(latestPoints(series.done, store.last, Points)),
-			encodeVarints(latestPoints(series.failed, store.last, Points)), string(states),
+			name, encodeVarints(latestPoints(series.done, store.lastIndex, Points)),
+			encodeVarints(latestPoints(series.failed, store.lastIndex, Points)), string(states),
 		})
 	}
 	return list, len(names) > servicesPerPage
@@ -180,7 +180,7 @@ func (store *Store) addPeerCounts(replies []peerReply) {
 				last = loadstats.Requests{}
 			}
 			if series := store.series[name]; series != nil && n != last {
-				series.addLate(n.Minus(last), store.last, peer.missed)
+				series.addLate(n.Minus(last), store.lastIndex, peer.missed)
 			}
 		}
 		peer.counts, peer.missed = reply.Counts, 0
@@ -219,7 +219,7 @@ func (store *Store) mergePage(page peerResponse, isFinal bool) {
 	defer store.mu.Unlock()
 	for _, h := range page.History {
 		if series := store.series[h.Name]; series != nil {
-			series.merge(h, store.last, store.localPoints)
+			series.merge(h, store.lastIndex, store.localPoints)
 		}
 	}
 	if isFinal {
@@ -232,10 +232,10 @@ func (store *Store) mergePage(page peerResponse, isFinal bool) {
 
 // merge copies a peer's points from before this server started, and leaves the newest localPoints, which this server
 // recorded itself. The oldest of those is copied too, because it covers only part of its interval.
-func (series *serviceSeries) merge(remote encodedSeries, last, localPoints int) {
+func (series *serviceSeries) merge(remote encodedSeries, lastIndex, localPoints int) {
 	done, failed := remote.Done.decode(), remote.Failed.decode()
 	for i := range max(0, len(done)-localPoints+1) {
-		n, index := uint64(done[i]), (last+1+i-len(done)+Points)%Points
+		n, index := uint64(done[i]), (lastIndex+1+i-len(done)+Points)%Points
 		if n > getPoint(series.done, index) {
 			setPoint(&series.done, index, n)
 			if len(failed) == len(done) {
@@ -245,7 +245,7 @@ func (series *serviceSeries) merge(remote encodedSeries, last, localPoints int) 
 	}
 	states := remote.States[max(0, len(remote.States)-Points):]
 	for i := range len(states) {
-		if index := (last + 1 + i - len(states) + Points) % Points; series.states[index] == Unknown {
+		if index := (lastIndex + 1 + i - len(states) + Points) % Points; series.states[index] == Unknown {
 			series.states[index] = State(max(0, strings.IndexByte(stateLetters, states[i])))
 		}
 	}

@@ -38,9 +38,9 @@ func (series *serviceSeries) setState(s State) {
 }
 
 // closePoints completes the current point. If this process was paused, it spreads the requests over several points.
-func (series *serviceSeries) closePoints(last, points int) {
+func (series *serviceSeries) closePoints(lastIndex, points int) {
 	for i := 1; i <= points; i++ {
-		index := (last + i) % Points
+		index := (lastIndex + i) % Points
 		part := takeShare(&series.pending, points-i+1)
 		setPoint(&series.done, index, part.Done)
 		setPoint(&series.failed, index, part.Failed)
@@ -50,9 +50,9 @@ func (series *serviceSeries) closePoints(last, points int) {
 }
 
 // addLate spreads requests over the given number of recent points, including the current, incomplete one.
-func (series *serviceSeries) addLate(n loadstats.Requests, last, points int) {
+func (series *serviceSeries) addLate(n loadstats.Requests, lastIndex, points int) {
 	for i := range points - 1 {
-		index := (last - i + Points) % Points
+		index := (lastIndex - i + Points) % Points
 		part := takeShare(&n, points-i)
 		setPoint(&series.done, index, getPoint(series.done, index)+part.Done)
 		setPoint(&series.failed, index, getPoint(series.failed, index)+part.Failed)
@@ -86,26 +86,26 @@ func getPoint(ring []uint32, index int) uint64 {
 }
 
 // latestPoints returns the most recent points of a ring, oldest first, or nil if the ring is nil.
-func latestPoints(ring []uint32, last, points int) []uint32 {
+func latestPoints(ring []uint32, lastIndex, points int) []uint32 {
 	if ring == nil {
 		return nil
 	}
 	list := make([]uint32, 0, points)
-	if first := last + 1 - points; first < 0 {
+	if first := lastIndex + 1 - points; first < 0 {
 		list = append(list, ring[first+Points:]...)
 	}
-	return append(list, ring[max(0, last+1-points):last+1]...)
+	return append(list, ring[max(0, lastIndex+1-points):lastIndex+1]...)
 }
 
 // statusBar returns the last half hour as a string with the worst state of every three points. The last letter includes
 // the current, incomplete point.
-func (series *serviceSeries) statusBar(last int) string {
-	bar, open := make([]byte, barLength), (last+1)%Points
+func (series *serviceSeries) statusBar(lastIndex int) string {
+	bar, currentIndex := make([]byte, barLength), (lastIndex+1)%Points
 	for i := range bar {
-		first := (open/pointsPerLetter - (barLength - 1 - i) + lettersPerHour) % lettersPerHour * pointsPerLetter
+		first := (currentIndex/pointsPerLetter - (barLength - 1 - i) + lettersPerHour) % lettersPerHour * pointsPerLetter
 		states, worst := series.states[first:first+pointsPerLetter], Unknown
 		if i == barLength-1 {
-			states, worst = series.states[first:open], series.worst
+			states, worst = series.states[first:currentIndex], series.worst
 		}
 		for _, s := range states {
 			worst = max(worst, s)

@@ -46,7 +46,7 @@ type Store struct {
 	// The last Snapshot observed. Nil until the server has finished discovering the fleet.
 	snap        *registry.Snapshot
 	series      map[string]*serviceSeries // Keyed by service.
-	last        int                       // The ring index of the latest point.
+	lastIndex   int                       // The ring index of the latest point.
 	lastPointAt time.Time                 // When the latest point ended.
 	localPoints int                       // The number of points that this server has recorded itself.
 	knownPoints int                       // localPoints plus the backfilled points.
@@ -120,7 +120,7 @@ func (store *Store) Observe(snap *registry.Snapshot, now time.Time) {
 		}
 		series := store.series[b.Name]
 		series.setState(AvailabilityOf(*b, now).State)
-		series.trackEmpty(*b, store.last, now)
+		series.trackEmpty(*b, store.lastIndex, now)
 	})
 }
 
@@ -147,12 +147,12 @@ func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member
 		if len(s.Departed) > 0 { // Dead endpoints stop counting as missing as time passes.
 			series.state = AvailabilityOf(s, now).State
 		}
-		if o := series.updateOutage(s, store.MaxFailed, store.last, began, now); o != nil {
+		if o := series.updateOutage(s, store.MaxFailed, store.lastIndex, began, now); o != nil {
 			store.archiveOutage(o, o.lastBad, now)
 		}
-		series.closePoints(store.last, points)
+		series.closePoints(store.lastIndex, points)
 	}
-	store.last, store.localPoints, store.knownPoints = (store.last+points)%Points,
+	store.lastIndex, store.localPoints, store.knownPoints = (store.lastIndex+points)%Points,
 		min(store.localPoints+points, Points), min(store.knownPoints+points, Points)
 	return store.backfillSource(replies)
 }
@@ -192,8 +192,8 @@ func (store *Store) Read(points int, services []string) (at time.Time, list []Se
 	for i, name := range services {
 		if series := store.series[name]; series != nil {
 			list[i] = Series{
-				latestPoints(series.done, store.last, points),
-				latestPoints(series.failed, store.last, points), series.statusBar(store.last),
+				latestPoints(series.done, store.lastIndex, points),
+				latestPoints(series.failed, store.lastIndex, points), series.statusBar(store.lastIndex),
 			}
 			if list[i].Done != nil && list[i].Failed == nil {
 				list[i].Failed = make([]uint32, points)
