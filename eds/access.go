@@ -54,6 +54,7 @@ func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (
 	var httpErr, xdsErr, policyErr, authErr error
 	var identifyMachine func(id string) (auth.Identity, bool)
 	if verifier != nil {
+		// The HTTP port also serves clients without a certificate, such as machines that are about to join.
 		ac.httpTLS, ac.xdsTLS, identifyMachine = verifier.TLS(tls.VerifyClientCertIfGiven, "h2",
 			"http/1.1"), verifier.TLS(tls.RequireAndVerifyClientCert, "h2"), joinserver.Identify
 	}

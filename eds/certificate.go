@@ -27,6 +27,7 @@ func warnAboutCertificates(ctx context.Context, certificates func() []status.Cer
 		for _, c := range certificates() {
 			now := time.Now()
 			current := certState{c.Kind(now), c.NotAfter}
+			// Skip a certificate whose state has not changed, until the next reminder is due.
 			if current == last[c.Flag] && now.Sub(loggedAt[c.Flag]) < certReminderInterval {
 				continue
 			}

@@ -128,6 +128,7 @@ func (k keyring) excludeMembers(keys *client.Keys, excluded []string) error {
 		}
 		i := slices.IndexFunc(keys.Holders, func(h client.KeyHolder) bool { return h.Member == id })
 		switch {
+		// The member did not answer.
 		case i < 0:
 			keys.Silent = slices.DeleteFunc(keys.Silent, func(s string) bool { return s == id })
 		case m.Role == fleet.RoleEDS:
@@ -167,6 +168,7 @@ func (k keyring) query(ctx context.Context, q gossip.KeyQuery) client.Keys {
 		holder := client.KeyHolder{Member: a.Member.String()}
 		for i, f := range a.Keys {
 			key := findOrAddKey(&keys, f.String())
+			// A member lists its primary key first.
 			if key.Members++; i == 0 {
 				key.Primary++
 			}

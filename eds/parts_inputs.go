@@ -170,8 +170,9 @@ func newDecisionLoop(
 		Outliers:  evidence.outliers,
 		Admission: evidence.admission,
 		Registry: registry.Options{
-			Guard:         base.opts.Guard,
-			GuardHold:     base.opts.GuardHold,
+			Guard:     base.opts.Guard,
+			GuardHold: base.opts.GuardHold,
+			// Every reachable endpoint answers within two probe intervals, plus a margin.
 			ProbeRound:    max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
 			PriorStates:   base.priorStates,
 			Near:          base.zoneScope,

@@ -44,7 +44,8 @@ func newRegistration(
 		LostAfter:       max(base.opts.Forget, gossip.DefaultForget),
 		Logger:          base.opts.Logger,
 		CheckNow:        func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
-		HeldSlots:       connlimit.New(base.opts.Access.Held, base.opts.Access.Connections/2),
+		// Limits the registration requests that applications keep open, in total and per address.
+		HeldSlots: connlimit.New(base.opts.Access.Held, base.opts.Access.Connections/2),
 	})
 	service := &registration.Service{Store: stores.registrations, Tracker: apps, Probe: evidence.reach.checkOnce}
 	var consulAgent *consulapi.Agent

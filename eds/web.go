@@ -123,6 +123,7 @@ const (
 func advertisedAddr(listenAddr net.Addr, gossip netip.AddrPort) string {
 	addr, err := netip.ParseAddrPort(listenAddr.String())
 	switch {
+	// A loopback listener is only usable if the whole fleet is on this machine, and so gossips on loopback too.
 	case err != nil, addr.Addr().IsLoopback() && !gossip.Addr().IsLoopback():
 		return ""
 	case addr.Addr().IsUnspecified():
