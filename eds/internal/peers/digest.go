@@ -35,6 +35,7 @@ func digestOf(snap *registry.Snapshot) string {
 	sum, b := sha256.New(), []byte(nil)
 	for _, s := range snap.Services {
 		first := true
+		// The share of requests that clients are told to drop is sent with the endpoints, so it is hashed too.
 		if dropped := s.Dropped(); dropped > 0 {
 			fmt.Fprintf(sum, "%d", dropped)
 		}

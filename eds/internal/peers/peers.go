@@ -262,6 +262,7 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
 	case err == nil:
 		other.polled, other.Reached, other.Agrees, other.settled = true, true, other.mismatches < maxMismatches, s.Settled
 		other.API, other.xds, other.IsLegacy = s.API, s.XDS, !s.SupportsRegistration
+		// Assume that the other server read its clock halfway through the round trip.
 		other.theirClock, other.sampledAt = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
 		other.Offset = minClockOffset(other.offset(other.sampledAt), received.Sub(sent)/2)
 	case other.failedPolls >= maxFailedPolls:
