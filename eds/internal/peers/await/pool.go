@@ -88,6 +88,7 @@ func (p *Pool) Wait(
 			return false, ackedClients, behind
 		}
 		delay := time.Until(began.Add(minPollInterval))
+		// A successful round is confirmed by a second one, after Envoy's workers have had time to apply the change.
 		if confirming = acked; acked {
 			delay = envoyWorkerDelay
 		}

@@ -103,6 +103,8 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 	for _, addr := range q.NotServed {
 		check(addr, false, "is still served")
 	}
+	// With no endpoints to check, every client counts as having acknowledged, and the status of any address has their
+	// total. For a question about the cluster, the caller fills in the count instead.
 	if len(q.Served)+len(q.NotServed) == 0 {
 		if a.AckedClients = 0; !q.Cluster {
 			a.AckedClients = acks.StatusAt(netip.AddrPort{}).Total
