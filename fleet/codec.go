@@ -98,6 +98,7 @@ func (m Member) encode() ([]byte, error) {
 	if err := enc.Encode(w); err != nil {
 		return nil, fmt.Errorf("encode metadata: %w", err)
 	}
+	// Reopen the object to append the unknown fields and the signature, which must come last.
 	b := bytes.TrimSuffix(buf.Bytes(), []byte("}\n"))
 	if m.Unknown != "" {
 		b = append(append(b, ','), m.Unknown...)

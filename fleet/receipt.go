@@ -52,6 +52,7 @@ func EncodeReceipt(r Receipt) []byte {
 	b = append(b, byte(r.State))
 	b = binary.BigEndian.AppendUint32(b, uint32(max(r.Clients, 0)))
 	if r.hasProgramCount() {
+		// The count is left out if it is zero and nothing follows it.
 		if r.Programs <= 0 && r.Behind == "" {
 			return b
 		}

@@ -116,6 +116,7 @@ func checkRoutes(routes []Route) error {
 // parseRoutes parses routes received from the network, which must be in canonical form.
 func parseRoutes(list []string) ([]Route, error) {
 	if len(list) > MaxRoutes { // Check the count before spending time on parsing.
+		// This only produces the error about too many routes.
 		return nil, checkRoutes(make([]Route, len(list)))
 	}
 	var routes []Route
