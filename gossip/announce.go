@@ -27,6 +27,7 @@ func (p *Pool) Announce(m fleet.Member) (uint64, error) {
 	if err := p.checkUsable(); err != nil {
 		return 0, err
 	}
+	// Encode with the current revision first, to find out whether anything has changed.
 	m.Revision = max(m.Revision, p.revision)
 	meta, err := p.encode(m)
 	if err != nil {

@@ -72,6 +72,7 @@ func (p *Pool) ask(ctx context.Context, m *fleet.Member, kind message.Kind, ques
 			if err != nil {
 				return nil, fmt.Errorf("ask %s: %w", m.ID, err)
 			}
+			// The query is on its way, so keep waiting for the answer only.
 			sent = nil
 		case <-ctx.Done():
 			return nil, fmt.Errorf("ask %s: %w", m.ID, errNoAnswer)

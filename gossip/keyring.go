@@ -177,6 +177,7 @@ func (k *keyring) reload() (changed bool, err error) {
 	}
 	k.lastLoaded = keys
 	before := k.fingerprints()
+	// memberlist cannot remove the primary key, so switch to the file's first key before removing any.
 	if !containsKey(keys, k.ring.GetPrimaryKey()) {
 		if err := errors.Join(k.ring.AddKey(keys[0]), k.ring.UseKey(keys[0])); err != nil {
 			return true, err

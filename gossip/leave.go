@@ -92,6 +92,7 @@ func (p *Pool) propagateLeave(ctx context.Context) error {
 	propagatedAt := p.announcedAt.Add(propagationDelay)
 	p.announceMu.Unlock()
 	p.sleepWhileLeaving(untilHandoff, time.Until(propagatedAt))
+	// Only a successful handoff cancels untilHandoff without ctx.
 	if untilHandoff.Err() != nil && ctx.Err() == nil {
 		return nil
 	}
@@ -153,6 +154,7 @@ func (p *Pool) handOffLeave(ctx context.Context) bool {
 			return false
 		}
 	}
+	// Collect answers until enough members have agreed or all have answered. The slice only serves as a countdown.
 	for agreed := 0; agreed < handoffQuorum && len(others) > 0; others = others[1:] {
 		select {
 		case agrees := <-peerAnswers:

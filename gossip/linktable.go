@@ -94,6 +94,7 @@ func (l *linkTable) beginHandshake(conn net.Conn) bool {
 				victim = i
 			}
 		}
+		// Evict only from an address that has more handshakes than the newcomer's.
 		if perParty[l.handshakes[victim].party] <= perParty[party] {
 			return false
 		}

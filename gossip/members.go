@@ -143,6 +143,7 @@ func (ms *memberTable) store(name string, m fleet.Member) bool {
 	}
 	old := ms.byName[name]
 	rec := &memberRecord{}
+	// The table is ahead of this gossip. Remember the gossip, so that sweep can revert to it if it never catches up.
 	if old != nil && m.Quarantine == "" && m.Revision < old.Revision {
 		rec.gossiped, rec.aheadSince = new(m), old.aheadSince
 		if old.gossiped == nil || old.Liveness != fleet.Alive {
@@ -150,6 +151,7 @@ func (ms *memberTable) store(name string, m fleet.Member) bool {
 		}
 		m = mergeObserved(*old.Member, m) // Keep the metadata with the higher revision.
 	}
+	// A member that disappears after announcing a drain has left on purpose.
 	if m.Liveness == fleet.Dead && m.Quarantine == "" && m.Endpoint.Health == fleet.Draining {
 		m.Liveness = fleet.Left
 	}
@@ -277,6 +279,7 @@ func (ms *memberTable) sweep(now time.Time) {
 			ms.roster.markChanged(name, r.ID)
 			ms.changed.Set()
 		}
+		// Dead members are kept for longer, so that the rejoin loop can retry their addresses.
 		if r.Liveness == fleet.Left || age >= deadRetryPeriod {
 			delete(ms.byName, name)
 			ms.departed--

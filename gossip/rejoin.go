@@ -127,6 +127,7 @@ func (r *rejoiner) round(ctx context.Context, lookUp bool) {
 	if lookUp {
 		r.startLookups(ctx)
 	}
+	// This collects what happened to each seed, so that the next round can log a repeated result at DEBUG only.
 	outcomes := make(map[string]string)
 	targets := r.targets(outcomes)
 	errs := make([]error, len(targets))
@@ -159,6 +160,7 @@ func (r *rejoiner) updateSeedBackoffs(targets []joinTarget, errs []error) {
 	alive, _ := r.members.addresses()
 	for i, t := range targets {
 		switch {
+		// Only seeds have a backoff.
 		case t.seed == "":
 		case errs[i] != nil || alive[t.addr] || r.members.countOthers() == 0:
 			delete(r.seedBackoffs, t.addr)
@@ -172,6 +174,7 @@ func (r *rejoiner) updateSeedBackoffs(targets []joinTarget, errs []error) {
 // sample of dead members and, until the first other member is found, a sample of remembered ones. It adds unusable
 // seeds to the outcomes map, as seedTargets describes.
 func (r *rejoiner) targets(outcomes map[string]string) []joinTarget {
+	// After a disruption, a seed in backoff may lead to members that this process has lost, so try it again soon.
 	if latestDisruption := r.members.lastDisruption(); latestDisruption.After(r.disruptedAt) {
 		r.disruptedAt = latestDisruption
 		r.seedBackoffs.expedite(latestDisruption, r.scaledInterval())
@@ -185,6 +188,7 @@ func (r *rejoiner) targets(outcomes map[string]string) []joinTarget {
 		targets = append(targets, joinTarget{addr: a})
 	}
 	select {
+	// This channel is closed once any other member has been seen.
 	case <-r.members.joined:
 		r.remembered = nil
 	default:

@@ -278,6 +278,7 @@ func (c *admittedConn) readHeader() (size int64, err error) {
 	if size = int64(binary.BigEndian.Uint32(length)); size > maxStreamSize {
 		return 0, fmt.Errorf("it declares a message of %d bytes, at most %d are allowed", size, maxStreamSize)
 	}
+	// A size of zero would be mistaken for linkStream.
 	return max(size, 1), nil
 }
 
