@@ -41,6 +41,7 @@ func Crash(o Options) Times {
 	if o.Members-2 < c.maxConfirmations {
 		c.maxConfirmations = 0
 	}
+	// These are memberlist's formulas for the range of the suspicion timeout.
 	scale := max(1, math.Log10(float64(o.Members)))
 	c.minTimeout = time.Duration(o.Config.SuspicionMult) * time.Duration(scale*1000) * o.Config.ProbeInterval / 1000
 	c.maxTimeout = time.Duration(o.Config.SuspicionMaxTimeoutMult) * c.minTimeout
@@ -62,6 +63,7 @@ func (c *crashSim) roundDuration() time.Duration {
 func (c *crashSim) scheduleFirstProbe(i int) {
 	elapsed, turn := c.randDuration(c.roundDuration()), c.randDuration(c.roundDuration())
 	c.views[i].roundStart = -elapsed
+	// The member has already probed the crashed one in this round, so it does so again in the next.
 	if turn < elapsed {
 		c.views[i].roundStart += c.roundDuration()
 		turn = c.randDuration(c.roundDuration())
@@ -74,10 +76,12 @@ func (c *crashSim) onTimer(i int, msg rumor) {
 	view := &c.views[i]
 	switch {
 	case view.dead:
+	// The probe has failed. Schedule the probe of the next round, and start suspecting.
 	case msg != deadRumor:
 		view.roundStart += c.roundDuration()
 		c.schedule(view.roundStart+c.randDuration(c.roundDuration())+c.Config.ProbeInterval, i, timerEvent, msg)
 		c.deliver(i, msg)
+	// A timer with another time is stale, because a confirmation has since shortened the deadline.
 	case view.deadline == c.now:
 		c.deliver(i, deadRumor)
 	}

@@ -108,6 +108,7 @@ func (p *pool) run() {
 			p.gossipTick(i)
 		case pushPullEvent:
 			p.schedule(p.now+p.pushPullInterval(), i, pushPullEvent, 0)
+			// Pick a random running member other than i.
 			if j := p.rand.IntN(p.numAlive - 1); j < i {
 				p.onPushPull(i, j)
 			} else {
@@ -129,6 +130,7 @@ func (p *pool) deliver(i int, msg rumor) {
 	if !b.scheduled {
 		b.scheduled = true
 		interval := p.Config.GossipInterval
+		// Round up to the member's next gossip tick.
 		p.schedule(b.phase+(p.now-b.phase+interval)/interval*interval, i, gossipEvent, 0)
 	}
 }
@@ -176,6 +178,7 @@ func (p *pool) times() Times {
 			p.observedAt = maxSimulatedTime
 		}
 	}
+	// This is the nearest-rank method, which rounds the rank up.
 	percentile := func(percent int) time.Duration { return p.informedAt[(p.numAlive*percent+99)/100-1] }
 	return Times{
 		Half:     percentile(50),
