@@ -28,6 +28,7 @@ type drainTracker struct {
 func (d *drainTracker) refreshProgress(members []*fleet.Member) drainProgress {
 	progress := d.receiptLedger.progress(members, d.revision, d.began)
 	failoverDone := d.failoverDeadline(members)
+	// The receipts are good enough if they were requested after all Envoys had failed over.
 	if d.reannounce == nil || !failoverDone.After(d.announcedAt) {
 		return progress
 	}

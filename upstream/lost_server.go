@@ -92,6 +92,7 @@ func isActive(m *fleet.Member) bool {
 func (l *receiptLedger) missingClients(s serverSet, countClients func(fleet.Receipt) int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	// Start from the largest total number of clients at the time of any crash.
 	missing := 0
 	for _, lost := range s.lost {
 		crashedAt, n := l.estimateCrashTime(lost, s), 0
@@ -106,6 +107,7 @@ func (l *receiptLedger) missingClients(s serverSet, countClients func(fleet.Rece
 		missing = max(missing, n)
 	}
 	for _, id := range s.active {
+		// Subtract the clients for which an active server has confirmed the drain.
 		if r := l.receipts[id]; r.State == fleet.ReceiptGone {
 			missing -= countClients(r)
 		}
@@ -135,6 +137,7 @@ func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Tim
 			crashedBy = t
 		}
 	}
+	// A later server at the same address can only have started after the crash.
 	for _, id := range s.byAddress[lost.gossip] {
 		otherSamples := l.samples[id]
 		if id == lost.id || len(otherSamples) == 0 ||

@@ -170,6 +170,7 @@ func (l *receiptLedger) progress(members []*fleet.Member, revision uint64, start
 // Envoy's worker threads time to apply the removal, and waits for the open connections of clients that may have
 // requests in flight but do not report them. It returns the number of clients that removed the endpoint.
 func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clients int, err error) {
+	// Right after startup, the pool may not list the EDS servers yet, and the drain would end too early.
 	if time.Since(r.registeredAt) < 2*joinGracePeriod && len(r.opts.seeds) > 0 {
 		select {
 		case <-r.Joined():
@@ -185,6 +186,7 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 		revision:      revision,
 		announcedAt:   began,
 	}
+	// If another process serves the endpoint, only the receipts can tell whether requests are still in flight.
 	if r.Member().Probe.OnBehalf {
 		d.reannounce = r.reannounce
 	}

@@ -51,9 +51,11 @@ type recoveryPolicy struct {
 func (p *recoveryPolicy) onMissing(now time.Time) recoveryAction {
 	sinceReannounce := now.Sub(p.reannouncedAt)
 	switch {
+	// This is the first report of an incident.
 	case p.reannouncedAt.IsZero() || sinceReannounce >= incidentWindow:
 		p.reannouncedAt = now
 		return actionReannounce
+	// The announcement may still be on its way, or the ID was changed too recently.
 	case sinceReannounce < reannounceGrace || now.Sub(p.rejoinedAt) < minRejoinInterval:
 		return actionWait
 	default:
