@@ -72,7 +72,9 @@ func (q *query) startResponse(b, msg []byte) (answer []byte, rcode int) {
 	}
 	rcode = q.parse(msg)
 	b = append(b[:0], msg[:q.end]...) // This preserves the case of the queried name.
+	// Mark the message as a response, and keep only those flags of the query that must be echoed.
 	b[2], b[3] = responseBit|msg[2]&(opcodeMask|recursionDesiredBit), msg[3]&checkingDisabledBit
+	// Reset the four section counts. Byte 5 is the low byte of the question count.
 	clear(b[4:headerSize])
 	if q.end > headerSize {
 		b[5] = 1
@@ -86,11 +88,13 @@ func (z *zone) addRecords(r *reply, q *query, from requester) (rcode int) {
 	switch {
 	case n < 0, q.qclass != dns.ClassINET, q.qtype == dns.TypeAXFR, q.qtype == dns.TypeIXFR:
 		return dns.RcodeRefused
+	// The server has just started or was paused, so its list of endpoints may be incomplete.
 	case !z.ready:
 		return dns.RcodeServerFailure
 	}
 	r.b[2] |= authoritativeBit
 	found, exists := z.find(labels, n)
+	// The domain is a suffix of the question's name, so the SOA record can point there for its own name.
 	domainNameOffset := q.end - questionTailSize - len(z.origin)
 	switch {
 	case !exists:
@@ -114,18 +118,22 @@ func (z *zone) addRecords(r *reply, q *query, from requester) (rcode int) {
 // have records. In particular, a service exists even if none of its endpoints is in service.
 func (z *zone) find(labels [3][]byte, n int) (found recordSet, exists bool) {
 	switch {
+	// The domain itself, or _tcp.DOMAIN, neither of which has address records.
 	case n == 0, n == 1 && string(labels[0]) == "_tcp":
 		return recordSet{}, true
+	// SERVICE.DOMAIN
 	case n == 1:
 		if s := z.services[string(labels[0])]; s != nil {
 			return s.addresses, true
 		}
+	// _SERVICE._tcp.DOMAIN
 	case n == 2 && string(labels[1]) == "_tcp":
 		if label, ok := bytes.CutPrefix(labels[0], []byte("_")); ok {
 			if s := z.services[string(label)]; s != nil {
 				return s.srv, true
 			}
 		}
+	// ENDPOINT.SERVICE.DOMAIN, which is the target of an SRV record.
 	case n == 2:
 		if s := z.services[string(labels[1])]; s != nil {
 			found, exists = s.targets[string(labels[0])]
@@ -183,9 +191,11 @@ func (r *reply) addAll(l recordList, from requester) {
 	if fit < len(l.records) {
 		r.b[2] |= truncatedBit
 	}
+	// Only SRV records have a target.
 	if l.records[0].targetAddress != nil {
 		from.rotation = 0
 	}
+	// This is where the first SRV record's target name will be. The target's address record points there for its name.
 	targetNameOffset := len(r.b) + pointerSize + srvTargetOffset
 	for i := range fit {
 		r.add(answerSection, headerSize, l.recordForClient(from.ringPosition, (from.rotation+i)%fit).body)
@@ -205,8 +215,11 @@ var minimalAnyRecord = packRecord(&dns.HINFO{Hdr: header(dns.TypeHINFO), Cpu: "R
 
 // addOPT adds the EDNS OPT record, for which room is always reserved.
 func (r *reply) addOPT(rcode int, dnssec bool) {
+	// The fields are: the root name (1 byte), the type (2), the largest UDP size (2), the upper bits of the response
+	// code (1), the EDNS version (1), the flags (2) and the data length (2). See RFC 6891, section 6.1.2.
 	r.b = append(r.b, 0, 0, byte(dns.TypeOPT), maxUDPSize>>8, maxUDPSize&0xff, byte(rcode>>4), 0, 0, 0, 0, 0)
 	if dnssec {
+		// Echo the DNSSEC OK flag.
 		r.b[len(r.b)-4] = 0x80
 	}
 	r.incrementCount(additionalSection)

@@ -73,6 +73,7 @@ func endOfName(msg []byte) int {
 		switch {
 		case msg[at] == 0:
 			return at + 1
+		// A label has at most 63 bytes, so this is a compression pointer or a reserved value.
 		case msg[at] > 63:
 			return 0
 		}
@@ -85,6 +86,8 @@ func (q *query) readOPT(b []byte) {
 	if len(b) < optSize || b[0] != 0 || binary.BigEndian.Uint16(b[1:]) != dns.TypeOPT {
 		return
 	}
+	// The record starts with the root name and its type. Bytes 3 and 4 hold the UDP size, byte 6 the EDNS version, and
+	// the top bit of byte 7 the DNSSEC OK flag (RFC 6891, section 6.1.2).
 	q.edns, q.udpSize, q.version, q.dnssec = true, int(binary.BigEndian.Uint16(b[3:])), b[6], b[7]&0x80 != 0
 }
 

@@ -182,6 +182,7 @@ func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []by
 		return truncatedAnswer(b, msg)
 	}
 	b = s.answer(b, msg, client, false)
+	// A client that never retries over TCP gets the partial answer as if it were complete.
 	if b != nil && b[2]&truncatedBit != 0 && !s.tcpRetries.recordTruncation(client, now) {
 		b[2] &^= truncatedBit
 	}

@@ -67,6 +67,7 @@ func (s socket) write(ms []ipv4.Message) {
 	for len(ms) > 0 {
 		n, err := s.WriteBatch(ms, 0)
 		if err != nil {
+			// Skip the message that failed.
 			n++
 		}
 		ms = ms[min(max(n, 1), len(ms)):]

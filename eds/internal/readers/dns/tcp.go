@@ -53,6 +53,7 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn, client netip.Addr
 	in := make([]byte, maxQuerySize)
 	for {
 		_ = conn.SetDeadline(time.Now().Add(tcpIdleTimeout))
+		// Over TCP, each message is preceded by its length in two bytes.
 		if _, err := io.ReadFull(conn, in[:2]); err != nil {
 			return
 		}

@@ -22,6 +22,7 @@ func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	sock, err := newSocket(conn)
 	if err != nil {
+		// The socket still works, but cannot choose its source address.
 		s.Logger.Warn("DNS responses may be sent from a different address than was queried: "+
 			"pass a specific address to --dns", "err", err)
 	}

@@ -236,6 +236,7 @@ func newAddress(addr netip.Addr) record {
 
 // add adds an A or AAAA record.
 func (set *recordSet) add(address record) {
+	// The body starts with the two-byte record type.
 	if address.body[1] == byte(dns.TypeA) {
 		set.a = append(set.a, address)
 	} else {
