@@ -145,6 +145,7 @@ func (s *Server) awaitVersion(
 ) (*registry.Snapshot, listVersion, *apiError) {
 	snap, version := s.versions.lookup(key)
 	switch err := fleet.CheckService(key.service); {
+	// The path is for one service, but its name is empty.
 	case key == listKey{}:
 		return nil, version, errNoService
 	case key.kind == 0 && err != nil:
@@ -156,6 +157,7 @@ func (s *Server) awaitVersion(
 	if q.blocksDrains {
 		s.opts.OnAck()
 	}
+	// The reader already has this version, so wait for the next one.
 	if q.index == version.index {
 		reader.addBlocking(1)
 		apiErr := s.block(w, r, q, version)
