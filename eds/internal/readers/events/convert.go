@@ -23,7 +23,8 @@ func memberEvent(change Change, m *fleet.Member) Member {
 		Liveness:   m.Liveness,
 		State:      m.Endpoint.Health,
 		Quarantine: m.Quarantine,
-		Late:       m.Liveness == fleet.Dead && m.Registered.By != "" && !m.Registered.Refused,
+		// An endpoint that registered over HTTP counts as dead once its renewal is overdue.
+		Late: m.Liveness == fleet.Dead && m.Registered.By != "" && !m.Registered.Refused,
 	}
 }
 

@@ -35,6 +35,8 @@ func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 		pending = append(pending, diffEndpoints(newerOf(a, b).Name, endpointsOf(a), endpointsOf(b))...)
 		pending = append(pending, diffGuards(a, b)...)
 	})
+	// An isolated server reaches no endpoint and keeps all of them in service, which is reported as a guard without a
+	// service.
 	if was.Isolated != current.Isolated {
 		pending = append(pending, pendingEvent{KindGuard, Guard{Change: addedOrRemoved(current.Isolated)}})
 	}
@@ -109,6 +111,7 @@ func diffOverrides(was, current []override.Override, at time.Time) []pendingEven
 func diffClients(was, current []ledger.Client) []pendingEvent {
 	var pending []pendingEvent
 	slicediff.Sorted(was, current, compareClients, func(a, b *ledger.Client) {
+		// A connected client only counts as changed if it has sent a new rejection (NACK).
 		change := changeOf(a, b, func() bool { return b.NACK == nil || a.NACK != nil && *a.NACK == *b.NACK })
 		if change == "" {
 			return

@@ -42,12 +42,14 @@ func (h *Hub) pollProgress() {
 	case !hasReaders:
 		*tracker = rolloutTracker{lastPush: lastPush}
 		return
+	// The first reader has just subscribed.
 	case !tracker.hasReaders:
 		tracker.hasReaders, tracker.baseline = true, tracker.lastPush
 		changed, lastPush = h.Rollouts.ChangedSince(0) // Clients may be behind on any service.
 	}
 	tracker.lastPush = lastPush
 	slices.Sort(changed)
+	// Check the services that have just changed first, and then those left over from the last poll.
 	unchecked := slices.Concat(changed, slices.DeleteFunc(tracker.pending, func(name string) bool {
 		_, alsoChanged := slices.BinarySearch(changed, name)
 		return alsoChanged
