@@ -36,6 +36,7 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 	var list []client.StateChange
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
 	slicediff.Shared(was.Endpoints, current.Endpoints, byAddr, func(a, b *registry.Endpoint) {
+		// Record a process that is new at this address, or whose state has changed.
 		if b != nil {
 			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {
 				list = append(list, client.StateChange{
@@ -49,6 +50,7 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 				})
 			}
 		}
+		// Record a process that was in service and is no longer listed.
 		if a != nil && a.Served && findSameProcess(current, a) == nil {
 			state, cause := snap.CurrentState(current.Name, a)
 			list = append(list, client.StateChange{
@@ -89,6 +91,7 @@ func serviceChange(was, current *registry.Service, endpointEntries []client.Stat
 	if nowUp {
 		e.State = Up
 	}
+	// The cause is the last endpoint that changed in the same direction as the service.
 	for _, change := range endpointEntries {
 		if change.Served == nowUp && (nowUp || wasServing(was, change)) {
 			e.Cause = fmt.Sprintf("%s: %s", change.Host, change.Cause)

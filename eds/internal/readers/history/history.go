@@ -86,6 +86,7 @@ func (h *History) Run(ctx context.Context) {
 			if h.writeDone != nil {
 				h.finishWrite(<-h.writeDone)
 			}
+			// Save the remaining entries before shutting down.
 			if h.startWrite(); h.writeDone != nil {
 				h.finishWrite(<-h.writeDone)
 			}
@@ -107,6 +108,7 @@ func (h *History) Run(ctx context.Context) {
 
 // Record adds entries for what changed since the last Snapshot. Run calls it. It must not be called concurrently.
 func (h *History) Record(snap *registry.Snapshot, now time.Time) {
+	// The first Snapshot is compared with the state from before the restart.
 	if h.snap == nil {
 		h.snap, h.restored = h.restored.snapshot(snap), nil
 	}

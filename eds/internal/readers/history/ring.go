@@ -103,6 +103,7 @@ func (r *ring) put(e *client.StateChange, seq uint64, body []byte) {
 // drop accounts for a removed record, and schedules its deletion from disk.
 func (r *ring) drop(old record) {
 	r.size -= old.size()
+	// An entry that never reached the disk needs no deletion.
 	if old.seq > r.savedSeq {
 		delete(r.unsaved.entries, old.seq)
 		return
