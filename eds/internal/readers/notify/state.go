@@ -101,6 +101,7 @@ func conditionsOf(s client.Status, server string) (conditions []Condition) {
 		}
 		subject := p.Name
 		switch kind {
+		// These concern the reporting server itself, so each server gets its own alert.
 		case status.KindUnsettled, status.KindIsolated, status.KindDisk:
 			subject = server
 		case status.KindServerDisagrees, status.KindClockSkew:

@@ -209,6 +209,7 @@ func (t *tracker) mergePeer(now time.Time, from uuid.UUID, observed []string, no
 		id := n.fingerprint()
 		known, ok := t.notifications[id]
 		expired := !n.Ended.IsZero() && now.Sub(n.Ended) > resolvedRetention
+		// The later notification wins, unless its time is implausible, it has expired, or it exceeds a size limit.
 		if n.SentAt > known.SentAt && n.SentAt < now.Add(maxClockSkew).UnixMilli() && !expired &&
 			n.size() <= maxNotificationSize && (ok || len(t.notifications) < 2*maxConditions) {
 			t.notifications[id], t.dirty = n, true
