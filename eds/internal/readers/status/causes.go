@@ -132,6 +132,7 @@ func addCauses[K comparable](
 		}
 		service := snap.Services[i].Name
 		for e := range snap.Services[i].EachServed() {
+			// One endpoint that is known to work rules out its group as a cause.
 			if !e.IsDown() && e.State != registry.StateLying && e.State != registry.StateUnprobed {
 				delete(groups, groupBy(service, e))
 			}

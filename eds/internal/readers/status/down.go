@@ -19,7 +19,9 @@ type downEndpoint struct {
 func downEndpoints(s *registry.Service) (list []downEndpoint, up int) {
 	for i, e := range s.Endpoints {
 		switch {
+		// Of several endpoints at one address, only the first owns it.
 		case i > 0 && s.Endpoints[i-1].Addr == e.Addr, isExcludedByOperator(s, e):
+		// StateLying means that the endpoint passes its health check but fails every request.
 		case e.IsDown(), e.State == registry.StateLying:
 			list = append(list, downEndpoint{s.Name, e})
 		case e.Served:

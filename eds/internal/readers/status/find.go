@@ -136,6 +136,8 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 				Command: command,
 				Since:   svc.OutSince,
 			})
+		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
+		// services.
 		case n.byName == 0 && svc.IsRetired() && !isRouteTarget(in.Overrides, svc.Name):
 			unused++
 			s.addNote(unused, KindUnused, client.Finding{

@@ -111,6 +111,7 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 	isWorking := func(addr netip.AddrPort) bool { return findByAddr(working, addr) != nil }
 	lostAddrs := slices.DeleteFunc(slices.Clone(l.LostAddrs), isWorking)
 	removedEarlier := slices.DeleteFunc(slices.Clone(l.RemovedAddrs), isWorking)
+	// Endpoints that were removed on purpose and have returned count towards the previous size again.
 	l.PreviousSize += len(l.RemovedAddrs) - len(removedEarlier)
 	noNewLoss := true
 	slicediff.Shared(previous, working, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
@@ -120,6 +121,8 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 			case wasRemovedOnPurpose(current, e):
 				newlyRemoved = append(newlyRemoved, e.Addr)
 			default:
+				// The first endpoint that is lost in this update starts a new loss, unless there is a recent one. A
+				// major loss counts as recent for longer than a minor one.
 				if age := now.Sub(l.Since); noNewLoss &&
 					(!hasLoss || age > lossProblemPeriod || age > lossWindow && !l.IsMajor) {
 					l, lostAddrs, removedEarlier = Loss{Since: now, PreviousSize: len(previous)}, nil, nil
@@ -128,6 +131,7 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 			}
 		})
 	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = lostAddrs, append(removedEarlier, newlyRemoved...), l.PreviousSize-len(newlyRemoved)
+	// New endpoints make up for lost ones, even at other addresses.
 	missing := min(l.PreviousSize-len(working), len(lostAddrs))
 	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize
 	return l, hasLoss && missing > 0

@@ -57,6 +57,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 			}
 		}
 	}
+	// Add the dead upstreams that their service no longer lists.
 	for _, m := range in.Snapshot.Members {
 		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream ||
 			m.Quarantine != "" || m.Endpoint.Health == fleet.Draining {

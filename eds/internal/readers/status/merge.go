@@ -210,6 +210,7 @@ func targetCommands(p *client.Seen, localID string) {
 // countClients counts the clients of all servers. An Envoy without ADS opens one stream per service, possibly to
 // different servers, and is counted only once.
 func countClients(reports []Report) (n int) {
+	// Several clients may share a hash, so each hash counts as often as it occurs at any one server.
 	maxPerServer := make(map[uint32]int)
 	for _, r := range reports {
 		if len(r.Envoys) == 0 { // The server has no clients, or is an older release that sends only a count.

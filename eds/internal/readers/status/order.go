@@ -75,6 +75,7 @@ func (p problemList[T]) sortByCause() []T {
 			f.Because = keyOf(p.findingAt(cause))
 		}
 	}
+	// Sort by root cause. Among the problems with the same root, the root itself comes first.
 	slices.SortStableFunc(order, func(a, b int) int {
 		rootA, rootB := causes[a], causes[b]
 		if rootA != rootB {
@@ -140,6 +141,7 @@ func (p problemList[T]) rootCauses() []int {
 			}
 		}
 	}
+	// Follow each chain of direct causes to its root.
 	for i := range causeOf {
 		for causeOf[i] != causeOf[causeOf[i]] {
 			causeOf[i] = causeOf[causeOf[i]]

@@ -23,6 +23,7 @@ func (s *statusBuilder) checkOutliers(in Input) {
 	for _, svc := range in.Snapshot.Services {
 		for _, outlier := range svc.Outliers {
 			command := "rollcall why " + shellQuote(svc.Name) + " " + outlier.Addr.String()
+			// Without a zone, the endpoint fails requests from all clients.
 			if outlier.Zone == (fleet.Locality{}) {
 				s.addProblem(KindFailsRequests, client.Finding{
 					Service: svc.Name,
@@ -48,6 +49,8 @@ func (s *statusBuilder) checkOutliers(in Input) {
 			})
 		}
 	}
+	// If a zone cannot reach several endpoints, report the zone as their common cause, unless it is already reported as
+	// down.
 	for _, zone := range slices.SortedFunc(maps.Keys(unreachableByZone), fleet.Locality.Compare) {
 		name, n := zoneaware.NameOf(zone), unreachableByZone[zone]
 		if known := slices.ContainsFunc(s.causes.found, func(c *cause) bool {

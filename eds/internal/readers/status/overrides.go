@@ -21,6 +21,7 @@ func (s *statusBuilder) checkOverrides(in Input) {
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
 			end := "has no expiry"
+			// The override applies to a member ID rather than an address, and that ID is new on each start.
 			if uuid.Validate(o.Endpoint) == nil {
 				end = "lasts until its process exits"
 			}
