@@ -55,7 +55,10 @@ func AvailabilityOf(s registry.Service, now time.Time) Availability {
 	for rest := s.Endpoints; len(rest) > 0; {
 		atAddress := sameAddress(rest)
 		rest = rest[len(atAddress):]
+		// The address is represented by its endpoint that is in service, or else by its first one.
 		e := atAddress[max(0, slices.IndexFunc(atAddress, func(e *registry.Endpoint) bool { return e.Served }))]
+		// Held means that the guard keeps the endpoint in service although it does not respond. StateLying means that
+		// it passes its health check but fails requests.
 		serves := e.Served && (e.Held || !e.IsDown())
 		hasDoubtful = hasDoubtful || serves && (e.Held || e.State == registry.StateLying)
 		one := Counts{Total: 1}

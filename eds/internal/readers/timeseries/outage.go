@@ -116,6 +116,8 @@ func (o *outage) view(state State, now time.Time) client.Outage {
 		emptyFor += now.Sub(o.emptySince)
 	}
 	if state != Out {
+		// The lost requests are those that are missing compared with the normal rate, but no more than would have
+		// arrived while the service had no endpoint.
 		shortfall := o.baselineRate*now.Sub(o.begin).Seconds() - float64(o.requests.Done)
 		v.Estimated = uint64(max(0, min(shortfall, o.baselineRate*emptyFor.Seconds())))
 	}

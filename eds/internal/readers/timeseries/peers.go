@@ -180,6 +180,7 @@ func (store *Store) addPeerCounts(replies []peerReply) {
 				last = loadstats.Requests{}
 			}
 			if series := store.series[name]; series != nil && n != last {
+				// Spread the increase over the points since the peer's previous response.
 				series.addLate(n.Minus(last), store.lastIndex, peer.missed)
 			}
 		}

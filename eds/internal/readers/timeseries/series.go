@@ -102,6 +102,8 @@ func latestPoints(ring []uint32, lastIndex, points int) []uint32 {
 func (series *serviceSeries) statusBar(lastIndex int) string {
 	bar, currentIndex := make([]byte, barLength), (lastIndex+1)%Points
 	for i := range bar {
+		// Count back from the letter that contains the current point, wrapping around the ring, to the first point of
+		// letter i.
 		first := (currentIndex/pointsPerLetter - (barLength - 1 - i) + lettersPerHour) % lettersPerHour * pointsPerLetter
 		states, worst := series.states[first:first+pointsPerLetter], Unknown
 		if i == barLength-1 {

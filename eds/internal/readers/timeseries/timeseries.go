@@ -135,6 +135,7 @@ func (store *Store) AddPoint(ctx context.Context) {
 func (store *Store) closePoint(replies []peerReply, now time.Time) *fleet.Member {
 	store.mu.Lock()
 	defer store.mu.Unlock()
+	// Normally one interval has passed. After a pause of the process, one point is added for each missed interval.
 	began, points := store.lastPointAt, min(max(1, int((now.Sub(store.lastPointAt)+Interval/2)/Interval)), Points)
 	store.lastPointAt = now
 	if store.snap == nil {
