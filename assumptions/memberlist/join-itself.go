@@ -3,7 +3,7 @@
 // Join counts a node's connection to itself as a success, so it can succeed even though no other node in the list
 // answers.
 //
-// Relied on by gossip/rejoin.go: advanceBackoff depends on the member list, not on the result of Join.
+// Relied on by gossip/rejoin.go: advanceRoundBackoff depends on the member list, not on the result of Join.
 package main
 
 import (

@@ -74,7 +74,7 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn, client netip.Addr
 			return
 		}
 		out := make([]byte, 0, 2+len(answer))
-		out = binary.BigEndian.AppendUint16(out, uint16(len(answer))) // #nosec G115 -- at most maxTCP
+		out = binary.BigEndian.AppendUint16(out, uint16(len(answer))) // #nosec G115 -- at most maxTCPSize
 		if _, err := conn.Write(append(out, answer...)); err != nil {
 			return
 		}
