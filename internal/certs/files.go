@@ -28,7 +28,7 @@ type Files struct {
 	PeerCA string
 }
 
-// IsSet reports whether any file is specified, which means that TLS is configured.
+// Given reports whether any file is specified, which means that TLS is configured.
 func (f Files) Given() bool { return f.Cert != "" || f.Key != "" || f.PeerCA != "" }
 
 // Check returns an error if a required file is not specified. The error refers to flags that start with flagPrefix,
@@ -110,7 +110,7 @@ func Validity(server *tls.Config) (notBefore, notAfter time.Time) {
 	return notBefore, notAfter
 }
 
-// ReadPair reads the certificate chain and its key. If the error is a reload.Incomplete, the result is still usable.
+// Pair reads the certificate chain and its key. If the error is a reload.Incomplete, the result is still usable.
 func (f Files) Pair() (tls.Certificate, error) {
 	cert, err := readPEM(f.Cert)
 	if err != nil {
