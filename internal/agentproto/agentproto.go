@@ -86,8 +86,8 @@ type Reply struct {
 	// Ended is set, together with Cause, if this instance (this run of the process) was told to drain. Only a new
 	// instance will be served again.
 	Ended bool `json:"ended,omitempty"`
-	// Gone means that the drain has finished, as far as the server knows: no client reports a request in flight to the
-	// endpoint.
+	// Drained means that the drain has finished, as far as the server knows: no client reports a request in flight to
+	// the endpoint.
 	Gone   bool   `json:"gone,omitempty"`
 	Behind string `json:"behind,omitempty"` // Behind describes the clients that the drain is still waiting for.
 
@@ -95,8 +95,8 @@ type Reply struct {
 	// one, which can happen if the machine's clock was set back.
 	Session int64 `json:"session,omitempty"`
 
-	// Unsure is set with Gone. It lists clients that may have unreported requests in flight. The agent can check,
-	// because their connections are visible on its machine.
+	// Unsure is set together with Drained. It lists clients that may have unreported requests in flight. The agent can
+	// check, because their connections are visible on its machine.
 	Unsure []openconns.Clients `json:"unsure,omitempty"`
 }
 
