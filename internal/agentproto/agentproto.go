@@ -88,8 +88,8 @@ type Reply struct {
 	Ended bool `json:"ended,omitempty"`
 	// Drained means that the drain has finished, as far as the server knows: no client reports a request in flight to
 	// the endpoint.
-	Gone   bool   `json:"gone,omitempty"`
-	Behind string `json:"behind,omitempty"` // Behind describes the clients that the drain is still waiting for.
+	Drained bool   `json:"gone,omitempty"`
+	Behind  string `json:"behind,omitempty"` // Behind describes the clients that the drain is still waiting for.
 
 	// Session is set in a reply that is not about an endpoint. It is a session number higher than the agent's current
 	// one, which can happen if the machine's clock was set back.

@@ -133,8 +133,8 @@ func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
 	if p := c.next(lines); p.Done || len(p.Blockers) != 1 || p.Blockers[0] != "shop: envoy-1" {
 		t.Errorf("while a client has a request: %+v", p)
 	}
-	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 0", Gone: true}) // of the start before
-	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Gone: true})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 0", Drained: true}) // of the start before
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Drained: true})
 	if p := c.next(lines); !p.Done || len(p.Blockers) > 0 {
 		t.Errorf("after its end: %+v", p)
 	}
@@ -221,7 +221,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)
 	d := tab.startDrain(box)
-	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Gone: true, Unsure: []openconns.Clients{{Machines: "*"}}})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Drained: true, Unsure: []openconns.Clients{{Machines: "*"}}})
 	list, _ := tab.drainingEndpoints(d)
 	if behind := d.blockers(list); len(behind) != 1 || !strings.Contains(behind[0], "--pid host") {
 		t.Errorf("without its process it waits for %q", behind)

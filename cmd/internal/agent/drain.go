@@ -154,7 +154,7 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, ep := range t.endpoints {
-		if ep.Instance == d.instance && !(ep.drainStatus.Gone && len(ep.drainStatus.Unsure) == 0) {
+		if ep.Instance == d.instance && !(ep.drainStatus.Drained && len(ep.drainStatus.Unsure) == 0) {
 			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus})
 		}
 	}
@@ -170,7 +170,7 @@ func (d *containerDrain) blockers(list []drainingEndpoint) (phrases []string) {
 	for _, e := range list {
 		reasons := []string{e.status.Behind}
 		switch {
-		case e.status.Gone:
+		case e.status.Drained:
 			reasons = d.connectionBlockers(e)
 		case e.status.Behind == "":
 			reasons = []string{"no EDS server has answered yet"}

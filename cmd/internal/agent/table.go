@@ -329,7 +329,7 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 		return
 	}
 	// A reply is either about the progress of a drain, or about whether the endpoint is in service.
-	if reply.Gone || reply.Behind != "" {
+	if reply.Drained || reply.Behind != "" {
 		ep.drainStatus = reply
 	} else {
 		ep.served = reply.Served
@@ -338,9 +338,9 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 	switch {
 	case reply.Served:
 		log.Info("served")
-	case reply.Gone && len(reply.Unsure) > 0:
+	case reply.Drained && len(reply.Unsure) > 0:
 		log.Info("no client reports requests in flight, but some clients do not report at all")
-	case reply.Gone:
+	case reply.Drained:
 		log.Info("no client has requests in flight")
 	case reply.Behind != "":
 		log.Info("waiting for clients", "behind", reply.Behind)

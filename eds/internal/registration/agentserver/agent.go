@@ -236,7 +236,7 @@ func (a *agent) onDraining(e agentproto.Entry) {
 		a.reply(agentproto.Reply{
 			Addr:     e.Addr,
 			Instance: e.Instance,
-			Gone:     true,
+			Drained:  true,
 			Cause:    err.Error(),
 		})
 		return
@@ -245,7 +245,7 @@ func (a *agent) onDraining(e agentproto.Entry) {
 	ctx := ep.startTask(a.ctx)
 	id, known := a.Store.DeregisterInstance(req)
 	if !known { // The endpoint was never served.
-		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Gone: true})
+		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Drained: true})
 		return
 	}
 	key := probe.Key{ID: id, Addr: e.Addr}
@@ -267,7 +267,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 		msg := agentproto.Reply{
 			Addr:     e.Addr,
 			Instance: e.Instance,
-			Gone:     drain.Drained,
+			Drained:  drain.Drained,
 			Behind:   drain.Behind,
 			Unsure:   drain.Unsure,
 		}

@@ -166,19 +166,19 @@ func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
 		r.hears(agentproto.Reply{Instance: "a", Behind: "envoy-1"})
 		unsure := fleet.MachinesOf([]netip.Addr{home})
 		r.clients(fleet.ReceiptGone, string(unsure))
-		r.hears(agentproto.Reply{Instance: "a", Gone: true, Unsure: []openconns.Clients{{Server: home, Machines: unsure}}})
+		r.hears(agentproto.Reply{Instance: "a", Drained: true, Unsure: []openconns.Clients{{Server: home, Machines: unsure}}})
 		time.Sleep(time.Minute) // nothing is said twice
 		if got := r.registration().Liveness; got != fleet.Alive {
 			r.Errorf("while requests may be in flight it is %s", got)
 		}
 		r.clients(fleet.ReceiptGone, "")
-		r.hears(agentproto.Reply{Instance: "a", Gone: true})
+		r.hears(agentproto.Reply{Instance: "a", Drained: true})
 		synctest.Wait()
 		if got := r.registration().Liveness; got != fleet.Left {
 			r.Errorf("after the last request it is %s", got)
 		}
 		r.hear(a, r.entry(agentproto.Draining, "b"))
-		r.hears(agentproto.Reply{Instance: "b", Gone: true}) // which was never served
+		r.hears(agentproto.Reply{Instance: "b", Drained: true}) // which was never served
 	})
 }
 

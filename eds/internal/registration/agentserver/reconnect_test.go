@@ -122,7 +122,7 @@ func TestContainerThatLeavesTakesNoOtherProgramAlong(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.hear(a, r.entry(agentproto.Draining, "a"))
-		r.hears(agentproto.Reply{Instance: "a", Gone: true})
+		r.hears(agentproto.Reply{Instance: "a", Drained: true})
 		if m := r.registration(); m.Endpoint.Health != fleet.Healthy {
 			t.Errorf("it is %+v", m)
 		}
