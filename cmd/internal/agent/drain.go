@@ -18,7 +18,7 @@ import (
 // the container's endpoints as draining, so clients send them no new requests.
 //
 // The drain then waits for requests in flight, in two steps. First the EDS server reports that no client is known to
-// use the endpoint any more (Reply.Gone). That report also lists the clients that do not report their requests
+// use the endpoint any more (Reply.Drained). That report also lists the clients that do not report their requests
 // (Reply.Unsure). For those, the agent watches their TCP connections to the container.
 type containerDrain struct {
 	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
