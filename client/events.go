@@ -80,7 +80,12 @@ func isTemporary(err error) bool {
 type streamCursor struct{ server, lastID string }
 
 // readStream reads one stream until it ends, and reports whether it was opened successfully.
-func (cursor *streamCursor) readStream(ctx context.Context, c *Client, server string, l Listener) (wasOpened bool, err error) {
+func (cursor *streamCursor) readStream(
+	ctx context.Context,
+	c *Client,
+	server string,
+	l Listener,
+) (wasOpened bool, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(c.timeout, func() { cancel(errors.New("timed out waiting for data")) })

@@ -48,7 +48,10 @@ func (b *builder) restrictHosts(manager *hcmv3.HttpConnectionManager, names []st
 func anyHostPermission(names []string) *rulesv3.Permission {
 	var rules []*rulesv3.Permission
 	for _, name := range names {
-		withoutPort := &matcherv3.StringMatcher{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name}}
+		withoutPort := &matcherv3.StringMatcher{
+			IgnoreCase:   true,
+			MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name},
+		}
 		withPort := &matcherv3.StringMatcher{
 			IgnoreCase:   true,
 			MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: name + ":"},

@@ -82,7 +82,8 @@ func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	resp, err := healthcheck.Get(conn, r.Member().Endpoint.Addr.String(), path, "")
-	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError || errors.Is(err, healthcheck.ErrHTTP2Only) {
+	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError ||
+		errors.Is(err, healthcheck.ErrHTTP2Only) {
 		return err
 	}
 	if err != nil {

@@ -190,7 +190,8 @@ func startReferenceEnvoy(f *localfleet.Fleet, certPrefix string) (p *localfleet.
 		}
 	}
 	file := filepath.Join(f.Dir, "by-hand.yaml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, referenceBootstrap, ports[0], ports[1], certPrefix), 0o600); err != nil {
+	if err := os.WriteFile(file,
+		fmt.Appendf(nil, referenceBootstrap, ports[0], ports[1], certPrefix), 0o600); err != nil {
 		return nil, "", err
 	}
 	p, err = f.StartEnvoyWithBootstrap(file)

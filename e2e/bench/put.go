@@ -32,7 +32,9 @@ func putRow(api string, want target) row {
 			if err := putHosts(ctx, f, http.MethodPost, current, http.StatusCreated); err != nil {
 				return nil, err
 			}
-			err = localfleet.Eventually(ctx, func(ctx context.Context) error { return f.Client.ExpectIDs(ctx, current.ID) })
+			err = localfleet.Eventually(ctx, func(ctx context.Context) error {
+				return f.Client.ExpectIDs(ctx, current.ID)
+			})
 			return func(ctx context.Context) (time.Duration, error) {
 				took, err := measureSwitch(ctx, startLoad(ctx, f), current, next, func() error {
 					return putHosts(ctx, f, http.MethodPut, next, http.StatusOK)

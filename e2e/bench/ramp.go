@@ -45,7 +45,10 @@ func rampRows() []row {
 
 // badVersion starts a ramp that initially sends 5% of requests to a version that responds with 500. Each trial sends
 // requests for the given duration and passes the answers to computeResult.
-func badVersion(duration time.Duration, computeResult func(answers localfleet.Answers, sent time.Time) time.Duration) setup {
+func badVersion(
+	duration time.Duration,
+	computeResult func(answers localfleet.Answers, sent time.Time) time.Duration,
+) setup {
 	return func(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 		if err := startFleet(ctx, f, "grpc"); err != nil {
 			return nil, err

@@ -57,7 +57,9 @@ func latencyRow(servers, p, maxPercent int) row {
 			if err != nil {
 				return nil, err
 			}
-			return func(ctx context.Context) (time.Duration, error) { return compareLatency(ctx, direct, wrapped, p) }, nil
+			return func(ctx context.Context) (time.Duration, error) {
+				return compareLatency(ctx, direct, wrapped, p)
+			}, nil
 		},
 	}
 }

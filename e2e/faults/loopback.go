@@ -247,7 +247,11 @@ func (f *Fleet) WatchLosses(ctx context.Context, d time.Duration) (int, error) {
 // Restart kills an upstream and, after the given downtime, starts a replacement on the same port or a new one. It
 // returns how long it took until Envoy sent requests to the new process. It then watches Envoy for watchDuration, and
 // returns an error if an endpoint is removed.
-func (f *Fleet) Restart(ctx context.Context, samePort bool, downtime, watchDuration time.Duration) (time.Duration, error) {
+func (f *Fleet) Restart(
+	ctx context.Context,
+	samePort bool,
+	downtime, watchDuration time.Duration,
+) (time.Duration, error) {
 	old := f.Upstreams[0]
 	port := old.Port
 	if !samePort {

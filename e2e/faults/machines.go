@@ -343,7 +343,10 @@ func (m *Machines) AliveCount(ctx context.Context) (int, error) {
 
 // DisconnectAndReconnect disconnects a host and measures how long Envoy takes to stop using it. It then reconnects the
 // host and, once it is reachable, measures how long Envoy takes to use it again.
-func (m *Machines) DisconnectAndReconnect(ctx context.Context, host int) (removalTime, recoveryTime time.Duration, err error) {
+func (m *Machines) DisconnectAndReconnect(
+	ctx context.Context,
+	host int,
+) (removalTime, recoveryTime time.Duration, err error) {
 	if err := m.Cut(ctx, true, host); err != nil {
 		return 0, 0, err
 	}

@@ -59,7 +59,9 @@ func (f *Failures) Add(address, err string) {
 // isEmptyConnection reports whether the client closed the connection or timed out without a handshake, as load
 // balancers do when they check a port.
 func isEmptyConnection(err string) bool {
-	for _, suffix := range []string{"EOF", "connection reset by peer", "i/o timeout", "use of closed network connection"} {
+	for _, suffix := range []string{
+		"EOF", "connection reset by peer", "i/o timeout", "use of closed network connection",
+	} {
 		if strings.HasSuffix(err, suffix) {
 			return true
 		}

@@ -22,7 +22,8 @@ func (d Dir) envoyFiles(s Settings) map[string][]byte {
 				"address": object{"socket_address": object{"address": addr.Addr().String(), "port_value": addr.Port()}},
 			},
 		})
-		serverSANs = append(serverSANs, object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
+		serverSANs = append(serverSANs,
+			object{"san_type": "IP_ADDRESS", "matcher": object{"exact": addr.Addr().String()}})
 	}
 	servers := object{"@type": "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment",
 		"cluster_name": "xds_cluster",

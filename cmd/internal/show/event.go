@@ -35,7 +35,11 @@ func eventDetails(now time.Time, kind string, c client.Changed) []string {
 		condition := ""
 		if c.Change != "removed" {
 			// Events do not include a cause.
-			condition = describeCondition(client.Host{State: c.State, Served: c.Served, Tags: client.Tags{Weight: c.Weight}})
+			condition = describeCondition(client.Host{
+				State:  c.State,
+				Served: c.Served,
+				Tags:   client.Tags{Weight: c.Weight},
+			})
 		}
 		return []string{c.Service, c.Addr().String(), shortID(c.ID), condition}
 	case "override":

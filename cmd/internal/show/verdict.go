@@ -71,7 +71,8 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	if n := len(v.Unheard); n > 0 {
 		unreachable = fmt.Sprintf(", %d of which did not answer", n)
 	}
-	printLine("servers    %s (%s) and %s%s", v.Server.Address, v.Version, plural.Count(len(v.Servers), "other"), unreachable)
+	printLine("servers    %s (%s) and %s%s",
+		v.Server.Address, v.Version, plural.Count(len(v.Servers), "other"), unreachable)
 	if n := len(v.AskedOnly); n > 0 {
 		printLine("asked for  %s: never had a member, check the name", joinFirst(v.AskedOnly, maxUnknownListed))
 	}

@@ -84,7 +84,10 @@ func Files(flags *pflag.FlagSet) (files []File) {
 			return
 		}
 		dir := f.Value.String()
-		for _, file := range []File{{"--" + f.Name, dir, NonSecret}, {"--" + f.Name, filepath.Join(dir, secret[0]), Secret}} {
+		for _, file := range []File{
+			{"--" + f.Name, dir, NonSecret},
+			{"--" + f.Name, filepath.Join(dir, secret[0]), Secret},
+		} {
 			if _, err := os.Stat(file.Path); err == nil {
 				files = append(files, file)
 			}

@@ -304,8 +304,9 @@ that process exits.`,
 		}),
 	}
 	flags.add(c)
-	addOwnerFlag(c, &owner, "export only this owner's overrides: a certificate name, a token name or an --actor (default "+
-		"everyone's)")
+	addOwnerFlag(c, &owner,
+		"export only this owner's overrides: a certificate name, a token name or an --actor (default "+
+			"everyone's)")
 	return c
 }
 

@@ -155,7 +155,11 @@ func readToken(path string) (string, error) {
 }
 
 // print writes document as JSON or YAML, or calls printTable, depending on --output.
-func (r *remoteFlags) print(w io.Writer, document json.RawMessage, printTable func(w io.Writer, now time.Time) error) error {
+func (r *remoteFlags) print(
+	w io.Writer,
+	document json.RawMessage,
+	printTable func(w io.Writer, now time.Time) error,
+) error {
 	switch r.output {
 	case "json":
 		b, err := json.MarshalIndent(document, "", "  ")

@@ -239,7 +239,12 @@ func (a *apiHandler) applyDeclared(w http.ResponseWriter, r *http.Request, d dec
 // endpoints or with a traffic split that cannot be achieved.
 //
 // A dry run is always aborted. Its error is a *dryRunResult, which handleErrors sends as a successful response.
-func (a *apiHandler) checkDeclared(r *http.Request, d declaration, planView client.Plan, resulting []override.Override) error {
+func (a *apiHandler) checkDeclared(
+	r *http.Request,
+	d declaration,
+	planView client.Plan,
+	resulting []override.Override,
+) error {
 	d.Active = resulting
 	if remaining := declared.New(d.Input); len(remaining.Steps) > 0 {
 		return errConcurrentChange

@@ -190,7 +190,9 @@ func (e Evidence) verdicts() (verdicts []Verdict) {
 		failingByZone[observer.locality()] = append(failingByZone[observer.locality()], observer.Machine)
 	}
 	if len(succeedingZones) == 0 && len(failingByZone) > 0 {
-		return []Verdict{failureVerdict(e.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(failingByZone))...))}
+		return []Verdict{
+			failureVerdict(e.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(failingByZone))...)),
+		}
 	}
 	for zone, machines := range failingByZone {
 		if !succeedingZones[zone] && zone != (fleet.Locality{}) {

@@ -226,7 +226,8 @@ func (p *Peers) otherServers() []*fleet.Member {
 	})
 	for _, m := range list {
 		newestSoFar := newest[m.Gossip]
-		if newestSoFar == nil || m.Started.After(newestSoFar.Started) || m.Started.Equal(newestSoFar.Started) && newestSoFar.Liveness == fleet.Dead {
+		if newestSoFar == nil || m.Started.After(newestSoFar.Started) ||
+			m.Started.Equal(newestSoFar.Started) && newestSoFar.Liveness == fleet.Dead {
 			newest[m.Gossip] = m
 		}
 	}

@@ -162,6 +162,7 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 // refused a connection.
 func outlivesMember(m *fleet.Member, e probe.Evidence) bool {
 	probesApplication := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
-	trustedWithoutID := (e.WrapperGone || probesApplication) && !e.Since.After(m.Since) || probesApplication && m.Registered != (fleet.Registered{})
+	trustedWithoutID := (e.WrapperGone || probesApplication) && !e.Since.After(m.Since) ||
+		probesApplication && m.Registered != (fleet.Registered{})
 	return e.Verdict == probe.Good && (e.Verified || trustedWithoutID)
 }

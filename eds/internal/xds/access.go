@@ -30,7 +30,8 @@ const (
 
 // Refusals lists every reason that Options.Refused can be called with.
 var Refusals = []string{
-	refusedTooManyClients, refusedNameLimit, refusedPolicy, refusedCert, refusedMemoryLimit, refusedInvalidNode, refusedHandshake,
+	refusedTooManyClients, refusedNameLimit, refusedPolicy, refusedCert,
+	refusedMemoryLimit, refusedInvalidNode, refusedHandshake,
 }
 
 // Policy decides which services each client may read. A Policy is immutable, so a policy change is detected by

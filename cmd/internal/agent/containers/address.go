@@ -74,7 +74,11 @@ func (n network) addr() netip.Addr {
 //
 // In order of preference, it uses that network, the host's network, a published port, or a network that other machines
 // can reach.
-func (m machineNetwork) resolveAddrs(c *container, port uint16, networkName string) (addr, direct netip.AddrPort, err error) {
+func (m machineNetwork) resolveAddrs(
+	c *container,
+	port uint16,
+	networkName string,
+) (addr, direct netip.AddrPort, err error) {
 	usesHostNetwork := c.HostConfig.NetworkMode == "host"
 	if networkName != "" && !(usesHostNetwork && networkName == "host") {
 		return m.resolveInNetwork(c, port, networkName)
@@ -115,7 +119,8 @@ func (m machineNetwork) resolveInNetwork(
 	if !ok {
 		names := slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
 		if suggestion := spelling.Nearest(networkName, names); suggestion != "" {
-			return addr, direct, fmt.Errorf("the container is not in the network %q: did you mean %q?", networkName, suggestion)
+			return addr, direct, fmt.Errorf("the container is not in the network %q: did you mean %q?",
+				networkName, suggestion)
 		}
 		return addr, direct, fmt.Errorf("the container is not in the network %q, but in %q", networkName, names)
 	}

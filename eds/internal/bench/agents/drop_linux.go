@@ -10,7 +10,9 @@ import (
 // sharePort sets SO_REUSEPORT, so that other sockets can listen on the same port.
 func sharePort(_, _ string, socket syscall.RawConn) error {
 	var setErr error
-	err := socket.Control(func(fd uintptr) { setErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1) })
+	err := socket.Control(func(fd uintptr) {
+		setErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
+	})
 	return errors.Join(err, setErr)
 }
 

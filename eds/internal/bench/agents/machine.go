@@ -45,7 +45,11 @@ func joinMachine(ctx context.Context, i int, o options) (*machine, error) {
 	}
 	tableReader, tableWriter := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = tableWriter.Close() })
-	m := &machine{gossip: addrOf(1, gossip.DefaultPort), tableReader: tableReader, table: agentproto.Writer{Out: tableWriter}}
+	m := &machine{
+		gossip:      addrOf(1, gossip.DefaultPort),
+		tableReader: tableReader,
+		table:       agentproto.Writer{Out: tableWriter},
+	}
 	for j := range o.endpoints {
 		m.endpoints = append(m.endpoints, fleet.Member{
 			Role:    fleet.RoleUpstream,

@@ -75,7 +75,10 @@ func newMux() *muxServer {
 	m.cache = &cachev3.MuxCache{
 		Classify:      (*discoveryv3.DiscoveryRequest).GetTypeUrl,
 		ClassifyDelta: (*discoveryv3.DeltaDiscoveryRequest).GetTypeUrl,
-		Caches:        map[string]cachev3.Cache{resource.ClusterType: m.clusters, resource.EndpointType: endpointServer.cache},
+		Caches: map[string]cachev3.Cache{
+			resource.ClusterType:  m.clusters,
+			resource.EndpointType: endpointServer.cache,
+		},
 	}
 	return m
 }
@@ -106,7 +109,8 @@ func (m *muxServer) addService(mark int) (time.Time, error) {
 	endpoints.ClusterName = name
 	at := time.Now()
 	// The last argument of setAssignments is a version, which a LinearCache does not need.
-	return at, errors.Join(m.clusters.UpdateResource(name, c), m.setAssignments(map[string]types.Resource{name: endpoints}, 0))
+	return at, errors.Join(m.clusters.UpdateResource(name, c),
+		m.setAssignments(map[string]types.Resource{name: endpoints}, 0))
 }
 
 func (m *muxServer) removeService(mark int) error { return m.clusters.DeleteResource(markText(mark)) }

@@ -100,7 +100,8 @@ func (f fanOut) measureAdd(ctx context.Context, b *bench, kind string, trials in
 			}
 			// The first type is clusters or, if the clients subscribe to them, routes.
 			awaitedTypes := []string{resource.EndpointType, f.types[0]}
-			if err := measurements.added.measure(c, clients, command{Do: doAdd, Mark: mark + 1}, awaitedTypes...); err != nil {
+			if err := measurements.added.measure(c, clients,
+				command{Do: doAdd, Mark: mark + 1}, awaitedTypes...); err != nil {
 				return err
 			}
 			if _, err := c.send(command{Do: doRemove, Mark: mark + 1}); err != nil {

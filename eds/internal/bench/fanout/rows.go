@@ -155,7 +155,8 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n", results["rollcall"].size>>10, formatPercentiles(rawWrites))
+	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n",
+		results["rollcall"].size>>10, formatPercentiles(rawWrites))
 	return nil
 }
 

@@ -30,7 +30,8 @@ func measureZones(ctx context.Context, b *bench, w io.Writer) error {
 	report("near ones first", zoneAware)
 	printVerdict(w, "times the time at most", maxZoneCostRatio,
 		medianRatio(zoneAware.latencies, zoneUnaware.latencies) <= maxZoneCostRatio)
-	printVerdict(w, "times the CPU at most", maxZoneCostRatio, medianRatio(zoneAware.cpu, zoneUnaware.cpu) <= maxZoneCostRatio)
+	printVerdict(w, "times the CPU at most", maxZoneCostRatio,
+		medianRatio(zoneAware.cpu, zoneUnaware.cpu) <= maxZoneCostRatio)
 	printVerdict(w, "times the memory at most", maxZoneCostRatio,
 		float64(zoneAware.peak) <= maxZoneCostRatio*float64(zoneUnaware.peak))
 	return nil

@@ -405,7 +405,8 @@ func drainingEndpoint(m *fleet.Member, state *receiptState) loadstats.DrainingEn
 		QuietSince:  state.quietSince,
 		RequestedAt: state.revisionSeenAt,
 	}
-	if graceStart := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden && e.ServedSince.Before(graceStart) {
+	if graceStart := state.since.Add(-lifecycle.UnobservedGracePeriod); state.connsHidden &&
+		e.ServedSince.Before(graceStart) {
 		e.ServedSince = graceStart
 	}
 	return e
@@ -420,7 +421,8 @@ func (r *Receipts) sendDenial(ctx context.Context, m *fleet.Member, now time.Tim
 	}
 	if !state.done && m.Liveness == fleet.Alive && now.Sub(state.since) >= denialDelay && !now.Before(state.retryAt) {
 		state.done = true
-		r.deliver(ctx, m, state, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: state.denialReason})
+		r.deliver(ctx, m, state,
+			fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: state.denialReason})
 	}
 	return state.done
 }

@@ -44,7 +44,8 @@ func (c Client) DescribeSpread(groups []Group) string {
 	if localWeight == 0 {
 		return fmt.Sprintf("%s has no endpoint in service, its requests go to %s", c, strings.Join(destinations, ", "))
 	}
-	return fmt.Sprintf("%s keeps %d %% of its requests, the rest goes to %s", c, localWeight*100/totalUsed, strings.Join(destinations, ", "))
+	return fmt.Sprintf("%s keeps %d %% of its requests, the rest goes to %s",
+		c, localWeight*100/totalUsed, strings.Join(destinations, ", "))
 }
 
 // String returns the zone or region that c prefers.

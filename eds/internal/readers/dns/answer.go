@@ -202,7 +202,8 @@ func (r *reply) addAll(l recordList, from requester) {
 	}
 	for i := range fit {
 		rec := l.recordForClient(from.ringPosition, i)
-		if rec.targetAddress == nil || targetNameOffset > maxPointerOffset || len(r.b)+pointerSize+len(rec.targetAddress) > r.maxSize {
+		if rec.targetAddress == nil || targetNameOffset > maxPointerOffset ||
+			len(r.b)+pointerSize+len(rec.targetAddress) > r.maxSize {
 			break
 		}
 		r.add(additionalSection, targetNameOffset, rec.targetAddress)

@@ -80,7 +80,11 @@ func isVacant(s *registry.Service) bool {
 }
 
 // ownersOf returns the service that owns each label, which may differ from the one that currently uses it.
-func ownersOf(snap *registry.Snapshot, byLabel map[string]*registry.Service, previousOwners map[string]string) map[string]string {
+func ownersOf(
+	snap *registry.Snapshot,
+	byLabel map[string]*registry.Service,
+	previousOwners map[string]string,
+) map[string]string {
 	owners := make(map[string]string, len(byLabel))
 	for label, s := range byLabel {
 		owner := previousOwners[label]

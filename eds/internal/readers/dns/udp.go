@@ -52,8 +52,10 @@ func (s *Server) readUDP(ctx context.Context, conn socket) {
 				continue
 			}
 			response := &out[numResponses]
-			if b := s.answerUDP(response.Buffers[0], request.Buffers[0][:request.N], from.AddrPort().Addr(), now); b != nil {
-				response.Buffers[0], response.Addr, response.OOB = b, from, conn.replyControlMessage(request.OOB[:request.NN])
+			if b := s.answerUDP(response.Buffers[0],
+				request.Buffers[0][:request.N], from.AddrPort().Addr(), now); b != nil {
+				response.Buffers[0], response.Addr, response.OOB = b,
+					from, conn.replyControlMessage(request.OOB[:request.NN])
 				numResponses++
 			}
 		}

@@ -130,7 +130,8 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 				noNewLoss, hasLoss, lostAddrs = false, true, append(lostAddrs, e.Addr)
 			}
 		})
-	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = lostAddrs, append(removedEarlier, newlyRemoved...), l.PreviousSize-len(newlyRemoved)
+	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = lostAddrs, append(removedEarlier,
+		newlyRemoved...), l.PreviousSize-len(newlyRemoved)
 	// New endpoints make up for lost ones, even at other addresses.
 	missing := min(l.PreviousSize-len(working), len(lostAddrs))
 	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize

@@ -28,7 +28,9 @@ func (s *statusBuilder) checkPins(in Input) {
 			roundDuration(in.Now.Sub(svc.List.Since)), reasonSuffix(svc.List))
 		f := client.Finding{Service: svc.Name, Command: "rollcall hosts " + shellQuote(svc.Name)}
 		down, up := downEndpoints(svc)
-		downButServed := slices.DeleteFunc(slices.Clone(down), func(d downEndpoint) bool { return !d.Served || !d.IsDown() })
+		downButServed := slices.DeleteFunc(slices.Clone(down), func(d downEndpoint) bool {
+			return !d.Served || !d.IsDown()
+		})
 		switch {
 		case len(down) > 0 && up == 0:
 			f.Since = latestDownTime(down)
@@ -36,8 +38,10 @@ func (s *statusBuilder) checkPins(in Input) {
 				svc.Name, listText, roundDuration(in.Now.Sub(f.Since)))
 		case len(downButServed) > 0:
 			f.Since = latestDownTime(downButServed)
-			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s", svc.Name, plural.Phrase(len(downButServed),
-				"endpoint is down but stays", "endpoints are down but stay"), listText, roundDuration(in.Now.Sub(f.Since)))
+			f.Text = fmt.Sprintf("%s: %s in service because of %s; down for %s",
+				svc.Name, plural.Phrase(len(downButServed),
+					"endpoint is down but stays", "endpoints are down but stay"),
+				listText, roundDuration(in.Now.Sub(f.Since)))
 		case in.MaxFailureRatio > 0 && in.Traffic[svc.Name].Requests.FailsAtLeast(unprobedFailureRatio) &&
 			!slices.ContainsFunc(workingEndpoints(svc), isChecked):
 			f.Text = fmt.Sprintf("%s: requests to the endpoints in %s are failing, and those endpoints have "+

@@ -79,7 +79,12 @@ func (series *serviceSeries) newOutage(s registry.Service, lastIndex int, at tim
 
 // updateOutage starts or updates the service's outage at the end of a point. The last two arguments are the start and
 // the end of that point. It returns the outage once it has ended.
-func (series *serviceSeries) updateOutage(s registry.Service, maxFailed float64, lastIndex int, began, now time.Time) *outage {
+func (series *serviceSeries) updateOutage(
+	s registry.Service,
+	maxFailed float64,
+	lastIndex int,
+	began, now time.Time,
+) *outage {
 	fails := series.pending.FailsAtLeast(maxFailed)
 	if fails && series.outage == nil {
 		series.outage = series.newOutage(s, lastIndex, began)

@@ -148,7 +148,8 @@ func (t *Tracer) spans(change ledger.Removal) []span {
 	root := newSpan(newID(16), "", "change of "+change.Service, start, end)
 	root.Attributes = []attribute{stringAttribute("rollcall.service", change.Service),
 		stringAttribute("rollcall.endpoints", formatAddresses(change.Endpoints)),
-		intAttribute("rollcall.clients", change.Clients), intAttribute("rollcall.median_ms", int(change.Median.Milliseconds()))}
+		intAttribute("rollcall.clients", change.Clients),
+		intAttribute("rollcall.median_ms", int(change.Median.Milliseconds()))}
 	var children []span
 	if !causedAt.IsZero() {
 		children = append(children, newSpan(root.Trace, root.ID, "decide", causedAt, change.At))

@@ -275,7 +275,8 @@ func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 	} else if s.otherReaders != nil {
 		othersAcked, othersBehind := s.otherReaders(addr)
 		status.NumAcked, status.Total, status.Behind = status.NumAcked+othersAcked, status.Total+othersAcked+
-			len(othersBehind), append(status.Behind, othersBehind[:min(len(othersBehind), maxBehind-len(status.Behind))]...)
+			len(othersBehind), append(status.Behind,
+			othersBehind[:min(len(othersBehind), maxBehind-len(status.Behind))]...)
 	}
 	slices.Sort(status.Behind)
 	return status

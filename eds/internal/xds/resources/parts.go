@@ -142,7 +142,8 @@ func (c *Cache) leavePopulation(e *entry, w *Watcher) {
 // updatePopulations adjusts the populations of a service after its current assignment has replaced oldAssignment. The
 // caller must hold mu.
 func (c *Cache) updatePopulations(e *entry, oldAssignment *assignment.Assignment) {
-	if hasParts := e.current.HasParts(); hasParts != oldAssignment.HasParts() || hasParts && oldAssignment.Near != e.current.Near {
+	if hasParts := e.current.HasParts(); hasParts != oldAssignment.HasParts() ||
+		hasParts && oldAssignment.Near != e.current.Near {
 		e.populations = nil
 		for _, w := range e.watchers {
 			w.partSubscriptions.Delete(oldAssignment.Name)
