@@ -16,7 +16,8 @@ func addDNSFlags(fs *pflag.FlagSet, d *eds.DNS) {
 	fs.StringVar(&d.Domain, "dns-domain", defaults.Domain, "DNS domain for services, such as rollcall.internal")
 	fs.StringVar(&d.Zone, "dns-zone", "", "zone whose endpoints have priority in SRV records")
 	cli.NetworksVar(fs, &d.Allow, "dns-allow-cidr",
-		"network that may query --dns, in addition to this machine; repeatable (default: any)")
+		"network that may query --dns, in addition to this machine; repeatable; required unless --dns is a "+
+			"loopback address or you pass --insecure")
 	fs.IntVar(&d.Rate, "dns-rate", defaults.Rate,
 		"maximum responses per second, per network (IPv4 /24, IPv6 /56) over UDP and per address over TCP; 0 "+
 			"for no limit")

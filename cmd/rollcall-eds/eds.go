@@ -106,7 +106,7 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 			"in 10 s; 0 disables this")
 	fs.DurationVar(&opts.Forget, "forget", defaults.Forget,
 		"how long a service without endpoints keeps its cluster and routes, so that callers get 503 instead "+
-			"of 404")
+			"of 404; also how long an HTTP registration is kept while its endpoint does not answer (at least an hour)")
 	fs.StringSliceVar(&e.subsets, "subset-keys", nil,
 		"comma-separated tags that requests can select endpoints by, with a header such as "+
 			"x-rollcall-tag-version; write stage+version to select on both")

@@ -27,8 +27,9 @@ func newKeys() *cobra.Command {
 		Use:   "keys",
 		Short: "List and rotate the gossip encryption keys without downtime",
 		Long: `Manages the keys that encrypt gossip, by querying every member through an EDS
-server. Keys are identified by a prefix of their fingerprint, and are never sent
-over the network.
+server. These commands identify a key by a prefix of its fingerprint, and never
+send the key itself over the network. Machines that joined with rollcall join
+download their keys from an EDS server over TLS.
 
 To rotate a key:
   1. Add the new key as a second line to each member's --gossip-key-file.

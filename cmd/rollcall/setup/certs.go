@@ -29,7 +29,8 @@ func newCertsInit() *cobra.Command {
 		Short: "Create a CA and certificates for the EDS servers, an Envoy and an operator",
 		Long: `Creates a CA (ca.pem) and uses it to sign eds.pem, envoy.pem and operator.pem, each with
 its own key. These are for testing only, because the CA's key is stored unprotected in the
-same directory. In production, issue certificates with your own CA or SPIFFE.`,
+same directory. In production, start the EDS server with rollcall eds --ip, which issues and
+renews certificates for you, or issue them with your own CA or SPIFFE.`,
 		Example: "  rollcall certs init --dir certs --host 10.0.0.5,10.0.0.6\n  rollcall certs init --dir certs " +
 			"--host eds-1.internal",
 		Args: cli.NoArgs,
