@@ -32,6 +32,8 @@ var pageCommands = map[string]map[string]string{
 		"rollcall route set localhost myservice --wait": "TestStartPageAddsAService",
 		"curl localhost:10000/":                         "TestStartPageAddsAService",
 
+		"rollcall route set shop.example.org/api shop --wait": "TestStartPageRestoresTheRouteOnASecuredServer",
+
 		"rollcall eds --ip 10.0.0.5":   "TestMachinesJoinByTheLinesOfTheManual",
 		"rollcall invite":              "TestMachinesJoinByTheLinesOfTheManual",
 		"rollcall join 10.0.0.5 TOKEN": "TestMachinesJoinByTheLinesOfTheManual",
@@ -104,6 +106,33 @@ func TestStartPageAddsAService(t *testing.T) {
 			t.Errorf("%s\nstatus %d: %s", line, status, body)
 		}
 	}
+}
+
+func TestStartPageRestoresTheRouteOnASecuredServer(t *testing.T) {
+	t.Parallel()
+	const server = "10.0.0.5"
+	j := joinHosts{newReadmeHosts(t, server)}
+	j.startFirstServer(server, j.line("rollcall eds --ip"))
+	j.startOn(server, j.line("rollcall upstream -p 8084 --service shop"))
+	proxy := j.startOn(server, "ENVOY="+envoyPath+" "+j.line("rollcall envoy run --dynamic"))
+	get := func(ctx context.Context, host string) localfleet.Answer {
+		client := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, false, j.network.Dialer(j.index[server]))
+		defer client.Close()
+		return client.WithHost(host).WithPath("/api/").Get(ctx)
+	}
+	awaitSuccess := func(host string) {
+		t.Helper()
+		must(t, 0, proxy.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+			return get(ctx, host).Failure()
+		}))
+	}
+
+	awaitSuccess("shop")
+	if got := get(testContext(t, waitTimeout), "shop.example.org"); got.Status != http.StatusNotFound {
+		t.Errorf("with only --route, the response is %+v, want status 404", got)
+	}
+	j.output(server, j.line("rollcall route set shop.example.org/api"))
+	awaitSuccess("shop.example.org")
 }
 
 func TestStartPageShowsWhatInviteAndJoinPrint(t *testing.T) {

@@ -47,12 +47,16 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 
 	flask, fastAPI := codeBlockWith(t, programsPage, "python", "flask"), codeBlockWith(t, programsPage, "python", "fastapi")
 	wrapped := commandsStarting(t, programsPage, "rollcall run --service shop")
-	for _, c := range []struct{ name, file, source, command, confirmation string }{
-		{"flask", "app.py", flask, "python3 app.py", drainConfirmed},
-		{"fastapi", "app.py", fastAPI, "python3 app.py", drainConfirmed},
-		{"express", "app.js", codeBlockWith(t, programsPage, "js", "express"), "node app.js", drainConfirmed},
-		{"gunicorn", "app.py", flask, wrapped[0], "drained"},
-		{"uvicorn", "app.py", fastAPI, wrapped[1], "drained"},
+	for _, c := range []struct {
+		name, file, source, command, confirmation string
+		signal                                    syscall.Signal
+	}{
+		{"flask", "app.py", flask, "python3 app.py", drainConfirmed, syscall.SIGTERM},
+		{"fastapi", "app.py", fastAPI, "python3 app.py", drainConfirmed, syscall.SIGTERM},
+		{"fastapi-interrupted", "app.py", fastAPI, "python3 app.py", drainConfirmed, syscall.SIGINT},
+		{"express", "app.js", codeBlockWith(t, programsPage, "js", "express"), "node app.js", drainConfirmed, syscall.SIGTERM},
+		{"gunicorn", "app.py", flask, wrapped[0], "drained", syscall.SIGTERM},
+		{"uvicorn", "app.py", fastAPI, wrapped[1], "drained", syscall.SIGTERM},
 	} {
 		port := mustFunc(localfleet.FreePort())(t)
 		addr, usePort := localfleet.LoopbackAddr(port), strings.NewReplacer("9000", fmt.Sprint(port))
@@ -66,8 +70,11 @@ func TestClientsInWebFrameworksStopWithoutAFailedRequest(t *testing.T) {
 		load := localfleet.StartLoad(testContext(t, waitTimeout), requests, 30)
 		fromApplication := func(a localfleet.Answer) bool { return strings.Contains(a.Body, "ok") }
 		mustFunc(load.First(testContext(t, waitTimeout), fromApplication))(t)
-		must(t, 0, program.Signal(syscall.SIGTERM))
+		must(t, 0, program.Signal(c.signal))
 		p.awaitExit(program, c.confirmation)
 		allSucceeded(t, load.Stop())
+		if strings.Contains(program.Log(), "Traceback") {
+			t.Errorf("%s printed a traceback:\n%s", c.name, program.Log())
+		}
 	}
 }
