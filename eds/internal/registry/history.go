@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 )
 
-// PriorStates holds the states that endpoints had before this server restarted, by member ID.
+// PriorStates holds the states that endpoints had before this server started, by member ID. They come from what this
+// server saved before it restarted, or from another EDS server (see AdoptPriorStates).
 type PriorStates map[uuid.UUID]PriorState
 
 // PriorState is the state of one endpoint before a restart, and when that state began.
@@ -31,8 +32,8 @@ type history struct {
 	recoveries map[probe.Key]recovery
 }
 
-// AdoptPriorStates takes the start times of endpoints' states from another EDS server that did not restart. They do not
-// apply to changes that this server has seen since its own view of the gossip pool settled.
+// AdoptPriorStates learns from another EDS server, which did not restart, when each endpoint's state began. An adopted
+// time is ignored if this server has seen the endpoint change since its own view of the gossip pool settled.
 func (r *Registry) AdoptPriorStates(states PriorStates) {
 	prior := maps.Clone(r.history.prior)
 	if prior == nil {

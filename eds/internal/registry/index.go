@@ -12,11 +12,12 @@ import (
 )
 
 // index keeps the candidates of every service from one Snapshot to the next. A candidate is an endpoint that could be
-// served. It comes either from a gossip member or from a manual list, in which an operator lists endpoints by hand.
+// served. It comes either from a gossip member or from a manual list, in which an operator lists endpoints by hand. The
+// index also groups the overrides, which are operators' instructions such as a drain, a weight or a route.
 //
-// The index makes a decision incremental. Its update method compares each Input with the previous Input, replaces only
-// the candidates whose member or probe results (evidence) differ, and marks their services as changed. The other
-// services can then reuse their previous result.
+// The index lets Registry.Decide, which computes the next Snapshot from an Input, skip whatever has not changed. Its
+// update method compares each Input with the previous Input, replaces only the candidates whose member or probe results
+// (evidence) differ, and marks their services as changed. The other services can then reuse their previous result.
 type index struct {
 	services  map[string]*serviceCandidates
 	sorted    []*serviceCandidates // The values of services, sorted by name.
@@ -29,12 +30,16 @@ type index struct {
 	// Each service's manual list, in the same order as its manual candidates.
 	manualLists map[*serviceCandidates][]override.Endpoint
 
-	overrides          []override.Override            // All overrides of the previous update.
-	overridesByService map[string][]override.Override // The overrides for endpoints, settings and splits, by service.
-	selectionOverrides []override.Override            // The overrides that select endpoints across all services.
-	selections         []selection                    // The parsed form of selectionOverrides.
-	operatorRoutes     []route.Rule                   // Routes that operators have set, sorted by key.
-	// The set of services or operatorRoutes has changed since the routes were last resolved.
+	overrides []override.Override // All overrides of the previous update.
+	// The overrides that apply within one service: to an endpoint, to the service's settings, or to its traffic split
+	// (how requests are divided among groups of endpoints).
+	overridesByService map[string][]override.Override
+	// The overrides that apply to every endpoint that matches a selector, whichever service it belongs to.
+	selectionOverrides []override.Override
+	selections         []selection  // The parsed form of selectionOverrides.
+	operatorRoutes     []route.Rule // Routes that operators have set, sorted by key.
+	// routesStale is true if a service was added or removed, or operatorRoutes changed, since the routes were last
+	// resolved.
 	routesStale bool
 }
 
@@ -78,7 +83,8 @@ func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 	x.rank()
 }
 
-// updateOverrides stores the new overrides and marks the services that they change.
+// updateOverrides stores the new overrides and marks the services that they change. The overrides must be sorted by
+// key, which puts the routes first, then the selections, and then those of individual services.
 func (x *index) updateOverrides(overrides []override.Override) {
 	before := x.overridesByService
 	x.overrides = overrides
@@ -135,6 +141,10 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 
 // isCurrent reports whether the candidate, which may be nil and was built from the member prev, still reflects the
 // member m and its probe results. The probe results are only compared if evidenceChanged is set.
+//
+// The results of an endpoint that is being probed are in in.Evidence. Once its member is no longer alive and probing
+// has stopped, its last results are in in.FinalEvidence instead. A candidate that was built from those needs the second
+// comparison, because evidenceOrFinal looks in both maps.
 func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged bool) bool {
 	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence ||
 		c.evidenceIsFinal && in.evidence(m, c.key) == c.evidence)
@@ -157,7 +167,7 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 	return cand
 }
 
-// drop marks a candidate for removal by the next call to rank. It ignores nil.
+// drop marks a candidate for removal by the next call to refreshChanged. It ignores nil.
 func (x *index) drop(cand *candidate) {
 	if cand != nil {
 		cand.stale, cand.service.changed = true, true
@@ -165,6 +175,8 @@ func (x *index) drop(cand *candidate) {
 	}
 }
 
+// getOrCreate returns the named service's candidates. A new service starts in the mode override.Auto, which means that
+// it has no manual list.
 func (x *index) getOrCreate(name string) *serviceCandidates {
 	svc := x.services[name]
 	if svc == nil {
@@ -231,7 +243,9 @@ func (svc *serviceCandidates) addManual(ep *override.Endpoint, in *Input, hist h
 	return cand
 }
 
-// rank ranks the candidates of the changed services again, and removes empty services.
+// refreshChanged brings the ranked list of each changed service up to date. That list is sorted by address, and where
+// several candidates have the same address, the one that should get the traffic comes first. refreshChanged also
+// removes empty services, and rebuilds x.sorted if a service was added or removed.
 func (x *index) rank() {
 	for name, svc := range x.services {
 		if !svc.changed {
