@@ -37,10 +37,10 @@ type candidate struct {
 
 	alive bool // Gossip reports the member as alive.
 	// A registrar, such as "rollcall run", registered the endpoint on behalf of another process.
-	onBehalf         bool
-	reportsUnhealthy bool // The member reports a health other than healthy.
-	evidenceIsFinal  bool // The endpoint is no longer probed, so evidence holds its last results.
-	stale            bool // The inputs have changed, and a new candidate replaces this one.
+	onBehalf          bool
+	reportsUnhealthy  bool // The member reports a health other than healthy.
+	usesFinalEvidence bool // The endpoint is no longer probed, so evidence holds its last results.
+	dropped           bool // The inputs have changed, and a new candidate replaces this one.
 
 	// The next three fields depend on the rest of the service. They are set by rank.
 	excluded   bool // An override keeps the endpoint out of service, or another candidate holds its address.
@@ -78,7 +78,7 @@ type serviceCandidates struct {
 	list        *override.Override
 	manual      []*candidate
 	pending     []*candidate      // New candidates that are not in ranked yet.
-	stale       []*candidate      // Outdated candidates that are still in ranked.
+	toRemove    []*candidate      // Outdated candidates that are still in ranked.
 	ranked      []rankedCandidate // Sorted by address. Within an address, the best candidate comes first.
 	rankedMode  override.Mode     // The value of mode when the candidates were last ranked.
 	numFailing  int               // Number of candidates whose proposal is an involuntary removal.
@@ -133,11 +133,11 @@ func (svc *serviceCandidates) refresh(overrides []override.Override, selected []
 		cand.ownOverride = svc.overrides.mergedFor(cand)
 		svc.updateCounts(cand, 1)
 	}
-	for _, cand := range svc.stale {
+	for _, cand := range svc.toRemove {
 		svc.updateCounts(cand, -1)
 	}
 	rankAll := overridesChanged || svc.mode != svc.rankedMode
-	if len(svc.pending)+len(svc.stale) <= maxIncrementalChanges {
+	if len(svc.pending)+len(svc.toRemove) <= maxIncrementalChanges {
 		svc.mergeIncrementally()
 	} else {
 		svc.mergeBySorting()
@@ -151,7 +151,7 @@ func (svc *serviceCandidates) refresh(overrides []override.Override, selected []
 	if rankAll {
 		svc.rank(0, len(svc.ranked))
 	}
-	svc.pending, svc.stale, svc.rankedMode = nil, nil, svc.mode
+	svc.pending, svc.toRemove, svc.rankedMode = nil, nil, svc.mode
 }
 
 // updateCounts adds cand to the service's counters if n is 1, and removes it if n is -1.
@@ -164,7 +164,7 @@ func (svc *serviceCandidates) updateCounts(cand *candidate, n int) {
 
 // mergeIncrementally removes the stale candidates from ranked and inserts the pending ones, one at a time.
 func (svc *serviceCandidates) mergeIncrementally() {
-	for _, cand := range svc.stale {
+	for _, cand := range svc.toRemove {
 		i, _ := svc.search(cand)
 		for svc.ranked[i].candidate != cand {
 			i++
@@ -189,7 +189,7 @@ func (c *serviceCandidates) search(cand *candidate) (int, bool) {
 // mergeBySorting has the same effect on the order as mergeIncrementally, but is faster when many candidates have
 // changed.
 func (c *serviceCandidates) mergeBySorting() {
-	c.ranked = slices.DeleteFunc(c.ranked, func(c rankedCandidate) bool { return c.candidate.stale })
+	c.ranked = slices.DeleteFunc(c.ranked, func(c rankedCandidate) bool { return c.candidate.dropped })
 	for _, cand := range c.pending {
 		c.ranked = append(c.ranked, rankedCandidate{candidate: cand})
 	}

@@ -48,7 +48,7 @@ func newIndex() index { return index{services: make(map[string]*serviceCandidate
 // update brings the candidates up to date with a new Input. The members must be sorted by ID.
 func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 	evidenceChanged := in.EvidenceRevision == 0 || in.EvidenceRevision != x.evidenceRevision
-	found := make([]*candidate, len(members))
+	candidates := make([]*candidate, len(members))
 	next := 0 // The position in x.members, which is merged with the new list.
 	for i, m := range members {
 		for next < len(x.members) && fleet.CompareIDs(x.members[next], m) < 0 {
@@ -56,20 +56,20 @@ func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 			next++
 		}
 		if next == len(x.members) || fleet.CompareIDs(x.members[next], m) > 0 {
-			found[i] = x.add(m, in, hist)
+			candidates[i] = x.add(m, in, hist)
 			continue
 		}
-		found[i] = x.memberCandidates[next]
-		if !found[i].isCurrent(m, x.members[next], in, evidenceChanged) {
+		candidates[i] = x.memberCandidates[next]
+		if !candidates[i].isCurrent(m, x.members[next], in, evidenceChanged) {
 			x.drop(x.memberCandidates[next])
-			found[i] = x.add(m, in, hist)
+			candidates[i] = x.add(m, in, hist)
 		}
 		next++
 	}
 	for _, gone := range x.memberCandidates[next:] {
 		x.drop(gone)
 	}
-	x.members, x.memberCandidates, x.evidenceRevision = members, found, in.EvidenceRevision
+	x.members, x.memberCandidates, x.evidenceRevision = members, candidates, in.EvidenceRevision
 	// The override store returns the same slice for as long as nothing has changed.
 	overridesChanged := len(in.Overrides) != len(x.overrides) ||
 		len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
@@ -80,7 +80,7 @@ func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 	if evidenceChanged {
 		x.updateManualEvidence(in, hist)
 	}
-	x.rank()
+	x.refreshChanged()
 }
 
 // updateOverrides stores the new overrides and marks the services that they change. The overrides must be sorted by
@@ -147,7 +147,7 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 // comparison, because evidenceOrFinal looks in both maps.
 func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged bool) bool {
 	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence ||
-		c.evidenceIsFinal && in.evidence(m, c.key) == c.evidence)
+		c.usesFinalEvidence && in.evidenceOrFinal(m, c.key) == c.evidence)
 }
 
 // add creates a candidate for a member. It returns nil if the member is not an upstream, or is quarantined because its
@@ -157,9 +157,9 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 		return nil
 	}
 	key := probe.KeyOf(m)
-	cand := memberCandidate(m, key, in.evidence(m, key))
+	cand := memberCandidate(m, key, in.evidenceOrFinal(m, key))
 	_, probed := in.Evidence[key]
-	cand.evidenceIsFinal = !probed && cand.evidence != (probe.Evidence{})
+	cand.usesFinalEvidence = !probed && cand.evidence != (probe.Evidence{})
 	cand.base.Since, cand.recoveredAt = hist.stateSince(m.ID, cand.base.State, cand.base.Since), hist.recoveries[key].at
 	cand.service = x.getOrCreate(m.Service)
 	cand.service.pending = append(cand.service.pending, cand)
@@ -170,8 +170,8 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 // drop marks a candidate for removal by the next call to refreshChanged. It ignores nil.
 func (x *index) drop(cand *candidate) {
 	if cand != nil {
-		cand.stale, cand.service.changed = true, true
-		cand.service.stale = append(cand.service.stale, cand)
+		cand.dropped, cand.service.changed = true, true
+		cand.service.toRemove = append(cand.service.toRemove, cand)
 	}
 }
 
@@ -246,7 +246,7 @@ func (svc *serviceCandidates) addManual(ep *override.Endpoint, in *Input, hist h
 // refreshChanged brings the ranked list of each changed service up to date. That list is sorted by address, and where
 // several candidates have the same address, the one that should get the traffic comes first. refreshChanged also
 // removes empty services, and rebuilds x.sorted if a service was added or removed.
-func (x *index) rank() {
+func (x *index) refreshChanged() {
 	for name, svc := range x.services {
 		if !svc.changed {
 			continue

@@ -64,8 +64,8 @@ type Input struct {
 	HolderRecords []override.Override
 }
 
-// evidence returns the probe results for a member's endpoint.
-func (in *Input) evidence(m *fleet.Member, key probe.Key) probe.Evidence {
+// evidenceOrFinal returns the probe results for a member's endpoint.
+func (in *Input) evidenceOrFinal(m *fleet.Member, key probe.Key) probe.Evidence {
 	e, probed := in.Evidence[key]
 	if !probed && m.Liveness != fleet.Alive {
 		return in.FinalEvidence[key]
