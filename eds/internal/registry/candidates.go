@@ -122,7 +122,7 @@ func (svc *serviceCandidates) reachability() (r reachability) {
 // more, the whole list is sorted again.
 const maxIncrementalChanges = 16
 
-// refresh removes the stale candidates from ranked, inserts the pending ones, and attaches the current overrides to
+// refresh removes the dropped candidates from ranked, inserts the pending ones, and attaches the current overrides to
 // each candidate.
 func (svc *serviceCandidates) refresh(overrides []override.Override, selected []selection) {
 	overridesChanged := svc.overrides.update(overrides)

@@ -40,6 +40,7 @@ func (r *Registry) AdoptPriorStates(states PriorStates) {
 		prior = make(PriorStates, len(states))
 	}
 	for id, state := range states {
+		// Served records what this server itself served before its restart, so the other server's value does not apply.
 		state.Served = prior[id].Served
 		prior[id] = state
 	}
@@ -50,6 +51,8 @@ func (r *Registry) AdoptPriorStates(states PriorStates) {
 // it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
 func (hist history) stateSince(id uuid.UUID, state string, firstSeenAt time.Time) time.Time {
 	prior, known := hist.prior[id]
+	// The prior time does not apply if it is missing, is for another state or is not earlier, or if the state was first
+	// seen after this server had settled.
 	if !known || prior.State != state || !prior.Since.Before(firstSeenAt) ||
 		!hist.settledAt.IsZero() && firstSeenAt.After(hist.settledAt) {
 		return firstSeenAt
@@ -85,6 +88,7 @@ func (r *Registry) pruneRecoveries() {
 		ep, _ := r.last.findEndpoint(rec.service, k)
 		return !ep.Addr.IsValid()
 	}
+	// The map must not be modified in place. Copy it only if there is at least one entry to delete.
 	for k, rec := range r.history.recoveries {
 		if gone(k, rec) {
 			r.history.recoveries = maps.Clone(r.history.recoveries)

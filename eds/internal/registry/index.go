@@ -47,6 +47,7 @@ func newIndex() index { return index{services: make(map[string]*serviceCandidate
 
 // update brings the candidates up to date with a new Input. The members must be sorted by ID.
 func (x *index) update(in *Input, members []*fleet.Member, hist history) {
+	// A revision of zero means "unknown", so any probe result may have changed.
 	evidenceChanged := in.EvidenceRevision == 0 || in.EvidenceRevision != x.evidenceRevision
 	candidates := make([]*candidate, len(members))
 	next := 0 // The position in x.members, which is merged with the new list.
@@ -160,6 +161,7 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 	cand := memberCandidate(m, key, in.evidenceOrFinal(m, key))
 	_, probed := in.Evidence[key]
 	cand.usesFinalEvidence = !probed && cand.evidence != (probe.Evidence{})
+	// Take both times from the history, which outlives candidates. base is the endpoint before overrides are applied.
 	cand.base.Since, cand.recoveredAt = hist.stateSince(m.ID, cand.base.State, cand.base.Since), hist.recoveries[key].at
 	cand.service = x.getOrCreate(m.Service)
 	cand.service.pending = append(cand.service.pending, cand)
@@ -199,6 +201,7 @@ func (x *index) updateManualLists(in *Input, hist history) {
 		svc := x.getOrCreate(o.Service)
 		same := svc.list != nil && svc.list.Since.Equal(o.Since) && slicediff.Same(prev[svc], o.Endpoints)
 		svc.mode, svc.list, svc.changed = o.Mode, new(*o), true
+		// svc.list keeps only the list's metadata. The endpoints stay in manualLists for comparison with the next Input.
 		svc.list.Endpoints, x.manualLists[svc] = nil, o.Endpoints
 		if same {
 			continue
