@@ -36,8 +36,10 @@ func newError(format string, args []any) *Error {
 // Unwrap returns the error created by fmt.Errorf.
 func (e *Error) Unwrap() error { return e.error }
 
-// Rename returns an error that wraps err, with option names replaced according to names. A replacement that starts with
-// "option " is one of the caller's own options, and can be renamed again. Rename returns nil if err is nil.
+// Rename returns an error that wraps err, with option names replaced according to names. It returns nil if err is nil.
+//
+// A library that wraps another library can map the inner options to its own, as in {"HTTP": "option Admin"}. A
+// replacement that starts with "option " remains a Name, so that the next caller can rename it again.
 func Rename(err error, names map[string]string) error {
 	optionErrors := findOptionErrors(err)
 	if len(optionErrors) == 0 {
@@ -67,6 +69,7 @@ func (e *Error) rename(names map[string]string) *Error {
 	return newError(e.format, args)
 }
 
+// nameOrText returns a Name if text starts with "option ", and otherwise text itself.
 func nameOf(text string) any {
 	if field, isOption := strings.CutPrefix(text, "option "); isOption {
 		return Name(field)
@@ -93,8 +96,8 @@ func findOptionErrors(err error) (all []*Error) {
 	return all
 }
 
-// Listen turns err, a failure to listen on addr, into an error that says what to do. The name is the Name or flag that
-// sets addr.
+// ListenError turns err, a failure to listen on addr, into an error that says what to do. The option argument
+// identifies the setting that addr came from: either a Name, or a flag as a string.
 func Listen(name any, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
