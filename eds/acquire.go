@@ -84,7 +84,7 @@ func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database
 func listen(name string, addr netip.AddrPort) (net.Listener, error) {
 	lis, err := net.Listen("tcp", addr.String())
 	if err != nil {
-		return nil, opterr.Listen(opterr.Name(name), addr, err)
+		return nil, opterr.ListenError(opterr.Name(name), addr, err)
 	}
 	return lis, nil
 }
@@ -98,7 +98,7 @@ func checkPortFree(name string, addr netip.AddrPort) error {
 	}
 	udp, err := net.ListenPacket("udp", addr.String())
 	if err != nil {
-		return errors.Join(opterr.Listen(opterr.Name(name), addr, err), lis.Close())
+		return errors.Join(opterr.ListenError(opterr.Name(name), addr, err), lis.Close())
 	}
 	return errors.Join(udp.Close(), lis.Close())
 }

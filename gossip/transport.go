@@ -76,7 +76,7 @@ func listen(ctx context.Context, bind netip.AddrPort, logger *log.Logger) (*sock
 			return s, nil
 		}
 	}
-	return nil, opterr.Listen(opterr.Name("Bind"), bind, err)
+	return nil, opterr.ListenError(opterr.Name("Bind"), bind, err)
 }
 
 func (s *socketTransport) bind(addr netip.AddrPort) (err error) {

@@ -254,7 +254,7 @@ func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
 func checkAddressFree(flag string, addr netip.AddrPort) error {
 	ln, err := net.Listen("tcp", addr.String())
 	if err != nil {
-		return opterr.Listen(flag, addr, err)
+		return opterr.ListenError(flag, addr, err)
 	}
 	return ln.Close()
 }

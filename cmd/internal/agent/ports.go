@@ -68,7 +68,7 @@ func (p Ports) open() (opened []openPort, err error) {
 			for _, p := range opened {
 				_ = p.Close()
 			}
-			return nil, opterr.Listen(port.name, port.at, err)
+			return nil, opterr.ListenError(port.name, port.at, err)
 		}
 		opened = append(opened, openPort{netutil.LimitListener(lis, maxPortConnections), port.paths})
 	}

@@ -44,7 +44,7 @@ func Run(ctx context.Context, opts Options) error {
 	var lc net.ListenConfig
 	ln, err := lc.Listen(ctx, "tcp", opts.Listen.String())
 	if err != nil {
-		return opterr.Listen(opterr.Name("Listen"), opts.Listen, err)
+		return opterr.ListenError(opterr.Name("Listen"), opts.Listen, err)
 	}
 	reg, err := upstream.Register(ctx, ln, opts.Service,
 		append(slices.Clone(opts.Pool), upstream.WithLogger(opts.Logger))...)

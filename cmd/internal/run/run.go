@@ -130,7 +130,7 @@ func (o *Options) checkAddressFree(ctx context.Context) error {
 		// The socket connected to itself, because the kernel chose the target port as the source port.
 		return nil
 	case localaddr.Has(o.Address.Addr()):
-		return opterr.Listen(opterr.Name("Address"), o.Address, syscall.EADDRINUSE)
+		return opterr.ListenError(opterr.Name("Address"), o.Address, syscall.EADDRINUSE)
 	default:
 		return o.checkPublished(ctx)
 	}

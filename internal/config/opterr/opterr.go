@@ -60,7 +60,7 @@ func (e *Error) rename(names map[string]string) *Error {
 		switch arg := arg.(type) {
 		case Name:
 			if name, ok := names[string(arg)]; ok {
-				args[i] = nameOf(name)
+				args[i] = nameOrText(name)
 			}
 		case error:
 			args[i] = Rename(arg, names)
@@ -70,7 +70,7 @@ func (e *Error) rename(names map[string]string) *Error {
 }
 
 // nameOrText returns a Name if text starts with "option ", and otherwise text itself.
-func nameOf(text string) any {
+func nameOrText(text string) any {
 	if field, isOption := strings.CutPrefix(text, "option "); isOption {
 		return Name(field)
 	}
@@ -98,24 +98,24 @@ func findOptionErrors(err error) (all []*Error) {
 
 // ListenError turns err, a failure to listen on addr, into an error that says what to do. The option argument
 // identifies the setting that addr came from: either a Name, or a flag as a string.
-func Listen(name any, addr netip.AddrPort, err error) error {
+func ListenError(option any, addr netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return hiddenCauseError{
 			newError("%s %s is in use by another process: stop that process, or choose another address",
-				[]any{name, addr}), err,
+				[]any{option, addr}), err,
 		}
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return hiddenCauseError{
-			newError("%s %s is not an address of this machine: choose one that it has", []any{name, addr}), err,
+			newError("%s %s is not an address of this machine: choose one that it has", []any{option, addr}), err,
 		}
 	case errors.Is(err, syscall.EACCES) && addr.Port() < 1024:
 		return hiddenCauseError{newError("%s %s needs permission to use ports below 1024: "+
 			"set AmbientCapabilities=CAP_NET_BIND_SERVICE in a systemd unit, "+
 			"pass --sysctl net.ipv4.ip_unprivileged_port_start=0 to a container, run as root, or choose another port",
-			[]any{name, addr}), err}
+			[]any{option, addr}), err}
 	default:
-		return Errorf("listen at %s %s: %w", name, addr, err)
+		return Errorf("listen at %s %s: %w", option, addr, err)
 	}
 }
 

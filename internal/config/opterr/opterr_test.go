@@ -36,14 +36,14 @@ func TestAnAddressThatCannotBeListenedAtComesWithAWayOut(t *testing.T) {
 			_ = ln.Close()
 			t.Fatalf("%s can be listened at", addr)
 		}
-		got := Listen("--http", netip.MustParseAddrPort(addr), err)
+		got := ListenError("--http", netip.MustParseAddrPort(addr), err)
 		if !strings.HasPrefix(got.Error(), want) || !errors.Is(got, err) {
 			t.Errorf("the error is %q, want %q", got, want)
 		}
 	}
 	for port, want := range map[uint16]string{443: "needs permission to use ports below 1024", 8080: "permission denied"} {
 		at := netip.AddrPortFrom(netip.IPv4Unspecified(), port)
-		if got := Listen("--http", at, syscall.EACCES); !errors.Is(got, syscall.EACCES) || !strings.Contains(got.Error(), want) {
+		if got := ListenError("--http", at, syscall.EACCES); !errors.Is(got, syscall.EACCES) || !strings.Contains(got.Error(), want) {
 			t.Errorf("at port %d the error is %q, want %q", port, got, want)
 		}
 	}
