@@ -39,7 +39,7 @@ func historyRow(withService bool, cells ...string) []string {
 	return append(cells[:1], cells[2:]...)
 }
 
-// describeExposure describes how long Envoys took to acknowledge the removal of an endpoint, which is how long they
+// describeRemovalDelay describes how long Envoys took to acknowledge the removal of an endpoint, which is how long they
 // could still send requests to it.
 func describeExposure(e *client.Exposure) string {
 	switch {
