@@ -67,7 +67,7 @@ func eventDetails(now time.Time, kind string, c client.Changed) []string {
 
 // describeCondition returns an endpoint's status, followed by its weight if it is up and by the reason otherwise.
 func describeCondition(h client.Host) string {
-	status, reason := Condition(h)
+	status, reason := DisplayStatus(h)
 	switch {
 	case status == statusUp:
 		return fmt.Sprintf("%s, weight %d", status, h.Tags.Weight)

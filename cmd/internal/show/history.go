@@ -18,14 +18,14 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 		subject, served, state := "("+c.Kind+")", "no", c.State
 		if c.Host.IsValid() {
 			subject = c.Host.String()
-			state, _ = Condition(client.Host{State: c.State, Served: c.Served, Cause: c.Cause})
+			state, _ = DisplayStatus(client.Host{State: c.State, Served: c.Served, Cause: c.Cause})
 		}
 		if c.Served {
 			served = "yes"
 		}
 		t.addRow(historyRow(withService, c.At.In(time.FixedZone(zone, offset)).Format(time.Stamp),
 			c.Service, subject, shortID(c.ID), state, served)...)
-		t.setNote(strings.Join(nonEmpty([]string{c.Cause, describeExposure(c.Exposure)}), "; "))
+		t.setNote(strings.Join(nonEmpty([]string{c.Cause, describeRemovalDelay(c.Exposure)}), "; "))
 	}
 	_, err := t.WriteTo(w)
 	return err
@@ -41,7 +41,7 @@ func historyRow(withService bool, cells ...string) []string {
 
 // describeRemovalDelay describes how long Envoys took to acknowledge the removal of an endpoint, which is how long they
 // could still send requests to it.
-func describeExposure(e *client.Exposure) string {
+func describeRemovalDelay(e *client.Exposure) string {
 	switch {
 	case e == nil || e.Clients == 0:
 		return ""

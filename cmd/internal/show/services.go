@@ -48,7 +48,7 @@ func serviceColour(s client.Service) colour {
 func serviceRemarks(now time.Time, s client.Service) string {
 	var text []string
 	if l := s.Last; l != nil {
-		status, detail := Condition(client.Host{State: l.State, Cause: l.Cause})
+		status, detail := DisplayStatus(client.Host{State: l.State, Cause: l.Cause})
 		switch {
 		case l.State == "left":
 			detail = fmt.Sprintf("left %s ago", age(now, l.Since))
@@ -163,7 +163,7 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 			// The hosts are sorted by address, so only the neighbours can have the same one.
 			sharesAddr := i > 0 && s.Hosts[i-1].Addr() == h.Addr() ||
 				i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
-			status, _ := Condition(h)
+			status, _ := DisplayStatus(h)
 			all = append(all, hostRow{name, h, status, statusSince(s, h, status), urgencyRank(status, sharesAddr)})
 		}
 		if remarks := serviceRemarks(now, s); remarks != "" || len(s.Hosts) == 0 {
@@ -236,7 +236,7 @@ func urgencyRank(status string, sharesAddr bool) int {
 // hostNote returns the note below an endpoint's row, or "" for a healthy member without an override.
 func hostNote(now time.Time, h client.Host) string {
 	o := h.Override
-	status, reason := Condition(h)
+	status, reason := DisplayStatus(h)
 	switch {
 	// An override without a state sets only a weight or tags, which the reason does not mention.
 	case o != nil && o.State == "" && status == statusUp:
@@ -335,7 +335,7 @@ func HostOverride(w io.Writer, now time.Time, d client.HostOverride) error {
 		text = Override(now, d.Override)
 	}
 	if e := d.Endpoint; e != nil {
-		status, _ := Condition(*e)
+		status, _ := DisplayStatus(*e)
 		served = status + ", not served"
 		if e.Served {
 			served = fmt.Sprintf("%s, served with weight %d", status, e.Tags.Weight)

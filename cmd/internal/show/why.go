@@ -15,7 +15,7 @@ import (
 // Why writes the output of rollcall why: the endpoint's status, the evidence from probes, gossip and clients, and the
 // rules that applied.
 func Why(w io.Writer, now time.Time, why client.Why) error {
-	status, reason := Condition(client.Host{
+	status, reason := DisplayStatus(client.Host{
 		State:  why.State,
 		Served: why.Served,
 		Cause:  why.Cause,

@@ -64,7 +64,7 @@ func (r *remoteFlags) completeEndpoint(maxEndpoints int) completionFunc {
 		}
 		var hosts []string
 		for _, h := range resp.Value.Hosts {
-			state, _ := show.Condition(h)
+			state, _ := show.DisplayStatus(h)
 			hosts = append(hosts, cobra.CompletionWithDesc(h.Addr().String(), state))
 			if h.ID != "" {
 				hosts = append(hosts, cobra.CompletionWithDesc(h.ID, h.Addr().String()+" "+state))
