@@ -15,6 +15,7 @@ func History(w io.Writer, now time.Time, changes []client.StateChange, withServi
 	zone, offset := now.Zone()
 	t := newTable(historyRow(withService, "AT ("+zone+")", "SERVICE", "ENDPOINT", "ID", "STATE", "SERVED")...)
 	for _, c := range changes {
+		// A change to a whole service or to a guard has no host, so the ENDPOINT column shows its kind instead.
 		subject, served, state := "("+c.Kind+")", "no", c.State
 		if c.Host.IsValid() {
 			subject = c.Host.String()
