@@ -34,15 +34,16 @@ type pendingChallenge struct {
 	answered latest.Signal
 }
 
-// Vouch verifies that m is really at its gossip address. It sends a random nonce there over UDP, up to four times
-// within 100 ms, and reports whether m echoed it within the profile's probe timeout (250 ms for LAN) and before ctx was
-// done. Only that address receives the nonce, so unlike the reply to a [Pool.Ping], the reply cannot be forged from
-// elsewhere.
+// Vouch verifies that m is really at its gossip address, so that the caller can vouch for it. It sends a random nonce
+// there over UDP, up to four times within 100 ms, and reports whether m echoed it before ctx was done and within the
+// probe timeout of the pool's timing profile (250 ms for LAN). Only that address receives the nonce, so unlike the
+// reply to a [Pool.Ping], the reply cannot be forged from elsewhere.
 func (p *Pool) Vouch(ctx context.Context, m *fleet.Member) bool {
 	return p.challenge(ctx, m, message.Challenge)
 }
 
-// challenge sends m a nonce in a message of the given kind, and reports whether m echoed it within the probe timeout.
+// challenge sends m a nonce, and reports whether m echoed it within the probe timeout. The kind is message.Challenge
+// for a plain challenge, or message.LinkOffer to ask whether m accepts a link.
 func (p *Pool) challenge(ctx context.Context, m *fleet.Member, kind message.Kind) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.probeTimeout)
 	defer cancel()
@@ -50,7 +51,8 @@ func (p *Pool) challenge(ctx context.Context, m *fleet.Member, kind message.Kind
 }
 
 // sendAndAwaitEcho sends m a message whose body is a new nonce followed by payload, up to four times within 100 ms. It
-// reports whether m echoed the nonce before ctx was done.
+// reports whether m echoed the nonce before ctx was done. Requests to a relay use it directly, because they have a
+// payload.
 func (p *Pool) sendAndAwaitEcho(ctx context.Context, m *fleet.Member, kind message.Kind, payload []byte) bool {
 	if !m.Gossip.IsValid() || p.ctx.Err() != nil {
 		return false

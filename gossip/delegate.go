@@ -51,8 +51,8 @@ func (d *delegate) NotifyMsg(b []byte) {
 	d.receive(b)
 }
 
-// GetBroadcasts implements memberlist.Delegate. rollcall does not use broadcasts, because memberlist's queue keeps one
-// that is larger than a packet forever and may lose any other.
+// GetBroadcasts implements memberlist.Delegate. rollcall does not use broadcasts, because memberlist's queue is
+// unreliable: a broadcast that is larger than a packet stays in the queue forever, and a smaller broadcast may be lost.
 func (*delegate) GetBroadcasts(int, int) [][]byte { return nil }
 
 // LocalState implements memberlist.Delegate.
