@@ -105,14 +105,14 @@ func (p *Pool) sendPacket(receiver *fleet.Member, msg message.Message) {
 
 // answerChallenge echoes a challenge's nonce. It replies only to known members, and only at their known gossip address.
 // That includes members that are considered dead, which may be on the other side of a partition that has just healed.
-func (p *Pool) answerChallenge(m message.Message, replyKind message.Kind) {
-	asker, ok := p.members.find(m.Sender)
-	if ok && asker.Liveness != fleet.Left && len(m.Body) == nonceSize {
+func (p *Pool) answerChallenge(msg message.Message, replyKind message.Kind) {
+	asker, ok := p.members.find(msg.Sender)
+	if ok && asker.Liveness != fleet.Left && len(msg.Body) == nonceSize {
 		p.sendPacket(asker, message.Message{
 			Kind:   replyKind,
-			Member: m.Sender,
+			Member: msg.Sender,
 			Sender: p.id,
-			Body:   m.Body,
+			Body:   msg.Body,
 		})
 	}
 }
@@ -135,13 +135,13 @@ func (c *pendingChallenges) remove(nonce [nonceSize]byte) {
 }
 
 // deliver wakes the challenge that a reply belongs to, provided it comes from the challenged member. It never blocks.
-func (c *pendingChallenges) deliver(m message.Message) {
-	if len(m.Body) != nonceSize {
+func (c *pendingChallenges) deliver(msg message.Message) {
+	if len(msg.Body) != nonceSize {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if pending, ok := c.byNonce[[nonceSize]byte(m.Body)]; ok && pending.member == m.Sender {
+	if pending, ok := c.byNonce[[nonceSize]byte(msg.Body)]; ok && pending.member == msg.Sender {
 		pending.answered.Set()
 	}
 }
