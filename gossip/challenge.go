@@ -70,7 +70,7 @@ func (p *Pool) sendAndAwaitEcho(ctx context.Context, m *fleet.Member, kind messa
 		}
 		p.sendPacket(m, message.Message{
 			Kind:   kind,
-			Member: m.ID,
+			Member: m.ID, // The recipient.
 			Sender: p.id,
 			Body:   append(nonce[:], payload...),
 		})
