@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// envoyFiles returns the xDS files that Envoys on this machine watch (see envoy.Followed), by file name. They contain
-// the addresses of the EDS servers and the certificates.
+// renderEnvoyFiles returns the contents of the xDS files that Envoys on this machine watch for changes, by file name.
+// They contain the addresses of the EDS servers and the certificates. The type envoy.Followed describes each file.
 func (d Dir) envoyFiles(s Settings) map[string][]byte {
 	type object = map[string]any
 	file := func(name string) object { return object{"filename": d.path(name)} }
@@ -44,8 +44,9 @@ func (d Dir) envoyFiles(s Settings) map[string][]byte {
 	return files
 }
 
-// EnvoyFiles returns the paths of the xDS files for Envoy to watch. ok is false unless ca, cert and key are the
-// certificate files in the directory of a joined machine.
+// EnvoyFilePaths returns the paths of the xDS files for Envoy to watch. Those files exist only on a machine that has
+// joined the fleet by invitation, in the directory that holds its credentials. The arguments are the paths of PEM
+// files, and ok reports whether they are the CA, certificate and key in such a directory.
 func EnvoyFiles(ca, cert, key string) (serversPath, certificatePath, caPath string, ok bool) {
 	dir := Dir(filepath.Dir(ca))
 	if ca != dir.path(caFile) || cert != dir.path(certFile) || key != dir.path(keyFile) || !dir.Joined() {
