@@ -365,7 +365,7 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 // watchMachineFiles applies when the TLS files are the ones that rollcall join wrote. It makes Envoy reload the
 // machine's certificates and list of EDS servers whenever they are renewed.
 func (b *bootstrapFlags) watchMachineFiles(fs *pflag.FlagSet) {
-	servers, certificate, ca, ok := joinclient.EnvoyFiles(b.opts.TLS.CA, b.opts.TLS.Cert, b.opts.TLS.Key)
+	servers, certificate, ca, ok := joinclient.EnvoyFilePaths(b.opts.TLS.CA, b.opts.TLS.Cert, b.opts.TLS.Key)
 	if !ok {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 
 // renderEnvoyFiles returns the contents of the xDS files that Envoys on this machine watch for changes, by file name.
 // They contain the addresses of the EDS servers and the certificates. The type envoy.Followed describes each file.
-func (d Dir) envoyFiles(s Settings) map[string][]byte {
+func (d Dir) renderEnvoyFiles(s Settings) map[string][]byte {
 	type object = map[string]any
 	file := func(name string) object { return object{"filename": d.path(name)} }
 	secret := func(name string) object {
@@ -47,9 +47,9 @@ func (d Dir) envoyFiles(s Settings) map[string][]byte {
 // EnvoyFilePaths returns the paths of the xDS files for Envoy to watch. Those files exist only on a machine that has
 // joined the fleet by invitation, in the directory that holds its credentials. The arguments are the paths of PEM
 // files, and ok reports whether they are the CA, certificate and key in such a directory.
-func EnvoyFiles(ca, cert, key string) (serversPath, certificatePath, caPath string, ok bool) {
-	dir := Dir(filepath.Dir(ca))
-	if ca != dir.path(caFile) || cert != dir.path(certFile) || key != dir.path(keyFile) || !dir.Joined() {
+func EnvoyFilePaths(caPEM, certPEM, keyPEM string) (serversXDS, certXDS, caXDS string, ok bool) {
+	dir := Dir(filepath.Dir(caPEM))
+	if caPEM != dir.path(caFile) || certPEM != dir.path(certFile) || keyPEM != dir.path(keyFile) || !dir.Joined() {
 		return "", "", "", false
 	}
 	return dir.path(envoyServersFile), dir.path(envoyCertFile), dir.path(envoyCAFile), true

@@ -189,7 +189,7 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 		}
 	}
 	settings := newSettings(response, previous, address, keysVersion)
-	files := d.envoyFiles(settings)
+	files := d.renderEnvoyFiles(settings)
 	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA),
 		joinLines(response.EDSPublic), response.Authority
 	for name, content := range files {
