@@ -27,15 +27,15 @@ const (
 	ParamSession = "session"
 )
 
-// An agent adds these tags to its endpoints, unless their labels already set them. Operators use them to find what runs
-// on a machine.
+// An agent adds these tags to each endpoint, unless the container's labels already set them. Operators use the tags to
+// find what runs on a machine.
 const (
 	TagMachine   = "machine"
 	TagContainer = "container"
 )
 
-// maxLine is the maximum length of a line, in bytes. A reply can list clients with requests in flight for each of a
-// hundred EDS servers.
+// maxLine is the maximum length of a line, in bytes. The longest lines are replies about a drain. A drain covers the
+// clients of all EDS servers, so one reply may list clients from as many as a hundred servers.
 const maxLine = 64 << 10
 
 // EDS servers probe an agent's endpoints rarely, because the agent already checks them often. The target is about one
@@ -47,7 +47,8 @@ const (
 )
 
 // ProbeInterval returns how often EDS servers probe each endpoint of an agent that has the given number of endpoints.
-// The interval changes by doubling, because every change is an update to all of the agent's endpoints.
+// The interval should change rarely, because each change updates all of the agent's endpoints. It therefore grows by
+// doubling.
 func ProbeInterval(endpoints int) time.Duration {
 	interval := minProbeInterval
 	for interval < time.Duration(endpoints)*intervalPerEndpoint && interval < maxProbeInterval {
@@ -59,7 +60,8 @@ func ProbeInterval(endpoints int) time.Duration {
 // State is the lifecycle state that an agent reports for an endpoint.
 type State string
 
-// The values of State. The health of a running endpoint is reported in its metadata.
+// The values of State. The health of a running endpoint is reported in its metadata. The strings here and the JSON keys
+// below are the wire format, which other versions rely on, so some of them differ from the Go names.
 const (
 	Running State = ""
 	// The process runs, but the agent knows nothing else about it yet. An existing registration is kept.
@@ -83,20 +85,22 @@ type Reply struct {
 	Instance string         `json:"instance,omitempty"`
 	Served   bool           `json:"served,omitempty"`
 	Cause    string         `json:"cause,omitempty"` // Why the endpoint is not served.
-	// Ended is set, together with Cause, if this instance (this run of the process) was told to drain. Only a new
-	// instance will be served again.
+	// Retired is set, together with Cause, if this instance (this run of the process) was told to drain. The process
+	// may still be running, but only a new instance will be served again.
 	Ended bool `json:"ended,omitempty"`
 	// Drained means that the drain has finished, as far as the server knows: no client reports a request in flight to
 	// the endpoint.
-	Drained bool   `json:"gone,omitempty"`
-	Behind  string `json:"behind,omitempty"` // Behind describes the clients that the drain is still waiting for.
+	Drained bool `json:"gone,omitempty"`
+	// WaitingFor describes the clients that the drain is still waiting for.
+	Behind string `json:"behind,omitempty"`
 
-	// Session is set in a reply that is not about an endpoint. It is a session number higher than the agent's current
-	// one, which can happen if the machine's clock was set back.
+	// Session is set in a reply that is not about an endpoint. The server sends it if it has already seen a higher
+	// ParamSession from this agent than the current one, which can happen if the machine's clock was set back. The
+	// agent must use a number above Session in its next request.
 	Session int64 `json:"session,omitempty"`
 
-	// Unsure is set together with Drained. It lists clients that may have unreported requests in flight. The agent can
-	// check, because their connections are visible on its machine.
+	// UnconfirmedClients is set together with Drained. It lists clients that may have unreported requests in flight.
+	// The agent can check, because their connections are visible on its machine.
 	Unsure []openconns.Clients `json:"unsure,omitempty"`
 }
 
