@@ -87,12 +87,12 @@ type Reply struct {
 	Cause    string         `json:"cause,omitempty"` // Why the endpoint is not served.
 	// Retired is set, together with Cause, if this instance (this run of the process) was told to drain. The process
 	// may still be running, but only a new instance will be served again.
-	Ended bool `json:"ended,omitempty"`
+	Retired bool `json:"ended,omitempty"`
 	// Drained means that the drain has finished, as far as the server knows: no client reports a request in flight to
 	// the endpoint.
 	Drained bool `json:"gone,omitempty"`
 	// WaitingFor describes the clients that the drain is still waiting for.
-	Behind string `json:"behind,omitempty"`
+	WaitingFor string `json:"behind,omitempty"`
 
 	// Session is set in a reply that is not about an endpoint. The server sends it if it has already seen a higher
 	// ParamSession from this agent than the current one, which can happen if the machine's clock was set back. The
@@ -101,7 +101,7 @@ type Reply struct {
 
 	// UnconfirmedClients is set together with Drained. It lists clients that may have unreported requests in flight.
 	// The agent can check, because their connections are visible on its machine.
-	Unsure []openconns.Clients `json:"unsure,omitempty"`
+	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
 }
 
 // Writer writes JSON lines. It is safe for concurrent use.

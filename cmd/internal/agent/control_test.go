@@ -129,7 +129,7 @@ func TestDrainEndsOnceNoClientHasARequest(t *testing.T) {
 	if got := tab.entry(); got != "leaves 1" {
 		t.Errorf("EDS servers get %q", got)
 	}
-	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Behind: "envoy-1"})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", WaitingFor: "envoy-1"})
 	if p := c.next(lines); p.Done || len(p.Blockers) != 1 || p.Blockers[0] != "shop: envoy-1" {
 		t.Errorf("while a client has a request: %+v", p)
 	}
@@ -221,7 +221,7 @@ func TestContainerThatRunsOnIsServedAgain(t *testing.T) {
 func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)
 	d := tab.startDrain(box)
-	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Drained: true, Unsure: []openconns.Clients{{Machines: "*"}}})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Drained: true, UnconfirmedClients: []openconns.Clients{{Machines: "*"}}})
 	list, _ := tab.drainingEndpoints(d)
 	if behind := d.blockers(list); len(behind) != 1 || !strings.Contains(behind[0], "--pid host") {
 		t.Errorf("without its process it waits for %q", behind)
@@ -234,7 +234,7 @@ func TestDrainWaitsForConnectionsWhereClientsDoNotReport(t *testing.T) {
 
 func TestContainerIsServedAgainAfterAnAgentThatEndedInADrain(t *testing.T) {
 	tab := newTestTable(t, t.Context(), io.Discard)
-	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Cause: "it has ended", Ended: true})
+	tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Cause: "it has ended", Retired: true})
 	if got := tab.entry(); got != " 1+1" {
 		t.Errorf("EDS servers get %q", got)
 	}

@@ -154,7 +154,7 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, ep := range t.endpoints {
-		if ep.Instance == d.instance && !(ep.drainStatus.Drained && len(ep.drainStatus.Unsure) == 0) {
+		if ep.Instance == d.instance && !(ep.drainStatus.Drained && len(ep.drainStatus.UnconfirmedClients) == 0) {
 			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus})
 		}
 	}
@@ -168,11 +168,11 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 // client has a request in flight.
 func (d *containerDrain) blockers(list []drainingEndpoint) (phrases []string) {
 	for _, e := range list {
-		reasons := []string{e.status.Behind}
+		reasons := []string{e.status.WaitingFor}
 		switch {
 		case e.status.Drained:
 			reasons = d.connectionBlockers(e)
-		case e.status.Behind == "":
+		case e.status.WaitingFor == "":
 			reasons = []string{"no EDS server has answered yet"}
 		}
 		for _, s := range reasons {
@@ -196,7 +196,7 @@ func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
 		}
 		d.openConns[addr] = openconns.NewForPublishedPort(addr, e.PID, inner)
 	}
-	return d.openConns[addr].WaitReasons(e.status.Unsure)
+	return d.openConns[addr].WaitReasons(e.status.UnconfirmedClients)
 }
 
 // undoDrainDelay is how long a drained container that keeps running stays out of service beyond its stop timeout.

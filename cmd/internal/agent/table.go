@@ -329,7 +329,7 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 		return
 	}
 	// A reply is either about the progress of a drain, or about whether the endpoint is in service.
-	if reply.Drained || reply.Behind != "" {
+	if reply.Drained || reply.WaitingFor != "" {
 		ep.drainStatus = reply
 	} else {
 		ep.served = reply.Served
@@ -338,13 +338,13 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 	switch {
 	case reply.Served:
 		log.Info("served")
-	case reply.Drained && len(reply.Unsure) > 0:
+	case reply.Drained && len(reply.UnconfirmedClients) > 0:
 		log.Info("no client reports requests in flight, but some clients do not report at all")
 	case reply.Drained:
 		log.Info("no client has requests in flight")
-	case reply.Behind != "":
-		log.Info("waiting for clients", "behind", reply.Behind)
-	case reply.Ended && !ep.draining: // A previous agent drained this instance, so register it as a new one.
+	case reply.WaitingFor != "":
+		log.Info("waiting for clients", "behind", reply.WaitingFor)
+	case reply.Retired && !ep.draining: // A previous agent drained this instance, so register it as a new one.
 		ep.generation++
 		t.changed.Set()
 	case reply.Cause != "":

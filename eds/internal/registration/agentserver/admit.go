@@ -103,7 +103,7 @@ func (a *agent) tryAdmit(cand *candidate) (retry bool) {
 			Addr:     cand.request.Member.Endpoint.Addr,
 			Instance: cand.request.Instance,
 			Cause:    cause,
-			Ended:    ended,
+			Retired:  ended,
 		})
 	}
 	return !ended

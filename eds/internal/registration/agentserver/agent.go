@@ -265,11 +265,11 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 			return
 		}
 		msg := agentproto.Reply{
-			Addr:     e.Addr,
-			Instance: e.Instance,
-			Drained:  drain.Drained,
-			Behind:   drain.Behind,
-			Unsure:   drain.Unsure,
+			Addr:               e.Addr,
+			Instance:           e.Instance,
+			Drained:            drain.Drained,
+			WaitingFor:         drain.Behind,
+			UnconfirmedClients: drain.Unsure,
 		}
 		if !reflect.DeepEqual(msg, last) {
 			a.reply(msg)

@@ -163,10 +163,10 @@ func TestAgentHearsHowFarClientsAreWithAnEndpointThatLeaves(t *testing.T) {
 		r.hears(agentproto.Reply{Instance: "a", Served: true})
 		r.hear(a, r.entry(agentproto.Draining, "a"))
 		r.clients(fleet.ReceiptPending, "envoy-1")
-		r.hears(agentproto.Reply{Instance: "a", Behind: "envoy-1"})
+		r.hears(agentproto.Reply{Instance: "a", WaitingFor: "envoy-1"})
 		unsure := fleet.MachinesOf([]netip.Addr{home})
 		r.clients(fleet.ReceiptGone, string(unsure))
-		r.hears(agentproto.Reply{Instance: "a", Drained: true, Unsure: []openconns.Clients{{Server: home, Machines: unsure}}})
+		r.hears(agentproto.Reply{Instance: "a", Drained: true, UnconfirmedClients: []openconns.Clients{{Server: home, Machines: unsure}}})
 		time.Sleep(time.Minute) // nothing is said twice
 		if got := r.registration().Liveness; got != fleet.Alive {
 			r.Errorf("while requests may be in flight it is %s", got)
@@ -193,7 +193,7 @@ func TestAnotherServerGoesOnWithAnEndpointThatLeaves(t *testing.T) {
 		defer end()
 		r.hear(second, r.entry(agentproto.Draining, "a"))
 		r.clients(fleet.ReceiptPending, "envoy-1")
-		r.hears(agentproto.Reply{Instance: "a", Behind: "envoy-1"})
+		r.hears(agentproto.Reply{Instance: "a", WaitingFor: "envoy-1"})
 		r.hear(second, agentproto.Entry{Addr: address, State: agentproto.Exited, Instance: "a"})
 		if got := r.registration().Liveness; got != fleet.Left {
 			r.Errorf("after the end of its process it is %s", got)
@@ -211,7 +211,7 @@ func TestEndpointThatLeftComesBackAsAnotherInstance(t *testing.T) {
 		a, end = r.agent() // which knows nothing of that
 		defer end()
 		r.hear(a, r.entry(agentproto.Running, "a"))
-		r.hears(agentproto.Reply{Instance: "a", Ended: true, Cause: regstore.ErrEnded.Error()})
+		r.hears(agentproto.Reply{Instance: "a", Retired: true, Cause: regstore.ErrEnded.Error()})
 		r.hear(a, r.entry(agentproto.Running, "a+1"))
 		r.hears(agentproto.Reply{Instance: "a+1", Served: true})
 	})
