@@ -67,8 +67,8 @@ func (c *container) hasHealthCheck() bool {
 	return c.State.Health.Status != "" && c.State.Health.Status != "none"
 }
 
-// notReadyReason returns why c should get no traffic, or "" if the engine knows no reason. The image's HEALTHCHECK only
-// applies if no label selects another check.
+// notReadyReason returns why c should get no traffic, or "" if the engine knows no reason. checkKind is the kind of
+// health check that c's labels select. The image's HEALTHCHECK only applies if that is HealthImage.
 func (c *container) notReadyReason(health string) string {
 	switch {
 	case c.State.Paused:
@@ -109,11 +109,12 @@ func signalNumber(signal string) int {
 	return int(unix.SignalNum("SIG" + name))
 }
 
-// stopMargin is how long a signalled container may outlive its stop timeout before it is assumed not to be stopping
-// after all. The margin exists because docker stop can be given a longer timeout than the configured one.
+// stopMargin is extra time for a container to exit after its stop timeout. A container that is still running after that
+// is assumed to have ignored the signal. The margin exists because docker stop can be given a longer timeout than the
+// configured one.
 const stopMargin = time.Minute
 
-// drainPeriod returns how long after a stop signal c is considered to be stopping.
+// stoppingPeriod returns how long after a stop signal c is considered to be stopping.
 func (c *container) drainPeriod() time.Duration { return c.stopTimeout() + stopMargin }
 
 // stopTimeout returns how long c has to exit after the stop signal before it is killed.
