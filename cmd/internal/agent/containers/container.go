@@ -69,13 +69,13 @@ func (c *container) hasHealthCheck() bool {
 
 // notReadyReason returns why c should get no traffic, or "" if the engine knows no reason. checkKind is the kind of
 // health check that c's labels select. The image's HEALTHCHECK only applies if that is HealthImage.
-func (c *container) notReadyReason(health string) string {
+func (c *container) notReadyReason(checkKind string) string {
 	switch {
 	case c.State.Paused:
 		return "it is paused"
 	case c.State.Status == "stopping": // Only Podman has this status.
 		return "it is stopping"
-	case health != HealthImage || c.State.Health.Status == "healthy":
+	case checkKind != HealthImage || c.State.Health.Status == "healthy":
 		return ""
 	case c.State.Health.Status == "starting":
 		return "the health check of its image has not passed yet"
@@ -115,7 +115,7 @@ func signalNumber(signal string) int {
 const stopMargin = time.Minute
 
 // stoppingPeriod returns how long after a stop signal c is considered to be stopping.
-func (c *container) drainPeriod() time.Duration { return c.stopTimeout() + stopMargin }
+func (c *container) stoppingPeriod() time.Duration { return c.stopTimeout() + stopMargin }
 
 // stopTimeout returns how long c has to exit after the stop signal before it is killed.
 func (c *container) stopTimeout() time.Duration {

@@ -83,7 +83,7 @@ func (t *containerTable) recordSignal(id string, signal int, sentAt, now time.Ti
 	if started, err := time.Parse(time.RFC3339Nano, r.State.StartedAt); err == nil && sentAt.Before(started) {
 		return // The signal was sent to a previous run of the container.
 	}
-	r.signal, r.stoppingUntil = signal, now.Add(r.drainPeriod())
+	r.signal, r.stoppingUntil = signal, now.Add(r.stoppingPeriod())
 }
 
 // recordExit records that the process of an instance has exited.
