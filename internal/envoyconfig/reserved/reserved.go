@@ -12,7 +12,8 @@ import (
 	"slices"
 )
 
-// Names lists the names that an operator has reserved. fleet.CheckService rejects the one name that is always reserved.
+// Names lists the names that an operator has reserved. The name xds_cluster is always reserved, and fleet.CheckService
+// rejects it.
 type Names []string
 
 // Err is wrapped by every error that Check returns.
