@@ -20,7 +20,8 @@ const (
 	challengeTimeout = time.Second                    // Connect timeout.
 )
 
-// DefaultChallenges is the default address at which certbot or lego responds to ACME challenges.
+// DefaultChallenges is the default value of HTTPS.Challenges: the address at which certbot or lego responds to ACME
+// challenges.
 const DefaultChallenges = "127.0.0.1:8402"
 
 // redirectListener returns the listener that redirects HTTP to HTTPS. It forwards ACME challenges instead, because a CA
@@ -50,8 +51,9 @@ func redirectRoute() *routev3.Route {
 	return route
 }
 
-// redirectRouteWithPort redirects requests whose Host header has a port, because those callers use Envoy's real ports.
-// Other callers use 80 and 443, which may be mapped to any ports.
+// redirectRouteWithPort redirects requests whose Host header includes a port to httpsPort, the port of the HTTPS
+// listener. Such a caller connects to Envoy's ports directly. A caller that gives no port uses 80 and 443, which may be
+// forwarded to any of Envoy's ports, so its redirect must not name a port.
 func redirectRouteWithPort(port uint32) *routev3.Route {
 	route := redirectRoute()
 	route.GetRedirect().PortRedirect = port
