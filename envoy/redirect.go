@@ -54,9 +54,9 @@ func redirectRoute() *routev3.Route {
 // redirectRouteWithPort redirects requests whose Host header includes a port to httpsPort, the port of the HTTPS
 // listener. Such a caller connects to Envoy's ports directly. A caller that gives no port uses 80 and 443, which may be
 // forwarded to any of Envoy's ports, so its redirect must not name a port.
-func redirectRouteWithPort(port uint32) *routev3.Route {
+func redirectRouteWithPort(httpsPort uint32) *routev3.Route {
 	route := redirectRoute()
-	route.GetRedirect().PortRedirect = port
+	route.GetRedirect().PortRedirect = httpsPort
 	route.Match.Headers = []*routev3.HeaderMatcher{authorityMatcher(regexMatcher(".*:[0-9]+"))}
 	return route
 }
