@@ -36,6 +36,7 @@ func (b *builder) redirectListener() *listenerv3.Listener {
 			challenge, redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
 		}}},
 	}}
+	// HTTPS.Redirect is the address on which to accept plain HTTP.
 	listener := b.Builder.Listener("http", dualStackAddress(b.HTTPS.Redirect), manager)
 	listener.ListenerFilters = b.proxyProtocolFilters()
 	return listener
