@@ -16,8 +16,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// SendUnauthorized sends the given number of registration requests from each of several loopback addresses. Every
-// request has a different invalid token, service, endpoint and instance. It returns an error if any request succeeds.
+// SendUnauthorized sends numRequests registration requests from each of numAddresses loopback addresses. Every request
+// has an invalid token, and no two requests share a token, service, endpoint or instance. It returns an error if any
+// request succeeds.
 func SendUnauthorized(ctx context.Context, server string, addresses, requests int) error {
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(16)
