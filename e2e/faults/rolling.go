@@ -99,9 +99,9 @@ func (ls Loads) CheckEnough(context.Context) error {
 // Stop stops the loads. It returns the number of requests, and an error for each request that failed.
 func (ls Loads) Stop() (sent int, failed []error) {
 	for _, l := range ls {
-		answers := l.Stop()
-		sent += len(answers)
-		for _, a := range answers.Failed() {
+		responses := l.Stop()
+		sent += len(responses)
+		for _, a := range responses.Failed() {
 			failed = append(failed, fmt.Errorf("sent at %s: %w", a.Sent.Format("15:04:05.000"), a.Failure()))
 		}
 	}

@@ -19,28 +19,28 @@ import (
 // SendUnauthorized sends numRequests registration requests from each of numAddresses loopback addresses. Every request
 // has an invalid token, and no two requests share a token, service, endpoint or instance. It returns an error if any
 // request succeeds.
-func SendUnauthorized(ctx context.Context, server string, addresses, requests int) error {
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(16)
+func SendUnauthorized(ctx context.Context, server string, numAddresses, numRequests int) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(16)
 	var n atomic.Int64
-	for i := range addresses {
-		all.Go(func() error {
+	for i := range numAddresses {
+		group.Go(func() error {
 			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 9, byte(1+i))}}
 			conn, err := dialer.DialContext(ctx, "tcp", server)
 			if err != nil {
 				return err
 			}
 			defer conn.Close()
-			answers := bufio.NewReader(conn)
-			for left := requests; left > 0; left -= pipelineDepth {
-				if err := sendUnauthorizedBatch(conn, answers, server, &n, min(left, pipelineDepth)); err != nil {
+			responses := bufio.NewReader(conn)
+			for left := numRequests; left > 0; left -= pipelineDepth {
+				if err := sendUnauthorizedBatch(conn, responses, server, &n, min(left, pipelineDepth)); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}
-	return all.Wait()
+	return group.Wait()
 }
 
 // pipelineDepth is how many requests are sent before the first response is read.
@@ -49,13 +49,13 @@ const pipelineDepth = 50
 // sendUnauthorizedBatch pipelines the given number of requests on conn and then reads the responses.
 func sendUnauthorizedBatch(
 	conn net.Conn,
-	answers *bufio.Reader,
+	responses *bufio.Reader,
 	server string,
 	counter *atomic.Int64,
-	requests int,
+	numRequests int,
 ) error {
 	var text strings.Builder
-	for range requests {
+	for range numRequests {
 		n := counter.Add(1)
 		body := fmt.Sprintf(`{"instance":"instance-%d"}`, n)
 		fmt.Fprintf(&text, "PUT /register/service-%d/10.%d.%d.%d:9000 HTTP/1.1\r\nHost: %s\r\nAuthorization: "+
@@ -65,8 +65,8 @@ func sendUnauthorizedBatch(
 	if _, err := io.WriteString(conn, text.String()); err != nil {
 		return err
 	}
-	for range requests {
-		resp, err := http.ReadResponse(answers, nil)
+	for range numRequests {
+		resp, err := http.ReadResponse(responses, nil)
 		if err != nil {
 			return err
 		}
