@@ -22,7 +22,7 @@ type Options struct {
 	Log      io.Writer
 }
 
-// Caller is a running gRPC application with one channel. It reads a number of calls from stdin, makes them, and prints
+// Caller is a running gRPC application with one channel. It reads a count from stdin, makes that many calls, and prints
 // the results.
 type Caller struct {
 	program *exec.Cmd
@@ -71,8 +71,8 @@ func (c *Caller) StartCalls(n int) error {
 	return err
 }
 
-// ReadResults waits for the calls to finish. It returns the number of successful calls by backend address, and the
-// number of failed calls by status code.
+// ReadResults waits for the calls to finish and returns their counts in one map. A successful call is counted under its
+// backend's address, and a failed call under its status code.
 func (c *Caller) ReadResults() (seen map[string]int, err error) {
 	line, err := c.out.ReadBytes('\n')
 	if err == nil {
