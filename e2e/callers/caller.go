@@ -73,12 +73,12 @@ func (c *Caller) StartCalls(n int) error {
 
 // ReadResults waits for the calls to finish and returns their counts in one map. A successful call is counted under its
 // backend's address, and a failed call under its status code.
-func (c *Caller) ReadResults() (seen map[string]int, err error) {
+func (c *Caller) ReadResults() (counts map[string]int, err error) {
 	line, err := c.out.ReadBytes('\n')
 	if err == nil {
-		err = json.Unmarshal(line, &seen)
+		err = json.Unmarshal(line, &counts)
 	}
-	return seen, err
+	return counts, err
 }
 
 // Calls makes n sequential calls and returns their results, as ReadResults does.
