@@ -25,10 +25,12 @@ import (
 // by UUID and another by address.
 type hostRef struct {
 	// The key of the override for the identifier in the request.
-	key      override.Key
-	known    bool              // Whether a member or a manual list provides the endpoint.
-	endpoint registry.Endpoint // Zero unless the service currently lists the endpoint.
-	aliases  []override.Key    // Keys for the same endpoint by its other identifiers.
+	key override.Key
+	// Whether the endpoint exists: it belongs to a member that has not left, or is on a manual list.
+	known bool
+	// The endpoint's entry in the current Snapshot. Zero if there is none, which is possible even if known is true.
+	endpoint registry.Endpoint
+	aliases  []override.Key // Keys for the same endpoint by its other identifiers.
 }
 
 // hostFromPath resolves the endpoint in the request path. A UUID must belong to a known process or have an override. An
@@ -131,7 +133,8 @@ func (a *apiHandler) getHost(w http.ResponseWriter, r *http.Request) error {
 	return a.writeHost(w, r, nil)
 }
 
-// writeHost responds with the current state of the endpoint in the request path.
+// respondWithHost responds with the current state of the endpoint in the request path. ackResult says whether xDS
+// clients acknowledged the change that the request made. It is nil if the request did not wait for them.
 func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *client.Waited) error {
 	ref, err := a.hostFromPath(r)
 	if err != nil {
@@ -150,6 +153,8 @@ func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *cl
 	return writeJSON(w, http.StatusOK, waitedResponse[client.HostOverride]{v, acked})
 }
 
+// patchHost applies a JSON merge patch to an endpoint's override. It then waits until this server's Snapshot shows the
+// change and, if the request asks for it, until the xDS clients have acknowledged the change.
 func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 	ref, err := a.hostFromPath(r)
 	if err != nil {
@@ -186,7 +191,7 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 }
 
 // putOverride stores o, replacing any override with the same key, and waits until the registry has applied it. match
-// checks the request's If-Match and If-None-Match headers against the current ETags.
+// checks the request's If-Match and If-None-Match headers against the current ETags of the service and the override.
 func (a *apiHandler) putOverride(
 	r *http.Request,
 	o override.Override,
@@ -241,8 +246,8 @@ func (a *apiHandler) patchOverrides(
 	return all, revision, nil
 }
 
-// releaseHost revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the identifier in
-// the path.
+// revokeHostOverrides revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the
+// identifier in the path.
 func (a *apiHandler) releaseHost(w http.ResponseWriter, r *http.Request) error {
 	ref, err := a.hostFromPath(r)
 	if err != nil {
