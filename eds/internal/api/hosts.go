@@ -130,12 +130,12 @@ func (a *apiHandler) getHost(w http.ResponseWriter, r *http.Request) error {
 	if _, overridden := a.Overrides.Get(ref.key.ID()); !ref.known && !overridden {
 		return problemf(http.StatusNotFound, "%s does not exist and has no override", ref.key.Name())
 	}
-	return a.writeHost(w, r, nil)
+	return a.respondWithHost(w, r, nil)
 }
 
 // respondWithHost responds with the current state of the endpoint in the request path. ackResult says whether xDS
 // clients acknowledged the change that the request made. It is nil if the request did not wait for them.
-func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *client.Waited) error {
+func (a *apiHandler) respondWithHost(w http.ResponseWriter, r *http.Request, ackResult *client.Waited) error {
 	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func (a *apiHandler) writeHost(w http.ResponseWriter, r *http.Request, acked *cl
 		v.Endpoint = new(a.viewHost(s, &ref.endpoint, a.collectAcks(r.Context(), s.Name)[s.Name]))
 	}
 	setETag(w, tag)
-	return writeJSON(w, http.StatusOK, waitedResponse[client.HostOverride]{v, acked})
+	return writeJSON(w, http.StatusOK, waitedResponse[client.HostOverride]{v, ackResult})
 }
 
 // patchHost applies a JSON merge patch to an endpoint's override. It then waits until this server's Snapshot shows the
@@ -182,7 +182,7 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	return a.writeHost(w, r, a.waitAcked(w, r, opts, committedWrite{
+	return a.respondWithHost(w, r, a.waitAcked(w, r, opts, committedWrite{
 		keys:    keys,
 		written: written,
 		before:  before,
@@ -248,7 +248,7 @@ func (a *apiHandler) patchOverrides(
 
 // revokeHostOverrides revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the
 // identifier in the path.
-func (a *apiHandler) releaseHost(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) revokeHostOverrides(w http.ResponseWriter, r *http.Request) error {
 	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
