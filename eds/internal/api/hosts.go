@@ -100,7 +100,7 @@ func (a *apiHandler) resolveProcess(
 		ref.aliases = []override.Key{{Service: k.Service, Endpoint: ref.endpoint.Addr.String()}}
 	}
 	if _, overridden := a.Overrides.Get(k.ID()); !ref.known && !overridden {
-		if !snap.Settled {
+		if !snap.Settled { // This server is still discovering the gossip pool's members after its start.
 			return ref, problemf(http.StatusServiceUnavailable,
 				"gossip has not settled, so it is unknown whether %s exists: try again", k.Name())
 		}
@@ -145,7 +145,7 @@ func (a *apiHandler) respondWithHost(w http.ResponseWriter, r *http.Request, ack
 		v.Override, tag = new(viewOverride(o)), o.ETag()
 	}
 	s, _ := a.Registry.Snapshot().Find(ref.key.Service)
-	v.Served, v.Of = s.Count()
+	v.Served, v.Of = s.Count() // As in "3 of 5 endpoints are served".
 	if ref.endpoint.Addr.IsValid() {
 		v.Endpoint = new(a.viewHost(s, &ref.endpoint, a.collectAcks(r.Context(), s.Name)[s.Name]))
 	}
@@ -160,6 +160,7 @@ func (a *apiHandler) patchHost(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	// The query cannot set an expiry here, so the current time is not needed.
 	opts, err := readWriteOptions(r, time.Time{}, alsoParameter)
 	if err != nil {
 		return err
@@ -196,7 +197,7 @@ func (a *apiHandler) putOverride(
 	r *http.Request,
 	o override.Override,
 	opts writeOptions,
-	match func(service, overrideTag string) bool,
+	match func(serviceTag, overrideTag string) bool,
 ) ([]override.Override, error) {
 	written, revision, err := a.commitEdits(r, opts, override.Edit{
 		Key:     o.Key,
@@ -219,7 +220,7 @@ func (a *apiHandler) patchOverrides(
 	r *http.Request,
 	p mergePatch,
 	opts writeOptions,
-	match func(service, overrideTag string) bool,
+	match func(serviceTag, overrideTag string) bool,
 	keys ...override.Key,
 ) ([]override.Override, uint64, error) {
 	edits := make([]override.Edit, len(keys))
@@ -253,6 +254,7 @@ func (a *apiHandler) revokeHostOverrides(w http.ResponseWriter, r *http.Request)
 	if err != nil {
 		return err
 	}
+	// Accept the query parameters "reason" and "also". Neither sets an expiry, so the current time is not needed.
 	opts, err := readWriteOptions(r, time.Time{}, "reason", alsoParameter)
 	if err != nil {
 		return err
