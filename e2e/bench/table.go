@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// result holds the measurements of a row. There is at least one.
+// result holds the measurements of one benchmark, which is one row of the table. It has at least one measurement.
 type result struct {
 	row
 	took []time.Duration
@@ -27,7 +27,7 @@ func printTable(w io.Writer, results []result) error {
 	return t.Flush()
 }
 
-// percentile returns the smallest value that is at least as large as p percent of the sorted values.
+// percentile returns the p-th percentile of the sorted values, using the nearest-rank method.
 func percentile(sorted []time.Duration, p int) time.Duration {
 	return sorted[(len(sorted)*p+99)/100-1]
 }
