@@ -38,13 +38,15 @@ func (w *rawWriter) serve(ctx context.Context, lis net.Listener) error {
 	}
 }
 
-// load uses size.Endpoints as the number of bytes to write.
+// load sets the number of bytes to write per change. A rawWriter has no endpoints, so size.Endpoints carries that
+// number, and size.Services is ignored.
 func (w *rawWriter) load(size dataSize) error {
 	w.size = size.Endpoints
 	return nil
 }
 
-// change writes to all clients, with one goroutine per client as in a real server.
+// change writes to all clients, with one goroutine per client as in a real server. It returns the time just before the
+// first write. It ignores its arguments, the service and the mark, because the bytes have no meaning.
 func (w *rawWriter) change(int, int) (time.Time, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
