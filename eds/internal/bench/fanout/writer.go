@@ -64,10 +64,11 @@ func (b *bench) measureRawWrites(clients, size, trials int) (latencies []time.Du
 		return nil, err
 	}
 	defer c.stop()
-	if _, err := c.send(command{Do: doLoad, Load: dataSize{1, size}}); err != nil {
+	if _, err := c.send(command{Do: doLoad, Load: dataSize{Services: 1, Endpoints: size}}); err != nil {
 		return nil, err
 	}
 	conns := make([]net.Conn, clients)
+	// hello is the server process's first reply. Its GRPC field holds the listening address, even for plain TCP.
 	for i := range conns {
 		if conns[i], err = net.Dial("tcp", c.hello.GRPC); err != nil {
 			return nil, err
