@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// onResponseStarted records that a response's status line has arrived. That shows that the host is up, and the body may
-// take until the probe's deadline.
+// onResponseStarted handles an HTTP response whose status line has arrived, but whose body has not. The status line
+// proves that the host is up, so the watcher stops suspecting it. The body is allowed to take until the probe's
+// deadline.
 func (w *watcher) onResponseStarted(e event) {
 	if !e.source.pending {
 		return
@@ -26,7 +27,8 @@ func (w *watcher) acceptPartialResponse() bool {
 	pc := w.conns[i]
 	w.onResponse(*pc.partial)
 	if pc.mode.isPersistent() {
-		w.onBroken(pc) // The rest of the body would delay the next response.
+		// Close and reopen the connection, because the rest of the body would delay the next response.
+		w.onBroken(pc)
 	}
 	return true
 }
