@@ -142,7 +142,7 @@ const (
 // with a full backlog does the same. By now the member has had time to answer the inquiry's challenge, a UDP message
 // that only its process can answer. If it did, the refusal came from the network and not from the member.
 func (w *watcher) onPortTimeout(q *inquiry) {
-	w.endInquiry()
+	w.cancelInquiry()
 	w.probed = true
 	if !w.detector.down {
 		w.lastTimeoutAt = time.Now()

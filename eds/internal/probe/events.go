@@ -37,9 +37,9 @@ func (w *watcher) handle(e event) {
 		w.onResponse(e)
 	case eventClosed:
 		w.detector.onPeerClosed(e.source.pending)
-		w.onBroken(e.source)
+		w.replaceConn(e.source)
 	case eventBroken:
-		w.onBroken(e.source)
+		w.replaceConn(e.source)
 	case eventRefused:
 		w.onRefused(e.source)
 	case eventNoStream:
@@ -109,7 +109,7 @@ func (w *watcher) recordLatency(now time.Time) {
 
 // noteResponse records that a response has arrived, and reports whether a probe was waiting for it.
 func (w *watcher) noteResponse(now time.Time, outcome string) (waited bool) {
-	w.endInquiry()
+	w.cancelInquiry()
 	waited = w.waiting
 	w.probed, w.lastAnswer.At, w.loop.lastResponseAt = true, now, now
 	w.endWait()
@@ -142,9 +142,9 @@ func (w *watcher) recordResult(good bool, id uuid.UUID) {
 	}
 }
 
-// onBroken replaces a broken connection. A server may close idle connections at any time, so only the result of
+// replaceConn replaces a broken connection. A server may close idle connections at any time, so only the result of
 // reconnecting counts. However, closing a new connection instead of responding is a failed check.
-func (w *watcher) onBroken(pc *probeConn) {
+func (w *watcher) replaceConn(pc *probeConn) {
 	w.dropConn(pc)
 	// A heartbeat is a cheap request between two health checks. The server may not tolerate it, so pause them.
 	if pc.isHeartbeat {
@@ -185,11 +185,11 @@ func (w *watcher) onWitnessResult(e event) {
 	q := w.inquiry
 	switch {
 	case e.result == resultNoAnswer && w.loop.pauses.pausedSince(q.since):
-		w.endInquiry()
+		w.cancelInquiry()
 	case e.kind == eventPingResult && e.result == resultUnknown:
-		w.endInquiry() // Gossip is asked again after the next timeout.
+		w.cancelInquiry() // Gossip is asked again after the next timeout.
 	case e.kind == eventPingResult:
-		w.endInquiry()
+		w.cancelInquiry()
 		if e.result != resultServing || !w.continueWithoutWrapper() {
 			w.detector.onPingResult(e.result)
 		}
@@ -235,6 +235,6 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	cannotDial := e.witness == witnessTCP && e.result == resultUnknown
 	if cannotDial || v == Refused || v == Contradicted ||
 		v == Dead && (q.results.challenge != resultUnknown || q.results.tcp == resultNoWitness) {
-		w.endInquiry()
+		w.cancelInquiry()
 	}
 }

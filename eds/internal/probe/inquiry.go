@@ -59,7 +59,7 @@ type inquiry struct {
 
 // startInquiry cancels the current inquiry, if any, and starts a new one.
 func (w *watcher) startInquiry(kind eventKind) {
-	w.endInquiry()
+	w.cancelInquiry()
 	ctx, cancel := context.WithCancel(w.loop.ctx)
 	w.inquiry = &inquiry{
 		ctx:    ctx,
@@ -83,8 +83,8 @@ func (w *watcher) askWitness(who witness, ask func(context.Context) witnessResul
 	})
 }
 
-// endInquiry cancels the inquiry. Results that arrive later are ignored.
-func (w *watcher) endInquiry() {
+// cancelInquiry cancels the inquiry. Results that arrive later are ignored.
+func (w *watcher) cancelInquiry() {
 	if w.inquiry != nil {
 		w.inquiry.cancel()
 		w.inquiry = nil

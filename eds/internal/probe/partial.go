@@ -13,7 +13,7 @@ func (w *watcher) onResponseStarted(e event) {
 		return
 	}
 	e.source.partial = &e
-	w.endInquiry()
+	w.cancelInquiry()
 	w.silence, w.loop.lastResponseAt = silence{}, time.Now()
 }
 
@@ -28,7 +28,7 @@ func (w *watcher) acceptPartialResponse() bool {
 	w.onResponse(*pc.partial)
 	if pc.mode.isPersistent() {
 		// Close and reopen the connection, because the rest of the body would delay the next response.
-		w.onBroken(pc)
+		w.replaceConn(pc)
 	}
 	return true
 }

@@ -119,7 +119,7 @@ func (w *watcher) kernelResponds(ctx context.Context, t Target) bool {
 // may have a common cause, and timeouts decide.
 func (w *watcher) onHostResult(result witnessResult) {
 	since, overlaps := w.inquiry.since, w.silence.since.Before(w.loop.vanishedAt)
-	w.endInquiry()
+	w.cancelInquiry()
 	switch {
 	case result == resultAnswered || w.detector.down || overlaps || !w.othersAreHealthy(): // Leave the verdict to the timeouts.
 		// The silence may not be the host's fault: others are overdue too, this process was short of CPU time, or no

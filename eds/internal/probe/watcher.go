@@ -102,7 +102,7 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 // stop closes all connections and cancels the inquiry. Later results are ignored.
 func (w *watcher) stop() {
 	w.dropAllConns()
-	w.endInquiry()
+	w.cancelInquiry()
 	w.loop.timeouts.update(w.timeoutStatus, timeoutStatus{})
 }
 
@@ -239,7 +239,7 @@ func (w *watcher) sendCheck(pc *probeConn) {
 func (w *watcher) sendRequest(pc *probeConn, request []byte, isHeartbeat bool) {
 	pc.isHeartbeat = isHeartbeat
 	if err := pc.writeRequest(request); err != nil {
-		w.onBroken(pc)
+		w.replaceConn(pc)
 	}
 }
 
