@@ -9,11 +9,13 @@ import (
 // proves that the host is up, so the watcher stops suspecting it. The body is allowed to take until the probe's
 // deadline.
 func (w *watcher) onResponseStarted(e event) {
-	if !e.source.pending {
+	if !e.source.pending { // No probe is waiting for a response on the connection that e came from.
 		return
 	}
-	e.source.partial = &e
+	e.source.partial = &e // Kept for acceptPartialResponse.
+	// An inquiry cross-checks a failed or overdue probe with other sources, which is no longer necessary.
 	w.cancelInquiry()
+	// End this endpoint's period without a response, and tell the event loop, which all watchers share, that one came.
 	w.silence, w.loop.lastResponseAt = silence{}, time.Now()
 }
 
