@@ -43,11 +43,16 @@ func startErrorCode(err error) int {
 }
 
 // program is a running child process, the leader of its own process group.
+//
+// The program may start processes of its own. One that outlives its parent is an orphan. On Linux, rollcall run becomes
+// the parent of such orphans, because it is either a subreaper (see subprocess.Adopt) or process 1 of a container.
 type program struct {
-	cmd     *exec.Cmd
-	ended   chan exitStatus // Receives the exit status. Its capacity is one.
-	orphans []int           // Orphans that this process had already adopted before the program started.
-	nested  *nestedRegistrations
+	cmd   *exec.Cmd
+	ended chan exitStatus // Receives the exit status. Its capacity is one.
+	// The PIDs of the orphans that existed before the program started, and so are not the program's.
+	orphans []int
+	// The `rollcall register` commands that the program has started, for example for a second port. May be nil.
+	nested *nestedRegistrations
 }
 
 // envPrefix starts the name of every rollcall environment variable.
@@ -59,9 +64,12 @@ func withoutRollcallEnv(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, envPrefix) })
 }
 
-// environment returns the environment for the program and its exec checks. It is this process's environment, with
-// rollcall's settings replaced by the program's identity in the fleet. Variables that correspond to flags are
-// duplicated with a RUN_ prefix, so that a nested rollcall command can tell them apart from settings made by the user.
+// environment returns the environment for the program and for health checks that run a command. It is this process's
+// environment, with rollcall's settings replaced by the program's identity in the fleet.
+//
+// If the program runs another rollcall command, that command would mistake ROLLCALL_SERVICE and ROLLCALL_ADDRESS for
+// its own flags. So each has a copy, such as ROLLCALL_RUN_SERVICE, and rollcall ignores a variable that equals its
+// copy.
 func (e *Endpoint) environment() []string {
 	env := append(withoutRollcallEnv(os.Environ()), envPrefix+"ID="+e.id.String())
 	for _, v := range []string{"SERVICE=" + e.Service.Name, "ADDRESS=" + e.Address.String()} {
@@ -144,13 +152,15 @@ func (p *program) signalGroup(s syscall.Signal) bool {
 	return !errors.Is(syscall.Kill(-p.pid(), s), syscall.ESRCH)
 }
 
-// orphanExitTimeout is how long the program's children, such as the reader of a pipe, may take to exit after it does.
+// orphanExitTimeout is how long the program's orphans may take to exit after the program does. For example, if the
+// program pipes its output to a logger, the logger exits a moment later.
 const orphanExitTimeout = time.Second
 
-// leftoverPID returns a process that the program left running when it exited, or 0 if there is none. It waits up to
-// orphanExitTimeout for such processes to exit.
+// survivingOrphanPID returns the PID of an orphan that the program left running when it exited, or 0 if there is none.
+// It waits up to orphanExitTimeout for the orphans to exit. A survivor suggests that the program has daemonized, and
+// the error message tells the user which process to stop.
 func (p *program) leftoverPID() (pid int) {
-	// A nested rollcall register is not a server, and stopGroup will stop it.
+	// Ignore earlier orphans, and `rollcall register` commands, which are not daemons and which stopGroup will stop.
 	known := func(pid int) bool { return slices.Contains(p.orphans, pid) || p.nested.hasPID(pid) }
 	for end := time.Now().Add(orphanExitTimeout); ; time.Sleep(exitPollInterval) {
 		orphans := slices.DeleteFunc(subprocess.Orphans(), known)
@@ -163,11 +173,11 @@ func (p *program) leftoverPID() (pid int) {
 	}
 }
 
-// exitPollInterval is how often to check whether leftover processes have exited.
+// exitPollInterval is how often to check whether the program's orphans have exited.
 const exitPollInterval = 10 * time.Millisecond
 
-// stopGroup stops the processes that remain in the program's group after it has exited, such as the children of a shell
-// or of a crashed main process. They may still be listening on the port.
+// stopGroup stops the orphans in the program's process group after the program has exited, such as the children of a
+// shell or of a crashed main process. They may still be listening on the port.
 func (p *program) stopGroup(timeout time.Duration) {
 	if !p.signalGroup(syscall.SIGTERM) {
 		return
