@@ -173,7 +173,7 @@ const daemonizeWindow = time.Second
 func (a *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
 	exitedEarly := a.healthyFor() < daemonizeWindow
 	return a.phase == phaseServing && status.code == 0 &&
-		a.leftoverPID() != 0 && (exitedEarly || a.checkAddressFree(ctx) != nil)
+		a.survivingOrphanPID() != 0 && (exitedEarly || a.checkAddressFree(ctx) != nil)
 }
 
 // daemonizedError tells the user to run the program in the foreground. It mentions any leftover process, because that
@@ -181,7 +181,7 @@ func (a *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
 func (a *attempt) daemonizedError() error {
 	err := errors.New(
 		`the program went to the background, where rollcall run cannot supervise it: run it in the foreground, as with nginx -g "daemon off;"`)
-	if pid := a.leftoverPID(); pid != 0 {
+	if pid := a.survivingOrphanPID(); pid != 0 {
 		err = fmt.Errorf("%w; process %d still runs: stop it first", err, pid)
 	}
 	return err

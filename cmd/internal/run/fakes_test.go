@@ -116,7 +116,7 @@ func (p *fakeProcess) signal(s os.Signal) {
 	}
 }
 
-func (p *fakeProcess) leftoverPID() int {
+func (p *fakeProcess) survivingOrphanPID() int {
 	synctest.Wait() // for other goroutines, as the real one gives them time
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -50,7 +50,7 @@ type program struct {
 	cmd   *exec.Cmd
 	ended chan exitStatus // Receives the exit status. Its capacity is one.
 	// The PIDs of the orphans that existed before the program started, and so are not the program's.
-	orphans []int
+	earlierOrphans []int
 	// The `rollcall register` commands that the program has started, for example for a second port. May be nil.
 	nested *nestedRegistrations
 }
@@ -110,10 +110,10 @@ func startProgram(o *Options, nested *nestedRegistrations) (process, error) {
 	cmd.SysProcAttr = sysProcAttr()
 	cmd.Env = append(o.environment(), nested.env()...)
 	p := &program{
-		cmd:     cmd,
-		ended:   make(chan exitStatus, 1),
-		orphans: subprocess.Orphans(),
-		nested:  nested,
+		cmd:            cmd,
+		ended:          make(chan exitStatus, 1),
+		earlierOrphans: subprocess.Orphans(),
+		nested:         nested,
 	}
 	started := make(chan error, 1)
 	go p.run(started)
@@ -159,11 +159,11 @@ const orphanExitTimeout = time.Second
 // survivingOrphanPID returns the PID of an orphan that the program left running when it exited, or 0 if there is none.
 // It waits up to orphanExitTimeout for the orphans to exit. A survivor suggests that the program has daemonized, and
 // the error message tells the user which process to stop.
-func (p *program) leftoverPID() (pid int) {
+func (p *program) survivingOrphanPID() (pid int) {
 	// Ignore earlier orphans, and `rollcall register` commands, which are not daemons and which stopGroup will stop.
-	known := func(pid int) bool { return slices.Contains(p.orphans, pid) || p.nested.hasPID(pid) }
+	isIgnored := func(pid int) bool { return slices.Contains(p.earlierOrphans, pid) || p.nested.hasPID(pid) }
 	for end := time.Now().Add(orphanExitTimeout); ; time.Sleep(exitPollInterval) {
-		orphans := slices.DeleteFunc(subprocess.Orphans(), known)
+		orphans := slices.DeleteFunc(subprocess.Orphans(), isIgnored)
 		if len(orphans) == 0 {
 			return 0
 		}

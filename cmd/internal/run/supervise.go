@@ -25,7 +25,7 @@ type process interface {
 	done() <-chan exitStatus // Receives once, when the program exits.
 	signal(os.Signal)        // Signals only the program, not its group.
 	kill()                   // Kills the program and its group.
-	leftoverPID() int        // After the exit, returns a child process that is still running, or 0.
+	survivingOrphanPID() int // After the exit, returns a child process that is still running, or 0.
 	stopGroup(patience time.Duration)
 }
 
