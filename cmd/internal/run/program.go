@@ -84,6 +84,7 @@ func (o *Options) checkProgram() error {
 	if err == nil {
 		err = checkScript(path)
 	}
+	// A single argument that contains spaces is probably a whole command line that was not split into words.
 	if words := strings.Fields(o.Program[0]); err != nil && len(o.Program) == 1 && len(words) > 1 {
 		err = fmt.Errorf("%w: want the program and its arguments as a list, such as [%s]", err, strings.Join(words, ", "))
 	}
