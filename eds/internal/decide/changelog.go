@@ -16,14 +16,18 @@ import (
 )
 
 // changeLogger logs the differences between consecutive Snapshots: which endpoints were added or removed and why, and
-// when the guard becomes active. The guard keeps endpoints in service if most of a service stops answering at once,
-// because a network fault is then more likely than many crashes. The decision loop's goroutine owns the changeLogger.
+// when the guard becomes active. The decision loop's goroutine owns the changeLogger.
+//
+// The guard holds two kinds of endpoints in service although their probes fail:
+//   - Silent endpoints do not answer at all. They are held if most of a service goes silent at once, because a network
+//     fault is then more likely than many crashes.
+//   - Contradicted endpoints have a process that is provably alive, which contradicts the failed connections to it.
 type changeLogger struct {
 	logger     *slog.Logger
 	probeRound time.Duration // The time within which every endpoint is probed.
 
-	// pendingGuards holds, by service, when to log a guard that has just become active. Probes are staggered, so the
-	// number of silent endpoints is only known after a full round.
+	// guardLogDue holds the time at which to log each service's newly active guard. The log line is delayed because
+	// probes are staggered, so the number of silent endpoints is only known after a full round.
 	pendingGuards map[string]time.Time
 
 	// When each route conflict was logged, so that a flapping member is logged once an hour.
@@ -35,8 +39,8 @@ const (
 	maxLoggedConflicts  = 20 // Limit per Snapshot.
 )
 
-// logChanges logs how next differs from prev. It returns when there will be more to log even if nothing changes, or
-// zero if there is no such time.
+// logChanges logs how next differs from prev. The result is the time at which to call it again to write a delayed log
+// line, even if nothing changes. It is zero if no line is delayed.
 func (l *changeLogger) logChanges(now time.Time, prev, next *registry.Snapshot) (due time.Time) {
 	switch {
 	case next.Settled && !prev.Settled:
@@ -72,7 +76,8 @@ func (l *changeLogger) logChanges(now time.Time, prev, next *registry.Snapshot) 
 	return due
 }
 
-// logRouteConflicts logs each rejected route claim, at most once per conflictLogInterval.
+// logRouteConflicts logs each rejected route claim, at most once per conflictLogInterval. A claim is a member's request
+// that a host name or path be routed to its service. The "settle" attribute is the command that resolves the conflict.
 func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
 	maps.DeleteFunc(l.conflicts, func(_ route.Conflict, logged time.Time) bool {
 		return now.Sub(logged) > conflictLogInterval
@@ -93,9 +98,9 @@ func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
 	}
 }
 
-// logGuard logs when a service's guard starts or stops keeping endpoints in service. Contradicted endpoints, whose
-// processes are alive although connections to them fail, are logged at once. For silent ones, which do not answer at
-// all, the start is logged after a probe round (see pendingGuards).
+// logGuard logs when a service's guard starts or stops holding endpoints in service. Contradicted endpoints are logged
+// at once. For silent endpoints, the start is logged after a probe round (see guardLogDue). The "kept" attribute is the
+// number of silent endpoints: all that are held, minus the contradicted ones.
 func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
 	contradicted, wasContradicted := numContradicted(next.Guard), numContradicted(prev.Guard)
 	switch {
@@ -154,7 +159,7 @@ func (l *changeLogger) logOutliers(prev, next registry.Service) {
 	}
 }
 
-// numContradicted returns how many endpoints g keeps although connections to them fail, because there is evidence that
+// numContradicted returns how many endpoints g holds although connections to them fail, because there is evidence that
 // their processes are alive. g may be nil.
 func numContradicted(g *registry.Guard) int {
 	if g == nil {
@@ -163,7 +168,8 @@ func numContradicted(g *registry.Guard) int {
 	return g.Contradicted
 }
 
-// logEndpoints logs the served endpoints that were added or removed between prev and next. next belongs to snap.
+// logEndpoints logs the served endpoints that were added or removed between two versions of a service. snap is the
+// Snapshot that the newer version comes from.
 func (l *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry.Service) {
 	if prev.Same(next) {
 		return

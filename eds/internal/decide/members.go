@@ -7,10 +7,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
-// memberMerger merges the members of the gossip pool with the registered endpoints into one list. It caches the result
-// until either input changes.
+// memberMerger merges the members of the gossip pool with the registered endpoints into one list. A registered endpoint
+// does not gossip: it was added through an API or by an agent, and is only represented as a member. The result is
+// cached until either input changes.
 type memberMerger struct{ pool, registered, merged []*fleet.Member }
 
+// merge returns the members of both lists. registered must be sorted by ID. The result is sorted by ID too, unless
+// registered is empty, in which case pool is returned as it is.
 func (m *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
 	if len(registered) == 0 {
 		return pool
@@ -24,7 +27,8 @@ func (m *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
 	return m.merged
 }
 
-// noRegistrations is a Registrations that is always empty.
+// noRegistrations is a Registrations that is always empty. It never signals, either on Changed (any change) or on
+// Urgent (a change that should be acted on without delay).
 type noRegistrations struct{}
 
 func (noRegistrations) Members() []*fleet.Member { return nil }
