@@ -28,7 +28,7 @@ type changeLogger struct {
 
 	// guardLogDue holds the time at which to log each service's newly active guard. The log line is delayed because
 	// probes are staggered, so the number of silent endpoints is only known after a full round.
-	pendingGuards map[string]time.Time
+	guardLogDue map[string]time.Time
 
 	// When each route conflict was logged, so that a flapping member is logged once an hour.
 	conflicts map[route.Conflict]time.Time
@@ -41,36 +41,36 @@ const (
 
 // logChanges logs how next differs from prev. The result is the time at which to call it again to write a delayed log
 // line, even if nothing changes. It is zero if no line is delayed.
-func (l *changeLogger) logChanges(now time.Time, prev, next *registry.Snapshot) (due time.Time) {
+func (l *changeLogger) logChanges(now time.Time, prevSnap, nextSnap *registry.Snapshot) (due time.Time) {
 	switch {
-	case next.Settled && !prev.Settled:
-		l.logger.Info("gossip has settled", "members", len(next.Members), "services", len(next.Services))
-	case !next.Settled:
+	case nextSnap.Settled && !prevSnap.Settled:
+		l.logger.Info("gossip has settled", "members", len(nextSnap.Members), "services", len(nextSnap.Services))
+	case !nextSnap.Settled:
 		return time.Time{}
 	}
 	switch {
-	case next.Isolated && !prev.Isolated:
+	case nextSnap.Isolated && !prevSnap.Isolated:
 		l.logger.Error("no endpoint answers: this server may be partitioned; keeping all endpoints in service")
-	case prev.Isolated && !next.Isolated:
+	case prevSnap.Isolated && !nextSnap.Isolated:
 		l.logger.Info("endpoints answer again")
 	}
-	if next.Routes != prev.Routes || !prev.Settled {
-		l.logRouteConflicts(now, next.Routes)
+	if nextSnap.Routes != prevSnap.Routes || !prevSnap.Settled {
+		l.logRouteConflicts(now, nextSnap.Routes)
 	}
-	for _, s := range next.Services {
-		old, _ := prev.Find(s.Name)
+	for _, s := range nextSnap.Services {
+		old, _ := prevSnap.Find(s.Name)
 		l.logGuard(now, old, s)
-		l.logEndpoints(next, old, s)
+		l.logEndpoints(nextSnap, old, s)
 		l.logSplit(old.Split.Problem(), s)
 		l.logOutliers(old, s)
 	}
-	for _, s := range prev.Services {
-		if _, ok := next.Find(s.Name); !ok {
+	for _, s := range prevSnap.Services {
+		if _, ok := nextSnap.Find(s.Name); !ok {
 			l.logGuard(now, s, registry.Service{Name: s.Name})
-			l.logEndpoints(next, s, registry.Service{Name: s.Name})
+			l.logEndpoints(nextSnap, s, registry.Service{Name: s.Name})
 		}
 	}
-	for _, logAt := range l.pendingGuards {
+	for _, logAt := range l.guardLogDue {
 		due = sooner(due, logAt)
 	}
 	return due
@@ -113,15 +113,15 @@ func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
 	}
 	switch {
 	case !prev.Guard.HoldsSilent() && next.Guard.HoldsSilent():
-		l.pendingGuards[next.Name] = now.Add(l.probeRound)
+		l.guardLogDue[next.Name] = now.Add(l.probeRound)
 	case prev.Guard.HoldsSilent() && !next.Guard.HoldsSilent():
-		delete(l.pendingGuards, next.Name)
+		delete(l.guardLogDue, next.Name)
 		l.logger.Info("guard released", "service", next.Name, "kept", prev.Guard.Held-prev.Guard.Contradicted)
 	}
-	if logAt, pending := l.pendingGuards[next.Name]; !pending || now.Before(logAt) {
+	if logAt, pending := l.guardLogDue[next.Name]; !pending || now.Before(logAt) {
 		return
 	}
-	delete(l.pendingGuards, next.Name)
+	delete(l.guardLogDue, next.Name)
 	logger := l.logger
 	if !next.Guard.Until.IsZero() {
 		logger = logger.With("until", next.Guard.Until)
@@ -175,7 +175,7 @@ func (l *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 		return
 	}
 	old, served := prev.Served(), next.Served()
-	empty := len(old) > 0 && len(served) == 0
+	becameEmpty := len(old) > 0 && len(served) == 0
 	slicediff.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
 		func(a, b *registry.Endpoint) {
 			switch {
@@ -188,7 +188,7 @@ func (l *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 					"service", next.Name, "address", a.Addr, idAttr(a), "state", state, "cause", cause)
 			}
 		})
-	if empty {
+	if becameEmpty {
 		last := old[len(old)-1]
 		if next.Last != nil {
 			last = next.Last

@@ -24,7 +24,7 @@ type logRecorder struct {
 
 func newLogRecorder() *logRecorder {
 	n := &logRecorder{before: &registry.Snapshot{Settled: true}}
-	n.changeLogger = changeLogger{probeRound: 3 * time.Second, pendingGuards: make(map[string]time.Time), conflicts: make(map[route.Conflict]time.Time), logger: slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{
+	n.changeLogger = changeLogger{probeRound: 3 * time.Second, guardLogDue: make(map[string]time.Time), conflicts: make(map[route.Conflict]time.Time), logger: slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
 				return slog.Attr{}
