@@ -39,7 +39,7 @@ const (
 	maxLoggedConflicts  = 20 // Limit per Snapshot.
 )
 
-// logChanges logs how next differs from prev. The result is the time at which to call it again to write a delayed log
+// logChanges logs how two Snapshots differ. The result is the time at which to call it again to write a delayed log
 // line, even if nothing changes. It is zero if no line is delayed.
 func (l *changeLogger) logChanges(now time.Time, prevSnap, nextSnap *registry.Snapshot) (due time.Time) {
 	switch {
@@ -189,6 +189,7 @@ func (l *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 			}
 		})
 	if becameEmpty {
+		// Name the endpoint that was the last to be served. Prefer the registry's record of it, if there is one.
 		last := old[len(old)-1]
 		if next.Last != nil {
 			last = next.Last
