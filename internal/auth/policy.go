@@ -18,8 +18,8 @@ type Policy struct{ services map[string]map[string]bool } // Keyed by client ID,
 // is the SPIFFE ID or common name of the client certificate, or the node ID if there is no certificate. As a service,
 // "*" matches all services. As an ID, it matches clients that are not listed.
 //
-// The policy is still usable if the error is a reload.Incomplete. For example, if the file has several documents, the
-// first is used.
+// parsePolicy can return a usable policy together with an error, which is then a reload.Incomplete. For example, if the
+// file has several documents, the first is used.
 func parsePolicy(file []byte) (Policy, error) {
 	lists, err := yamlfile.Lists(file, "services, such as envoy-1: [payments, users]")
 	if !reload.Usable(err) {
