@@ -21,6 +21,7 @@ type Policy struct{ services map[string]map[string]bool } // Keyed by client ID,
 // parsePolicy can return a usable policy together with an error, which is then a reload.Incomplete. For example, if the
 // file has several documents, the first is used.
 func parsePolicy(file []byte) (Policy, error) {
+	// The second argument describes the expected lists in error messages.
 	lists, err := yamlfile.Lists(file, "services, such as envoy-1: [payments, users]")
 	if !reload.Usable(err) {
 		return Policy{}, err
