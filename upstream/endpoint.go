@@ -27,9 +27,10 @@ func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opt
 	return register(ctx, net.TCPAddrFromAddrPort(addr), svc, o)
 }
 
-// EndpointGossip chooses the local address, with port 0, on which to gossip for an endpoint at addr. It sends no
+// EndpointGossip returns the local address, with port 0, on which to gossip for an endpoint at addr. It sends no
 // packets. In order of preference, it returns:
-//   - addr's IP address, if that belongs to this machine, which proves that the endpoint runs here
+//   - addr's IP address, if that belongs to this machine, which proves that the endpoint runs here (or a loopback
+//     address, if addr is reached over loopback)
 //   - the source address that this machine uses to reach a seed given as an IP address, preferring seeds that are not
 //     on loopback
 //   - the source address that this machine uses to reach addr
@@ -59,19 +60,21 @@ func EndpointGossip(ctx context.Context, addr netip.AddrPort, seeds []string) (n
 	return endpointSource, err
 }
 
-// CheckEndpoint validates the announcement that [RegisterEndpoint] would make with the same arguments, without
+// CheckEndpoint validates the registration that [RegisterEndpoint] would make with the same arguments, without
 // registering anything.
 func CheckEndpoint(addr netip.AddrPort, svc Service, opts ...Option) error {
 	_, err := newMember(net.TCPAddrFromAddrPort(addr), svc, endpointOptions(opts))
 	return err
 }
 
-// Check validates the announcement that [Register] would make for a listener on addr, without registering anything.
+// Check validates the registration that [Register] would make for a listener on addr, without registering anything.
 func Check(addr netip.AddrPort, svc Service, opts ...Option) error {
 	_, err := newMember(net.TCPAddrFromAddrPort(addr), svc, newOptions(opts))
 	return err
 }
 
+// endpointOptions returns the options for registering on behalf of another process. OnBehalf tells EDS servers that the
+// state of this process's gossip port says nothing about the endpoint.
 func endpointOptions(opts []Option) options {
 	o := newOptions(opts)
 	o.probe.OnBehalf = true
