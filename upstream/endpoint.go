@@ -18,9 +18,9 @@ import (
 // [WithProbe] to set how EDS servers check the endpoint.
 func RegisterEndpoint(ctx context.Context, addr netip.AddrPort, svc Service, opts ...Option) (*Registration, error) {
 	o := endpointOptions(opts)
-	if !o.gossip.IsValid() {
+	if !o.gossipAddr.IsValid() {
 		var err error
-		if o.gossip, err = EndpointGossip(ctx, addr, o.seeds); err != nil {
+		if o.gossipAddr, err = EndpointGossip(ctx, addr, o.seeds); err != nil {
 			return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 		}
 	}

@@ -32,7 +32,7 @@ type options struct {
 	protocol    string
 
 	seeds           []string
-	gossip          netip.AddrPort // If invalid, the listener's IP address is used with port 0.
+	gossipAddr      netip.AddrPort // If invalid, the listener's IP address is used with port 0.
 	gossipAdvertise netip.AddrPort // If invalid, the gossip bind address is used.
 	keys            [][]byte
 	fleet           string
@@ -78,7 +78,7 @@ func WithAdvertise(addr netip.AddrPort) Option {
 // WithGossip sets the address on which gossip listens, for both UDP and TCP. Port 0 picks a free port. The default is a
 // free port on the listener's IP address, or on the advertised address if the listener is on all interfaces.
 func WithGossip(bind netip.AddrPort) Option {
-	return func(o *options) { o.gossip = bind }
+	return func(o *options) { o.gossipAddr = bind }
 }
 
 // WithGossipAdvertise sets the gossip address that is announced to other members. You need it if gossip listens on

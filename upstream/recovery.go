@@ -143,7 +143,7 @@ func (r *Registration) replacePool() error {
 	m := *oldMember
 	m.ID, m.Started = uuid.New(), now()
 	remembered := peersToRejoin(oldPool)
-	if r.opts.gossip.Port() != 0 {
+	if r.opts.gossipAddr.Port() != 0 {
 		_ = oldPool.Close() // The new pool needs the same port.
 	}
 	// Store the ID before joining, because a server that learns it expects it in the next health check response.

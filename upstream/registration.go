@@ -104,8 +104,8 @@ func startRegistration(addr net.Addr, svc Service, opts options) (*Registration,
 		return nil, err
 	}
 	names := map[string]string{} // Maps option names to the wording to use in errors.
-	if !opts.gossip.IsValid() {
-		if opts.gossip, err = defaultGossipAddr(addr, m.Endpoint.Addr); err != nil {
+	if !opts.gossipAddr.IsValid() {
+		if opts.gossipAddr, err = defaultGossipAddr(addr, m.Endpoint.Addr); err != nil {
 			return nil, err
 		}
 		names["WithGossip"] = "the listener's address"
@@ -135,7 +135,7 @@ func (o *options) startPool(m *fleet.Member, remembered []netip.AddrPort) (*goss
 	pool, err := gossip.Start(gossip.Options{
 		Member:     *m,
 		Fleet:      o.fleet,
-		Bind:       o.gossip,
+		Bind:       o.gossipAddr,
 		Advertise:  o.gossipAdvertise,
 		Seeds:      o.seeds,
 		Remembered: remembered,
