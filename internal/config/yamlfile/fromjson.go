@@ -21,7 +21,8 @@ func FromJSON(document []byte) ([]byte, error) {
 	return append(bytes.TrimLeft(appendYAML(nil, v, "\n"), " \n"), '\n'), nil
 }
 
-// appendYAML appends v after a colon or a dash. Each line starts with indent, which includes the newline.
+// appendYAML appends v to b as the value of a key or a list item. The caller writes the colon or dash before it. Each
+// line starts with indent, which includes the newline.
 func appendYAML(b []byte, v any, indent string) []byte {
 	switch v := v.(type) {
 	case map[string]any:
