@@ -36,6 +36,7 @@ var disabledFeatures = []string{
 type Page struct {
 	ctx context.Context
 
+	// mu guards the fields below, because chromedp calls recordEvent from its own goroutine.
 	mu       sync.Mutex
 	requests []string
 	problems []string
@@ -145,7 +146,8 @@ func Eval[T any](p *Page, js string) (T, error) {
 	return chromedp.Run(p.ctx, chromedp.Evaluate[T](js, chromedp.EvalAwaitPromise))
 }
 
-// Until waits until a JavaScript expression is true. The expression can use the functions in tools.js.
+// Until waits until a JavaScript expression is true. The expression can use the functions in tools.js, which is
+// embedded as toolsJS.
 func (p *Page) Until(ctx context.Context, js string) error {
 	for {
 		ok, err := Eval[bool](p, "(() => {"+helperScript+"return Boolean("+js+")})()")
@@ -165,13 +167,13 @@ func (p *Page) Until(ctx context.Context, js string) error {
 	}
 }
 
-// AwaitText waits until the page contains text.
+// AwaitText waits until the page contains text. The function says, from tools.js, returns an element's visible text.
 func (p *Page) AwaitText(ctx context.Context, text string) error {
 	return p.Until(ctx, "says(document.body).includes("+strconv.Quote(text)+")")
 }
 
-// Click clicks the element with the given name as soon as it is clickable. If container is not empty, Click searches
-// only the row, entry or group that contains that text, and a prefix of the name is enough. While a dialog is open, it
+// Click clicks the element with the given name as soon as it is clickable. If rowText is not empty, Click searches only
+// the row, entry or group that contains that text, and a prefix of the name is enough. While a dialog is open, it
 // searches only the dialog.
 func (p *Page) Click(ctx context.Context, container, name string) error {
 	return p.Until(ctx, fmt.Sprintf("click(%q, %q)", container, name))
