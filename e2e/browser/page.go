@@ -150,7 +150,7 @@ func Eval[T any](p *Page, js string) (T, error) {
 // embedded as toolsJS.
 func (p *Page) Until(ctx context.Context, js string) error {
 	for {
-		ok, err := Eval[bool](p, "(() => {"+helperScript+"return Boolean("+js+")})()")
+		ok, err := Eval[bool](p, "(() => {"+toolsJS+"return Boolean("+js+")})()")
 		if ok {
 			return nil
 		}
@@ -175,8 +175,8 @@ func (p *Page) AwaitText(ctx context.Context, text string) error {
 // Click clicks the element with the given name as soon as it is clickable. If rowText is not empty, Click searches only
 // the row, entry or group that contains that text, and a prefix of the name is enough. While a dialog is open, it
 // searches only the dialog.
-func (p *Page) Click(ctx context.Context, container, name string) error {
-	return p.Until(ctx, fmt.Sprintf("click(%q, %q)", container, name))
+func (p *Page) Click(ctx context.Context, rowText, name string) error {
+	return p.Until(ctx, fmt.Sprintf("click(%q, %q)", rowText, name))
 }
 
 // Fill enters a value into the field with the given label.
