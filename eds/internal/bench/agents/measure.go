@@ -20,7 +20,8 @@ import (
 
 // measureIdle prints the CPU and memory use of the servers while nothing changes.
 func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *atomic.Int64) error {
-	// Wait until the clients have received everything, which is when their count of responses stops growing.
+	// Wait until the clients have received everything, which is when their count of responses stops growing. If there
+	// are any clients, a count of zero means that they have not started yet.
 	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
 		last = received.Load()
 		if err := sleep(ctx, 10*time.Second); err != nil {
@@ -29,7 +30,8 @@ func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *at
 	}
 	fmt.Println("at rest:")
 	used := make([]time.Duration, len(serverPIDs))
-	// The first pass stores each server's CPU time so far, and the second replaces it with the increase.
+	// Read each server's CPU time twice, idleDuration apart. After the first pass, used holds the first reading,
+	// because it starts at zero. The second pass subtracts that, which leaves the CPU time used in between.
 	for _, wait := range []time.Duration{0, o.idleDuration} {
 		if err := sleep(ctx, wait); err != nil {
 			return err
@@ -49,7 +51,8 @@ func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *at
 	return nil
 }
 
-// measureChanges prints how long each kind of change takes to reach all EDS servers.
+// measureChanges prints how long each kind of change takes to reach all EDS servers. The output calls the process
+// behind an endpoint a program.
 func (o options) measureChanges(ctx context.Context, machines []*machine) error {
 	remainingEndpoints := o.machines * o.endpoints
 	for _, c := range []struct {
@@ -78,7 +81,8 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 				return err
 			}
 			took = append(took, time.Since(began).Round(time.Millisecond))
-			// Pause between crashes, because two machines that time out together are handled differently.
+			// Pause between crashes. EDS servers only use their fast detection of a vanished host if no other endpoint
+			// has timed out recently.
 			if m.crashed.Load() {
 				time.Sleep(5 * time.Second)
 			}
