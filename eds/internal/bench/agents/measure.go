@@ -37,11 +37,11 @@ func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *at
 			return err
 		}
 		for i, pid := range serverPIDs {
-			now, err := cpuTime(pid)
+			cpuSoFar, err := cpuTime(pid)
 			if err != nil {
 				return err
 			}
-			used[i] = now - used[i]
+			used[i] = cpuSoFar - used[i]
 		}
 	}
 	for i, pid := range serverPIDs {
