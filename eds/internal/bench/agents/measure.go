@@ -75,6 +75,7 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 		}},
 	} {
 		var took []time.Duration
+		// Each trial uses another machine. Use at most a quarter of them, so that most of the fleet stays up.
 		for _, m := range machines[:max(1, min(c.trials, len(machines)/4))] {
 			began := time.Now()
 			if err := c.do(m); err != nil {
