@@ -11,14 +11,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// maxIndexStep is the most that the index grows with one change. The steps are random, so that a reader that switches
-// from another EDS server is unlikely to have this server's current index. Any other index is answered immediately, so
-// the reader misses no change.
+// maxIndexStep is the most that the Consul index, a version number, grows with one change. A client's query blocks only
+// if it carries exactly the current index. The steps are random so that an index from another EDS server is unlikely to
+// match. A client that switches servers therefore gets an immediate answer and misses no change.
 const maxIndexStep = 1024
 
-// versionTable assigns a Consul index (a version number) to each version of the lists that Consul clients, called
-// readers, can query: each service, the names of all services, and all checks. Indexes start at the Unix time in
-// milliseconds of the first Snapshot, and only increase.
+// versionTable assigns a Consul index (a version number) to each version of the lists that Consul clients can query.
+// This package calls those clients readers. There is one list for each service, one of all service names, and one of
+// all checks. Indexes start at the Unix time in milliseconds of the first Snapshot, and only increase.
 //
 // The table compares each Snapshot with the previous one. A list that has changed gets a new listVersion, and its old
 // version is marked as superseded, which wakes the queries that are blocking on it. The table also remembers the index
@@ -38,10 +38,12 @@ type versionTable struct {
 
 // listVersion is one version of a list.
 type listVersion struct {
-	service      string // Empty for an unknown service and for lists of all services.
-	index        uint64
-	superseded   chan struct{} // Closed when a newer version exists.
-	namesChanged chan struct{} // Closed when the queried name may resolve to another service. Nil if it cannot.
+	service    string // Empty for an unknown service, for the list of names and for the list of checks.
+	index      uint64
+	superseded chan struct{} // Closed when a newer version exists.
+	// namesChanged is set only if the query matched the service's name case-insensitively. It is closed when the list
+	// of names changes, because the query may then match another service.
+	namesChanged chan struct{}
 
 	responses *responseCache // Nil if responses are not shared.
 }
@@ -112,8 +114,9 @@ func (t *versionTable) findIgnoringCase(name string) string {
 	return t.byLowerName[strings.ToLower(name)]
 }
 
-// update supersedes the versions that the latest Snapshot changes. It returns how much longer a drain may wait for
-// readers to acknowledge the oldest recent departure.
+// advanceAndGetAckWait calls advance, and returns how much longer a drain may wait for readers to acknowledge the
+// oldest recent departure, or 0 if there is none. A reader acknowledges a departure by querying with an index that is
+// at least the departure's. The caller sets a timer for the result, to wake the waiting drains when that time is up.
 func (t *versionTable) update(now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
