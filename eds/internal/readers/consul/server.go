@@ -102,7 +102,7 @@ func (s *Server) Run(ctx context.Context) {
 		case <-ackDeadline.C:
 			s.opts.OnAck()
 		}
-		if remaining := s.versions.update(time.Now()); remaining > 0 {
+		if remaining := s.versions.advanceAndGetAckWait(time.Now()); remaining > 0 {
 			ackDeadline.Reset(remaining)
 		}
 	}

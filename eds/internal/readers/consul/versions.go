@@ -117,7 +117,7 @@ func (t *versionTable) findIgnoringCase(name string) string {
 // advanceAndGetAckWait calls advance, and returns how much longer a drain may wait for readers to acknowledge the
 // oldest recent departure, or 0 if there is none. A reader acknowledges a departure by querying with an index that is
 // at least the departure's. The caller sets a timer for the result, to wake the waiting drains when that time is up.
-func (t *versionTable) update(now time.Time) time.Duration {
+func (t *versionTable) advanceAndGetAckWait(now time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.advance()
