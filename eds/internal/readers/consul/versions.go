@@ -148,6 +148,7 @@ func (t *versionTable) advance() {
 		if a != nil && b != nil && slices.EqualFunc(visibleEndpoints(*a), visibleEndpoints(*b), sameForReaders) {
 			return
 		}
+		// The list of names includes tags, so it changes if a service is added or removed, or if its tags change.
 		changed, namesChanged = true, namesChanged || a == nil ||
 			b == nil || !slices.Equal(serviceTags(*a), serviceTags(*b))
 		t.replaceService(a, b, index, at)
