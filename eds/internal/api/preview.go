@@ -216,7 +216,7 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 func changedHosts(was, next *registry.Service) []client.HostPreview {
 	changed, before, after := []client.HostPreview{}, weightsOf(was), weightsOf(next)
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
-	slicediff.Shared(before.served, after.served, byAddr, func(a, b *registry.Endpoint) {
+	slicediff.SortedPointers(before.served, after.served, byAddr, func(a, b *registry.Endpoint) {
 		v := client.HostPreview{Served: client.BeforeAfter[bool]{Before: a != nil, After: b != nil}}
 		if a != nil {
 			v.Host, v.Share.Before = a.Addr.String(), float64(a.Weight)/before.sum

@@ -176,7 +176,7 @@ func (l *changeLogger) logEndpoints(snap *registry.Snapshot, prev, next registry
 	}
 	old, served := prev.Served(), next.Served()
 	becameEmpty := len(old) > 0 && len(served) == 0
-	slicediff.Shared(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
+	slicediff.SortedPointers(old, served, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
 		func(a, b *registry.Endpoint) {
 			switch {
 			case a == nil:

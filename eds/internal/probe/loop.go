@@ -195,7 +195,7 @@ func (l *loop) reschedule(w *watcher) {
 // spread evenly over time.
 func (l *loop) setTargets(targets []*Target) {
 	var added []*Target
-	slicediff.Shared(l.watched, targets, CompareTargets, func(prev, next *Target) {
+	slicediff.SortedPointers(l.watched, targets, CompareTargets, func(prev, next *Target) {
 		if prev != nil && next != nil && *prev == *next {
 			return
 		}

@@ -38,9 +38,9 @@ func popPair[T any](before, after *[]T, compare func(a, b *T) int) (a, b *T) {
 	return a, b
 }
 
-// Shared is like Sorted for slices of pointers in which unchanged elements are shared. It skips identical pointers
+// SortedPointers is like Sorted for slices of pointers in which unchanged elements are shared. It skips identical pointers
 // without dereferencing them, because cache misses dominate the cost for thousands of elements.
-func Shared[T any](before, after []*T, compare func(a, b *T) int, visit func(a, b *T)) {
+func SortedPointers[T any](before, after []*T, compare func(a, b *T) int, visit func(a, b *T)) {
 	comparePointers := func(a, b **T) int { return compare(*a, *b) }
 	for {
 		n, limit := 0, min(len(before), len(after))

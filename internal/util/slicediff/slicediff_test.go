@@ -32,7 +32,7 @@ func TestSharedElementsAreSkippedUnseen(t *testing.T) {
 		}
 		return cmp.Compare(*a, *b)
 	}
-	Shared([]*int{one, two}, []*int{one, other, three}, compare, func(a, b *int) { got = append(got, show(a)+show(b)) })
+	SortedPointers([]*int{one, two}, []*int{one, other, three}, compare, func(a, b *int) { got = append(got, show(a)+show(b)) })
 	if want := []string{"22", "-3"}; !slices.Equal(got, want) {
 		t.Errorf("the pairs are %v, want %v", got, want)
 	}

@@ -50,7 +50,7 @@ func (r *Receipts) processAll(ctx context.Context, snap *registry.Snapshot, now 
 // is nil for a member that no longer exists.
 func changedMembers(prev, next *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 	changed := make(map[uuid.UUID]*fleet.Member)
-	slicediff.Shared(prev.Members, next.Members, fleet.CompareIDs, func(before, m *fleet.Member) {
+	slicediff.SortedPointers(prev.Members, next.Members, fleet.CompareIDs, func(before, m *fleet.Member) {
 		if m == nil {
 			changed[before.ID] = nil
 		} else {
@@ -66,7 +66,7 @@ func changedMembers(prev, next *registry.Snapshot) map[uuid.UUID]*fleet.Member {
 		}
 	}
 	registry.ForEachChange(prev.Services, next.Services, func(before, s *registry.Service) {
-		slicediff.Shared(endpointsOf(before), endpointsOf(s),
+		slicediff.SortedPointers(endpointsOf(before), endpointsOf(s),
 			func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 				markChanged(a)
 				markChanged(b)

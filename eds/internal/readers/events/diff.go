@@ -26,7 +26,7 @@ type pendingEvent struct {
 // an item, and one of them is nil if the item was added or removed.
 func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Shared(was.Members, current.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
+	slicediff.SortedPointers(was.Members, current.Members, fleet.CompareIDs, func(a, b *fleet.Member) {
 		if change := changeOf(a, b, func() bool { return sameMember(a, b) }); change != "" {
 			pending = append(pending, pendingEvent{KindMember, memberEvent(change, newerOf(a, b))})
 		}
@@ -45,7 +45,7 @@ func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 
 func diffEndpoints(service string, was, current []*registry.Endpoint) []pendingEvent {
 	var pending []pendingEvent
-	slicediff.Shared(addressOwners(was), addressOwners(current),
+	slicediff.SortedPointers(addressOwners(was), addressOwners(current),
 		func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }, func(a, b *registry.Endpoint) {
 			if change := changeOf(a, b, func() bool { return sameEndpoint(a, b) }); change != "" {
 				pending = append(pending, pendingEvent{KindEndpoint, endpointEvent(change, service, newerOf(a, b))})

@@ -35,7 +35,7 @@ func diffSnapshots(was, current *registry.Snapshot) []client.StateChange {
 func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []client.StateChange {
 	var list []client.StateChange
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
-	slicediff.Shared(was.Endpoints, current.Endpoints, byAddr, func(a, b *registry.Endpoint) {
+	slicediff.SortedPointers(was.Endpoints, current.Endpoints, byAddr, func(a, b *registry.Endpoint) {
 		// Record a process that is new at this address, or whose state has changed.
 		if b != nil {
 			if before := findSameProcess(was, b); before == nil || before.State != b.State || before.Served != b.Served {

@@ -114,7 +114,7 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 	// Endpoints that were removed on purpose and have returned count towards the previous size again.
 	l.PreviousSize += len(l.RemovedAddrs) - len(removedEarlier)
 	noNewLoss := true
-	slicediff.Shared(previous, working, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
+	slicediff.SortedPointers(previous, working, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
 		func(e, stillWorking *registry.Endpoint) {
 			switch {
 			case stillWorking != nil:

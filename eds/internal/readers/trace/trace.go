@@ -99,7 +99,7 @@ func (t *Tracer) logResult(err error) {
 
 // recordMemberUpdates records when the update of each changed member arrived, which is the member's Since field.
 func (t *Tracer) recordMemberUpdates(snap *registry.Snapshot) {
-	slicediff.Shared(t.members, snap.Members, fleet.CompareIDs, func(previous, current *fleet.Member) {
+	slicediff.SortedPointers(t.members, snap.Members, fleet.CompareIDs, func(previous, current *fleet.Member) {
 		if current != nil && (previous == nil || !previous.Since.Equal(current.Since)) {
 			t.memberUpdates[current.ID] = append(t.memberUpdates[current.ID], current.Since)
 		}

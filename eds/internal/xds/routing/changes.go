@@ -31,7 +31,7 @@ func (s Set) HoldBack(clientSet Set, shouldHold func(*Resource) bool) Set {
 	// Previous versions of the held resources, by name. The value is nil for a new resource.
 	var held map[string]*Resource
 	hasUnheldChange := clientSet.Version == ""
-	slicediff.Shared(clientSet.Resources, s.Resources,
+	slicediff.SortedPointers(clientSet.Resources, s.Resources,
 		func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(was, is *Resource) {
 			switch {
 			case was != nil && is != nil && was.Version == is.Version:

@@ -167,7 +167,7 @@ func (s Set) Invalidate(names []string) Set {
 // Diff returns what a client that has clientSet must receive to end up with s: the new or changed resources, and the
 // names of the removed resources.
 func (s Set) Diff(clientSet Set) (changed []*Resource, removed []string) {
-	slicediff.Shared(clientSet.Resources, s.Resources,
+	slicediff.SortedPointers(clientSet.Resources, s.Resources,
 		func(a, b *Resource) int { return strings.Compare(a.Name, b.Name) }, func(a, b *Resource) {
 			switch {
 			case b == nil:
