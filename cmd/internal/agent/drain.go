@@ -19,7 +19,7 @@ import (
 //
 // The drain then waits for requests in flight, in two steps. First the EDS server reports that no client is known to
 // use the endpoint any more (Reply.Drained). That report also lists the clients that do not report their requests
-// (Reply.Unsure). For those, the agent watches their TCP connections to the container.
+// (Reply.UnconfirmedClients). For those, the agent watches their TCP connections to the container.
 type containerDrain struct {
 	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
 	// Connection trackers by endpoint. Only the request that waits for the drain uses them.
