@@ -180,7 +180,7 @@ func newRouter(opts Options) *mux.Router {
 	get("/edsservice", a.listServices)
 	get(hostPath, a.getHost)
 	on(http.MethodPatch, hostPath, a.patchHost)
-	on(http.MethodDelete, hostPath, a.revokeHostOverrides)
+	on(http.MethodDelete, hostPath, a.releaseHost)
 	on(http.MethodPut, splitPath, a.setSplit)
 	on(http.MethodPatch, splitPath, a.steerRamp)
 	on(http.MethodDelete, splitPath, a.deleteSplit)

@@ -247,9 +247,9 @@ func (a *apiHandler) patchOverrides(
 	return all, revision, nil
 }
 
-// revokeHostOverrides revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the
+// releaseHost revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the
 // identifier in the path.
-func (a *apiHandler) revokeHostOverrides(w http.ResponseWriter, r *http.Request) error {
+func (a *apiHandler) releaseHost(w http.ResponseWriter, r *http.Request) error {
 	ref, err := a.hostFromPath(r)
 	if err != nil {
 		return err
