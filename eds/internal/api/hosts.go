@@ -247,7 +247,8 @@ func (a *apiHandler) patchOverrides(
 	return all, revision, nil
 }
 
-// releaseHost revokes an endpoint's overrides under all of its identifiers. If-Match applies only to the
+// releaseHost implements the API operation of that name, which releases an endpoint from operators' control.
+// It revokes the endpoint's overrides under all of its identifiers. If-Match applies only to the
 // identifier in the path.
 func (a *apiHandler) releaseHost(w http.ResponseWriter, r *http.Request) error {
 	ref, err := a.hostFromPath(r)
