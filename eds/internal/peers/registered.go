@@ -69,7 +69,7 @@ func (p *Peers) RemoteDrainStatus(ctx context.Context, endpoint probe.Key) lifec
 		// Unsure lists clients that have removed the endpoint but may still have requests in flight. The caller has to
 		// wait for their connections.
 		case r.Value.Drained:
-			combined.Unsure = append(combined.Unsure, r.Value.Unsure...)
+			combined.UnconfirmedClients = append(combined.UnconfirmedClients, r.Value.UnconfirmedClients...)
 		default:
 			combined = r.Value
 		}

@@ -269,7 +269,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 			Instance:           e.Instance,
 			Drained:            drain.Drained,
 			WaitingFor:         drain.Behind,
-			UnconfirmedClients: drain.Unsure,
+			UnconfirmedClients: drain.UnconfirmedClients,
 		}
 		if !reflect.DeepEqual(msg, last) {
 			a.reply(msg)
@@ -278,7 +278,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 		if !drain.Drained {
 			continue // No delay is needed, because the call above has waited.
 		}
-		if len(drain.Unsure) == 0 {
+		if len(drain.UnconfirmedClients) == 0 {
 			a.Store.MarkLeft(key)
 			return
 		}

@@ -59,7 +59,7 @@ type DrainStatus struct {
 	Drained bool   `json:"gone"`
 	Behind  string `json:"behind,omitempty"` // Describes what the drain is still waiting for.
 	// Clients whose load reports cannot rule out requests in flight. Only set if Drained is.
-	Unsure []openconns.Clients `json:"unsure,omitempty"`
+	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
 }
 
 // UnobservedGracePeriod is how long requests to a draining endpoint get to finish when neither load reports nor open
@@ -112,8 +112,8 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 		case r.State == fleet.ReceiptGone && r.Behind != "":
 			// In a final receipt, Behind lists the machines of the clients whose load reports are inconclusive.
 			return DrainStatus{
-				Drained: true,
-				Unsure:  []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}},
+				Drained:            true,
+				UnconfirmedClients: []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}},
 			}
 		case r.State == fleet.ReceiptGone:
 			return DrainStatus{Drained: true}
@@ -148,9 +148,9 @@ func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStat
 		}
 		waitingFor := ""
 		switch {
-		case len(drain.Unsure) == 0: // The load reports are conclusive, so there is nothing left to wait for.
+		case len(drain.UnconfirmedClients) == 0: // The load reports are conclusive, so there is nothing left to wait for.
 		case isLocal:
-			waitingFor = strings.Join(conns.WaitReasons(drain.Unsure), "; ")
+			waitingFor = strings.Join(conns.WaitReasons(drain.UnconfirmedClients), "; ")
 		case time.Now().Before(graceEnd):
 			waitingFor = "requests may be in flight: only an EDS server on the program's machine sees its connections"
 		}
@@ -176,10 +176,10 @@ func (t *Tracker) WaitReportedDrained(ctx context.Context, endpoint probe.Key) D
 		remote := <-others
 		switch {
 		case local.Drained && remote.Drained:
-			unsure := slices.Concat(local.Unsure, remote.Unsure)
+			unsure := slices.Concat(local.UnconfirmedClients, remote.UnconfirmedClients)
 			// Servers respond in any order.
 			slices.SortFunc(unsure, func(a, b openconns.Clients) int { return a.Server.Compare(b.Server) })
-			return DrainStatus{Drained: true, Unsure: unsure}
+			return DrainStatus{Drained: true, UnconfirmedClients: unsure}
 		case ctx.Err() != nil && local.Drained:
 			return remote
 		case ctx.Err() != nil:
