@@ -167,7 +167,7 @@ func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStat
 }
 
 // WaitReportedDrained waits until no client of any EDS server reports a request in flight to a draining endpoint, or
-// until ctx is done. The result lists the clients with inconclusive reports in Unsure.
+// until ctx is done. The result lists the clients with inconclusive reports in UnconfirmedClients.
 func (t *Tracker) WaitReportedDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
 	for {
 		others := make(chan DrainStatus, 1)
