@@ -66,7 +66,7 @@ func (p *Peers) RemoteDrainStatus(ctx context.Context, endpoint probe.Key) lifec
 		case !combined.Drained: // The first server that is behind is the one that is reported.
 		case r.Err != nil:
 			combined = lifecycle.DrainStatus{Behind: "EDS server at " + r.Server.Gossip.String() + ": no answer"}
-		// Unsure lists clients that have removed the endpoint but may still have requests in flight. The caller has to
+		// UnconfirmedClients have removed the endpoint but may still have requests in flight. The caller has to
 		// wait for their connections.
 		case r.Value.Drained:
 			combined.UnconfirmedClients = append(combined.UnconfirmedClients, r.Value.UnconfirmedClients...)
