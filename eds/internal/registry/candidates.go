@@ -162,7 +162,7 @@ func (svc *serviceCandidates) updateCounts(cand *candidate, n int) {
 	}
 }
 
-// mergeIncrementally removes the stale candidates from ranked and inserts the pending ones, one at a time.
+// mergeIncrementally removes the dropped candidates from ranked and inserts the pending ones, one at a time.
 func (svc *serviceCandidates) mergeIncrementally() {
 	for _, cand := range svc.toRemove {
 		i, _ := svc.search(cand)

@@ -64,7 +64,8 @@ type Input struct {
 	HolderRecords []override.Override
 }
 
-// evidenceOrFinal returns the probe results for a member's endpoint.
+// evidenceOrFinal returns the probe results for a member's endpoint. If the endpoint is no longer probed and the member
+// is not alive, it returns the last results, from FinalEvidence.
 func (in *Input) evidenceOrFinal(m *fleet.Member, key probe.Key) probe.Evidence {
 	e, probed := in.Evidence[key]
 	if !probed && m.Liveness != fleet.Alive {
