@@ -46,8 +46,8 @@ const (
 	minFailingRequestRate = 5 // Requests per second, which the API averages over the last 10 seconds.
 )
 
-// DisplayStatus returns an endpoint's displayed status (up, failing, down or out) and the reason for it. The reason may be
-// empty if h has no cause, as in an event.
+// DisplayStatus returns an endpoint's displayed status (up, failing, down or out) and the reason for it. The reason may
+// be empty if h has no cause, as in an event.
 func DisplayStatus(h client.Host) (status, reason string) {
 	reason = cmp.Or(h.Cause, stateDescriptions[h.State], h.State)
 	healthy := h.State == "healthy" || h.State == "unprobed"
