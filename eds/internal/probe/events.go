@@ -142,8 +142,8 @@ func (w *watcher) recordResult(good bool, id uuid.UUID) {
 	}
 }
 
-// replaceConn replaces a broken connection. A server may close idle connections at any time, so only the result of
-// reconnecting counts. However, closing a new connection instead of responding is a failed check.
+// replaceConn closes a broken or unusable connection and reconnects. A server may close idle connections at any time,
+// so only the result of reconnecting counts. However, closing a new connection instead of responding is a failed check.
 func (w *watcher) replaceConn(pc *probeConn) {
 	w.dropConn(pc)
 	// A heartbeat is a cheap request between two health checks. The server may not tolerate it, so pause them.
