@@ -38,7 +38,7 @@ func popPair[T any](before, after *[]T, compare func(a, b *T) int) (a, b *T) {
 	return a, b
 }
 
-// SortedPointers is like Sorted for slices of pointers in which unchanged elements are shared. It skips identical pointers
+// SortedPointers is like Sorted for slices of pointers that share their unchanged elements. It skips identical pointers
 // without dereferencing them, because cache misses dominate the cost for thousands of elements.
 func SortedPointers[T any](before, after []*T, compare func(a, b *T) int, visit func(a, b *T)) {
 	comparePointers := func(a, b **T) int { return compare(*a, *b) }
