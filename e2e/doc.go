@@ -25,7 +25,8 @@
 // A holder of an invitation (a token in the test names) can join in the invitation's role, before it expires, and only
 // at the server that issued it. An invitation works once, unless it was created for more uses. No secret is revealed to
 // someone who impersonates that server, eavesdrops or reads the log:
-//   - TestTokenCountsAsOftenAsItIsFor (the limit on uses) and TestTokenIsRefusedWithTheReason in eds/internal/joinserver
+//   - TestTokenCountsAsOftenAsItIsFor (the limit on uses) and TestTokenIsRefusedWithTheReason in
+//     eds/internal/joinserver
 //   - TestOnlyTheServerOfTheInvitationGetsTheSecret in internal/joinclient
 //   - TestNoSecretIsReadableOnTheWayOrInTheLog in eds
 //
@@ -67,10 +68,10 @@
 //   - TestAnEnvoyReadsOnlyWhatThePolicySays
 //   - TestAHundredHostileClientsCostLittle, TestLargePollsCostLittle and TestPollsWithLongNamesCostLittle
 //   - TestAClientThatWantsTooMuchIsRefusedAndEnvoyFollowsOn (other Envoys keep receiving updates)
-//   - TestSingleMachineIsBelievedOnlyWhereThereIsNoOther (one machine's failure reports count only if it is the only one
-//     in its zone) in eds/internal/decide/outlier
-//   - TestBelievedClientsLeaveTheServiceEndpoints (whatever clients report, at least half of the usable endpoints stay in
-//     service) in eds/internal/registry
+//   - TestSingleMachineIsBelievedOnlyWhereThereIsNoOther (one machine's failure reports count only if it is the only
+//     one in its zone) in eds/internal/decide/outlier
+//   - TestBelievedClientsLeaveTheServiceEndpoints (whatever clients report, at least half of the usable endpoints stay
+//     in service) in eds/internal/registry
 //
 // A viewer, which is an API client with read-only access, cannot change anything, receives no more events once its API
 // token is revoked, and cannot make other readers wait:
