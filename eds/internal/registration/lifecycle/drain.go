@@ -148,7 +148,7 @@ func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStat
 		}
 		waitingFor := ""
 		switch {
-		case len(drain.UnconfirmedClients) == 0: // The load reports are conclusive, so there is nothing left to wait for.
+		case len(drain.UnconfirmedClients) == 0: // The load reports are conclusive, so the wait is over.
 		case isLocal:
 			waitingFor = strings.Join(conns.WaitReasons(drain.UnconfirmedClients), "; ")
 		case time.Now().Before(graceEnd):
