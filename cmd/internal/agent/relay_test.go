@@ -186,9 +186,14 @@ func TestAProgramAsksAgainWhenItsEDSServerHasDied(t *testing.T) {
 	r := newRelayFixture(t, Ports{Consul: true}, holdOpen)
 	answer := r.ask("PUT", "/register/shop/127.0.0.1:9000?hold=true", "")
 	<-r.asked
+	// The headers can arrive before the first line, so wait for the line before the server dies.
+	body := bufio.NewReader(answer.Body)
+	if line, err := body.ReadString('\n'); line != "{\"served\":true}\n" {
+		t.Fatalf("the first line is %q: %v", line, err)
+	}
 	r.eds.CloseClientConnections()
-	if text := r.text(answer); text != "{\"served\":true}\n" {
-		t.Errorf("the answer was %q", text)
+	if rest, err := io.ReadAll(body); len(rest) > 0 || err != nil {
+		t.Errorf("the response ended with %q and the error %v, want a normal end", rest, err)
 	}
 	r.eds.Listener.Close()
 	for _, why := range []string{"does not answer: ", "this machine's agent is not connected to an EDS server: it was restarted"} {
