@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -206,7 +207,16 @@ func TestEnvoyPageHasTheSample(t *testing.T) {
 	t.Parallel()
 	_, sample, _ := strings.Cut(string(mustFunc(os.ReadFile("../envoy/own.yaml"))(t)), "\n  clusters:\n")
 	want := strings.TrimSuffix(strings.ReplaceAll("\n  clusters:\n"+sample, "\n  ", "\n"), "\n")
-	if got := "\n" + codeBlockWith(t, envoyPage, "yaml", "xds_cluster"); got != want {
+	if got := "\n" + codeBlockWith(t, envoyPage, "yaml", "load_assignment"); got != want {
 		t.Errorf("%s shows\n%s\nand envoy/own.yaml has\n%s", envoyPage, got, want)
+	}
+}
+
+func TestEnvoyAcceptsTheDynamicSettingsOfTheEnvoyPage(t *testing.T) {
+	t.Parallel()
+	validate := exec.CommandContext(testContext(t, waitTimeout), envoyPath, "--mode", "validate", "--log-level", "error",
+		"--config-path", "../envoy/own.yaml", "--config-yaml", codeBlockWith(t, envoyPage, "yaml", "dynamic_resources"))
+	if out, err := validate.CombinedOutput(); err != nil {
+		t.Errorf("Envoy rejects envoy/own.yaml with the dynamic settings of %s: %v\n%s", envoyPage, err, out)
 	}
 }
