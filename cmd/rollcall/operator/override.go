@@ -100,7 +100,7 @@ for a uuid expires when that process exits.`,
 
 func newForce() *cobra.Command {
 	c, _ := newStateCommand(client.Force, "Keep an endpoint in service regardless of its health",
-		`Sends traffic to the endpoint even if gossip, its health checks, a guard or flap
+		`Sends traffic to the endpoint even if gossip, its health checks or flap
 damping would remove it.`,
 		`  rollcall force myservice 10.0.0.7:8081 --for 10m --reason "its health check lies"`)
 	return c
