@@ -182,3 +182,18 @@ func TestLongMachineInTroubleStaysInService(t *testing.T) {
 		before = after
 	}
 }
+
+// awaitDistinctUpstreams waits until n different upstreams have answered requests of the load.
+func awaitDistinctUpstreams(t *testing.T, n int, load *localfleet.Load) {
+	t.Helper()
+	seen := make(map[string]bool)
+	_, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool {
+		if a.Failure() == nil {
+			seen[a.ID()] = true
+		}
+		return len(seen) == n
+	})
+	if err != nil {
+		t.Fatalf("%d upstreams answered, want %d: %v", len(seen), n, err)
+	}
+}

@@ -29,21 +29,6 @@ func awaitAnswers(t *testing.T, n int, loads ...*localfleet.Load) {
 	}
 }
 
-// awaitDistinctUpstreams waits until n different upstreams have answered requests of the load.
-func awaitDistinctUpstreams(t *testing.T, n int, load *localfleet.Load) {
-	t.Helper()
-	seen := make(map[string]bool)
-	_, err := load.First(testContext(t, waitTimeout), func(a localfleet.Answer) bool {
-		if a.Failure() == nil {
-			seen[a.ID()] = true
-		}
-		return len(seen) == n
-	})
-	if err != nil {
-		t.Fatalf("%d upstreams answered, want %d: %v", len(seen), n, err)
-	}
-}
-
 // awaitDepartedMember waits until the EDS server lists a member of the gossip pool as dead or as having left.
 func (h *harness) awaitDepartedMember() {
 	h.t.Helper()

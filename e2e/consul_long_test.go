@@ -42,7 +42,7 @@ func TestLongPrometheusReadsTheCatalog(t *testing.T) {
 	h := newHarness(t)
 	h.eds("--consul")
 	first, second := h.upstream(), h.upstream()
-	shows := h.prometheus(prometheus, h.sample("prometheus.yaml"))
+	shows := h.prometheusOn(mustFunc(localfleet.FreePort())(t), prometheus, h.sample("prometheus.yaml"))
 	one, two := localfleet.LoopbackAddr(first.Port)+" "+h.Service, localfleet.LoopbackAddr(second.Port)+" "+h.Service
 	shows(one+" passing", two+" passing")
 	killed := time.Now()

@@ -82,13 +82,8 @@ func (h *harness) program(path, config string, args ...string) {
 	})
 }
 
-// prometheus starts one. It returns what waits until these are its targets.
-func (h *harness) prometheus(path, config string) (shows func(want ...string)) {
-	h.t.Helper()
-	return h.prometheusOn(mustFunc(localfleet.FreePort())(h.t), path, config)
-}
-
-// prometheusOn is like prometheus, but serves Prometheus's own API on the given port.
+// prometheusOn starts a Prometheus with its own API on the given port. The returned function waits until Prometheus has
+// exactly the given targets.
 func (h *harness) prometheusOn(port int, path, config string) (shows func(want ...string)) {
 	h.t.Helper()
 	h.program(path, config, "--config.file=FILE", "--storage.tsdb.path=DIR/data", "--web.listen-address="+localfleet.LoopbackAddr(port))

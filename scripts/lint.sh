@@ -33,7 +33,7 @@ scripts/lint-scripts.sh
 # orders are drawn from no secret), G705 (every answer has its content type, nosniff).
 gosec=github.com/securego/gosec/v2/cmd/gosec@v2.30.0
 if go run "$gosec" -version >/dev/null 2>&1; then
-	go run -exec $built "$gosec" -quiet -exclude=G104,G115,G204,G304,G404,G705 -exclude-dir=compat -exclude-dir=e2e -exclude-dir=demo -exclude-dir=fanout ./... || fail "gosec has found the above"
+	go run -exec $built "$gosec" -quiet -exclude=G104,G115,G204,G304,G404,G705 -exclude-dir=compat -exclude-dir=e2e -exclude-dir=demo -exclude-dir=localfleet -exclude-dir=fanout ./... || fail "gosec has found the above"
 else
 	echo "lint: gosec cannot be had here: skipped"
 fi

@@ -261,7 +261,7 @@ func (p pair) read() (*Certificate, error) {
 				"Envoy skips such a key, so save the file as plain ASCII", p.key))
 	}
 	if !envoySupportsKey(loaded.Leaf.PublicKey) {
-		return nil, errors.New("Envoy does not support its key type: " +
+		return nil, errors.New("its key type is not supported by Envoy: " +
 			"want RSA with 2048 bits or more, or ECDSA with P-256, P-384 or P-521")
 	}
 	return p.certificate(key, loaded)

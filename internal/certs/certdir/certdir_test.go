@@ -275,7 +275,7 @@ func TestKeyThatEnvoyRefusesIsLeftOut(t *testing.T) {
 	write(t, filepath.Join(dir, "odd.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}))
 	write(t, filepath.Join(dir, "odd.key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
 	f := watchDir(dir)
-	if all, wrong := f.Certificates(), f.LoggedProblems(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "Envoy does not support") {
+	if all, wrong := f.Certificates(), f.LoggedProblems(); len(all) != 1 || !strings.Contains(wrong[filepath.Join(dir, "odd.crt")], "its key type is not supported by Envoy") {
 		t.Errorf("%d certificates, and wrong is %q", len(all), wrong)
 	}
 }
