@@ -32,6 +32,8 @@ func (h *harness) notifiers(yaml string) (servers [2]notifier, u *localfleet.Ups
 		}
 		return checkServesOne(ctx, h.API)
 	})
+	// A server that is still starting disconnects its clients so that they use the other one, and these do not reconnect.
+	h.eventually("the second EDS server is ready", localfleet.NewAPI(at.HTTP).Ready)
 	h.asks(h.Addresses.XDS)
 	h.asks(at.XDS)
 	return servers, u
