@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,7 +39,9 @@ func (r *testAPI) runSteps(steps ...step) {
 		if got.err != nil {
 			said = got.err.Error()
 		}
-		if got.code != s.code || !strings.Contains(said, s.says) {
+		// A step shows the age of what an earlier step did as "0s", but on a busy machine a few seconds may have passed.
+		pattern := strings.ReplaceAll(regexp.QuoteMeta(s.says), "  0s  ", `  \ds  `)
+		if got.code != s.code || !regexp.MustCompile(pattern).MatchString(said) {
 			r.Errorf("rollcall %s: exit code %d, want %d, %q in\n%s", s.args, got.code, s.code, s.says, said)
 		}
 	}
