@@ -110,6 +110,8 @@ func (bld *builder) buildService(s settings) *service {
 	}
 	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
+		// The guard may keep dead endpoints at the highest priority, so Envoy must be able to fail over by itself.
+		envoyconfig.EjectUnreachableEndpoints(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, bld.options.Subsets)
 	if b := bld.encode(cluster); b != nil {
