@@ -151,7 +151,7 @@ func (w *watcher) onPortTimeout(q *inquiry) {
 	if q.results.challenge == resultAnswered {
 		result = resultNetworkFault
 	}
-	if w.detector.onTimeout(w.loop.timeouts.slowShare(w.timeoutStatus)) {
+	if w.detector.onTimeout(w.slowShare()) {
 		w.detector.onPingResult(result)
 	}
 }

@@ -9,7 +9,8 @@
 // gossip port or other members. A refused connection is strong evidence of death. Within about a millisecond, the
 // gossip port and a challenge to the process either confirm or contradict it. A timeout proves nothing by itself. It is
 // weighed against the timeouts of other endpoints (much like Lifeguard's local health), against the witnesses, and
-// against the chance that this process was itself paused.
+// against the chance that this process was itself paused. The endpoints of a machine that gives no sign of life count as
+// one observation, and are removed together.
 //
 // Witnesses use a different path from the check that failed. A refused TCP connection is cross-checked with a challenge
 // over UDP, and a timeout with what members at other addresses have heard since it began.

@@ -112,8 +112,6 @@ func TestProbesAreSpreadEvenly(t *testing.T) {
 	})
 }
 
-// What brings caution back: each script plays before host 5 vanishes, which then takes as long
-// to be found as on any network.
 func TestConnectionToAHostThatIsBackIsUsedAtOnce(t *testing.T) {
 	prereq.LongSimulation(t)
 	const way = 55 * time.Millisecond
@@ -161,21 +159,9 @@ func TestNineOfFiftyDieAtOnce(t *testing.T) {
 	})
 }
 
-func TestVanishedHostIsFoundLaterWhereNotAllIsCalm(t *testing.T) {
+func TestMachinesThatVanishTogetherAreLeftToTimeouts(t *testing.T) {
 	prereq.LongSimulation(t)
 	for name, before := range map[string]func(s *testbed){
-		"another endpoint had a time-out 20 s ago": func(s *testbed) {
-			s.do(0, "freeze")
-			s.pass(time.Second)
-			s.do(0, "thaw")
-			s.pass(20 * time.Second)
-		},
-		"it had one itself": func(s *testbed) {
-			s.do(5, "freeze")
-			s.pass(time.Second)
-			s.do(5, "thaw")
-			s.pass(20 * time.Second)
-		},
 		"another one vanishes at the same moment": func(s *testbed) { s.do(0, "dark") },
 		"another one vanishes a little before":    func(s *testbed) { s.do(0, "dark"); s.pass(40 * time.Millisecond) },
 	} {

@@ -27,8 +27,11 @@ type loop struct {
 	poller   *poller                       // Nil until the first connection needs it.
 	timeouts timeoutCounts
 
+	machines      map[netip.Addr]*machine // The machines of the watched targets.
+	machineCounts machineCounts
+
 	lastResponseAt time.Time // When any endpoint last responded.
-	vanishedAt     time.Time // When a host was last found to have vanished.
+	outageAt       time.Time // When a machine was last found to have vanished, or returned from a long silence.
 
 	events chan event     // Unbuffered, so that every event that is sent is also handled.
 	wg     sync.WaitGroup // Tracks the background goroutines.
@@ -36,10 +39,11 @@ type loop struct {
 
 func newLoop(ctx context.Context, p *Prober) *loop {
 	return &loop{
-		Prober: p,
-		ctx:    ctx,
-		byAddr: make(map[netip.AddrPort][]*watcher),
-		events: make(chan event),
+		Prober:   p,
+		ctx:      ctx,
+		byAddr:   make(map[netip.AddrPort][]*watcher),
+		machines: make(map[netip.Addr]*machine),
+		events:   make(chan event),
 	}
 }
 
@@ -146,6 +150,9 @@ func (l *loop) runNextDue() {
 // only a failed check, and triggers no others.
 func (l *loop) dispatch(e event) {
 	if w := e.watcher; w.isCurrent(e) {
+		if e.kind.isSignOfLife() {
+			l.markAlive(w.machine, time.Now())
+		}
 		w.handle(e)
 		l.reschedule(w)
 		if (e.kind == eventBroken || e.kind == eventClosed) &&

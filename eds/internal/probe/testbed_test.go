@@ -28,6 +28,8 @@ type testbed struct {
 	probes  map[string]int // by outcome
 	others  bool           // there are others that reach the endpoints that are dark here
 	stop    func()
+
+	gossipAddrs []netip.AddrPort // By endpoint. A test may remove the address from its target.
 }
 
 const (
@@ -54,9 +56,7 @@ func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 	}
 	s.p = New(Options{OnProbe: count, Interval: interval, Dial: s.net.dial, Stream: s.stream, Ping: s.ping, Challenge: s.challenge, ChallengeIndirectly: s.elsewhere})
 	for i := range n {
-		s.targets = append(s.targets, target(i))
-		s.port(i).set(func(h *host) { h.refusing, h.id = false, me.String() })
-		s.gossip(i).set(func(h *host) { h.refusing = false })
+		s.add(target(i))
 	}
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
@@ -74,8 +74,16 @@ func newTestbed(t *testing.T, n int, interval time.Duration) *testbed {
 	return s
 }
 
+// add starts an endpoint that serves and gossips.
+func (s *testbed) add(t Target) {
+	i := len(s.targets)
+	s.targets, s.gossipAddrs = append(s.targets, t), append(s.gossipAddrs, t.Gossip)
+	s.port(i).set(func(h *host) { h.refusing, h.id = false, me.String() })
+	s.gossip(i).set(func(h *host) { h.refusing = false })
+}
+
 func (s *testbed) port(i int) *host   { return s.net.host(s.targets[i].Addr.String()) }
-func (s *testbed) gossip(i int) *host { return s.net.host(target(i).Gossip.String()) }
+func (s *testbed) gossip(i int) *host { return s.net.host(s.gossipAddrs[i].String()) }
 
 // ping asks a gossip port that refuses, is dark or frozen in vain.
 func (s *testbed) ping(ctx context.Context, t Target) bool {

@@ -2,14 +2,15 @@ package probe
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
-// This file detects a vanished host faster than three timeouts would. A host without power or network sends nothing at
-// all, whereas a running kernel accepts connections even for a process that is stopped, starved or collecting garbage.
-// So as soon as a response is overdue, the prober looks for any sign of life from the host. If there is none, the host
-// has vanished. This shortcut only applies while all other endpoints respond and none has timed out recently.
-// Otherwise, only timeouts decide.
+// This file detects a vanished machine faster than three timeouts would. A machine without power or network sends
+// nothing at all, whereas a running kernel accepts connections even for a process that is stopped, starved or
+// collecting garbage. So as soon as a response is overdue, the prober looks for any sign of life from the machine. If
+// there is none, the machine has vanished, and so has each of its endpoints whose response is overdue. This shortcut
+// only applies while the other machines respond. Otherwise, only timeouts decide.
 const (
 	minRetransmitTimeout = 200 * time.Millisecond // The earliest that TCP retransmits a lost packet.
 
@@ -18,52 +19,66 @@ const (
 	vanishAfter     = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
 	minSearchTime   = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
 	searchInterval  = 200 * time.Millisecond
-	searchExtension = 150 * time.Millisecond // Added if others are overdue too, or this process was short of CPU time.
+	searchExtension = 150 * time.Millisecond // Added if this process was short of CPU time, or has heard from no one.
+	maxSearchTime   = 2 * time.Second        // A search is not extended once the silence has lasted this long.
 
-	// maxOverdue disables the search once this many other endpoints are overdue at the same time. Garbage collection
+	// If the network may be losing packets, a second and denser search follows the first. Together they make at least
+	// 28 attempts, all of which fail less than once in 100 million times even if 30% of the packets are lost.
+	secondSearchTime     = 350 * time.Millisecond
+	secondSearchInterval = 100 * time.Millisecond
+
+	// maxOverdue disables the search once this many other machines are overdue at the same time. Garbage collection
 	// pauses are common, and each search costs packets.
 	maxOverdue = 8
 )
 
 // silence is the period since the first probe that is still unanswered.
 type silence struct {
-	since   time.Time // Zero if no probe is unanswered.
-	overdue bool
+	since         time.Time // Zero if no probe is unanswered.
+	overdue       bool
+	followsLosses bool // An endpoint of the machine had recently timed out when the search began.
+	searchedTwice bool // The second search has begun.
 }
 
 // overdueAt returns when the response that w is waiting for becomes overdue, and whether that is still to come. On a
-// one-shot connection any response may be slow, so it takes half of the timeout.
+// one-shot connection any response may be slow, so it takes half of the timeout. If the machine has vanished, a long
+// timeout does not apply, because a completed handshake would already be a sign of life.
 func (w *watcher) overdueAt() (at time.Time, pending bool) {
 	pending = !w.silence.since.IsZero() && !w.silence.overdue && !w.detector.down
-	if !w.mode().isPersistent() {
+	switch {
+	case w.mode().isPersistent():
+		return w.silence.since.Add(overdueAfter + 2*w.slowest), pending
+	case w.machine.vanished:
+		return w.silence.since.Add(min(w.timeout(), DefaultTimeout) / 2), pending
+	default:
 		return w.silence.since.Add(w.timeout() / 2), pending
 	}
-	return w.silence.since.Add(overdueAfter + 2*w.slowest), pending
 }
 
-// onOverdue starts a search for signs of life from the host, if the conditions for that shortcut are met. The search
-// allows for two round trips, which an answer relayed by other members takes.
+// onOverdue starts a search for signs of life from the machine, unless there has been one since the probe was sent. The
+// search allows for two round trips, which an answer relayed by other members takes.
 func (w *watcher) onOverdue(now time.Time) {
 	w.silence.overdue = true
 	w.loop.crossCheck(now)
-	if w.mode().isPersistent() && w.detector.verdict == Good && !w.timeoutStatus.timedOut &&
-		w.othersAreHealthy() && w.inquiry == nil && w.target.Gossip.IsValid() {
-		w.searchHost(max(minSearchTime+2*w.slowest, w.silence.since.Add(vanishAfter).Sub(now)))
+	switch m := w.machine; {
+	case m.vanished:
+		w.vanish(now)
+	case !m.heardAt.Before(w.silence.since), m.isSearched():
+	case !w.target.Gossip.IsValid():
+		w.loop.markQuiet(m, now) // There is no port to search, but the check's own handshake has not completed.
+	case w.detector.verdict == Good && w.inquiry == nil && w.otherMachines().overdue < maxOverdue:
+		w.loop.markQuiet(m, now)
+		m.searcher, w.silence.followsLosses = w, m.timeouts.timedOut > 0
+		w.searchHost(max(minSearchTime+2*w.slowest, w.silence.since.Add(vanishAfter).Sub(now)), searchInterval)
 	}
-}
-
-// othersAreHealthy reports whether no other endpoint has timed out recently, and only few are overdue.
-func (w *watcher) othersAreHealthy() bool {
-	others := w.loop.timeouts.without(w.timeoutStatus)
-	return others.timedOut == 0 && others.overdue < maxOverdue
 }
 
 // decayingMax returns the new value of an endpoint's slowest response time, in which older responses count less and
 // less.
 func decayingMax(slowest, took time.Duration) time.Duration { return max(took, slowest-slowest/16) }
 
-// searchHost looks for any sign of life from the endpoint's host, for at most d.
-func (w *watcher) searchHost(d time.Duration) {
+// searchHost looks for any sign of life from the endpoint's machine, at the given interval and for at most d.
+func (w *watcher) searchHost(d, interval time.Duration) {
 	w.startInquiry(eventHostResult)
 	w.askWitness(witnessHost, func(ctx context.Context) witnessResult {
 		ctx, cancel := context.WithTimeout(ctx, d)
@@ -85,7 +100,7 @@ func (w *watcher) searchHost(d time.Duration) {
 				return resultAnswered
 			case <-ctx.Done():
 				return resultNoAnswer
-			case <-time.After(searchInterval):
+			case <-time.After(interval):
 			}
 		}
 	})
@@ -114,21 +129,77 @@ func (w *watcher) kernelResponds(ctx context.Context, t Target) bool {
 	return true
 }
 
-// onHostResult acts on the result of searchHost. If this process was short of CPU time, an answer may be waiting
-// unread, so a short extension is enough to find it. If the silence overlaps with that of another vanished host, they
-// may have a common cause, and timeouts decide.
+// onHostResult acts on the result of searchHost.
 func (w *watcher) onHostResult(result witnessResult) {
-	since, overlaps := w.inquiry.since, w.silence.since.Before(w.loop.vanishedAt)
+	now, since, others := time.Now(), w.inquiry.since, w.otherMachines()
 	w.cancelInquiry()
 	switch {
-	case result == resultAnswered || w.detector.down || overlaps || !w.othersAreHealthy(): // Leave the verdict to the timeouts.
-		// The silence may not be the host's fault: others are overdue too, this process was short of CPU time, or no
-	// endpoint has responded since the search began.
-	case w.loop.timeouts.without(w.timeoutStatus).overdue > 0 ||
-		w.loop.pauses.starvedSince(since) || !w.loop.lastResponseAt.After(since):
-		w.searchHost(searchExtension)
+	case result == resultAnswered:
+		w.loop.markAlive(w.machine, now)
+	case w.detector.down || w.silence.since.Before(w.loop.outageAt) || others.quiet > 0 || others.overdue >= maxOverdue:
+		// Machines that are silent at the same time may have a common cause, so timeouts decide.
+	case !w.silence.searchedTwice && (w.silence.followsLosses || w.loop.timeouts.slow > w.machine.timeouts.slow):
+		w.silence.searchedTwice = true
+		w.searchHost(secondSearchTime+2*w.slowest, secondSearchInterval)
+		w.loop.probeMachine(w.machine, now)
+		w.loop.probeAnotherMachine(w.machine, now)
+	case w.loop.pauses.starvedSince(since) || w.loop.lastResponseAt.Before(since):
+		// An answer may be waiting unread, or this server's own network may have failed.
+		if now.Sub(w.silence.since) < maxSearchTime {
+			w.searchHost(searchExtension, searchInterval)
+			w.loop.probeAnotherMachine(w.machine, now)
+		}
 	default:
-		w.detector.onHostVanished()
-		w.loop.vanishedAt = time.Now()
+		w.loop.onMachineVanished(w.machine, now)
+	}
+}
+
+// probeMachine sends a probe to each endpoint of m that is in service and not being probed, and returns the watchers of
+// all those in service. It visits every watcher of the loop, which is affordable because few searches fail.
+func (l *loop) probeMachine(m *machine, now time.Time) []*watcher {
+	inService := slices.DeleteFunc(slices.Clone(l.schedule), func(w *watcher) bool {
+		return w.machine != m || w.detector.verdict != Good
+	})
+	for _, w := range inService {
+		if !w.waiting {
+			w.probe(now)
+		}
+		l.reschedule(w)
+	}
+	return inService
+}
+
+// probeAnotherMachine brings forward the next probe of an endpoint that is not on m. Its response will show that this
+// server's own network works, which could otherwise take a whole interval in a fleet with few other endpoints.
+func (l *loop) probeAnotherMachine(m *machine, now time.Time) {
+	i := slices.IndexFunc(l.schedule, func(w *watcher) bool {
+		return w.machine != m && !w.waiting && w.detector.verdict == Good
+	})
+	if i >= 0 && now.Before(l.schedule[i].nextTick) {
+		l.schedule[i].nextTick = now
+		l.reschedule(l.schedule[i])
+	}
+}
+
+// onMachineVanished gives a verdict on the endpoints of m whose response is overdue. The others follow when theirs is,
+// so that no endpoint is removed without having missed a probe of its own.
+//
+// probeMachine first publishes all of them as timed out. The guard therefore knows the size of the loss when it sees
+// the first verdict, and does not remove an endpoint that it would have to return a moment later.
+func (l *loop) onMachineVanished(m *machine, now time.Time) {
+	m.vanished, l.outageAt = true, now
+	for _, w := range l.probeMachine(m, now) {
+		if w.silence.overdue {
+			w.vanish(now)
+			l.reschedule(w)
+		}
+	}
+}
+
+// vanish records that the endpoint has vanished with its machine. From then on it is checked without taking turns.
+func (w *watcher) vanish(now time.Time) {
+	w.detector.onHostVanished()
+	if soon := now.Add(w.tickInterval()); soon.Before(w.nextTick) {
+		w.nextTick = soon
 	}
 }

@@ -32,8 +32,9 @@ const (
 // With fleet.ProbeNone, the watcher does not contact the endpoint but its wrapper, a member that checks the application
 // itself and reports over a stream.
 type watcher struct {
-	loop   *loop
-	target *Target
+	loop    *loop
+	target  *Target
+	machine *machine
 
 	detector detector
 	reported Evidence // The evidence that was last published.
@@ -82,6 +83,7 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 	w := &watcher{
 		loop:        l,
 		target:      t,
+		machine:     l.acquireMachine(t.machineAddr()),
 		wrapperGone: known.WrapperGone,
 		detector:    detector{expectedID: expect, sendsID: known.SendsID, verdict: known.Verdict},
 		probed:      known.Probed,
@@ -103,7 +105,8 @@ func newWatcher(l *loop, t *Target, firstProbeAt time.Time) *watcher {
 func (w *watcher) stop() {
 	w.dropAllConns()
 	w.cancelInquiry()
-	w.loop.timeouts.update(w.timeoutStatus, timeoutStatus{})
+	w.setTimeoutStatus(timeoutStatus{})
+	w.loop.releaseMachine(w.machine)
 }
 
 // nextDue returns when onTimer must be called next.
@@ -167,8 +170,7 @@ func (w *watcher) onTimeout(now time.Time) {
 	if !w.detector.down {
 		w.lastTimeoutAt = now
 	}
-	if w.detector.onTimeout(w.loop.timeouts.slowShare(w.timeoutStatus)) &&
-		(w.inquiry == nil || w.inquiry.kind == eventHostResult) {
+	if w.detector.onTimeout(w.slowShare()) && (w.inquiry == nil || w.inquiry.kind == eventHostResult) {
 		w.investigateTimeout()
 	}
 	if !w.detector.down {
@@ -204,8 +206,7 @@ func (w *watcher) probe(now time.Time) {
 // beginWait starts the timeout for a probe. The timeout is longer while other endpoints are slow.
 func (w *watcher) beginWait(now time.Time) {
 	w.waiting, w.sentAt = true, now
-	w.deadline = now.Add(
-		time.Duration(float64(w.timeout()) * (1 + (maxTimeoutFactor-1)*w.loop.timeouts.slowShare(w.timeoutStatus))))
+	w.deadline = now.Add(time.Duration(float64(w.timeout()) * (1 + (maxTimeoutFactor-1)*w.slowShare())))
 	if w.silence.since.IsZero() {
 		w.silence.since = now
 	}
@@ -277,14 +278,10 @@ func (w *watcher) publish(now time.Time) {
 	if w.detector.down {
 		w.lastTimeoutAt = time.Time{} // The endpoint itself was at fault, so its timeouts say nothing about others.
 	}
-	status := timeoutStatus{
+	w.setTimeoutStatus(timeoutStatus{
 		counted: !w.detector.down, timedOut: !w.lastTimeoutAt.IsZero() && now.Sub(w.lastTimeoutAt) <= timeoutMemory,
 		overdue: w.silence.overdue && !w.detector.down,
-	}
-	if status != w.timeoutStatus {
-		w.loop.timeouts.update(w.timeoutStatus, status)
-		w.timeoutStatus = status
-	}
+	})
 	e := Evidence{
 		Verdict:     w.detector.verdict,
 		Probed:      w.probed,
@@ -292,7 +289,7 @@ func (w *watcher) publish(now time.Time) {
 		SendsID:     w.detector.sendsID,
 		NoStream:    w.streamBackoff > 0,
 		WrapperGone: w.wrapperGone && w.detector.verdict == Good,
-		TimedOut:    w.detector.timedOut && w.detector.verdict != Hanging,
+		TimedOut:    w.detector.timedOut && w.detector.verdict != Hanging || w.machine.vanished && w.waiting,
 		Early:       w.detector.early,
 		Since:       w.reported.Since,
 	}
