@@ -23,6 +23,8 @@ type Evidence struct {
 	Endpoint   netip.AddrPort `json:"endpoint"`
 	Succeeding []Observer     `json:"for,omitempty"`     // Zones from which some requests succeeded.
 	Failing    []Observer     `json:"against,omitempty"` // Clients whose requests all failed.
+	// All requests of some client failed, but they were too few for Failing. Older releases do not send this.
+	FewFailed bool `json:"few_failed,omitempty"`
 }
 
 // Observer is the location of a client.
@@ -137,6 +139,8 @@ func (s *targetStats) evidence(epoch int32) Evidence {
 				evidence.failingMachines(c.Locality) < maxMachinesPerZone {
 				evidence.Failing = append(evidence.Failing, observer)
 			}
+		case n.done > 0:
+			evidence.FewFailed = true
 		}
 	}
 	return evidence
@@ -157,6 +161,7 @@ type Verdict struct {
 	Addr         netip.AddrPort
 	Zone         fleet.Locality // The zone whose clients the verdict applies to. Zero means all clients.
 	Fails        bool
+	Few          bool       // The failed requests are too few to prove anything without a failed probe.
 	Corroborated bool       // Requests fail from more than one machine.
 	From         netip.Addr // The machine whose requests fail, if there is only one.
 }
@@ -168,7 +173,10 @@ func Verdicts(evidence []Evidence) (all []Verdict) {
 	for _, e := range evidence {
 		sum := merged[e.Endpoint]
 		merged[e.Endpoint] = Evidence{
-			e.Endpoint, slices.Concat(sum.Succeeding, e.Succeeding), slices.Concat(sum.Failing, e.Failing),
+			Endpoint:   e.Endpoint,
+			Succeeding: slices.Concat(sum.Succeeding, e.Succeeding),
+			Failing:    slices.Concat(sum.Failing, e.Failing),
+			FewFailed:  sum.FewFailed || e.FewFailed,
 		}
 	}
 	for _, e := range merged {
@@ -193,6 +201,9 @@ func (e Evidence) verdicts() (verdicts []Verdict) {
 		return []Verdict{
 			failureVerdict(e.Endpoint, fleet.Locality{}, slices.Concat(slices.Collect(maps.Values(failingByZone))...)),
 		}
+	}
+	if len(succeedingZones) == 0 && e.FewFailed {
+		return []Verdict{{Addr: e.Endpoint, Fails: true, Few: true}}
 	}
 	for zone, machines := range failingByZone {
 		if !succeedingZones[zone] && zone != (fleet.Locality{}) {

@@ -50,6 +50,10 @@ type silenceState struct {
 	held               bool // The endpoint is kept in service despite the evidence.
 	cannotHold         bool // The endpoint cannot be held again until it has answered.
 	releasedByOperator bool // An operator released the endpoint, so not even a contradiction holds it again.
+
+	// failsRequests keeps a held endpoint out of service, because clients' requests to it fail too. It still counts as
+	// held for the guard's own decisions, so that removing it does not end the guard for the others.
+	failsRequests bool
 }
 
 // newSilenceState returns the state for an endpoint that has just stopped answering. If it was out of service, it stays
@@ -66,6 +70,7 @@ func newSilenceState(inService bool) *silenceState {
 // to all of their ports, so the endpoint stays as it is. If the service has no usable endpoint at all, a recently
 // removed endpoint returns to service.
 func (s *silenceState) updateHanging(now time.Time, others reachability) {
+	s.failsRequests = false // The rules below replace the guard's.
 	switch others {
 	case someAnswering:
 		s.contradicted = false
@@ -78,7 +83,8 @@ func (s *silenceState) updateHanging(now time.Time, others reachability) {
 	s.contradicted = s.contradicted || s.held
 }
 
-func (s *silenceState) isHeld() bool { return s != nil && s.held }
+// isHeld reports whether the endpoint is in service despite the evidence. s may be nil.
+func (s *silenceState) isHeld() bool { return s != nil && s.held && !s.failsRequests }
 
 func (s *silenceState) isReleasedByOperator() bool { return s != nil && s.releasedByOperator }
 
@@ -99,7 +105,7 @@ func (s *silenceState) hold(now time.Time) { s.held = s.canHold(now) }
 // release stops holding the endpoint, which removes it from service.
 func (s *silenceState) release(now time.Time) {
 	if s.held {
-		s.held, s.removedAt = false, now
+		s.held, s.failsRequests, s.removedAt = false, false, now
 	}
 }
 
@@ -132,7 +138,7 @@ func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
 	total := tally.serving + missing
 	majority := opts.Guard > 0 && float64(missing+tally.timedOut) > opts.Guard*float64(total)
 	// A guard that was suspended starts its full time again.
-	if g.active && g.until.IsZero() {
+	if g.active && g.isSuspended() {
 		g.until = now.Add(opts.GuardHold)
 	}
 	switch {
@@ -205,6 +211,8 @@ func (g *guardState) confirm(silences map[probe.Key]*silenceState) bool {
 
 // suspend stops the guard's timers while this server does not trust its own timeouts.
 func (g *guardState) suspend() { g.until, g.calmSince = time.Time{}, time.Time{} }
+
+func (g *guardState) isSuspended() bool { return g.until.IsZero() }
 
 // nextDeadline returns when update would decide differently even if nothing else changes, or zero if it never would.
 func (g *guardState) nextDeadline(now time.Time, tally guardTally) time.Time {

@@ -156,7 +156,7 @@ type suspect struct {
 // cause.
 func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earliestDeadline) {
 	reports, state := in.Reports[svc.name], r.states[svc.name]
-	isFailure := func(v loadstats.Verdict) bool { return v.Fails }
+	isFailure := func(v loadstats.Verdict) bool { return v.Fails && !v.Few }
 	if (state == nil || len(state.outliers) == 0) && !slices.ContainsFunc(reports, isFailure) {
 		return
 	}
@@ -254,14 +254,15 @@ func reportsFor(reports []loadstats.Verdict, addr netip.AddrPort) []loadstats.Ve
 func matchReports(cand *rankedCandidate, states []outlierState, reports []loadstats.Verdict) (list []suspect) {
 	states = slices.Clip(states)
 	for _, v := range reports {
-		if v.Fails && !slices.ContainsFunc(states, func(state outlierState) bool { return state.zone == v.Zone }) {
+		isNew := !slices.ContainsFunc(states, func(state outlierState) bool { return state.zone == v.Zone })
+		if v.Fails && !v.Few && isNew {
 			states = append(states, outlierState{zone: v.Zone})
 		}
 	}
 	for _, state := range states {
 		suspected := suspect{rankedCandidate: cand, outlierState: state}
 		for _, v := range reports {
-			if v.Zone == state.zone {
+			if v.Zone == state.zone && !v.Few {
 				suspected.report = clientReport{fails: v.Fails, works: !v.Fails, confirmed: v.Corroborated}
 			}
 		}

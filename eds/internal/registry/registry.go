@@ -164,6 +164,7 @@ func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
 	snap.Services = make([]Service, 0, len(services))
 	for _, svc := range services {
 		r.applyGuard(in.Now, svc, &due)
+		r.applyGuardReports(&in, svc)
 		r.recordRemovals(in.Now, svc)
 		snap.Services = append(snap.Services, r.buildService(&in, svc, &due))
 	}
@@ -302,10 +303,16 @@ func (svc *serviceCandidates) evaluate(
 		}
 	}
 	s.Endpoints, s.Departed = svc.partitionVisible(!anyServed && !operatorCausedOutage)
-	if state != nil && state.guard.active {
+	guardActive := state != nil && state.guard.active
+	if guardActive {
+		var anyRemoved bool
+		s.Guarded, anyRemoved = svc.listGuarded()
+		guardActive = guard.HoldsSilent() || !anyRemoved // Otherwise there is nothing left for an operator to do.
+	}
+	if guardActive {
 		guard.Since, guard.Until = state.guard.since, state.guard.until
 	}
-	if state != nil && (state.guard.active || guard.Contradicted > 0) {
+	if guardActive || guard.Contradicted > 0 {
 		s.Guard = &guard
 	}
 	return s

@@ -48,6 +48,7 @@ var zoneB = fleet.Locality{Zone: "b"}
 var reports = map[string][]loadstats.Verdict{
 	"fail":       {{Fails: true, Corroborated: true}},
 	"suspicious": {{Fails: true}},
+	"few":        {{Fails: true, Few: true}},
 	"cut":        {{}, {Zone: zoneB, Fails: true, Corroborated: true}},
 	"work":       {{}, {Zone: zoneB}},
 	"idle":       {},

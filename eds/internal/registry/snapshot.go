@@ -71,6 +71,9 @@ type Service struct {
 	Endpoints []*Endpoint
 	Guard     *Guard    // Nil unless endpoints are being held in service.
 	Outliers  []Outlier // Endpoints on which clients' requests fail, sorted by address.
+	// The endpoints that the guard holds, or has released because clients' requests to them fail. The registry needs
+	// the clients' reports about them.
+	Guarded []netip.AddrPort
 
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
 	// the effective one.

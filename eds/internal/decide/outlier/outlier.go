@@ -76,16 +76,19 @@ func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
 func (d *Detector) LocalReports(about loadstats.EndpointSet) loadstats.ServerEvidence {
-	return loadstats.ServerEvidence{ByService: d.Reports(d.withOutliers(about)), Machines: d.Machines()}
+	return loadstats.ServerEvidence{ByService: d.Reports(d.withSuspects(about)), Machines: d.Machines()}
 }
 
-// withOutliers returns the given endpoints plus this server's current outliers.
-func (d *Detector) withOutliers(about loadstats.EndpointSet) loadstats.EndpointSet {
+// withSuspects returns the given endpoints plus this server's current outliers and guarded endpoints.
+func (d *Detector) withSuspects(about loadstats.EndpointSet) loadstats.EndpointSet {
 	all := make(loadstats.EndpointSet)
 	maps.Copy(all, about)
 	for _, s := range d.Snapshot().Services {
 		for _, outlier := range s.Outliers {
 			all[s.Name] = append(slices.Clip(all[s.Name]), outlier.Addr)
+		}
+		if len(s.Guarded) > 0 {
+			all[s.Name] = slices.Concat(all[s.Name], s.Guarded)
 		}
 	}
 	return all
@@ -109,7 +112,7 @@ func (d *Detector) Run(ctx context.Context) {
 // other servers every time.
 func (d *Detector) update(ctx context.Context, now time.Time) {
 	perServer, allAnswered := []loadstats.ServerEvidence{d.LocalReports(nil)}, false
-	about := d.withOutliers(perServer[0].Truncated().Endpoints())
+	about := d.withSuspects(perServer[0].Truncated().Endpoints())
 	if len(about) > 0 || now.Sub(d.lastPeerQuery) >= idlePollInterval {
 		var others []loadstats.ServerEvidence
 		others, allAnswered = d.QueryPeers(ctx, about)

@@ -1,0 +1,62 @@
+package registry
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// applyGuardReports lets clients' load reports overrule the guard for single endpoints. The guard assumes that only
+// this server has lost its way to the endpoints that it holds. If clients' requests to one of them fail too and none
+// succeeds, keeping it only sends requests where they fail, so it is removed, provided that another endpoint answers.
+//
+// Unlike outlier detection, this needs neither several clients nor many requests, because the probes have already
+// failed independently. Envoy's own outlier detection also leaves very few failed requests to report.
+//
+// A removed endpoint gets no more requests, so the removal outlasts the reports. It ends if a client reports a success
+// after all, or if the service has no other endpoint left.
+func (r *Registry) applyGuardReports(in *Input, svc *serviceCandidates) {
+	state := r.states[svc.name]
+	if state == nil || len(state.silences) == 0 {
+		return
+	}
+	others := svc.reachability()
+	mayRemove := state.guard.active && !state.guard.isSuspended() && others == someAnswering
+	for _, cand := range svc.ranked {
+		if !cand.silence.isGuarded() {
+			continue
+		}
+		switch fails, works := requestOutcome(in.Reports[svc.name], cand.key.Addr); {
+		case works || others == noneUsable:
+			cand.silence.failsRequests = false
+		case fails && mayRemove:
+			cand.silence.failsRequests = true
+		}
+	}
+}
+
+// requestOutcome reports whether all recent requests to addr have failed, or some have succeeded, from any zone. Both
+// results are false if there were no requests.
+func requestOutcome(reports []loadstats.Verdict, addr netip.AddrPort) (fails, works bool) {
+	reports = reportsFor(reports, addr)
+	i := slices.IndexFunc(reports, func(v loadstats.Verdict) bool { return v.Zone == fleet.Locality{} })
+	if i < 0 {
+		return false, false
+	}
+	return reports[i].Fails, !reports[i].Fails
+}
+
+// isGuarded reports whether the guard holds the endpoint, or would hold it but for clients' reports. s may be nil.
+func (s *silenceState) isGuarded() bool { return s != nil && s.held && !s.contradicted }
+
+// listGuarded returns the addresses of the guarded endpoints, and reports whether clients' reports have removed any.
+func (svc *serviceCandidates) listGuarded() (addrs []netip.AddrPort, anyRemoved bool) {
+	for _, cand := range svc.ranked {
+		if cand.silence.isGuarded() && !cand.excluded {
+			addrs, anyRemoved = append(addrs, cand.key.Addr), anyRemoved || cand.silence.failsRequests
+		}
+	}
+	return addrs, anyRemoved
+}
