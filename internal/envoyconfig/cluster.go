@@ -5,15 +5,10 @@ import (
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
-	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
-
-// DefaultConnectTimeout is the default timeout for connecting to an endpoint.
-const DefaultConnectTimeout = 500 * time.Millisecond
 
 // maxRetries limits the concurrent retries for a service. With Envoy's default of 3, requests fail when a busy endpoint
 // dies.
@@ -58,19 +53,6 @@ func RemoveLimits(c *clusterv3.Cluster) {
 	limits.MaxConnections = wrapperspb.UInt32(unlimited)
 	limits.MaxPendingRequests = wrapperspb.UInt32(unlimited)
 	limits.MaxRequests = wrapperspb.UInt32(unlimited)
-}
-
-// UseHTTP2 makes Envoy use HTTP/2 for a cluster's connections, with or without TLS.
-func (b *Builder) UseHTTP2(c *clusterv3.Cluster, o *corev3.Http2ProtocolOptions) {
-	c.TypedExtensionProtocolOptions = map[string]*anypb.Any{
-		"envoy.extensions.upstreams.http.v3.HttpProtocolOptions": b.Any(&httpv3.HttpProtocolOptions{
-			UpstreamProtocolOptions: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_{ExplicitHttpConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig{
-				ProtocolConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_Http2ProtocolOptions{
-					Http2ProtocolOptions: o,
-				},
-			}},
-		}),
-	}
 }
 
 // ADS returns a config source that uses the aggregated (ADS) stream of the bootstrap. Envoy waits up to

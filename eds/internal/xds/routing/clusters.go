@@ -100,8 +100,8 @@ func (bld *builder) buildService(s settings) *service {
 	cluster.LrsServer = &corev3.ConfigSource{
 		ConfigSourceSpecifier: &corev3.ConfigSource_Self{Self: &corev3.SelfConfigSource{}},
 	}
-	if s.protocol == "h2" {
-		bld.UseHTTP2(cluster, &corev3.Http2ProtocolOptions{})
+	if !bld.options.proxyless {
+		bld.ConfigureConnections(cluster, s.protocol == fleet.ProtocolH2)
 	}
 	var known bool
 	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {

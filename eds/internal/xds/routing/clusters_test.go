@@ -24,14 +24,16 @@ func TestClusterHasTheSettingsOfItsService(t *testing.T) {
 	if chosen.GetLbPolicy() != clusterv3.Cluster_LEAST_REQUEST || plain.GetLbPolicy() != clusterv3.Cluster_ROUND_ROBIN {
 		t.Errorf("policies are %s and %s", chosen.GetLbPolicy(), plain.GetLbPolicy())
 	}
-	var options httpv3.HttpProtocolOptions
-	for _, packed := range chosen.GetTypedExtensionProtocolOptions() {
-		if err := packed.UnmarshalTo(&options); err != nil {
-			t.Fatal(err)
+	for cluster, wantHTTP2 := range map[*clusterv3.Cluster]bool{chosen: true, plain: false} {
+		var options httpv3.HttpProtocolOptions
+		for _, packed := range cluster.GetTypedExtensionProtocolOptions() {
+			if err := packed.UnmarshalTo(&options); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if options.GetExplicitHttpConfig().GetHttp2ProtocolOptions() == nil || len(plain.GetTypedExtensionProtocolOptions()) > 0 {
-		t.Errorf("protocols are %v and %v", &options, plain.GetTypedExtensionProtocolOptions())
+		if isHTTP2 := options.GetExplicitHttpConfig().GetHttp2ProtocolOptions() != nil; isHTTP2 != wantHTTP2 {
+			t.Errorf("the protocol of %s is %v", cluster.GetName(), &options)
+		}
 	}
 	var sets []string
 	for _, s := range plain.GetLbSubsetConfig().GetSubsetSelectors() {
@@ -157,7 +159,8 @@ func TestClusterOfAnUnknownServiceStaysAsItIsOnceTheServiceIsThere(t *testing.T)
 func TestClustersOfGRPCClientsHaveNoSettings(t *testing.T) {
 	set := APIClusters([]string{"a", "a/b", "unknown"}, Set{})
 	equal(t, "clusters", names(set), "a", "unknown")
-	if c := read(t, set.Resources[0], new(clusterv3.Cluster)); c.GetLbPolicy() != clusterv3.Cluster_ROUND_ROBIN || c.GetLbSubsetConfig() != nil {
+	if c := read(t, set.Resources[0], new(clusterv3.Cluster)); c.GetLbPolicy() != clusterv3.Cluster_ROUND_ROBIN || c.GetLbSubsetConfig() != nil ||
+		c.GetTypedExtensionProtocolOptions() != nil || c.GetUpstreamConnectionOptions() != nil {
 		t.Errorf("it is %v", c)
 	}
 	if again := APIClusters([]string{"a"}, set); again.Resources[0] != set.Resources[0] {

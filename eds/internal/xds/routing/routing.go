@@ -28,6 +28,8 @@ type Options struct {
 	Near zoneaware.Scope
 
 	Reserved reserved.Names // Reserved lists the service names that get no cluster and no route.
+
+	proxyless bool // The clusters are for proxyless gRPC clients, so they omit the settings that only Envoy knows.
 }
 
 // Table holds the clusters and routes of all services. It is immutable. Next derives the table for a new registry
@@ -150,5 +152,7 @@ func (t *Table) NamedClusters(names []string, mayRead func(service string) bool,
 // because those clients reject most of the settings that an operator can choose for Envoy. Clusters that are in
 // previousResult are reused.
 func APIClusters(names []string, previousResult Set) Set {
-	return New(Options{}).NamedClusters(names, nil, previousResult)
+	table := New(Options{})
+	table.options.proxyless = true
+	return table.NamedClusters(names, nil, previousResult)
 }
