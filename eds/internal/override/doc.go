@@ -10,6 +10,9 @@
 // override, so each server expires it independently. An override that was superseded while a partition hid it still
 // appears in the audit log.
 //
+// A write that changes nothing at this server still wins against an earlier one that the server has missed (see
+// repeat.go).
+//
 // # Writes are durable
 //
 // A write returns once the override and its audit entry are on disk. Concurrent writers share one transaction and one

@@ -23,7 +23,8 @@ type Edit struct {
 	Change func(was Override, exists bool) (Override, error)
 }
 
-// ErrUnchanged is returned by Edit.Change to leave an override as it is.
+// ErrUnchanged is returned by Edit.Change if the override already is as the request wants it. The request still wins
+// against an earlier one that this server has not received yet (see repeat.go).
 var ErrUnchanged = errors.New("the override is unchanged")
 
 // Edit creates, changes or revokes an override. It returns the new override or tombstone, and the first revision that
@@ -49,10 +50,9 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 		return b.atomically(func() error {
 			for i, e := range edits {
 				o, err := b.edit(e)
-				if err != nil && !errors.Is(err, ErrUnchanged) {
+				if err != nil && !errors.Is(err, ErrUnchanged) && !errors.Is(err, errSkipped) {
 					return err
 				}
-				// Here err is nil or ErrUnchanged.
 				edited[i], changed = o, changed || err == nil
 			}
 			if check == nil {
@@ -67,21 +67,25 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 	return edited, revision, err
 }
 
-// edit applies one Edit. It returns ErrUnchanged if there is nothing to do.
+// edit applies one Edit. It returns ErrUnchanged if users see no change.
 func (b *batch) edit(e Edit) (Override, error) {
 	prev := b.get(e.Key)
 	if err := e.checkPrecondition(b, prev); err != nil {
 		return Override{}, err
 	}
+	current := prev.Override
 	if !prev.active {
-		prev.Override = Override{Key: e.Key}
+		current = Override{Key: e.Key}
 	}
-	o, err := e.Change(prev.Override, prev.active)
+	o, err := e.Change(current, prev.active)
 	switch {
+	case errors.Is(err, ErrUnchanged) && prev.active:
+		b.recordRepetition(prev, e.Actor)
+		return Override{}, err
 	case err != nil:
 		return Override{}, err
 	case o.Revoked && !prev.active:
-		return Override{}, ErrUnchanged
+		return Override{}, cmp.Or(b.revokeAbsent(prev, e, cmp.Or(e.Reason, o.Reason)), ErrUnchanged)
 	case o.Revoked:
 		o = Override{Revoked: true, Reason: o.Reason}
 	default:
@@ -89,7 +93,7 @@ func (b *batch) edit(e Edit) (Override, error) {
 			return Override{}, err
 		}
 	}
-	o.Key, o.Owner, o.Actor, o.Reason = e.Key, prev.Owner, e.Actor, cmp.Or(e.Reason, o.Reason)
+	o.Key, o.Owner, o.Actor, o.Reason = e.Key, current.Owner, e.Actor, cmp.Or(e.Reason, o.Reason)
 	if e.SetOwner {
 		o.Owner = e.Actor
 	}

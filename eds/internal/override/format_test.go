@@ -10,6 +10,6 @@ import (
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
 		AuditEntry{}, Key{}, Override{}, Endpoint{}, Target{}, RampControl{}, ServiceSettings{}, SettingsJSON{}, SettingsChange{},
-		record{},
+		record{}, repetition{},
 	)
 }

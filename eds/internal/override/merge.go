@@ -54,6 +54,9 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	case c < 0:
 		b.auditOvertaken(o, prev)
 		return false, nil
+	case b.wasRepeatedAfter(prev, o):
+		b.promoteRepetition(prev, o)
+		return false, nil
 	}
 	switch unknown, active := prev.Stamp.IsZero(), o.IsActive(b.now); {
 	case unknown && !active && b.dropIfOldest(o):

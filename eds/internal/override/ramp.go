@@ -199,7 +199,7 @@ func (s *Store) RefreshRamp(r Ramp) error {
 		Reason: control.Reason,
 		Change: func(prev Override, exists bool) (Override, error) {
 			if !exists || prev.Stamp != r.Stamp {
-				return prev, ErrUnchanged
+				return prev, errSkipped
 			}
 			o := prev.WithExpiryOf(prev, s.now())
 			o.Split = prev.Split.AtStep(r.Position.Step)

@@ -48,6 +48,10 @@ type Options struct {
 	// server's. If it is nil, the clocks are assumed to agree.
 	ClocksAgree func(within time.Duration) bool
 
+	// ClockLead returns how far this server's clock is ahead of the slowest other server's, and whether there is another
+	// server. It must not block. Nil means that there is none.
+	ClockLead func() (lead time.Duration, hasPeers bool)
+
 	Reserved reserved.Names // Service names for which Edit rejects overrides.
 
 	Unreadable func(kind string) // Called for each stored record that cannot be decoded. May be nil.
@@ -78,6 +82,7 @@ type Store struct {
 	maxActive   int // Limit on active overrides. The limit on all records is twice this.
 	reserved    reserved.Names
 	clocksAgree func(within time.Duration) bool
+	clockLead   func() (lead time.Duration, hasPeers bool)
 	changed     latest.Signal
 	expiryMoved latest.Signal // Signaled when the next expiry moves earlier.
 
@@ -112,8 +117,9 @@ type Store struct {
 // record is the latest override for a key, plus state that is local to this server.
 type record struct {
 	Override
-	Ended    bool           `json:"Ended,omitempty"`   // The override has expired, and the audit log says so.
-	Position split.Position `json:"Position,omitzero"` // This server's progress in the ramp.
+	Ended    bool           `json:"Ended,omitempty"`    // The override has expired, and the audit log says so.
+	Position split.Position `json:"Position,omitzero"`  // This server's progress in the ramp.
+	Repeated *repetition    `json:"Repeated,omitempty"` // See repeat.go.
 
 	active bool
 	sum    replica.VersionHash
@@ -144,6 +150,9 @@ func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	}
 	if s.clocksAgree = opts.ClocksAgree; s.clocksAgree == nil {
 		s.clocksAgree = func(time.Duration) bool { return true }
+	}
+	if s.clockLead = opts.ClockLead; s.clockLead == nil {
+		s.clockLead = func() (time.Duration, bool) { return 0, false }
 	}
 	if s.unreadable = opts.Unreadable; s.unreadable == nil {
 		s.unreadable = func(string) {}

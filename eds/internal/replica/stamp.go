@@ -85,6 +85,21 @@ func (s Stamp) Check() error {
 // IsTooFarAhead reports whether s is more than MaxAhead after now, which means that one of the two clocks is wrong.
 func (s Stamp) IsTooFarAhead(now time.Time) bool { return s.Wall > now.Add(MaxAhead).UnixMilli() }
 
+// Later returns the higher of two stamps.
+func Later(a, b Stamp) Stamp {
+	if a.Compare(b) < 0 {
+		return b
+	}
+	return a
+}
+
+// UnsharedStamp returns the stamp for a request that changes nothing and is therefore not replicated. The other servers
+// cannot advance their clocks past a stamp that they never see, so it is lower than any that they issue from now on.
+// lead is how far this server's clock is ahead of the slowest of theirs.
+func UnsharedStamp(now time.Time, lead time.Duration, server uuid.UUID) Stamp {
+	return Stamp{Wall: now.Add(-lead).UnixMilli() - 1, Count: 1<<32 - 1, Server: server}
+}
+
 // Clock is a hybrid logical clock. It is not safe for concurrent use.
 type Clock struct {
 	Server uuid.UUID
