@@ -5,12 +5,14 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 )
 
 // Has reports whether addr is an active address of this machine. It connects a UDP socket, which sends nothing, and
 // checks whether the kernel chooses addr itself or a loopback address as the source. If the kernel cannot tell, Has
-// returns true.
+// returns true. For a second IPv4 address in a subnet, the kernel chooses the first one instead, so that case needs the
+// list of the interfaces' addresses.
 func Has(addr netip.Addr) bool {
 	if addr.Unmap().IsLoopback() {
 		return true
@@ -23,5 +25,22 @@ func Has(addr netip.Addr) bool {
 	}
 	defer conn.Close()
 	from := conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
-	return from == addr.Unmap() || from.IsLoopback()
+	return from == addr.Unmap() || from.IsLoopback() || IsAssigned(addr)
+}
+
+// IsAssigned reports whether addr is assigned to an interface of this machine. Unlike Has, it returns false if it cannot
+// tell.
+func IsAssigned(addr netip.Addr) bool {
+	// Binding is a cheap way to rule out most foreign addresses, but not all: it also succeeds for a broadcast address,
+	// and for any address with ip_nonlocal_bind.
+	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(addr.Unmap(), 0)))
+	if err != nil {
+		return false
+	}
+	_ = conn.Close()
+	all, _ := net.InterfaceAddrs() // The list is empty after an error.
+	return slices.ContainsFunc(all, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(addr.AsSlice())
+	})
 }

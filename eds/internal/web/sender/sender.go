@@ -43,13 +43,13 @@ func Address(r *http.Request) (netip.Addr, error) {
 }
 
 // CheckAddress returns an error unless a sender with the IP address senderIP may register addr. It may if addr has the
-// sender's own IP address, if the sender is on loopback and addr belongs to this machine, or if addr is in one of the
-// allowed networks.
+// sender's own IP address, if both addresses belong to this machine, or if addr is in one of the allowed networks.
 func CheckAddress(senderIP netip.Addr, addr netip.AddrPort, allowed []netip.Prefix) error {
 	if err := fleet.CheckAddr(addr); err != nil {
 		return problem.Errorf(http.StatusBadRequest, "address: %v", err)
 	}
-	isOwn := addr.Addr() == senderIP || senderIP.IsLoopback() && localaddr.Has(addr.Addr())
+	isOwn := addr.Addr() == senderIP || senderIP.IsLoopback() && localaddr.Has(addr.Addr()) ||
+		localaddr.IsAssigned(senderIP) && localaddr.IsAssigned(addr.Addr())
 	if !isOwn && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
 		return problem.Errorf(http.StatusForbidden,
 			"the request comes from %s, and an application may register its own address only: "+
