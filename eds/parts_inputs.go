@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/outlier"
@@ -33,6 +35,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 		MaxActive:   base.opts.Access.Overrides,
 		Reserved:    base.opts.Trust.Reserved,
 		ClocksAgree: cluster.otherServers.ClocksAgree,
+		ClockLead:   cluster.otherServers.ClockLead,
 		Unreadable:  base.unreadableRecords.Add,
 		Logger:      base.opts.Logger,
 	})
@@ -52,8 +55,14 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 		Self:         base.self.ID,
 		DB:           base.db,
 		ListEndedFor: base.opts.Forget,
-		Unreadable:   base.unreadableRecords.Add,
-		Logger:       base.opts.Logger,
+		ClockLead:    cluster.otherServers.ClockLead,
+		IsServed: func(id uuid.UUID) bool {
+			snap := base.feed.Snapshot()
+			m, known := snap.Member(id)
+			return known && snap.Serves(m)
+		},
+		Unreadable: base.unreadableRecords.Add,
+		Logger:     base.opts.Logger,
 	})
 	if err != nil {
 		return nil, err

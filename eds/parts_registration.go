@@ -39,6 +39,7 @@ func newRegistration(
 		Acked:           acks.ackedForApps,
 		Accepts:         evidence.reach.accepts,
 		LocalAddr:       cluster.pool.Self().Gossip.Addr(),
+		AskPeers:        cluster.otherServers.AskToReach,
 		PeerDrainStatus: cluster.otherServers.RemoteDrainStatus,
 		Audit:           stores.overrides.RecordEvent,
 		LostAfter:       max(base.opts.Forget, gossip.DefaultForget),

@@ -80,7 +80,8 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, e
 // isRegisteredAlive reports whether the application of a registered endpoint is alive although its port refuses
 // connections from this server. The refusal may come from a firewall, unless the endpoint is on this machine. The
 // application counts as alive if another EDS server reaches it or, if no other server has tried, if it still keeps its
-// registration request open.
+// registration request open. The store is told the result, because a refusal that the other servers could not be asked
+// about must not end the registration for them.
 func isRegisteredAlive(
 	ctx context.Context,
 	endpoint probe.Key,
@@ -90,9 +91,12 @@ func isRegisteredAlive(
 	if localaddr.Has(endpoint.Addr.Addr()) {
 		return false
 	}
-	reached, tried := otherServers.CanAnyReach(ctx, endpoint)
+	opinion := otherServers.AskToReach(ctx, endpoint)
+	if ctx.Err() == nil {
+		registrations.RecordSecondOpinion(endpoint, opinion)
+	}
 	_, requestIsOpen := registrations.Status(endpoint)
-	return reached || !tried && requestIsOpen
+	return opinion == regstore.Reached || opinion != regstore.NotReached && requestIsOpen
 }
 
 // isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the

@@ -686,10 +686,20 @@ paths:
       summary: Deregister an application
       description: >-
         Clients stop sending new requests to the endpoint. With `wait=acked`, the response is delayed until no client
-        has a request in flight to the endpoint, so the application can then exit safely.
+        has a request in flight to the endpoint, so the application can then exit safely. If the body has an
+        `instance` and another instance goes on serving the address, the request succeeds at once and the endpoint
+        stays in service.
       parameters:
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/timeout"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                instance: { type: string, maxLength: 200, description: "The instance that is exiting. Without it, the request ends the registration for all instances." }
+            example: { instance: 7f3a9c }
       responses:
         "200":
           description: With `wait`, reports whether all requests to the endpoint have finished.
@@ -2306,7 +2316,7 @@ components:
         tags: { type: object, additionalProperties: { type: string } }
         routes: { type: array, items: { type: string }, description: "The hosts and paths that the service claims, such as shop.example.org/api." }
         protocol: { type: string, enum: [h2], description: The protocol that the application speaks. The default is HTTP/1.1. }
-        instance: { type: string, maxLength: 200, description: Any string that changes each time the application starts. It prevents a delayed renewal from undoing a deregistration. }
+        instance: { type: string, maxLength: 200, description: Any string that changes each time the application starts. It prevents a delayed renewal from undoing a deregistration. Several instances of one service may share an address. }
     Registered:
       type: object
       additionalProperties: false

@@ -29,6 +29,7 @@ import (
 type Registrations interface {
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
 	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
+	HoldInstance(addr netip.AddrPort, instance string) (release func())
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
 }
 
@@ -99,6 +100,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	state, watch := a.RegistrationService.WaitDecided(r.Context(), service, result.Key)
 	defer watch.Close()
 	if hold {
+		defer a.Registrations.HoldInstance(addr, body.Instance)()
 		return a.holdRegistration(w, r, result.Key, result.Terms, watch, state)
 	}
 	return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, result.Terms))
@@ -169,7 +171,8 @@ func registrationProblem(err error) error {
 }
 
 // deregister handles DELETE /register. With the wait parameter, it responds only when no client has a request in flight
-// to the endpoint, so that the application can then exit safely.
+// to the endpoint, so that the application can then exit safely. A request for an instance that does not hold
+// the address succeeds at once, because another process goes on serving there.
 func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "wait", "timeout")
 	if err != nil {
@@ -187,11 +190,15 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	endpoint, known, err := a.Lifecycle.Deregister(service, addr, registrar)
+	instance, err := readInstance(r)
+	if err != nil {
+		return err
+	}
+	endpoint, outcome, err := a.Lifecycle.DeregisterInstance(service, addr, instance, registrar)
 	switch {
 	case err != nil:
 		return registrationProblem(err)
-	case !known:
+	case outcome == regstore.NotRegistered:
 		return problemf(http.StatusNotFound, "%s is not registered for %s", addr, service)
 	}
 	a.Registrations.WaitSaved(r.Context(), addr)
@@ -199,19 +206,18 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
+	if outcome == regstore.Kept {
+		return writeJSON(w, http.StatusOK, client.Deregistration{Acked: true})
+	}
 	ctx, cancel := extendDeadline(w, r, time.Now().Add(wait))
 	defer cancel()
 	drainStatus := a.Lifecycle.WaitDrained(ctx, endpoint)
 	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: drainStatus.Drained, Behind: drainStatus.Behind})
 }
 
-// readRegistration decodes the request body, which may be empty. It ignores the content type, because curl -d labels
-// JSON as a form.
+// readRegistration decodes the request body, which may be empty.
 func readRegistration(r *http.Request) (v registerRequest, err error) {
-	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxRegistrationBody))
-	if err == nil {
-		body, err = decodeText(body)
-	}
+	body, err := readRegistrationBody(r)
 	if err != nil || len(strings.TrimSpace(string(body))) == 0 {
 		return v, err
 	}
@@ -219,6 +225,31 @@ func readRegistration(r *http.Request) (v registerRequest, err error) {
 		return v, problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
 	return v, nil
+}
+
+// readInstance returns the instance in the body of DELETE /register, or "" if there is none. It accepts any other
+// content, because applications send the body of their PUT, and earlier releases accepted every body.
+func readInstance(r *http.Request) (string, error) {
+	var v struct {
+		Instance string `json:"instance"`
+	}
+	if body, err := readRegistrationBody(r); err != nil || json.Unmarshal(body, &v) != nil {
+		return "", nil
+	}
+	if err := regstore.CheckInstance(v.Instance); err != nil {
+		return "", problemf(http.StatusBadRequest, "%v", err)
+	}
+	return v.Instance, nil
+}
+
+// readRegistrationBody returns the request body as UTF-8. It ignores the content type, because curl -d labels JSON as a
+// form.
+func readRegistrationBody(r *http.Request) ([]byte, error) {
+	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxRegistrationBody))
+	if err != nil {
+		return nil, err
+	}
+	return decodeText(body)
 }
 
 // maxRegistrationBody is the maximum size of a registration request, in bytes. Its contents must fit in a member's

@@ -327,6 +327,20 @@ func (p *Peers) ClocksAgree(within time.Duration) bool {
 	return anyReachable
 }
 
+// ClockLead returns how far this server's clock is ahead of the slowest other server's at their last contact, or zero
+// if it is not. It also reports whether there is another server, reachable or not.
+func (p *Peers) ClockLead() (lead time.Duration, hasPeers bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	for _, other := range p.known {
+		if !other.sampledAt.IsZero() {
+			lead = max(lead, -other.offset(now))
+		}
+	}
+	return lead, len(p.known) > 0
+}
+
 // AnySettled reports whether another reachable server has finished discovering the fleet.
 func (p *Peers) AnySettled() bool {
 	p.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 	maxConcurrentDrainQueries = 64
 )
 
-// RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.CanAnyReach and
+// RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.AskToReach and
 // Peers.RemoteDrainStatus send these questions.
 type RegisteredEndpoints interface {
 	// CanReach reports whether the endpoint's port accepts a connection from this server.
@@ -31,17 +32,26 @@ type RegisteredEndpoints interface {
 	LocalDrainStatus(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus
 }
 
-// CanAnyReach asks the other servers to connect to a registered endpoint, as a second opinion. It reports whether any
-// of them succeeded, and whether any of them tried.
-func (p *Peers) CanAnyReach(ctx context.Context, endpoint probe.Key) (reached, tried bool) {
-	req := request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}
-	for r := range peerquery.All[bool](ctx, p.Ask, p.Alive(), reachTimeout, req) {
-		if r.Value {
-			return true, true // One success is enough.
-		}
-		tried = tried || r.Err == nil
+// AskToReach asks the other servers to connect to a registered endpoint, as a second opinion. A server that gossip has
+// declared dead is not asked, but if there are only such servers, this one may be the one that is cut off.
+func (p *Peers) AskToReach(ctx context.Context, endpoint probe.Key) regstore.SecondOpinion {
+	alive := p.Alive()
+	switch {
+	case len(alive) == 0 && len(p.otherServers()) == 0:
+		return regstore.NoPeers
+	case len(alive) == 0:
+		return regstore.Unanswered
 	}
-	return false, tried
+	opinion, req := regstore.NotReached, request{Type: "reaches", ID: endpoint.ID, Addr: endpoint.Addr}
+	for r := range peerquery.All[bool](ctx, p.Ask, alive, reachTimeout, req) {
+		switch {
+		case r.Value:
+			return regstore.Reached // One success is enough.
+		case r.Err != nil && !r.Empty: // An empty response comes from a release that knows no registrations.
+			opinion = regstore.Unanswered
+		}
+	}
+	return opinion
 }
 
 // RemoteDrainStatus asks all other servers whether their clients have stopped using an endpoint that is deregistering.

@@ -213,9 +213,9 @@ func (a *agent) removeEndpoint(addr netip.AddrPort) {
 	ep := a.endpoints[addr]
 	ep.cancelTask()
 	if ep.release != nil {
-		// MarkLeft completes a drain, and MarkRefused ends a registration that is still active.
+		// MarkLeft completes a drain, and MarkExited ends a registration that is still active.
 		a.Store.MarkLeft(ep.key)
-		a.Store.MarkRefused(ep.key)
+		a.Store.MarkExited(ep.key)
 		ep.release()
 	}
 	delete(a.endpoints, addr)
@@ -297,7 +297,7 @@ func (a *agent) onListComplete() {
 	defer a.mu.Unlock()
 	for _, r := range a.Store.AgentRegistrations(a.registrar, a.engine) {
 		if !a.isStillRunning(r) {
-			a.Store.MarkRefused(probe.Key{ID: r.ID, Addr: r.Addr})
+			a.Store.MarkExited(probe.Key{ID: r.ID, Addr: r.Addr})
 		}
 	}
 }

@@ -47,8 +47,8 @@ type Store interface {
 	// DeregisterInstance starts to drain an endpoint, and MarkLeft completes the drain.
 	DeregisterInstance(req regstore.Request) (id uuid.UUID, known bool)
 	MarkLeft(endpoint probe.Key)
-	// MarkRefused ends a registration because its port refuses connections or its process has exited.
-	MarkRefused(endpoint probe.Key)
+	// MarkExited ends a registration because its process has exited.
+	MarkExited(endpoint probe.Key)
 	// Refusals is signaled when the registration of a connected agent has ended because the endpoint was presumed dead.
 	// DrainRefusals returns those endpoints, and RefusedRequest the request that registers one of them again.
 	Refusals() <-chan struct{}

@@ -26,15 +26,32 @@ func (t *Tracker) Deregister(
 	addr netip.AddrPort,
 	registrar sender.Registrar,
 ) (endpoint probe.Key, known bool, err error) {
-	prev, known, err := t.Store.Deregister(service, addr, registrar.DeregisterAs())
+	endpoint, outcome, err := t.DeregisterInstance(service, addr, "", registrar)
+	return endpoint, outcome != regstore.NotRegistered, err
+}
+
+// DeregisterInstance is like Deregister. If instance is not empty, it applies only to that instance, and the endpoint
+// stays in service if another one holds the address.
+func (t *Tracker) DeregisterInstance(
+	service string,
+	addr netip.AddrPort,
+	instance string,
+	registrar sender.Registrar,
+) (endpoint probe.Key, outcome regstore.Outcome, err error) {
+	prev, outcome, err := t.Store.End(regstore.Deregistration{
+		Service:  service,
+		Addr:     addr,
+		Actor:    registrar.DeregisterAs(),
+		Instance: instance,
+	})
 	endpoint = probe.Key{ID: prev.ID, Addr: addr}
-	if err != nil || !known || prev.State == regstore.Leaving || prev.State == regstore.Left {
-		return endpoint, known, err
+	if outcome != regstore.Ended {
+		return endpoint, outcome, err
 	}
 	t.Logger.Info("registration ended by a request",
 		"service", service, "address", addr, "id", prev.ID, "actor", registrar.By, "remote", registrar.Remote)
 	if prev.By == registrar.By {
-		return endpoint, true, nil
+		return endpoint, outcome, nil
 	}
 	// Ending somebody else's registration goes into the audit log.
 	reason := "it was registered by " + prev.By
@@ -48,7 +65,7 @@ func (t *Tracker) Deregister(
 		Actor:   registrar.By,
 		Reason:  reason,
 	})
-	return endpoint, true, nil
+	return endpoint, outcome, nil
 }
 
 // DrainStatus says whether clients have finished their requests to a draining endpoint. Each EDS server determines this

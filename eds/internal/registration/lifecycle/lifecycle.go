@@ -50,7 +50,9 @@ type Store interface {
 	IsActive(service string, addr netip.AddrPort) bool
 	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
 	Hold(endpoint probe.Key) (release func())
-	Deregister(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
+	End(d regstore.Deregistration) (regstore.Registration, regstore.Outcome, error)
+	Suspects() []probe.Key
+	RecordSecondOpinion(endpoint probe.Key, opinion regstore.SecondOpinion)
 }
 
 // Options are the dependencies of a Tracker.
@@ -64,6 +66,8 @@ type Options struct {
 	// Limits the requests that applications keep open.
 	HeldSlots *connlimit.Limiter
 	LocalAddr netip.Addr // This server's gossip IP address.
+	// Asks the other EDS servers to connect to an endpoint.
+	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.SecondOpinion
 	// Queries the drain status at the other EDS servers.
 	PeerDrainStatus func(ctx context.Context, endpoint probe.Key) DrainStatus
 	Audit           func(override.AuditEvent) error // Writes an entry to the audit log.
@@ -192,9 +196,10 @@ func (t *Tracker) Closed() <-chan struct{} { return t.closed }
 
 // Run processes Snapshots and acknowledgements until ctx is done.
 func (t *Tracker) Run(ctx context.Context) {
-	var auditing sync.WaitGroup
-	defer auditing.Wait()
-	auditing.Go(func() { t.auditLoop(ctx) })
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { t.auditLoop(ctx) })
+	background.Go(func() { t.suspectLoop(ctx) })
 	servers := map[uuid.UUID]bool{}
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()

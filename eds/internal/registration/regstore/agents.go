@@ -87,6 +87,16 @@ func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 	return e.ID, true
 }
 
+// MarkExited ends a registration because its agent reports that the process has exited. Unlike a refused connection,
+// that needs no confirmation.
+func (s *Store) MarkExited(endpoint probe.Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entryOf(endpoint); e != nil && !e.State.isEnded() {
+		s.setState(time.Now(), e, Refused)
+	}
+}
+
 // MarkAgentUnreachable marks an endpoint as overdue because its agent has stopped responding. All EDS servers then
 // check the endpoint themselves until the agent is back. vanished means that the whole machine is unreachable. Nothing
 // changes if another request holds the endpoint by now.
@@ -146,7 +156,7 @@ func (s *Store) RefusedRequest(endpoint probe.Key) (req Request, refused bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entryOf(endpoint)
-	if e == nil || !e.State.isPresumedDead() {
+	if e == nil || !e.State.isPresumedDead() && !e.isSuspected() {
 		return req, false
 	}
 	m, err := fleet.Decode(e.Metadata)

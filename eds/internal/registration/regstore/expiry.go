@@ -37,8 +37,16 @@ func New(opts Options) (*Store, error) {
 		byName:          make(map[string]*entry),
 		unsaved:         newPendingWrite(),
 		openRequests:    make(map[probe.Key]int),
+		openInstances:   make(map[instanceKey]int),
+		suspects:        make(map[*entry]bool),
 		activeByMachine: make(map[netip.Addr]int),
 		sessions:        make(map[agentKey]*session),
+	}
+	if opts.ClockLead == nil {
+		s.opts.ClockLead = func() (time.Duration, bool) { return 0, false }
+	}
+	if opts.IsServed == nil {
+		s.opts.IsServed = func(uuid.UUID) bool { return false }
 	}
 	s.clock.Server = opts.Self
 	now := time.Now()
@@ -48,7 +56,7 @@ func New(opts Options) (*Store, error) {
 			if err := s.put(now, r); err != nil {
 				return err
 			}
-			s.clock.Observe(r.Stamp)
+			s.observe(r)
 			return nil
 		}, func(err error) {
 			opts.Logger.Error("ignoring a registration that cannot be read from disk: it will be restored when the "+
@@ -125,7 +133,7 @@ func (s *Store) sweep(now time.Time) {
 			}
 		case e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl): // The lease has not expired.
 		case e.refusedSinceRenewal(): // Another process may have the port by now.
-			s.setState(now, e, Refused)
+			s.presumeDead(now, e)
 		default:
 			s.setState(now, e, Overdue)
 			overdue++
@@ -164,27 +172,27 @@ func (s *Store) remove(addr netip.AddrPort) {
 	s.updateTotals(e, -1)
 	s.unindexNames(e)
 	s.setListed(e, false)
-	s.unsaved.addrs[addr] = true
-	s.dirty.Set()
+	s.markUnsaved(addr)
 }
 
 // MarkRefused ends a registration whose port refused a connection, because another process may be listening there by
 // now. If the application is alive, its next renewal registers it again. A renewed registration with its own TTL ends
-// only when that TTL expires.
+// only when that TTL expires. If the other servers could not be asked, the endpoint is only suspected (see
+// RecordSecondOpinion).
 func (s *Store) MarkRefused(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch e := s.entryOf(endpoint); {
-	case e == nil || e.State.isEnded():
+	case !e.isActive():
 	case e.TTL != 0 && e.State == Renewed:
 		e.refusedAt = time.Now()
 	default:
-		s.setState(time.Now(), e, Refused)
+		s.presumeDead(time.Now(), e)
 	}
 }
 
 // MarkLost ends an overdue registration whose endpoint has been unreachable for a long time, because its machine may be
-// gone. An EDS server that still receives its renewals will restore it.
+// gone. An EDS server that still receives its renewals or still serves it will restore it.
 func (s *Store) MarkLost(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,6 +7,9 @@
 // renewals tracks their times. It replicates just the changes: the application moved to another server, stopped
 // renewing, or deregistered. A missed renewal is not evidence of death, so an overdue endpoint is served for as long as
 // it passes its health check.
+//
+// A record keeps what requests have stated (History) apart from what servers have observed (State), so that a server
+// that was cut off cannot overwrite a request that it has missed. conflict.go has the rules.
 package regstore
 
 import (
@@ -63,7 +66,7 @@ type Registration struct {
 	ProbePort uint16            `json:"Asked,omitempty"` // The port for health checks. Zero means the port of Addr.
 	By        string            `json:"By"`              // Who registered the endpoint. See fleet.Registered.
 	Named     bool              `json:"Named,omitempty"`
-	// The application's own ID for this run of itself. May be empty.
+	// The application's own ID for the run of itself that holds the address. May be empty.
 	Instance string `json:"Instance,omitempty"`
 	// An agent registered the endpoint and checks its health, so EDS servers rarely do.
 	ViaAgent bool `json:"Watched,omitempty"`
@@ -72,6 +75,7 @@ type Registration struct {
 	// The agent session that made the registration. Later sessions have higher numbers.
 	Session int64 `json:"Session,omitempty"`
 	Lease
+	History
 }
 
 // Version implements antientropy.Record.
@@ -81,7 +85,7 @@ func (r Registration) Version() (id string, stamp replica.Stamp) {
 
 // Length implements antientropy.Record. It estimates the size of r's JSON, allowing 300 bytes for the fixed fields.
 func (r Registration) Length() int {
-	n := 300 + len(r.Metadata) + len(r.By) + len(r.Instance) + r.length()
+	n := 300 + len(r.Metadata) + len(r.By) + len(r.Instance) + r.Lease.length() + r.History.length()
 	for key, value := range r.Tags {
 		n += len(key) + len(value)
 	}
@@ -100,6 +104,14 @@ func addrHash(addr netip.AddrPort) uint64 {
 // maxInstanceBytes limits the length of Registration.Instance.
 const maxInstanceBytes = 200
 
+// CheckInstance returns an error if an instance's name is too long.
+func CheckInstance(instance string) error {
+	if len(instance) > maxInstanceBytes {
+		return fmt.Errorf("instance takes %d bytes, at most %d are allowed", len(instance), maxInstanceBytes)
+	}
+	return nil
+}
+
 // Member validates r and converts it to the member that the registry sees.
 func (r Registration) Member() (*fleet.Member, error) {
 	if err := r.Stamp.Check(); err != nil {
@@ -112,7 +124,7 @@ func (r Registration) Member() (*fleet.Member, error) {
 func (r Registration) decodeMember() (*fleet.Member, error) {
 	m, err := fleet.Decode(r.Metadata)
 	if err == nil {
-		err = errors.Join(fleet.CheckTags(r.Tags), r.check())
+		err = errors.Join(fleet.CheckTags(r.Tags), r.check(), CheckInstance(r.Instance))
 	}
 	switch health := m.Endpoint.Health; {
 	case err != nil:
@@ -120,8 +132,8 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf ||
 		health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
 		return nil, fmt.Errorf("its metadata does not describe a registered endpoint at %s", r.Addr)
-	case len(r.Instance) > maxInstanceBytes:
-		return nil, fmt.Errorf("instance takes %d bytes, at most %d are allowed", len(r.Instance), maxInstanceBytes)
+	case len(r.Ends) > maxEnds || len(r.Workers) > maxWorkers:
+		return nil, errors.New("it lists too many deregistrations or workers")
 	case r.ID == uuid.Nil || r.By == "":
 		return nil, errors.New("it has no id or no registrar")
 	}

@@ -12,7 +12,8 @@ import (
 
 // This file implements antientropy.Store, through which the EDS servers compare checksums and exchange the
 // registrations that differ. Each registration has a stamp, a version timestamp that includes the ID of the server that
-// wrote it. For each address the highest stamp wins, except as entry.supersedes describes.
+// wrote it. Anti-entropy only compares stamps, and so do servers of earlier releases. If a version with a lower stamp
+// wins (see conflict.go), it is therefore republished with a new one.
 
 // Server returns the server ID that this store puts in its stamps.
 func (s *Store) Server() uuid.UUID { return s.opts.Self }
@@ -48,49 +49,82 @@ func (s *Store) Records(include func(bucket byte) bool) (records []Registration)
 // always later.
 func (s *Store) Restamp() {}
 
-// Merge applies registrations from other servers, using last-writer-wins for each address. It returns those that it
-// accepted.
+// republishDelay is how long a server leaves it to the receiver of the renewals to republish a version.
+const republishDelay = 2 * time.Second
+
+// Merge applies registrations from other servers. It returns those that it accepted.
 func (s *Store) Merge(others []Registration) (accepted []Registration, err error) {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range others {
-		prev := s.entries.Get(r.Addr)
-		switch {
-		// Skip a version that is not newer than ours. Skip an unknown address if its registration ended long ago or the
-		// store is full.
-		case prev != nil && r.Stamp.Compare(prev.Stamp) <= 0,
-			prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
-			continue
-		}
-		s.clock.Observe(r.Stamp)
-		if prev != nil && prev.supersedes(r) {
-			if prev.Stamp.Server == s.opts.Self || !s.liveServers[prev.Stamp.Server] {
-				// Restamp our version so that it wins. It was valid before, so this cannot fail.
-				_ = s.putLocal(now, prev.Registration)
-			}
-			continue
-		}
-		if err := s.put(now, r); err != nil {
+		won, err := s.merge(now, r.withHistory())
+		if err != nil {
 			return accepted, err
 		}
-		accepted = append(accepted, r)
-		// The sender is wrong: the renewals arrive here.
-		if (r.State == Overdue || r.State == Lost) && prev != nil && prev.ID == r.ID && s.receivesRenewals(prev) {
-			s.setState(now, s.entries.Get(r.Addr), Renewed)
+		if won {
+			accepted = append(accepted, r)
 		}
 	}
 	return accepted, nil
 }
 
-// supersedes reports whether e wins although r has a later stamp, because the server that made r did not know about e.
-// That is the case if r is from an earlier session of the same agent, or if r renews an instance that has deregistered.
-func (e *entry) supersedes(r Registration) bool {
-	if r.ViaAgent {
-		return e.ViaAgent && r.Session < e.Session && r.agentKey() == e.agentKey()
+// merge applies one registration from another server, and reports whether it won. The caller holds mu.
+func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
+	prev := s.entries.Get(r.Addr)
+	switch {
+	case prev == nil && (r.State.isEnded() && now.Sub(r.Since) > tombstoneRetention || !s.makeRoom()):
+		return false, nil
+	case prev == nil:
+		s.observe(r)
+		return true, s.put(now, r)
+	case prev.Stamp == r.Stamp:
+		return false, nil
 	}
-	// A renewal raced with the deregistration of its instance.
-	return e.Instance != "" && e.ID == r.ID && !e.isRegistered() && !r.State.isDeregistered()
+	m, err := r.Member()
+	if err != nil {
+		return false, err
+	}
+	s.observe(r)
+	winner := resolve(version{prev.Registration, prev.member.Service}, version{r, m.Service})
+	if won = winner.Stamp == r.Stamp; won {
+		err = s.put(now, winner.Registration)
+	} else if !slices.Equal(prev.Ends, winner.Ends) || prev.Claimed != winner.Claimed || prev.Stated != winner.Stated {
+		prev.History = winner.History
+		s.markUnsaved(r.Addr)
+	}
+	if err != nil {
+		return false, err
+	}
+	switch e := s.entries.Get(r.Addr); {
+	case e.isRegistered() && winner.isDeleted():
+		if next, ok := s.handOver(now, e.Registration, winner.service); ok {
+			s.republish(now, next)
+		} else {
+			s.setState(now, e, Leaving)
+		}
+	case won && (r.State == Overdue || r.State == Lost) && prev.ID == r.ID && s.receivesRenewals(prev):
+		s.setState(now, e, Renewed) // The sender is wrong: the renewals arrive here.
+		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
+	case won && r.State == Lost && prev.ID == r.ID && prev.isActive() && s.opts.IsServed(r.ID):
+		s.setState(now, e, Overdue) // Only the sender cannot reach the endpoint.
+	case !won && e.Stamp.Compare(r.Stamp) < 0 && !s.leavesToReceiver(now, e):
+		s.republish(now, e.Registration)
+	}
+	return won, nil
+}
+
+// leavesToReceiver reports whether another server should republish e, because a new stamp from this one would claim
+// that the renewals arrive here. The wait is limited, because that server may run an earlier release. Anti-entropy
+// delivers the losing version again until somebody has republished. The caller holds mu.
+func (s *Store) leavesToReceiver(now time.Time, e *entry) bool {
+	if e.State != Renewed || e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server] {
+		return false
+	}
+	if e.contestedAt.IsZero() {
+		e.contestedAt = now
+	}
+	return now.Sub(e.contestedAt) < republishDelay
 }
 
 // receivesRenewals reports whether the application of e renews in time at this server. The caller holds mu.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -23,6 +24,9 @@ type Request struct {
 	Instance string
 	ViaAgent bool  // See Registration.ViaAgent.
 	Session  int64 // See Registration.Session.
+	// The request edits an existing registration, as a Consul check update does. Unlike a registration request, it does
+	// not undo a deregistration that this server has yet to receive.
+	Amends bool
 	Lease
 }
 
@@ -67,20 +71,33 @@ func (r Registration) CheckDeregister(actor string) error {
 }
 
 // ownsAddress reports whether e is renewed in time and its port has not refused a connection since. e may be nil.
-func (e *entry) ownsAddress() bool { return e != nil && e.State == Renewed && !e.refusedSinceRenewal() }
+func (e *entry) ownsAddress() bool {
+	return e != nil && e.State == Renewed && !e.refusedSinceRenewal() && !e.isSuspected()
+}
 
 // checkConflict returns an error if req may not take over the address of e. e may be nil.
-func (e *entry) checkConflict(req Request) error {
+func (e *entry) checkConflict(now time.Time, req Request) error {
 	switch {
 	case e.ownsAddress() && (e.By != req.By.By || e.ViaAgent != req.ViaAgent):
 		return TakenError{Addr: e.Addr, By: e.registrarName()}
 	case e.ownsAddress() && e.competesWith(req):
 		return TakenError{Addr: e.Addr, By: e.By, Service: e.member.Service}
-	case e != nil && !e.isRegistered() && req.Instance != "" && e.Instance == req.Instance:
+	case e != nil && req.Instance != "" && e.hasDeregistered(now, req):
 		// A late renewal must not bring back an instance that has deregistered.
 		return ErrEnded
 	}
 	return nil
+}
+
+// hasDeregistered reports whether the instance of req has deregistered, either as the holder of e or as a worker.
+func (e *entry) hasDeregistered(now time.Time, req Request) bool {
+	if e.Instance == req.Instance {
+		return !e.isRegistered()
+	}
+	return slices.ContainsFunc(e.Ends, func(end End) bool {
+		return end.Service == req.Member.Service && end.Instance == req.Instance &&
+			now.UnixMilli() < end.At.Wall+maxRequestDelay.Milliseconds()
+	})
 }
 
 // competesWith reports whether req is for another service whose process may be running alongside that of e. If both
@@ -89,11 +106,12 @@ func (e *entry) competesWith(req Request) bool {
 	return e.member.Service != req.Member.Service && e.Instance == req.Instance && e.name() == "" && req.name() == ""
 }
 
-// isSameProcess reports whether req comes from the process that registered e. After a registration has ended, the next
-// one counts as a new process even if the old one survived, so that earlier observations do not apply to it.
+// isSameProcess reports whether req comes from the process that registered e, or from one of its workers. After a
+// registration has ended, the next one counts as a new process even if the old one survived, so that earlier
+// observations do not apply to it.
 func (e *entry) isSameProcess(req Request) bool {
-	return e.member.Service == req.Member.Service && e.Instance == req.Instance &&
-		e.name() == req.name() && !e.State.isEnded()
+	return e.member.Service == req.Member.Service && (e.Instance == req.Instance || e.acceptsWorker(req)) &&
+		e.name() == req.name() && e.isActive()
 }
 
 // toRegistration converts the request to its stored form. A process that is already registered at the address keeps its
@@ -131,10 +149,10 @@ func (req Request) toRegistration(now time.Time, prev *entry) (Registration, err
 	return r, err
 }
 
-// hasSameContent reports whether storing r would change nothing about the endpoint.
-func (e *entry) hasSameContent(r Registration) bool {
-	return string(r.Metadata) == string(e.Metadata) && maps.Equal(r.Tags, e.Tags) && r.ProbePort == e.ProbePort &&
-		r.By == e.By && r.Named == e.Named && r.ViaAgent == e.ViaAgent && r.equal(e.Lease)
+// hasSameContent reports whether r and o describe the endpoint in the same way.
+func (r Registration) hasSameContent(o Registration) bool {
+	return string(r.Metadata) == string(o.Metadata) && maps.Equal(r.Tags, o.Tags) && r.ProbePort == o.ProbePort &&
+		r.By == o.By && r.Named == o.Named && r.ViaAgent == o.ViaAgent && r.equal(o.Lease)
 }
 
 // hasSameMetadata reports whether m equals the metadata of e. It saves encoding m again, which would double the cost of

@@ -34,7 +34,12 @@ type Options struct {
 	ListEndedFor time.Duration     // How long an ended registration stays in Members.
 	MaxActive    int               // Zero means DefaultMaxActive.
 	Unreadable   func(kind string) // Called for each stored record that cannot be decoded.
-	Logger       *slog.Logger
+	// ClockLead returns how far this server's clock is ahead of the slowest other server's, and whether there is another
+	// server, reachable or not. It must not block. Nil means that there is none.
+	ClockLead func() (lead time.Duration, hasPeers bool)
+	// IsServed reports whether this server gives traffic to the endpoint with this ID. It must not block. May be nil.
+	IsServed func(id uuid.UUID) bool
+	Logger   *slog.Logger
 }
 
 // Store holds the registrations of all EDS servers, one for each address. A registration is a lease, which the
@@ -60,11 +65,13 @@ type Store struct {
 	activeViaAgent  int                // Active registrations made by agents.
 	activeByMachine map[netip.Addr]int // activeDirect, broken down by the endpoint's IP address.
 	sessions        map[agentKey]*session
-	members         memberList        // Active and recently ended registrations.
-	unsaved         pendingWrite      // The next disk write.
-	saving          pendingWrite      // The disk write in progress, if any.
-	openRequests    map[probe.Key]int // Number of long-lived requests to this server, by endpoint. See Hold.
-	refused         []probe.Key       // Endpoints that DrainRefusals has not returned yet.
+	members         memberList          // Active and recently ended registrations.
+	unsaved         pendingWrite        // The next disk write.
+	saving          pendingWrite        // The disk write in progress, if any.
+	openRequests    map[probe.Key]int   // Number of long-lived requests to this server, by endpoint. See Hold.
+	openInstances   map[instanceKey]int // The same, by instance. See HoldInstance.
+	suspects        map[*entry]bool     // The entries that are suspected. See suspicion.go.
+	refused         []probe.Key         // Endpoints that DrainRefusals has not returned yet.
 	lastSweep       time.Time
 	// EDS servers that are alive according to gossip. The map is replaced, never modified.
 	liveServers map[uuid.UUID]bool
@@ -75,6 +82,14 @@ type entry struct {
 	Registration
 	member *fleet.Member
 	listed bool // Whether member is in Store.members.
+	leaseClock
+	suspicion
+	// When this server first left it to the receiver of the renewals to republish this version. See Store.merge.
+	contestedAt time.Time
+}
+
+// leaseClock is this server's timing of a lease.
+type leaseClock struct {
 	// The last renewal, or the last time that the server which receives the renewals was seen alive.
 	leaseStart  time.Time
 	lastRequest time.Time     // Zero if another server receives or received the renewals.
@@ -95,7 +110,7 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 	if req.ViaAgent && req.Session < s.sessions[agentKey{req.By.By, string(req.Note)}].latest() {
 		return uuid.Nil, LeaseTerms{}, ErrStaleSession
 	}
-	if err := prev.checkConflict(req); err != nil {
+	if err := prev.checkConflict(now, req); err != nil {
 		return uuid.Nil, LeaseTerms{}, err
 	}
 	if (prev == nil || prev.State.isEnded()) && s.isFull(req) || prev == nil && !s.makeRoom() {
@@ -111,15 +126,19 @@ func (s *Store) Put(req Request) (uuid.UUID, LeaseTerms, error) {
 	if err != nil {
 		return uuid.Nil, LeaseTerms{}, err
 	}
-	if prev != nil && prev.ID == r.ID && prev.State == Renewed && prev.hasSameContent(r) {
-		// This is a plain renewal. It is neither saved nor replicated, unless the application has moved to this server
-		// or the agent has started a new session.
+	isRenewal := prev != nil && prev.ID == r.ID && prev.hasSameContent(r)
+	if isRenewal && prev.State == Renewed {
+		// This is a plain renewal. It is not replicated, unless the application has moved to this server, a new worker
+		// has joined or the agent has started a new session.
 		prev.markRenewed(now, s.leaseTerms())
-		if prev.Stamp.Server == s.clock.Server && prev.Session == r.Session {
+		if prev.Stamp.Server == s.clock.Server && prev.Session == r.Session &&
+			(prev.Instance == r.Instance || prev.hasWorker(r.Instance)) {
+			s.recordRenewal(now, prev, req)
 			return r.ID, s.leaseTerms(), nil
 		}
-		r.Since = prev.Since // Only the receiving server or the agent's session has changed.
+		r.Since = prev.Since // Nothing that the registry sees has changed.
 	}
+	s.recordStatement(now, &r, req, prev, isRenewal)
 	if err := s.putLocal(now, r); err != nil {
 		return uuid.Nil, LeaseTerms{}, err
 	}
@@ -138,7 +157,7 @@ func (s *Store) Check(req Request) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.entries.Get(r.Addr).checkConflict(req)
+	return s.entries.Get(r.Addr).checkConflict(time.Now(), req)
 }
 
 func (s *Store) maxActive() int { return cmp.Or(s.opts.MaxActive, DefaultMaxActive) }
@@ -153,36 +172,6 @@ func (s *Store) isFull(req Request) bool {
 		return false // The application has moved, and its old registration is about to end.
 	}
 	return s.activeDirect >= s.maxActive() || s.activeByMachine[req.Member.Endpoint.Addr.Addr()] >= s.maxActive()/4
-}
-
-// Deregister starts draining the registration at addr, and MarkLeft completes it. An empty actor means an operator, who
-// may deregister anything. Deregister returns the previous registration, and false if the service has none at addr.
-func (s *Store) Deregister(service string, addr netip.AddrPort, actor string) (prev Registration, known bool, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e := s.entries.Get(addr)
-	switch {
-	case e == nil || e.member.Service != service:
-		return Registration{}, false, nil
-	case e.State == Leaving || e.State == Left:
-		return e.Registration, true, nil
-	}
-	if err := e.CheckDeregister(actor); err != nil {
-		return Registration{}, false, err
-	}
-	s.setState(time.Now(), e, Leaving)
-	prev = e.Registration
-	prev.LastRequest = e.lastRequest.UTC()
-	return prev, true, nil
-}
-
-// MarkLeft completes a deregistration, once no client has a request in flight to the endpoint.
-func (s *Store) MarkLeft(endpoint probe.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && e.State == Leaving {
-		s.setState(time.Now(), e, Left)
-	}
 }
 
 // entryOf returns the entry of an endpoint, or nil if its address is unknown or belongs to another process. The caller
@@ -218,7 +207,7 @@ func (s *Store) Renew(endpoint probe.Key) (LeaseTerms, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entryOf(endpoint)
-	if e == nil || e.State.isEnded() {
+	if !e.isActive() {
 		return LeaseTerms{}, false
 	}
 	terms := s.leaseTerms()
@@ -235,7 +224,7 @@ func (s *Store) Status(endpoint probe.Key) (active, held bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entryOf(endpoint)
-	return e != nil && !e.State.isEnded(), s.openRequests[endpoint] > 0 && !(e != nil && e.ViaAgent)
+	return e.isActive(), s.openRequests[endpoint] > 0 && !(e != nil && e.ViaAgent)
 }
 
 // ChangedAt returns when an endpoint's registration last changed, which equals the Since field of its member. It
@@ -254,7 +243,7 @@ func (s *Store) IsActive(service string, addr netip.AddrPort) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entries.Get(addr)
-	return e != nil && e.member.Service == service && !e.State.isEnded()
+	return e.isActive() && e.member.Service == service
 }
 
 // setState moves a registration to another state. The caller holds mu.
@@ -269,6 +258,21 @@ func (s *Store) setState(now time.Time, e *entry, state State) {
 
 // update stores a modified copy of a registration. The original was valid, so this cannot fail. The caller holds mu.
 func (s *Store) update(now time.Time, r Registration) { _ = s.putLocal(now, r) }
+
+// republish is like update, but the lease keeps running. The caller holds mu.
+func (s *Store) republish(now time.Time, r Registration) {
+	prev := s.entryOf(probe.Key{ID: r.ID, Addr: r.Addr})
+	s.update(now, r)
+	if prev != nil {
+		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
+	}
+}
+
+// markUnsaved schedules the record for addr to be written to disk. The caller holds mu.
+func (s *Store) markUnsaved(addr netip.AddrPort) {
+	s.unsaved.addrs[addr] = true
+	s.dirty.Set()
+}
 
 // putLocal stamps a change made at this server, stores it and queues it for replication. The caller holds mu.
 func (s *Store) putLocal(now time.Time, r Registration) error {
@@ -290,11 +294,14 @@ func (s *Store) putLocal(now time.Time, r Registration) error {
 
 // put replaces the entry for r's address, and updates the indexes and counters. The caller holds mu.
 func (s *Store) put(now time.Time, r Registration) error {
-	m, err := r.Member()
+	r = r.withHistory()
+	prev := s.entries.Get(r.Addr)
+	doubt := prev.suspicionOf(r)
+	seen := doubt.view(r)
+	m, err := seen.Member()
 	if err != nil {
 		return err
 	}
-	prev := s.entries.Get(r.Addr)
 	if prev != nil {
 		s.unindexNames(prev)
 		if prev.member.Equal(m) {
@@ -304,9 +311,8 @@ func (s *Store) put(now time.Time, r Registration) error {
 	e := &entry{
 		Registration: r,
 		member:       m,
-		leaseStart:   now,
-		lastRequest:  r.LastRequest,
-		grantedTTL:   s.leaseTerms().TTL,
+		leaseClock:   leaseClock{leaseStart: now, lastRequest: r.LastRequest, grantedTTL: s.leaseTerms().TTL},
+		suspicion:    doubt,
 	}
 	s.entries.Put(r.Addr, e)
 	s.indexNames(e)
@@ -314,15 +320,14 @@ func (s *Store) put(now time.Time, r Registration) error {
 	if prev != nil {
 		s.updateTotals(prev, -1)
 	}
-	s.unsaved.addrs[r.Addr] = true
-	s.dirty.Set()
-	s.queueRefusal(r)
+	s.markUnsaved(r.Addr)
+	s.queueRefusal(seen)
 	if prev != nil && prev.member == m {
 		e.listed = prev.listed
 	} else if prev != nil {
 		s.setListed(prev, false)
 		// The endpoint may have to stop receiving traffic. See Urgent.
-		if r.State != Renewed || r.ID != prev.ID && !prev.State.isEnded() || m.Endpoint.Health != fleet.Healthy {
+		if seen.State != Renewed || r.ID != prev.ID && !prev.State.isEnded() || m.Endpoint.Health != fleet.Healthy {
 			s.urgent.Set()
 		}
 	}
@@ -344,9 +349,14 @@ func (s *Store) setListed(e *entry, listed bool) {
 	s.changed.Set()
 }
 
-// updateTotals adds e to the counters and the index of agent sessions if delta is 1, and removes it if delta is -1. The
-// caller holds mu.
+// updateTotals adds e to the counters and the indexes of agent sessions and suspects if delta is 1, and removes it if
+// delta is -1. The caller holds mu.
 func (s *Store) updateTotals(e *entry, delta int) {
+	if delta > 0 && e.isSuspected() {
+		s.suspects[e] = true
+	} else {
+		delete(s.suspects, e)
+	}
 	if e.ViaAgent {
 		s.indexSession(e, delta)
 	}

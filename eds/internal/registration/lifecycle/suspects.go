@@ -1,0 +1,36 @@
+package lifecycle
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	suspectInterval       = time.Second
+	maxConcurrentSuspects = 16 // Questions to the other servers that may be in flight at once.
+)
+
+// suspectLoop asks the other EDS servers about the endpoints that refused a connection while those servers could not be
+// asked, until ctx is done. The Store then restores or ends their registrations.
+func (t *Tracker) suspectLoop(ctx context.Context) {
+	tick := time.NewTicker(suspectInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		var asking errgroup.Group
+		asking.SetLimit(maxConcurrentSuspects)
+		for _, endpoint := range t.Store.Suspects() {
+			asking.Go(func() error {
+				t.Store.RecordSecondOpinion(endpoint, t.AskPeers(ctx, endpoint))
+				return nil
+			})
+		}
+		_ = asking.Wait() // The goroutines never return an error.
+	}
+}

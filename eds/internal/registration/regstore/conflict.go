@@ -1,0 +1,99 @@
+package regstore
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+)
+
+// This file decides between two versions of the record for one address. It has no clock and no I/O, and its result does
+// not depend on which server has which version. The rules, in order:
+//
+//  1. Between two sessions of one agent, the later session wins.
+//  2. A deregistration wins against the registration that it applies to.
+//  3. The later claim to the address wins.
+//  4. The later statement of the contents wins.
+//  5. Only between versions with the same statement do observations decide. An ended registration wins against an
+//     active one, and otherwise the later stamp wins.
+
+// version is a registration together with its service, which would otherwise have to be decoded from the metadata.
+type version struct {
+	Registration
+	service string
+}
+
+// isDeleted reports whether a request has deregistered the holder of v, even if its State does not say so yet.
+func (v version) isDeleted() bool { return v.hasEnded(v.service, v.Instance, v.Claimed) }
+
+// resolve returns the version that wins, with what the other one adds to its History. The result may be active although
+// it isDeleted, and the caller must then end it.
+func resolve(a, b version) version {
+	a.Ends = mergeEnds(a.Ends, b.Ends)
+	b.Ends = a.Ends
+	winner, loser := a, b
+	if compareVersions(a, b) < 0 {
+		winner, loser = b, a
+	}
+	// The winner takes over the loser's rank if an exception let it win, so that it also wins at every third server.
+	if winner.hasSameHolder(loser) || winner.isOtherSessionOf(loser) {
+		winner.Claimed = replica.Later(winner.Claimed, loser.Claimed)
+		winner.Stated = replica.Later(winner.Stated, loser.Stated)
+	} else if winner.ID != loser.ID && !winner.isDeleted() {
+		// The name of an instance may be used again once another process has had the address.
+		winner.Ends = slices.DeleteFunc(slices.Clone(winner.Ends), func(end End) bool {
+			return end.At.Compare(winner.Claimed) < 0
+		})
+	}
+	return winner
+}
+
+// compareVersions returns a positive number if a wins, and a negative number if b does.
+func compareVersions(a, b version) int {
+	if a.isOtherSessionOf(b) {
+		return cmp.Compare(a.Session, b.Session)
+	}
+	byClaim, byStatement := a.Claimed.Compare(b.Claimed), a.Stated.Compare(b.Stated)
+	switch {
+	case !a.hasSameHolder(b):
+	case a.deregisters(b), b.deregisters(a):
+		byClaim, byStatement = 0, 0
+	case a.State.isDeregistered() || b.State.isDeregistered():
+	case a.wasObservedAfter(b), b.wasObservedAfter(a):
+		byClaim, byStatement = 0, 0
+	default:
+		byClaim = 0
+	}
+	return cmp.Or(byClaim, byStatement, cmp.Compare(a.State.finality(), b.State.finality()), a.Stamp.Compare(b.Stamp))
+}
+
+// hasSameHolder reports whether both versions describe the same run of an application. A named instance may have two
+// IDs, if it has registered at two servers that could not reach each other.
+func (v version) hasSameHolder(other version) bool {
+	return v.Instance == other.Instance && v.service == other.service && (v.ID == other.ID || v.Instance != "")
+}
+
+// isOtherSessionOf reports whether the versions come from different sessions of the same agent.
+func (v version) isOtherSessionOf(other version) bool {
+	return v.ViaAgent && other.ViaAgent && v.Session != other.Session && v.agentKey() == other.agentKey()
+}
+
+// deregisters reports whether v is the deregistration of other, which has the same holder. An instance never registers
+// again, so its renewals do not undo that, however late they are.
+func (v version) deregisters(other version) bool {
+	return v.State.isDeregistered() && (other.isDeleted() || v.ID == other.ID && (other.State.isDeregistered() || v.Instance != ""))
+}
+
+// wasObservedAfter reports whether v is an observation that was made after the last request for other, which has the
+// same holder, and about the same contents. It then applies to other too, although its server did not know about that
+// request, because renewals are not replicated.
+func (v version) wasObservedAfter(other version) bool {
+	return v.State != Renewed && v.Stated.Compare(other.Stated) < 0 && v.Since.UnixMilli() > other.Stated.Wall &&
+		v.hasSameContent(other.Registration)
+}
+
+// finality ranks the states that a registration never leaves again. Lost is not one of them, because the server that
+// receives the renewals contradicts it.
+func (s State) finality() int {
+	return slices.Index([]State{Refused, Leaving, Left}, s)
+}

@@ -1,0 +1,103 @@
+package regstore
+
+import (
+	"net/netip"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+)
+
+// Deregistration is a request to end a registration.
+type Deregistration struct {
+	Service  string
+	Addr     netip.AddrPort
+	Actor    string // Empty for an operator, who may deregister anything.
+	Instance string // If set, the request only applies to this instance.
+}
+
+// Outcome says what a Deregistration did.
+type Outcome int
+
+// The outcomes of a Deregistration.
+const (
+	NotRegistered Outcome = iota // The service has no registration at the address.
+	Ended                        // The endpoint has started to drain.
+	AlreadyEnded                 // An earlier request has started the drain.
+	Kept                         // Another instance holds the address, so the endpoint is not affected.
+)
+
+// End starts draining a registration, and MarkLeft completes the drain. It returns the registration that the request
+// applied to. The request is recorded even if it has no effect here, because another server may have a later
+// registration to which it applies.
+func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entries.Get(d.Addr)
+	if e == nil || e.member.Service != d.Service && (d.Instance == "" || d.Instance == e.Instance) {
+		return Registration{}, NotRegistered, nil
+	}
+	isHolder := d.Instance == "" || d.Instance == e.Instance
+	if err := e.CheckDeregister(d.Actor); err != nil {
+		if isHolder {
+			return Registration{}, NotRegistered, err
+		}
+		return e.Registration, Kept, nil
+	}
+	// Only the registrar's own requests are recorded without effect, so that nobody else can add to its record.
+	if !isHolder || !e.isRegistered() {
+		if d.Actor == "" || d.Actor == e.By {
+			s.recordEnd(now, e, d)
+		}
+		if !isHolder && (e.isRegistered() || e.member.Service != d.Service) {
+			return e.Registration, Kept, nil
+		}
+		return e.Registration, AlreadyEnded, nil
+	}
+	s.recordEnd(now, e, d)
+	if next, ok := s.handOver(now, e.Registration, d.Service); ok {
+		s.republish(now, next)
+		return next, Kept, nil
+	}
+	s.setState(now, e, Leaving)
+	prev := e.Registration
+	prev.LastRequest = e.lastRequest.UTC()
+	return prev, Ended, nil
+}
+
+// Deregister is like End for a request without an instance. It reports false if the service has no registration at
+// addr.
+func (s *Store) Deregister(service string, addr netip.AddrPort, actor string) (prev Registration, known bool, err error) {
+	prev, outcome, err := s.End(Deregistration{Service: service, Addr: addr, Actor: actor})
+	return prev, outcome != NotRegistered, err
+}
+
+// recordEnd adds d to the History of e. The caller holds mu.
+func (s *Store) recordEnd(now time.Time, e *entry, d Deregistration) {
+	s.observe(e.Registration)
+	end := End{Service: d.Service, Instance: d.Instance, At: s.clock.Next(now)}
+	if d.Instance == "" {
+		end.All, end.Instance = true, e.Instance
+	}
+	e.Ends, e.Workers = mergeEnds(e.Ends, []End{end}), e.workersWithout(d.Instance)
+	s.markUnsaved(e.Addr)
+}
+
+// MarkLeft completes a deregistration, once no client has a request in flight to the endpoint.
+func (s *Store) MarkLeft(endpoint probe.Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entryOf(endpoint); e != nil && e.State == Leaving {
+		s.setState(time.Now(), e, Left)
+	}
+}
+
+// Reap deregisters an endpoint that has been out of service for too long. This is an observation and not a request, so
+// unlike Deregister it loses against a registration that this server has not received yet.
+func (s *Store) Reap(endpoint probe.Key) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entryOf(endpoint); e.isRegistered() {
+		s.setState(time.Now(), e, Left)
+	}
+}

@@ -1,0 +1,153 @@
+package regstore
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+)
+
+// History records what requests have stated about an address, as opposed to what servers have observed. Only requests
+// advance it. An observation, such as "overdue" or "refused", gets a new Registration.Stamp but copies the History of
+// the version that was observed, so it loses against every later request (see conflict.go).
+//
+// A request that changes nothing else updates the History in place, without a new Stamp and without being replicated.
+// The other servers learn of it with the next version, which this server writes at the latest when it receives a
+// conflicting one.
+//
+// Servers of earlier releases drop these fields. For a record without them, both stamps count as Registration.Stamp,
+// which results in plain last-writer-wins.
+type History struct {
+	// When the current holder claimed the address. That is the first request of an instance, and every registration
+	// request without an instance, because any of those may come from a new process.
+	Claimed replica.Stamp `json:"Claimed,omitzero"`
+	// When a request last stated the contents of the record.
+	Stated replica.Stamp `json:"Stated,omitzero"`
+	// The latest deregistration requests, newest first.
+	Ends []End `json:"Ends,omitempty"`
+	// The other instances that have registered the same service at this address, oldest first. See workers.go.
+	Workers []Worker `json:"Workers,omitempty"`
+}
+
+// End is a deregistration request. It says which registrations it applies to, because the server that received it may
+// not have known the latest one.
+type End struct {
+	Service  string `json:"Service"`
+	Instance string `json:"Instance,omitempty"` // The instance that has ended, if it had a name.
+	// The request did not name an instance, so it ends every earlier registration of the service.
+	All bool          `json:"All,omitempty"`
+	At  replica.Stamp `json:"At"`
+}
+
+const (
+	maxEnds = 16 // Limits History.Ends.
+	// maxRequestDelay is how long after its deregistration a renewal of an instance may still be on its way.
+	maxRequestDelay = time.Minute
+)
+
+// appliesTo reports whether the End deregisters the given holder of the address.
+func (end End) appliesTo(service, instance string, claimed replica.Stamp) bool {
+	if end.Service != service {
+		return false
+	}
+	return end.All && claimed.Compare(end.At) < 0 ||
+		instance != "" && instance == end.Instance && claimed.Wall < end.At.Wall+maxRequestDelay.Milliseconds()
+}
+
+// hasEnded reports whether one of the Ends deregisters the given holder of the address.
+func (h History) hasEnded(service, instance string, claimed replica.Stamp) bool {
+	return slices.ContainsFunc(h.Ends, func(end End) bool { return end.appliesTo(service, instance, claimed) })
+}
+
+// mergeEnds returns the newest maxEnds of both lists in a new slice, without those that a later one repeats.
+func mergeEnds(a, b []End) (merged []End) {
+	all := slices.Concat(a, b)
+	slices.SortFunc(all, func(x, y End) int { return y.At.Compare(x.At) })
+	for _, end := range all {
+		repeated := slices.ContainsFunc(merged, func(later End) bool {
+			return later.Service == end.Service && later.Instance == end.Instance && later.All == end.All
+		})
+		if !repeated && len(merged) < maxEnds {
+			merged = append(merged, end)
+		}
+	}
+	return merged
+}
+
+// withHistory returns r with the stamps that a record of an earlier release lacks.
+func (r Registration) withHistory() Registration {
+	r.Claimed, r.Stated = cmp.Or(r.Claimed, r.Stamp), cmp.Or(r.Stated, r.Stamp)
+	return r
+}
+
+// length estimates the size of h's JSON.
+func (h History) length() int {
+	n := 2 * (12 + replica.StampLen)
+	for _, end := range h.Ends {
+		n += 50 + replica.StampLen + len(end.Service) + len(end.Instance)
+	}
+	for _, w := range h.Workers {
+		n += 60 + len(w.Instance)
+	}
+	return n
+}
+
+// observe advances the clock past all stamps in r, so that the next request here outranks them. The caller holds mu.
+func (s *Store) observe(r Registration) {
+	s.clock.Observe(r.Stamp)
+	s.clock.Observe(r.Claimed)
+	s.clock.Observe(r.Stated)
+	for _, end := range r.Ends {
+		s.clock.Observe(end.At)
+	}
+}
+
+// recordStatement fills in the History of r, which req is about to store in place of prev. prev may be nil. isRenewal
+// says that req leaves the contents as they are. The caller holds mu.
+func (s *Store) recordStatement(now time.Time, r *Registration, req Request, prev *entry, isRenewal bool) {
+	if prev == nil {
+		stamp := s.clock.Next(now)
+		r.History = History{Claimed: stamp, Stated: stamp}
+		return
+	}
+	s.observe(prev.Registration)
+	stamp, sameProcess := s.clock.Next(now), prev.ID == r.ID
+	if sameProcess || req.Amends {
+		r.History = prev.History
+	}
+	if !req.Amends || !sameProcess || !isRenewal {
+		r.Stated = stamp
+	}
+	switch {
+	case req.Amends:
+	case !sameProcess:
+		r.Claimed = stamp
+	case prev.hasWorker(req.Instance):
+		r.Instance, r.Workers = prev.Instance, prev.workersAfterRenewal(req.Instance, now)
+	case req.Instance != prev.Instance:
+		r.Claimed, r.Workers = stamp, prev.workersAfterTakeover()
+	case req.Instance == "":
+		r.Claimed = stamp
+	}
+}
+
+// recordRenewal updates the History of e for a request that changes nothing. Such a request still has to outrank
+// whatever an unreachable server was told before it, so it is saved if there are other servers. The caller holds mu.
+func (s *Store) recordRenewal(now time.Time, e *entry, req Request) {
+	if req.Amends || req.ViaAgent { // The first claims nothing, and sessions order the second.
+		return
+	}
+	lead, hasPeers := s.opts.ClockLead()
+	stamp := replica.UnsharedStamp(now, lead, s.opts.Self)
+	e.Stated = replica.Later(e.Stated, stamp)
+	switch {
+	case e.hasWorker(req.Instance):
+		e.Workers = e.workersAfterRenewal(req.Instance, now)
+	case req.Instance == "":
+		e.Claimed = replica.Later(e.Claimed, stamp)
+	}
+	if hasPeers {
+		s.markUnsaved(e.Addr)
+	}
+}
