@@ -1,5 +1,6 @@
 // Package edstest serves the HTTP API of an EDS server with a fixed set of members, for testing programs that use the
-// API. It has no gossip pool and no probes, and never waits for clients.
+// API. It has no gossip pool and no probes, and never waits for clients. Endpoints that register over HTTP are served
+// in addition to the fixed members.
 package edstest
 
 import (
@@ -9,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,8 +31,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/events"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/history"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
@@ -72,15 +72,16 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The store stays empty, because the API has no way to register here.
-	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, Logger: logger})
+	registrations, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: logger})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{loop: &fakeLoop{store: store, hub: hub, stateHistory: stateHistory}}
+	s := &Server{loop: &fakeLoop{store: store, registrations: registrations, hub: hub, stateHistory: stateHistory}}
 	s.loop.members.Store(&members)
 	s.clients.Store(1)
-	tracker := lifecycle.New(lifecycle.Options{Store: registrations})
+	s.Server = httptest.NewUnstartedServer(nil)
+	t.Cleanup(s.Close)
+	registrationService := startRegistration(t, s.loop, discovery.ServiceAcks, store.RecordEvent)
 	handler := api.New(api.Options{
 		Registry:           s.loop,
 		Overrides:          store,
@@ -100,8 +101,10 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		},
 		Losses:              func() status.Losses { return status.Losses{} },
 		CertReports:         new(certreports.Table),
-		Lifecycle:           tracker,
-		RegistrationService: &registration.Service{Store: registrations, Tracker: tracker},
+		Lifecycle:           registrationService.Tracker,
+		RegistrationService: registrationService,
+		GossipIP:            netip.MustParseAddr("127.0.0.1"),
+		OnLimitReached:      func(string) {},
 		StatusInput: func(now time.Time) status.Input {
 			active, _ := store.Active()
 			return status.Input{
@@ -125,26 +128,27 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		Logger:  logger,
 		History: s.loop.history,
 	})
-	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if before := s.before.Load(); before != nil {
 			(*before)(r)
 		}
 		handler.ServeHTTP(w, r)
-	}))
-	t.Cleanup(s.Close)
+	})
+	s.Server.Start()
 	discovery.Update(s.loop.Snapshot())
-	runHub(t, hub)
+	runUntilCleanup(t, hub.Run)
 	if err := s.loop.Wait(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-// runHub runs the hub until the test ends. It stops, and closes all event streams, before the HTTP server does.
-func runHub(t testing.TB, hub *events.Hub) {
+// runUntilCleanup calls run in a goroutine until the test ends. It stops before the HTTP server does, which waits for
+// event streams and held requests.
+func runUntilCleanup(t testing.TB, run func(context.Context)) {
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { hub.Run(ctx) })
+	running.Go(func() { run(ctx) })
 	t.Cleanup(func() {
 		stop()
 		running.Wait()
@@ -186,12 +190,23 @@ func (s *Server) Settled(settled bool) { s.loop.unsettled.Store(!settled) }
 
 // fakeLoop stands in for the decision loop. It has no goroutine, and computes a Snapshot on each call.
 type fakeLoop struct {
-	store        *override.Store
-	members      atomic.Pointer[[]*fleet.Member]
-	hub          *events.Hub
-	stateHistory *history.History
-	mu           sync.Mutex
-	unsettled    atomic.Bool
+	store         *override.Store
+	registrations *regstore.Store
+	members       atomic.Pointer[[]*fleet.Member]
+	hub           *events.Hub
+	stateHistory  *history.History
+	mu            sync.Mutex
+	unsettled     atomic.Bool
+}
+
+// allMembers returns the fixed members and the registered endpoints.
+func (f *fakeLoop) allMembers() []*fleet.Member {
+	members, registered := *f.members.Load(), f.registrations.Members()
+	if len(registered) > 0 {
+		members = slices.Concat(members, registered)
+		fleet.SortMembers(members)
+	}
+	return members
 }
 
 func (f *fakeLoop) Snapshot() *registry.Snapshot {
@@ -200,7 +215,7 @@ func (f *fakeLoop) Snapshot() *registry.Snapshot {
 		Now:       time.Now(),
 		Settled:   !f.unsettled.Load(),
 		Revision:  revision,
-		Members:   *f.members.Load(),
+		Members:   f.allMembers(),
 		Overrides: overrides,
 	})
 	return snap
@@ -219,7 +234,7 @@ func (f *fakeLoop) Preview(_ context.Context, active []override.Override) (befor
 	after, _ = registry.New(registry.Options{}).Decide(registry.Input{
 		Now:       time.Now(),
 		Settled:   before.Settled,
-		Members:   *f.members.Load(),
+		Members:   f.allMembers(),
 		Overrides: active,
 	})
 	return before, after, nil
