@@ -37,7 +37,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	for name, text := range map[string]string{
 		"compose.yaml": twoReplicas,
 		"up.sh":        asDocker + "docker compose up --detach",
-		"replace.sh":   asDocker + codeBlockWith(t, containersPage, "sh", "docker compose"),
+		"replace.sh":   asDocker + codeBlockWith(t, containersPage, "sh", "--compose"),
 	} {
 		must(t, 0, os.WriteFile(filepath.Join(s.home, name), []byte(text), 0o600))
 	}
@@ -58,13 +58,13 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 		s.awaitContainers(replicas...)
 	}
 	deploys("1", "up.sh")
-	loads := faults.Loads{localfleet.StartLoad(testContext(t, 3*waitTimeout), s.client.WithPost(), 200)}
+	loads := faults.Loads{localfleet.StartLoad(testContext(t, 5*waitTimeout), s.client.WithPost(), 200)}
 	for _, version := range []string{"2", "3"} {
 		deploys(version, "replace.sh")
 	}
-	m.sh("VERSION=mistyped sh replace.sh")
-	if left := strings.Fields(m.sh("docker ps --quiet")); len(left) != 1 {
-		t.Errorf("an image that does not exist leaves the containers %q, want one", left)
+	m.exits(1, "VERSION=mistyped sh replace.sh")
+	if left := strings.Fields(m.sh("docker ps --quiet")); len(left) != 2 {
+		t.Errorf("an image that does not exist leaves the containers %q, want both", left)
 	}
 	assertNoneLost(t, loads)
 }

@@ -31,12 +31,15 @@ export CONTAINERS_CONF=$PWD/containers.conf CONTAINERS_STORAGE_CONF=$PWD/storage
 tar -c abrupt | podman import --quiet --change 'ENTRYPOINT ["/abrupt"]' --change 'EXPOSE 8080' - my/shop
 podman system service --time 0 $DOCKER_HOST &
 rollcall agent --insecure --join 10.0.0.5 --gossip 10.0.0.7:7946 --name web-1 &
-docker() { podman "$@"; }
+mkdir bin
+ln -s "$(command -v podman)" bin/docker
+PATH=$PWD/bin:$PATH
+docker tag my/shop my/shop:2
 docker run -d -p 8080 --label rollcall.service=shop my/shop
 docker run -d -p 8080 --label rollcall.service=shop my/shop
 until [ -e replace ]; do sleep 0.05; done
-. ./loop.sh
-echo replaced
+. ./update.sh
+echo all were replaced
 wait
 `
 
@@ -48,7 +51,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	m := newReadmeHosts(t, eds, machine, reports, silent)
 	for name, text := range map[string]string{
 		"replace.sh":      m.renames.Replace(replacing),
-		"loop.sh":         codeBlockWith(t, containersPage, "sh", "docker ps --quiet --filter"),
+		"update.sh":       strings.Replace(replaceLine, " -- ", " --settle 0s -- ", 1),                                                 // The drain must meet the slow requests.
 		"containers.conf": "[containers]\ncgroups = \"disabled\"\n[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\n", // a machine may lack the capability for an engine's groups
 		"storage.conf":    "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers\"\ngraphroot = \"/var/lib/containers\"\n",
 	} {
@@ -100,11 +103,6 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			t.Errorf("a request that was in flight failed: %v", err)
 		}
 	}
-	awaitLog(t, p, "replaced")
+	awaitLog(t, p, "all were replaced")
 	assertNoneLost(t, loads)
-	for line := range strings.Lines(p.Log()) {
-		if strings.HasPrefix(line, "shop-") {
-			t.Log(strings.TrimSpace(line))
-		}
-	}
 }

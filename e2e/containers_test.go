@@ -11,7 +11,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
 
-const containersPage = "docs/containers.md"
+const (
+	containersPage = "docs/containers.md"
+	replaceLine    = "rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2"
+)
 
 // containersCommands maps each command in docs/containers.md to the test that runs it.
 var containersCommands = map[string]string{
@@ -20,16 +23,14 @@ var containersCommands = map[string]string{
 
 	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key --check": "TestContainersRegisterByTheirLabels",
 
-	"for old in $(docker ps --quiet --filter label=rollcall.service=shop); do": "TestContainersAreReplacedWithoutAFailedRequest",
-	"docker run -d -p 8080 --label rollcall.service=shop my/shop || break":     "TestContainersAreReplacedWithoutAFailedRequest",
-	`rollcall stop "$old"`: "TestContainersAreReplacedWithoutAFailedRequest",
-	"done":                 "TestContainersAreReplacedWithoutAFailedRequest",
+	replaceLine:                       "TestContainersAreReplacedWithoutAFailedRequest",
+	"rollcall replace shop --compose": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
 
-	"for old in $(docker compose ps --quiet shop); do":     "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
-	`rollcall stop "$old" && docker rm "$old" &&`:          "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
-	"docker compose up --wait --no-recreate shop || break": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
+	"for machine in web-1 web-2; do":              "TestLongManualUpdatesMachinesInTurn",
+	`ssh "$machine" ` + replaceLine + " || break": "TestLongManualUpdatesMachinesInTurn",
+	"done": "TestLongManualUpdatesMachinesInTurn",
 
-	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run/docker.sock:/var/run/docker.sock -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestLongAgentRunsInAContainer",
+	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestLongAgentRunsInAContainer",
 }
 
 func TestContainersCommandsAreCovered(t *testing.T) {

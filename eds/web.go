@@ -77,6 +77,7 @@ func newTunnelServer(
 ) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+agentproto.Path, agents)
+	mux.Handle("GET "+agentproto.RolloutPath, agents)
 	apiHandler = middleware.New(apiHandler, middleware.Options{
 		Hosts:         []string{"*"},
 		Rate:          opts.Access.Rate,

@@ -28,7 +28,10 @@ if [ "${1:-}" = long ]; then
 	need certbot certbot
 	need lego lego
 	need pebble pebble
-	command -v micromamba >/dev/null || echo "no micromamba: install it for the tests with Traefik and with a Prometheus that reads Consul" >&2
+	need iptables iptables
+	# The tests start Docker engines of their own, so it is unpacked into the cache instead of being installed.
+	"$(dirname "$0")/fetch-docker.sh" >/dev/null
+	command -v micromamba >/dev/null || echo "no micromamba: install it for the tests with Traefik, Compose and a Prometheus that reads Consul" >&2
 fi
 if [ "${1:-}" = dns ]; then
 	need dnsperf dnsperf

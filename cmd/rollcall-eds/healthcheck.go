@@ -9,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
@@ -25,16 +27,21 @@ func newHealthcheck() *cobra.Command {
 	return &cobra.Command{
 		Use:     "healthcheck",
 		Hidden:  true,
-		Short:   "Check that the EDS server in this container responds at its configured address",
+		Short:   "Check that the EDS server or the agent in this container works",
 		Example: "  rollcall healthcheck",
 		Args:    cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			service, err := findContainerService()
-			// Other commands have no health endpoint, so running is enough.
-			if err != nil || service.Name() != "eds" {
+			switch {
+			case err != nil:
 				return err
+			case service.Name() == "eds":
+				return checkHealthz(c.Context(), service)
+			case service.Name() == "agent":
+				return checkAgent(c.Context(), service)
+			default: // Other commands have no health endpoint, so running is enough.
+				return nil
 			}
-			return checkHealthz(c.Context(), service)
 		},
 	}
 }
@@ -64,6 +71,17 @@ func sameProcLink(dir, name string) bool {
 	theirs, err := os.Readlink(filepath.Join(dir, name))
 	ours, _ := os.Readlink(filepath.Join("/proc/self", name))
 	return err == nil && theirs == ours
+}
+
+// checkAgent returns an error if the agent that service describes has lost its container engine.
+func checkAgent(ctx context.Context, service *cobra.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, healthcheckTimeout)
+	defer cancel()
+	engine := strings.TrimPrefix(service.Flags().Lookup("containers").Value.String(), "unix://")
+	if engine == "none" {
+		return nil
+	}
+	return agent.CheckHealth(ctx, engine)
 }
 
 // checkHealthz requests /healthz from the EDS server that service describes. It uses no proxy, and skips certificate

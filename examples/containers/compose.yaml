@@ -8,7 +8,9 @@ services:
     pid: host # it sees a program end before the container engine does
     user: "0" # who may use the socket
     read_only: true
-    volumes: ["/var/run/docker.sock:/var/run/docker.sock", "/etc/rollcall/machine:/data/machine"] # what rollcall join has written
+    volumes:
+      - /var/run:/var/run:ro # The whole directory, because the engine replaces its socket when it restarts.
+      - /etc/rollcall/machine:/data/machine # The files that rollcall join has written.
     restart: always
 
   web:

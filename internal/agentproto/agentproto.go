@@ -69,6 +69,10 @@ const (
 	Exited      State = "ended"  // The process has exited.
 	Draining    State = "leaves" // The endpoint is draining: clients should finish their requests and send no new ones.
 	SnapshotEnd State = "all"    // Not about an endpoint: the agent has sent everything that runs in its engine.
+	// Stopped means that the process has exited because it was told to. It may follow Exited, because a container engine
+	// reports the request only after it has sent the signal.
+	Stopped State = "stopped"
+	Report  State = "report" // Not about an endpoint: the entry carries a MachineReport.
 )
 
 // Entry is an agent's report about one endpoint.
@@ -77,6 +81,8 @@ type Entry struct {
 	State    State           `json:"state,omitempty"`
 	Instance string          `json:"instance,omitempty"` // Changes each time the process starts.
 	Meta     json.RawMessage `json:"meta,omitempty"`     // Encoded by fleet.Encode.
+	Service  string          `json:"service,omitempty"`  // Only set if State is Stopped.
+	Machine  *MachineReport  `json:"machine,omitempty"`  // Only set if State is Report.
 }
 
 // Reply is an EDS server's answer about one endpoint.
@@ -85,6 +91,10 @@ type Reply struct {
 	Instance string         `json:"instance,omitempty"`
 	Served   bool           `json:"served,omitempty"`
 	Cause    string         `json:"cause,omitempty"` // Why the endpoint is not served.
+	// Rejected and Retrying are set, together with Cause, if the endpoint has not been registered. The server will
+	// not accept a rejected endpoint as it is, whereas Retrying means that it keeps trying to register it.
+	Rejected bool `json:"rejected,omitempty"`
+	Retrying bool `json:"retrying,omitempty"`
 	// Retired is set, together with Cause, if this instance (this run of the process) was told to drain. The process
 	// may still be running, but only a new instance will be served again.
 	Retired bool `json:"ended,omitempty"`

@@ -8,5 +8,6 @@ import (
 
 // Agents and EDS servers of different versions exchange these messages.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Entry{}, Reply{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Entry{}, Reply{},
+		MachineReport{}, UnservedContainer{}, Rollout{})
 }

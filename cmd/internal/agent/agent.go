@@ -2,7 +2,7 @@
 //   - endpointTable holds the endpoints of the containers that have rollcall labels, and checks their health locally.
 //   - reporter streams that table to one EDS server, through a tunnel to the server's gossip port.
 //   - relay forwards HTTP registrations from local applications through the same tunnel.
-//   - controlHandler drains a container when `rollcall stop` asks for it.
+//   - controlHandler drains containers and reports their state, for `rollcall stop` and `rollcall replace`.
 //
 // The agent is a member of the gossip pool, but its endpoints are not. All EDS servers store its registrations, so an
 // endpoint stays in service without the agent for as long as it responds.
@@ -96,10 +96,12 @@ func Run(ctx context.Context, o Options) error {
 	} else {
 		parts.Go(func() {
 			containers.Watch(ctx, containers.Options{
-				Socket:  o.EngineSocket,
-				Address: o.Address,
-				Logger:  o.Logger,
-				Refresh: table.refresh,
+				Socket:   o.EngineSocket,
+				Address:  o.Address,
+				Logger:   o.Logger,
+				Refresh:  table.refresh,
+				OnExits:  table.setExits,
+				OnEngine: table.setEngineError,
 			}, table.setContainers)
 		})
 	}

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
@@ -23,13 +24,16 @@ const (
 	controlIOTimeout      = 5 * time.Second
 )
 
-// MaxDrainDuration is the largest value allowed for either parameter of POST /drain/CONTAINER.
+// MaxDrainDuration is the largest value allowed for the durations among the parameters of POST /drain/CONTAINER.
 const MaxDrainDuration = 24 * time.Hour
 
 // The query parameters of POST /drain/CONTAINER.
 const (
 	ParamWait        = "wait" // Maximum time to wait for clients.
 	ParamStopTimeout = "ends" // Time that the container then has to exit before it is killed.
+	// Maximum time to wait for a new container of the same service. Without it, that wait counts towards ParamWait.
+	ParamStartTimeout = "start"
+	ParamForce        = "force" // If true, the state of new containers is ignored.
 )
 
 // Progress is one JSON line of the response to POST /drain/CONTAINER, where CONTAINER is a full ID. If the client
@@ -45,7 +49,8 @@ type Progress struct {
 // drain a container is to have clients send it no new requests, and to wait for those in flight.
 //
 // POST /drain/CONTAINER starts the drain and streams Progress lines until it is safe to stop the container. DELETE
-// cancels the drain. Neither request can make the agent change a container.
+// cancels the drain. GET /status and GET /containers/CONTAINER are described in status.go. No request can make the
+// agent change a container.
 type controlHandler struct{ table *endpointTable }
 
 // serveControl serves the control socket until ctx is done.
@@ -54,6 +59,8 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /drain/{container}", c.handleDrain)
 	mux.HandleFunc("DELETE /drain/{container}", c.handleUndrain)
+	mux.HandleFunc("GET /status", c.handleStatus)
+	mux.HandleFunc("GET /containers/{container}", c.handleContainerStatus)
 	server := &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: controlIOTimeout,
@@ -79,14 +86,33 @@ func (t *endpointTable) serveControl(ctx context.Context, listener net.Listener)
 func (c controlHandler) handleDrain(w http.ResponseWriter, r *http.Request) {
 	wait, err := durationParam(r, ParamWait)
 	stopTimeout, stopErr := durationParam(r, ParamStopTimeout)
-	if err := errors.Join(err, stopErr); err != nil {
+	startTimeout, startErr := wait, error(nil)
+	hasStartTimeout := r.URL.Query().Has(ParamStartTimeout)
+	if hasStartTimeout {
+		startTimeout, startErr = durationParam(r, ParamStartTimeout)
+	}
+	if err := errors.Join(err, stopErr, startErr); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
 	id, deadline := r.PathValue("container"), time.Now().Add(wait)
-	if err := c.awaitReplacement(r.Context(), id, deadline); err != nil {
+	force := r.URL.Query().Get(ParamForce) == "true"
+	// The table may be out of date, but a forced drain can still use the endpoints that it has.
+	if err := c.table.refreshContainers(r.Context()); err != nil && !(force && c.table.hasContainer(id)) {
 		http.Error(w, err.Error(), http.StatusConflict)
 		return
+	}
+	if !force {
+		if err := c.awaitReplacement(r.Context(), id, startTimeout); err != nil {
+			if errors.Is(err, errNotInServiceYet) { // This tells the caller that waiting longer may help.
+				w.Header().Set("Retry-After", "0")
+			}
+			http.Error(w, err.Error()+" (rollcall stop --yes skips this check)", http.StatusConflict)
+			return
+		}
+	}
+	if hasStartTimeout {
+		deadline = time.Now().Add(wait)
 	}
 	d := c.table.startDrain(id)
 	if d == nil {
@@ -101,17 +127,16 @@ func (c controlHandler) handleDrain(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// awaitReplacement waits until any container that has just started for the same service as container id is in service,
-// so that it can take over the traffic. It returns an error if that has not happened by the deadline.
-func (c controlHandler) awaitReplacement(ctx context.Context, id string, deadline time.Time) error {
-	if err := c.table.refreshContainers(ctx); err != nil {
-		return err
-	}
+// awaitReplacement waits until the newest container of the same service as container id is in service, so that it can
+// take over the traffic. It returns an error if that container has failed, or is not in service within the timeout.
+func (c controlHandler) awaitReplacement(ctx context.Context, id string, timeout time.Duration) error {
+	// The limit is fixed now, or a container that never passes its check would stop being new during the wait.
+	newSince, deadline := time.Now().Add(-containers.RecentStart), time.Now().Add(timeout)
 	ticker := time.NewTicker(openconns.PollInterval)
 	defer ticker.Stop()
 	for {
-		err := c.table.checkReplacementReady(id)
-		if err == nil || time.Now().After(deadline) {
+		err := c.table.checkReplacementReady(id, newSince)
+		if !errors.Is(err, errNotInServiceYet) || time.Now().After(deadline) {
 			return err
 		}
 		select {

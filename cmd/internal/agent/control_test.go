@@ -270,33 +270,3 @@ func TestMachineHasOneAgentForEachEngine(t *testing.T) {
 		}
 	}
 }
-
-func TestContainerThatHasJustStartedIsWaitedFor(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		tab := newTestTable(t, ctx, io.Discard)
-		next := testEndpoint("1")
-		next.Member.Endpoint.Addr, next.Instance, next.Container = netip.AddrPortFrom(at.Addr(), 32769), "77ab 1", "shop-2"
-		tab.setContainers([]containers.Endpoint{testEndpoint("1"), next}, nil)
-		if err := tab.checkReplacementReady(box); err != nil {
-			t.Errorf("neither serves: %v", err)
-		}
-		tab.applyStatus(agentproto.Reply{Addr: at, Instance: box + " 1", Served: true})
-		if err := tab.checkReplacementReady(box); err == nil || !strings.Contains(err.Error(), "container shop-2 has just started") {
-			t.Errorf("it may be the last one: %v", err)
-		}
-		if err := tab.checkReplacementReady("77ab"); err != nil {
-			t.Errorf("one that does not serve waits: %v", err)
-		}
-		time.Sleep(replacementTimeout)
-		if err := tab.checkReplacementReady(box); err != nil {
-			t.Errorf("it waits for one that never serves: %v", err)
-		}
-		tab.endpoints[next.Member.Endpoint.Addr].firstSeen = time.Now()
-		tab.applyStatus(agentproto.Reply{Addr: next.Member.Endpoint.Addr, Instance: "77ab 1", Served: true})
-		if err := tab.checkReplacementReady(box); err != nil {
-			t.Errorf("both serve: %v", err)
-		}
-	})
-}

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"sort"
 	"strings"
@@ -116,31 +115,6 @@ var errContainersUnknown = errors.New("the agent could not list the running cont
 
 // refreshTimeout is long enough for a container engine that has many containers or has just started.
 const refreshTimeout = 10 * time.Second
-
-// replacementTimeout is how long a new container that is not in service blocks drains of its service's other
-// containers.
-const replacementTimeout = time.Minute
-
-// checkReplacementReady returns an error if another container of the same service has just started and is not in
-// service yet. Until the replacement gets traffic, the container to be drained may be its service's last endpoint.
-func (t *endpointTable) checkReplacementReady(id string) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	servedServices := make(map[string]bool)
-	for _, ep := range t.endpoints {
-		if ep.ID() == id && ep.served {
-			servedServices[ep.Member.Service] = true
-		}
-	}
-	for _, ep := range t.endpoints {
-		if ep.ID() != id && servedServices[ep.Member.Service] && !ep.served &&
-			!ep.draining && time.Since(ep.firstSeen) < replacementTimeout {
-			return fmt.Errorf("container %s has just started, and does not serve %s yet: see the log of the agent, "+
-				"or stop that one first", ep.Container, ep.Member.Service)
-		}
-	}
-	return nil
-}
 
 // drainingEndpoint is an endpoint that is being drained, with the EDS server's latest report on it.
 type drainingEndpoint struct {

@@ -169,6 +169,8 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 	}
 	r.logger.Info("connected to an EDS server", "server", server.Gossip)
 	r.relay.setConnected(host, transport)
+	r.table.server.Store(&serverConn{host: host, transport: transport})
+	defer r.table.server.Store(nil)
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer cancel()
@@ -188,9 +190,12 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 // writeUpdates sends the whole table and then each change.
 func (r *reporter) writeUpdates(ctx context.Context, w io.Writer) error {
 	out, sent, sentSnapshotEnd := agentproto.Writer{Out: w}, make(map[netip.AddrPort]agentproto.Entry), false
+	var extras sessionExtras
 	for {
 		current, complete := r.table.entries()
-		for _, line := range diffEntries(sent, current) {
+		// A stop goes first, so that the server does not take the exit that follows for a crash.
+		for _, line := range slices.Concat(extras.newStops(r.table.stopEntries()), diffEntries(sent, current),
+			extras.changedReport(r.table.machineReport(time.Now()))) {
 			if err := out.Write(line); err != nil {
 				return err
 			}

@@ -2,13 +2,17 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
@@ -52,19 +56,28 @@ type endpointTable struct {
 	loggedRefusals map[containers.Refusal]bool
 	drains         map[string]*containerDrain // Active drains by container instance.
 	watchers       sync.WaitGroup
+	refused        []containers.Refusal
+	exits          []containers.Exit // The most recent exits, oldest first.
+	departed       []departure       // The most recently removed endpoints, oldest first.
+	engine         engineState
+
+	server atomic.Pointer[serverConn] // The connection to an EDS server, or nil.
 }
 
 // localEndpoint is one container endpoint on this machine.
 type localEndpoint struct {
 	containers.Endpoint
-	health      fleet.Health // Result of the local health checks. Empty until one has passed.
-	stop        context.CancelFunc
-	firstSeen   time.Time // When the agent first saw the endpoint.
-	served      bool      // Whether it is in service, according to the EDS server's last report.
-	draining    bool
-	drainStatus agentproto.Reply // The EDS server's latest report on the current drain.
-	generation  int              // Number of times the endpoint came back after it began to drain.
-	loggedError string           // Last logged reason why the endpoint cannot be announced.
+	health fleet.Health // Result of the local health checks. Empty until one has passed.
+	stop   context.CancelFunc
+	served bool // Whether it is in service, according to the EDS server's last report.
+	// The EDS server's last report on whether the endpoint is in service.
+	lastReply agentproto.Reply
+	// Whether this machine cannot reach the endpoint, which leaves all health checks to the EDS servers.
+	checkedRemotely bool
+	draining        bool
+	drainStatus     agentproto.Reply // The EDS server's latest report on the current drain.
+	generation      int              // Number of times the endpoint came back after it began to drain.
+	loggedError     string           // Last logged reason why the endpoint cannot be announced.
 
 	signature string // Cached signature of the service and address. Empty without a service key.
 }
@@ -106,6 +119,7 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 	defer t.mu.Unlock()
 	t.complete = t.complete || !slices.ContainsFunc(refused, func(r containers.Refusal) bool { return r.InspectFailed })
 	t.logRefusals(refused)
+	t.refused = refused
 	present := make(map[netip.AddrPort]bool, len(current))
 	for _, e := range current {
 		addr := e.Member.Endpoint.Addr
@@ -123,11 +137,15 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 		if old != nil {
 			old.stop()
 			t.endpoints[addr].inheritState(old)
+			if old.Instance != e.Instance {
+				t.recordDeparture(old)
+			}
 		}
 	}
 	for addr, r := range t.endpoints {
 		if !present[addr] {
 			r.stop()
+			t.recordDeparture(r)
 			delete(t.endpoints, addr)
 		}
 	}
@@ -139,8 +157,8 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 func (ep *localEndpoint) inheritState(old *localEndpoint) {
 	if ep.Instance == old.Instance && ep.Member.Service == old.Member.Service {
 		draining := ep.draining
-		ep.firstSeen, ep.served, ep.drainStatus, ep.generation, ep.draining = old.firstSeen,
-			old.served, old.drainStatus, old.generation, old.draining
+		ep.served, ep.lastReply = old.served, old.lastReply
+		ep.drainStatus, ep.generation, ep.draining = old.drainStatus, old.generation, old.draining
 		ep.setDraining(draining)
 	}
 }
@@ -192,7 +210,7 @@ func (t *endpointTable) addMachineMetadata(e *containers.Endpoint) {
 
 // startChecks creates the table entry for e and starts checking its health. The caller must hold mu.
 func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
-	ep := &localEndpoint{Endpoint: e, firstSeen: time.Now(), draining: t.shouldDrain(e)}
+	ep := &localEndpoint{Endpoint: e, draining: t.shouldDrain(e)}
 	ctx, stop := context.WithCancel(t.ctx)
 	ep.stop = stop
 	checkAddr := e.DirectAddr
@@ -212,6 +230,14 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 	}
 	logger := t.opts.Logger.With("container", e.Container)
 	t.watchers.Go(func() {
+		if t.isOutOfReach(ctx, e) {
+			logger.Info("this machine cannot reach the container's address; the EDS servers will check it", "address", checkAddr)
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			ep.health, ep.checkedRemotely = fleet.Healthy, true
+			t.changed.Set()
+			return
+		}
 		run.Watch(ctx, e.Member.Service, checkAddr, check,
 			t.nextCheckDelay, logger, func(health fleet.Health, why error) {
 				t.mu.Lock()
@@ -232,6 +258,27 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 	return ep
 }
 
+// reachTimeout is how long a container with an address of its own has to answer this machine at all.
+const reachTimeout = time.Second
+
+// isOutOfReach reports whether e has an address of its own that does not answer this machine, not even with a refusal.
+// Linux passes no traffic between an interface and its macvlan containers, unless the user has added a route for it.
+func (t *endpointTable) isOutOfReach(ctx context.Context, e containers.Endpoint) bool {
+	addr := e.Member.Endpoint.Addr
+	if e.DirectAddr.IsValid() || addr.Addr() == t.opts.Address.Unmap() {
+		return false
+	}
+	dialer := net.Dialer{Timeout: reachTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", addr.String())
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err != nil && ctx.Err() == nil && !errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// isUnchecked reports whether neither the agent nor the engine has a result of the endpoint's health check yet.
+func (ep *localEndpoint) isUnchecked() bool { return ep.health == "" || ep.IsUnchecked() }
+
 // nextCheckDelay returns the time until an endpoint's next check. Checks are aligned so that several run together,
 // because waking up costs as much as a check.
 func (t *endpointTable) nextCheckDelay() time.Duration {
@@ -250,7 +297,7 @@ func (t *endpointTable) entries() (current map[netip.AddrPort]agentproto.Entry, 
 	for addr, ep := range t.endpoints {
 		// The endpoint has not passed a check yet. Report it as starting instead of omitting it, because a previous
 		// agent may have registered it.
-		if ep.health == "" && !ep.draining {
+		if ep.isUnchecked() && !ep.draining {
 			current[addr] = agentproto.Entry{Addr: addr, Instance: ep.instance(), State: agentproto.Starting}
 			continue
 		}
@@ -272,7 +319,9 @@ func (t *endpointTable) entries() (current map[netip.AddrPort]agentproto.Entry, 
 func (t *endpointTable) buildEntry(ep *localEndpoint) (agentproto.Entry, error) {
 	m := ep.Member
 	m.Started, m.Version, m.Role, m.Probe.OnBehalf = t.started, fleet.FormatVersion, fleet.RoleUpstream, true
-	m.Probe.Interval = agentproto.ProbeInterval(len(t.endpoints))
+	if !ep.checkedRemotely { // Otherwise the EDS servers' own, shorter interval applies.
+		m.Probe.Interval = agentproto.ProbeInterval(len(t.endpoints))
+	}
 	if key := t.opts.Keys[m.Service]; key != nil && ep.signature == "" {
 		ep.signature = fleet.SignEndpoint(t.opts.Pool.Fleet, m.Service, m.Endpoint.Addr, key)
 	}
@@ -332,7 +381,10 @@ func (t *endpointTable) applyStatus(reply agentproto.Reply) {
 	if reply.Drained || reply.WaitingFor != "" {
 		ep.drainStatus = reply
 	} else {
-		ep.served = reply.Served
+		if isUnregistered(reply) || isUnregistered(ep.lastReply) { // The machine's report changes.
+			t.changed.Set()
+		}
+		ep.served, ep.lastReply = reply.Served, reply
 	}
 	log := t.opts.Logger.With("container", ep.Container, "service", ep.Member.Service, "address", reply.Addr)
 	switch {

@@ -96,7 +96,7 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 	cli.IPVar(fs, &a.address, "address", "IP address at which Envoy connects to this machine (default: the "+
 		"--gossip address)")
 	fs.StringVar(&a.socket, "containers", "",
-		"container engine socket, or none (default: DOCKER_HOST, then Docker's socket, then Podman's)")
+		"container engine socket, tcp://HOST:PORT or none (default: DOCKER_HOST, then Docker's socket, then Podman's)")
 	cli.MarkPathFlag(fs, "containers")
 	cli.AddrPortVar(fs, &a.ports.HTTP, "http", "",
 		"loopback address where local applications register, such as 127.0.0.1:8080 (a local EDS server uses "+
@@ -211,14 +211,25 @@ func (a *agentFlags) engineSocket(logger *slog.Logger) string {
 	case noSocket:
 		return ""
 	case "":
-		if socket := containers.FindSocket(); socket != "" {
+		socket := containers.FindSocket()
+		if selected, isSet := containers.SelectedEngine(os.Getenv); isSet &&
+			containers.ResolveSocket(selected.Socket) != containers.ResolveSocket(socket) {
+			logger.Warn("the docker command uses another container engine than this agent",
+				"setting", selected.Source, "value", selected.Socket, "containers", cmp.Or(socket, "none found"),
+				"do", "set --containers to the engine that the agent should watch")
+		}
+		if socket != "" {
 			return socket
 		}
 		logger.Warn("no container engine found yet; containers will be registered once it starts",
 			"do", "start it, or set --containers to its socket, or to "+noSocket)
 		return containers.AnySocket
 	default:
-		return engineSocketOrDefault(a.socket)
+		socket := engineSocketOrDefault(a.socket)
+		if err := containers.CheckSocket(socket); err != nil {
+			logger.Warn("no container will be registered", "setting", "--containers", "err", err)
+		}
+		return socket
 	}
 }
 

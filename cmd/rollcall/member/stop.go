@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -35,44 +36,75 @@ request in flight there, and then stops the container with your permissions, lik
 stop or podman stop. A container that rollcall does not serve is stopped immediately. If
 the command fails or is interrupted, the endpoints go back into service.
 
-If a replacement container has just started, the command first waits until it is in
-service, so a script can replace containers one after another.
+If another container of the same service has started within the last five minutes, the
+command first waits until the newest one is in service. If that one has exited, was
+refused, or is not in service within --start-timeout, the old container keeps running.
+To update a service, use rollcall replace.
 
 CONTAINER is a name or an ID prefix.
 
 Exit codes:
   0  all containers have stopped
-  4  a container was left running because its replacement is not in service yet
+  4  a container was left running because its replacement is not in service
   5  a container was stopped with requests still in flight after --drain-timeout`,
-		Example: "  rollcall stop shop-1\n  rollcall stop shop-1 && docker rm shop-1 && docker compose up --wait " +
-			"--no-recreate\n  rollcall stop --timeout 60 shop-1 shop-2",
-		Args: cli.NArgs(1, -1),
+		Example: "  rollcall stop shop-1\n  rollcall stop --timeout 60 shop-1 shop-2\n  rollcall stop --yes shop-1",
+		Args:    cli.NArgs(1, -1),
 		ValidArgsFunction: func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 			// If the engine does not respond, offer no completions.
 			names, _ := containers.Running(c.Context(), engineSocketOrDefault(o.Engine))
 			return names, cobra.ShellCompDirectiveNoFileComp
 		},
 		RunE: func(c *cobra.Command, names []string) error {
-			if o.Engine = engineSocketOrDefault(o.Engine); o.Engine == "" {
-				return cli.Usage(errors.New("no container engine found: set --containers to its socket"))
-			}
-			var err error
-			if o.Agents, err = agent.ControlSockets(); err != nil {
-				return fmt.Errorf("find this machine's agents: %w", err)
+			if err := resolveStopOptions(c, &o); err != nil {
+				return err
 			}
 			return stopAll(c.Context(), o, names, c.OutOrStdout(), c.ErrOrStderr())
 		},
 	}
-	fs := c.Flags()
+	addStopFlags(c.Flags(), &o)
+	c.Flags().Var(secondsFlag{&o.StopTimeout}, "time", "alias for --timeout")
+	c.Flags().BoolVar(&o.Force, "yes", false, "stop the container even if its replacement is not in service")
+	return c
+}
+
+// defaultStartTimeout leaves room for several checks at Docker's default HEALTHCHECK interval of 30 seconds.
+const defaultStartTimeout = 2 * time.Minute
+
+// addStopFlags adds the flags that stop and replace share.
+func addStopFlags(fs *pflag.FlagSet, o *stop.Options) {
 	fs.StringVar(&o.Engine, "containers", "",
-		"container engine socket (default: DOCKER_HOST, then Docker's socket, then Podman's)")
+		"container engine socket, or tcp://HOST:PORT (default: the engine that the docker command uses, then Podman's)")
 	cli.MarkPathFlag(fs, "containers")
+	fs.DurationVar(&o.StartTimeout, "start-timeout", defaultStartTimeout,
+		"maximum time to wait for a new container to be in service")
 	fs.DurationVar(&o.DrainTimeout, "drain-timeout", upstream.DefaultDrainTimeout,
 		"maximum time to wait for requests in flight before stopping the container anyway")
 	fs.VarP(secondsFlag{&o.StopTimeout}, "timeout", "t",
 		"seconds between the stop signal and SIGKILL; -1 for no limit (default: the container's setting)")
-	fs.Var(secondsFlag{&o.StopTimeout}, "time", "alias for --timeout")
-	return c
+}
+
+// resolveStopOptions finds this machine's agents, and the engine unless the user has given one.
+func resolveStopOptions(c *cobra.Command, o *stop.Options) (err error) {
+	if o.StartTimeout < 0 {
+		return cli.Usage(errors.New("--start-timeout is negative: want a duration such as 2m"))
+	}
+	// A long --drain-timeout also applies to the wait for a new container, for scripts that rely on it to do so.
+	if !c.Flags().Changed("start-timeout") {
+		o.StartTimeout = max(o.StartTimeout, o.DrainTimeout)
+	}
+	o.StartTimeout = max(o.StartTimeout, time.Millisecond) // Package stop gives zero another meaning.
+	if o.Agents, err = agent.ControlSockets(); err != nil {
+		return fmt.Errorf("find this machine's agents: %w", err)
+	}
+	if o.Engine == "" {
+		o.Engine, err = stop.ChooseEngine(c.Context(), o.Agents, os.Getenv)
+	} else if o.Engine = engineSocketOrDefault(o.Engine); containers.CheckSocket(o.Engine) != nil {
+		err = fmt.Errorf("--containers: %w", containers.CheckSocket(o.Engine))
+	}
+	if err != nil {
+		return cli.Usage(err)
+	}
+	return nil
 }
 
 // engineSocketOrDefault returns the path given with --containers, without the unix:// prefix that DOCKER_HOST uses. If

@@ -168,6 +168,12 @@ func (c *container) servicePort(labelPort uint16, includeUnpublished bool) (uint
 	case 1:
 		return exposed[0], nil
 	case 0:
+		if c.hasUDPPort() {
+			return 0, errOnlyUDP
+		}
+		if c.isSwarmTask() && !includeUnpublished {
+			return 0, errSwarmIngress
+		}
 		return 0, errors.New("the container exposes no port: set the label rollcall.port to the port that its " +
 			"application listens on")
 	default:
@@ -198,8 +204,34 @@ func (m machineNetwork) publishedAddr(port uint16, bindings []portBinding) (neti
 		"publish it there, for example with -p %[1]d", port, strings.Join(elsewhere, " and "), m.addr)
 }
 
+var (
+	errOnlyUDP = errors.New("the container's port is a UDP port, but rollcall registers only TCP ports: publish a " +
+		"TCP port, or switch the container off with the label rollcall.enable=false")
+	errSwarmIngress = errors.New("the container is a Swarm task without a port of its own, because an ingress port " +
+		"leads to all tasks of the service: publish the port in host mode, as in --publish mode=host,target=PORT")
+)
+
+// hasUDPPort reports whether c exposes or publishes a UDP port.
+func (c *container) hasUDPPort() bool {
+	ports := slices.AppendSeq(slices.Collect(maps.Keys(c.Config.ExposedPorts)), maps.Keys(c.NetworkSettings.Ports))
+	return slices.ContainsFunc(ports, func(text string) bool { return strings.HasSuffix(text, "/udp") })
+}
+
+func (c *container) isSwarmTask() bool { return c.Config.Labels["com.docker.swarm.task.id"] != "" }
+
 // unpublishedError explains how to fix a port that other machines cannot reach.
 func (c *container) unpublishedError(port uint16) error {
+	switch {
+	// Docker accepts -p for a container in an --internal network, and silently publishes nothing.
+	case len(c.HostConfig.PortBindings[portKey(port)]) > 0:
+		return fmt.Errorf("the engine has not published port %d although it was asked to, which happens in an "+
+			"--internal network: connect the container to a network that is not internal", port)
+	case len(c.NetworkSettings.Ports[strconv.Itoa(int(port))+"/udp"]) > 0:
+		return fmt.Errorf("port %d is published only for UDP, but rollcall registers only TCP ports: add -p %[1]d/tcp "+
+			"if the application accepts TCP connections there", port)
+	case c.isSwarmTask():
+		return errSwarmIngress
+	}
 	for text, bindings := range c.NetworkSettings.Ports {
 		if slices.ContainsFunc(bindings, func(b portBinding) bool { return b.HostPort == strconv.Itoa(int(port)) }) {
 			inside, _, _ := strings.Cut(text, "/")

@@ -13,13 +13,16 @@ import (
 // container holds the relevant parts of the response to GET /containers/ID/json. Decoding relies on case-insensitive
 // keys, because Docker writes Id and HostIp.
 type container struct {
-	ID    string `json:"ID"`
-	Name  string `json:"Name"` // Starts with a slash.
-	State struct {
+	ID   string `json:"ID"`
+	Name string `json:"Name"` // Starts with a slash.
+	// How often a restart policy has started the container again.
+	RestartCount int `json:"RestartCount"`
+	State        struct {
 		Status    string `json:"Status"`
 		Pid       int    `json:"Pid"` // Zero unless the container is running.
 		Paused    bool   `json:"Paused"`
 		StartedAt string `json:"StartedAt"`
+		ExitCode  int    `json:"ExitCode"`
 		Health    struct {
 			Status string `json:"Status"`
 		} `json:"Health"` // Result of the image's HEALTHCHECK. Status is "" or "none" without one.
@@ -33,6 +36,12 @@ type container struct {
 	} `json:"Config"`
 	HostConfig struct {
 		NetworkMode string `json:"NetworkMode"`
+		// The ports that the user asked to publish, whether or not the engine could do so.
+		PortBindings  map[string][]portBinding `json:"PortBindings"`
+		AutoRemove    bool                     `json:"AutoRemove"`
+		RestartPolicy struct {
+			Name string `json:"Name"`
+		} `json:"RestartPolicy"`
 	} `json:"HostConfig"`
 	NetworkSettings struct {
 		// Keys look like "8080/tcp". An unpublished port has no bindings.
@@ -59,8 +68,23 @@ func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }
 // instance returns an ID that changes each time c is started.
 func (c *container) instance() string { return c.ID + " " + c.State.StartedAt }
 
-// isRelevant reports whether c is running and has rollcall labels.
-func (c *container) isRelevant() bool { return c.State.Pid != 0 && hasRollcallLabel(c.Config.Labels) }
+// startedAt returns when the latest run of c began. It is zero if c has never run.
+func (c *container) startedAt() time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, c.State.StartedAt)
+	return at
+}
+
+// isRelevant reports whether c is running and its labels ask for it to be registered.
+func (c *container) isRelevant() bool { return c.State.Pid != 0 && wantsRegistration(c.Config.Labels) }
+
+// The values of State.Health.Status that rollcall tells apart. Any other value means that the check fails.
+const (
+	healthStarting = "starting"
+	healthPassing  = "healthy"
+)
+
+// reasonUnchecked is the NotReadyReason of a container whose HEALTHCHECK has no result yet.
+const reasonUnchecked = "the health check of its image has not passed yet"
 
 // hasHealthCheck reports whether the engine runs a health check for c.
 func (c *container) hasHealthCheck() bool {
@@ -75,10 +99,10 @@ func (c *container) notReadyReason(checkKind string) string {
 		return "it is paused"
 	case c.State.Status == "stopping": // Only Podman has this status.
 		return "it is stopping"
-	case checkKind != HealthImage || c.State.Health.Status == "healthy":
+	case checkKind != HealthImage || c.State.Health.Status == healthPassing:
 		return ""
-	case c.State.Health.Status == "starting":
-		return "the health check of its image has not passed yet"
+	case c.State.Health.Status == healthStarting:
+		return reasonUnchecked
 	default:
 		return "the health check of its image fails"
 	}
@@ -88,10 +112,10 @@ func (c *container) notReadyReason(checkKind string) string {
 // reload on it, nor is SIGQUIT because a JVM responds with a thread dump.
 var terminatingSignals = []string{"TERM", "INT", "KILL"}
 
-// isStopSignal reports whether signal is meant to stop c. That includes the image's STOPSIGNAL, which docker stop
-// sends, such as SIGQUIT for nginx and SIGWINCH for Apache.
-func (c *container) isStopSignal(signal int) bool {
-	return signal != 0 && slices.ContainsFunc(append([]string{c.Config.StopSignal}, terminatingSignals...),
+// isStopSignal reports whether signal is meant to stop a container. That includes its image's STOPSIGNAL, which docker
+// stop sends, such as SIGQUIT for nginx and SIGWINCH for Apache.
+func isStopSignal(signal int, imageSignal string) bool {
+	return signal != 0 && slices.ContainsFunc(append([]string{imageSignal}, terminatingSignals...),
 		func(name string) bool { return signalNumber(name) == signal })
 }
 

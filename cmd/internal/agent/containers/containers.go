@@ -1,5 +1,5 @@
 // Package containers watches this machine's containers for the agent, and turns their rollcall labels into endpoints.
-// It uses the Docker API, which Podman also implements, over the engine's Unix socket.
+// It uses the Docker API, which Podman also implements, over the engine's Unix socket or plain TCP.
 //
 // Access to that socket is equivalent to root on the machine, so the package only makes three read-only requests: GET
 // /events, /containers/json and /containers/ID/json. It keeps only names, labels, state, addresses and ports.
@@ -13,7 +13,7 @@
 // address.
 //
 // The default socket is DOCKER_HOST if that is a unix:// address. Otherwise it is the first that exists of
-// /var/run/docker.sock, /run/podman/podman.sock and $XDG_RUNTIME_DIR/podman/podman.sock.
+// /var/run/docker.sock, /run/podman/podman.sock, $XDG_RUNTIME_DIR/podman/podman.sock and $XDG_RUNTIME_DIR/docker.sock.
 package containers
 
 import (
@@ -28,13 +28,20 @@ import (
 
 // Options configure Watch and List.
 type Options struct {
-	Socket  string     // Path of the engine's socket, or AnySocket.
+	Socket  string     // Path of the engine's socket, tcp://HOST:PORT, or AnySocket.
 	Address netip.Addr // Address at which other machines reach this one.
 	Logger  *slog.Logger
 
 	// Refresh makes Watch reread all containers, to pick up changes whose events have not arrived yet. Watch closes
 	// each channel that it receives once it has reported the result. Refresh may be nil.
 	Refresh <-chan chan<- struct{}
+
+	// OnExits receives the most recent exits, oldest first, whenever they change. Watch calls it before it reports the
+	// endpoints that result from the same change. It may be nil.
+	OnExits func([]Exit)
+	// OnEngine receives the error of each failed attempt to watch the engine, and nil when it responds again. It may be
+	// nil.
+	OnEngine func(error)
 }
 
 // Endpoint is an endpoint described by the labels of a running container.
@@ -60,6 +67,16 @@ func (e Endpoint) ID() string {
 	return id
 }
 
+// IsUnchecked reports whether the engine has no result of the image's HEALTHCHECK yet. That is not a failed check.
+func (e Endpoint) IsUnchecked() bool { return e.NotReadyReason == reasonUnchecked }
+
+// SplitInstance returns the container ID and the start time that make up an instance.
+func SplitInstance(instance string) (id string, started time.Time) {
+	id, text, _ := strings.Cut(instance, " ")
+	started, _ = time.Parse(time.RFC3339Nano, text) // An unknown time counts as long ago.
+	return id, started
+}
+
 // IsProcessVisible reports whether PID refers to the container's process here too. It may not if the agent runs in its
 // own PID namespace.
 func (e Endpoint) IsProcessVisible() bool { return isContainerProcess(e.PID, e.ID()) }
@@ -75,6 +92,7 @@ const (
 // Refusal explains why one of a container's services cannot be registered.
 type Refusal struct {
 	Container, Service, Reason string
+	Instance                   string // See Endpoint.Instance. Empty if InspectFailed is set.
 
 	// InspectFailed means that the engine did not return the container's details, so the container may still be in
 	// service. Container is then an ID prefix.

@@ -28,7 +28,10 @@ const (
 	maxEventBytes   = 1 << 20         // One event, including the container's labels.
 )
 
-const dockerSocket = "/var/run/docker.sock"
+const (
+	dockerSocket = "/var/run/docker.sock"
+	podmanSocket = "/run/podman/podman.sock"
+)
 
 // FindSocket returns the local engine's socket: DOCKER_HOST if it is set to one, or else the first standard path that
 // exists. It returns "" if there is none.
@@ -39,13 +42,25 @@ func FindSocket() string {
 	})
 }
 
+// FindPodmanSocket returns the socket of the current user's Podman, or "" if it has none.
+func FindPodmanSocket() string {
+	path := podmanSocket
+	if dir := os.Getenv("XDG_RUNTIME_DIR"); os.Geteuid() != 0 && dir != "" {
+		path = filepath.Join(dir, "podman", "podman.sock")
+	}
+	if _, err := os.Stat(path); err != nil {
+		return ""
+	}
+	return path
+}
+
 func findSocket(env func(string) string, exists func(string) bool) string {
 	if path, ok := strings.CutPrefix(env("DOCKER_HOST"), "unix://"); ok {
 		return path
 	}
-	usual := []string{dockerSocket, "/run/podman/podman.sock"}
+	usual := []string{dockerSocket, podmanSocket}
 	if dir := env("XDG_RUNTIME_DIR"); dir != "" {
-		usual = append(usual, filepath.Join(dir, "podman", "podman.sock"))
+		usual = append(usual, filepath.Join(dir, "podman", "podman.sock"), filepath.Join(dir, "docker.sock"))
 	}
 	for _, path := range usual {
 		if exists(path) {
@@ -72,6 +87,31 @@ func ResolveSocket(socket string) string {
 	return socket
 }
 
+// Transport returns a transport that sends each request over a new connection to socket, which is the path of a Unix
+// socket, tcp://HOST:PORT or AnySocket.
+func Transport(socket string) *http.Transport {
+	return &http.Transport{
+		DialContext:        func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, ResolveSocket(socket)) },
+		DisableCompression: true,
+		// Keep-alives are off because Go silently retries a request on a reused connection when the engine restarts.
+		// The event stream would then continue with a gap.
+		DisableKeepAlives: true,
+	}
+}
+
+func dial(ctx context.Context, socket string) (net.Conn, error) {
+	var d net.Dialer
+	address, isTCP := strings.CutPrefix(socket, "tcp://")
+	if !isTCP {
+		return d.DialContext(ctx, "unix", socket)
+	}
+	address = strings.TrimSuffix(address, "/")
+	if _, _, err := net.SplitHostPort(address); err != nil {
+		address += ":2375" // Docker's default port without TLS.
+	}
+	return d.DialContext(ctx, "tcp", address)
+}
+
 // engineClient calls the container engine's API. Its paths carry no version, which selects the engine's newest one,
 // because no version works with all Docker releases: Docker 29 rejects versions below 1.44, which Docker 24 and earlier
 // do not support. The fields that are read have not changed since version 1.22, and are the same in Podman.
@@ -81,14 +121,8 @@ type engineClient struct {
 }
 
 func newEngineClient(socket string) engineClient {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		var d net.Dialer
-		return d.DialContext(ctx, "unix", ResolveSocket(socket))
-	}
 	return engineClient{socket, &http.Client{
-		// Keep-alives are off because Go silently retries a request on a reused connection when the engine restarts.
-		// The event stream would then continue with a gap.
-		Transport: &http.Transport{DialContext: dial, DisableCompression: true, DisableKeepAlives: true},
+		Transport: Transport(socket),
 		// A redirect could lead to a request other than the three read-only ones.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
@@ -173,6 +207,8 @@ type containerSummary struct {
 	ID     string            `json:"ID"`
 	State  string            `json:"State"`
 	Labels map[string]string `json:"Labels"`
+	// When the container was created, in Unix seconds.
+	Created int64 `json:"Created"`
 }
 
 // list returns all containers, including stopped ones, because Podman otherwise omits paused containers.
@@ -197,7 +233,8 @@ func (e engineClient) inspect(ctx context.Context, id string) (*container, error
 	if err := e.getJSON(ctx, "/containers/"+other+"/json", nil, maxInspectBytes, &owner); err != nil && !isNotFound(err) {
 		return nil, err
 	}
-	c.NetworkSettings, c.HostConfig = owner.NetworkSettings, owner.HostConfig
+	c.NetworkSettings = owner.NetworkSettings
+	c.HostConfig.NetworkMode, c.HostConfig.PortBindings = owner.HostConfig.NetworkMode, owner.HostConfig.PortBindings
 	return c, nil
 }
 
@@ -207,26 +244,24 @@ type event struct {
 	Type   string `json:"Type"`
 	Action string `json:"Action"`
 	Actor  struct {
-		ID         string `json:"ID"`
-		Attributes struct {
-			Signal    string `json:"Signal"`    // Set in Docker's kill events.
-			Container string `json:"Container"` // Set in Docker's network events.
-		} `json:"Attributes"`
+		ID string `json:"ID"`
+		// The container's labels and its "name". Docker adds "signal" to kill events, and "container" to network events.
+		Attributes map[string]string `json:"Attributes"`
 	} `json:"Actor"`
 	TimeNano int64 `json:"TimeNano"`
 }
 
 // container returns the ID of the container that e refers to.
 func (e event) container() string {
-	if e.Type == "network" && e.Actor.Attributes.Container != "" {
-		return e.Actor.Attributes.Container
+	if id := e.Actor.Attributes["container"]; e.Type == "network" && id != "" {
+		return id
 	}
 	return e.Actor.ID
 }
 
 // eventFilter selects the events that can change a container's endpoints. An exit is "die" in Docker and "died" in
 // Podman's filter. The exec events caused by health checks and docker exec are left out.
-const eventFilter = `{"type":["container","network"],"event":["start","die","died","kill","pause","unpause","rename","health_status","connect","disconnect"]}`
+const eventFilter = `{"type":["container","network"],"event":["start","die","died","kill","stop","pause","unpause","rename","health_status","connect","disconnect"]}`
 
 // streamEvents sends the engine's events, starting at since, to the channel until the stream ends. It always returns an
 // error.

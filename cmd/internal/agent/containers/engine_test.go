@@ -22,6 +22,8 @@ func TestTheSocketOfTheEngine(t *testing.T) {
 		{"", "/run/user/1000", podman + " " + own, podman},
 		{"", "/run/user/1000", own, own},
 		{"", "", own, ""},
+		{"", "/run/user/1000", "/run/user/1000/docker.sock", "/run/user/1000/docker.sock"},
+		{"", "/run/user/1000", "/run/user/1000/docker.sock " + docker, docker},
 	} {
 		env := map[string]string{"DOCKER_HOST": tt.host, "XDG_RUNTIME_DIR": tt.runtime}
 		got := findSocket(func(name string) string { return env[name] }, func(path string) bool { return strings.Contains(" "+tt.exist+" ", " "+path+" ") })

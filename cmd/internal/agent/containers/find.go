@@ -15,6 +15,13 @@ type Info struct {
 	ID, Name    string
 	Running     bool
 	StopTimeout time.Duration // How long it has to exit after the stop signal.
+
+	Instance      string // See Endpoint.Instance.
+	Labels        map[string]string
+	ExitCode      int    // Of its latest run, if that has ended.
+	Restarts      int    // How often its restart policy has started it again.
+	RestartPolicy string // Such as "always".
+	AutoRemove    bool   // Whether the engine removes it when it exits.
 }
 
 // validReference matches a valid container name or ID prefix.
@@ -41,6 +48,13 @@ func Find(ctx context.Context, socket, name string) (info Info, known bool, err 
 		Name:        c.name(),
 		Running:     c.State.Pid != 0,
 		StopTimeout: c.stopTimeout(),
+
+		Instance:      c.instance(),
+		Labels:        c.Config.Labels,
+		ExitCode:      c.State.ExitCode,
+		Restarts:      c.RestartCount,
+		RestartPolicy: c.HostConfig.RestartPolicy.Name,
+		AutoRemove:    c.HostConfig.AutoRemove,
 	}, true, nil
 }
 
@@ -57,4 +71,26 @@ func Running(ctx context.Context, socket string) (names []string, err error) {
 	}
 	slices.Sort(names)
 	return names, err
+}
+
+// Summary is what the engine's list of containers says about one of them.
+type Summary struct {
+	ID     string
+	Labels map[string]string
+	Active bool // Whether it is running, paused, or waiting for its restart policy to start it again.
+	OneOff bool // Whether docker compose run has created it.
+}
+
+// All returns every container, including the stopped ones.
+func All(ctx context.Context, socket string) (all []Summary, err error) {
+	list, err := newEngineClient(socket).list(ctx)
+	for _, c := range list {
+		all = append(all, Summary{
+			ID:     c.ID,
+			Labels: c.Labels,
+			Active: slices.Contains([]string{"running", "paused", "restarting"}, c.State),
+			OneOff: isOneOff(c.Labels),
+		})
+	}
+	return all, err
 }

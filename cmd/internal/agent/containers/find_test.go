@@ -16,7 +16,7 @@ func TestContainerIsFoundAsTheEngineKnowsIt(t *testing.T) {
 	f.run(here, "web", os.Getpid())
 	f.set(here, map[string]any{"Config.StopTimeout": 30})
 	c, known, err := containers.Find(t.Context(), f.socket, here)
-	if want := (containers.Info{ID: here, Name: "web", Running: true, StopTimeout: 30 * time.Second}); c != want || !known || err != nil {
+	if c.ID != here || c.Name != "web" || !c.Running || c.StopTimeout != 30*time.Second || !known || err != nil {
 		t.Errorf("it is %+v, %v, %v", c, known, err)
 	}
 	for _, name := range []string{"other", "", "../json", "a/b", "-a"} {

@@ -30,14 +30,14 @@ var labelFields = []string{
 }
 
 // composeServiceLabels are the labels in which Compose stores its own name for a service.
-var composeServiceLabels = []string{"com.docker.compose.service", "io.podman.compose.service"}
+var composeServiceLabels = []string{ComposeServiceLabel, "io.podman.compose.service"}
 
 // groupLabels groups the rollcall labels by section and then by field. The main service has the section "".
 func groupLabels(labels map[string]string) map[string]map[string]string {
 	services := make(map[string]map[string]string)
 	for label, value := range labels {
 		field, ok := strings.CutPrefix(label, labelPrefix)
-		if !ok {
+		if !ok || label == enableLabel && isBoolean(value) {
 			continue
 		}
 		section, rest, _ := strings.Cut(field, ".")
@@ -52,14 +52,54 @@ func groupLabels(labels map[string]string) map[string]map[string]string {
 	return services
 }
 
-// hasRollcallLabel reports whether any label starts with labelPrefix.
-func hasRollcallLabel(labels map[string]string) bool {
+// enableLabel switches off all other labels if it is false. A container cannot remove a label that its image sets.
+const enableLabel = labelPrefix + "enable"
+
+// The labels with which Compose identifies its containers.
+const (
+	ComposeProjectLabel = "com.docker.compose.project"
+	ComposeServiceLabel = "com.docker.compose.service"
+	// composeOneOffLabel is "True" for the containers of docker compose run, which carry their service's labels too.
+	composeOneOffLabel = "com.docker.compose.oneoff"
+)
+
+func isBoolean(value string) bool {
+	value, _ = userinput.Unquote(value)
+	return value == "true" || value == "false"
+}
+
+// isOneOff reports whether the labels are those of a container of docker compose run.
+func isOneOff(labels map[string]string) bool {
+	return strings.EqualFold(labels[composeOneOffLabel], "true")
+}
+
+// wantsRegistration reports whether a container has a rollcall label, and is neither switched off nor a one-off.
+func wantsRegistration(labels map[string]string) bool {
+	if enabled, _ := userinput.Unquote(labels[enableLabel]); enabled == "false" || isOneOff(labels) {
+		return false
+	}
 	for label := range labels {
 		if strings.HasPrefix(label, labelPrefix) {
 			return true
 		}
 	}
 	return false
+}
+
+// ServicesOf returns the sorted names of the services that a container's labels mention, even if they have mistakes.
+func ServicesOf(labels map[string]string) (names []string) {
+	if !wantsRegistration(labels) {
+		return nil
+	}
+	var c container
+	c.Config.Labels = labels
+	for section, fields := range groupLabels(labels) {
+		if spec, _ := parseServiceLabels(&c, section, fields); spec.Service != "" {
+			names = append(names, spec.Service)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // serviceSpec holds the parsed labels of one service.
@@ -74,6 +114,9 @@ type serviceSpec struct {
 // registered. It is a pure function.
 func endpointsFromLabels(c *container, m machineNetwork) (endpoints []Endpoint, refused []Refusal) {
 	services := groupLabels(c.Config.Labels)
+	if len(services) == 0 && wantsRegistration(c.Config.Labels) { // Its only label is rollcall.enable=true.
+		services[""] = nil
+	}
 	for _, section := range slices.Sorted(maps.Keys(services)) {
 		spec, err := parseServiceLabels(c, section, services[section])
 		var e Endpoint
@@ -81,8 +124,12 @@ func endpointsFromLabels(c *container, m machineNetwork) (endpoints []Endpoint, 
 			e, err = spec.endpoint(c, m)
 		}
 		if err != nil {
-			refused = append(refused,
-				Refusal{Container: c.name(), Service: spec.Service, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
+			refused = append(refused, Refusal{
+				Container: c.name(),
+				Service:   spec.Service,
+				Reason:    strings.ReplaceAll(err.Error(), "\n", "; "),
+				Instance:  c.instance(),
+			})
 			continue
 		}
 		endpoints = append(endpoints, e)
@@ -102,7 +149,9 @@ func parseServiceLabels(c *container, section string, labels map[string]string) 
 	}
 	var errs []error
 	for _, field := range slices.Sorted(maps.Keys(labels)) {
-		if err := spec.set(field, labels[field]); errors.Is(err, errUnknownField) {
+		if labelName(section, field) == enableLabel { // groupLabels has dropped the valid values.
+			errs = append(errs, fmt.Errorf("label %s: %.60q: want true or false", enableLabel, labels[field]))
+		} else if err := spec.set(field, labels[field]); errors.Is(err, errUnknownField) {
 			errs = append(errs, unknownLabelError(section, field))
 		} else if err != nil {
 			errs = append(errs, fmt.Errorf("label %s: %w", labelName(section, field), err))
@@ -140,7 +189,7 @@ var errUnknownField = errors.New("unknown")
 // unknownLabelError returns the error for an unknown label, with a suggestion if it looks like a typo.
 func unknownLabelError(section, field string) error {
 	name := labelName(section, field)
-	var known []string
+	known := []string{strings.TrimPrefix(enableLabel, labelPrefix)}
 	if section != "" { // The section may be a misspelling of "tag", such as "tags".
 		known = append(known, "tag."+field)
 	}

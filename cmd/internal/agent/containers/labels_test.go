@@ -81,7 +81,10 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 
 		{"rollcall.sevice=shop", " refused: label rollcall.sevice is unknown: did you mean rollcall.service?"},
 		{"rollcall.service=shop rollcall.prot=8080 rollcall.weight=0", "shop refused: label rollcall.prot is unknown: did you mean rollcall.port?; label rollcall.weight: weight is 0: want 1 to 65535"},
-		{"rollcall.service=shop rollcall.enable=true", "shop refused: label rollcall.enable is unknown: want rollcall. and one of service, port, health, network, weight, zone, region, canary, route, protocol, tag.NAME"},
+		{"rollcall.service=shop rollcall.enable=true", "shop" + at + "tcp"},
+		{"rollcall.service=shop rollcall.enable=no", `shop refused: label rollcall.enable: "no": want true or false`},
+		{"rollcall.enable=true", " refused: label rollcall.service is missing: set it to the service's name"},
+		{"rollcall.service=shop rollcall.colour=blue", "shop refused: label rollcall.colour is unknown: want rollcall. and one of service, port, health, network, weight, zone, region, canary, route, protocol, tag.NAME"},
 		{"rollcall.service=shop rollcall.tags.version=2", "shop" + at + "tcp\ntags refused: label rollcall.tags.version is unknown: did you mean rollcall.tag.version?"},
 
 		{"rollcall.admin.port=8080", "admin" + at + "tcp"},

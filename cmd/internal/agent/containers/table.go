@@ -3,6 +3,8 @@ package containers
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
+	"slices"
 	"sort"
 	"time"
 
@@ -19,6 +21,9 @@ type containerTable struct {
 	loaded      bool // Whether the containers have been listed at least once.
 	rows        map[string]*containerState
 	uninspected map[string]bool // IDs of running containers that have never been inspected successfully.
+	exits       exitLog
+	// The instance that had each address in the previous snapshot. It keeps the address if another container wants it.
+	owners map[netip.AddrPort]string
 }
 
 // containerState is the state of one running container.
@@ -37,7 +42,7 @@ func (t *containerTable) replace(running map[string]*container, m machineNetwork
 	t.loaded, t.uninspected = true, make(map[string]bool)
 	for id := range t.rows {
 		if _, isRunning := running[id]; !isRunning {
-			delete(t.rows, id)
+			t.dropRow(id)
 		}
 	}
 	for id, c := range running {
@@ -54,14 +59,24 @@ func (t *containerTable) replace(running map[string]*container, m machineNetwork
 func (t *containerTable) put(c *container, m machineNetwork) {
 	delete(t.uninspected, c.ID)
 	if !c.isRelevant() {
-		delete(t.rows, c.ID)
+		t.dropRow(c.ID)
+		t.exits.add(exitOf(c))
 		return
 	}
 	state := &containerState{container: c}
-	state.endpoints, state.refused = endpointsFromLabels(c, m)
 	if old := t.rows[c.ID]; old != nil && old.instance() == c.instance() {
 		state.exited, state.signal, state.stoppingUntil = old.exited, old.signal, old.stoppingUntil
+		// Since version 25, Docker forgets the result of the HEALTHCHECK when it restarts with live-restore. The last
+		// result remains valid until the next check.
+		if c.State.Health.Status == healthStarting && old.hasHealthCheck() {
+			copied := *c
+			copied.State.Health = old.State.Health
+			state.container = &copied
+		}
+	} else {
+		t.dropRow(c.ID)
 	}
+	state.endpoints, state.refused = endpointsFromLabels(state.container, m)
 	if t.rows == nil {
 		t.rows = make(map[string]*containerState)
 	}
@@ -70,26 +85,48 @@ func (t *containerTable) put(c *container, m machineNetwork) {
 
 func (t *containerTable) remove(id string) {
 	delete(t.uninspected, id)
-	delete(t.rows, id)
+	t.dropRow(id)
+}
+
+// dropRow forgets a container that is no longer running, and records its exit.
+func (t *containerTable) dropRow(id string) {
+	if r := t.rows[id]; r != nil {
+		t.exits.add(r.exit())
+		delete(t.rows, id)
+	}
+}
+
+// exit describes the end of the run that r stands for.
+func (r *containerState) exit() Exit {
+	e := exitOf(r.container)
+	e.Stopped = r.signal != 0 || r.State.Status == "stopping"
+	return e
+}
+
+// recordStop records the engine's report that a container was stopped on request at the given time.
+func (t *containerTable) recordStop(id string, at time.Time) {
+	t.exits.markStopped(id, at, func(Exit) bool { return true })
 }
 
 // recordSignal marks a container as stopping if the signal is one that stops it. sentAt is the time of the engine's
 // event, and now is when the agent received it.
 func (t *containerTable) recordSignal(id string, signal int, sentAt, now time.Time) {
 	r := t.rows[id]
-	if r == nil || !r.isStopSignal(signal) {
+	// Docker sends the event after the signal, so the run that received it may have ended already.
+	if r == nil || r.exited || sentAt.Before(r.startedAt()) {
+		t.exits.markStopped(id, sentAt, func(e Exit) bool { return isStopSignal(signal, e.stopSignal) })
 		return
 	}
-	if started, err := time.Parse(time.RFC3339Nano, r.State.StartedAt); err == nil && sentAt.Before(started) {
-		return // The signal was sent to a previous run of the container.
+	if isStopSignal(signal, r.Config.StopSignal) {
+		r.signal, r.stoppingUntil = signal, now.Add(r.stoppingPeriod())
 	}
-	r.signal, r.stoppingUntil = signal, now.Add(r.stoppingPeriod())
 }
 
 // recordExit records that the process of an instance has exited.
 func (t *containerTable) recordExit(id, instance string) {
 	if r := t.rows[id]; r != nil && r.instance() == instance {
 		r.exited = true
+		t.exits.add(r.exit())
 	}
 }
 
@@ -114,7 +151,7 @@ type snapshot struct {
 const shortIDLength = 12
 
 // snapshot returns the endpoints of all running containers. Those of a container that is stopping are marked as
-// draining.
+// draining. It records which container has each address, for the next call.
 func (t *containerTable) snapshot(now time.Time) (snap snapshot) {
 	for _, r := range t.rows {
 		if r.exited {
@@ -139,10 +176,16 @@ func (t *containerTable) snapshot(now time.Time) (snap snapshot) {
 	// sort.Slice keeps the binaries smaller than the generic slices.SortFunc, which is compiled again for each type.
 	sort.Slice(snap.endpoints, func(i, j int) bool {
 		a, b := &snap.endpoints[i], &snap.endpoints[j]
-		return cmp.Or(a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr),
-			cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
+		if order := a.Member.Endpoint.Addr.Compare(b.Member.Endpoint.Addr); order != 0 {
+			return order < 0
+		}
+		return t.hasBetterClaim(a, b)
 	})
 	unique, duplicates := dropDuplicateAddrs(snap.endpoints)
+	t.owners = make(map[netip.AddrPort]string, len(unique))
+	for _, e := range unique {
+		t.owners[e.Member.Endpoint.Addr] = e.Instance
+	}
 	snap.endpoints, snap.refused = unique, append(snap.refused, duplicates...)
 	sort.Slice(snap.refused, func(i, j int) bool {
 		a, b := &snap.refused[i], &snap.refused[j]
@@ -150,6 +193,19 @@ func (t *containerTable) snapshot(now time.Time) (snap snapshot) {
 			cmp.Compare(a.Service, b.Service), cmp.Compare(a.Reason, b.Reason)) < 0
 	})
 	return snap
+}
+
+// hasBetterClaim reports whether a rather than b gets the address that both want. The container that has the address
+// keeps it. Otherwise the older container gets it, so that a restart of the agent leads to the same choice.
+func (t *containerTable) hasBetterClaim(a, b *Endpoint) bool {
+	owner := t.owners[a.Member.Endpoint.Addr]
+	if a.Instance != b.Instance && slices.Contains([]string{a.Instance, b.Instance}, owner) {
+		return a.Instance == owner
+	}
+	_, aStarted := SplitInstance(a.Instance)
+	_, bStarted := SplitInstance(b.Instance)
+	return cmp.Or(aStarted.Compare(bStarted),
+		cmp.Compare(a.Container, b.Container), cmp.Compare(a.Member.Service, b.Member.Service)) < 0
 }
 
 // dropDuplicateAddrs keeps the first endpoint for each address and refuses the others.
@@ -161,6 +217,7 @@ func dropDuplicateAddrs(sorted []Endpoint) (unique []Endpoint, refused []Refusal
 			refused = append(refused, Refusal{
 				Container: e.Container,
 				Service:   e.Member.Service,
+				Instance:  e.Instance,
 				Reason: fmt.Sprintf("%s is also the address of service %q of container %s: "+
 					"give each a port of its own", addr, first.Member.Service, first.Container),
 			})

@@ -96,8 +96,8 @@ func TestAnAddressIsOfOneServiceAlone(t *testing.T) {
 	v := table.snapshot(time.Now())
 	const also = "10.1.0.7:33593 is also the address of service %q of container %s: give each a port of its own"
 	want := []string{
-		"shop at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp",
-		"admin refused: " + fmt.Sprintf(also, "shop", "joins"), "shop refused: " + fmt.Sprintf(also, "shop", "joins"),
+		"admin at 10.1.0.7:33593, inside 10.88.0.2:8080, checked by tcp", // Its container is the older one.
+		"shop refused: " + fmt.Sprintf(also, "admin", "published"), "shop refused: " + fmt.Sprintf(also, "admin", "published"),
 	}
 	if got := formatResults(v.endpoints, v.refused); got != strings.Join(want, "\n") {
 		t.Errorf("got %s\nwant %s", got, strings.Join(want, "\n"))

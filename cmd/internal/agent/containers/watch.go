@@ -34,6 +34,7 @@ func Watch(ctx context.Context, o Options, onChange func([]Endpoint, []Refusal))
 
 	var t containerTable
 	var last *snapshot
+	reportedExits := 0
 	for {
 		var wake <-chan time.Time
 		if next := t.nextExpiry(time.Now()); !next.IsZero() {
@@ -45,6 +46,10 @@ func Watch(ctx context.Context, o Options, onChange func([]Endpoint, []Refusal))
 		case <-wake:
 		case <-ctx.Done():
 			return
+		}
+		if t.exits.revision != reportedExits && o.OnExits != nil {
+			reportedExits = t.exits.revision
+			o.OnExits(slices.Clone(t.exits.list))
 		}
 		if current := t.snapshot(time.Now()); t.loaded && (last == nil || !reflect.DeepEqual(current, *last)) {
 			last = &current
@@ -103,6 +108,9 @@ func (w *watcher) run(ctx context.Context) {
 			}
 			delay, hasWarned = minBackoff, false
 		})
+		if ctx.Err() == nil {
+			w.reportEngine(err)
+		}
 		if ctx.Err() == nil && delay > minBackoff && !hasWarned { // A single failure is not worth a warning.
 			w.opts.Logger.Warn("cannot watch the container engine; retrying, and keeping the endpoints of running "+
 				"processes", "socket", w.opts.Socket, "err", err)
@@ -112,6 +120,12 @@ func (w *watcher) run(ctx context.Context) {
 			return
 		}
 		delay = backoff.Next(delay, minBackoff, maxBackoff)
+	}
+}
+
+func (w *watcher) reportEngine(err error) {
+	if w.opts.OnEngine != nil {
+		w.opts.OnEngine(err)
 	}
 }
 
@@ -129,6 +143,7 @@ func (w *watcher) watchEvents(ctx context.Context, onStable func()) error {
 	if err := w.resync(ctx); err != nil {
 		return err
 	}
+	w.reportEngine(nil)
 	stable, resync := time.After(stableAfter), time.NewTicker(w.resyncEvery)
 	defer resync.Stop()
 	for {
@@ -189,7 +204,8 @@ func (w *watcher) resyncAndNotify(ctx context.Context, waiting ...chan<- struct{
 }
 
 // listRunning returns the running containers that have rollcall labels, by ID. The value is nil for a container that
-// could not be inspected.
+// could not be inspected. It includes exited containers that were created recently, because they may be failed
+// replacements whose events the agent has missed.
 func (w *watcher) listRunning(ctx context.Context) (map[string]*container, error) {
 	list, err := w.engine.list(ctx)
 	if err != nil {
@@ -198,10 +214,12 @@ func (w *watcher) listRunning(ctx context.Context) (map[string]*container, error
 	running := make(map[string]*container)
 	clear(w.uninspected)
 	for _, l := range list {
-		if !hasRollcallLabel(l.Labels) || l.State == "exited" || l.State == "created" {
+		hasExited := l.State == "exited"
+		if !wantsRegistration(l.Labels) || l.State == "created" ||
+			hasExited && time.Since(time.Unix(l.Created, 0)) > RecentStart {
 			continue
 		}
-		if c, err := w.inspect(ctx, l.ID); !isNotFound(err) {
+		if c, err := w.inspect(ctx, l.ID); err == nil || !isNotFound(err) && !hasExited {
 			running[l.ID] = c
 		}
 	}
@@ -222,30 +240,41 @@ func (w *watcher) inspect(ctx context.Context, id string) (*container, error) {
 	return c, err
 }
 
-// handleEvent records a signal, which only the event reveals. For any other event it reads the container again.
+// handleEvent records a request to stop, which only the event reveals. For any other event it reads the container
+// again.
 func (w *watcher) handleEvent(ctx context.Context, e event) {
-	id := e.container()
-	if _, known := w.watched[id]; !known && !w.uninspected[id] && e.Action != "start" {
-		return // The container has no rollcall labels or is not running.
-	}
-	signal := signalNumber(e.Actor.Attributes.Signal)
-	if e.Action != "kill" || signal == 0 { // Podman does not report which signal was sent.
+	id, at := e.container(), time.Unix(0, e.TimeNano)
+	_, isWatched := w.watched[id]
+	switch signal := signalNumber(e.Actor.Attributes["signal"]); {
+	case e.Action == "kill" && signal != 0: // Podman does not report which signal was sent.
+		w.sendChange(ctx, func(t *containerTable) { t.recordSignal(id, signal, at, time.Now()) })
+	case e.Action == "stop":
+		if isWatched {
+			w.refreshContainer(ctx, id)
+		}
+		w.sendChange(ctx, func(t *containerTable) { t.recordStop(id, at) })
+	case e.Action == "start":
+		// A container that was started with --rm and exits at once leaves nothing behind but its events.
+		if exists := w.refreshContainer(ctx, id); !exists && !isWatched {
+			w.sendChange(ctx, func(t *containerTable) { t.exits.add(exitOfRemoved(e)) })
+		}
+	case isWatched || w.uninspected[id]: // Other containers have no rollcall labels or are not running.
 		w.refreshContainer(ctx, id)
-		return
 	}
-	w.sendChange(ctx, func(t *containerTable) { t.recordSignal(id, signal, time.Unix(0, e.TimeNano), time.Now()) })
 }
 
-// refreshContainer reads one container again.
-func (w *watcher) refreshContainer(ctx context.Context, id string) {
+// refreshContainer reads one container again. It returns false if the engine no longer has the container.
+func (w *watcher) refreshContainer(ctx context.Context, id string) (exists bool) {
 	c, err := w.inspect(ctx, id)
 	switch {
 	case isNotFound(err):
 		delete(w.watched, id)
 		w.sendChange(ctx, func(t *containerTable) { t.remove(id) })
+		return false
 	case err == nil:
 		w.applyAndWatch(ctx, func(t *containerTable, m machineNetwork) { t.put(c, m) }, c)
 	}
+	return true
 }
 
 // applyAndWatch applies change to the table and starts watching the containers' processes, so that an exit removes

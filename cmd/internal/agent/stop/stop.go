@@ -1,6 +1,7 @@
 // Package stop implements `rollcall stop`, which stops local containers without losing requests. It asks the machine's
 // agent to drain a container's endpoints, and then asks the container engine to stop it, with the permissions of the
-// calling user. It is separate from the agent because the agent only reads from the engine.
+// calling user. It is separate from the agent because the agent only reads from the engine. The other requests that
+// `rollcall replace` makes with the user's permissions are here too.
 //
 // Agents listen on abstract Unix sockets whose names start with @rollcall-agent. A machine can have one agent per
 // engine, so each is tried until one knows the container. If a stop is interrupted, the container is back in service at
@@ -14,7 +15,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -31,10 +31,16 @@ type Options struct {
 	Engine       string        // Socket of the container engine.
 	Agents       []string      // Control sockets of all agents on this machine.
 	DrainTimeout time.Duration // Maximum time to wait for clients.
+	// Maximum time to wait for a new container of the same service. If it is zero, that wait counts towards DrainTimeout.
+	StartTimeout time.Duration
+	Force        bool // Whether to stop the container even if a new one of its service is not in service.
 	// Seconds that the container has to exit before it is killed. Negative means no limit, and nil uses the container's
 	// setting.
 	StopTimeout *int
-	OnProgress  func(say string) // Receives messages about the clients that the drain is waiting for.
+	OnProgress  func(say string) // Receives messages about what the command is waiting for.
+	// BeforeStop is called between the drain and the stop. If it returns an error, the container goes back into service.
+	// It may be nil.
+	BeforeStop func(ctx context.Context) error
 }
 
 // Result describes how a container was stopped.
@@ -53,7 +59,9 @@ var ErrNoSuchContainer = errors.New("the container engine has no container of th
 var ErrLeftRunning = errors.New("it is still running")
 
 const (
-	undrainTimeout = 5 * time.Second  // Limits cancelling the drain after a failed stop.
+	undrainTimeout = 5 * time.Second // Limits cancelling the drain after a failed stop.
+	// The wait for a new container is only reported after this time, because it is usually shorter.
+	quietStartWait = time.Second
 	agentTimeout   = 15 * time.Second // Time that the agent gets in addition to the drain timeout.
 )
 
@@ -83,7 +91,13 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 		return result, err
 	}
 	result.DrainTime = time.Since(began)
-	if err = o.stop(ctx, c.ID); err != nil && result.WasServed && ctx.Err() == nil {
+	if o.BeforeStop != nil {
+		err = o.BeforeStop(ctx)
+	}
+	if err == nil {
+		err = o.stop(ctx, c.ID)
+	}
+	if err != nil && result.WasServed && ctx.Err() == nil {
 		err = errors.Join(err, undrain(ctx, agentSocket, c.ID))
 	}
 	result.TotalTime = time.Since(began)
@@ -98,10 +112,13 @@ func (o Options) drain(
 	stopTimeout time.Duration,
 ) (agentSocket string, pending []string, err error) {
 	o.DrainTimeout, stopTimeout = min(o.DrainTimeout, agent.MaxDrainDuration), min(stopTimeout, agent.MaxDrainDuration)
-	requestCtx, cancel := context.WithTimeout(ctx, o.DrainTimeout+agentTimeout)
+	o.StartTimeout = min(o.StartTimeout, agent.MaxDrainDuration)
+	requestCtx, cancel := context.WithTimeout(ctx, o.StartTimeout+o.DrainTimeout+agentTimeout)
 	defer cancel()
-	query := url.Values{agent.ParamWait: {o.DrainTimeout.String()}, agent.ParamStopTimeout: {stopTimeout.String()}}
-	agentSocket, resp, err := o.askAgents(requestCtx, "/drain/"+id, query)
+	agentSocket, resp, err := o.requestDrain(requestCtx, id, stopTimeout)
+	if err != nil && ctx.Err() != nil {
+		return "", nil, fmt.Errorf("it is still running: %w", ctx.Err())
+	}
 	if err != nil {
 		return "", nil, fmt.Errorf("no rollcall agent responds on this machine, so the container was not drained "+
 			"and is still running: start rollcall agent, or stop the container with the engine's own command: %w", err)
@@ -133,6 +150,30 @@ func (o Options) drain(
 			cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	return agentSocket, last.Blockers, nil
+}
+
+// requestDrain asks the agents to start the drain. An agent responds only once it has finished waiting for a new
+// container, so the first request allows only a short wait, which reveals what there is to wait for.
+func (o Options) requestDrain(
+	ctx context.Context,
+	id string,
+	stopTimeout time.Duration,
+) (agentSocket string, resp *http.Response, err error) {
+	query := url.Values{agent.ParamWait: {o.DrainTimeout.String()}, agent.ParamStopTimeout: {stopTimeout.String()}}
+	if o.Force {
+		query.Set(agent.ParamForce, "true")
+	}
+	if o.StartTimeout > 0 {
+		query.Set(agent.ParamStartTimeout, min(o.StartTimeout, quietStartWait).String())
+	}
+	agentSocket, resp, err = o.askAgents(ctx, "/drain/"+id, query)
+	if err != nil || resp.Header.Get("Retry-After") == "" || o.StartTimeout <= quietStartWait {
+		return agentSocket, resp, err
+	}
+	o.OnProgress("waiting: " + errorMessage(resp))
+	_ = resp.Body.Close()
+	query.Set(agent.ParamStartTimeout, (o.StartTimeout - quietStartWait).String())
+	return o.askAgents(ctx, "/drain/"+id, query)
 }
 
 // askAgents sends the request to each agent until one accepts it, and returns that agent's socket and response. If none
@@ -197,7 +238,7 @@ func (o Options) stop(ctx context.Context, id string) error {
 	}
 }
 
-// send sends a request over a Unix socket.
+// send sends a request to an agent's or an engine's socket.
 func send(ctx context.Context, socket, method, path string, query url.Values) (*http.Response, error) {
 	u := url.URL{
 		Scheme:   "http",
@@ -209,12 +250,7 @@ func send(ctx context.Context, socket, method, path string, query url.Values) (*
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "unix", socket)
-		}}
-	return transport.RoundTrip(r)
+	return containers.Transport(socket).RoundTrip(r)
 }
 
 // errorMessage extracts the error text from an unexpected response.

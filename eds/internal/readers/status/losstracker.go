@@ -113,6 +113,15 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 	removedEarlier := slices.DeleteFunc(slices.Clone(l.RemovedAddrs), isWorking)
 	// Endpoints that were removed on purpose and have returned count towards the previous size again.
 	l.PreviousSize += len(l.RemovedAddrs) - len(removedEarlier)
+	wasMissing := len(lostAddrs)
+	// An agent may learn only after an exit that the container was stopped on purpose.
+	lostAddrs = slices.DeleteFunc(lostAddrs, func(addr netip.AddrPort) bool {
+		stopped := hasLeft(current, addr)
+		if stopped {
+			newlyRemoved = append(newlyRemoved, addr)
+		}
+		return stopped
+	})
 	noNewLoss := true
 	slicediff.SortedPointers(previous, working, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) },
 		func(e, stillWorking *registry.Endpoint) {
@@ -134,6 +143,9 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 		newlyRemoved...), l.PreviousSize-len(newlyRemoved)
 	// New endpoints make up for lost ones, even at other addresses.
 	missing := min(l.PreviousSize-len(working), len(lostAddrs))
+	if len(lostAddrs) < wasMissing && len(newlyRemoved) > 0 && 3*missing < l.PreviousSize {
+		l.IsMajor = false // Without the endpoints that were stopped on purpose, the loss was never major.
+	}
 	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize
 	return l, hasLoss && missing > 0
 }
@@ -149,6 +161,15 @@ func workingEndpoints(s *registry.Service) (list []*registry.Endpoint) {
 		}
 	}
 	return list
+}
+
+// hasLeft reports whether the last endpoint of s at addr has shut down normally.
+func hasLeft(s *registry.Service, addr netip.AddrPort) bool {
+	e := findByAddr(s.Endpoints, addr)
+	if e == nil {
+		e = findByAddr(s.Departed, addr)
+	}
+	return e != nil && e.State == registry.StateLeft
 }
 
 func findByAddr(sorted []*registry.Endpoint, addr netip.AddrPort) *registry.Endpoint {

@@ -104,6 +104,7 @@ func (a *agent) tryAdmit(cand *candidate) (retry bool) {
 			Instance: cand.request.Instance,
 			Cause:    cause,
 			Retired:  ended,
+			Retrying: !ended,
 		})
 	}
 	return !ended

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
@@ -41,8 +42,9 @@ type agent struct {
 	machineSeenAt time.Time      // When the agent's machine last responded while the agent did not.
 	work          sync.WaitGroup // Goroutines that work on this agent's endpoints.
 	replyQueue
-	agentRetrySlots *semaphore.Weighted // Limits this agent's retried health checks.
-	hasNewUndecided atomic.Bool         // Some endpoints in undecided have not been looked up in a Snapshot yet.
+	report          atomic.Pointer[agentproto.MachineReport] // The agent's latest report. Nil if it has sent none.
+	agentRetrySlots *semaphore.Weighted                      // Limits this agent's retried health checks.
+	hasNewUndecided atomic.Bool                              // Some endpoints in undecided have not been looked up in a Snapshot yet.
 
 	mu           sync.Mutex  // Guards the fields below.
 	candidates   []candidate // Endpoints waiting for their first health check.
@@ -102,6 +104,10 @@ func (a *agent) handleEntry(e agentproto.Entry) error {
 		a.onDraining(e)
 	case agentproto.SnapshotEnd:
 		a.onListComplete()
+	case agentproto.Stopped:
+		a.onStopped(e)
+	case agentproto.Report:
+		a.onReport(e.Machine)
 	default: // Ignore states from newer versions.
 	}
 	return nil
@@ -118,7 +124,7 @@ func (a *agent) onRunning(e agentproto.Entry) {
 		ep, err = a.endpointFor(e)
 	}
 	if err != nil {
-		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Cause: err.Error()})
+		a.reply(agentproto.Reply{Addr: e.Addr, Instance: e.Instance, Cause: err.Error(), Rejected: true})
 		return
 	}
 	if a.Store.IsActive(req.Member.Service, e.Addr) && a.register(ep, req) == nil {
@@ -203,6 +209,26 @@ func (a *agent) hold(ep *endpoint, key probe.Key) {
 func (a *agent) onExited(e agentproto.Entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if ep := a.endpoints[e.Addr]; ep != nil && ep.instance == e.Instance {
+		a.removeEndpoint(e.Addr)
+	}
+}
+
+// onStopped records that a process has exited because it was told to. The registration may already have ended as a
+// crash, because the exit is noticed before the container engine says why it happened.
+func (a *agent) onStopped(e agentproto.Entry) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	id, known := a.Store.DeregisterInstance(regstore.Request{
+		Member:   fleet.Member{Service: e.Service, Endpoint: fleet.Endpoint{Addr: e.Addr}},
+		By:       fleet.Registered{By: a.registrar},
+		Instance: e.Instance,
+		ViaAgent: true,
+		Session:  a.session,
+	})
+	if known {
+		a.Store.MarkLeft(probe.Key{ID: id, Addr: e.Addr})
+	}
 	if ep := a.endpoints[e.Addr]; ep != nil && ep.instance == e.Instance {
 		a.removeEndpoint(e.Addr)
 	}

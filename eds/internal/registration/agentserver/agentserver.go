@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -26,6 +27,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/stream"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
@@ -82,6 +84,8 @@ type Options struct {
 	// Signaled after a gossip key was removed. Agents that do not reconnect with a remaining key lose their
 	// registrations.
 	KeyRemoved <-chan struct{}
+	// Reports which clients, of all EDS servers, have acknowledged an endpoint.
+	FleetAcks func(ctx context.Context, service string, addr netip.AddrPort) ledger.AckStatus
 	// Networks in which an agent may register addresses other than its own.
 	Allow []netip.Prefix
 	// Limit on the endpoints of one agent.
@@ -97,7 +101,8 @@ type Server struct {
 	lifetime context.Context // Canceled by Close.
 	close    context.CancelFunc
 
-	latest latest.Value[*registry.Snapshot]
+	latest  latest.Value[*registry.Snapshot]
+	current atomic.Pointer[registry.Snapshot] // The last Snapshot passed to Update, for request handlers.
 	// Limits how many new endpoints, of all agents, get their first health check at once.
 	firstCheckSlots *semaphore.Weighted
 	retrySlots      *semaphore.Weighted // Limits the retried health checks of all agents.
@@ -121,7 +126,10 @@ func New(opts Options) *Server {
 }
 
 // Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
-func (s *Server) Update(snap *registry.Snapshot) { s.latest.Put(snap) }
+func (s *Server) Update(snap *registry.Snapshot) {
+	s.current.Store(snap)
+	s.latest.Put(snap)
+}
 
 // Agents returns the number of agents that are connected to this server.
 func (s *Server) Agents() int {
@@ -150,8 +158,13 @@ func (s *Server) addAgent(a *agent) (release func()) {
 // Close disconnects all agents, which then move to another EDS server.
 func (s *Server) Close() { s.close() }
 
-// ServeHTTP implements http.Handler. It processes an agent's messages until the agent disconnects.
+// ServeHTTP implements http.Handler. It processes an agent's messages until the agent disconnects, or answers
+// its question about a rollout.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == agentproto.RolloutPath {
+		s.serveRollout(w, r)
+		return
+	}
 	from, err := sender.Address(r)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)

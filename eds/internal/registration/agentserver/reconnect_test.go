@@ -56,7 +56,7 @@ func TestEndpointIsRegisteredOnceItsAddressIsFree(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.hear(a, r.entry(agentproto.Running, "a"))
-		r.hears(agentproto.Reply{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error()})
+		r.hears(agentproto.Reply{Instance: "a", Cause: regstore.TakenError{Addr: address, By: "alice"}.Error(), Retrying: true})
 		time.Sleep(time.Minute) // it is said once
 		r.store.MarkRefused(probe.KeyOf(r.registration()))
 		r.hears(agentproto.Reply{Instance: "a", Served: true})

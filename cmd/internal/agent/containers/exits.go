@@ -1,0 +1,78 @@
+package containers
+
+import (
+	"slices"
+	"time"
+)
+
+// RecentStart is how long after its start a container counts as new, and so as a possible replacement for another.
+const RecentStart = 5 * time.Minute
+
+// MaxExits is the number of exits that are remembered.
+const MaxExits = 256
+
+// Exit describes a run of a labelled container that has ended.
+type Exit struct {
+	Instance  string // See Endpoint.Instance.
+	Container string // The container's name.
+	Services  []string
+	Code      int // The exit code. It is 0 if the engine has not reported one.
+	// Stopped is true if the container was told to stop. The engine may report that only after the exit.
+	Stopped bool
+
+	stopSignal string // The STOPSIGNAL of its image.
+}
+
+func exitOf(c *container) Exit {
+	return Exit{
+		Instance:   c.instance(),
+		Container:  c.name(),
+		Services:   ServicesOf(c.Config.Labels),
+		Code:       c.State.ExitCode,
+		stopSignal: c.Config.StopSignal,
+	}
+}
+
+// exitOfRemoved describes a container that no longer exists, from the event about its start.
+func exitOfRemoved(start event) Exit {
+	return Exit{
+		Instance:  start.container() + " " + time.Unix(0, start.TimeNano).UTC().Format(time.RFC3339Nano),
+		Container: start.Actor.Attributes["name"],
+		Services:  ServicesOf(start.Actor.Attributes),
+	}
+}
+
+// exitLog holds the latest MaxExits exits, oldest first.
+type exitLog struct {
+	list     []Exit
+	revision int // Increases with each change of list.
+}
+
+// add records an exit, or adds to what is known about it. The kernel and the engine each report the same exit.
+func (l *exitLog) add(e Exit) {
+	if len(e.Services) == 0 {
+		return
+	}
+	i := slices.IndexFunc(l.list, func(known Exit) bool { return known.Instance == e.Instance })
+	if i < 0 {
+		l.list = append(l.list[max(0, len(l.list)+1-MaxExits):], e)
+		l.revision++
+		return
+	}
+	if known := &l.list[i]; e.Stopped && !known.Stopped || e.Code != 0 && e.Code != known.Code {
+		known.Stopped, known.Code = known.Stopped || e.Stopped, max(known.Code, e.Code)
+		l.revision++
+	}
+}
+
+// markStopped records that the run of a container that began last before the given time was told to stop, provided
+// that applies returns true for it.
+func (l *exitLog) markStopped(id string, at time.Time, applies func(Exit) bool) {
+	for _, e := range slices.Backward(l.list) {
+		if exitedID, started := SplitInstance(e.Instance); exitedID == id && !at.Before(started) {
+			e.Stopped = applies(e)
+			l.add(e)
+			return
+		}
+	}
+}

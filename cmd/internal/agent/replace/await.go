@@ -1,0 +1,113 @@
+package replace
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+const (
+	pollInterval  = 200 * time.Millisecond
+	progressDelay = time.Second // A reason for waiting is only printed after this delay, because most pass sooner.
+)
+
+// containerFailure says why a new container cannot replace an old one.
+type containerFailure struct {
+	containers.Info
+	problem string // The rest of a sentence about the container.
+}
+
+func (f containerFailure) Error() string {
+	return "the new container " + f.Name + " " + sanitize.Clean(f.problem)
+}
+
+// awaitInService waits until every client has the new container, and it has then stayed in service for the settling
+// time. If it drops out of service meanwhile, the wait starts again, up to the start timeout.
+func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, label string) error {
+	began, printed := time.Now(), ""
+	var settlingSince time.Time
+	for {
+		// The queries are not cancelled, so that an interruption is never mistaken for a failure.
+		if err := r.checkAllRunning(context.WithoutCancel(ctx), fresh); err != nil {
+			return err
+		}
+		status, now := r.queryAgents(context.WithoutCancel(ctx), fresh.ID), time.Now()
+		reason := status.Reason
+		// Later changes, such as the steps of a warm-up, leave clients briefly behind without taking the container away.
+		if reason == "" && settlingSince.IsZero() {
+			reason = status.Behind
+		}
+		switch {
+		case ctx.Err() != nil:
+			return errInterrupted
+		case status.Refused:
+			return containerFailure{fresh, "was refused: " + reason}
+		case reason != "" && now.Sub(began) > r.Stop.StartTimeout:
+			return containerFailure{fresh, fmt.Sprintf("is not in service after %s: %s", r.Stop.StartTimeout, reason)}
+		case reason != "":
+			if settlingSince = (time.Time{}); reason != printed && now.Sub(began) > progressDelay {
+				printed = reason
+				r.printf("%s waiting for %s: %s", label, fresh.Name, reason)
+			}
+		case settlingSince.IsZero():
+			settlingSince, printed = now, ""
+			r.printf("%s %s is in service%s; watching it for %s", label, fresh.Name, describeClients(status.Clients), r.Settle)
+		case now.Sub(settlingSince) >= r.Settle:
+			return nil
+		}
+		if backoff.Sleep(ctx, pollInterval) != nil {
+			return errInterrupted
+		}
+	}
+}
+
+func describeClients(clients int) string {
+	if clients < 0 {
+		return ", but the EDS server is too old to say on which clients"
+	}
+	return " on " + plural.Count(clients, "client")
+}
+
+// queryAgents returns the status of a container from the agent that knows it. A failed query becomes a reason to wait,
+// because the agent may be restarting.
+func (r *replacer) queryAgents(ctx context.Context, id string) agent.ContainerStatus {
+	unknown := agent.ContainerStatus{Reason: "no agent on this machine has seen it"}
+	for _, socket := range r.Stop.Agents {
+		status, known, err := agent.QueryContainer(ctx, socket, id)
+		if known {
+			return status
+		}
+		if err != nil {
+			unknown.Reason = "the agent does not respond: " + err.Error()
+		}
+	}
+	return unknown
+}
+
+// checkAllRunning returns a containerFailure if one of the given containers, or a new container of an earlier step, has
+// exited since it was started.
+func (r *replacer) checkAllRunning(ctx context.Context, fresh ...containers.Info) error {
+	for _, s := range r.done {
+		fresh = append(fresh, s.fresh)
+	}
+	for _, started := range fresh {
+		c, known, err := containers.Find(ctx, r.Stop.Engine, started.ID)
+		switch {
+		case err != nil:
+			return fmt.Errorf("cannot tell whether %s is running: %w", started.Name, err)
+		case !known:
+			return containerFailure{started, "has exited and was removed, together with its log"}
+		case !c.Running:
+			return containerFailure{started, fmt.Sprintf("has exited with code %d", c.ExitCode)}
+		case c.Restarts > 0 || c.Instance != started.Instance:
+			return containerFailure{started, "has exited and was restarted"}
+		}
+	}
+	return nil
+}

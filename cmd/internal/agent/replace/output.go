@@ -1,0 +1,94 @@
+package replace
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/stop"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// printf prints one line. Write errors are ignored, because a step must finish even if the terminal has gone away.
+func (r *replacer) printf(format string, args ...any) {
+	_, _ = fmt.Fprintln(r.Out, sanitize.Clean(fmt.Sprintf(format, args...)))
+}
+
+func namesOf(list []containers.Info, separator string) string {
+	names := make([]string, len(list))
+	for i, c := range list {
+		names[i] = c.Name
+	}
+	return strings.Join(names, separator)
+}
+
+func (r *replacer) printLog(ctx context.Context, c containers.Info) {
+	log, err := stop.LogTail(ctx, r.Stop.Engine, c.ID, logLines)
+	switch {
+	case log == "" && err != nil:
+		r.printf("the log of %s cannot be read: %v", c.Name, err)
+	case log == "":
+		r.printf("the log of %s is empty", c.Name)
+	default:
+		r.printf("the log of %s ends with:", c.Name)
+		for line := range strings.Lines(log) {
+			r.printf("    %s", strings.TrimRight(line, "\r\n"))
+		}
+	}
+}
+
+// printState tells the user, after a run that has not finished, which containers were replaced and how to go back.
+func (r *replacer) printState(remaining []containers.Info) {
+	if len(remaining) > 0 {
+		r.printf("not replaced, and still running: %s", namesOf(remaining, ", "))
+	}
+	var stopped, fresh []containers.Info
+	for _, s := range r.done {
+		if s.old.ID == "" {
+			continue
+		}
+		if s.fresh.ID == "" {
+			r.printf("already stopped, and now without a replacement: %s", s.old.Name)
+		} else {
+			r.printf("already replaced: %s by %s", s.old.Name, s.fresh.Name)
+		}
+		if s.old.AutoRemove {
+			r.printf("%s was started with --rm, so to go back, run rollcall replace with the previous image", s.old.Name)
+			continue
+		}
+		if stopped = append(stopped, s.old); s.fresh.ID != "" {
+			fresh = append(fresh, s.fresh)
+		}
+	}
+	if len(stopped) == 0 {
+		return
+	}
+	program := r.engineProgram()
+	rollback := fmt.Sprintf("%s start %s", program, namesOf(stopped, " "))
+	if len(fresh) > 0 {
+		rollback += fmt.Sprintf(" && rollcall stop %[1]s && %[2]s rm %[1]s", namesOf(fresh, " "), program)
+	}
+	r.printf("to bring the old containers back, run: %s", rollback)
+	r.printf("to discard them instead, run: %s rm %s", program, namesOf(stopped, " "))
+}
+
+// engineProgram returns the name of the command with which the user manages containers.
+func (r *replacer) engineProgram() string {
+	if UsesPodman(r.Command) {
+		return "podman"
+	}
+	return "docker"
+}
+
+// printLeftovers points out stopped containers of the service that the engine will start again, such as those of an
+// earlier run that did not finish. They are not removed, because the user may have stopped them for another reason.
+func (r *replacer) printLeftovers(ctx context.Context) {
+	stopped, _ := r.serviceContainers(ctx, false) // The replacement has succeeded, with or without this hint.
+	for _, c := range stopped {
+		if c.RestartPolicy == "always" {
+			r.printf("%s is stopped, but its restart policy will start it with the engine: remove it with %s rm %[1]s",
+				c.Name, r.engineProgram())
+		}
+	}
+}

@@ -1,0 +1,342 @@
+// Package replace implements `rollcall replace`, which replaces the containers of a service on this machine one at a
+// time without losing requests.
+//
+// Each step starts a new container, waits until every client has it and it has stayed in service for a settling time,
+// and then drains and stops an old one. Until that drain begins, a failure or an interruption undoes the step. Once it
+// has begun, an interruption lets the step finish. The old containers are removed only after the last step, so that
+// they can be started again if a step fails.
+//
+// Like package stop, it acts on the engine with the permissions of the calling user, and only queries the agent.
+package replace
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sort"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/stop"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// Options configure Run.
+type Options struct {
+	Service string
+	// Command starts one new container, such as docker run -d. If it is empty, the Compose file in the current directory
+	// describes the new containers.
+	Command []string
+	// Stop has the engine, the agents and the timeouts. Its StartTimeout limits the wait for each new container.
+	Stop   stop.Options
+	Settle time.Duration // How long a new container must stay in service before an old one is stopped.
+	Out    io.Writer     // Receives a line for each step.
+	ErrOut io.Writer     // Receives the standard error of the commands that start containers.
+}
+
+// Errors that callers can test for.
+var (
+	ErrBusy = errors.New("another rollcall replace is running for this service on this machine: wait until it has finished")
+	// ErrNoOverlap is wrapped if a new container could not run alongside an old one.
+	ErrNoOverlap = errors.New("a new container cannot run alongside an old one")
+	// ErrUndrained is wrapped if every container was replaced, but a drain timed out.
+	ErrUndrained = errors.New("clients may still have had requests in flight")
+)
+
+// logLines is how much of a failed container's log is shown.
+const logLines = 20
+
+// starter creates the new containers.
+type starter interface {
+	// manages reports whether an existing container of the service is one that the starter can replace.
+	manages(c containers.Info) bool
+	// checkOverlap returns an error that says why two containers could not run at once.
+	checkOverlap(old containers.Info) error
+	// start starts the replacement for old, which is the zero value if the service has no container. It returns the IDs
+	// of the containers that it has created, even if it fails.
+	start(ctx context.Context, old containers.Info) (ids []string, err error)
+}
+
+// swap is a completed step. Its old container is the zero value if the service had none.
+type swap struct{ old, fresh containers.Info }
+
+// replacer holds the state of one run.
+type replacer struct {
+	Options
+	starter   starter
+	done      []swap
+	undrained []string // Describes each drain that timed out.
+}
+
+// Run replaces the containers of a service. When ctx is done, it completes or undoes the current step before it
+// returns.
+func Run(ctx context.Context, o Options) error {
+	lock, err := lockService(o.Service)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	r := &replacer{Options: o, starter: commandStarter{o}}
+	if err := r.checkAgent(ctx); err != nil {
+		return err
+	}
+	if len(o.Command) == 0 {
+		if r.starter, err = newComposeStarter(ctx, o); err != nil {
+			return err
+		}
+	}
+	old, err := r.plan(ctx)
+	if err != nil {
+		return err
+	}
+	steps := old
+	if len(old) == 0 {
+		steps = make([]containers.Info, 1)
+	}
+	for i, c := range steps {
+		if err := r.step(ctx, c, fmt.Sprintf("[%d/%d]", i+1, len(steps))); err != nil {
+			r.printState(old[min(i, len(old)):])
+			return err
+		}
+	}
+	return r.finish(context.WithoutCancel(ctx))
+}
+
+// lockService prevents a second run for the service until the result is closed. The lock is an abstract Unix socket,
+// which all users of the machine share and which the kernel releases however the process exits.
+func lockService(service string) (io.Closer, error) {
+	lock, err := net.Listen("unix", fmt.Sprintf("@rollcall-replace-%x", sha256.Sum256([]byte(service))))
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, ErrBusy
+	case err != nil:
+		return nil, fmt.Errorf("take the lock that keeps two runs apart: %w", err)
+	}
+	return lock, nil
+}
+
+// checkAgent returns an error unless this machine has an agent that can tell when a new container is in service.
+func (r *replacer) checkAgent(ctx context.Context) error {
+	problem := errors.New("no rollcall agent that watches containers responds on this machine: start rollcall agent")
+	for _, socket := range r.Stop.Agents {
+		switch status, err := agent.QueryStatus(ctx, socket); {
+		case errors.Is(err, agent.ErrNotFound):
+			problem = errors.New("the agent on this machine is too old for rollcall replace: restart it with this release")
+		case status.EngineError != "":
+			problem = fmt.Errorf("the agent on this machine has lost its container engine: %s", status.EngineError)
+		case status.Engine != "":
+			return nil
+		}
+	}
+	return problem
+}
+
+// plan returns the containers to replace, oldest first, once it has checked that they can be replaced.
+func (r *replacer) plan(ctx context.Context) (old []containers.Info, err error) {
+	running, err := r.serviceContainers(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range running {
+		if !r.starter.manages(c) {
+			r.printf("%s is left alone, because this Compose project has not created it", c.Name)
+			continue
+		}
+		if err := r.starter.checkOverlap(c); err != nil {
+			return nil, fmt.Errorf("nothing was changed, because %w: %w", ErrNoOverlap, err)
+		}
+		old = append(old, c)
+	}
+	if len(old) == 0 {
+		r.printf("%s has no container to replace on this machine, so one will be started", r.Service)
+	} else {
+		r.printf("replacing %s of %s: %s", plural.Count(len(old), "container"), r.Service, namesOf(old, ", "))
+	}
+	return old, nil
+}
+
+// serviceContainers returns either the active or the stopped containers of the service, in the order of their starts.
+func (r *replacer) serviceContainers(ctx context.Context, active bool) (list []containers.Info, err error) {
+	all, err := containers.All(ctx, r.Stop.Engine)
+	if err != nil {
+		return nil, err
+	}
+	for _, summary := range all {
+		if summary.Active != active || !slices.Contains(containers.ServicesOf(summary.Labels), r.Service) {
+			continue
+		}
+		c, known, err := containers.Find(ctx, r.Stop.Engine, summary.ID)
+		if err != nil {
+			return nil, err
+		}
+		if known {
+			list = append(list, c)
+		}
+	}
+	sort.Slice(list, func(i, j int) bool {
+		_, a := containers.SplitInstance(list[i].Instance)
+		_, b := containers.SplitInstance(list[j].Instance)
+		return a.Before(b)
+	})
+	return list, nil
+}
+
+// errInterrupted is the reason for undoing a step when the context is done.
+var errInterrupted = errors.New("interrupted")
+
+// step replaces one container. If it returns an error, that container is still running and the new one is gone.
+func (r *replacer) step(ctx context.Context, old containers.Info, label string) error {
+	if ctx.Err() != nil {
+		return errInterrupted
+	}
+	r.printf("%s starting a new container", label)
+	ids, err := r.starter.start(ctx, old)
+	uninterrupted := context.WithoutCancel(ctx)
+	var fresh containers.Info
+	switch {
+	case ctx.Err() != nil:
+		err = errInterrupted
+	case err == nil:
+		fresh, err = r.identify(uninterrupted, ids)
+	}
+	if err == nil {
+		r.printf("%s started %s", label, fresh.Name)
+		err = r.awaitInService(ctx, fresh, label)
+	}
+	if err == nil && old.ID != "" {
+		err = r.retire(uninterrupted, old, fresh, label)
+	}
+	if err != nil {
+		return errors.Join(err, r.undo(uninterrupted, ids, err, label))
+	}
+	r.done = append(r.done, swap{old, fresh})
+	return nil
+}
+
+// identify returns the container that a starter has created.
+func (r *replacer) identify(ctx context.Context, ids []string) (containers.Info, error) {
+	if len(ids) != 1 {
+		return containers.Info{}, fmt.Errorf("the command has created %s in the engine at %s, but must start exactly "+
+			"one, with the label rollcall.service=%s", plural.Count(len(ids), "container"), r.Stop.Engine, r.Service)
+	}
+	c, known, err := containers.Find(ctx, r.Stop.Engine, ids[0])
+	switch {
+	case err != nil:
+		return c, err
+	case !known:
+		return c, fmt.Errorf("the engine at %s does not have the new container %.12s: either it has exited and --rm "+
+			"has removed it, or the command uses another engine, which you can choose with --containers", r.Stop.Engine, ids[0])
+	case !slices.Contains(containers.ServicesOf(c.Labels), r.Service):
+		return c, fmt.Errorf("the labels of %s do not register it as %s: add --label rollcall.service=%[2]s", c.Name, r.Service)
+	}
+	return c, nil
+}
+
+// retire drains and stops an old container. It leaves the container in service if a new one fails during the drain.
+func (r *replacer) retire(ctx context.Context, old, fresh containers.Info, label string) error {
+	r.printf("%s draining %s", label, old.Name)
+	o := r.stopOptions(label)
+	o.BeforeStop = func(ctx context.Context) error { return r.checkAllRunning(ctx, fresh) }
+	result, err := stop.Container(ctx, o, old.ID)
+	if err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
+		return fmt.Errorf("%s was not stopped: %w", old.Name, err)
+	}
+	if len(result.PendingClients) > 0 {
+		r.undrained = append(r.undrained, old.Name+": "+sanitize.Clean(strings.Join(result.PendingClients, "; ")))
+	}
+	r.printf("%s stopped %s", label, old.Name)
+	return nil
+}
+
+func (r *replacer) stopOptions(label string) stop.Options {
+	o := r.Stop
+	// The agent's own check of the newest container is skipped, because this package knows which containers are new.
+	o.Force, o.StartTimeout = true, 0
+	o.OnProgress = func(message string) { r.printf("%s %s", label, message) }
+	return o
+}
+
+// undo removes the containers that the current step has created. If cause is the failure of a container, which may be
+// from an earlier step, undo removes that one too, after it has shown the log.
+func (r *replacer) undo(ctx context.Context, ids []string, cause error, label string) error {
+	r.printf("%s undoing this step: %v", label, cause)
+	failed, isFailure := errors.AsType[containerFailure](cause)
+	if isFailure && !slices.Contains(ids, failed.ID) {
+		ids = append(ids, failed.ID)
+		r.forgetFresh(failed.ID)
+	}
+	var errs []error
+	for _, id := range ids {
+		errs = append(errs, r.discard(ctx, id, isFailure && id == failed.ID, label))
+	}
+	return errors.Join(errs...)
+}
+
+// forgetFresh records that the new container of a completed step no longer exists.
+func (r *replacer) forgetFresh(id string) {
+	for i := range r.done {
+		if r.done[i].fresh.ID == id {
+			r.done[i].fresh = containers.Info{}
+		}
+	}
+}
+
+// discard stops and removes a new container. It drains the container first, because clients may be using it already.
+func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
+	c, known, err := containers.Find(ctx, r.Stop.Engine, id)
+	if err != nil {
+		return fmt.Errorf("the new container %.12s may still be running: %w", id, err)
+	}
+	if !known {
+		return nil
+	}
+	if c.AutoRemove && showLog { // The log disappears as soon as the container stops.
+		r.printLog(ctx, c)
+	}
+	if _, err := stop.Container(ctx, r.stopOptions(label), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
+		r.printf("%s %s could not be drained: %v", label, c.Name, err)
+	}
+	if !c.AutoRemove && showLog {
+		r.printLog(ctx, c)
+	}
+	if err := stop.Remove(ctx, r.Stop.Engine, id); err != nil {
+		return fmt.Errorf("the new container %s may still be running: %w", c.Name, err)
+	}
+	r.printf("%s removed %s", label, c.Name)
+	return nil
+}
+
+// finish removes the old containers, so that a restart policy cannot bring them back.
+func (r *replacer) finish(ctx context.Context) error {
+	if err := r.checkAllRunning(ctx); err != nil {
+		err = errors.Join(err, r.undo(ctx, nil, err, "[last]"))
+		r.printState(nil)
+		return err
+	}
+	var errs []error
+	var fresh []containers.Info
+	for _, s := range r.done {
+		if fresh = append(fresh, s.fresh); s.old.ID == "" {
+			continue
+		}
+		if err := stop.Remove(ctx, r.Stop.Engine, s.old.ID); err != nil {
+			errs = append(errs, fmt.Errorf("%s was replaced, but not removed: %w", s.old.Name, err))
+			continue
+		}
+		r.printf("removed %s", s.old.Name)
+	}
+	r.printLeftovers(ctx)
+	r.printf("%s is now served by %s", r.Service, namesOf(fresh, ", "))
+	if len(errs) == 0 && len(r.undrained) > 0 {
+		return fmt.Errorf("%w after %s: %s", ErrUndrained, r.Stop.DrainTimeout, strings.Join(r.undrained, "; "))
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,97 @@
+package member
+
+import (
+	"errors"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/replace"
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+)
+
+// defaultSettle is long enough to catch an application that crashes on its first requests.
+const defaultSettle = 5 * time.Second
+
+func newReplace() *cobra.Command {
+	var (
+		o       replace.Options
+		compose bool
+	)
+	c := &cobra.Command{
+		Use:   "replace SERVICE (--compose | -- COMMAND...)",
+		Short: "Replace a service's containers on this machine without losing requests",
+		Long: `Replaces the containers of a service one at a time. For each, it starts a new container,
+waits until that has been in service on every Envoy for --settle, and then drains and stops
+an old one. At the end it removes the old containers. If the service has no container on
+this machine, it starts one.
+
+COMMAND must start one container in the background, without a fixed port or name. With
+--compose, the new containers come from the Compose file in the current directory.
+
+If a new container exits, is refused, or is not in service within --start-timeout, the
+command shows the end of its log, removes it, and leaves the remaining old containers
+running. After Ctrl-C, it completes or undoes the current step.
+
+Exit codes:
+  0  all containers were replaced
+  1  a new container failed, or the command was interrupted
+  2  nothing was changed, for example because of a fixed port or name
+  4  another rollcall replace is running for the service
+  5  all containers were replaced, but one still had requests after --drain-timeout`,
+		Example: "  rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2\n" +
+			"  rollcall replace shop --compose",
+		Args: cli.NArgs(1, -1),
+		RunE: func(c *cobra.Command, args []string) error {
+			o.Service, o.Command, o.Out, o.ErrOut = args[0], args[1:], c.OutOrStdout(), c.ErrOrStderr()
+			if c.ArgsLenAtDash() == 0 || compose == (len(o.Command) > 0) {
+				return cli.Usage(errors.New("give the service, and then either --compose or a command after --, " +
+					"as in: rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2"))
+			}
+			if err := replace.CheckCommand(o.Command); err != nil {
+				return cli.Usage(err)
+			}
+			// The podman command ignores Docker's settings and socket.
+			if o.Stop.Engine == "" && replace.UsesPodman(o.Command) {
+				o.Stop.Engine = containers.FindPodmanSocket()
+			}
+			if err := resolveStopOptions(c, &o.Stop); err != nil {
+				return err
+			}
+			return runReplace(c, o)
+		},
+	}
+	addStopFlags(c.Flags(), &o.Stop)
+	c.Flags().BoolVar(&compose, "compose", false, "start the new containers from the Compose file in the current directory")
+	c.Flags().DurationVar(&o.Settle, "settle", defaultSettle,
+		"how long a new container must stay in service before an old one is stopped")
+	return c
+}
+
+// runReplace runs the replacement and chooses the exit code. A lost ssh connection counts as an interruption, instead of
+// killing the process in the middle of a step.
+func runReplace(c *cobra.Command, o replace.Options) error {
+	ctx := c.Context()
+	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, the command is meant to carry on.
+		hangup, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+		ctx = hangup
+	}
+	brokenPipes := make(chan os.Signal, 1) // While SIGPIPE is caught, writing to a closed output merely fails.
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipes)
+	switch err := replace.Run(ctx, o); {
+	case errors.Is(err, replace.ErrNoOverlap):
+		return cli.Usage(err)
+	case errors.Is(err, replace.ErrBusy):
+		return cli.ExitError{Code: cli.ExitConflict, Cause: err}
+	case errors.Is(err, replace.ErrUndrained):
+		return cli.ExitError{Code: cli.ExitProblem, Cause: err}
+	default:
+		return err
+	}
+}

@@ -1,0 +1,128 @@
+//go:build long
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/e2e/faults"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+const replacedComposeFile = `name: web
+services:
+  shop:
+    image: my/shop:${TAG}
+    pull_policy: never
+    restart: always
+    ports: ["${PORTS:-8080}"]
+    labels: {rollcall.service: ""}
+`
+
+// The application exits at once on SIGTERM, requests take 2 seconds, and Envoy retries none of them.
+func TestLongReplaceLosesNoRequest(t *testing.T) {
+	t.Parallel()
+	// Each command takes the image's tag, the published port and further flags from variables.
+	const (
+		withRun = "rollcall replace shop --settle 1s $FLAGS -- docker run -d --restart always -p ${PORTS:-8080} " +
+			"--label rollcall.service=shop my/shop:$TAG"
+		withCompose = "rollcall replace shop --settle 1s $FLAGS --compose"
+	)
+	for _, tt := range []struct{ name, engine, replace, addSecond string }{
+		{"docker run", "docker", withRun, runShop + "my/shop:2"},
+		{"docker compose", "docker", withCompose, "TAG=2 docker compose up --detach --scale shop=2"},
+		{"podman run", "podman", withRun, runShop + "my/shop:2"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			f := newContainerFleet(t, tt.engine)
+			must(t, 0, os.WriteFile(filepath.Join(f.home, "compose.yaml"), []byte(replacedComposeFile), 0o600))
+			start := func(variables string) *localfleet.Process {
+				return f.typeCommand("env " + variables + " sh -c 'exec " + tt.replace + "'")
+			}
+			replace := func(code int, variables string) string {
+				t.Helper()
+				output := awaitExit(t, start(variables), code)
+				t.Logf("with %s:\n%s", variables, output)
+				return output
+			}
+			interruptAt := func(line, variables string) string {
+				t.Helper()
+				p := start(variables)
+				awaitLog(t, p, line)
+				assertMentions(t, replace(4, variables), "another rollcall replace is running")
+				must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
+				output := awaitExit(t, p, 1)
+				t.Logf("interrupted at %q:\n%s", line, output)
+				return output
+			}
+
+			assertMentions(t, replace(0, "TAG=1"), "so one will be started", "is in service on 1 client")
+			f.assertImages("1", 0)
+			ctx := testContext(t, 15*waitTimeout)
+			loads := faults.Loads{
+				localfleet.StartLoad(ctx, f.client.WithPost().WithPath("/2s"), 100),
+				localfleet.StartLoad(ctx, f.client.WithPost(), 20),
+			}
+			replace(0, "TAG=2") // A single replica.
+			f.assertImages("2", 0)
+			f.sh(tt.addSecond)
+			f.awaitEndpoints(2)
+
+			assertMentions(t, replace(2, "TAG=3 PORTS=9000:8080"), "nothing was changed", "fixed port")
+			assertMentions(t, replace(1, "TAG=exit"), "has exited", "DATABASE_URL is not set", "not replaced, and still running")
+			f.assertImages("2 2", 0)
+			assertMentions(t, replace(1, "TAG=hang FLAGS=--start-timeout=3s"), "is not in service after 3s", "waiting for the database")
+			f.assertImages("2 2", 0)
+
+			// The new container already has requests in flight when its step is undone.
+			assertMentions(t, interruptAt("watching it for", "TAG=3 FLAGS=--settle=1h"), "undoing this step: interrupted")
+			f.assertImages("2 2", 0)
+
+			// The drain lasts about 2 seconds, and the second step could not reach its own drain for longer still.
+			p := start("TAG=3")
+			awaitLog(t, p, "[1/2] draining")
+			must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
+			output := awaitExit(t, p, 1)
+			t.Logf("interrupted halfway:\n%s", output)
+			assertMentions(t, output, "[1/2] stopped", "already replaced")
+			f.assertImages("2 3", 1)
+			f.sh(regexp.MustCompile(`to bring the old containers back, run: (.*)`).FindStringSubmatch(output)[1])
+			f.assertImages("2 2", 0)
+
+			if output := replace(0, "TAG=3"); strings.Count(output, "\nremoved ") != 2 {
+				t.Error("it has not removed two containers")
+			}
+			f.assertImages("3 3", 0)
+			assertNoneLost(t, loads)
+		})
+	}
+}
+
+// The function ssh of the test runs the command locally, so both names stand for the same machine.
+func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
+	t.Parallel()
+	f := newContainerFleet(t, "docker")
+	f.sh(runShop + "my/shop:1")
+	f.awaitEndpoints(1)
+	loads := faults.Loads{localfleet.StartLoad(testContext(t, 3*waitTimeout), f.client.WithPost(), 50)}
+	script := "ssh() { shift; \"$@\"; }\n" + codeBlockWith(t, containersPage, "sh", "ssh ")
+	must(t, 0, os.WriteFile(filepath.Join(f.home, "update.sh"), []byte(script), 0o600))
+	output := f.exits(0, "sh update.sh")
+	f.assertImages("2", 0)
+	assertNoneLost(t, loads)
+
+	// Docker invents the names, and the lines about waiting depend on the machine's speed.
+	normalise := func(text string) string {
+		text = regexp.MustCompile(`(?m)^.*\] waiting.*\n`).ReplaceAllString(strings.TrimSpace(text)+"\n", "")
+		return regexp.MustCompile(`[a-z]+_[a-z]+\d?`).ReplaceAllString(text, "NAME")
+	}
+	if want := normalise(printed(t, containersPage, replaceLine).text); normalise(output) != want+want {
+		t.Errorf("the loop prints:\n%s\nwant this twice:\n%s", output, want)
+	}
+}

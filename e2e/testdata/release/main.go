@@ -1,0 +1,42 @@
+// Command release stands for the good and bad releases of an application that has no graceful shutdown. Its argument
+// selects the behaviour:
+//
+//	exit   prints an error and exits after half a second, without having listened
+//	hang   prints a line and never listens
+//	check  exits with 0, for use as a HEALTHCHECK
+//
+// With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
+// the ID of the process, and the header X-Release has the argument.
+package main
+
+import (
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/google/uuid"
+)
+
+func main() {
+	switch os.Args[1] {
+	case "exit":
+		time.Sleep(500 * time.Millisecond)
+		log.Fatal("DATABASE_URL is not set")
+	case "hang":
+		log.Print("waiting for the database")
+		time.Sleep(time.Hour)
+	case "check":
+		return
+	}
+	id := uuid.NewString()
+	server := http.Server{Addr: ":8080", ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			delay, _ := time.ParseDuration(r.URL.Path[1:])
+			time.Sleep(delay)
+			w.Header().Set("X-Release", os.Args[1])
+			_, _ = io.WriteString(w, id)
+		})}
+	log.Fatal(server.ListenAndServe())
+}

@@ -1,0 +1,55 @@
+package agentproto
+
+import (
+	"net/netip"
+	"time"
+)
+
+// Limits of a MachineReport, which keep it within one line of the stream however its text is escaped.
+const (
+	MaxUnserved    = 16
+	MaxNameBytes   = 200
+	MaxReasonBytes = 300
+)
+
+// MachineReport is what an agent knows about its machine beyond the endpoints that it registers. It travels in an Entry
+// with the state Report, and replaces the agent's previous report.
+type MachineReport struct {
+	Name string `json:"name"` // The name that the agent puts in the tag TagMachine.
+	// EngineError says why the agent cannot watch its container engine, and EngineLostAt since when. Both are empty
+	// during a short restart of the engine, and on a machine that never had one.
+	EngineError  string    `json:"engine_error,omitempty"`
+	EngineLostAt time.Time `json:"engine_lost_at,omitzero"`
+	// Unserved lists up to MaxUnserved running containers that have no registration, and Omitted counts the rest.
+	Unserved []UnservedContainer `json:"unserved,omitempty"`
+	Omitted  int                 `json:"omitted,omitempty"`
+}
+
+// UnservedContainer is a running container whose labels ask for an endpoint that has not been registered.
+type UnservedContainer struct {
+	Container string         `json:"container"`
+	Service   string         `json:"service,omitempty"` // Empty if the labels do not name a service.
+	Addr      netip.AddrPort `json:"addr,omitzero"`     // Zero if the container has no usable address.
+	Reason    string         `json:"reason"`
+	Since     time.Time      `json:"since,omitzero"` // When the container started.
+	// Refused is true if waiting will not help. Otherwise the container has not passed a health check yet.
+	Refused bool `json:"refused,omitempty"`
+}
+
+// An agent sends GET RolloutPath with ParamService and ParamAddr to learn whether one of its endpoints has reached all
+// clients. The response is a Rollout. EDS servers of earlier releases respond with an error status.
+const (
+	RolloutPath  = "/machine/rollout"
+	ParamService = "service"
+	ParamAddr    = "addr"
+)
+
+// Rollout says how far an endpoint has got on its way to the clients of all EDS servers.
+type Rollout struct {
+	Served bool   `json:"served,omitempty"`
+	Cause  string `json:"cause,omitempty"` // Why the endpoint is not served. Empty if it is not registered at all.
+	// Acked of the service's Clients have acknowledged the endpoint. Behind has the node IDs of some of the others.
+	Acked   int      `json:"acked,omitempty"`
+	Clients int      `json:"clients,omitempty"`
+	Behind  []string `json:"behind,omitempty"`
+}
