@@ -41,10 +41,11 @@ type cause struct {
 	causeKey
 	endpoints []downEndpoint
 	services  []string // Sorted names of the services that those endpoints belong to.
+	region    string   // Set if the cause is a whole region. See addRegionCauses.
 }
 
-// findCauses groups the down endpoints by what they have in common. It tries zones, then machines, then versions, so
-// that each endpoint is attributed to the broadest cause that fits.
+// findCauses groups the down endpoints by what they have in common. It tries regions, zones, machines and versions in
+// turn, so that each endpoint is attributed to the broadest cause that fits.
 func findCauses(snap *registry.Snapshot) causeIndex {
 	c := causeIndex{byEndpoint: make(map[*registry.Endpoint]*cause), downByService: make(map[string][]downEndpoint)}
 	upCounts := make(map[string]int) // Keyed by service. The key "" holds the total.
@@ -58,6 +59,7 @@ func findCauses(snap *registry.Snapshot) causeIndex {
 	if c.downCount < 2 { // A shared cause needs at least two down endpoints.
 		return c
 	}
+	c.addRegionCauses(snap, upCounts)
 	addCauses(&c, snap, upCounts, func(_ string, e *registry.Endpoint) fleet.Locality {
 		return e.Locality
 	}, func(value fleet.Locality) causeKey { return causeKey{KindZoneDown, "", zoneaware.NameOf(value)} })
@@ -222,6 +224,9 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			Command: "rollcall hosts",
 		}
 		subject := string(c.kind) + " " + sanitize.Clean(c.name)
+		if c.region != "" {
+			subject = "region " + sanitize.Clean(c.region)
+		}
 		if c.kind == KindVersionDown {
 			subject, f.Command = c.service+": "+subject, f.Command+" "+shellQuote(c.service)
 		}
@@ -233,6 +238,9 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			subject, len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if len(c.services) > 1 {
 			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
+		}
+		if c.region != "" && c.isUnreachable() {
+			f.Text += "; the region may be cut off from this server"
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
 		if causesProblem[c.key()] || in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing) {

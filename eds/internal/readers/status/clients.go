@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -48,7 +49,8 @@ func (s *statusBuilder) checkClients(in Input) {
 				Since:   e.NACK.At,
 			})
 		case !since.IsZero() && in.Now.Sub(since) > ackTimeout:
-			behind = append(behind, laggingClient{clientName(e), s.causes.keyForMachineAt(e.Peer), since})
+			because := cmp.Or(s.causes.keyForMachineAt(e.Peer), s.causes.keyForRegion(e.Locality.Region))
+			behind = append(behind, laggingClient{clientName(e), because, since})
 		}
 	}
 	s.Clients.Behind = len(behind)

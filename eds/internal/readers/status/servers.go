@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -11,7 +12,7 @@ import (
 
 // checkServers lists the other EDS servers, and reports those that are unreachable, serve different endpoints or have
 // clock skew. A finding's Because field is not text, but the key of the finding that is its root cause. Here that is
-// the outage of the machine or zone in which an unreachable server runs.
+// the outage of the machine, zone or region in which an unreachable server runs.
 func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) {
 	for _, peer := range servers {
 		s.Servers = append(s.Servers, client.Peer{
@@ -26,7 +27,7 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 		case !peer.Reached:
 			s.addProblem(KindServerUnreachable, client.Finding{
 				Name:    peer.Address,
-				Because: s.causes.keyForMachineAt(peer.Address),
+				Because: cmp.Or(s.causes.keyForMachineAt(peer.Address), s.causes.keyForRegionLostWith(snap, peer)),
 				Text: fmt.Sprintf("EDS server %s does not respond: it is down, cut off from the network, "+
 					"or running an older version", peer.Address),
 				Command: "rollcall members",

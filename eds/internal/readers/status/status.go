@@ -117,7 +117,7 @@ const (
 	KindNotifyFailed      Kind = "unsent"     // Notifications cannot be delivered.
 	KindDNSNameTaken      Kind = "name_taken" // A service's DNS name collides with another service's.
 
-	KindZoneDown    Kind = "zone"    // All endpoints in a zone are down.
+	KindZoneDown    Kind = "zone"    // All endpoints in a zone or a region are down.
 	KindMachineDown Kind = "machine" // All endpoints on a machine are down.
 	KindVersionDown Kind = "version" // All endpoints of one version of a service are down.
 	KindPinned      Kind = "pin"     // A service is pinned to endpoints that are down.

@@ -64,7 +64,7 @@ func (s *statusBuilder) checkZones(in Input) {
 				Name:    sanitize.Clean(zoneaware.NameOf(zone)),
 				Command: "rollcall clients",
 				Text: fmt.Sprintf("zone %s has no endpoints, but %s there; "+
-					"check that the clients' --region and --zone match the upstreams' --region and --az",
+					"check that the clients' --region and --zone match the upstreams'",
 					sanitize.Clean(zoneaware.NameOf(zone)), plural.Phrase(clients[zone], "Envoy runs", "Envoys run")),
 			})
 		}

@@ -1,0 +1,66 @@
+package status
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// newPoolWithTwoRegions puts zones a and b in the region us, and zone c in the region eu.
+func newPoolWithTwoRegions(t *testing.T) *pool {
+	p := newPool(t)
+	for i := range p.members {
+		p.updateMember(i, func(m *fleet.Member) {
+			m.Endpoint.Locality.Region = map[string]string{"a": "us", "b": "us", "c": "eu"}[m.Endpoint.Locality.Zone]
+		})
+	}
+	p.expectProblem(time.Hour, "")
+	return p
+}
+
+// loseServer adds an EDS server on a machine of its own, which gossip lost at the given time.
+func (p *pool) loseServer(at time.Time) {
+	id := uuid.UUID{0xff}
+	p.members = append(p.members, &fleet.Member{ID: id, Role: fleet.RoleEDS, Liveness: fleet.Dead, Since: at})
+	p.in.Servers = []Server{{ID: id, Address: "10.0.0.9:7946"}}
+}
+
+func TestCutBetweenSitesIsOneProblemThatNamesTheRegion(t *testing.T) {
+	p := newPoolWithTwoRegions(t)
+	p.loseServer(p.in.Now.Add(-10 * time.Second))
+	p.setVerdict("web", probe.Silent, 1, 2)
+	p.setVerdict("cart", probe.Silent, 1, 2)
+	for _, after := range []time.Duration{time.Second, 5 * time.Minute} {
+		s := p.expectProblem(after, "zone", "region us: all 4 endpoints", "cart, web", "cut off")
+		for _, effect := range s.Problems[1:] {
+			if effect.Because != "zone us" {
+				t.Errorf("this problem is not attributed to the region: %+v", effect)
+			}
+		}
+	}
+}
+
+func TestServerThatWasLostEarlierIsNotAttributedToTheRegion(t *testing.T) {
+	p := newPoolWithTwoRegions(t)
+	p.loseServer(p.in.Now.Add(-10 * time.Minute))
+	p.setVerdict("web", probe.Silent, 3)
+	p.setVerdict("cart", probe.Silent, 3)
+	s := p.expectProblem(time.Second, "zone", "region eu")
+	if name := s.Problems[0].Name; name != "eu/c" {
+		t.Errorf("the problem's name is %q, want that of the region's only zone", name)
+	}
+	if last := s.Problems[len(s.Problems)-1]; last.Kind != string(KindServerUnreachable) || last.Because != "" {
+		t.Errorf("the last problem is %+v, want the server as a problem of its own", last)
+	}
+}
+
+func TestLostZoneOfAWorkingRegionIsReportedAsAZone(t *testing.T) {
+	p := newPoolWithTwoRegions(t)
+	p.setVerdict("web", probe.Silent, 1)
+	p.setVerdict("cart", probe.Silent, 1)
+	p.expectProblem(time.Second, "zone", "zone us/a")
+}
