@@ -298,8 +298,7 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&b.subsets, "subset-keys", nil,
 		"tags that requests can select endpoints by, with a header such as x-rollcall-tag-version; write "+
 			"stage+version to select on both")
-	fs.StringVar(&b.opts.Region, "region", "", "region that this Envoy runs in, matching the upstreams' --region")
-	fs.StringVar(&b.opts.Zone, "zone", "", "zone that this Envoy runs in, matching the upstreams' --az")
+	cli.LocationVars(fs, &b.opts.Region, &b.opts.Zone, "this Envoy")
 	cli.ListenerVar(fs, &b.opts.Listener, "listen", envoy.DefaultListener, "address on which Envoy accepts requests")
 	cli.AddrPortVar(fs, &b.opts.Admin, "admin", envoy.DefaultAdmin, "address of Envoy's admin interface")
 	fs.DurationVar(&b.opts.RefreshDelay, "refresh-delay", envoy.DefaultRefreshDelay, "polling interval for --api rest")

@@ -114,9 +114,7 @@ func (g *grpcFlags) add(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&g.eds, "eds", []string{envoy.DefaultGRPCServer},
 		"EDS servers, as host:port; for failover, use one DNS name that resolves to all of them")
 	fs.StringVar(&g.nodeID, "node-id", "grpc", "ID with which the application identifies itself to the EDS servers")
-	fs.StringVar(&g.locality.Region, "region", "",
-		"region that the application runs in, matching the upstreams' --region")
-	fs.StringVar(&g.locality.Zone, "zone", "", "zone that the application runs in, matching the upstreams' --az")
+	cli.LocationVars(fs, &g.locality.Region, &g.locality.Zone, "the application")
 	cli.FileVar(fs, &g.tls.CA, "tls-ca",
 		"PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
 	cli.FileVar(fs, &g.tls.Cert, "tls-cert",

@@ -26,6 +26,7 @@ type Dir string
 // leaving removes it first.
 const (
 	settingsFile     = "machine.yaml"
+	locationFile     = "location.json"
 	caFile           = "ca.pem"
 	certFile         = "machine.pem"
 	keyFile          = "machine-key.pem"
@@ -207,7 +208,7 @@ func (d Dir) Leave() error {
 func isManagedFile(name string) bool {
 	for _, file := range []string{
 		caFile, certFile, keyFile, gossipKeyFile, edsPublicKeyFile,
-		authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile,
+		authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile, locationFile,
 	} {
 		if name == file || strings.HasPrefix(name, "."+file+"-") {
 			return true

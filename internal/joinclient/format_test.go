@@ -8,5 +8,5 @@ import (
 
 // A machine may join a fleet whose EDS servers are of another version.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Request{}, Response{}, Keys{}, Server{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Request{}, Response{}, Keys{}, Server{}, Location{})
 }

@@ -39,7 +39,8 @@ type Options struct {
 	Token  string // The invitation token.
 	Name   string // The requested machine name. The default is the host name.
 	// The address at which others should reach this machine. The default is its source address towards the server.
-	Address netip.Addr
+	Address  netip.Addr
+	Location Location
 }
 
 // Report summarises the result of a join or renewal, for display.
@@ -83,6 +84,10 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 	}
 	if err := d.create(); err != nil {
 		return Report{}, fmt.Errorf("create the directory for this machine's credentials: %w", err)
+	}
+	// Saving the location first rejects an invalid one before the invitation is used up.
+	if err := d.saveLocation(o.Location); err != nil {
+		return Report{}, err
 	}
 	key, keyPEM, err := d.loadOrCreateKey()
 	if err != nil {

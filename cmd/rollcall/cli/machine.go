@@ -63,6 +63,7 @@ func FromMachine(c *cobra.Command) {
 			"do", "join again after `rollcall leave`, or become a member of the group rollcall")
 		return
 	}
+	applySavedLocation(c)
 	if c.Name() == "eds" {
 		if saved.Role() != joinclient.EDS {
 			return // This EDS server is the user's own and not part of the joined fleet.

@@ -30,7 +30,9 @@ func prepare(c *cobra.Command, _ []string) error {
 // reports tolerated mistakes.
 func ResolveFlags(c *cobra.Command, getenv func(string) string) error {
 	environment := func(c *cobra.Command) error { return fromEnvironment(c, getenv) }
-	for _, set := range []func(*cobra.Command) error{unquoteArguments, environment, applyConfigFile, reportMistakes} {
+	for _, set := range []func(*cobra.Command) error{
+		unquoteArguments, environment, applyConfigFile, reportMistakes, applyAZ,
+	} {
 		if err := set(c); err != nil {
 			return err
 		}

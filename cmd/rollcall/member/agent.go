@@ -105,10 +105,9 @@ func (a *agentFlags) add(fs *pflag.FlagSet) {
 	cli.AddrPortVar(fs, &a.ports.ConsulHTTP, "consul-http", "",
 		"loopback address that serves only the Consul API, such as 127.0.0.1:8500 (the default of Consul "+
 			"clients); implies --consul")
-	fs.StringVar(&a.locality.Region, "region", "",
-		"region for containers that have neither a rollcall.region nor a rollcall.zone label")
-	fs.StringVar(&a.locality.Zone, "az", "", "availability zone for containers that have neither a rollcall.region "+
-		"nor a rollcall.zone label")
+	cli.LocationVars(fs, &a.locality.Region, &a.locality.Zone,
+		"containers that have neither a rollcall.region nor a rollcall.zone label")
+	cli.AddAZFlag(fs)
 	a.pool.Add(fs, "", []string{"127.0.0.1:7946"})
 	fs.Lookup("gossip").Usage = "gossip address (UDP and TCP); port 0 picks a free port (default: the local " +
 		"address used to reach the first seed)"
@@ -183,7 +182,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 	o.Name, o.ControlSocket = cmp.Or(a.name, host, o.Address.String()), agent.ControlSocket(o.EngineSocket)
 	o.Locality = a.locality
 	if err := errors.Join(fleet.CheckText("--name", o.Name), fleet.CheckText("--region", o.Locality.Region),
-		fleet.CheckText("--az", o.Locality.Zone)); err != nil {
+		fleet.CheckText("--zone or --az", o.Locality.Zone)); err != nil {
 		return o, nil, cli.Usage(err)
 	}
 	stop, err = a.insecure.Check(logger, GossipAddresses(&a.pool, bind.Addr())...)

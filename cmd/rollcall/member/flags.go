@@ -105,8 +105,8 @@ func (p *PoolFlags) Keys() ([][]byte, error) {
 func addServiceFlags(fs *pflag.FlagSet, svc *upstream.Service, name string) {
 	fs.StringVar(&svc.Name, "service", name, "name of the service")
 	fs.Uint32Var(&svc.Weight, "weight", fleet.DefaultWeight, "load balancing weight, 1 to 65535")
-	fs.StringVar(&svc.Region, "region", "", "region of the endpoint")
-	fs.StringVar(&svc.Zone, "az", "", "availability zone of the endpoint")
+	cli.LocationVars(fs, &svc.Region, &svc.Zone, "the endpoint")
+	cli.AddAZFlag(fs)
 	fs.BoolVar(&svc.Canary, "canary", false, "mark the endpoint as a canary")
 	cli.TagsVar(fs, &svc.Tags, "tag", "additional tags for subset load balancing, as key=value")
 }
@@ -163,7 +163,7 @@ func checkService(svc upstream.Service) error {
 	if err := fleet.CheckTags(svc.Tags); err != nil {
 		return cli.Usage(fmt.Errorf("--tag: %w", err))
 	}
-	if err := errors.Join(fleet.CheckText("--region", svc.Region), fleet.CheckText("--az", svc.Zone)); err != nil {
+	if err := errors.Join(fleet.CheckText("--region", svc.Region), fleet.CheckText("--zone or --az", svc.Zone)); err != nil {
 		return cli.Usage(err)
 	}
 	return nil

@@ -33,7 +33,7 @@ func newUpstream() *cobra.Command {
 / and reports its health at /healthz and over gRPC (grpc.health.v1). On SIGTERM it drains
 first, so no request is lost.`,
 		Example: `  rollcall upstream -p 8081
-  rollcall upstream -p 0 --service payments --weight 50 --az us-central1-a --tag version=2
+  rollcall upstream -p 0 --service payments --weight 50 --zone us-central1-a --tag version=2
   rollcall upstream -p 8081 --service shop --route shop.example.org/api
   rollcall upstream -p 8081 --address 10.0.0.7 --gossip 10.0.0.7:7946 --join 10.0.0.5,10.0.0.6 --gossip-key-file gossip.key`,
 		Args: cli.NoArgs,

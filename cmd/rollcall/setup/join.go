@@ -29,10 +29,14 @@ The machine receives a certificate and, if it runs upstreams, the gossip keys. T
 stored in /etc/rollcall/machine for root and in ~/.config/rollcall/machine for other
 users. From then on, all rollcall commands on this machine use them by default.
 
+--region and --zone save the machine's location, which its upstreams, agent, Envoys and gRPC
+applications then use by default. To change it later, pass the flags without arguments, and
+restart those processes.
+
 Without arguments, the command renews the machine's credentials. The OS packages install a
 timer that does this. Long-running commands also renew them if they can write to the
 directory.`,
-		Example: "  rollcall join 10.0.0.5 TOKEN\n  rollcall join",
+		Example: "  rollcall join 10.0.0.5 TOKEN\n  rollcall join 10.0.0.5 TOKEN --region eu --zone eu-1a\n  rollcall join",
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return nil
@@ -41,19 +45,18 @@ directory.`,
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			dir, out := cli.MachineDir(c), c.OutOrStdout()
+			if err := o.Location.Validate(); err != nil {
+				return cli.Usage(err)
+			}
 			if len(args) == 0 {
-				r, err := dir.Renew(c.Context())
-				if err != nil {
-					return err
-				}
-				return printJoinReport(out, r)
+				return renewMachine(c, o.Location)
 			}
 			o.Server, o.Token = args[0], args[1]
 			r, err := dir.Join(c.Context(), o)
 			if err != nil {
 				return err
 			}
-			if err := printJoinReport(out, r); err != nil {
+			if err := printJoinReport(out, r, o.Location); err != nil {
 				return err
 			}
 			if dir.IsSystem() {
@@ -70,7 +73,23 @@ directory.`,
 	cli.IPVar(c.Flags(), &o.Address, "address",
 		"IP address at which other machines reach this one (default: the local address used to reach the "+
 			"server)")
+	cli.LocationVars(c.Flags(), &o.Location.Region, &o.Location.Zone, "this machine")
 	return c
+}
+
+// renewMachine renews the credentials of a machine that has joined, and saves its location if one was given.
+func renewMachine(c *cobra.Command, location joinclient.Location) error {
+	dir := cli.MachineDir(c)
+	if cli.LocationGiven(c) {
+		if err := dir.SetLocation(location); err != nil {
+			return err
+		}
+	}
+	r, err := dir.Renew(c.Context())
+	if err != nil {
+		return err
+	}
+	return printJoinReport(c.OutOrStdout(), r, location)
 }
 
 // roleDescriptions says what a machine with each role may do. Each text completes the sentence "it ...".
@@ -82,11 +101,14 @@ var roleDescriptions = map[joinclient.Role]string{
 }
 
 // printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
-func printJoinReport(out io.Writer, r joinclient.Report) error {
+func printJoinReport(out io.Writer, r joinclient.Report, location joinclient.Location) error {
 	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n",
 		r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
 	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n",
 		r.CertExpiry.Format(time.DateOnly))
+	if location != (joinclient.Location{}) {
+		fmt.Fprintf(out, "Its location is %s.\n", formatLocation(location))
+	}
 	if r.SeenAddress != r.Address {
 		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
 			"may not reach it at %s.\n", r.Server, r.SeenAddress, r.Address)
@@ -100,6 +122,17 @@ func printJoinReport(out io.Writer, r joinclient.Report) error {
 			formatClockSkew(r.ClockSkew))
 	}
 	return nil
+}
+
+func formatLocation(l joinclient.Location) string {
+	switch {
+	case l.Zone == "":
+		return "region " + l.Region
+	case l.Region == "":
+		return "zone " + l.Zone
+	default:
+		return "region " + l.Region + ", zone " + l.Zone
+	}
 }
 
 func formatClockSkew(ahead time.Duration) string {
