@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	_ "google.golang.org/grpc/xds"
 )
@@ -38,9 +39,13 @@ func call(client healthv1.HealthClient) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	var header metadata.MD
-	if _, err := client.Check(ctx, &healthv1.HealthCheckRequest{}, grpc.Header(&header)); err != nil {
+	var server peer.Peer
+	if _, err := client.Check(ctx, &healthv1.HealthCheckRequest{}, grpc.Header(&header), grpc.Peer(&server)); err != nil {
 		os.Stderr.WriteString(err.Error() + "\n")
 		return status.Code(err).String()
 	}
-	return header.Get("backend")[0]
+	if backend := header.Get("backend"); len(backend) > 0 {
+		return backend[0]
+	}
+	return server.Addr.String() // The sample upstream does not send the header.
 }
