@@ -20,6 +20,8 @@ need dig bind9-dnsutils
 need systemd-analyze systemd
 need curl curl
 need podman podman
+need wg-quick wireguard-tools
+need wireguard-go wireguard-go
 if [ "${1:-}" = long ]; then
 	need haproxy haproxy
 	need caddy caddy
