@@ -73,11 +73,21 @@ func (c *Claims) Run(ctx context.Context) {
 func (c *Claims) recordHolders(table *route.Table) {
 	known := c.overrides.Claims()
 	fresh := slices.DeleteFunc(slices.Clone(known), func(o override.Override) bool { return o.NeedsRefresh(time.Now()) })
-	services := make(map[string]string)
+	isRecorded := make(map[string]bool, len(known))
+	for _, o := range known {
+		isRecorded[o.Route] = true
+	}
+	services, room := make(map[string]string), maxClaims-len(known)
 	for _, holder := range table.UnrecordedHolders(route.HoldersOf(fresh)) {
-		if len(known)+len(services) < maxClaims {
-			services[holder.Route.String()] = holder.Service
+		// Rewriting a record does not add one, so the limit applies only to new routes.
+		name := holder.Route.String()
+		if !isRecorded[name] {
+			if room <= 0 {
+				continue
+			}
+			room--
 		}
+		services[name] = holder.Service
 	}
 	if len(services) == 0 {
 		return

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync"
@@ -56,5 +57,38 @@ func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
 		has("h=api")
 		time.Sleep(claimsInterval + time.Second)
 		has("h=web")
+	})
+}
+
+func TestClaimRecordsAreStillRewrittenAtTheLimit(t *testing.T) {
+	db := databasetest.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		store, err := override.NewStore(db, override.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, table := NewClaims(store, slog.New(slog.DiscardHandler)), new(route.Table)
+		for i := range maxClaims + 1 {
+			table.Holders = append(table.Holders, route.Holder{Route: fleet.Route{Host: fmt.Sprintf("h%04d", i), Prefix: "/"}, Service: "web"})
+		}
+		c.recordHolders(table)
+		table.Holders[0].Service = "api"
+		c.recordHolders(table)
+		if holder := store.Claims()[0].To[0].Service; holder != "api" {
+			t.Errorf("the recorded holder is still %s", holder)
+		}
+		time.Sleep(20 * 24 * time.Hour)
+		if !store.Claims()[1].NeedsRefresh(time.Now()) {
+			t.Fatal("the records are not old enough for this test")
+		}
+		c.recordHolders(table)
+		if n := len(store.Claims()); n != maxClaims {
+			t.Errorf("there are %d records, want %d", n, maxClaims)
+		}
+		for _, o := range store.Claims() {
+			if o.NeedsRefresh(time.Now()) {
+				t.Fatalf("the record of %s was not refreshed", o.Route)
+			}
+		}
 	})
 }
