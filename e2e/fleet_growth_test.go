@@ -61,9 +61,10 @@ func (g growth) run(t *testing.T) {
 			p.restart(server, g.signal)
 		}
 	}
-	thief := p.upstream(append(join, "--service", "s1", "--route", "s0.example/api", "--route", "s0.example/api/x")...)
+	thief := p.upstream(append(join, "--service", "s1", "--route", "s0.example/api", "--route", "s0/x")...)
 	p.awaitServiceUpstreams("s1", services[1], thief)
 	p.awaitPathUpstreams("s0.example", "/api/x", services[0])
+	p.awaitPathUpstreams("s0", "/x", services[0])
 	p.awaitPathUpstreams("split.example", "/", services[0], services[1], thief)
 	p.awaitServiceStatus("secret.example", http.StatusNotFound, "")
 	slices.SortFunc(routes, func(a, b string) int { return strings.Compare(hostOf(a), hostOf(b)) })

@@ -124,9 +124,9 @@ func TestServiceGetsTheRoutesThatItClaimsAndNoneOfAnother(t *testing.T) {
 		}
 	}
 
-	h.upstream("--service", "cart", "--route", "shop.example.org/api/cart")
+	h.upstream("--service", "cart", "--route", "shop.example.org/api")
 	h.counts("rollcall_route_conflicts", 1)
-	h.awaitLogLine(server, "route claim rejected", "route=shop.example.org/api/cart", "service=cart")
+	h.awaitLogLine(server, "route claim rejected", "route=shop.example.org/api", "service=cart")
 	h.awaitOutput(0, []string{"shop has shop.example.org/api already"}, "routes")
 	if a := h.Client.WithHost("shop.example.org").WithPath("/api/cart").Get(testContext(t, waitTimeout)); a.ID() != shop.ID {
 		t.Errorf("status %d, body %q, want %s", a.Status, a.Body, shop.ID)

@@ -19,6 +19,9 @@ type claim struct {
 	*Service
 	source Source
 
+	granted         bool   // The operator lets the service use the host. See Permissions.grants.
+	publicRejection string // Why the claim does not apply to outside callers, or "" if it does.
+
 	// These fields and Service.Alive determine the claim's priority. See compare.
 	signed         bool
 	recordedHolder bool // The replicated records list the service as the route's holder.
@@ -31,8 +34,8 @@ type claim struct {
 
 // compare orders claims by priority: signed claims first, then those of live services, then those of incumbents
 // (services that already hold the route). Between two incumbents the longer prefix goes first. For example, if one
-// service holds shop/ and another holds shop/cart, then shop/cart must be the older claim, because it would have been
-// rejected otherwise. The remaining criteria matter only when no server knows who had the route first.
+// service holds shop/ and another holds shop/cart, then shop/cart was either the older claim or allowed below shop/,
+// so it must stay. The remaining criteria matter only when no server knows who had the route first.
 func (c *claim) compare(o *claim) int {
 	incumbents := cmpx.TrueFirst(c.isIncumbent(), o.isIncumbent())
 	if incumbents == 0 && c.isIncumbent() {
@@ -47,6 +50,25 @@ func (c *claim) compare(o *claim) int {
 
 func (c *claim) isIncumbent() bool { return c.recordedHolder || c.previousHolder }
 
+// blocker returns the accepted claim of another service that c has to yield to, or nil if there is none.
+func (c *claim) blocker(accepted map[fleet.Route]*claim) *claim {
+	holder, taken := longestPrefixMatch(accepted, c.Route)
+	switch {
+	case !taken || holder.Name == c.Name:
+		return nil
+	case holder.Route == c.Route || !c.granted:
+		return holder
+	}
+	// The claim is for a path below the holder's route. Any route above it can forbid that, not only the closest.
+	for r := c.Route; r.Prefix != "/"; {
+		r = parent(r)
+		if above := accepted[r]; above != nil && above.Name != c.Name && (above.signed || above.source == ServiceName) {
+			return above
+		}
+	}
+	return nil
+}
+
 // claims returns the claims of all services, in order of priority.
 func (in *Input) claims() []*claim {
 	held := make(map[Holder]bool, len(in.Holders))
@@ -57,6 +79,10 @@ func (in *Input) claims() []*claim {
 	add := func(c claim) {
 		c.signed, c.recordedHolder = in.Permissions.isSigned(c.Name), held[Holder{c.Route, c.Name}]
 		c.previousHolder = in.Previous != nil && in.Previous.holderByRoute[c.Route] == c.Name
+		c.granted = in.Permissions.grants(c.Name, c.Host)
+		if c.source == ServiceName {
+			c.publicRejection = in.Permissions.publicRejection(c.Name, c.Host)
+		}
 		all = append(all, &c)
 	}
 	for i := range in.Services {

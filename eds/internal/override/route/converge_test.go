@@ -160,6 +160,6 @@ func TestServerThatStartsLaterKnowsWhoWasFirst(t *testing.T) {
 	fresh := &server{services: old.services, holders: map[fleet.Route]shared{}}
 	fresh.hear(old)
 	fresh.decide(&clock)
-	expect(t, "rules of the old server", rules(old.table), "h -> b")
-	expect(t, "rules of the new server", rules(fresh.table), "h -> b")
+	expect(t, "rules of the old server", rules(old.table), "h/api -> a", "h -> b")
+	expect(t, "rules of the new server", rules(fresh.table), "h/api -> a", "h -> b")
 }

@@ -38,10 +38,29 @@ func (r *Permissions) source(service, host string) (source Source, rejection str
 	// The host is also the name of a service, and that service has a key.
 	case r.isSigned(host):
 		return "", fmt.Sprintf("the host is that of service %s, which has a key in --service-keys", host)
-	case r == nil || r.Local && r.Hosts == nil:
+	case r.allowsAll():
 		return Member, ""
 	}
 	return "", fmt.Sprintf("%s has no key in --service-keys, and --route-policy does not allow it %s", service, host)
+}
+
+// allowsAll reports whether claims need no permission.
+func (r *Permissions) allowsAll() bool { return r == nil || r.Local && r.Hosts == nil }
+
+// grants reports whether the operator lets a service use a host, regardless of the service's name and key.
+func (r *Permissions) grants(service, host string) bool {
+	return r.allowsAll() || r.Hosts.allows(service, host)
+}
+
+// publicRejection returns why outside callers may not reach a service at the host that matches its name, or "" if they
+// may. A member chooses its service's name freely, so a name that a wildcard certificate could cover, or that is an IP
+// address, needs the same permission as a claim. A name without a dot is neither.
+func (r *Permissions) publicRejection(service, host string) string {
+	if !strings.Contains(host, ".") || r.isSigned(service) || r.grants(service, host) {
+		return ""
+	}
+	return fmt.Sprintf("a service's name needs the same permission as a claim: allow it the host in --route-policy, "+
+		"give it a key in --service-keys, or run rollcall route set %s %s", host, service)
 }
 
 // HostPolicy lists the hosts that services may claim. It is immutable.

@@ -43,15 +43,41 @@ type Input struct {
 //   - A service that is alive comes before one that is not.
 //   - The current holder of a route comes before a newcomer.
 //
-// A claim is rejected if an earlier claim of another service was accepted for the same route or for a parent, as
-// example.org/ is a parent of example.org/cart. Finally, operators' rules take precedence over all claims.
+// A claim is rejected if an earlier claim of another service was accepted for the same route. A claim for a parent,
+// as example.org/ is a parent of example.org/cart, can have the same effect (see claim.blocker). Finally, operators'
+// rules take precedence over all claims.
 func Resolve(in Input) *Table {
+	claims := in.claims()
+	var public *Table
+	if slices.ContainsFunc(claims, func(c *claim) bool { return c.publicRejection != "" }) {
+		// Leaving out the routes afterwards would not do, because a name could then block a claim that has permission.
+		public = &Table{Rules: in.resolve(publicClaims(claims)).Rules}
+	}
+	t := in.resolve(claims)
+	t.Public = public
+	if reflect.DeepEqual(t, in.Previous) {
+		return in.Previous
+	}
+	return t
+}
+
+// publicClaims returns copies of the claims that apply to outside callers.
+func publicClaims(claims []*claim) (public []*claim) {
+	for _, c := range claims {
+		if c.publicRejection == "" {
+			public = append(public, new(*c))
+		}
+	}
+	return public
+}
+
+// resolve returns the table for claims, which are in order of priority. It records rejections in the claims.
+func (in *Input) resolve(claims []*claim) *Table {
 	t := &Table{Rules: slices.Clone(in.Operator), holderByRoute: make(map[fleet.Route]string)}
 	operator := make(map[fleet.Route]*Rule, len(in.Operator))
 	for i := range in.Operator {
 		operator[in.Operator[i].Route] = &in.Operator[i]
 	}
-	claims := in.claims()
 	t.accept(claims, in.Holders)
 	for _, c := range claims {
 		rule, hasRule := longestPrefixMatch(operator, c.Route)
@@ -69,13 +95,12 @@ func Resolve(in Input) *Table {
 				To:     []Target{{Service: c.Name, Weight: 1}},
 				Source: c.source,
 				Since:  in.heldSince(c),
+
+				PublicRejection: c.publicRejection,
 			})
 		}
 	}
 	t.sort()
-	if reflect.DeepEqual(t, in.Previous) {
-		return in.Previous
-	}
 	return t
 }
 
@@ -89,11 +114,10 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 		contested[h.Route] = true
 	}
 	for _, c := range claims {
-		holder, taken := longestPrefixMatch(accepted, c.Route)
-		switch {
+		switch holder := c.blocker(accepted); {
 		case c.rejection != "":
 			// The claim is not allowed, or its service has too many routes.
-		case taken && holder.Name != c.Name:
+		case holder != nil:
 			contested[holder.Route] = true
 			c.heldBy, c.rejection = holder.Name, fmt.Sprintf("%s has %s already", holder.Name, holder.Route)
 			if holder.signed && !c.signed {
@@ -109,8 +133,8 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 		}
 	}
 	for r, c := range accepted {
-		// A path and its parent can have different holders, if the path's claim had the higher priority and was
-		// accepted first. The path then counts as contested, so that all servers keep that order.
+		// A path and its parent can have different holders, and that may be only because the path's claim was accepted
+		// first. The path therefore counts as contested, so that all servers keep it, whatever their version and policy.
 		if r.Prefix != "/" {
 			parentHolder, taken := longestPrefixMatch(accepted, parent(r))
 			contested[r] = contested[r] || taken && parentHolder.Name != c.Name

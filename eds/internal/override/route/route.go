@@ -6,8 +6,11 @@
 //   - A service whose name is not a valid host name, such as a:b, gets only the routes that it claims.
 //   - If two services' names differ only in case, the first one keeps the host.
 //   - A service with a key always gets the host that matches its name.
-//   - Claiming a path below another service's route is a conflict, unless the path was claimed first. In that case the
+//   - A service may claim a path below another service's route if the route policy allows it the host, or if every
+//     claim is allowed. That does not extend to the name of a service, or to the route of a service with a key.
+//   - Any other path below another service's route is a conflict, unless the path was claimed first. In that case the
 //     claim stays valid, even after its service has had no members for a while.
+//   - A service's name needs no permission, except for outside callers if it looks like a domain name or an IP address.
 package route
 
 import (
@@ -47,6 +50,8 @@ type Rule struct {
 	Source   Source
 	Since    time.Time          // When the operator created the rule, or when this server first saw the claim.
 	Override *override.Override // Nil unless Source is Operator.
+	// PublicRejection says why outside callers cannot use the route. It is empty if they can.
+	PublicRejection string
 }
 
 // OperatorRule converts a route override to a Rule.
@@ -91,6 +96,10 @@ type Table struct {
 	Rules     []Rule     // One per route, sorted by host and then longest prefix first.
 	Conflicts []Conflict // Sorted by route and then by service.
 	Holders   []Holder   // The holders of contested routes only, sorted by route.
+
+	// Public is the table for outside callers, in which the claims that have a PublicRejection were never made. Only its
+	// Rules are set. It is nil if there are no such claims.
+	Public *Table
 
 	// The holder of every claimed route, even where an operator's rule replaces the claim.
 	holderByRoute map[fleet.Route]string

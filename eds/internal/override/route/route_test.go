@@ -81,7 +81,8 @@ func TestClaimOfWhatAnotherServiceHasIsAConflict(t *testing.T) {
 		claims, rule, conflict string
 	}{
 		{"cart h/api", "h/api -> shop", "h/api of cart: shop has h/api already"},
-		{"cart h/api/v1", "h/api -> shop", "h/api/v1 of cart: shop has h/api already"},
+		{"cart h/api/v1", "h/api/v1 -> cart,h/api -> shop", ""},
+		{"cart shop/pay", "h/api -> shop", "shop/pay of cart: shop has shop already"},
 		{"cart shop", "h/api -> shop", "shop of cart: shop has shop already"},
 		{"cart h/apis", "h/apis -> cart,h/api -> shop", ""},
 		{"cart h", "h/api -> shop,h -> cart", ""}, // the longest prefix wins
