@@ -44,6 +44,8 @@ type Certificate struct {
 	Names       []string  // Lower-case host names, including wildcards such as *.example.org.
 	CoversIP    bool      // Whether the certificate is also valid for an IP address.
 	NotAfter    time.Time // When the certificate expires.
+
+	isRSA bool // Whether the key is an RSA key. Otherwise it is an ECDSA key.
 }
 
 // Dir tracks the certificates in a directory. It is not safe for concurrent use.
@@ -67,6 +69,7 @@ type entry struct {
 	err          error          // The error from that read.
 	missingSince time.Time      // When the pair disappeared from the directory. Zero while it is present.
 	current      *Certificate   // The most recent usable certificate, or nil.
+	isExpired    bool           // Whether current had expired at the last scan.
 }
 
 // problem is a fault that an operator has to fix.
@@ -111,8 +114,8 @@ func (d *Dir) Certificates() (all []Certificate) {
 	return slices.DeleteFunc(all, func(c Certificate) bool { return len(c.Names) == 0 && !c.CoversIP })
 }
 
-// Scan reads the files that have changed, and reports whether the result of Certificates has changed. It logs problems
-// immediately on the first scan, and after that only if they outlast renewalGrace.
+// Scan reads the files that have changed, and reports whether the result of Certificates or Sites has changed. It logs
+// problems immediately on the first scan, and after that only if they outlast renewalGrace.
 func (d *Dir) Scan(now time.Time) (changed bool) {
 	pairs, problems := findPairs(d.path)
 	found := make(map[string]bool, len(pairs))
@@ -124,6 +127,10 @@ func (d *Dir) Scan(now time.Time) (changed bool) {
 			d.entries[p.cert] = e
 		}
 		changed = e.refresh(d.scanned) || changed
+		if isExpired := e.current != nil && now.After(e.current.NotAfter); isExpired != e.isExpired {
+			e.isExpired = isExpired
+			changed = changed || d.hasBothKeyTypes() // Only then can Sites depend on the expiry.
+		}
 		if err := e.check(now); err != nil {
 			problems[p.cert] = err
 		}
@@ -287,6 +294,7 @@ func (p pair) certificate(key string, loaded tls.Certificate) (*Certificate, err
 		CoversIP:    len(loaded.Leaf.IPAddresses) > 0,
 		NotAfter:    loaded.Leaf.NotAfter,
 	}
+	_, c.isRSA = loaded.Leaf.PublicKey.(*rsa.PublicKey)
 	for _, der := range loaded.Certificate {
 		c.Chain = append(c.Chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
