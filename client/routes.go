@@ -26,6 +26,9 @@ type Route struct {
 	Since    time.Time `json:"since,omitzero"`
 	Override *Override `json:"override,omitempty"` // Set if an operator made the route.
 	Clients  Acked     `json:"clients"`            // Counts this server's clients that subscribe to routes.
+
+	// NotOnHTTPS says why HTTPS listeners do not serve the route, and how to allow it. It is empty if they do.
+	NotOnHTTPS string `json:"not_on_https,omitempty"`
 }
 
 // String returns HOST[/PREFIX].

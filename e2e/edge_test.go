@@ -83,7 +83,7 @@ func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
 		{"", get + "192.0.2.1", "404"},
 		{shop, "GET /private HTTP/1.1\r\nHost: " + shop, "403"},
 		{shop, "POST /a.B/C HTTP/1.1\r\nContent-Length: 0\r\nContent-Type: application/grpc-web+proto\r\nHost: " + shop, "200 192.0.2.7 https application/grpc"},
-		{shop, get + shop + strings.Repeat("\r\nA: b", 101), "431"},
+		{shop, get + shop + strings.Repeat("\r\nA: b", 401), "431"},
 		{shop, get + wiki, "421"},
 		{shop, get + "inside", "421"},
 		{"", get + "inside", "421"},

@@ -63,7 +63,7 @@ func (c configured) clusters() (list []string) {
 	for _, part := range c.Configs {
 		for _, has := range part.Clusters {
 			line := has.Cluster.Name
-			if len(has.Cluster.Protocol) > 0 {
+			if strings.Contains(fmt.Sprint(has.Cluster.Protocol), "http2_protocol_options") {
 				line += " h2"
 			}
 			if has.Cluster.Policy != "" {
@@ -100,6 +100,9 @@ func (c configured) routes() (list []string) {
 
 func (h virtualHost) lines() (list []string) {
 	for _, to := range h.Routes {
+		if to.Route.Cluster == "" && len(to.Route.Weighted.Clusters) == 0 {
+			continue // The guard of a prefix leads to no service.
+		}
 		var line strings.Builder
 		line.WriteString(strings.Join(h.Domains, ",") + cmp.Or(to.Match.Separated, to.Match.Prefix) + " " + to.Route.Cluster)
 		for _, c := range to.Route.Weighted.Clusters {

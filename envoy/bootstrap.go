@@ -96,12 +96,19 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 // nodeMetadata returns what this Envoy tells the EDS servers about itself:
 //   - panic_threshold 0 promises that its clusters never use an unhealthy endpoint. A service's last endpoint can then
 //     remain listed as unhealthy until its requests finish, so that Envoy keeps reporting them.
-//   - listen, with Dynamic, gives the addresses for the listener that the servers supply.
+//   - listen and listener, with Dynamic, give the address and the settings of the listener that the servers supply.
+//   - public, with Dynamic and HTTPS, asks for only those routes that outside callers may use.
 //   - endpoint_metadata, with LeanEndpoints, lists the endpoint metadata that it uses.
 func (b *builder) nodeMetadata() *structpb.Struct {
 	fields := map[string]any{"panic_threshold": 0}
-	if b.Dynamic && b.HTTPS == nil {
-		fields["listen"] = []any{b.Options.Listener.String()}
+	switch {
+	case b.Dynamic && b.HTTPS != nil:
+		fields[envoyconfig.NodePublic] = true
+	case b.Dynamic:
+		fields[envoyconfig.NodeListen] = []any{b.Options.Listener.String()}
+		if settings := b.listenerSettings(b.Options.Listener).Metadata(); len(settings) > 0 {
+			fields[envoyconfig.NodeListener] = settings
+		}
 	}
 	if b.LeanEndpoints {
 		used := []any{}
@@ -128,7 +135,7 @@ func (b *builder) addListeners(boot *bootstrapv3.Bootstrap) {
 	case b.Dynamic:
 		boot.DynamicResources.LdsConfig = b.edsConfig()
 	default:
-		boot.StaticResources.Listeners = []*listenerv3.Listener{b.listener()}
+		boot.StaticResources.Listeners = []*listenerv3.Listener{b.plainListener()}
 	}
 }
 

@@ -290,6 +290,8 @@ func TestBadOptionsAreNamed(t *testing.T) {
 		{"dynamic without ADS", Options{API: GRPC, Dynamic: true}, "needs ads or delta-ads"},
 		{"dynamic with services", Options{API: ADS, Dynamic: true, Services: []string{"a"}}, "the EDS servers send the routes"},
 		{"service with a cluster's name", Options{API: GRPC, Services: []string{"xds_cluster"}}, "cluster of EDS servers"},
+		{"trusted proxy", Options{API: GRPC, TrustedProxies: []netip.Prefix{{}}}, "want a network such as"},
+		{"too many trusted proxies", Options{API: GRPC, TrustedProxies: make([]netip.Prefix, 65)}, "want at most 64"},
 		{"node id", Options{API: GRPC, NodeID: "a\nb"}, "node id"},
 		{"node cluster", Options{API: GRPC, NodeCluster: "\xff"}, "node cluster"},
 		{"listener with zone", Options{API: GRPC, Listener: addr("[fe80::1%eth0]:80")}, "listener address"},
@@ -353,6 +355,19 @@ func TestNodeSaysWhatALeanBootstrapUsesOfMetadata(t *testing.T) {
 		said, given := boot.GetNode().GetMetadata().AsMap()["rollcall"].(map[string]any)["endpoint_metadata"]
 		if got, _ := said.([]any); given != tt.lean || !slices.Equal(got, tt.want) {
 			t.Errorf("lean: %t, subsets %v: it says %v, want %v", tt.lean, tt.subsets, said, tt.want)
+		}
+	}
+}
+
+func TestEndpointsAndEDSServersHaveTheirOwnDefaultConnectTimeouts(t *testing.T) {
+	for given, want := range map[time.Duration][2]time.Duration{
+		0: {1100 * time.Millisecond, 500 * time.Millisecond}, 3 * time.Second: {3 * time.Second, 3 * time.Second},
+	} {
+		boot := parsedBootstrap(t, Options{API: GRPC, ConnectTimeout: given})
+		for i, name := range []string{"service_backend", "xds_cluster"} {
+			if got := clusterOf(t, boot, name).GetConnectTimeout().AsDuration(); got != want[i] {
+				t.Errorf("given %s, %s has %s, want %s", given, name, got, want[i])
+			}
 		}
 	}
 }

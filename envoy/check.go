@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 // check returns all problems in o, whose defaults must already be set.
@@ -27,11 +29,12 @@ func (o Options) check() error {
 		fleet.CheckText("region", o.Region),
 		fleet.CheckText("zone", o.Zone),
 		o.checkListeners(),
+		o.checkTrustedProxies(),
 		o.checkDynamic(),
 		o.HTTPS.check(),
 		o.checkSubsets(),
 		checkRange("refresh delay", o.RefreshDelay, MinRefreshDelay, time.Hour),
-		checkRange("connect timeout", o.ConnectTimeout, time.Millisecond, time.Minute),
+		checkRange("connect timeout", cmp.Or(o.ConnectTimeout, DefaultConnectTimeout), time.Millisecond, time.Minute),
 		checkRange("initial fetch timeout", o.InitialFetchTimeout, time.Millisecond, time.Hour),
 	)
 }
@@ -118,9 +121,8 @@ func (o Options) checkDynamic() error {
 		return nil
 	case o.API != ADS && o.API != DeltaADS:
 		return fmt.Errorf("api is %q: a dynamic bootstrap needs %s or %s", o.API, ADS, DeltaADS)
-	case len(o.Services) > 0 || o.NoRetries || o.AccessLog && o.HTTPS == nil:
-		return errors.New("services, retries and the access log cannot be set in a dynamic bootstrap: " +
-			"the EDS servers send the routes")
+	case len(o.Services) > 0 || o.NoRetries:
+		return errors.New("services and retries cannot be set in a dynamic bootstrap: the EDS servers send the routes")
 	}
 	return nil
 }
@@ -138,6 +140,18 @@ func (o Options) checkListeners() error {
 		(o.HTTPS.Redirect == o.Listener || o.HTTPS.Redirect == o.Admin) && o.HTTPS.Redirect.Port() != 0 {
 		return fmt.Errorf("the redirect to https has the address %s of another listener: want one of its own",
 			o.HTTPS.Redirect)
+	}
+	return nil
+}
+
+func (o Options) checkTrustedProxies() error {
+	if n := len(o.TrustedProxies); n > envoyconfig.MaxTrustedProxies {
+		return fmt.Errorf("trusted proxies has %d networks: want at most %d", n, envoyconfig.MaxTrustedProxies)
+	}
+	for _, network := range o.TrustedProxies {
+		if !network.IsValid() || network.Addr().Is4In6() {
+			return fmt.Errorf("trusted proxies has %q: want a network such as 10.0.0.0/8 or fd00::/8", network)
+		}
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
@@ -34,7 +35,9 @@ const (
 
 // serviceCluster returns a cluster that gets its endpoints from the EDS servers.
 func (b *builder) serviceCluster(name, service string) *clusterv3.Cluster {
-	cluster := envoyconfig.Cluster(name, service, b.edsConfig(), b.ConnectTimeout)
+	cluster := envoyconfig.Cluster(name, service, b.edsConfig(), cmp.Or(b.ConnectTimeout, DefaultEndpointConnectTimeout))
+	envoyconfig.RemoveLimits(cluster)
+	b.ConfigureConnections(cluster, false /* isHTTP2 */) // Only the EDS servers know a service's protocol.
 	if b.hasLocality() {
 		envoyconfig.EnableLocalityWeights(cluster)
 	}
@@ -101,7 +104,7 @@ func (b *builder) xdsCluster() *clusterv3.Cluster {
 	cluster := &clusterv3.Cluster{
 		Name:                 fleet.XDSCluster,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
-		ConnectTimeout:       durationpb.New(b.ConnectTimeout),
+		ConnectTimeout:       durationpb.New(cmp.Or(b.ConnectTimeout, DefaultConnectTimeout)),
 		LoadAssignment:       &endpointv3.ClusterLoadAssignment{ClusterName: fleet.XDSCluster},
 		TransportSocket:      b.transportSocket(),
 	}

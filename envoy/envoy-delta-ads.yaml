@@ -68,11 +68,14 @@ static_resources:
               timeout: 1s
   - circuit_breakers:
       thresholds:
-      - max_retries: 1024
+      - max_connections: 1000000
+        max_pending_requests: 1000000
+        max_requests: 1000000
+        max_retries: 1024
     common_lb_config:
       healthy_panic_threshold: {}
       update_merge_window: 0s
-    connect_timeout: 0.500s
+    connect_timeout: 1.100s
     eds_cluster_config:
       eds_config:
         ads: {}
@@ -81,7 +84,21 @@ static_resources:
       service_name: myservice
     ignore_health_on_host_removal: true
     name: service_backend
+    per_connection_buffer_limit_bytes: 32768
     type: EDS
+    typed_extension_protocol_options:
+      envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+        '@type': type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+        common_http_protocol_options:
+          idle_timeout: 1.250s
+          max_headers_count: 400
+        explicit_http_config:
+          http_protocol_options: {}
+    upstream_connection_options:
+      tcp_keepalive:
+        keepalive_interval: 5
+        keepalive_probes: 3
+        keepalive_time: 10
   listeners:
   - address:
       socket_address:
@@ -92,10 +109,42 @@ static_resources:
       - name: envoy.filters.network.http_connection_manager
         typed_config:
           '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          common_http_protocol_options:
+            max_headers_count: 400
           http_filters:
           - name: envoy.filters.http.router
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+          http_protocol_options:
+            accept_http_10: true
+            ignore_http_11_upgrade:
+            - ignore_case: true
+              prefix: TLS/
+          http2_protocol_options:
+            initial_connection_window_size: 50331648
+            initial_stream_window_size: 1048576
+          local_reply_config:
+            mappers:
+            - body:
+                inline_string: |
+                  this proxy supports no upgrade other than WebSocket
+              filter:
+                and_filter:
+                  filters:
+                  - status_code_filter:
+                      comparison:
+                        value:
+                          default_value: 403
+                          runtime_key: rollcall.refused
+                  - header_filter:
+                      header:
+                        invert_match: true
+                        name: upgrade
+                        string_match:
+                          exact: websocket
+                          ignore_case: true
+              status_code: 501
+          normalize_path: true
           request_headers_timeout: 10s
           route_config:
             name: services
@@ -113,6 +162,7 @@ static_resources:
                   prefix: /
                 route:
                   cluster: service_backend
+                  idle_timeout: 3600s
                   retry_policy:
                     host_selection_retry_max_attempts: "5"
                     num_retries: 3
@@ -124,10 +174,14 @@ static_resources:
                       typed_config:
                         '@type': type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                     retry_on: connect-failure,refused-stream,reset-before-request,reset
+                  timeout: 0s
+                  upgrade_configs:
+                  - upgrade_type: websocket
               - match:
                   prefix: /
                 route:
                   cluster: service_backend
+                  idle_timeout: 3600s
                   retry_policy:
                     host_selection_retry_max_attempts: "5"
                     num_retries: 3
@@ -139,6 +193,29 @@ static_resources:
                       typed_config:
                         '@type': type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
                     retry_on: connect-failure,refused-stream,reset-before-request
+                  timeout: 0s
+                  upgrade_configs:
+                  - upgrade_type: websocket
           stat_prefix: http
+          strip_trailing_host_dot: true
+          upgrade_configs:
+          - upgrade_type: websocket
           use_remote_address: true
     name: http
+    socket_options:
+    - description: SO_KEEPALIVE
+      int_value: "1"
+      level: "1"
+      name: "9"
+    - description: TCP_KEEPIDLE
+      int_value: "30"
+      level: "6"
+      name: "4"
+    - description: TCP_KEEPINTVL
+      int_value: "10"
+      level: "6"
+      name: "5"
+    - description: TCP_KEEPCNT
+      int_value: "3"
+      level: "6"
+      name: "6"

@@ -4,14 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
-	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
@@ -29,12 +28,10 @@ type HTTPS struct {
 	// listener forwards ACME challenges to Challenges, which defaults to DefaultChallenges.
 	Redirect, Challenges netip.AddrPort
 
-	// ProxyProtocol makes Envoy take the caller's address from a load balancer's PROXY protocol header. Every
-	// connection must then start with that header, and anyone who can connect can claim any address.
-	ProxyProtocol bool
+	HSTS time.Duration // How long browsers should use only HTTPS for a host. Zero sends no HSTS header.
 
-	HSTS    time.Duration // How long browsers should use only HTTPS for a host. Zero sends no HSTS header.
-	GRPCWeb bool          // Whether to accept gRPC-Web requests from browsers.
+	// These have the same effect as the fields of Options with the same names, which also apply to plain HTTP.
+	ProxyProtocol, GRPCWeb bool
 }
 
 // Certificate is a certificate that Envoy presents to callers.
@@ -45,6 +42,39 @@ type Certificate struct {
 	// Followed is the optional path of a file, written with CertificateFile, that Envoy watches and reloads. It
 	// replaces Chain and Key.
 	Followed string
+
+	// OtherNames lists further names that the certificate covers, but for which Envoy presents another certificate.
+	// Browsers reuse a connection for every name in its certificate, so Envoy accepts requests for these names too.
+	OtherNames []string
+	// Alternative is an optional certificate for the same names with another type of key, such as ECDSA instead of RSA.
+	// Envoy presents the one that the caller supports. Only its files are used, and it must set Followed if and only if
+	// this certificate does.
+	Alternative *Certificate
+}
+
+// withAlternative returns c, followed by its alternative if it has one.
+func (c Certificate) withAlternative() []Certificate {
+	if c.Alternative == nil {
+		return []Certificate{c}
+	}
+	return []Certificate{c, *c.Alternative}
+}
+
+func (c Certificate) check() error {
+	for _, each := range c.withAlternative() {
+		if each.Followed == "" && (each.Chain == "" || each.Key == "") {
+			return errors.New("https: a certificate lacks its chain file or its key file")
+		}
+		if (each.Followed == "") != (c.Followed == "") {
+			return errors.New("https: only one of a certificate and its alternative is in a watched file: want both or none")
+		}
+	}
+	for _, name := range slices.Concat(c.Names, c.OtherNames) {
+		if !fleet.IsHostName(strings.TrimPrefix(name, "*.")) || name != strings.ToLower(name) {
+			return fmt.Errorf("https: %q is not a host name in lower case", name)
+		}
+	}
+	return nil
 }
 
 func (h *HTTPS) check() error {
@@ -61,13 +91,10 @@ func (h *HTTPS) check() error {
 	}
 	seen := make(map[string]bool)
 	for _, c := range h.Certificates {
-		if c.Followed == "" && (c.Chain == "" || c.Key == "") {
-			return errors.New("https: a certificate lacks its chain file or its key file")
+		if err := c.check(); err != nil {
+			return err
 		}
 		for _, name := range c.Names {
-			if !fleet.IsHostName(strings.TrimPrefix(name, "*.")) || name != strings.ToLower(name) {
-				return fmt.Errorf("https: %q is not a host name in lower case", name)
-			}
 			if seen[name] {
 				return fmt.Errorf("https: two certificates are for %q: want one", name)
 			}
@@ -88,41 +115,23 @@ func (b *builder) httpsListeners() (all []*listenerv3.Listener) {
 	return all
 }
 
-// httpsFilters returns the network filters for the filter chain that serves the given host names.
-func (b *builder) httpsFilters(names []string) []*listenerv3.Filter {
-	manager := b.edgeConnectionManager()
-	b.addOptionalFilters(manager)
-	b.SelectByHeader(manager, b.Subsets)
-	if b.Dynamic {
-		envoyconfig.UseRDS(manager)
-		b.restrictHosts(manager, names)
-	} else {
-		manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: b.routes()}
-	}
-	return b.Filters(manager)
-}
-
 func (b *builder) tlsListener() *listenerv3.Listener {
-	listener := &listenerv3.Listener{
-		Name:            "https",
-		Address:         dualStackAddress(b.Options.Listener),
-		ListenerFilters: append(b.proxyProtocolFilters(), b.tlsInspector()),
-	}
-	// Each certificate has its own filter chain, so adding one does not close the connections of the others.
+	l := b.mainListener("https")
+	l.Public, l.HSTS = true, b.HTTPS.HSTS
 	var allNames []string
 	for _, c := range b.HTTPS.Certificates {
 		if allNames = append(allNames, c.Names...); len(c.Names) > 0 {
-			chain := b.tlsFilterChain(c, b.httpsFilters(c.Names))
-			chain.FilterChainMatch = &listenerv3.FilterChainMatch{ServerNames: c.Names}
-			listener.FilterChains = append(listener.FilterChains, chain)
+			l.Sites = append(l.Sites,
+				envoyconfig.Site{ServerNames: c.Names, Hosts: slices.Concat(c.Names, c.OtherNames), TLS: b.terminateTLS(c)})
 		}
 	}
-	// The default chain serves callers that send an unknown server name or none, such as load balancers.
-	listener.DefaultFilterChain = b.tlsFilterChain(b.HTTPS.Certificates[0], b.httpsFilters(allNames))
-	return listener
+	// The last site serves callers that send an unknown server name or none, such as load balancers.
+	l.Sites = append(l.Sites, envoyconfig.Site{Hosts: allNames, TLS: b.terminateTLS(b.HTTPS.Certificates[0])})
+	return b.Builder.Listener(l)
 }
 
-func (b *builder) tlsFilterChain(c Certificate, filters []*listenerv3.Filter) *listenerv3.FilterChain {
+// terminateTLS returns the transport socket that presents c or its alternative to callers.
+func (b *builder) terminateTLS(c Certificate) *corev3.TransportSocket {
 	common := &tlsv3.CommonTlsContext{
 		TlsParams: &tlsv3.TlsParameters{
 			TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2,
@@ -130,27 +139,19 @@ func (b *builder) tlsFilterChain(c Certificate, filters []*listenerv3.Filter) *l
 		},
 		AlpnProtocols: []string{"h2", "http/1.1"},
 	}
-	if c.Followed == "" {
-		common.TlsCertificates = []*tlsv3.TlsCertificate{
-			{CertificateChain: fileSource(c.Chain), PrivateKey: fileSource(c.Key)},
+	for _, c := range c.withAlternative() {
+		if c.Followed == "" {
+			common.TlsCertificates = append(common.TlsCertificates,
+				&tlsv3.TlsCertificate{CertificateChain: fileSource(c.Chain), PrivateKey: fileSource(c.Key)})
+		} else {
+			common.TlsCertificateSdsSecretConfigs = append(common.TlsCertificateSdsSecretConfigs,
+				&tlsv3.SdsSecretConfig{Name: certificateSecret, SdsConfig: watchedFileSource(c.Followed)})
 		}
 	}
-	Followed{Certificate: c.Followed}.watchSecrets(common)
-	return &listenerv3.FilterChain{
-		Filters:                       filters,
-		TransportSocketConnectTimeout: durationpb.New(handshakeTimeout),
-		TransportSocket: &corev3.TransportSocket{
-			Name: "envoy.transport_sockets.tls",
-			ConfigType: &corev3.TransportSocket_TypedConfig{
-				TypedConfig: b.Any(&tlsv3.DownstreamTlsContext{CommonTlsContext: common}),
-			},
+	return &corev3.TransportSocket{
+		Name: "envoy.transport_sockets.tls",
+		ConfigType: &corev3.TransportSocket_TypedConfig{
+			TypedConfig: b.Any(&tlsv3.DownstreamTlsContext{CommonTlsContext: common}),
 		},
 	}
-}
-
-// dualStackAddress is like socketAddress, but makes [::] accept IPv4 connections too, as other servers do.
-func dualStackAddress(addr netip.AddrPort) *corev3.Address {
-	address := socketAddress(addr)
-	address.GetSocketAddress().Ipv4Compat = addr.Addr() == netip.IPv6Unspecified()
-	return address
 }

@@ -38,6 +38,8 @@ node:
   metadata:
     rollcall:
       panic_threshold: 0
+      # The EDS servers leave out the routes that outside callers may not use.
+      public: true
 overload_manager:
   resource_monitors:
   - name: envoy.resource_monitors.global_downstream_max_connections
@@ -77,13 +79,13 @@ static_resources:
       socket_address:
         address: 0.0.0.0
         port_value: 443
-    # For callers that name no host, or one without a certificate.
+    # This chain serves callers that send no server name, or a name without a certificate.
     default_filter_chain:
       filters:
       - name: envoy.filters.network.http_connection_manager
         typed_config:
           '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
-          # --access-log: who asked for what, and who answered. Envoy's own format has neither the scheme nor the address of the connection.
+          # --access-log. Envoy's own format has neither the scheme nor the caller's address.
           access_log:
           - name: envoy.access_loggers.stdout
             typed_config:
@@ -93,10 +95,12 @@ static_resources:
                   inline_string: |
                     %START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% %REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL% %RESPONSE_CODE% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%
           common_http_protocol_options:
-            # For connections without a request. Load balancers keep theirs for up to 10 minutes, and lose a request if Envoy closes one first.
+            # Load balancers keep idle connections for up to 10 minutes, and lose a request if Envoy closes one first.
             idle_timeout: 900s
+            # Over HTTP/2, each cookie counts as a header. The total size stays limited to 60 KiB.
+            max_headers_count: 400
           http_filters:
-          # Hosts of the certificates alone, and IP addresses: the routes also lead to each service by its name, which anyone could send as Host.
+          # The routes also lead to each service by its name, so only the certificates' hosts and IP addresses are accepted.
           - name: envoy.filters.http.rbac
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.rbac.v3.RBAC
@@ -130,7 +134,7 @@ static_resources:
                                   prefix: 'shop.example.org:'
                     principals:
                     - any: true
-          # --hsts: a switch, since browsers cannot be told to forget it. A service's own header stays.
+          # --hsts. It is optional, because browsers cannot be told to forget it. A service's own header takes precedence.
           - name: envoy.filters.http.header_mutation
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
@@ -141,24 +145,105 @@ static_resources:
                     header:
                       key: strict-transport-security
                       value: max-age=31536000
-          # --grpc-web: browsers cannot speak gRPC itself.
+          # --grpc-web. Browsers cannot speak gRPC itself.
           - name: envoy.filters.http.grpc_web
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.grpc_web.v3.GrpcWeb
+          # Callers must not forge forwarding headers. Many frameworks treat underscores as hyphens.
+          - name: rollcall.forwarding_headers
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+              mutations:
+                request_mutations:
+                - remove: x_forwarded-for
+                - remove: x-forwarded_for
+                - remove: x_forwarded_for
+                - remove: x_forwarded-proto
+                - remove: x-forwarded_proto
+                - remove: x_forwarded_proto
+                - remove: x_forwarded-host
+                - remove: x-forwarded_host
+                - remove: x_forwarded_host
+                - remove: x_forwarded-port
+                - remove: x-forwarded_port
+                - remove: x_forwarded_port
+                - remove: x_forwarded-prefix
+                - remove: x-forwarded_prefix
+                - remove: x_forwarded_prefix
+                - remove: x_forwarded-protocol
+                - remove: x-forwarded_protocol
+                - remove: x_forwarded_protocol
+                - remove: x_forwarded-scheme
+                - remove: x-forwarded_scheme
+                - remove: x_forwarded_scheme
+                - remove: x_forwarded-server
+                - remove: x-forwarded_server
+                - remove: x_forwarded_server
+                - remove: x_forwarded-ssl
+                - remove: x-forwarded_ssl
+                - remove: x_forwarded_ssl
+                - remove: x_real-ip
+                - remove: x-real_ip
+                - remove: x_real_ip
+                - remove: forwarded
+                - remove: x-forwarded-host
+                - remove: x-forwarded-port
+                - remove: x-forwarded-prefix
+                - remove: x-forwarded-protocol
+                - remove: x-forwarded-scheme
+                - remove: x-forwarded-server
+                - remove: x-forwarded-ssl
+                - remove: x-real-ip
+                - append:
+                    append_action: ADD_IF_ABSENT
+                    header:
+                      key: x-forwarded-host
+                      value: '%REQ(:AUTHORITY)%'
+                - append:
+                    append_action: ADD_IF_ABSENT
+                    header:
+                      key: x-real-ip
+                      value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
           - name: envoy.filters.http.router
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
-          # With Envoy's own values one connection may fill 24 MiB of memory when a service is slow.
+          http_protocol_options:
+            # nginx uses HTTP/1.0 as a proxy.
+            accept_http_10: true
+            # Apache HttpClient offers an upgrade to TLS with ordinary requests.
+            ignore_http_11_upgrade:
+            - ignore_case: true
+              prefix: TLS/
           http2_protocol_options:
-            initial_connection_window_size: 1048576
-            initial_stream_window_size: 1048576
+            # These windows limit the memory for one connection, and leave room for other requests while 23 uploads stall.
+            initial_connection_window_size: 6291456
+            initial_stream_window_size: 131072
             max_concurrent_streams: 250
-          # At 421 a browser that has used the connection of another host opens a new one.
+          # Envoy's own 403 becomes 501 for an unsupported upgrade. For another host it becomes 421, which makes a browser reconnect.
           local_reply_config:
             mappers:
             - body:
                 inline_string: |
-                  this connection has no certificate for the host, or no such upgrade
+                  this proxy supports no upgrade other than WebSocket
+              filter:
+                and_filter:
+                  filters:
+                  - status_code_filter:
+                      comparison:
+                        value:
+                          default_value: 403
+                          runtime_key: rollcall.refused
+                  - header_filter:
+                      header:
+                        invert_match: true
+                        name: upgrade
+                        string_match:
+                          exact: websocket
+                          ignore_case: true
+              status_code: 501
+            - body:
+                inline_string: |
+                  this connection has no certificate for the host
               filter:
                 status_code_filter:
                   comparison:
@@ -166,28 +251,30 @@ static_resources:
                       default_value: 403
                       runtime_key: rollcall.refused
               status_code: 421
-          # /api/../admin is /admin for the routes, as it is for a service.
+          # /api/../admin is routed as /admin, because that is how a service would interpret it.
           normalize_path: true
-          # The routes pass websockets, and have no limit for a whole response: a stream ends after an hour without a byte.
+          # The routes have no limit for a whole response. A stream ends after an hour without data.
           rds:
             config_source:
               ads: {}
               initial_fetch_timeout: 15s
               resource_api_version: V3
             route_config_name: rollcall
-          # Against slow callers. Envoy's own limits for headers stay: 100 of them, with 60 KiB.
+          # This protects against slow callers.
           request_headers_timeout: 10s
-          # No "server: envoy": what a service says it is, or nothing, as without a proxy.
+          # The service's Server header stays as it is.
           server_header_transformation: PASS_THROUGH
           stat_prefix: http
-          # The caller's address is that of the connection. Services find it last in x-forwarded-for; what is before it, the caller claims.
+          strip_trailing_host_dot: true
+          upgrade_configs:
+          - upgrade_type: websocket
+          # The caller's address is that of the connection, whatever it claims in x-forwarded-for.
           use_remote_address: true
       transport_socket:
         name: envoy.transport_sockets.tls
         typed_config:
           '@type': type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext
           common_tls_context:
-            # HTTP/2 for callers that have it.
             alpn_protocols:
             - h2
             - http/1.1
@@ -200,9 +287,9 @@ static_resources:
             tls_params:
               tls_maximum_protocol_version: TLSv1_3
               tls_minimum_protocol_version: TLSv1_2
-      # Against slow callers: by default a handshake has no limit.
+      # By default, a handshake has no time limit.
       transport_socket_connect_timeout: 10s
-    # The same for each certificate, so that a new one ends no connection of the others.
+    # Each certificate has its own chain with the same settings, so that adding one closes no other connection.
     filter_chains:
     - filter_chain_match:
         server_names:
@@ -221,6 +308,7 @@ static_resources:
                     %START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% %REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL% %RESPONSE_CODE% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%
           common_http_protocol_options:
             idle_timeout: 900s
+            max_headers_count: 400
           http_filters:
           - name: envoy.filters.http.rbac
             typed_config:
@@ -268,18 +356,96 @@ static_resources:
           - name: envoy.filters.http.grpc_web
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.grpc_web.v3.GrpcWeb
+          - name: rollcall.forwarding_headers
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+              mutations:
+                request_mutations:
+                - remove: x_forwarded-for
+                - remove: x-forwarded_for
+                - remove: x_forwarded_for
+                - remove: x_forwarded-proto
+                - remove: x-forwarded_proto
+                - remove: x_forwarded_proto
+                - remove: x_forwarded-host
+                - remove: x-forwarded_host
+                - remove: x_forwarded_host
+                - remove: x_forwarded-port
+                - remove: x-forwarded_port
+                - remove: x_forwarded_port
+                - remove: x_forwarded-prefix
+                - remove: x-forwarded_prefix
+                - remove: x_forwarded_prefix
+                - remove: x_forwarded-protocol
+                - remove: x-forwarded_protocol
+                - remove: x_forwarded_protocol
+                - remove: x_forwarded-scheme
+                - remove: x-forwarded_scheme
+                - remove: x_forwarded_scheme
+                - remove: x_forwarded-server
+                - remove: x-forwarded_server
+                - remove: x_forwarded_server
+                - remove: x_forwarded-ssl
+                - remove: x-forwarded_ssl
+                - remove: x_forwarded_ssl
+                - remove: x_real-ip
+                - remove: x-real_ip
+                - remove: x_real_ip
+                - remove: forwarded
+                - remove: x-forwarded-host
+                - remove: x-forwarded-port
+                - remove: x-forwarded-prefix
+                - remove: x-forwarded-protocol
+                - remove: x-forwarded-scheme
+                - remove: x-forwarded-server
+                - remove: x-forwarded-ssl
+                - remove: x-real-ip
+                - append:
+                    append_action: ADD_IF_ABSENT
+                    header:
+                      key: x-forwarded-host
+                      value: '%REQ(:AUTHORITY)%'
+                - append:
+                    append_action: ADD_IF_ABSENT
+                    header:
+                      key: x-real-ip
+                      value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
           - name: envoy.filters.http.router
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+          http_protocol_options:
+            accept_http_10: true
+            ignore_http_11_upgrade:
+            - ignore_case: true
+              prefix: TLS/
           http2_protocol_options:
-            initial_connection_window_size: 1048576
-            initial_stream_window_size: 1048576
+            initial_connection_window_size: 6291456
+            initial_stream_window_size: 131072
             max_concurrent_streams: 250
           local_reply_config:
             mappers:
             - body:
                 inline_string: |
-                  this connection has no certificate for the host, or no such upgrade
+                  this proxy supports no upgrade other than WebSocket
+              filter:
+                and_filter:
+                  filters:
+                  - status_code_filter:
+                      comparison:
+                        value:
+                          default_value: 403
+                          runtime_key: rollcall.refused
+                  - header_filter:
+                      header:
+                        invert_match: true
+                        name: upgrade
+                        string_match:
+                          exact: websocket
+                          ignore_case: true
+              status_code: 501
+            - body:
+                inline_string: |
+                  this connection has no certificate for the host
               filter:
                 status_code_filter:
                   comparison:
@@ -297,6 +463,9 @@ static_resources:
           request_headers_timeout: 10s
           server_header_transformation: PASS_THROUGH
           stat_prefix: http
+          strip_trailing_host_dot: true
+          upgrade_configs:
+          - upgrade_type: websocket
           use_remote_address: true
       transport_socket:
         name: envoy.transport_sockets.tls
@@ -316,12 +485,30 @@ static_resources:
               tls_minimum_protocol_version: TLSv1_2
       transport_socket_connect_timeout: 10s
     listener_filters:
-    # --proxy-protocol: a switch, since each connection must then begin with it, and whoever connects can claim any address.
+    # --proxy-protocol. Every connection must then begin with the header, and anyone who can connect can claim any address.
     - name: envoy.filters.listener.proxy_protocol
       typed_config:
         '@type': type.googleapis.com/envoy.extensions.filters.listener.proxy_protocol.v3.ProxyProtocol
-    # Reads the name that a caller asks for. Envoy gives each 15 s for that.
+    # This reads the server name that a caller sends. Envoy allows 15 s for that.
     - name: envoy.filters.listener.tls_inspector
       typed_config:
         '@type': type.googleapis.com/envoy.extensions.filters.listener.tls_inspector.v3.TlsInspector
     name: https
+    # TCP keepalive closes a connection a minute after its caller has vanished.
+    socket_options:
+    - description: SO_KEEPALIVE
+      int_value: "1"
+      level: "1"
+      name: "9"
+    - description: TCP_KEEPIDLE
+      int_value: "30"
+      level: "6"
+      name: "4"
+    - description: TCP_KEEPINTVL
+      int_value: "10"
+      level: "6"
+      name: "5"
+    - description: TCP_KEEPCNT
+      int_value: "3"
+      level: "6"
+      name: "6"

@@ -1,22 +1,44 @@
 package envoy
 
 import (
-	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	"net/netip"
+
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	streamv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/stream/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// listener returns the plain HTTP listener of a bootstrap that lists its services.
-func (b *builder) listener() *listenerv3.Listener {
-	manager := b.ConnectionManager()
-	b.SelectByHeader(manager, b.Subsets)
-	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: b.routes()}
-	manager.AccessLog = b.accessLog()
-	return b.Builder.Listener("http", socketAddress(b.Options.Listener), manager)
+// listenerSettings returns the settings of the listener at addr, wherever that listener is built.
+func (b *builder) listenerSettings(addr netip.AddrPort) envoyconfig.ListenerSettings {
+	return envoyconfig.ListenerSettings{
+		DualStack:      addr.Addr() == netip.IPv6Unspecified(),
+		AccessLog:      b.AccessLog,
+		ProxyProtocol:  b.ProxyProtocol,
+		GRPCWeb:        b.GRPCWeb,
+		TrustedProxies: b.TrustedProxies,
+	}
+}
+
+// mainListener describes the listener that passes requests to the services.
+func (b *builder) mainListener(name string) envoyconfig.Listener {
+	l := envoyconfig.Listener{
+		Name:             name,
+		Address:          b.Options.Listener,
+		ListenerSettings: b.listenerSettings(b.Options.Listener),
+		Subsets:          b.Subsets,
+	}
+	if !b.Dynamic {
+		l.Routes = b.routes()
+	}
+	return l
+}
+
+// plainListener returns the plain HTTP listener of a bootstrap that lists its services.
+func (b *builder) plainListener() *listenerv3.Listener {
+	l := b.mainListener("http")
+	l.EnvoyLogFormat = true // Users' log parsers depend on it.
+	return b.Builder.Listener(l)
 }
 
 // routes returns a virtual host for each service, selected by the Host header. The first service gets every request
@@ -39,17 +61,7 @@ func (b *builder) routes() *routev3.RouteConfiguration {
 
 func (b *builder) routesTo(cluster string) []*routev3.Route {
 	if b.NoRetries {
-		return []*routev3.Route{envoyconfig.Route(cluster)}
+		return []*routev3.Route{envoyconfig.StreamingRoute(cluster)}
 	}
 	return b.Routes(cluster)
-}
-
-func (b *builder) accessLog() []*accesslogv3.AccessLog {
-	if !b.AccessLog {
-		return nil
-	}
-	return []*accesslogv3.AccessLog{{
-		Name:       "envoy.access_loggers.stdout",
-		ConfigType: &accesslogv3.AccessLog_TypedConfig{TypedConfig: b.Any(&streamv3.StdoutAccessLog{})},
-	}}
 }

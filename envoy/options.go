@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 // API is the transport by which Envoy gets endpoints from the EDS servers.
@@ -47,6 +49,10 @@ const (
 	DefaultRefreshDelay        = time.Second
 	DefaultConnectTimeout      = 500 * time.Millisecond
 	DefaultInitialFetchTimeout = 15 * time.Second
+
+	// DefaultEndpointConnectTimeout replaces DefaultConnectTimeout for endpoints. It lets Linux repeat a connection
+	// attempt that a busy application has dropped.
+	DefaultEndpointConnectTimeout = envoyconfig.DefaultConnectTimeout
 )
 
 // Options describe a bootstrap. API is required, and the other fields have defaults.
@@ -57,7 +63,7 @@ type Options struct {
 
 	// Dynamic makes Envoy also get its clusters, routes and listener from the EDS servers, which requires ADS or
 	// DeltaADS. Every service is then reachable under its name. Services and NoRetries must be unset. With HTTPS, the
-	// listener is defined locally instead. Without HTTPS, AccessLog must be unset too.
+	// listener is defined locally instead.
 	Dynamic bool
 
 	NodeID      string // Identifies this Envoy to the EDS servers. It should be unique.
@@ -84,8 +90,19 @@ type Options struct {
 	Listener netip.AddrPort // Address for requests. Port 0 picks a free port.
 	Admin    netip.AddrPort // Address of the admin interface. Port 0 picks a free port.
 
-	RefreshDelay   time.Duration // Interval between REST polls, from MinRefreshDelay to an hour. Envoy adds jitter.
-	ConnectTimeout time.Duration // Timeout for connecting to an endpoint or an EDS server, from 1 ms to a minute.
+	// ProxyProtocol makes Envoy take the caller's address from a load balancer's PROXY protocol header. Every
+	// connection must then start with that header, and anyone who can connect can claim any address.
+	ProxyProtocol bool
+	// TrustedProxies lists up to 64 networks whose forwarding headers, such as X-Forwarded-Proto, are passed on. Those
+	// of other callers are replaced or removed. If the list is empty, that applies only to an HTTPS listener.
+	TrustedProxies []netip.Prefix
+	GRPCWeb        bool // Whether to accept gRPC-Web requests from browsers.
+
+	RefreshDelay time.Duration // Interval between REST polls, from MinRefreshDelay to an hour. Envoy adds jitter.
+
+	// ConnectTimeout is the timeout for connecting to an EDS server or an endpoint, from 1 ms to a minute. With Dynamic,
+	// it does not apply to endpoints, because the EDS servers send their clusters.
+	ConnectTimeout time.Duration
 
 	// InitialFetchTimeout is how long Envoy waits for an EDS server before it opens its listener anyway, from 1 ms to
 	// an hour. The default is longer than the 10 s that a starting EDS server may take to respond, so that the listener
@@ -99,6 +116,7 @@ type Options struct {
 // MinRefreshDelay is the shortest RefreshDelay.
 const MinRefreshDelay = 10 * time.Millisecond
 
+// withDefaults fills in the defaults, except for ConnectTimeout, whose default depends on the cluster.
 func (o Options) withDefaults() Options {
 	if len(o.EDS) == 0 && o.API == REST {
 		o.EDS = []string{DefaultRESTServer}
@@ -119,9 +137,9 @@ func (o Options) withDefaults() Options {
 		setDefault(&https.Challenges, netip.MustParseAddrPort(DefaultChallenges))
 		https.Redirect, https.Challenges = unmap(https.Redirect), unmap(https.Challenges)
 		o.HTTPS = &https
+		o.ProxyProtocol, o.GRPCWeb = o.ProxyProtocol || https.ProxyProtocol, o.GRPCWeb || https.GRPCWeb
 	}
 	setDefault(&o.RefreshDelay, DefaultRefreshDelay)
-	setDefault(&o.ConnectTimeout, DefaultConnectTimeout)
 	setDefault(&o.InitialFetchTimeout, DefaultInitialFetchTimeout)
 	return o
 }

@@ -2,6 +2,8 @@ package envoy
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"strings"
@@ -9,20 +11,19 @@ import (
 )
 
 const (
-	readyTimeout      = time.Minute // Longer than DefaultInitialFetchTimeout.
-	readyPollInterval = 50 * time.Millisecond
+	readyTimeout        = time.Minute // Longer than DefaultInitialFetchTimeout.
+	readyPollInterval   = 50 * time.Millisecond
+	readyRequestTimeout = time.Second
+
+	maxAdminResponse = 1 << 20
 )
 
-// awaitReady calls ready with the admin interface's address once Envoy accepts requests, unless ctx is done first. It
-// reads the address from file, which Envoy writes once it is listening, because until then another Envoy might respond
-// at the configured address.
-func awaitReady(ctx context.Context, file string, ready func(admin string)) {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Second}
+// awaitReady calls ready with the admin interface's address once Envoy accepts requests, unless ctx is done first.
+func awaitReady(ctx context.Context, adminAddrFile string, ready func(admin string)) {
 	tick := time.NewTicker(readyPollInterval)
 	defer tick.Stop()
 	for {
-		b, err := os.ReadFile(file)
-		if admin := strings.TrimSpace(string(b)); err == nil && isReady(ctx, client, admin) {
+		if admin, ok := readAdminAddress(adminAddrFile); ok && isReady(ctx, admin) {
 			ready(admin)
 			return
 		}
@@ -34,15 +35,35 @@ func awaitReady(ctx context.Context, file string, ready func(admin string)) {
 	}
 }
 
-func isReady(ctx context.Context, client *http.Client, admin string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/ready", http.NoBody)
+// readAdminAddress returns the address of the admin interface from file, which Envoy writes once it is listening. Until
+// then, another Envoy might respond at the configured address.
+func readAdminAddress(file string) (address string, ok bool) {
+	content, err := os.ReadFile(file)
+	address = strings.TrimSpace(string(content))
+	return address, err == nil && address != ""
+}
+
+func isReady(ctx context.Context, admin string) bool {
+	ctx, cancel := context.WithTimeout(ctx, readyRequestTimeout)
+	defer cancel()
+	_, err := callAdmin(ctx, http.MethodGet, admin, "/ready")
+	return err == nil
+}
+
+// callAdmin sends a request to Envoy's admin interface and returns the body. Any status other than 200 is an error.
+func callAdmin(ctx context.Context, method, admin, path string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+admin+path, http.NoBody)
 	if err != nil {
-		return false
+		return "", err
 	}
-	resp, err := client.Do(req)
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
-		return false
+		return "", err
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	if resp.StatusCode != http.StatusOK {
+		return "", fmt.Errorf("%s %s: %s", method, path, resp.Status)
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAdminResponse))
+	return string(body), err
 }

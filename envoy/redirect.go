@@ -8,7 +8,6 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
@@ -29,17 +28,20 @@ const DefaultChallenges = "127.0.0.1:8402"
 func (b *builder) redirectListener() *listenerv3.Listener {
 	challenge := envoyconfig.Route(challengeCluster)
 	challenge.Match.PathSpecifier = &routev3.RouteMatch_Prefix{Prefix: challengePath}
-	manager := b.edgeConnectionManager()
-	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{
-		Name: "redirect",
-		VirtualHosts: []*routev3.VirtualHost{{Name: "all", Domains: []string{"*"}, Routes: []*routev3.Route{
-			challenge, redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
-		}}},
-	}}
-	// HTTPS.Redirect is the address on which to accept plain HTTP.
-	listener := b.Builder.Listener("http", dualStackAddress(b.HTTPS.Redirect), manager)
-	listener.ListenerFilters = b.proxyProtocolFilters()
-	return listener
+	settings := b.listenerSettings(b.HTTPS.Redirect)
+	settings.GRPCWeb = false // No request on this listener reaches a service.
+	return b.Builder.Listener(envoyconfig.Listener{
+		Name:             "http",
+		Address:          b.HTTPS.Redirect,
+		ListenerSettings: settings,
+		Public:           true,
+		Routes: &routev3.RouteConfiguration{
+			Name: "redirect",
+			VirtualHosts: []*routev3.VirtualHost{{Name: "all", Domains: []string{"*"}, Routes: []*routev3.Route{
+				challenge, redirectRouteWithPort(uint32(b.Options.Listener.Port())), redirectRoute(),
+			}}},
+		},
+	})
 }
 
 // redirectRoute redirects to HTTPS with status 308, which preserves the request's method and body.
@@ -58,7 +60,9 @@ func redirectRoute() *routev3.Route {
 func redirectRouteWithPort(httpsPort uint32) *routev3.Route {
 	route := redirectRoute()
 	route.GetRedirect().PortRedirect = httpsPort
-	route.Match.Headers = []*routev3.HeaderMatcher{authorityMatcher(regexMatcher(".*:[0-9]+"))}
+	route.Match.Headers = []*routev3.HeaderMatcher{
+		envoyconfig.HeaderMatcher(":authority", envoyconfig.RegexMatcher(".*:[0-9]+")),
+	}
 	return route
 }
 

@@ -43,14 +43,20 @@ type RunOptions struct {
 	Stderr      io.Writer     // Receives Envoy's own log. Nil discards it.
 	StopTimeout time.Duration // Time between SIGTERM and SIGKILL. The default is DefaultStopTimeout.
 
+	// DrainTimeout is how long requests in flight may take to finish before Envoy gets SIGTERM. Envoy refuses new
+	// connections in the meantime. There is no drain if it is zero, or if the bootstrap has no admin interface.
+	DrainTimeout time.Duration
+	// SkipDrain ends the drain early when it is closed. It may be nil.
+	SkipDrain <-chan struct{}
+
 	// Ready is called once, with the admin interface's address, if Envoy starts accepting requests within a minute. It
 	// may be nil.
 	Ready func(admin string)
 }
 
-// Run runs Envoy until it exits or ctx is done. When ctx is done, Envoy gets SIGTERM, and then SIGKILL after
-// StopTimeout. The error is nil if Envoy exited with code 0 or because of that SIGTERM. It wraps an *exec.ExitError if
-// Envoy failed or had to be killed. Several Envoys may run at the same time.
+// Run runs Envoy until it exits or ctx is done. When ctx is done, Envoy is drained for up to DrainTimeout. It then gets
+// SIGTERM, and SIGKILL after StopTimeout. The error is nil if Envoy exited with code 0 or because of that SIGTERM. It
+// wraps an *exec.ExitError if Envoy failed or had to be killed. Several Envoys may run at the same time.
 func Run(ctx context.Context, o RunOptions) (err error) {
 	setDefault(&o.LogLevel, DefaultLogLevel)
 	setDefault(&o.StopTimeout, DefaultStopTimeout)
@@ -82,6 +88,8 @@ func (o RunOptions) check() error {
 		return fmt.Errorf("log level is %q: want one of %s", o.LogLevel, strings.Join(LogLevels(), ", "))
 	case o.StopTimeout < 0:
 		return fmt.Errorf("stop timeout is %s: want more than 0", o.StopTimeout)
+	case o.DrainTimeout < 0:
+		return fmt.Errorf("drain timeout is %s: want 0 or more", o.DrainTimeout)
 	}
 	return nil
 }
@@ -104,8 +112,13 @@ func (o RunOptions) run(ctx context.Context, file, adminAddrFile string) error {
 		"--admin-address-path", adminAddrFile, "--log-level", o.LogLevel, "--disable-hot-restart")
 	cmd.Stdout, cmd.Stderr = o.Stdout, o.Stderr
 	cmd.SysProcAttr = sysProcAttr()
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = o.StopTimeout
+	cmd.Cancel = func() error {
+		if o.DrainTimeout > 0 {
+			o.drain(ctx, adminAddrFile)
+		}
+		return cmd.Process.Signal(syscall.SIGTERM)
+	}
+	cmd.WaitDelay = o.StopTimeout // This delay starts when Cancel returns.
 	err := subprocess.Run(cmd)
 	if cmd.ProcessState == nil {
 		return fmt.Errorf("start envoy: %w", err)

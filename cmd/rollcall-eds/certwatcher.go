@@ -103,8 +103,7 @@ func (w *certWatcher) writeFiles(o envoy.Options) error {
 		w.written[path] = string(content)
 	}
 	https := *o.HTTPS
-	https.Certificates = nil
-	for _, c := range defaultCertFirst(w.certificates.Certificates()) {
+	https.Certificates = envoyCertificates(w.certificates.Sites(), func(c certdir.Certificate) envoy.Certificate {
 		secretPath := w.secretPaths[c.File]
 		if secretPath == "" {
 			// Each certificate gets its own directory, because Envoy watches the whole directory.
@@ -113,8 +112,8 @@ func (w *certWatcher) writeFiles(o envoy.Options) error {
 		}
 		content, err := envoy.CertificateFile(secretPath, c.Chain, c.ResolvedKey)
 		put(secretPath, content, err)
-		https.Certificates = append(https.Certificates, envoy.Certificate{Names: c.Names, Followed: secretPath})
-	}
+		return envoy.Certificate{Followed: secretPath}
+	})
 	o.HTTPS = &https
 	content, err := envoy.Listeners(o)
 	put(w.listenersPath(), content, err)
@@ -271,21 +270,6 @@ func sortedProblems(byName map[string]string) (problems []client.CertificateProb
 		problems = append(problems, client.CertificateProblem{Name: name, Text: byName[name]})
 	}
 	return problems
-}
-
-// defaultCertFirst moves certificates for IP addresses to the front. Envoy presents the first certificate to callers
-// that send no server name (SNI).
-func defaultCertFirst(all []certdir.Certificate) []certdir.Certificate {
-	slices.SortStableFunc(all, func(a, b certdir.Certificate) int {
-		switch {
-		case a.CoversIP == b.CoversIP:
-			return 0
-		case a.CoversIP:
-			return -1
-		}
-		return 1
-	})
-	return all
 }
 
 // replaceFile writes a file atomically. Envoy only notices a change to a watched file when it is renamed into place.

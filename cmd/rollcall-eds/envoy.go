@@ -10,11 +10,9 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"os/signal"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -65,6 +63,7 @@ service is reachable by using its name as the Host header.`,
 				return err
 			}
 			flags.warnAboutSubsets(c.ErrOrStderr())
+			flags.warnAboutIgnoredFlags(c.Flags(), c.ErrOrStderr())
 			warnAboutPEM(flags.opts.TLS, c.ErrOrStderr())
 			_, err = c.OutOrStdout().Write(yaml)
 			return err
@@ -97,7 +96,10 @@ func newEnvoyRun() *cobra.Command {
 		Short:       "Run Envoy with a bootstrap",
 		Long: `Runs Envoy with the bootstrap that rollcall envoy bootstrap would write. It looks for the
 Envoy binary in this order: --envoy, $ENVOY, envoy on the PATH, and the cache that make
-envoy fills.`,
+envoy fills.
+
+On SIGTERM or SIGINT, Envoy refuses new connections and exits once the requests in flight
+have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 		Example: `  rollcall envoy run
   rollcall envoy run --dynamic
   rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir /etc/letsencrypt/live
@@ -115,8 +117,8 @@ envoy fills.`,
 		"EDS server APIs to report --tls-dir problems to, for rollcall status (default: those of the joined "+
 			"fleet or, without --eds, "+client.DefaultServer+")")
 	cli.CheckVar(c.Flags(), &r.check)
-	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.StopTimeout, envoy.DefaultStopTimeout,
-		"how long Envoy has to exit between SIGTERM and SIGKILL")
+	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.DrainTimeout, defaultEnvoyDrainTimeout,
+		"how long requests in flight may take to finish after SIGTERM or SIGINT")
 	cli.FileVar(c.Flags(), &r.opts.BootstrapFile, "bootstrap",
 		"use this bootstrap file instead of generating one from the flags", cli.NonSecret)
 	cli.ChoiceVar(c.Flags(), &r.opts.LogLevel, "log-level", envoy.DefaultLogLevel,
@@ -170,6 +172,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 // start runs Envoy, or only validates the bootstrap if --check is set.
 func (r *envoyRunCommand) start(c *cobra.Command, watcher *certWatcher) (err error) {
 	r.flags.warnAboutSubsets(c.ErrOrStderr())
+	r.flags.warnAboutIgnoredFlags(c.Flags(), c.ErrOrStderr())
 	opts := r.opts
 	if opts.Path, err = findEnvoy(r.envoyPath); err != nil {
 		return err
@@ -240,15 +243,6 @@ func runGeneratedBootstrap(
 	return nil
 }
 
-// runEnvoy calls envoy.Run while catching SIGINT and SIGTERM, so that a second signal cannot kill this process before
-// envoy.Run has removed its temporary files.
-func runEnvoy(ctx context.Context, opts envoy.RunOptions) error {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	defer signal.Stop(signals)
-	return envoy.Run(ctx, opts)
-}
-
 // checkAddressFree returns an error if another process is using the address given by flag. Call it only after Envoy has
 // failed to listen, because several Envoys may share a listener's address.
 func checkAddressFree(flag string, addr netip.AddrPort) error {
@@ -302,8 +296,9 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 	cli.ListenerVar(fs, &b.opts.Listener, "listen", envoy.DefaultListener, "address on which Envoy accepts requests")
 	cli.AddrPortVar(fs, &b.opts.Admin, "admin", envoy.DefaultAdmin, "address of Envoy's admin interface")
 	fs.DurationVar(&b.opts.RefreshDelay, "refresh-delay", envoy.DefaultRefreshDelay, "polling interval for --api rest")
-	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout",
-		envoy.DefaultConnectTimeout, "timeout for connecting to an endpoint or an EDS server")
+	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout", 0, fmt.Sprintf(
+		"timeout for connecting to an EDS server (default %s) and, without --dynamic, to an endpoint (default %s)",
+		envoy.DefaultConnectTimeout, envoy.DefaultEndpointConnectTimeout))
 	cli.FileVar(fs, &b.opts.TLS.CA, "tls-ca",
 		"PEM file with the CA certificates that verify the EDS servers; enables TLS", cli.Certificate)
 	cli.FileVar(fs, &b.opts.TLS.Cert, "tls-cert",
@@ -313,6 +308,11 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 		"name to expect in the EDS servers' certificates (default: the host in --eds)")
 	fs.BoolVar(&b.opts.NoRetries, "no-retries", false, "do not retry failed requests")
 	fs.BoolVar(&b.opts.AccessLog, "access-log", false, "log each request to standard output")
+	fs.BoolVar(&b.opts.ProxyProtocol, "proxy-protocol", false,
+		"expect a load balancer's PROXY protocol header on every connection")
+	cli.NetworksVar(fs, &b.opts.TrustedProxies, "trusted-proxies",
+		"networks of the load balancers whose X-Forwarded-* headers are trusted, such as 10.0.0.0/24")
+	fs.BoolVar(&b.opts.GRPCWeb, "grpc-web", false, "accept gRPC-Web requests from browsers")
 	b.https.add(fs)
 }
 
@@ -390,11 +390,31 @@ func (b *bootstrapFlags) warnAboutSubsets(out io.Writer) {
 	}
 }
 
+// warnAboutIgnoredFlags prints a warning for each flag that is set, but that the other flags make ineffective.
+func (b *bootstrapFlags) warnAboutIgnoredFlags(fs *pflag.FlagSet, out io.Writer) {
+	for _, f := range []struct {
+		name      string
+		isIgnored bool
+		reason    string
+	}{
+		{"connect-timeout", b.opts.Dynamic, fmt.Sprintf("has no effect on endpoints with --dynamic, only on EDS "+
+			"servers: they send the clusters, which have a timeout of %s", envoy.DefaultEndpointConnectTimeout)},
+		{"refresh-delay", b.opts.API != envoy.REST, "has no effect without --api rest"},
+		{"acme", !b.https.https.Redirect.IsValid(), "has no effect without --redirect"},
+		{"server", b.https.dir == "", "has no effect without --tls-dir: use --eds to choose the EDS servers"},
+		{"insecure", fs.Changed("bootstrap"), "has no effect with --bootstrap, whose admin address is not checked"},
+	} {
+		if f.isIgnored && fs.Changed(f.name) {
+			fmt.Fprintf(out, "rollcall: --%s %s\n", f.name, f.reason)
+		}
+	}
+}
+
 // applyDynamic rejects the flags that conflict with --dynamic and sets its defaults.
 func (b *bootstrapFlags) applyDynamic(fs *pflag.FlagSet) error {
 	serverControlled := []string{"service", "no-retries", "refresh-delay"}
 	if b.opts.HTTPS == nil { // Without HTTPS, the EDS servers also supply the listener.
-		serverControlled = append(serverControlled, "access-log", "subset-keys")
+		serverControlled = append(serverControlled, "subset-keys")
 	}
 	for _, name := range serverControlled {
 		if fs.Changed(name) {

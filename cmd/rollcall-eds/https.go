@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,9 +70,6 @@ func (h *httpsFlags) add(fs *pflag.FlagSet) {
 		"address on which to redirect HTTP to HTTPS, such as :80 (requires --tls-dir)")
 	fs.DurationVar(&h.https.HSTS, "hsts", 0, "how long browsers should use only HTTPS for a host, such as 365d "+
 		"(requires --tls-dir)")
-	fs.BoolVar(&h.https.ProxyProtocol, "proxy-protocol", false,
-		"expect a load balancer's PROXY protocol header on every connection (requires --tls-dir)")
-	fs.BoolVar(&h.https.GRPCWeb, "grpc-web", false, "accept gRPC-Web requests from browsers (requires --tls-dir)")
 	cli.AddrPortVar(fs, &h.https.Challenges, "acme", envoy.DefaultChallenges,
 		"address of certbot or lego, to which ACME challenges that arrive at --redirect are forwarded")
 }
@@ -84,14 +82,43 @@ func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 	}
 	found := certdir.New(string(h.dir), slog.New(slog.DiscardHandler))
 	found.Scan(time.Now())
-	for _, c := range defaultCertFirst(found.Certificates()) {
-		h.https.Certificates = append(h.https.Certificates, envoy.Certificate{Names: c.Names, Chain: c.File, Key: c.Key})
-	}
+	h.https.Certificates = envoyCertificates(found.Sites(), func(c certdir.Certificate) envoy.Certificate {
+		return envoy.Certificate{Chain: c.File, Key: c.Key}
+	})
 	o.HTTPS = &h.https
 	if err := found.Err(); err != nil {
 		return fmt.Errorf("--tls-dir: %w", err)
 	}
 	return nil
+}
+
+// envoyCertificates converts sites for package envoy. The function files says from where Envoy reads a certificate.
+// Sites for IP addresses come first, because Envoy presents the first certificate to callers that send no server name
+// (SNI).
+func envoyCertificates(sites []certdir.Site, files func(certdir.Certificate) envoy.Certificate) []envoy.Certificate {
+	var forIPs, others []envoy.Certificate
+	for _, site := range sites {
+		converted := files(site.Certificates[0])
+		if len(site.Certificates) > 1 {
+			converted.Alternative = new(files(site.Certificates[1]))
+		}
+		converted.Names = site.Names
+		coversIP := false
+		for _, c := range site.Certificates {
+			coversIP = coversIP || c.CoversIP
+			for _, name := range c.Names {
+				if !slices.Contains(site.Names, name) && !slices.Contains(converted.OtherNames, name) {
+					converted.OtherNames = append(converted.OtherNames, name)
+				}
+			}
+		}
+		if coversIP {
+			forIPs = append(forIPs, converted)
+		} else {
+			others = append(others, converted)
+		}
+	}
+	return append(forIPs, others...)
 }
 
 // apiAddresses returns the HTTP API addresses of an Envoy's EDS servers, or nil if they are unknown. flagServers is the

@@ -169,7 +169,7 @@ func TestSecurityCheckKnowsWhatIPOpensAndLocks(t *testing.T) {
 func TestBootstrapHasEnvoyFollowTheCertificatesOfTheMachine(t *testing.T) {
 	dir := machineOf(t, "envoy")
 	own, err := invoke(t, "envoy", "bootstrap", "--eds", "10.0.0.5:18000", "--tls-ca", "ca.pem", "--tls-cert", "c.pem", "--tls-key", "k.pem")
-	if err != nil || strings.Contains(own, "path:") || !strings.Contains(own, "filename: c.pem") {
+	if err != nil || strings.Contains(own, " path:") || !strings.Contains(own, "filename: c.pem") {
 		t.Errorf("with certificates of one's own: %v\n%s", err, own)
 	}
 	machine, err := invoke(t, "envoy", "bootstrap", "--dynamic")

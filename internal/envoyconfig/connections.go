@@ -37,6 +37,10 @@ const (
 	endpointConnectionWindow = math.MaxInt32
 )
 
+// endpointBufferLimit limits what Envoy buffers on an HTTP/1.1 connection to an endpoint. One HTTP/2 caller can have many
+// stalled requests, each with such a connection, and Envoy's default would let each of them hold 1 MiB.
+const endpointBufferLimit = 32 << 10
+
 // maxHeaders limits the number of headers in a request or a response. Envoy's default of 100 is too low, because each
 // cookie counts as a header over HTTP/2, as does each Set-Cookie. Their total size is still limited to 60 KiB.
 const maxHeaders = 400
@@ -58,6 +62,7 @@ func (b *Builder) ConfigureConnections(c *clusterv3.Cluster, isHTTP2 bool) {
 		}))
 		return
 	}
+	c.PerConnectionBufferLimitBytes = wrapperspb.UInt32(endpointBufferLimit)
 	common.IdleTimeout = durationpb.New(endpointIdleTimeout)
 	b.setProtocol(c, common, &httpv3.HttpProtocolOptions_ExplicitHttpConfig{
 		ProtocolConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_HttpProtocolOptions{

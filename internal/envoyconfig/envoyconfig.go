@@ -1,6 +1,6 @@
 // Package envoyconfig builds the Envoy configuration that bootstraps (package envoy) and EDS servers (package routing)
-// have in common: a service's cluster, the routes to it, and a listener's connection manager. The settings are chosen
-// so that no request is lost when endpoints leave.
+// have in common: a service's cluster, the routes to it, and the listeners. The settings are chosen so that ordinary
+// applications work behind Envoy, and so that no request is lost when endpoints leave.
 //
 // Only tests validate the messages against Envoy's rules. The generated validation code would make up a tenth of the
 // rollcall-eds binary, and validating a single message links in all of it.

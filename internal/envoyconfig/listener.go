@@ -1,66 +1,135 @@
 package envoyconfig
 
 import (
+	"net/netip"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	proxyprotocolv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/proxy_protocol/v3"
+	tlsinspectorv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/tls_inspector/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// headersTimeout limits how long a caller may take to send its request headers. Envoy's defaults cover the rest: 15 s
-// for a response, 5 minutes for an idle stream, and an hour for an idle connection.
-const headersTimeout = 10 * time.Second
+// Listener describes a listener for HTTP callers. Every such listener is built from it, whether it is part of a
+// bootstrap or is sent by an EDS server, so that applications behave the same behind all of them.
+type Listener struct {
+	Name    string
+	Address netip.AddrPort
+	ListenerSettings
 
-// RoutesName is the name of the only RouteConfiguration that EDS servers provide. ("EDS server" is the name of
-// rollcall's control plane, which also serves routes, clusters and listeners.) Users' own listeners may subscribe to
-// it.
-const RoutesName = "rollcall"
+	// Routes holds the listener's routes. If it is nil, Envoy fetches RoutesName from the EDS servers.
+	Routes *routev3.RouteConfiguration
+	// Subsets lists the sets of tags on which requests may select endpoints.
+	Subsets [][]string
 
-// routesTimeout is how long a listener waits for its routes before it opens without them.
-const routesTimeout = 15 * time.Second
+	// Public means that the callers are outsiders. They get lower limits, and their forwarding headers are not trusted.
+	Public bool
+	// Sites makes the listener terminate TLS. One of them should have no ServerNames.
+	Sites []Site
+	// HSTS is how long browsers should use only HTTPS for a host. Zero sends no header.
+	HSTS time.Duration
 
-// UseRDS makes a connection manager fetch its routes from rollcall's control plane over RDS.
-func UseRDS(m *hcmv3.HttpConnectionManager) {
-	m.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{
-		Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)},
+	// EnvoyLogFormat selects Envoy's default format for the access log, instead of rollcall's.
+	EnvoyLogFormat bool
+}
+
+// Site is the part of a TLS listener that presents one set of certificates. Each site has its own filter chains, so
+// adding or changing one does not close the connections of the others.
+type Site struct {
+	// ServerNames lists the names (SNI) that select the site. A site without any serves all remaining callers.
+	ServerNames []string
+	// Hosts lists the names for which the site accepts requests, in addition to IP addresses. It applies only to routes
+	// from the EDS servers.
+	Hosts []string
+	TLS   *corev3.TransportSocket
+}
+
+// handshakeTimeout limits the TLS handshake. Envoy has no limit by default.
+const handshakeTimeout = 10 * time.Second
+
+// Listener builds the listener that l describes.
+func (b *Builder) Listener(l Listener) *listenerv3.Listener {
+	ip := l.Address.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
+	listener := &listenerv3.Listener{
+		Name:          l.Name,
+		Address:       Socket(ip.String(), l.Address.Port()),
+		SocketOptions: callerKeepalive(),
+	}
+	listener.Address.GetSocketAddress().Ipv4Compat = l.DualStack && ip == netip.IPv6Unspecified()
+	if l.ProxyProtocol {
+		b.addListenerFilter(listener, "envoy.filters.listener.proxy_protocol", &proxyprotocolv3.ProxyProtocol{})
+	}
+	if len(l.Sites) == 0 {
+		b.addSite(listener, l, Site{})
+		return listener
+	}
+	b.addListenerFilter(listener, "envoy.filters.listener.tls_inspector", &tlsinspectorv3.TlsInspector{})
+	for _, site := range l.Sites {
+		b.addSite(listener, l, site)
+	}
+	return listener
+}
+
+// addSite adds a site's filter chain for ordinary callers and, if there are trusted proxies, a second chain for them.
+func (b *Builder) addSite(listener *listenerv3.Listener, l Listener, site Site) {
+	chain := b.filterChain(l, site, false /* fromTrustedProxy */)
+	switch {
+	case len(site.ServerNames) > 0:
+		chain.FilterChainMatch = &listenerv3.FilterChainMatch{ServerNames: site.ServerNames}
+		listener.FilterChains = append(listener.FilterChains, chain)
+	case site.TLS != nil:
+		listener.DefaultFilterChain = chain
+	default:
+		listener.FilterChains = append(listener.FilterChains, chain)
+	}
+	if len(l.TrustedProxies) > 0 {
+		trusted := b.filterChain(l, site, true /* fromTrustedProxy */)
+		// With the PROXY protocol, the source is the address in its header. That is the sender of the HTTP headers.
+		trusted.FilterChainMatch = &listenerv3.FilterChainMatch{
+			ServerNames:        site.ServerNames,
+			SourcePrefixRanges: cidrRanges(l.TrustedProxies),
+		}
+		listener.FilterChains = append(listener.FilterChains, trusted)
 	}
 }
 
-// Listener returns an HTTP listener with a single connection manager.
-func (b *Builder) Listener(
-	name string,
-	address *corev3.Address,
-	manager *hcmv3.HttpConnectionManager,
-) *listenerv3.Listener {
-	return &listenerv3.Listener{
-		Name:         name,
-		Address:      address,
-		FilterChains: []*listenerv3.FilterChain{{Filters: b.Filters(manager)}},
-	}
-}
-
-// Filters returns the network filters for a chain that passes connections to manager.
-func (b *Builder) Filters(manager *hcmv3.HttpConnectionManager) []*listenerv3.Filter {
-	return []*listenerv3.Filter{{
+func (b *Builder) filterChain(l Listener, site Site, fromTrustedProxy bool) *listenerv3.FilterChain {
+	chain := &listenerv3.FilterChain{Filters: []*listenerv3.Filter{{
 		Name:       "envoy.filters.network.http_connection_manager",
-		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: b.Any(manager)},
-	}}
+		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: b.Any(b.connectionManager(l, site, fromTrustedProxy))},
+	}}}
+	if site.TLS != nil {
+		chain.TransportSocket, chain.TransportSocketConnectTimeout = site.TLS, durationpb.New(handshakeTimeout)
+	}
+	return chain
 }
 
-// ConnectionManager returns an HTTP connection manager without routes. The caller must add them.
-func (b *Builder) ConnectionManager() *hcmv3.HttpConnectionManager {
-	return &hcmv3.HttpConnectionManager{
-		StatPrefix: "http",
-		HttpFilters: []*hcmv3.HttpFilter{{
-			Name:       "envoy.filters.http.router",
-			ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(&routerv3.Router{})},
-		}},
-		// Without this setting, Envoy would trust the client address in X-Forwarded-For.
-		UseRemoteAddress:      wrapperspb.Bool(true),
-		RequestHeadersTimeout: durationpb.New(headersTimeout),
+func (b *Builder) addListenerFilter(listener *listenerv3.Listener, name string, config proto.Message) {
+	listener.ListenerFilters = append(listener.ListenerFilters, &listenerv3.ListenerFilter{
+		Name:       name,
+		ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: b.Any(config)},
+	})
+}
+
+// callerKeepalive returns the socket options that close a connection a minute after its caller has vanished. Accepted
+// connections inherit them. Envoy 1.36 has no setting for this, so the options are given by their numbers on Linux.
+func callerKeepalive() []*corev3.SocketOption {
+	const solSocket, ipprotoTCP = 1, 6
+	option := func(description string, level, name, value int64) *corev3.SocketOption {
+		return &corev3.SocketOption{
+			Description: description,
+			Level:       level,
+			Name:        name,
+			Value:       &corev3.SocketOption_IntValue{IntValue: value},
+		}
+	}
+	return []*corev3.SocketOption{
+		option("SO_KEEPALIVE", solSocket, 9, 1),
+		option("TCP_KEEPIDLE", ipprotoTCP, 4, 30),
+		option("TCP_KEEPINTVL", ipprotoTCP, 5, 10),
+		option("TCP_KEEPCNT", ipprotoTCP, 6, 3),
 	}
 }

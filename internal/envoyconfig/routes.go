@@ -22,19 +22,28 @@ const (
 	retryMaxInterval         = 50 * time.Millisecond
 )
 
+// streamIdleTimeout ends a request that has transferred no data for this long.
+const streamIdleTimeout = time.Hour
+
 // Routes returns the two routes from a virtual host to a cluster. Safe methods have their own route, because their
 // retry policy differs from that of the other methods.
 func (b *Builder) Routes(cluster string) []*routev3.Route {
-	safe, all := Route(cluster), Route(cluster)
-	safe.Match.Headers = []*routev3.HeaderMatcher{{
-		Name: ":method",
-		HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: &matcherv3.StringMatcher{
-			MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: safeMethods}},
-		}},
-	}}
+	safe, all := StreamingRoute(cluster), StreamingRoute(cluster)
+	safe.Match.Headers = []*routev3.HeaderMatcher{HeaderMatcher(":method", RegexMatcher(safeMethods))}
 	safe.GetRoute().RetryPolicy = b.retryPolicy(retrySafeOn)
 	all.GetRoute().RetryPolicy = b.retryPolicy(retryOn)
 	return []*routev3.Route{safe, all}
+}
+
+// StreamingRoute is like Route, but lets a request last for as long as it transfers data. By default, Envoy allows 15 s
+// for the whole response, which would cut off slow responses and streams.
+func StreamingRoute(cluster string) *routev3.Route {
+	route := Route(cluster)
+	action := route.GetRoute()
+	action.Timeout, action.IdleTimeout = durationpb.New(0), durationpb.New(streamIdleTimeout)
+	// rollcall's listeners allow WebSockets anyway, but users' own listeners may take these routes too.
+	action.UpgradeConfigs = []*routev3.RouteAction_UpgradeConfig{{UpgradeType: websocket}}
+	return route
 }
 
 // Route returns a route that sends all requests to cluster, without retries.
@@ -62,5 +71,17 @@ func (b *Builder) retryPolicy(conditions string) *routev3.RetryPolicy {
 			BaseInterval: durationpb.New(retryBaseInterval),
 			MaxInterval:  durationpb.New(retryMaxInterval),
 		},
+	}
+}
+
+// HeaderMatcher matches a request whose named header satisfies m.
+func HeaderMatcher(name string, m *matcherv3.StringMatcher) *routev3.HeaderMatcher {
+	return &routev3.HeaderMatcher{Name: name, HeaderMatchSpecifier: &routev3.HeaderMatcher_StringMatch{StringMatch: m}}
+}
+
+// RegexMatcher matches a string that the regular expression matches as a whole.
+func RegexMatcher(regex string) *matcherv3.StringMatcher {
+	return &matcherv3.StringMatcher{
+		MatchPattern: &matcherv3.StringMatcher_SafeRegex{SafeRegex: &matcherv3.RegexMatcher{Regex: regex}},
 	}
 }

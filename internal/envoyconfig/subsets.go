@@ -88,9 +88,9 @@ func unions(sets [][]string, maxSets int) (all [][]string) {
 	return all
 }
 
-// SelectByHeader adds a filter that lets requests select endpoints with the headers that start with tagHeaderPrefix.
+// selectByHeader adds a filter that lets requests select endpoints with the headers that start with tagHeaderPrefix.
 // Tags that are not valid in a header name are skipped.
-func (b *Builder) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
+func (b *Builder) selectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string) {
 	config := &metadatav3.Config{}
 	tags := slices.Sorted(slices.Values(slices.Concat(sets...)))
 	for _, tag := range slices.Compact(tags) {
@@ -105,10 +105,7 @@ func (b *Builder) SelectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string
 	if len(config.GetRequestRules()) == 0 {
 		return
 	}
-	m.HttpFilters = slices.Insert(m.HttpFilters, 0, &hcmv3.HttpFilter{
-		Name:       "envoy.filters.http.header_to_metadata",
-		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)},
-	})
+	b.prependFilter(m, "envoy.filters.http.header_to_metadata", config)
 }
 
 // isInvalidInHeaderName reports whether r is not allowed in a header name (RFC 9110, section 5.6.2).

@@ -27,8 +27,12 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 		}
 		t.addRow(route.Host, route.Prefix, formatShares(route.Shares()),
 			source, fmt.Sprintf("%d/%d", route.Clients.Have, route.Clients.Of), age(now, route.Since), until)
-		if text := conflicts[route.String()]; len(text) > 0 {
-			t.setNote(strings.Join(text, "; "))
+		notes := conflicts[route.String()]
+		if route.NotOnHTTPS != "" {
+			notes = append(notes, "not served over HTTPS, because "+route.NotOnHTTPS)
+		}
+		if len(notes) > 0 {
+			t.setNote(strings.Join(notes, "; "))
 			t.setColour(yellow)
 		}
 		delete(conflicts, route.String())

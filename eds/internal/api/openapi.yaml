@@ -3347,6 +3347,9 @@ components:
           description: >-
             Where the route comes from. An operator set it, the service's members signed it, `--route-policy` allows it,
             a member claimed it, or the host is the name of the service.
+        not_on_https:
+          type: string
+          description: Why HTTPS listeners do not serve the route, and how to allow it. Absent if they serve it.
         since: { type: string, format: date-time }
         override: { $ref: "#/components/schemas/Override" }
         clients:

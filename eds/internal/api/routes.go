@@ -46,6 +46,8 @@ func viewRoute(r route.Rule, ackStatus ledger.AckStatus) client.Route {
 		Source:  string(r.Source),
 		Since:   r.Since,
 		Clients: client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total},
+
+		NotOnHTTPS: r.PublicRejection,
 	}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service

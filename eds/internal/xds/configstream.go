@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -117,6 +118,9 @@ func (s *stream) watchConfig(
 		s.client.AllClusters.Store(sel.all)
 	case routing.RoutesURL:
 		s.warnUnknownRoutes(sel.names)
+		if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {
+			s.config.setPublic()
+		}
 	}
 	storePrepared := s.config.prepare(sel, s.server.feed.latestTable())
 	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(config *configSubscription) {
@@ -144,8 +148,7 @@ func (s *stream) warnUnknownRoutes(names []string) {
 // requestedListeners returns the listeners that a node requests in its metadata, as rollcall: {listen: [IP:PORT]}.
 func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 	var addrs []netip.AddrPort
-	for _, v := range node.GetMetadata().GetFields()[metadataKey].GetStructValue().GetFields()["listen"].GetListValue().
-		GetValues() {
+	for _, v := range nodeSetting(node, envoyconfig.NodeListen).GetListValue().GetValues() {
 		addr, err := netip.ParseAddrPort(v.GetStringValue())
 		if err != nil || addr.Addr().Zone() != "" || len(addrs) == maxListeners {
 			s.server.logRefusal(
@@ -157,7 +160,12 @@ func (s *stream) requestedListeners(node *corev3.Node) routing.Set {
 			addrs = append(addrs, addr)
 		}
 	}
-	set, err := routing.Listeners(addrs, s.server.opts.Subsets)
+	settings, err := envoyconfig.ParseListenerSettings(nodeSetting(node, envoyconfig.NodeListener))
+	if err != nil {
+		s.server.logRefusal("client requested invalid listener settings, which are ignored; correct its node metadata",
+			"node", sanitize.Shorten(s.id, ledger.MaxNode), "err", sanitize.Shorten(err.Error(), ledger.MaxNode))
+	}
+	set, err := routing.Listeners(addrs, settings, s.server.opts.Subsets)
 	if err != nil {
 		s.server.logger.Error("listener left out: Envoy would reject it", "err", err)
 	}

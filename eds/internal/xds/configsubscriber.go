@@ -30,6 +30,7 @@ type configSubscriber struct {
 	mu              sync.Mutex  // Guards the fields below.
 	policy          Policy      // If nil, the client may read every service.
 	listeners       routing.Set // The listeners requested in the node's metadata.
+	isPublic        bool        // True if the node's metadata says that its callers are outsiders.
 	subscriptions   [len(configTypes)]configSubscription
 	fullTable       *routing.Table
 	visibleTable    *routing.Table // The part of fullTable that the client may read.
@@ -71,6 +72,16 @@ func (s *configSubscriber) setListeners(listeners routing.Set) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listeners = listeners
+}
+
+// setPublic limits the client to the routes that outside callers may use.
+func (s *configSubscriber) setPublic() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.isPublic {
+		s.isPublic, s.fullTable = true, nil
+		s.subscriptionFor(routing.RoutesURL).wantSource = nil
+	}
 }
 
 // prepare builds the resources that a stream requests by name, which is slow, without holding mu. It returns a function
@@ -124,6 +135,9 @@ func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSub
 	}
 	if s.fullTable != table {
 		s.fullTable, s.visibleTable = table, s.feed.filtered.get(table, s.accessCheck())
+		if s.isPublic {
+			s.visibleTable = s.visibleTable.Public()
+		}
 	}
 	switch sub.wantSource = table; {
 	case sub.typeURL == routing.RoutesURL && sub.includesRoutes():

@@ -72,7 +72,7 @@ func FuzzRoute(f *testing.F) {
 		}
 		for _, h := range read(t, table.Routes.Resources[0], new(routev3.RouteConfiguration)).GetVirtualHosts() {
 			domains = append(domains, h.GetDomains()...)
-			for _, r := range h.GetRoutes() {
+			for _, r := range forwardingRoutes(h) {
 				if to := r.GetRoute().GetCluster(); !slices.Contains(clusters, to) {
 					t.Errorf("a route leads to %q, and the clusters are %q", to, clusters)
 				}

@@ -14,19 +14,14 @@ import (
 )
 
 // Listeners returns listeners for the given addresses. They take their routes from RoutesName, and let requests select
-// endpoints on the tags in subsets. Their content depends on nothing else, because Envoy drains the connections of a
-// listener whenever it changes.
-func Listeners(addrs []netip.AddrPort, subsets [][]string) (Set, error) {
+// endpoints on the tags in subsets. Their content depends only on the arguments, because Envoy drains the connections
+// of a listener whenever it changes.
+func Listeners(addrs []netip.AddrPort, settings envoyconfig.ListenerSettings, subsets [][]string) (Set, error) {
 	var bld builder
 	list := make([]*Resource, 0, len(addrs))
 	for _, addr := range addrs {
-		ip := addr.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
-		manager := bld.ConnectionManager()
-		bld.SelectByHeader(manager, subsets)
-		envoyconfig.UseRDS(manager)
-		name := addr.String()
-		listener := bld.Listener(name, envoyconfig.Socket(ip.String(), addr.Port()), manager)
-		list = append(list, bld.listenerResource(name, listener))
+		l := envoyconfig.Listener{Name: addr.String(), Address: addr, ListenerSettings: settings, Subsets: subsets}
+		list = append(list, bld.listenerResource(l.Name, bld.Listener(l)))
 	}
 	return SetOf(list), bld.err()
 }
@@ -57,8 +52,7 @@ func APIListeners(targets []string, previousResult Set) Set {
 }
 
 func (bld *builder) apiListener(target, service string) *listenerv3.Listener {
-	manager := bld.ConnectionManager()
-	manager.UseRemoteAddress, manager.RequestHeadersTimeout = nil, nil
+	manager := bld.BareConnectionManager()
 	route := envoyconfig.Route(service)
 	route.Match = &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: ""}}
 	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{

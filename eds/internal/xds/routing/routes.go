@@ -7,19 +7,13 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
-	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
-
-// idleTimeout ends a request that has transferred no data for this long. It replaces Envoy's default timeout of 15 s
-// for the whole response, which would cut off streaming responses.
-const idleTimeout = time.Hour
 
 // virtualHost holds an encoded virtual host and the rules that it was built from.
 type virtualHost struct {
@@ -62,6 +56,9 @@ func (bld *builder) buildHost(name string, rules []route.Rule) *virtualHost {
 			bld.Err = errors.Join(bld.Err, fmt.Errorf("route %s: %w", r.Route, err))
 			continue
 		}
+		if r.Prefix != "/" {
+			virtual.Routes = append(virtual.Routes, prefixGuard(r.Prefix))
+		}
 		virtual.Routes = append(virtual.Routes, bld.routesOf(r)...)
 		for _, t := range r.To {
 			clusters = append(clusters, t.Service)
@@ -103,12 +100,10 @@ func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
 		}
 		action := envoyRoute.GetRoute()
 		setTargets(action, r.To)
-		action.Timeout, action.IdleTimeout = durationpb.New(0), durationpb.New(idleTimeout)
 		action.HashPolicy = []*routev3.RouteAction_HashPolicy{{PolicySpecifier: &routev3.RouteAction_HashPolicy_ConnectionProperties_{
 			// Only ring_hash and maglev use this.
 			ConnectionProperties: &routev3.RouteAction_HashPolicy_ConnectionProperties{SourceIp: true},
 		}}}
-		action.UpgradeConfigs = []*routev3.RouteAction_UpgradeConfig{{UpgradeType: "websocket"}}
 	}
 	return routes
 }

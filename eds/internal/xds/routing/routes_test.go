@@ -52,7 +52,7 @@ func TestRoutesCutNoStreamAndRepeatNoPost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes := read(t, table.Routes.Resources[0], new(routev3.RouteConfiguration)).GetVirtualHosts()[0].GetRoutes()
+	routes := forwardingRoutes(read(t, table.Routes.Resources[0], new(routev3.RouteConfiguration)).GetVirtualHosts()[0])
 	for _, r := range routes {
 		a := r.GetRoute()
 		if a.GetTimeout() == nil || a.GetTimeout().AsDuration() != 0 || a.GetIdleTimeout().AsDuration() != time.Hour {
@@ -113,4 +113,20 @@ func TestServiceThatOnlyARouteNamesHasACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, "clusters", names(table.Clusters), "known", "planned")
+}
+
+func TestOutsideCallersGetThePublicRoutesOfWhatTheirEnvoyMayRead(t *testing.T) {
+	snap := routed(rule("a.example", "a"), rule("b.example", "b"), rule("c.example", "c"))
+	table, err := new(Table).Next(snap)
+	if err != nil || table.Public() != table {
+		t.Fatalf("there is a second table without a reason, error %v", err)
+	}
+	snap.Routes = &route.Table{Rules: snap.Routes.Rules, Public: &route.Table{Rules: snap.Routes.Rules[1:]}}
+	if table, err = table.Next(snap); err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "routes", hosts(t, table), "a.example -> a", "b.example -> b", "c.example -> c")
+	equal(t, "public routes", hosts(t, table.Public()), "b.example -> b", "c.example -> c")
+	filtered := table.Filter(func(service string) bool { return service != "c" })
+	equal(t, "readable public routes", hosts(t, filtered.Public()), "b.example -> b")
 }

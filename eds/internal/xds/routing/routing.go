@@ -7,6 +7,7 @@
 package routing
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -45,6 +46,7 @@ type Table struct {
 	routes       *route.Table   // Routes of the same Snapshot.
 	services     []*service     // Sorted by name.
 	hosts        []*virtualHost // Sorted by name.
+	public       *Table         // The table for outside callers. Nil if they get the same routes.
 }
 
 // New returns a table without services.
@@ -80,7 +82,23 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	next.fetchTimeout = fetchTimeout(len(all), t.fetchTimeout)
 	bld := builder{options: t.options, fetchTimeout: next.fetchTimeout}
 	next.services, next.hosts = bld.buildServices(t.services, all), bld.buildHosts(t.hosts, rules)
-	return fillResourceSets(next), bld.err()
+	fillResourceSets(next)
+	if snap.Routes != nil && snap.Routes.Public != nil {
+		next.public = next.withRules(snap.Routes.Public.Rules)
+	}
+	return next, bld.err()
+}
+
+// Public returns the table for an Envoy whose callers are outsiders. It has the same clusters, but may have other
+// routes.
+func (t *Table) Public() *Table { return cmp.Or(t.public, t) }
+
+// withRules returns a table with the clusters of t and the given routes. It shares the virtual hosts that are the same.
+func (t *Table) withRules(rules []route.Rule) *Table {
+	other := &Table{options: t.options, fetchTimeout: t.fetchTimeout, services: t.services}
+	// Any errors were already reported when t was built.
+	other.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
+	return fillResourceSets(other)
 }
 
 // withRouteTargets returns listed, which is sorted by name, plus the services that appear only as the target of a
@@ -120,6 +138,9 @@ func (t *Table) Filter(mayRead func(service string) bool) *Table {
 	}
 	// Any errors were already reported when t was built.
 	filtered.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
+	if t.public != nil {
+		filtered.public = t.public.Filter(mayRead)
+	}
 	return fillResourceSets(filtered)
 }
 

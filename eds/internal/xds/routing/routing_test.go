@@ -17,6 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 func snapshot(names ...string) *registry.Snapshot {
@@ -62,7 +63,7 @@ func read[M interface {
 func hosts(t *testing.T, table *Table) (list []string) {
 	t.Helper()
 	for _, h := range read(t, table.Routes.Resources[0], new(routev3.RouteConfiguration)).GetVirtualHosts() {
-		for _, r := range h.GetRoutes() {
+		for _, r := range forwardingRoutes(h) {
 			var to strings.Builder
 			to.WriteString(r.GetRoute().GetCluster())
 			for _, c := range r.GetRoute().GetWeightedClusters().GetClusters() {
@@ -72,6 +73,11 @@ func hosts(t *testing.T, table *Table) (list []string) {
 		}
 	}
 	return slices.Compact(list)
+}
+
+// forwardingRoutes returns the routes of a virtual host that lead to a service, which the guards of prefixes do not.
+func forwardingRoutes(h *routev3.VirtualHost) []*routev3.Route {
+	return slices.DeleteFunc(slices.Clone(h.GetRoutes()), func(r *routev3.Route) bool { return r.GetDirectResponse() != nil })
 }
 
 func names(s Set) (list []string) {
@@ -171,7 +177,7 @@ func TestSinceHasWhatAClientLacks(t *testing.T) {
 }
 
 func TestListenersTakeTheirRoutesFromDiscovery(t *testing.T) {
-	set, err := Listeners([]netip.AddrPort{netip.MustParseAddrPort("[::]:80"), netip.MustParseAddrPort("127.0.0.1:10000"), netip.MustParseAddrPort("[::ffff:127.0.0.1]:10001")}, nil)
+	set, err := Listeners([]netip.AddrPort{netip.MustParseAddrPort("[::]:80"), netip.MustParseAddrPort("127.0.0.1:10000"), netip.MustParseAddrPort("[::ffff:127.0.0.1]:10001")}, envoyconfig.ListenerSettings{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

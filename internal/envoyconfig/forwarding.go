@@ -1,0 +1,98 @@
+package envoyconfig
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	headersv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/header_mutation/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+// The forwarding headers, in which a proxy tells an application about the original request.
+const (
+	// Envoy maintains these headers itself. It appends the caller's address to the first, and overwrites the second.
+	envoyForwardingHeaders = "x-forwarded-for x-forwarded-proto"
+	// Envoy passes these headers on unless it is told otherwise.
+	otherForwardingHeaders = "forwarded x-forwarded-host x-forwarded-port x-forwarded-prefix x-forwarded-protocol " +
+		"x-forwarded-scheme x-forwarded-server x-forwarded-ssl x-real-ip"
+)
+
+// handleForwardingHeaders decides which of a caller's forwarding headers reach the service. A listener that is not
+// public also carries calls between services, so it passes them on unless it has a list of trusted proxies.
+func (b *Builder) handleForwardingHeaders(manager *hcmv3.HttpConnectionManager, l Listener, fromTrustedProxy bool) {
+	// Without this setting, Envoy would take any caller's address from X-Forwarded-For.
+	manager.UseRemoteAddress = wrapperspb.Bool(true)
+	if !l.Public && len(l.TrustedProxies) == 0 {
+		return
+	}
+	// CGI, WSGI and PHP do not tell underscores from hyphens. A proxy never writes those spellings, but it may pass them
+	// on from its own callers, so they are removed even if the proxy is trusted.
+	var remove []string
+	for name := range strings.FieldsSeq(envoyForwardingHeaders + " " + otherForwardingHeaders) {
+		remove = append(remove, spellings(name)[1:]...)
+	}
+	if fromTrustedProxy {
+		// Envoy then keeps X-Forwarded-Proto, and takes the caller's address from the end of X-Forwarded-For.
+		manager.XffNumTrustedHops = 1
+	} else {
+		remove = append(remove, strings.Fields(otherForwardingHeaders)...)
+	}
+	var mutations []*mutationv3.HeaderMutation
+	for _, name := range remove {
+		mutations = append(mutations, &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: name}})
+	}
+	// X-Forwarded-Port is not set, because Envoy's own port is often not the one that the caller connected to.
+	mutations = append(mutations,
+		setHeader("x-forwarded-host", "%REQ(:AUTHORITY)%", corev3.HeaderValueOption_ADD_IF_ABSENT),
+		setHeader("x-real-ip", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", corev3.HeaderValueOption_ADD_IF_ABSENT))
+	b.prependFilter(manager, "rollcall.forwarding_headers",
+		&headersv3.HeaderMutation{Mutations: &headersv3.Mutations{RequestMutations: mutations}})
+}
+
+// spellings returns name, followed by every variant that has underscores in place of some hyphens. Envoy 1.36 cannot
+// remove headers by pattern.
+func spellings(name string) (all []string) {
+	word, rest, hasHyphen := strings.Cut(name, "-")
+	if !hasHyphen {
+		return []string{name}
+	}
+	for _, tail := range spellings(rest) {
+		all = append(all, word+"-"+tail, word+"_"+tail)
+	}
+	return all
+}
+
+func setHeader(name, value string, action corev3.HeaderValueOption_HeaderAppendAction) *mutationv3.HeaderMutation {
+	return &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Append{Append: &corev3.HeaderValueOption{
+		Header:       &corev3.HeaderValue{Key: name, Value: value},
+		AppendAction: action,
+	}}}
+}
+
+// cidrRanges converts networks for a filter chain match. Envoy rejects a network that is listed twice. It also uses /0
+// for the chain that has no networks, so /0 is given as its two halves.
+func cidrRanges(networks []netip.Prefix) (ranges []*corev3.CidrRange) {
+	var distinct []netip.Prefix
+	for _, network := range networks {
+		switch {
+		case network.Bits() > 0:
+			distinct = append(distinct, network.Masked())
+		case network.Addr().Is4():
+			distinct = append(distinct, netip.MustParsePrefix("0.0.0.0/1"), netip.MustParsePrefix("128.0.0.0/1"))
+		default:
+			distinct = append(distinct, netip.MustParsePrefix("::/1"), netip.MustParsePrefix("8000::/1"))
+		}
+	}
+	slices.SortFunc(distinct, netip.Prefix.Compare)
+	for _, network := range slices.Compact(distinct) {
+		ranges = append(ranges, &corev3.CidrRange{
+			AddressPrefix: network.Addr().String(),
+			PrefixLen:     wrapperspb.UInt32(uint32(network.Bits())), // #nosec G115 -- from 1 to 128
+		})
+	}
+	return ranges
+}

@@ -1,0 +1,162 @@
+package envoyconfig
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	streamv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/stream/v3"
+	grpcwebv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/grpc_web/v3"
+	headersv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/header_mutation/v3"
+	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+// RoutesName is the name of the only RouteConfiguration that EDS servers provide. ("EDS server" is the name of
+// rollcall's control plane, which also serves routes, clusters and listeners.) Users' own listeners may subscribe to
+// it.
+const RoutesName = "rollcall"
+
+const (
+	// routesTimeout is how long a listener waits for its routes before it opens without them.
+	routesTimeout = 15 * time.Second
+	// headersTimeout limits how long a caller may take to send its request headers.
+	headersTimeout = 10 * time.Second
+)
+
+// Limits for outside callers. Other callers keep Envoy's defaults, which are an hour and 1,024 streams.
+const (
+	// publicIdleTimeout closes connections that have no requests. Load balancers in front of Envoy keep idle
+	// connections for up to 10 minutes, and can lose a request if Envoy closes one first.
+	publicIdleTimeout = 15 * time.Minute
+	publicMaxStreams  = 250 // The same as in Go's HTTP/2 server.
+)
+
+// HTTP/2 flow-control windows for callers. A stream's window is also the largest request body that Envoy can retry.
+const (
+	// streamWindow equals Envoy's buffer for an HTTP/1.1 connection.
+	streamWindow = 1 << 20
+	// publicStreamWindow is smaller, because the windows determine how much one outside connection can make Envoy buffer.
+	publicStreamWindow = 128 << 10
+	// streamsPerConnectionWindow lets 23 uploads stall without delaying other requests on their connection. Envoy
+	// replenishes the connection's window only once half of it has been consumed, so they may fill only the other half.
+	streamsPerConnectionWindow = 48
+)
+
+// accessLogFormat records the caller, the request and the endpoint that handled it. Envoy's default format has neither
+// the scheme nor the caller's TCP address.
+const accessLogFormat = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% %REQ(:METHOD)% " +
+	"%REQ(:SCHEME)%://%REQ(:AUTHORITY)%%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% " +
+	"%PROTOCOL% %RESPONSE_CODE% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%\n"
+
+// BareConnectionManager returns an HTTP connection manager that has only the router, which is all that a proxyless gRPC
+// client needs. The caller must add the routes.
+func (b *Builder) BareConnectionManager() *hcmv3.HttpConnectionManager {
+	manager := &hcmv3.HttpConnectionManager{StatPrefix: "http"}
+	b.prependFilter(manager, "envoy.filters.http.router", &routerv3.Router{})
+	return manager
+}
+
+// connectionManager returns the HTTP settings for one filter chain of a listener.
+func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool) *hcmv3.HttpConnectionManager {
+	manager := b.BareConnectionManager()
+	setLimits(manager, l.Public)
+	acceptOrdinaryCallers(manager)
+	// Route /api/../admin as /admin, because that is how a service would interpret it.
+	manager.NormalizePath = wrapperspb.Bool(true)
+	if l.Public { // Leave the service's Server header unchanged, as if there were no proxy.
+		manager.ServerHeaderTransformation = hcmv3.HttpConnectionManager_PASS_THROUGH
+	}
+	if l.AccessLog {
+		manager.AccessLog = b.accessLog(l.EnvoyLogFormat)
+	}
+
+	// Each of these steps puts its filter in front, so requests pass the filters in the opposite order.
+	b.handleForwardingHeaders(manager, l, fromTrustedProxy)
+	b.selectByHeader(manager, l.Subsets)
+	if l.GRPCWeb {
+		b.prependFilter(manager, "envoy.filters.http.grpc_web", &grpcwebv3.GrpcWeb{})
+	}
+	if l.HSTS > 0 {
+		b.addHSTS(manager, l.HSTS)
+	}
+	if l.Routes != nil {
+		manager.RouteSpecifier = &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: l.Routes}
+		return manager
+	}
+	manager.RouteSpecifier = &hcmv3.HttpConnectionManager_Rds{
+		Rds: &hcmv3.Rds{RouteConfigName: RoutesName, ConfigSource: ADS(routesTimeout)},
+	}
+	if site.TLS != nil {
+		b.restrictHosts(manager, site.Hosts)
+	}
+	return manager
+}
+
+func setLimits(manager *hcmv3.HttpConnectionManager, isPublic bool) {
+	common, http2 := &corev3.HttpProtocolOptions{MaxHeadersCount: wrapperspb.UInt32(maxHeaders)}, &corev3.Http2ProtocolOptions{}
+	window := uint32(streamWindow)
+	if isPublic {
+		window = publicStreamWindow
+		common.IdleTimeout = durationpb.New(publicIdleTimeout)
+		http2.MaxConcurrentStreams = wrapperspb.UInt32(publicMaxStreams)
+	}
+	http2.InitialStreamWindowSize = wrapperspb.UInt32(window)
+	http2.InitialConnectionWindowSize = wrapperspb.UInt32(streamsPerConnectionWindow * window)
+	manager.CommonHttpProtocolOptions, manager.Http2ProtocolOptions = common, http2
+	manager.RequestHeadersTimeout = durationpb.New(headersTimeout)
+}
+
+// acceptOrdinaryCallers turns off the defaults with which Envoy refuses widely used HTTP clients.
+func acceptOrdinaryCallers(manager *hcmv3.HttpConnectionManager) {
+	manager.HttpProtocolOptions = &corev3.Http1ProtocolOptions{
+		AcceptHttp_10: true, // nginx uses HTTP/1.0 as a proxy, and so does ab.
+		// Apache HttpClient offers to switch to TLS (RFC 2817), and continues without it if the offer is ignored.
+		IgnoreHttp_11Upgrade: []*matcherv3.StringMatcher{
+			{IgnoreCase: true, MatchPattern: &matcherv3.StringMatcher_Prefix{Prefix: "TLS/"}},
+		},
+	}
+	manager.StripTrailingHostDot = true
+	manager.UpgradeConfigs = []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: websocket}}
+	manager.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{unsupportedUpgradeReply()}}
+}
+
+func (b *Builder) accessLog(envoyFormat bool) []*accesslogv3.AccessLog {
+	config := &streamv3.StdoutAccessLog{}
+	if !envoyFormat {
+		config.AccessLogFormat = &streamv3.StdoutAccessLog_LogFormat{LogFormat: &corev3.SubstitutionFormatString{
+			Format: &corev3.SubstitutionFormatString_TextFormatSource{TextFormatSource: inlineString(accessLogFormat)},
+		}}
+	}
+	return []*accesslogv3.AccessLog{{
+		Name:       "envoy.access_loggers.stdout",
+		ConfigType: &accesslogv3.AccessLog_TypedConfig{TypedConfig: b.Any(config)},
+	}}
+}
+
+func (b *Builder) addHSTS(manager *hcmv3.HttpConnectionManager, maxAge time.Duration) {
+	// A service may set a stricter policy of its own.
+	header := setHeader("strict-transport-security", fmt.Sprintf("max-age=%d", maxAge/time.Second),
+		corev3.HeaderValueOption_ADD_IF_ABSENT)
+	b.prependFilter(manager, "envoy.filters.http.header_mutation", &headersv3.HeaderMutation{
+		Mutations: &headersv3.Mutations{ResponseMutations: []*mutationv3.HeaderMutation{header}},
+	})
+}
+
+func (b *Builder) prependFilter(manager *hcmv3.HttpConnectionManager, name string, config proto.Message) {
+	manager.HttpFilters = slices.Insert(manager.HttpFilters, 0, &hcmv3.HttpFilter{
+		Name:       name,
+		ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: b.Any(config)},
+	})
+}
+
+func inlineString(text string) *corev3.DataSource {
+	return &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: text}}
+}

@@ -1,0 +1,108 @@
+package envoyconfig
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"google.golang.org/protobuf/types/known/structpb"
+)
+
+// The keys in a node's metadata, below "rollcall", that describe its listeners.
+const (
+	// NodeListen lists the addresses for which the EDS servers send listeners.
+	NodeListen = "listen"
+	// NodeListener holds the ListenerSettings of those listeners.
+	NodeListener = "listener"
+	// NodePublic is true if the Envoy's callers are outsiders. It then receives only the routes that are meant for them.
+	// This is not a second RouteConfiguration, because an EDS server that does not know the name would send no routes.
+	NodePublic = "public"
+)
+
+// MaxTrustedProxies limits ListenerSettings.TrustedProxies, so that the list fits into a node's metadata.
+const MaxTrustedProxies = 64
+
+// ListenerSettings holds what users can choose for any kind of listener. An Envoy that gets its listener from the EDS
+// servers sends them in its node's metadata. The zero value is what an Envoy gets if it sends nothing.
+type ListenerSettings struct {
+	DualStack     bool // Accept IPv4 connections too, if the address is [::].
+	AccessLog     bool // Log each request to standard output.
+	ProxyProtocol bool // Take the caller's address from a PROXY protocol header.
+	GRPCWeb       bool // Translate gRPC-Web requests to gRPC.
+
+	// TrustedProxies lists the networks whose forwarding headers are trusted. If it is set, no other caller's are.
+	TrustedProxies []netip.Prefix
+}
+
+const trustedProxiesKey = "trusted_proxies"
+
+// switches returns the boolean settings by their keys in the metadata.
+func (s *ListenerSettings) switches() map[string]*bool {
+	return map[string]*bool{
+		"dual_stack":     &s.DualStack,
+		"access_log":     &s.AccessLog,
+		"proxy_protocol": &s.ProxyProtocol,
+		"grpc_web":       &s.GRPCWeb,
+	}
+}
+
+// Metadata returns the value for NodeListener. It omits the settings that are not set.
+func (s ListenerSettings) Metadata() map[string]any {
+	fields := make(map[string]any)
+	for key, isOn := range s.switches() {
+		if *isOn {
+			fields[key] = true
+		}
+	}
+	var networks []any
+	for _, network := range s.TrustedProxies {
+		networks = append(networks, network.String())
+	}
+	if len(networks) > 0 {
+		fields[trustedProxiesKey] = networks
+	}
+	return fields
+}
+
+// ParseListenerSettings reads the value of NodeListener, which may be nil. It returns the valid settings even if the
+// error reports others.
+func ParseListenerSettings(metadata *structpb.Value) (s ListenerSettings, err error) {
+	if metadata != nil && metadata.GetStructValue() == nil {
+		return s, errors.New("want a map of settings")
+	}
+	fields, switches := metadata.GetStructValue().GetFields(), s.switches()
+	for _, key := range slices.Sorted(maps.Keys(fields)) {
+		var invalid error
+		switch isOn, isBool := fields[key].AsInterface().(bool); {
+		case key == trustedProxiesKey:
+			s.TrustedProxies, invalid = parseNetworks(fields[key].GetListValue())
+		case switches[key] == nil:
+			invalid = errors.New("this EDS server does not know the setting")
+		case !isBool:
+			invalid = errors.New("want true or false")
+		default:
+			*switches[key] = isOn
+		}
+		if invalid != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", key, invalid))
+		}
+	}
+	return s, err
+}
+
+func parseNetworks(list *structpb.ListValue) (networks []netip.Prefix, err error) {
+	if list == nil {
+		return nil, errors.New("want a list of networks")
+	}
+	for _, value := range list.GetValues() {
+		network, invalid := netip.ParsePrefix(value.GetStringValue())
+		if invalid != nil || len(networks) == MaxTrustedProxies {
+			err = fmt.Errorf("want at most %d networks, such as 10.0.0.0/8", MaxTrustedProxies)
+			continue
+		}
+		networks = append(networks, network)
+	}
+	return networks, err
+}
