@@ -43,6 +43,7 @@ type relay struct {
 	browserFilter         *regapi.BrowserFilter
 	writeSlots, readSlots *semaphore.Weighted
 	target                atomic.Pointer[relayTarget]
+	holdTimeout           time.Duration // How long a Consul registration waits for an EDS server.
 }
 
 // relayTarget handles relayed requests. It is either a proxy to an EDS server or a handler that explains why none is
@@ -50,6 +51,7 @@ type relay struct {
 type relayTarget struct {
 	http.Handler
 	transport *http.Transport // Nil if no EDS server is connected.
+	host      string          // The address of the EDS server.
 	replaced  chan struct{}   // Closed when another target replaces this one.
 }
 
@@ -60,6 +62,7 @@ func newRelay(ctx context.Context, logger *slog.Logger) *relay {
 		browserFilter: regapi.NewBrowserFilter(netip.Addr{}, nil),
 		writeSlots:    semaphore.NewWeighted(maxConcurrentWrites),
 		readSlots:     semaphore.NewWeighted(maxConcurrentReads),
+		holdTimeout:   defaultHoldTimeout,
 	}
 	r.setDisconnected(errNoServer)
 	return r
@@ -85,6 +88,7 @@ func (r *relay) setDisconnected(why error) {
 func (r *relay) setConnected(host string, transport *http.Transport) {
 	r.setTarget(&relayTarget{
 		transport: transport,
+		host:      host,
 		Handler: &httputil.ReverseProxy{
 			Transport:     transport,
 			FlushInterval: -1,
@@ -108,6 +112,10 @@ func (r *relay) setConnected(host string, transport *http.Transport) {
 				return nil
 			},
 			ErrorHandler: func(w http.ResponseWriter, req *http.Request, err error) {
+				if attempt, isHeld := req.Context().Value(heldAttemptKey{}).(*heldAttempt); isHeld {
+					attempt.failed = true
+					return
+				}
 				writeError(w, req, http.StatusServiceUnavailable,
 					"the EDS server that this machine's agent is connected to does not answer: %v", err)
 			},
@@ -136,6 +144,10 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	defer slots.Release(1)
+	if isConsulRegistration(req) {
+		r.forwardHeld(w, req)
+		return
+	}
 	ctx, cancel := context.WithCancel(req.Context())
 	defer cancel()
 	// Reads may be long polls, and a registration with hold=true stays open for as long as its application runs. End
@@ -143,13 +155,17 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if isRead || req.URL.Query().Get("hold") == "true" {
 		defer context.AfterFunc(r.ctx, cancel)()
 	}
-	target := r.awaitTarget(ctx)
+	r.forward(w, req.WithContext(ctx), r.awaitTarget(ctx))
+}
+
+// forward passes a request to target.
+func (r *relay) forward(w http.ResponseWriter, req *http.Request, target *relayTarget) {
 	defer func() {
 		if target.transport != nil && target != r.target.Load() {
 			target.transport.CloseIdleConnections() // This may have been the last request to the old server.
 		}
 	}()
-	target.ServeHTTP(deadlineWriter{w}, req.WithContext(ctx))
+	target.ServeHTTP(deadlineWriter{w}, req)
 }
 
 // awaitTarget returns the current target. If no EDS server is connected, it first waits up to failoverTimeout, because

@@ -65,6 +65,7 @@ func newRelayFixture(t *testing.T, ports Ports, h http.HandlerFunc) *relayFixtur
 	ctx, cancel := context.WithCancel(context.Background())
 	logger := slog.New(slog.DiscardHandler)
 	r.relay = newRelay(ctx, logger)
+	r.relay.holdTimeout = failoverTimeout // These tests run in real time.
 	ports.HTTP = netip.MustParseAddrPort("127.0.0.1:0")
 	open, err := ports.open()
 	if err != nil {
