@@ -40,10 +40,23 @@ func TestClientsOfConsulInNodeRegister(t *testing.T) {
 	registersAtConsul(t, noRetries, "env", "NODE_PATH="+filepath.Join(dir, "node_modules"), "node", mustFunc(filepath.Abs("testdata/consul/register.js"))(t))
 }
 
-// Spring Cloud Consul deregisters a program once that takes no connections, so that Envoy has to try another one.
+// This is Spring Cloud Consul 4.3, with a TTL check.
 func TestClientsOfConsulInSpringRegister(t *testing.T) {
 	t.Parallel()
-	dir, source := t.TempDir(), mustFunc(filepath.Abs("testdata/consul/spring"))(t)
+	springRegistersAtConsul(t, "testdata/consul/spring")
+}
+
+// This is Spring Cloud Consul 5.0, with its default HTTP check.
+func TestClientsOfConsulInSpring5Register(t *testing.T) {
+	t.Parallel()
+	springRegistersAtConsul(t, "testdata/consul/spring5")
+}
+
+// springRegistersAtConsul builds and runs the application in a directory. Spring Cloud Consul deregisters an application
+// only after it has stopped accepting connections, so Envoy has to retry.
+func springRegistersAtConsul(t *testing.T, project string) {
+	t.Helper()
+	dir, source := t.TempDir(), mustFunc(filepath.Abs(project))(t)
 	jars := filepath.Join(dir, "jars")
 	for _, args := range [][]string{
 		{"mvn", "--quiet", "--batch-mode", "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DoutputDirectory=" + jars},

@@ -175,7 +175,7 @@ func (p *parts) optionalComponents() (components []component) {
 			run:        p.catalog.Run,
 			onSnapshot: p.catalog.Update,
 			onShutdown: p.catalog.Close,
-		}, component{name: "consul's agent", run: p.consulAgent.Run})
+		}, component{name: "consul's agent", run: p.consulAgent.Run, onSnapshot: p.consulAgent.Update})
 	}
 	if p.tracer != nil {
 		components = append(components, component{name: "traces", run: p.tracer.Run, onSnapshot: p.tracer.Update})

@@ -2,6 +2,7 @@ package eds
 
 import (
 	"context"
+	"net"
 	"net/netip"
 
 	"github.com/google/uuid"
@@ -21,6 +22,7 @@ import (
 type registrationParts struct {
 	apps                *lifecycle.Tracker
 	registrationService *registration.Service
+	incidents           *registration.Incidents
 	consulAgent         *consulapi.Agent // Nil unless Consul's API is enabled.
 	catalog             *consul.Server   // Nil unless Consul's API is enabled.
 	agents              *agentserver.Server
@@ -49,6 +51,7 @@ func newRegistration(
 		HeldSlots: connlimit.New(base.opts.Access.Held, base.opts.Access.Connections/2),
 	})
 	service := &registration.Service{Store: stores.registrations, Tracker: apps, Probe: evidence.reach.checkOnce}
+	incidents := registration.NewIncidents(base.opts.Logger)
 	var consulAgent *consulapi.Agent
 	var catalog *consul.Server
 	if base.opts.Consul {
@@ -58,6 +61,11 @@ func newRegistration(
 			Store:               stores.registrations,
 			Tracker:             apps,
 			RegistrationService: service,
+			Incidents:           incidents,
+			Dial:                base.fdBudget.Dial,
+			LookupHost:          net.DefaultResolver.LookupNetIP,
+			Evidence:            evidence.prober.Evidence,
+			WasPaused:           evidence.prober.PausedSince,
 			DenyReason:          evidence.admission.RefusalReason,
 			Allow:               base.opts.Trust.AllowAddresses,
 			LocalAddr:           cluster.pool.Self().Gossip.Addr(),
@@ -68,6 +76,7 @@ func newRegistration(
 			Datacenter:  base.opts.Fleet,
 			Name:        base.self.ID.String(),
 			Address:     base.resources.http.Addr().String(),
+			Peers:       cluster.otherServers.APIs,
 			Version:     base.opts.Version,
 			Agent:       consulAgent,
 			Drains:      acks.consulDrains,
@@ -94,6 +103,7 @@ func newRegistration(
 	return &registrationParts{
 		apps:                apps,
 		registrationService: service,
+		incidents:           incidents,
 		consulAgent:         consulAgent,
 		catalog:             catalog,
 		agents:              agents,

@@ -86,6 +86,9 @@ func Run(ctx context.Context, o Options) error {
 	for _, p := range ports {
 		parts.Go(func() { p.serve(ctx, httpRelay) })
 	}
+	if o.Ports.Consul || o.Ports.ConsulHTTP.IsValid() {
+		parts.Go(httpRelay.runLoopbackChecks)
+	}
 	parts.Go(func() { streamer.run(ctx) })
 	parts.Go(func() { table.run(ctx) })
 	if control != nil {

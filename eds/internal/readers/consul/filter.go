@@ -11,6 +11,7 @@ import (
 // The states of a check.
 const (
 	passing  = "passing"
+	warning  = "warning"
 	critical = "critical"
 )
 
@@ -30,46 +31,52 @@ func visibleEndpoints(s registry.Service) []*registry.Endpoint {
 	})
 }
 
-// selectEndpoints returns the visible endpoints that match a query.
-func selectEndpoints(s registry.Service, q query) []*registry.Endpoint {
-	return slices.DeleteFunc(filterByTags(visibleEndpoints(s), q.tags), func(e *registry.Endpoint) bool {
-		return q.passing && !e.Served
+// selectInstances returns the instances that match a query.
+func selectInstances(all []instance, q query) []instance {
+	return slices.DeleteFunc(filterByTags(all, q.tags), func(in instance) bool {
+		return q.passing && in.status() != passing
 	})
 }
 
-// filterByTags returns the endpoints that have all the tags. It prefers exact matches, and otherwise ignores case, as
-// Consul does.
-func filterByTags(list []*registry.Endpoint, tags []string) []*registry.Endpoint {
+// filterByTags returns a new slice with the instances that have all the tags. A tag matches either a tag that the
+// application registered, ignoring case as Consul does, or one of the endpoint's rollcall tags. For rollcall tags, case
+// is ignored only if no endpoint matches exactly.
+func filterByTags(all []instance, tags []string) []instance {
 	if len(tags) == 0 {
-		return list
+		return slices.Clone(all)
 	}
-	if exact := withAllTags(list, tags, func(a, b string) bool { return a == b }); len(exact) > 0 {
-		return exact
+	same := func(a, b string) bool { return a == b }
+	if !slices.ContainsFunc(all, func(in instance) bool { return hasAllTags(in.Endpoint, nil, tags, same) }) {
+		same = strings.EqualFold
 	}
-	return withAllTags(list, tags, strings.EqualFold)
-}
-
-func withAllTags(list []*registry.Endpoint, tags []string, same func(a, b string) bool) (found []*registry.Endpoint) {
-	for _, e := range list {
-		endpointTags := formatTags(e)
-		lacks := func(tag string) bool {
-			return !slices.ContainsFunc(endpointTags, func(has string) bool { return same(has, tag) })
-		}
-		if !slices.ContainsFunc(tags, lacks) {
-			found = append(found, e)
+	var found []instance
+	for _, in := range all {
+		if hasAllTags(in.Endpoint, in.definition, tags, same) {
+			found = append(found, in)
 		}
 	}
 	return found
+}
+
+// hasAllTags reports whether each of the tags is in the endpoint or in its definition, which may be nil.
+func hasAllTags(e *registry.Endpoint, definition *Definition, tags []string, same func(a, b string) bool) bool {
+	endpointTags := formatTags(e)
+	for _, tag := range tags {
+		isRegistered := definition != nil && slices.ContainsFunc(definition.Tags, func(has string) bool {
+			return strings.EqualFold(strings.TrimSuffix(has, "="), tag) // parseQuery has removed the same suffix.
+		})
+		if !isRegistered && !slices.ContainsFunc(endpointTags, func(has string) bool { return same(has, tag) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // formatTags returns an endpoint's tags as sorted key=value strings. A tag without a value becomes a plain Consul tag.
 func formatTags(e *registry.Endpoint) []string {
 	tags := make([]string, 0, len(e.Tags)+1)
 	for key, value := range e.Tags {
-		if value != "" {
-			key += "=" + value
-		}
-		tags = append(tags, key)
+		tags = append(tags, formatTag(key, value))
 	}
 	if _, hasTag := e.Tags["canary"]; e.Canary && !hasTag {
 		tags = append(tags, "canary=true")
@@ -78,20 +85,20 @@ func formatTags(e *registry.Endpoint) []string {
 	return tags
 }
 
-// serviceTags returns the sorted union of the tags of a service's endpoints.
-func serviceTags(s registry.Service) []string {
+func formatTag(key, value string) string {
+	if value == "" {
+		return key
+	}
+	return key + "=" + value
+}
+
+// serviceTags returns the sorted union of the tags of a service's instances.
+func serviceTags(instances []instance) []string {
 	found := make(map[string]bool)
-	for _, e := range visibleEndpoints(s) {
-		for _, tag := range formatTags(e) {
+	for _, in := range instances {
+		for _, tag := range in.tags() {
 			found[tag] = true
 		}
 	}
 	return append([]string{}, slices.Sorted(maps.Keys(found))...)
-}
-
-func statusOf(e *registry.Endpoint) string {
-	if e.Served {
-		return passing
-	}
-	return critical
 }

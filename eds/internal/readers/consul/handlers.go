@@ -2,12 +2,12 @@ package consul
 
 import (
 	"cmp"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
 	"strconv"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -32,13 +32,19 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /v1/agent/self", s.handleSelf)
 	mux.HandleFunc("GET /v1/status/leader", s.handleLeader)
 	mux.HandleFunc("GET /v1/catalog/services", s.listHandler(listKey{kind: namesList}, s.renderServiceNames))
-	for _, state := range []string{"any", passing, "warning", critical} {
-		mux.HandleFunc("GET /v1/health/state/"+state, s.listHandler(listKey{kind: checksList}, s.renderChecks(state)))
+	for _, state := range []string{"any", passing, warning, critical} {
+		mux.HandleFunc("GET /v1/health/state/"+state, s.listHandler(listKey{kind: checksList}, s.renderState(state)))
 	}
+	mux.HandleFunc("GET /v1/health/checks/{service...}", s.serviceHandler(s.renderServiceChecks))
+	mux.HandleFunc("GET /v1/health/node/{node...}", s.handleNodeChecks)
+	mux.HandleFunc("GET /v1/catalog/nodes", s.listHandler(listKey{kind: checksList}, s.renderNodes))
+	mux.HandleFunc("GET /v1/catalog/datacenters", s.handleDatacenters)
+	mux.HandleFunc("GET /v1/status/peers", s.handlePeers)
 	mux.HandleFunc("GET /v1/catalog/service/{service...}", s.serviceHandler(s.renderCatalog))
 	mux.HandleFunc("GET /v1/health/service/{service...}", s.serviceHandler(s.renderHealth))
 	mux.HandleFunc("GET /v1/kv/{key...}", s.handleKV)
 	mux.Handle("/v1/agent/", s.opts.Agent)
+	mux.HandleFunc("/v1/", Unsupported)
 	for path, what := range map[string]string{
 		"/v1/kv/": "writing keys", "/v1/session/": "sessions",
 		"/v1/connect/": "intentions and certificates", "/v1/event/": "events",
@@ -51,8 +57,22 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// renderFunc builds the JSON response to a query from a Snapshot.
-type renderFunc func(snap *registry.Snapshot, q query, e listVersion) []byte
+// Unsupported responds to a request for a route of Consul's API that rollcall does not implement. The status is not 404,
+// because clients take that to mean that the object does not exist.
+func Unsupported(w http.ResponseWriter, r *http.Request) {
+	http.Error(w, fmt.Sprintf("not supported: %.20s %.200q is not among the routes of Consul's API that rollcall "+
+		"implements", r.Method, r.URL.Path), http.StatusBadRequest)
+}
+
+// handleNodeChecks lists the checks of the endpoints at one IP address.
+func (s *Server) handleNodeChecks(w http.ResponseWriter, r *http.Request) {
+	name := r.PathValue("node")
+	if name == "" {
+		http.Error(w, "Missing node name", http.StatusBadRequest)
+		return
+	}
+	s.listHandler(listKey{kind: checksList}, s.renderNodeChecks(name))(w, r)
+}
 
 // serviceHandler is like listHandler, for the service in the request's path.
 func (s *Server) serviceHandler(render renderFunc) http.HandlerFunc {
@@ -72,10 +92,10 @@ func (s *Server) listHandler(key listKey, render renderFunc) http.HandlerFunc {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		snap, version, apiErr := s.awaitVersion(w, r, key, q)
+		version, apiErr := s.awaitVersion(w, r, key, q)
 		var answer *payload
 		if apiErr == nil {
-			answer, apiErr = s.buildResponse(r, q, version, func() []byte { return render(snap, q, version) })
+			answer, apiErr = s.buildResponse(r, q, version, func() []byte { return render(q, version) })
 		}
 		if apiErr != nil {
 			http.Error(w, apiErr.text, apiErr.status)
@@ -113,8 +133,8 @@ func (s *Server) handleKV(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNotFound)
 }
 
-// buildResponse returns the response to a query. Responses without a tag filter are shared between readers. There are
-// too many combinations of tags to share, so those responses are built for each reader. That is expensive for a large
+// buildResponse returns the response to a query. Responses without a filter by tag or node are shared between readers.
+// There are too many such filters to share, so those responses are built for each reader. That is expensive for a large
 // service, so a fair semaphore keeps the readers at one IP address from starving the others.
 func (s *Server) buildResponse(
 	r *http.Request,
@@ -123,7 +143,7 @@ func (s *Server) buildResponse(
 	render func() []byte,
 ) (*payload, *apiError) {
 	acceptsGzip := middleware.AcceptsGzip(r.Header)
-	if len(q.tags) == 0 {
+	if len(q.tags) == 0 && r.PathValue("node") == "" {
 		return version.responses.get(r.Pattern+strconv.FormatBool(q.passing), acceptsGzip, render), nil
 	}
 	party := fleet.PartyOf(r.RemoteAddr)
@@ -142,16 +162,16 @@ func (s *Server) awaitVersion(
 	r *http.Request,
 	key listKey,
 	q query,
-) (*registry.Snapshot, listVersion, *apiError) {
+) (listVersion, *apiError) {
 	snap, version := s.versions.lookup(key)
 	switch err := fleet.CheckService(key.service); {
 	// The path is for one service, but its name is empty.
 	case key == listKey{}:
-		return nil, version, errNoService
+		return version, errNoService
 	case key.kind == 0 && err != nil:
-		return nil, version, &apiError{http.StatusBadRequest, err.Error()}
+		return version, &apiError{http.StatusBadRequest, err.Error()}
 	case !snap.Settled, !s.opts.Snapshot().Ready(): // An empty list would cause an outage.
-		return nil, version, errNoLeader
+		return version, errNoLeader
 	}
 	reader := s.readers.recordQuery(r, cmp.Or(version.service, key.service), q)
 	if q.blocksDrains {
@@ -164,55 +184,12 @@ func (s *Server) awaitVersion(
 		reader.addBlocking(-1)
 		if apiErr != nil {
 			reader.stopAcking()
-			return nil, version, apiErr
+			return version, apiErr
 		}
-		snap, version = s.versions.lookup(key)
+		_, version = s.versions.lookup(key)
 	}
 	reader.recordSent(version.index)
-	return snap, version, nil
-}
-
-// renderServiceNames lists all services with the tags of their endpoints. A service without endpoints is listed for as
-// long as the registry knows it, so that readers keep its name.
-func (s *Server) renderServiceNames(snap *registry.Snapshot, _ query, _ listVersion) []byte {
-	names := make(map[string][]string, len(snap.Services))
-	for _, svc := range snap.Services {
-		names[svc.Name] = serviceTags(svc)
-	}
-	return marshal(names, len(names))
-}
-
-func (s *Server) newConverter(index uint64) converter {
-	return converter{datacenter: s.opts.Datacenter, indexes: indexes{index, index}, serviceID: s.opts.Agent.ServiceID}
-}
-
-func (s *Server) renderHealth(snap *registry.Snapshot, q query, version listVersion) []byte {
-	svc, _ := snap.Find(version.service)
-	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(version.index).toHealthEntry)
-	return marshal(list, len(list))
-}
-
-// renderCatalog lists only the endpoints that are in service, because this format has no checks by which readers could
-// filter out the others.
-func (s *Server) renderCatalog(snap *registry.Snapshot, q query, version listVersion) []byte {
-	svc, _ := snap.Find(version.service)
-	q.passing = true
-	list := convertAll(svc.Name, selectEndpoints(svc, q), s.newConverter(version.index).toCatalogEntry)
-	return marshal(list, len(list))
-}
-
-// renderChecks returns a renderFunc that lists the checks of all endpoints in the given state, which may be "any".
-func (s *Server) renderChecks(state string) renderFunc {
-	return func(snap *registry.Snapshot, _ query, version listVersion) []byte {
-		list := []check{}
-		for _, svc := range snap.Services {
-			matching := slices.DeleteFunc(visibleEndpoints(svc), func(e *registry.Endpoint) bool {
-				return state != "any" && state != statusOf(e)
-			})
-			list = append(list, convertAll(svc.Name, matching, s.newConverter(version.index).toCheck)...)
-		}
-		return marshal(list, len(list))
-	}
+	return version, nil
 }
 
 // handleSelf tells clients the datacenter and address of what they take for their Consul agent.
@@ -240,4 +217,17 @@ func (s *Server) handleLeader(w http.ResponseWriter, _ *http.Request) {
 		address = s.opts.Address
 	}
 	encode(marshal(address, 1), false).write(w)
+}
+
+// handlePeers lists the EDS servers, which stand in for Consul's Raft peers.
+func (s *Server) handlePeers(w http.ResponseWriter, _ *http.Request) {
+	peers := []string{s.opts.Address}
+	if s.opts.Peers != nil {
+		peers = slices.Concat(peers, s.opts.Peers())
+	}
+	encode(marshal(peers, 1), false).write(w)
+}
+
+func (s *Server) handleDatacenters(w http.ResponseWriter, _ *http.Request) {
+	encode(marshal([]string{s.opts.Datacenter}, 1), false).write(w)
 }

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
@@ -18,7 +17,7 @@ import (
 // noAgent is an Agent with no registrations.
 type noAgent struct{ http.Handler }
 
-func (noAgent) ServiceID(probe.Key) string { return "" }
+func (noAgent) Describe(*registry.Endpoint) *Definition { return nil }
 
 // fixture is a Server whose Snapshots the test publishes.
 type fixture struct {

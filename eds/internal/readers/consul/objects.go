@@ -2,13 +2,8 @@ package consul
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 
-	"github.com/google/uuid"
-
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -20,7 +15,7 @@ type (
 		ModifyIndex uint64 `json:"ModifyIndex"`
 	}
 
-	// healthEntry is an element of /v1/health/service: an endpoint with its node and its check.
+	// healthEntry is an element of /v1/health/service: an endpoint with its node and its checks.
 	healthEntry struct {
 		Node    node    `json:"Node"`
 		Service service `json:"Service"`
@@ -37,14 +32,15 @@ type (
 	}
 
 	service struct {
-		ID       string            `json:"ID"`
-		Service  string            `json:"Service"`
-		Tags     []string          `json:"Tags"`
-		Meta     map[string]string `json:"Meta"`
-		Address  string            `json:"Address"`
-		Port     uint16            `json:"Port"`
-		Weights  weights           `json:"Weights"`
-		Locality *locality         `json:"Locality,omitempty"`
+		ID              string                   `json:"ID"`
+		Service         string                   `json:"Service"`
+		Tags            []string                 `json:"Tags"`
+		Meta            map[string]string        `json:"Meta"`
+		Address         string                   `json:"Address"`
+		TaggedAddresses map[string]TaggedAddress `json:"TaggedAddresses,omitempty"`
+		Port            uint16                   `json:"Port"`
+		Weights         weights                  `json:"Weights"`
+		Locality        *locality                `json:"Locality,omitempty"`
 		indexes
 	}
 
@@ -65,25 +61,26 @@ type (
 
 	// catalogEntry is an element of /v1/catalog/service.
 	catalogEntry struct {
-		ID              string            `json:"ID"`
-		Node            string            `json:"Node"`
-		Address         string            `json:"Address"`
-		Datacenter      string            `json:"Datacenter"`
-		NodeMeta        map[string]string `json:"NodeMeta"`
-		ServiceID       string            `json:"ServiceID"`
-		ServiceName     string            `json:"ServiceName"`
-		ServiceTags     []string          `json:"ServiceTags"`
-		ServiceMeta     map[string]string `json:"ServiceMeta"`
-		ServiceAddress  string            `json:"ServiceAddress"`
-		ServicePort     uint16            `json:"ServicePort"`
-		ServiceWeights  weights           `json:"ServiceWeights"`
-		ServiceLocality *locality         `json:"ServiceLocality,omitempty"`
+		ID                     string                   `json:"ID"`
+		Node                   string                   `json:"Node"`
+		Address                string                   `json:"Address"`
+		Datacenter             string                   `json:"Datacenter"`
+		NodeMeta               map[string]string        `json:"NodeMeta"`
+		ServiceID              string                   `json:"ServiceID"`
+		ServiceName            string                   `json:"ServiceName"`
+		ServiceTags            []string                 `json:"ServiceTags"`
+		ServiceMeta            map[string]string        `json:"ServiceMeta"`
+		ServiceAddress         string                   `json:"ServiceAddress"`
+		ServiceTaggedAddresses map[string]TaggedAddress `json:"ServiceTaggedAddresses,omitempty"`
+		ServicePort            uint16                   `json:"ServicePort"`
+		ServiceWeights         weights                  `json:"ServiceWeights"`
+		ServiceLocality        *locality                `json:"ServiceLocality,omitempty"`
 		indexes
 	}
 
 	weights struct {
-		Passing uint32 `json:"Passing"`
-		Warning uint32 `json:"Warning"`
+		Passing int `json:"Passing"`
+		Warning int `json:"Warning"`
 	}
 	locality struct {
 		Region string `json:"Region"`
@@ -91,96 +88,81 @@ type (
 	}
 )
 
-// converter converts endpoints to Consul's objects.
+// converter converts instances to Consul's objects.
 type converter struct {
 	datacenter string
 	indexes    indexes
-	// Returns the ID that the application chose when it registered, or "".
-	serviceID func(endpoint probe.Key) string
 }
 
-// id returns an endpoint's service ID, which Consul requires to be unique within a node.
-func (conv converter) id(service string, ep *registry.Endpoint) string {
-	if ep.ID == uuid.Nil {
-		return service + "-" + ep.Addr.String()
-	}
-	return cmp.Or(conv.serviceID(probe.Key{ID: ep.ID, Addr: ep.Addr}), ep.ID.String())
+func (conv converter) toNode(name string) node {
+	return node{Node: name, Address: name, Datacenter: conv.datacenter, Meta: emptyObject, indexes: conv.indexes}
 }
 
-func (conv converter) toHealthEntry(svc string, ep *registry.Endpoint) healthEntry {
-	c := conv.toCheck(svc, ep)
+func (conv converter) toHealthEntry(svc string, in instance) healthEntry {
 	return healthEntry{
-		Node: node{
-			Node:       c.Node,
-			Address:    c.Node,
-			Datacenter: conv.datacenter,
-			Meta:       emptyObject,
-			indexes:    conv.indexes,
-		},
+		Node: conv.toNode(in.nodeName()),
 		Service: service{
-			ID:       c.ServiceID,
-			Service:  svc,
-			Tags:     c.ServiceTags,
-			Meta:     metaOf(ep),
-			Address:  c.Node,
-			Port:     ep.Addr.Port(),
-			Weights:  weights{ep.Weight, 1},
-			Locality: localityOf(ep.Locality),
-			indexes:  conv.indexes,
+			ID:              in.serviceID(svc),
+			Service:         svc,
+			Tags:            in.tags(),
+			Meta:            in.meta(),
+			Address:         in.nodeName(),
+			TaggedAddresses: in.taggedAddresses(),
+			Port:            in.Addr.Port(),
+			Weights:         in.weights(),
+			Locality:        localityOf(in.Locality),
+			indexes:         conv.indexes,
 		},
-		Checks: []check{c},
+		Checks: conv.toChecks(svc, in),
 	}
 }
 
-func (conv converter) toCheck(svc string, ep *registry.Endpoint) check {
-	id := conv.id(svc, ep)
-	return check{
-		Node:        ep.Addr.Addr().Unmap().String(),
-		CheckID:     "service:" + id,
-		Name:        "rollcall",
-		Status:      statusOf(ep),
-		Output:      ep.State,
-		ServiceID:   id,
-		ServiceName: svc,
-		ServiceTags: formatTags(ep),
-		Type:        "rollcall",
-		indexes:     conv.indexes,
+func (conv converter) toChecks(svc string, in instance) (list []check) {
+	id, tags := in.serviceID(svc), in.tags()
+	for _, c := range in.checks(id) {
+		list = append(list, check{
+			Node:        in.nodeName(),
+			CheckID:     c.ID,
+			Name:        c.Name,
+			Status:      c.Status,
+			Notes:       c.Notes,
+			Output:      c.Output,
+			ServiceID:   id,
+			ServiceName: svc,
+			ServiceTags: tags,
+			Type:        c.Type,
+			indexes:     conv.indexes,
+		})
 	}
+	return list
 }
 
-func (conv converter) toCatalogEntry(svc string, ep *registry.Endpoint) catalogEntry {
-	c := conv.toCheck(svc, ep)
+func (conv converter) toCatalogEntry(svc string, in instance) catalogEntry {
 	return catalogEntry{
-		Node:            c.Node,
-		Address:         c.Node,
-		Datacenter:      conv.datacenter,
-		NodeMeta:        emptyObject,
-		ServiceID:       c.ServiceID,
-		ServiceName:     svc,
-		ServiceTags:     c.ServiceTags,
-		ServiceMeta:     metaOf(ep),
-		ServiceAddress:  c.Node,
-		ServicePort:     ep.Addr.Port(),
-		ServiceWeights:  weights{ep.Weight, 1},
-		ServiceLocality: localityOf(ep.Locality),
-		indexes:         conv.indexes,
+		Node:                   in.nodeName(),
+		Address:                in.nodeName(),
+		Datacenter:             conv.datacenter,
+		NodeMeta:               emptyObject,
+		ServiceID:              in.serviceID(svc),
+		ServiceName:            svc,
+		ServiceTags:            in.tags(),
+		ServiceMeta:            in.meta(),
+		ServiceAddress:         in.nodeName(),
+		ServiceTaggedAddresses: in.taggedAddresses(),
+		ServicePort:            in.Addr.Port(),
+		ServiceWeights:         in.weights(),
+		ServiceLocality:        localityOf(in.Locality),
+		indexes:                conv.indexes,
 	}
 }
 
 var emptyObject = map[string]string{} // Readers expect an object, not null.
 
-func metaOf(e *registry.Endpoint) map[string]string {
-	if e.Tags == nil {
-		return emptyObject
-	}
-	return e.Tags
-}
-
-// convertAll applies a conversion to each endpoint.
-func convertAll[T any](svc string, endpoints []*registry.Endpoint, convert func(string, *registry.Endpoint) T) []T {
-	list := make([]T, len(endpoints))
-	for i, e := range endpoints {
-		list[i] = convert(svc, e)
+// convertAll applies a conversion to each instance.
+func convertAll[T any](svc string, instances []instance, convert func(string, instance) T) []T {
+	list := make([]T, len(instances))
+	for i, in := range instances {
+		list[i] = convert(svc, in)
 	}
 	return list
 }

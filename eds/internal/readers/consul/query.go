@@ -28,7 +28,7 @@ var unsupportedFilters = []string{"filter", "node-meta", "ns", "partition", "pee
 // query contains the parameters of a request for a list of endpoints, checks or services. The tool that sends the
 // request is called the reader.
 type query struct {
-	passing      bool     // Return only endpoints that are in service.
+	passing      bool     // Return only endpoints that are in service and have no warning.
 	tags         []string // Return only endpoints that have all of these tags.
 	index        uint64   // The index that the reader already has. Zero means do not block.
 	wait         time.Duration

@@ -2,10 +2,11 @@
 // catalog. Such a tool is called a reader. Readers use blocking queries (long polling), which return when the list
 // changes. Registration requests are passed to an Agent.
 //
-// Tags are formatted as key=value, or as the key if the value is empty, and also appear in ServiceMeta. Each IP address
-// is its own node. Service names and tags are case-insensitive, as in Consul. If two services differ only in case, each
-// is found by its exact name. A query blocks for 5 minutes unless it sets wait, and uses about 20 KB of memory, or up
-// to 50 KB with TLS.
+// An endpoint that was registered through Consul's API is listed as its application defined it. The tags of any other
+// endpoint are formatted as key=value, or as the key if the value is empty, and also appear in ServiceMeta. Each IP
+// address is its own node. Service names and tags are case-insensitive, as in Consul. If two services differ only in
+// case, each is found by its exact name. A query blocks for 5 minutes unless it sets wait, and uses about 20 KB of
+// memory, or up to 50 KB with TLS.
 package consul
 
 import (
@@ -14,7 +15,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
@@ -33,15 +33,17 @@ const maxConcurrentRenders = 4
 // Agent handles the requests of applications that register through Consul's agent API.
 type Agent interface {
 	http.Handler
-	ServiceID(endpoint probe.Key) string // Returns the ID that the application chose, or "".
+	// Describe returns what an endpoint's application registered, or nil if it did not use Consul's API.
+	Describe(ep *registry.Endpoint) *Definition
 }
 
-// Options configure a Server. All are required except MaxBlocking and Version.
+// Options configure a Server. All are required except MaxBlocking, Version and Peers.
 type Options struct {
 	Snapshot   func() *registry.Snapshot // Returns the latest Snapshot.
 	Datacenter string
-	Name       string // The name of this EDS server.
-	Address    string // The address of the HTTP port.
+	Name       string          // The name of this EDS server.
+	Address    string          // The address of the HTTP port.
+	Peers      func() []string // Returns the addresses of the other EDS servers' HTTP ports.
 	Version    string
 	Agent      Agent
 	Drains     *DrainTracker // Must use the same Snapshot function. If it is nil, the Server creates its own.
@@ -70,6 +72,7 @@ func New(opts Options) *Server {
 	if opts.Drains == nil {
 		opts.Drains = NewDrainTracker(opts.Snapshot)
 	}
+	opts.Drains.versions.describe = opts.Agent.Describe
 	s := &Server{
 		DrainTracker:  opts.Drains,
 		opts:          opts,

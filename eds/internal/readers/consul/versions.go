@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -25,6 +26,7 @@ const maxIndexStep = 1024
 // at which each endpoint left its service, so that a drain can wait for readers to reach that index.
 type versionTable struct {
 	snapshot func() *registry.Snapshot
+	describe func(*registry.Endpoint) *Definition // Set by New, before the table is used.
 
 	mu               sync.Mutex
 	current          *registry.Snapshot // The Snapshot that the fields below describe.
@@ -38,7 +40,8 @@ type versionTable struct {
 
 // listVersion is one version of a list.
 type listVersion struct {
-	service    string // Empty for an unknown service, for the list of names and for the list of checks.
+	service    string     // Empty for an unknown service, for the list of names and for the list of checks.
+	instances  []instance // The service's endpoints. The slice is never modified.
 	index      uint64
 	superseded chan struct{} // Closed when a newer version exists.
 	// namesChanged is set only if the query matched the service's name case-insensitively. It is closed when the list
@@ -98,6 +101,16 @@ func (t *versionTable) lookup(key listKey) (*registry.Snapshot, listVersion) {
 	return t.current, version
 }
 
+// allServices returns the current version of each service, sorted by name. The versions may be newer than an index that
+// the caller obtained earlier, in which case the reader's next query returns at once.
+func (t *versionTable) allServices() []listVersion {
+	t.mu.Lock()
+	all := slices.Collect(maps.Values(t.services))
+	t.mu.Unlock()
+	slices.SortFunc(all, func(a, b listVersion) int { return strings.Compare(a.service, b.service) })
+	return all
+}
+
 // findIgnoringCase returns the service whose name matches case-insensitively, as in Consul. It returns "" unless there
 // is exactly one. The caller must hold mu.
 func (t *versionTable) findIgnoringCase(name string) string {
@@ -145,13 +158,21 @@ func (t *versionTable) advance() {
 	})
 	changed, namesChanged := first, first
 	registry.ForEachChange(t.current.Services, snap.Services, func(a, b *registry.Service) {
-		if a != nil && b != nil && slices.EqualFunc(visibleEndpoints(*a), visibleEndpoints(*b), sameForReaders) {
+		var before, after []instance
+		if b != nil {
+			before = t.services[b.Name].instances
+			after = instancesOf(snap, *b, before, t.describe)
+		}
+		if a != nil && b != nil && slices.EqualFunc(before, after, sameForReaders) {
+			version := t.services[b.Name]
+			version.instances = after // These have the current endpoints, which the next comparison recognizes.
+			t.services[b.Name] = version
 			return
 		}
 		// The list of names includes tags, so it changes if a service is added or removed, or if its tags change.
 		changed, namesChanged = true, namesChanged || a == nil ||
-			b == nil || !slices.Equal(serviceTags(*a), serviceTags(*b))
-		t.replaceService(a, b, index, at)
+			b == nil || !slices.Equal(serviceTags(before), serviceTags(after))
+		t.replaceService(a, b, after, index, at)
 	})
 	if changed {
 		t.index, t.checks = index, t.checks.next("", index)
@@ -163,13 +184,15 @@ func (t *versionTable) advance() {
 }
 
 // replaceService creates a new version of a service's list. If current is nil, the service no longer exists.
-func (t *versionTable) replaceService(was, current *registry.Service, index uint64, at time.Time) {
+func (t *versionTable) replaceService(was, current *registry.Service, instances []instance, index uint64, at time.Time) {
 	if current == nil {
 		t.services[was.Name].supersede()
 		delete(t.services, was.Name)
 		current = &registry.Service{}
 	} else {
-		t.services[current.Name] = t.services[current.Name].next(current.Name, index)
+		version := t.services[current.Name].next(current.Name, index)
+		version.instances = instances
+		t.services[current.Name] = version
 	}
 	if was != nil {
 		t.recordDepartures(was, current, index, at)
@@ -218,9 +241,4 @@ func (v listVersion) supersede() {
 	if v.superseded != nil {
 		close(v.superseded)
 	}
-}
-
-// sameForReaders reports whether both endpoints look the same in responses.
-func sameForReaders(a, b *registry.Endpoint) bool {
-	return a == b || a.SameForClients(b) && a.Served == b.Served && a.State == b.State
 }

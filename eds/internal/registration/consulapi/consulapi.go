@@ -3,11 +3,13 @@
 // all EDS servers. The service's definition and check results are stored in the lease's note, and its service and check
 // IDs are the lease's names.
 //
-// A service without a TTL check is served whenever its port responds, even after an outage. A service with a TTL check
-// becomes overdue when the TTL expires, but that alone does not take it out of service.
+// As in Consul, an endpoint gets traffic while none of its checks is critical. Requests set the status of TTL checks.
+// The EDS servers run the other checks (monitor.go) and expire TTLs (ttl.go). They store those results with Store.Amend,
+// so that the results are saved and replicated, but never outrank a request.
 //
-// The API was tested with Consul's Go package 1.34, py-consul 1.8, consul 2.0 for Node.js, Spring Cloud Consul 4.3 and
-// Consul's CLI.
+// Consul's agent runs on the application's machine, so the network cannot make its checks fail. Here it can, so a check
+// that cannot connect changes no status by itself. The prober also connects to each endpoint, and its failure detector
+// decides whether the process or the machine is gone.
 package consulapi
 
 import (
@@ -17,12 +19,15 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
-	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/google/uuid"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
@@ -30,16 +35,20 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // Store is the part of regstore.Store that an Agent uses.
 type Store interface {
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
-	Deregister(service string, addr netip.AddrPort, by string) (was regstore.Registration, known bool, err error)
-	MarkLeft(endpoint probe.Key)
+	Reap(endpoint probe.Key)
 	Find(name string) (regstore.Registration, *fleet.Member, bool)
+	Lookup(addr netip.AddrPort) (regstore.Registration, *fleet.Member, bool)
 	List(prefix string) []regstore.Registration
-	Name(endpoint probe.Key) string
+	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
+	Amend(prev regstore.Registration, member fleet.Member, lease regstore.Lease) error
 }
 
 // Options are the dependencies of an Agent.
@@ -49,12 +58,19 @@ type Options struct {
 	Store               Store
 	Tracker             *lifecycle.Tracker
 	RegistrationService *registration.Service
+	Incidents           *registration.Incidents
 	// Returns why the registrar may not register the service, or "" if it may.
 	DenyReason func(service string, by fleet.Registered) string
 	// Networks in which a caller may register addresses other than its own.
 	Allow []netip.Prefix
 	// This machine's IP address, used for callers that connect over loopback.
 	LocalAddr netip.Addr
+	Dial      healthcheck.DialFunc // Opens the connections of checks.
+	// Resolves a host name, like net.Resolver.LookupNetIP.
+	LookupHost func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	Evidence   probe.EvidenceFunc // Returns the prober's results.
+	// Reports whether this process has been paused since the given time.
+	WasPaused func(since time.Time) bool
 	Logger    *slog.Logger
 }
 
@@ -62,15 +78,32 @@ type Options struct {
 // use.
 type Agent struct {
 	http.Handler
-	opts Options
-	mu   sync.Mutex // Serializes read-modify-write updates of registrations.
+	opts            Options
+	throttledLogger *slog.Logger
+	runner          healthcheck.Runner
+	snapshots       latest.Value[*registry.Snapshot]
+	turn            atomic.Pointer[healthcheck.Turn] // This server's position among the live EDS servers. Never nil.
+	ttls            ttlTable
+	streams         checkStreams
+	waiters         *semaphore.Weighted // Limits the requests in awaitName.
+
+	mu sync.Mutex // Serializes read-modify-write updates of registrations.
 }
 
-// New returns an Agent.
+// New returns an Agent. The caller must also call Run, and pass each Snapshot to Update.
 func New(opts Options) *Agent {
-	a := &Agent{opts: opts}
+	a := &Agent{
+		opts:            opts,
+		throttledLogger: logthrottle.Logger(opts.Logger),
+		runner:          healthcheck.Runner{Dial: opts.Dial, CheckGRPC: checkGRPC},
+		snapshots:       latest.New[*registry.Snapshot](),
+		ttls:            ttlTable{machines: make(map[netip.Addr]*machineTTLs)},
+		streams:         checkStreams{byMachine: make(map[netip.Addr][]*checkStream)},
+		waiters:         semaphore.NewWeighted(maxReplicationWaiters),
+	}
+	a.turn.Store(&healthcheck.Turn{Count: 1})
 	mux := http.NewServeMux()
-	on := func(method, path string, h handler) { mux.Handle(path, consulHandler(method, h)) }
+	on := func(method, path string, h handler) { mux.Handle(path, a.consulHandler(method, h)) }
 	on(http.MethodPut, "/v1/agent/service/register", a.registerService)
 	on(http.MethodPut, "/v1/agent/service/deregister/{id...}", a.deregisterService)
 	on(http.MethodPut, "/v1/agent/service/maintenance/{id...}", a.setMaintenance)
@@ -83,48 +116,94 @@ func New(opts Options) *Agent {
 	on(http.MethodGet, "/v1/agent/services", a.listServices)
 	on(http.MethodGet, "/v1/agent/service/{id...}", a.getService)
 	on(http.MethodGet, "/v1/agent/checks", a.listChecks)
+	on(http.MethodGet, "/v1/agent/health/service/name/{name...}", a.healthByName)
+	on(http.MethodGet, "/v1/agent/health/service/id/{id...}", a.healthByID)
+	mux.HandleFunc("/", consul.Unsupported)
 	a.Handler = mux
 	return a
 }
 
-// handler handles a request and returns the value to encode as JSON, or nil for an empty response.
+// Update passes a new Snapshot to Run. It never blocks, and only the decision loop may call it.
+func (a *Agent) Update(snap *registry.Snapshot) { a.snapshots.Put(snap) }
+
+// Run runs the checks, and deregisters services that stay down, until ctx is done.
+func (a *Agent) Run(ctx context.Context) {
+	checks := monitor{agent: a, snap: &registry.Snapshot{}, endpoints: make(map[probe.Key]*monitoredEndpoint)}
+	defer checks.running.Wait()
+	tick := time.NewTicker(reapInterval)
+	defer tick.Stop()
+	var down map[probe.Key]downtime
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case snap := <-a.snapshots:
+			a.turn.Store(new(turnOf(a.opts.Self, snap)))
+			checks.update(ctx, snap)
+		case now := <-tick.C:
+			down = a.reap(now, down)
+			a.ttls.prune(func(machine netip.Addr, checkID string) bool {
+				_, _, known := a.opts.Store.Find(checkLeaseName(machine, checkID))
+				return known
+			})
+		}
+	}
+}
+
+// handler handles a request. It returns the value to encode as JSON, nil for an empty response, or an http.Handler that
+// writes the response.
 type handler func(r *http.Request) (any, error)
 
 // consulHandler adapts h to an http.Handler that responds like Consul, with JSON results and plain-text errors.
-func consulHandler(method string, h handler) http.Handler {
+func (a *Agent) consulHandler(method string, h handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var v any
-		err := error(problem.Errorf(http.StatusMethodNotAllowed, "method %s not allowed", r.Method))
-		if r.Method == method {
-			v, err = h(r)
-		} else {
+		if r.Method != method {
 			w.Header().Set("Allow", method)
+			writeError(w, problem.Errorf(http.StatusMethodNotAllowed, "method %s not allowed", r.Method))
+			return
 		}
-		if err != nil {
+		arrived := time.Now()
+		v, err := h(r)
+		// This comes after the handler, so that a late update does not expire the check that it renews.
+		if machine, addrErr := a.callerAddr(r); addrErr == nil && method == http.MethodPut {
+			a.expireTTLs(machine, arrived)
+		}
+		switch custom, isHandler := v.(http.Handler); {
+		case err != nil:
 			writeError(w, err)
-			return
+		case isHandler:
+			custom.ServeHTTP(w, r)
+		case v != nil:
+			writeJSON(w, http.StatusOK, v)
 		}
-		if v == nil {
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		encode := json.NewEncoder(w)
-		encode.SetEscapeHTML(false)
-		_ = encode.Encode(v) // This fails only if the client has disconnected.
 	})
 }
 
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	encode := json.NewEncoder(w)
+	encode.SetEscapeHTML(false)
+	_ = encode.Encode(v) // This fails only if the client has disconnected.
+}
+
 func writeError(w http.ResponseWriter, err error) {
-	status, text := http.StatusBadRequest, err.Error()
+	status, text := describeError(err)
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(text))
+}
+
+// describeError returns the status and text of the response for err.
+func describeError(err error) (status int, text string) {
+	status, text = http.StatusBadRequest, err.Error()
 	if p, ok := errors.AsType[*problem.Problem](err); ok {
 		status, text = p.Status, p.Detail
 	}
 	if status == http.StatusForbidden {
 		text = "Permission denied: " + text
 	}
-	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-	w.WriteHeader(status)
-	_, _ = w.Write([]byte(text))
+	return status, text
 }
 
 // callerAddr returns the IP address of the caller's machine. Service and check IDs are scoped to that address.
@@ -141,82 +220,4 @@ func (a *Agent) registrar(r *http.Request, service string, prev *regstore.Regist
 		return fleet.Registered{By: prev.By, Named: prev.Named}, err
 	}
 	return by.Registered, err
-}
-
-// store creates or updates the registration for rec.
-func (a *Agent) store(
-	r *http.Request,
-	machine netip.Addr,
-	addr netip.AddrPort,
-	rec *record,
-	prev *regstore.Registration,
-) (key probe.Key, err error) {
-	var req regstore.Request
-	if req.By, err = a.registrar(r, rec.Service.Service, prev); err != nil {
-		return key, err
-	}
-	if req.Member, err = rec.toMember(addr); err != nil {
-		return key, err
-	}
-	if req.Lease, err = rec.lease(machine); err != nil {
-		return key, err
-	}
-	result, err := a.opts.RegistrationService.Put(req)
-	if _, taken := errors.AsType[regstore.TakenError](err); taken {
-		return key, problem.Errorf(http.StatusForbidden, "%v", err)
-	}
-	if errors.Is(err, regstore.ErrFull) {
-		return key, problem.Errorf(http.StatusInternalServerError, "%v", err)
-	}
-	if err == nil && (prev == nil || prev.ID != result.Key.ID) {
-		a.opts.Logger.Info("endpoint registered by a request", "service", req.Member.Service,
-			"address", addr, "id", result.Key.ID, "consul", rec.Service.ID, "actor", req.By.By, "remote", r.RemoteAddr)
-	}
-	return result.Key, err
-}
-
-// update applies edit to the record with the given lease name. It returns errNotFound if there is none.
-func (a *Agent) update(
-	r *http.Request,
-	machine netip.Addr,
-	name string,
-	errNotFound error,
-	edit func(*record) error,
-) (key probe.Key, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	prev, _, known := a.opts.Store.Find(name)
-	if !known {
-		return key, errNotFound
-	}
-	rec, err := recordOf(prev)
-	if err == nil {
-		err = edit(&rec)
-	}
-	if err != nil {
-		return key, err
-	}
-	return a.store(r, machine, prev.Addr, &rec, &prev)
-}
-
-// updateDurably is like update, but also waits for the disk. It is for requests that an application does not repeat,
-// which a crash must not undo.
-func (a *Agent) updateDurably(
-	r *http.Request,
-	machine netip.Addr,
-	name string,
-	errNotFound error,
-	edit func(*record) error,
-) error {
-	key, err := a.update(r, machine, name, errNotFound, edit)
-	if err == nil {
-		a.opts.Store.WaitSaved(r.Context(), key.Addr)
-	}
-	return err
-}
-
-// ServiceID returns the Consul service ID of an endpoint, or "" if it has none.
-func (a *Agent) ServiceID(endpoint probe.Key) string {
-	_, id, _ := strings.Cut(a.opts.Store.Name(endpoint), " service ")
-	return id
 }

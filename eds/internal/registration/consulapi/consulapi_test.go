@@ -44,6 +44,11 @@ type fixture struct {
 	disk  database.Transactor
 	dead  atomic.Bool // all ports refuse
 	noted []override.AuditEvent
+
+	apps   applications
+	cutOff atomic.Bool // Connections to all endpoints time out.
+	paused atomic.Bool
+	log    syncBuffer
 }
 
 // withFixture runs a test in virtual time with an Agent that runs.
@@ -68,7 +73,12 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 			return ""
 		}
 		service := &registration.Service{Store: store, Tracker: follower}
-		r.Agent = New(Options{RegistrationService: service, Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}, Logger: slog.New(slog.DiscardHandler)})
+		logger := slog.New(slog.NewTextHandler(&r.log, nil))
+		r.Agent = New(Options{
+			RegistrationService: service, Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
+			Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, WasPaused: func(time.Time) bool { return r.paused.Load() },
+			Incidents: registration.NewIncidents(logger), Logger: logger,
+		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -80,7 +90,9 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 			for {
 				select {
 				case <-store.Changed():
-					follower.Update(r.decide())
+					snap := r.decide()
+					follower.Update(snap)
+					r.Update(snap)
 				case <-ctx.Done():
 					return
 				}
@@ -90,16 +102,24 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 	})
 }
 
-// decide is what becomes of the endpoints.
-func (r *fixture) decide() *registry.Snapshot {
+// evidence returns what the prober would find.
+func (r *fixture) evidence() map[probe.Key]probe.Evidence {
 	evidence, verdict := make(map[probe.Key]probe.Evidence), probe.Good
 	if r.dead.Load() {
 		verdict = probe.Dead
 	}
+	if r.cutOff.Load() {
+		verdict = probe.Silent
+	}
 	for _, m := range r.store.Members() {
 		evidence[probe.KeyOf(m)] = probe.Evidence{Verdict: verdict, Probed: true, Since: m.Since}
 	}
-	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: evidence})
+	return evidence
+}
+
+// decide is what becomes of the endpoints.
+func (r *fixture) decide() *registry.Snapshot {
+	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: r.evidence()})
 	return snap
 }
 
@@ -109,6 +129,7 @@ func (r *fixture) ask(from, method, path, body string) (status int, text string)
 	req.RemoteAddr = from
 	w := httptest.NewRecorder()
 	r.ServeHTTP(w, req)
+	synctest.Wait() // The checks that the request has started have their first results.
 	return w.Code, strings.TrimSpace(w.Body.String())
 }
 
@@ -193,8 +214,8 @@ func TestSilentProgramIsServedForAsLongAsItAnswers(t *testing.T) {
 func TestServiceWithoutATTLComesBackAfterAnOutage(t *testing.T) {
 	withFixture(t, func(r *fixture) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"HTTP":"http://elsewhere.test:80/ok?a=b","Interval":"10s"}}`)
-		if p := r.only().Probe; p.Kind != fleet.ProbeHTTP || p.Path != "/ok?a=b" || p.Port != 0 || p.Interval != 10*time.Second {
-			t.Errorf("it is checked by %+v", p)
+		if got := r.apps.lastRequest(); got != "10.0.0.7:80 /ok?a=b" {
+			t.Errorf("the check requests %s", got)
 		}
 		id := r.only().ID
 		r.store.MarkRefused(probe.Key{ID: id, Addr: r.only().Endpoint.Addr})
@@ -247,7 +268,7 @@ func TestChecksStayWhenAServiceIsRegisteredAgain(t *testing.T) {
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"HTTP":"http://a:80/old","Interval":"10s"}}`)
 		r.put(one, "check/register", `{"Name":"alive","ServiceID":"web","TTL":"10s","Status":"passing"}`)
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"CheckID":"page","HTTP":"http://a:80/new","Interval":"10s"}}`)
-		if path := r.only().Probe.Path; path != "/new" {
+		if path := r.apps.lastRequest(); path != "10.0.0.7:80 /new" {
 			t.Errorf("asked is %s", path)
 		}
 		r.put(one, "check/fail/alive", "")
@@ -283,7 +304,7 @@ func TestIDsAreThoseOfAMachine(t *testing.T) {
 		}
 		r.put(one, "service/register", `{"Name":"web","ID":"web-80","Port":81}`) // it was started again
 		r.serves("10.0.0.7:81", 1)
-		if id := r.ServiceID(probe.KeyOf(r.only())); id != "web-80" {
+		if id := r.Describe(endpointOf(r.decide(), "web", probe.KeyOf(r.only()))).ID; id != "web-80" {
 			t.Errorf("its id is %q", id)
 		}
 	})
@@ -297,15 +318,15 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 		r.put(other, "service/register", `{"Name":"shop","Address":"10.1.0.1","Port":81}`)
 		_, before := r.ask(one, http.MethodGet, "checks", "")
 		for body, status := range map[string]int{
-			`{"Name":"web","ID":"web-1","Port":81,"Check":{"HTTP":"http://a:81/"}}`:                                                              400,
-			`{"Name":"web","ID":"web-1","Port":81,"Checks":[{"HTTP":"http://a:81/1","Interval":"1s"},{"HTTP":"http://a:81/2","Interval":"1s"}]}`: 400,
-			`{"Name":"a/b","ID":"web-1","Port":81}`:                                                                                              400,
-			`{"Name":"web","ID":"web-1","Port":81,"Meta":{"a":"` + strings.Repeat("x", 2000) + `"}}`:                                             400,
-			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.0.0.9"}`:                                                                         403,
-			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.1.0.1"}`:                                                                         403,
-			`{"Name":"keyed","ID":"web-1","Port":81}`:                                                                                            403,
-			`{"Name":"keyed","ID":"web-1","Port":80}`:                                                                                            403,
-			`{"Name":"keyed","Port":80}`:                                                                                                         403,
+			`{"Name":"web","ID":"web-1","Port":81,"Check":{"HTTP":"http://a:81/"}}`:                                                             400,
+			`{"Name":"web","ID":"web-1","Port":81,"Checks":[{"HTTP":"http://a:81/1","Interval":"1s"},{"HTTP":"ftp://a:81/2","Interval":"1s"}]}`: 400,
+			`{"Name":"a/b","ID":"web-1","Port":81}`:                                                                                             400,
+			`{"Name":"web","ID":"web-1","Port":81,"Meta":{"a":"` + strings.Repeat("x", 9000) + `"}}`:                                            400,
+			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.0.0.9"}`:                                                                        403,
+			`{"Name":"web","ID":"web-1","Port":81,"Address":"10.1.0.1"}`:                                                                        403,
+			`{"Name":"keyed","ID":"web-1","Port":81}`:                                                                                           403,
+			`{"Name":"keyed","ID":"web-1","Port":80}`:                                                                                           403,
+			`{"Name":"keyed","Port":80}`:                                                                                                        403,
 		} {
 			if got, text := r.ask(one, http.MethodPut, "service/register", body); got != status {
 				t.Errorf("%.100s: %d %s, want %d", body, got, text, status)

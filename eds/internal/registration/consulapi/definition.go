@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -44,40 +42,14 @@ type serviceDefinition struct {
 	Other map[string]jsontext.Value `json:",unknown"`
 }
 
-// checkDefinition is a check in a registration request.
-type checkDefinition struct {
-	ID        string `json:"ID"`
-	CheckID   string `json:"CheckID"`
-	Name      string `json:"Name"`
-	Notes     string `json:"Notes"`
-	ServiceID string `json:"ServiceID"`
-
-	Status                         string   `json:"Status"` // The initial status of a TTL check.
-	TTL                            duration `json:"TTL"`
-	Interval                       duration `json:"Interval"`
-	Timeout                        duration `json:"Timeout"`
-	HTTP                           string   `json:"HTTP"`
-	Method                         string   `json:"Method"`
-	TCP                            string   `json:"TCP"`
-	DeregisterCriticalServiceAfter duration `json:"DeregisterCriticalServiceAfter"`
-
-	// These fields are accepted but ignored. The registry has its own thresholds for consecutive results.
-	Token                  string `json:"Token"`
-	Shell                  string `json:"Shell"`
-	TLSSkipVerify          bool   `json:"TLSSkipVerify"`
-	SuccessBeforePassing   int    `json:"SuccessBeforePassing"`
-	FailuresBeforeWarning  int    `json:"FailuresBeforeWarning"`
-	FailuresBeforeCritical int    `json:"FailuresBeforeCritical"`
-	OutputMaxSize          int    `json:"OutputMaxSize"`
-
-	Other map[string]jsontext.Value `json:",unknown"`
-}
-
 // duration is a duration in a request, either a string such as "10s" or a number of nanoseconds.
 type duration time.Duration
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (d *duration) UnmarshalJSON(b []byte) error {
+	if string(b) == "null" {
+		return nil
+	}
 	if n, err := strconv.ParseInt(string(b), 10, 64); err == nil {
 		*d = duration(n)
 		return nil
@@ -92,8 +64,8 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 }
 
 // readBody decodes a JSON body as Consul does: it ignores the Content-Type, and ignores case and underscores in field
-// names.
-func readBody(r *http.Request, v any) error {
+// names. If v cannot be decoded, it still tries the partial values, which are for fields that describe the request.
+func readBody(r *http.Request, v any, partial ...any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodyBytes))
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return problem.Errorf(http.StatusRequestEntityTooLarge,
@@ -105,20 +77,56 @@ func readBody(r *http.Request, v any) error {
 	if err == nil {
 		err = json.Unmarshal(body, v, json.MatchCaseInsensitiveNames(true))
 	}
-	if err != nil {
-		return problem.Errorf(http.StatusBadRequest, "Request decode failed: %v", err)
+	if err == nil {
+		return nil
 	}
-	return nil
+	for _, p := range partial {
+		_ = json.Unmarshal(body, p, json.MatchCaseInsensitiveNames(true))
+	}
+	if mismatch, ok := errors.AsType[*json.SemanticError](err); ok {
+		mismatch.JSONValue = nil // The value may be a secret.
+	}
+	return problem.Errorf(http.StatusBadRequest, "Request decode failed: %v", err)
 }
 
-// firstUnsupported returns the name of the first unknown field that has a non-zero value, or "".
+// firstUnsupported returns the name of the first unknown field that is set, or "".
 func firstUnsupported(other map[string]jsontext.Value) string {
 	for _, name := range slices.Sorted(maps.Keys(other)) {
-		if !slices.Contains([]string{`""`, "0", "false", "null", "{}", "[]"}, string(other[name])) {
+		var value any
+		if json.Unmarshal(other[name], &value) != nil || isSet(name, value) {
 			return name
 		}
 	}
 	return ""
+}
+
+// isSet reports whether a decoded field has more than a default value. Client libraries differ in whether they omit an
+// unset field, send null or send its default.
+func isSet(name string, value any) bool {
+	name = strings.ToLower(strings.ReplaceAll(name, "_", ""))
+	switch v := value.(type) {
+	case nil:
+		return false
+	case bool:
+		return v
+	case float64:
+		return v != 0
+	case []any:
+		return len(v) > 0
+	case string:
+		isDefault := name == "kind" && strings.EqualFold(v, "typical") ||
+			(name == "namespace" || name == "partition") && strings.EqualFold(v, "default")
+		return v != "" && !isDefault
+	case map[string]any:
+		for field, inner := range v {
+			if isSet(field, inner) {
+				return true
+			}
+		}
+		return name == "sidecarservice" // In Consul, this empty object asks for a sidecar with default settings.
+	default:
+		return true
+	}
 }
 
 // invalid returns a 400 Bad Request error. Callers use Consul's wording where Consul has the same error.
@@ -138,9 +146,11 @@ func (d *serviceDefinition) toRecord() (r record, err error) {
 		TaggedAddresses:   d.TaggedAddresses,
 		EnableTagOverride: d.EnableTagOverride,
 		Weights:           weights{1, 1},
-		Locality:          d.Locality,
 	}
-	if d.Weights != nil {
+	if d.Locality != nil && *d.Locality != (locality{}) {
+		r.Service.Locality = d.Locality
+	}
+	if d.Weights != nil && *d.Weights != (weights{}) {
 		r.Service.Weights = *d.Weights
 	}
 	if d.Meta == nil {
@@ -183,75 +193,4 @@ func (d *serviceDefinition) checks() (list []check, err error) {
 		list = append(list, chk)
 	}
 	return list, nil
-}
-
-func (c *checkDefinition) isEmpty() bool {
-	return c.TTL == 0 && c.Interval == 0 && c.HTTP == "" && c.TCP == "" && len(c.Other) == 0
-}
-
-// toCheck validates c and converts it to its stored form. id and name are defaults.
-func (c *checkDefinition) toCheck(id, name string) (check, error) {
-	chk := check{
-		ID:              cmp.Or(c.CheckID, c.ID, id),
-		Name:            cmp.Or(c.Name, name),
-		Notes:           c.Notes,
-		Status:          cmp.Or(c.Status, critical),
-		TTL:             time.Duration(c.TTL),
-		Interval:        time.Duration(c.Interval),
-		Timeout:         time.Duration(c.Timeout),
-		DeregisterAfter: time.Duration(c.DeregisterCriticalServiceAfter),
-	}
-	var err error
-	switch probed := c.HTTP != "" || c.TCP != ""; {
-	case firstUnsupported(c.Other) != "":
-		err = invalid("Invalid check: %.60q is not supported: use a check with a TTL, over HTTP or over TCP",
-			firstUnsupported(c.Other))
-	case !slices.Contains(statuses, chk.Status):
-		err = invalid("Status for checks must 'passing', 'warning', 'critical'")
-	case chk.TTL > 0 && chk.Interval > 0:
-		err = invalid("Invalid check: Interval and TTL cannot both be specified")
-	case probed && chk.Interval <= 0:
-		err = invalid("Invalid check: Interval must be > 0 for Script, HTTP, or TCP checks")
-	case !probed && chk.TTL <= 0:
-		err = invalid("Invalid check: TTL must be > 0 for TTL checks")
-	case c.HTTP != "":
-		chk.Type = "http"
-		chk.Path, chk.Port, err = parseCheckURL(c.HTTP, c.Method)
-	case c.TCP != "":
-		chk.Type = "tcp"
-		chk.Port, err = portOf(c.TCP)
-	default:
-		chk.Type = "ttl"
-	}
-	return chk, err
-}
-
-// parseCheckURL returns the path and port of an HTTP check. The host is ignored, because checks only ever go to the
-// endpoint's own address.
-func parseCheckURL(text, method string) (path string, port uint16, err error) {
-	u, err := url.Parse(text)
-	switch {
-	case err != nil:
-		return "", 0, invalid("Invalid check: HTTP is no URL: %v", err)
-	case u.Scheme != "http":
-		return "", 0, invalid("Invalid check: HTTP is %.100q: want http://, or a check over TCP", text)
-	case method != "" && !strings.EqualFold(method, http.MethodGet):
-		return "", 0, invalid("Invalid check: Method is %.20q: want GET", method)
-	case u.Port() == "":
-		return u.RequestURI(), 80, nil
-	}
-	port, err = portOf(u.Host)
-	return u.RequestURI(), port, err
-}
-
-func portOf(address string) (uint16, error) {
-	_, text, err := net.SplitHostPort(address)
-	if err != nil {
-		return 0, invalid("Invalid check: %.100q has no port", address)
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil || port == 0 {
-		return 0, invalid("Invalid check: %.100q: want a port, 1 to 65535", address)
-	}
-	return uint16(port), nil
 }

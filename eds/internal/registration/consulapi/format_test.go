@@ -16,6 +16,7 @@ import (
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
 		checkResponse{}, record{}, service{}, weights{}, locality{}, taggedAddress{}, check{},
+		checkRun{}, serviceHealth{},
 	)
 }
 

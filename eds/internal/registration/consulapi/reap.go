@@ -1,7 +1,6 @@
 package consulapi
 
 import (
-	"context"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
@@ -13,88 +12,71 @@ import (
 const (
 	reapInterval = 10 * time.Second
 	minReapDelay = time.Minute // The minimum of DeregisterCriticalServiceAfter, as in Consul.
-	// Also applies to services without that setting, which Consul would keep forever.
+	// Also applies to services without that setting, and to unreachable machines. Consul forgets a failed node after the
+	// same time.
 	maxReapDelay = 3 * 24 * time.Hour
 )
 
-// Run deregisters services that have been down for longer than their DeregisterCriticalServiceAfter, until ctx is done.
-// Consul calls this reaping.
-func (a *Agent) Run(ctx context.Context) {
-	tick := time.NewTicker(reapInterval)
-	defer tick.Stop()
-	down := make(map[probe.Key]time.Time)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-tick.C:
-			down = a.reap(now, down)
-		}
-	}
+// downtime says since when an endpoint has been out of service.
+type downtime struct {
+	since time.Time
+	// Since when its machine has also responded without interruption. A Consul agent runs its checks locally, so a
+	// network fault never makes them critical. Only this time counts towards DeregisterCriticalServiceAfter.
+	failingSince time.Time
 }
 
-// reap deregisters the services that have been down for too long. It takes and returns the time since which each
-// endpoint has been down.
-func (a *Agent) reap(now time.Time, prevDownSince map[probe.Key]time.Time) map[probe.Key]time.Time {
-	snap, downSince := a.opts.Snapshot(), make(map[probe.Key]time.Time)
+// reap deregisters the services that have been down for too long, which Consul calls reaping. It takes and returns the
+// downtime of each endpoint.
+func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]downtime {
+	snap, evidence, next := a.opts.Snapshot(), a.opts.Evidence(), make(map[probe.Key]downtime)
+	cannotJudge := !snap.Ready() || snap.Isolated || a.opts.WasPaused(now.Add(-reapInterval))
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
-			key := probe.Key{ID: ep.ID, Addr: ep.Addr}
-			rec, failing := a.reapable(snap, ep, key)
-			if !failing {
+			key := keyOf(ep)
+			reg, rec, isDown := a.reapable(snap, ep)
+			if !isDown {
 				continue
 			}
-			wentDown, known := prevDownSince[key]
+			down, known := prev[key]
 			if !known {
-				wentDown = now
+				down = downtime{since: now, failingSince: now}
 			}
-			if downSince[key] = wentDown; now.Sub(wentDown) >= rec.reapDelay() {
-				a.remove(s.Name, rec.Service.ID, key, now.Sub(wentDown))
+			if e := evidence[key]; cannotJudge || e.TimedOut || e.Verdict == probe.Silent ||
+				ep.State == registry.StateSilent || reg.State == regstore.Lost {
+				down.failingSince = now
+			}
+			next[key] = down
+			if now.Sub(down.failingSince) >= rec.reapDelay() || now.Sub(down.since) >= maxReapDelay && !cannotJudge {
+				a.remove(s.Name, rec.Service.ID, key, now.Sub(down.since))
 			}
 		}
 	}
-	return downSince
+	return next
 }
 
 // reapable returns an endpoint's record, and whether this server should count the endpoint as down. That requires it to
 // be out of service because of a failed check, and no other live server to be responsible for its registration.
-func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint, key probe.Key) (rec record, ok bool) {
+func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint) (reg regstore.Registration, rec record, ok bool) {
 	switch ep.State {
 	case registry.StateDead, registry.StateRefusing, registry.StateUnhealthy, registry.StateHanging, registry.StateSilent:
 		// These are the states that a failed check leads to.
 	default:
-		return rec, false
+		return reg, rec, false
 	}
 	if ep.Served {
-		return rec, false
+		return reg, rec, false
 	}
-	reg, _, known := a.opts.Store.Find(a.opts.Store.Name(key))
-	// The server that last wrote the registration is responsible for it, as long as that server is alive.
-	if other, exists := snap.Member(reg.Stamp.Server); !known ||
-		exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
-		return rec, false
+	// The server that received the last request is responsible for the registration, as long as that server is alive.
+	renewal, _ := a.opts.Store.Renewal(keyOf(ep))
+	if other, exists := snap.Member(renewal.Server); exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
+		return reg, rec, false
 	}
-	rec, err := recordOf(reg)
-	return rec, err == nil && rec.Maintenance == nil
+	reg, member, rec, ok := a.recordAt(keyOf(ep))
+	return reg, rec, ok && member.Endpoint.Health != fleet.Draining && rec.Maintenance == nil
 }
 
 func (a *Agent) remove(service, id string, key probe.Key, downFor time.Duration) {
-	// The empty actor has the rights of an operator, who may deregister anything.
-	if _, _, err := a.opts.Store.Deregister(service, key.Addr, ""); err != nil {
-		return // The next pass retries.
-	}
-	a.opts.Store.MarkLeft(key)
+	a.opts.Store.Reap(key)
 	a.opts.Logger.Info("service deregistered: it was out of service for as long as its checks allow",
 		"service", service, "address", key.Addr, "consul", id, "after", downFor.Round(time.Second))
-}
-
-// endpointOf returns the endpoint of a registration, or nil if the registry does not know it yet.
-func endpointOf(snap *registry.Snapshot, service string, reg regstore.Registration) *registry.Endpoint {
-	s, _ := snap.Find(service)
-	for ep := range s.Each() {
-		if ep.ID == reg.ID && ep.Addr == reg.Addr {
-			return ep
-		}
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package consulapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"net/netip"
@@ -8,8 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 // The statuses of a check, from best to worst.
@@ -53,10 +56,7 @@ type (
 		Region string `json:"Region"`
 		Zone   string `json:"Zone"`
 	}
-	taggedAddress struct {
-		Address string `json:"Address"`
-		Port    int    `json:"Port"`
-	}
+	taggedAddress = consul.TaggedAddress
 )
 
 // check is the stored form of a service's check.
@@ -65,39 +65,70 @@ type check struct {
 	Name  string `json:"Name"`
 	Type  string `json:"Type"`
 	Notes string `json:"Notes,omitempty"`
-	// For a TTL check, the status that the application last reported.
+	// The status that the application last reported, or that an EDS server last found.
 	Status string        `json:"Status"`
-	Output string        `json:"Output,omitempty"` // The output that came with the last change of Status.
+	Output string        `json:"Output,omitempty"` // For a TTL check, the output that came with the last change of Status.
 	TTL    time.Duration `json:"TTL,omitempty"`
 
+	// Path and Port are for older EDS servers. See legacy.go.
 	Path     string        `json:"Path,omitempty"`
 	Port     uint16        `json:"Port,omitempty"`
 	Interval time.Duration `json:"Interval,omitempty"`
 	Timeout  time.Duration `json:"Timeout,omitempty"`
 
 	DeregisterAfter time.Duration `json:"Reap,omitempty"` // How long the service may be down before it is deregistered.
+
+	Run *checkRun `json:"Run,omitempty"` // Nil for a TTL check and for a legacy check.
+	// The check is critical only because it has timed out since it last passed.
+	Hanging bool `json:"Hanging,omitempty"`
+	// The check was registered by its own request, not as part of the service.
+	Separate bool `json:"Separate,omitempty"`
+}
+
+// checkRun says how the EDS servers run an HTTP, TCP or gRPC check.
+type checkRun struct {
+	Spec       healthcheck.Spec `json:"Spec"`
+	OnLoopback bool             `json:"OnLoopback,omitempty"` // See markLoopbackChecks.
+
+	// These are Consul's thresholds for consecutive results. Zero means the default.
+	SuccessBeforePassing   int `json:"SuccessBeforePassing,omitempty"`
+	FailuresBeforeWarning  int `json:"FailuresBeforeWarning,omitempty"`
+	FailuresBeforeCritical int `json:"FailuresBeforeCritical,omitempty"`
 }
 
 // isProbed reports whether the EDS servers run the check. Otherwise it is a TTL check, which the application updates.
 func (c check) isProbed() bool { return c.TTL == 0 }
 
+// recordOf decodes the record in a registration.
 func recordOf(r regstore.Registration) (rec record, err error) {
-	err = json.Unmarshal(r.Note, &rec)
+	if err = json.Unmarshal(r.Note, &rec); err == nil && len(r.Extra) > 0 {
+		err = json.Unmarshal(r.Extra, &rec.Service.Tags)
+	}
+	if rec.Service.Meta == nil {
+		rec.Service.Meta = map[string]string{}
+	}
 	return rec, err
 }
 
-// status returns the worst status of the TTL checks, or critical in maintenance mode.
-func (r *record) status() string {
-	worst := 0
+// health returns the endpoint's health according to its checks, and whether one of them has a warning. If the only
+// fault is that checks time out, the endpoint is hanging, and keeps its traffic if no other endpoint responds.
+func (r *record) health() (health fleet.Health, hasWarning bool) {
+	health = fleet.Healthy
 	for _, c := range r.Checks {
-		if !c.isProbed() {
-			worst = max(worst, slices.Index(statuses, c.Status))
+		switch {
+		case c.isLegacy():
+		case c.Status == critical && c.Hanging:
+			health = fleet.Hanging
+		case c.Status == critical:
+			return fleet.Unhealthy, false
+		case c.Status == warning:
+			hasWarning = true
 		}
 	}
 	if r.Maintenance != nil {
-		return critical
+		return fleet.Unhealthy, false
 	}
-	return statuses[worst]
+	return health, hasWarning
 }
 
 // lease returns the lease for r, whose names are the service and check IDs on the given machine.
@@ -109,6 +140,31 @@ func (r *record) lease(machine netip.Addr) (l regstore.Lease, err error) {
 	}
 	if l.TTL == 0 {
 		l.TTL = regstore.Unlimited
+	}
+	return r.encodeInto(l)
+}
+
+// encodeInto returns l with r as its data. Older EDS servers reject a lease above regstore.MaxLeaseBytes, so a record
+// that is too large is reduced step by step. First the full list of tags moves to Lease.Extra, which those servers
+// ignore. Then the checks' outputs are dropped, so that a change of status can always be stored.
+func (r record) encodeInto(l regstore.Lease) (_ regstore.Lease, err error) {
+	room := regstore.MaxLeaseBytes - len(strings.Join(l.Names, ""))
+	l.Extra = nil
+	if l.Note, err = json.Marshal(r); err != nil || len(l.Note) <= room {
+		return l, err
+	}
+	if l.Extra, err = json.Marshal(r.Service.Tags); err != nil {
+		return l, err
+	}
+	r.Service.Tags = slices.DeleteFunc(slices.Clone(r.Service.Tags), func(tag string) bool {
+		return fleet.CheckText("tag", tag) != nil
+	})
+	if l.Note, err = json.Marshal(r); err != nil || len(l.Note) <= room {
+		return l, err
+	}
+	r.Checks = slices.Clone(r.Checks)
+	for i := range r.Checks {
+		r.Checks[i].Output = ""
 	}
 	l.Note, err = json.Marshal(r)
 	return l, err
@@ -122,22 +178,21 @@ func serviceLeaseName(machine netip.Addr, id string) string {
 func checkLeaseName(machine netip.Addr, id string) string { return machine.String() + " check " + id }
 
 // toMember returns the metadata of the endpoint that r registers.
-func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
+func (r *record) toMember(addr netip.AddrPort) fleet.Member {
 	s := r.Service
-	m = fleet.Member{
+	health, hasWarning := r.health()
+	m := fleet.Member{
 		Version: fleet.FormatVersion,
 		Service: s.Service,
 		Endpoint: fleet.Endpoint{
 			Addr:   addr,
 			Weight: uint32(min(s.Weights.Passing, fleet.MaxWeight)),
-			Health: fleet.Healthy,
+			Health: health,
 		},
+		Probe: r.probe(addr.Port()),
 	}
-	switch r.status() {
-	case warning:
+	if hasWarning {
 		m.Endpoint.Weight = uint32(min(max(s.Weights.Warning, 1), fleet.MaxWeight))
-	case critical:
-		m.Endpoint.Health = fleet.Unhealthy
 	}
 	tags := tagsOf(s)
 	canary, hasCanaryTag := tags["canary"]
@@ -146,12 +201,23 @@ func (r *record) toMember(addr netip.AddrPort) (m fleet.Member, err error) {
 	for _, reserved := range []string{"canary", "region", "az"} { // These are fields of an endpoint, not tags.
 		delete(tags, reserved)
 	}
-	m.Endpoint.Tags = tags
+	m.Endpoint.Tags = validTags(tags)
 	if s.Locality != nil {
 		m.Endpoint.Locality = fleet.Locality{Region: s.Locality.Region, Zone: s.Locality.Zone}
 	}
-	m.Probe, err = r.probe(addr.Port())
-	return m, err
+	return m
+}
+
+// validTags returns the tags that an endpoint can have: the first fleet.MaxTags valid ones, in order of their keys. The
+// others are only returned by Consul's API.
+func validTags(tags map[string]string) map[string]string {
+	valid := make(map[string]string, min(len(tags), fleet.MaxTags))
+	for _, key := range slices.Sorted(maps.Keys(tags)) {
+		if len(valid) < fleet.MaxTags && fleet.CheckTags(map[string]string{key: tags[key]}) == nil {
+			valid[key] = tags[key]
+		}
+	}
+	return valid
 }
 
 // tagsOf converts a service's Consul metadata and tags to rollcall tags. A tag of the form key=value is split, and any
@@ -171,41 +237,33 @@ func tagsOf(s service) map[string]string {
 	return tags
 }
 
-// defaultTimeout is the timeout of an HTTP check. It is shorter than Consul's 10 seconds, because it takes three
-// timeouts in a row to remove an endpoint here.
-const defaultTimeout = 3 * time.Second
-
-// probe returns the health check that EDS servers run on the endpoint. They support only one port and path.
-func (r *record) probe(servicePort uint16) (p fleet.Probe, err error) {
-	p.Kind = fleet.ProbeTCP
-	found := false
-	for _, c := range r.Checks {
-		switch {
-		case !c.isProbed(): // TTL checks need no probe.
-		case found && (c.Port != p.Port || c.Path != "" && p.Path != "" && c.Path != p.Path):
-			return p, invalid("Invalid check: %q asks for something else than the one before: "+
-				"a service has one check over HTTP or TCP, and any number with a TTL", c.ID)
-		case !found || c.Path != "":
-			// Use the first probed check, but let an HTTP check replace a TCP check of the same port.
-			p.Port, p.Interval, p.Timeout = c.Port, clampDuration(c.Interval,
-				fleet.MinInterval), clampDuration(c.Timeout, 0)
-			if c.Path != "" {
-				p.Kind, p.Path = fleet.ProbeHTTP, c.Path
-			}
-			if p.Timeout == 0 && p.Kind == fleet.ProbeHTTP {
-				p.Timeout = defaultTimeout
-			}
-			found = true
-		}
+// probe returns the health check for the prober. That is only a TCP connection, which tells the failure detector whether
+// the process and its machine are alive. The checks themselves are run by a checkRunner.
+func (r *record) probe(servicePort uint16) fleet.Probe {
+	p := fleet.Probe{Kind: fleet.ProbeTCP}
+	if i := slices.IndexFunc(r.Checks, check.isProbed); i >= 0 {
+		p.Interval, p.Timeout = clampDuration(r.Checks[i].Interval, fleet.MinInterval), clampDuration(r.Checks[i].Timeout, 0)
 	}
-	if p.Port == servicePort {
-		p.Port = 0 // Zero stands for the endpoint's own port.
+	if port := r.probePort(servicePort); port != servicePort {
+		p.Port = port // Zero stands for the endpoint's own port.
 	}
-	return p, nil
+	return p
 }
 
-func clampDuration(d, minimum time.Duration) time.Duration {
-	return min(max(d, minimum), fleet.MaxCheck).Truncate(time.Millisecond)
+// probePort returns the port whose refusal proves that the process has exited. If no check uses the service's own port,
+// that may not be a TCP port, so the port of a check is used. A check that tolerates failures is not suitable.
+func (r *record) probePort(servicePort uint16) uint16 {
+	var port uint16
+	for _, c := range r.Checks {
+		switch {
+		case c.Run == nil:
+		case c.Run.Spec.Port == servicePort:
+			return servicePort
+		case port == 0 && !c.Run.OnLoopback && c.Run.FailuresBeforeCritical <= 1:
+			port = c.Run.Spec.Port
+		}
+	}
+	return cmp.Or(port, servicePort)
 }
 
 // reapDelay returns how long the endpoint may be down before it is deregistered.

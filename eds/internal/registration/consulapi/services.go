@@ -1,6 +1,7 @@
 package consulapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/netip"
@@ -12,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -21,46 +23,66 @@ const drainTimeout = 5 * time.Second
 
 // registerService registers or updates a service.
 func (a *Agent) registerService(r *http.Request) (any, error) {
-	var d serviceDefinition
-	if err := readBody(r, &d); err != nil {
-		return nil, err
-	}
-	rec, err := d.toRecord()
-	if err != nil {
-		return nil, err
-	}
 	machine, err := a.callerAddr(r)
 	if err != nil {
 		return nil, err
 	}
-	addr, err := a.endpointAddr(r, machine, d)
-	if err != nil {
-		return nil, err
+	var d serviceDefinition
+	var partial struct{ Name string }
+	if err = readBody(r, &d, &partial); err == nil {
+		err = a.addService(r, machine, d)
 	}
+	a.recordOutcome(cmp.Or(d.Name, partial.Name), machine, err)
+	return nil, err
+}
+
+// recordOutcome makes a rejected registration visible to operators, and withdraws the report after a success.
+func (a *Agent) recordOutcome(service string, machine netip.Addr, err error) {
+	if err == nil {
+		a.opts.Incidents.RecordSuccess(service, machine)
+		return
+	}
+	_, reason := describeError(err)
+	a.opts.Incidents.RecordRejection(service, machine, reason)
+}
+
+func (a *Agent) addService(r *http.Request, machine netip.Addr, d serviceDefinition) error {
+	rec, err := d.toRecord()
+	if err != nil {
+		return err
+	}
+	addr, err := a.endpointAddr(r, machine, rec.Service)
+	if err != nil {
+		return err
+	}
+	markLoopbackChecks(r, machine, addr, rec.Checks)
 	replace := r.URL.Query()["replace-existing-checks"]
 	before, _, _ := a.opts.Store.Find(serviceLeaseName(machine, rec.Service.ID))
+	displaced := a.runningService(addr)
 	key, err := a.register(r, machine, addr, &rec, len(replace) > 0 && replace[0] != "false")
 	if err != nil {
-		return nil, err
+		return err
+	}
+	if displaced != "" && displaced != d.Name {
+		a.opts.Incidents.RecordReplacement(displaced, d.Name, addr)
 	}
 	if before.Addr != addr {
 		// The service has moved, so its old registration has changed too.
 		a.opts.Store.WaitSaved(r.Context(), before.Addr)
 	}
-	return nil, a.checkAdmitted(r.Context(), d.Name, key)
+	return a.checkAdmitted(r.Context(), d.Name, key)
 }
 
-// endpointAddr returns the address of a service. Host names are not resolved. Like loopback addresses, they are taken
-// to mean the caller's machine.
-func (a *Agent) endpointAddr(r *http.Request, machine netip.Addr, d serviceDefinition) (netip.AddrPort, error) {
-	ip, err := netip.ParseAddr(d.Address)
-	if err != nil {
-		ip = machine
+// runningService returns the service that is registered at addr, or "" if there is none or it shows no sign of life.
+func (a *Agent) runningService(addr netip.AddrPort) string {
+	_, member, known := a.opts.Store.Lookup(addr)
+	if !known || member.Liveness != fleet.Alive || member.Endpoint.Health == fleet.Draining {
+		return ""
 	}
-	if ip.IsUnspecified() {
-		return netip.AddrPort{}, problem.Errorf(http.StatusBadRequest, "Invalid service address")
+	if ep := endpointOf(a.opts.Snapshot(), member.Service, probe.KeyOf(member)); ep != nil && isUnreachable(ep) {
+		return ""
 	}
-	return sender.ResolveEndpoint(r, netip.AddrPortFrom(ip.Unmap(), uint16(d.Port)), a.opts.LocalAddr, a.opts.Allow)
+	return member.Service
 }
 
 // register stores a service's registration, and ends its previous one if the address has changed. A rejected request
@@ -75,46 +97,66 @@ func (a *Agent) register(
 ) (key probe.Key, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var prev *regstore.Registration
-	if reg, _, known := a.opts.Store.Find(serviceLeaseName(machine, rec.Service.ID)); known {
-		prev = &reg
-		old, err := recordOf(reg)
+	e := &edit{record: rec, renewed: slices.Clone(rec.Checks), registers: true}
+	if reg, member, known := a.opts.Store.Find(serviceLeaseName(machine, rec.Service.ID)); known {
+		old, err := a.beginEdit(reg, member)
 		if err != nil {
 			return key, err
 		}
-		rec.carryOver(old, replaceChecks)
+		a.expireOverdue(machine, &reg, old.Checks)
+		e.prev = &reg
+		rec.carryOver(*old.record, replaceChecks, reg.Addr != addr)
 	}
-	by, err := a.registrar(r, rec.Service.Service, prev)
+	by, err := a.registrar(r, rec.Service.Service, e.prev)
 	if err != nil {
 		return key, err
 	}
 	if why := a.opts.DenyReason(rec.Service.Service, by); why != "" {
 		return key, problem.Errorf(http.StatusForbidden, "%s", why)
 	}
-	if prev == nil || prev.Addr == addr {
-		return a.store(r, machine, addr, rec, prev)
+	if e.prev == nil || e.prev.Addr == addr {
+		return a.store(r, machine, addr, e)
 	}
-	if _, _, err = a.authorizeDeregister(r, *prev); err != nil { // The application has restarted on another port.
+	if _, _, err = a.authorizeDeregister(r, *e.prev); err != nil { // The application has restarted on another port.
 		return key, err
 	}
-	if key, err = a.store(r, machine, addr, rec, prev); err != nil {
+	if key, err = a.store(r, machine, addr, e); err != nil {
 		return key, err
 	}
-	return key, a.deregister(r, *prev)
+	return key, a.deregister(r, *e.prev)
 }
 
-// carryOver copies the maintenance mode and check statuses from the service's previous record. Unless replace is set,
-// it also keeps checks that the new definition omits, except that a new HTTP or TCP check replaces the old one.
-func (r *record) carryOver(old record, replace bool) {
+// expireOverdue makes those TTL checks critical whose updates have stopped, although that may not have been reason
+// enough to remove the endpoint. It is for checks that are being registered again, which suggests a new process.
+func (a *Agent) expireOverdue(machine netip.Addr, prev *regstore.Registration, checks []check) {
+	isTrackedHere := a.receivesUpdates(probe.Key{ID: prev.ID, Addr: prev.Addr})
+	for i, c := range checks {
+		if !c.isProbed() && c.Status != critical &&
+			(prev.State != regstore.Renewed || isTrackedHere && a.ttls.isOverdue(machine, c.ID, time.Now())) {
+			checks[i].expire()
+		}
+	}
+}
+
+// carryOver copies the maintenance mode and check statuses from the service's previous record. If the service has
+// moved, the results of probes do not apply to its new address. Unless replace is set, carryOver also keeps the checks
+// that the new definition omits, except that new probed checks replace those of the old definition.
+func (r *record) carryOver(old record, replace, moved bool) {
 	r.Maintenance = old.Maintenance
-	probed := slices.ContainsFunc(r.Checks, check.isProbed)
+	hasProbed := slices.ContainsFunc(r.Checks, check.isProbed)
 	for _, c := range old.Checks {
-		if i := slices.IndexFunc(r.Checks, func(o check) bool { return o.ID == c.ID }); i >= 0 {
-			r.Checks[i].Status, r.Checks[i].Output = c.Status, c.Output
-		} else if !replace && !(probed && c.isProbed()) {
+		switch i := r.checkIndex(c.ID); {
+		case i >= 0 && moved && c.isProbed():
+		case i >= 0:
+			r.Checks[i].inheritStatus(c)
+		case !replace && (c.Separate || !hasProbed || !c.isProbed()):
 			r.Checks = append(r.Checks, c)
 		}
 	}
+}
+
+func (c *check) inheritStatus(old check) {
+	c.Status, c.Output, c.Hanging = old.Status, old.Output, old.Hanging && c.isProbed()
 }
 
 // checkAdmitted waits for the disk and the registry's decision, and returns an error if the endpoint was rejected.
@@ -163,6 +205,7 @@ func (a *Agent) deregisterService(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.awaitName(r.Context(), serviceLeaseName(machine, r.PathValue("id")))
 	key, err := a.deregisterByID(r, machine, r.PathValue("id"))
 	if err != nil {
 		return nil, err
@@ -204,10 +247,10 @@ func (a *Agent) setMaintenance(r *http.Request) (any, error) {
 		return nil, err
 	}
 	errNotFound := problem.Errorf(http.StatusNotFound, "No service registered with ID %.200q", id)
-	return nil, a.updateDurably(r, machine, serviceLeaseName(machine, id), errNotFound, func(rec *record) error {
-		rec.Maintenance = nil
+	return nil, a.updateDurably(r, machine, serviceLeaseName(machine, id), errNotFound, func(e *edit) error {
+		e.Maintenance = nil
 		if enable {
-			rec.Maintenance = new(sanitize.Clip(query.Get("reason"), maxOutputBytes))
+			e.Maintenance = new(sanitize.Clip(query.Get("reason"), maxOutputBytes))
 		}
 		return nil
 	})

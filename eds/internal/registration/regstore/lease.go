@@ -16,8 +16,12 @@ import (
 // Unlimited is the TTL of a registration that is never renewed.
 const Unlimited time.Duration = -1
 
-// maxLeaseBytes limits the combined size of a Lease's names and note.
-const maxLeaseBytes = 8 << 10
+const (
+	// MaxLeaseBytes limits the combined size of a Lease's names and note. Servers of earlier releases reject a record
+	// that exceeds it, so it cannot be raised.
+	MaxLeaseBytes = 8 << 10
+	maxExtraBytes = 32 << 10 // Limits Lease.Extra.
+)
 
 // Lease holds the extra state of a registration that is made through another protocol, such as Consul's API. Those
 // applications refer to their registration by names of their own and choose their own TTL. They do not register again
@@ -30,10 +34,12 @@ type Lease struct {
 	TTL time.Duration `json:"Life,omitempty"`
 	// Opaque data that the registering API stores with the registration.
 	Note json.RawMessage `json:"Note,omitempty"`
+	// Data that does not fit in Note. Servers of earlier releases drop it.
+	Extra json.RawMessage `json:"Extra,omitempty"`
 }
 
 func (l Lease) equal(o Lease) bool {
-	return l.TTL == o.TTL && slices.Equal(l.Names, o.Names) && bytes.Equal(l.Note, o.Note)
+	return l.TTL == o.TTL && slices.Equal(l.Names, o.Names) && bytes.Equal(l.Note, o.Note) && bytes.Equal(l.Extra, o.Extra)
 }
 
 // name returns the application's own name for the endpoint, or "" if it has none.
@@ -45,14 +51,17 @@ func (l Lease) name() string {
 }
 
 func (l Lease) check() error {
-	if n := l.length(); n > maxLeaseBytes {
-		return fmt.Errorf("the registration's names and data take %d bytes, at most %d are allowed", n, maxLeaseBytes)
+	if n := l.length() - len(l.Extra); n > MaxLeaseBytes {
+		return fmt.Errorf("the registration's names and data take %d bytes, at most %d are allowed", n, MaxLeaseBytes)
+	}
+	if n := len(l.Extra); n > maxExtraBytes {
+		return fmt.Errorf("the registration's tags take %d bytes, at most %d are allowed", n, maxExtraBytes)
 	}
 	return nil
 }
 
 func (l Lease) length() int {
-	n := len(l.Note)
+	n := len(l.Note) + len(l.Extra)
 	for _, name := range l.Names {
 		n += len(name)
 	}

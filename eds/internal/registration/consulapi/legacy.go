@@ -1,0 +1,68 @@
+package consulapi
+
+import (
+	"net/http"
+	"net/netip"
+	"net/url"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+)
+
+// Release e473a016 knows only the Port and Path of an HTTP or TCP check, and leaves the check to the prober. It never
+// updates the stored status, and drops check.Run when it rewrites a record. Such a legacy check keeps working in that
+// way until a request at a newer server changes or renews the service.
+
+// isLegacy reports whether the prober runs the check, so that its stored status has no meaning.
+func (c check) isLegacy() bool { return c.isProbed() && c.Run == nil }
+
+// upgradeLegacyChecks converts legacy checks. Each keeps the status that the prober has found for ep, the endpoint at
+// addr. ep is nil if the registry does not know the endpoint yet, in which case it would be served too.
+func (r *record) upgradeLegacyChecks(addr netip.AddrPort, ep *registry.Endpoint) {
+	for i := range r.Checks {
+		c := &r.Checks[i]
+		if !c.isLegacy() {
+			continue
+		}
+		spec := healthcheck.Spec{
+			Protocol: healthcheck.TCP,
+			Host:     addr.Addr().String(),
+			Port:     c.Port,
+			Timeout:  timeoutOrDefault(c.Timeout),
+		}
+		if c.Path != "" {
+			spec.Protocol, spec.URL = healthcheck.HTTP, "http://"+netip.AddrPortFrom(addr.Addr(), c.Port).String()+c.Path
+		}
+		c.Run, c.Status = &checkRun{Spec: spec}, passing
+		if ep != nil && !ep.Served && ep.IsDown() {
+			c.Status = critical
+		}
+	}
+}
+
+// setLegacyFields describes the checks for release e473a016. That release rejects a TTL update if the checks of the
+// service have different ports or paths, so all checks get the same port and only the first plain GET gets a path.
+func (r *record) setLegacyFields(servicePort uint16) {
+	port, hasPath := r.probePort(servicePort), false
+	for i := range r.Checks {
+		c := &r.Checks[i]
+		if c.Run == nil {
+			continue
+		}
+		c.Port, c.Path = port, ""
+		if !hasPath && c.Run.Spec.Port == port {
+			c.Path = plainGetPath(c.Run.Spec)
+			hasPath = c.Path != ""
+		}
+	}
+}
+
+// plainGetPath returns the path of an HTTP check that needs nothing but a GET request without TLS, and otherwise "".
+func plainGetPath(spec healthcheck.Spec) string {
+	u, err := url.Parse(spec.URL)
+	if err != nil || u.Scheme != "http" || u.User != nil || len(spec.Header) > 0 ||
+		spec.Method != "" && spec.Method != http.MethodGet {
+		return ""
+	}
+	return u.RequestURI()
+}

@@ -1,0 +1,229 @@
+package consulapi
+
+import (
+	"context"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+)
+
+// monitor keeps one goroutine running for each HTTP, TCP or gRPC check in the fleet. Agent.Run owns it.
+type monitor struct {
+	agent     *Agent
+	snap      *registry.Snapshot // The Snapshot that endpoints reflects.
+	endpoints map[probe.Key]*monitoredEndpoint
+	running   sync.WaitGroup
+}
+
+// monitoredEndpoint holds the running checks of one endpoint.
+type monitoredEndpoint struct {
+	checks []check         // As of the last Snapshot.
+	wake   []latest.Signal // Makes the check with the same index run at once.
+	stop   context.CancelFunc
+}
+
+// update starts and stops checks so that they match snap.
+func (m *monitor) update(ctx context.Context, snap *registry.Snapshot) {
+	registry.ForEachChange(m.snap.Services, snap.Services, func(before, after *registry.Service) {
+		previous := make(map[probe.Key]*registry.Endpoint)
+		if before != nil {
+			for ep := range before.Each() {
+				previous[keyOf(ep)] = ep
+			}
+		}
+		if after != nil {
+			for ep := range after.Each() {
+				if prev := previous[keyOf(ep)]; prev != ep {
+					m.updateEndpoint(ctx, prev, ep)
+				}
+				delete(previous, keyOf(ep))
+			}
+		}
+		for key := range previous {
+			m.stop(key)
+		}
+	})
+	m.snap = snap
+}
+
+// updateEndpoint handles an endpoint that has changed. prev is nil if it is new.
+func (m *monitor) updateEndpoint(ctx context.Context, prev, ep *registry.Endpoint) {
+	key := keyOf(ep)
+	_, rec, _ := m.agent.activeRecord(key)
+	checks := slices.DeleteFunc(rec.Checks, func(c check) bool { return c.Run == nil })
+	if current := m.endpoints[key]; current != nil && slices.EqualFunc(current.checks, checks, sameDefinition) {
+		hasDied := ep.State == registry.StateDead && (prev == nil || prev.State != registry.StateDead)
+		for i, c := range checks {
+			// If another server has found a failure that this one cannot confirm, it is corrected without delay.
+			if hasDied || c.Status == critical && current.checks[i].Status != critical {
+				current.wake[i].Set()
+			}
+		}
+		current.checks = checks
+		return
+	}
+	if m.stop(key); len(checks) == 0 {
+		return
+	}
+	ctx, stop := context.WithCancel(ctx)
+	started := &monitoredEndpoint{checks: checks, stop: stop}
+	m.endpoints[key] = started
+	for _, c := range checks {
+		runner := &checkRunner{
+			agent:    m.agent,
+			endpoint: key,
+			check:    c,
+			// The minimum applies to all checks together, so that more checks cannot cause more load.
+			interval: clampDuration(c.Interval, fleet.MinInterval*time.Duration(len(checks))),
+			wake:     latest.NewSignal(),
+		}
+		started.wake = append(started.wake, runner.wake)
+		m.running.Go(func() { runner.run(ctx) })
+	}
+}
+
+func (m *monitor) stop(key probe.Key) {
+	if current := m.endpoints[key]; current != nil {
+		current.stop()
+		delete(m.endpoints, key)
+	}
+}
+
+// sameDefinition reports whether a result of one check is also valid for the other.
+func sameDefinition(a, b check) bool {
+	return a.ID == b.ID && a.Interval == b.Interval && reflect.DeepEqual(a.Run, b.Run)
+}
+
+// turnOf returns the position of self among the live EDS servers.
+func turnOf(self uuid.UUID, snap *registry.Snapshot) healthcheck.Turn {
+	turn := healthcheck.Turn{Count: 1}
+	for _, m := range snap.Members {
+		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == self {
+			continue
+		}
+		if turn.Count++; slices.Compare(m.ID[:], self[:]) < 0 {
+			turn.Index++
+		}
+	}
+	return turn
+}
+
+// checkRunner runs one check of one endpoint repeatedly, and writes changes of its status to the registration. While
+// the check passes, the EDS servers take turns, so that the application sees one request per interval. Otherwise each
+// server checks in every interval.
+type checkRunner struct {
+	agent    *Agent
+	endpoint probe.Key
+	check    check // The definition, and the status when the runner started.
+	interval time.Duration
+	wake     latest.Signal
+	history  checkHistory
+}
+
+func (r *checkRunner) run(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	if r.check.Status != critical { // A server that starts must not check the whole fleet at the same moment.
+		timer.Reset(r.untilTurn(0))
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		case <-r.wake:
+		}
+		began := time.Now()
+		attempt := r.attempt(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		if attempt.Outcome != healthcheck.Passed && r.agent.opts.WasPaused(began) {
+			attempt.Outcome = healthcheck.Skipped
+		}
+		if status := r.record(attempt); status != critical && r.history.failures == 0 {
+			timer.Reset(r.untilTurn(time.Since(began)))
+		} else {
+			timer.Reset(r.interval)
+		}
+	}
+}
+
+// untilTurn returns the time until this server's next turn. took is the duration of the last check.
+func (r *checkRunner) untilTurn(took time.Duration) time.Duration {
+	turn := *r.agent.turn.Load()
+	if r.check.Run.OnLoopback && r.agent.reachesLoopback(r.endpoint.Addr.Addr()) {
+		turn = healthcheck.Turn{} // The other servers may be unable to run this check.
+	}
+	return time.Until(turn.Next(time.Now(), r.endpoint.Addr, r.interval, took))
+}
+
+// attempt runs the check once. If it cannot connect, it gathers evidence on whether the application is the cause.
+func (r *checkRunner) attempt(ctx context.Context) checkAttempt {
+	a, run, machine := r.agent, r.check.Run, r.endpoint.Addr.Addr()
+	attempt := checkAttempt{Result: healthcheck.Result{Outcome: healthcheck.Skipped}, at: time.Now()}
+	if run.OnLoopback {
+		attempt.Result = a.checkOnLoopback(ctx, machine, run.Spec)
+	}
+	if attempt.Outcome.Connected() {
+		return attempt
+	}
+	// The port may listen only on the machine's external address, even if the check specifies a loopback address.
+	attempt.machineAnswers = attempt.Outcome != healthcheck.Skipped
+	if direct := a.runner.Run(ctx, run.Spec, machine.String()); direct.Outcome.Connected() || !attempt.machineAnswers {
+		attempt.Result = direct
+	}
+	_, member, known := a.opts.Store.Lookup(r.endpoint.Addr)
+	if attempt.Outcome.Connected() || !known {
+		return attempt
+	}
+	ep := endpointOf(a.opts.Snapshot(), member.Service, r.endpoint)
+	attempt.endpointIsDead = ep != nil && ep.State == registry.StateDead && attempt.Outcome == healthcheck.Refused
+	// The prober decides about its own port, and consults the other servers first.
+	if probed := probeAddr(member); !run.OnLoopback && probed.Port() != run.Spec.Port {
+		connect := healthcheck.Spec{Protocol: healthcheck.TCP, Port: probed.Port(), Timeout: run.Spec.Timeout}
+		attempt.machineAnswers = a.runner.Run(ctx, connect, machine.String()).Outcome == healthcheck.Passed
+	}
+	return attempt
+}
+
+// record applies an attempt to the stored check, and returns the check's status.
+func (r *checkRunner) record(attempt checkAttempt) (status string) {
+	r.agent.amend(r.endpoint, func(rec *record) bool {
+		i := rec.checkIndex(r.check.ID)
+		if i < 0 || !sameDefinition(rec.Checks[i], r.check) {
+			return false // The monitor is about to stop this runner.
+		}
+		before := rec.Checks[i]
+		r.history.apply(&rec.Checks[i], attempt)
+		status = rec.Checks[i].Status
+		return rec.Checks[i] != before
+	})
+	return status
+}
+
+// probeAddr returns the address to which the prober connects.
+func probeAddr(m *fleet.Member) netip.AddrPort {
+	if m.Probe.Port == 0 {
+		return m.Endpoint.Addr
+	}
+	return netip.AddrPortFrom(m.Endpoint.Addr.Addr(), m.Probe.Port)
+}
+
+func keyOf(ep *registry.Endpoint) probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr} }
+
+// endpointOf returns an endpoint of a service, or nil if the registry does not know it yet.
+func endpointOf(snap *registry.Snapshot, service string, key probe.Key) *registry.Endpoint {
+	s, _ := snap.Find(service)
+	return s.FindCurrent(&registry.Endpoint{Endpoint: fleet.Endpoint{Addr: key.Addr}, ID: key.ID, Source: registry.Gossip})
+}

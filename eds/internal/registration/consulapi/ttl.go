@@ -1,0 +1,145 @@
+package consulapi
+
+import (
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+)
+
+// ttlScanInterval limits how often the countdowns of one machine are examined, because it may have thousands.
+const ttlScanInterval = 100 * time.Millisecond
+
+// ttlTable tracks the TTL checks whose updates arrive at this server. A local Consul agent knows that a missing update
+// is the application's fault, but here the network may be the cause. A TTL therefore expires only at a moment when this
+// server hears from the same machine. The table is not saved, so a restarted server expires nothing until it has
+// received an update. It is safe for concurrent use.
+type ttlTable struct {
+	mu       sync.Mutex
+	machines map[netip.Addr]*machineTTLs
+}
+
+type machineTTLs struct {
+	lastHeard, lastScan time.Time
+	byCheckID           map[string]*countdown
+}
+
+type countdown struct {
+	ttl     time.Duration
+	updated time.Time // The last update from the application.
+	start   time.Time // Later than updated if the countdown was restarted because updates may have been lost.
+}
+
+// renew starts the countdown of a check.
+func (t *ttlTable) renew(machine netip.Addr, checkID string, ttl time.Duration, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.machines[machine] == nil {
+		t.machines[machine] = &machineTTLs{lastHeard: now, byCheckID: make(map[string]*countdown)}
+	}
+	t.machines[machine].byCheckID[checkID] = &countdown{ttl: ttl, updated: now, start: now}
+}
+
+// forget stops the countdown of a check.
+func (t *ttlTable) forget(machine netip.Addr, checkID string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m := t.machines[machine]; m != nil {
+		delete(m.byCheckID, checkID)
+	}
+}
+
+// restart gives each check of a machine a full TTL, because updates may have been lost.
+func (t *ttlTable) restart(machine netip.Addr, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m := t.machines[machine]; m != nil {
+		for _, c := range m.byCheckID {
+			c.start = now
+		}
+	}
+}
+
+// isOverdue reports whether a check's last update is older than its TTL, whatever the cause.
+func (t *ttlTable) isOverdue(machine netip.Addr, checkID string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m := t.machines[machine]
+	return m != nil && m.byCheckID[checkID] != nil && now.Sub(m.byCheckID[checkID].updated) > m.byCheckID[checkID].ttl
+}
+
+// isRunning reports whether a check has a countdown.
+func (t *ttlTable) isRunning(machine netip.Addr, checkID string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.machines[machine] != nil && t.machines[machine].byCheckID[checkID] != nil
+}
+
+// heard records that something has arrived from a machine. It removes and returns the checks that have expired.
+func (t *ttlTable) heard(machine netip.Addr, now time.Time, wasPaused func(since time.Time) bool) (expired []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	m := t.machines[machine]
+	if m == nil || now.Before(m.lastHeard) {
+		return nil
+	}
+	silentSince := m.lastHeard
+	if m.lastHeard = now; now.Sub(m.lastScan) < ttlScanInterval {
+		return nil
+	}
+	m.lastScan = now
+	for id, c := range m.byCheckID {
+		// The machine may have been cut off, in which case the update is about to arrive. This is allowed for only once,
+		// because a machine whose other applications have longer TTLs is silent for that long all the time.
+		mayHaveBeenCutOff := now.Sub(silentSince) > c.ttl && c.start.Equal(c.updated)
+		switch {
+		case now.Sub(c.start) <= c.ttl:
+		case mayHaveBeenCutOff || wasPaused(c.start):
+			c.start = now
+		default:
+			expired = append(expired, id)
+			delete(m.byCheckID, id)
+		}
+	}
+	return expired
+}
+
+// prune removes the countdowns of checks that no longer exist.
+func (t *ttlTable) prune(exists func(machine netip.Addr, checkID string) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.machines, func(machine netip.Addr, m *machineTTLs) bool {
+		maps.DeleteFunc(m.byCheckID, func(id string, _ *countdown) bool { return !exists(machine, id) })
+		return len(m.byCheckID) == 0
+	})
+}
+
+// receivesUpdates reports whether the last request for an endpoint came to this server.
+func (a *Agent) receivesUpdates(key probe.Key) bool {
+	renewal, known := a.opts.Store.Renewal(key)
+	return known && renewal.Server == a.opts.Self
+}
+
+// expireTTLs records that something has arrived from a machine, and makes its expired TTL checks critical.
+func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
+	for _, id := range a.ttls.heard(machine, heardAt, a.opts.WasPaused) {
+		reg, _, known := a.opts.Store.Find(checkLeaseName(machine, id))
+		key := probe.Key{ID: reg.ID, Addr: reg.Addr}
+		if !known || !a.receivesUpdates(key) {
+			continue
+		}
+		a.amend(key, func(rec *record) bool {
+			i := rec.checkIndex(id)
+			// A new countdown means that an update has just arrived.
+			if i < 0 || rec.Checks[i].isProbed() || rec.Checks[i].Status == critical || a.ttls.isRunning(machine, id) {
+				return false
+			}
+			rec.Checks[i].expire()
+			return true
+		})
+	}
+}
+
+func (c *check) expire() { c.Status, c.Output = critical, "TTL expired" }
