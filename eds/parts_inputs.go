@@ -132,6 +132,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		Ping:                reach.ping,
 		Challenge:           reach.challenge,
 		ChallengeIndirectly: reach.challengeIndirectly,
+		ReachedByPeer:       reachedByPeer(cluster.otherServers),
 		Stream:              reach.openHealthStream,
 		OnProbe:             probeTimes.Add,
 	})

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/google/uuid"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
@@ -97,6 +98,23 @@ func isRegisteredAlive(
 	}
 	_, requestIsOpen := registrations.Status(endpoint)
 	return opinion == regstore.Reached || opinion != regstore.NotReached && requestIsOpen
+}
+
+// maxTimeoutQuestions limits the questions about endpoints that time out. Those of a lost machine all do so at once,
+// and another server handles only 256 concurrent requests of all kinds.
+const maxTimeoutQuestions = 64
+
+// reachedByPeer returns a function that reports whether another EDS server can connect to a registered endpoint. An
+// open registration request is no evidence here, because it stays open when its machine loses power.
+func reachedByPeer(otherServers *peers.Peers) func(context.Context, probe.Target) bool {
+	slots := semaphore.NewWeighted(maxTimeoutQuestions)
+	return func(ctx context.Context, t probe.Target) bool {
+		if slots.Acquire(ctx, 1) != nil {
+			return false
+		}
+		defer slots.Release(1)
+		return otherServers.AskToReach(ctx, t.Key) == regstore.Reached
+	}
 }
 
 // isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the

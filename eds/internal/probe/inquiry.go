@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // minOpenTime is how long a port must keep a connection open to count as open. A dying process closes its ports one
@@ -92,11 +94,14 @@ func (w *watcher) cancelInquiry() {
 }
 
 // investigateTimeout checks concurrently whether the member answers pings, whether its gossip port accepts connections,
-// and whether it answers other members.
+// and whether it answers other members. For an endpoint without a member, it asks the other EDS servers instead.
 func (w *watcher) investigateTimeout() {
 	w.startInquiry(eventPingResult)
 	usesStream := w.mode() == modeMemberStream
 	w.askWitness(witnessPing, func(ctx context.Context) witnessResult {
+		if w.target.Registered && w.loop.opts.ReachedByPeer != nil {
+			return w.compareWithPeers(ctx)
+		}
 		if w.loop.opts.Ping == nil || !w.target.Gossip.IsValid() {
 			return resultNoWitness
 		}
@@ -125,6 +130,25 @@ func (w *watcher) investigateTimeout() {
 		}
 		return resultNoAnswer
 	})
+}
+
+// compareWithPeers blames the network if another EDS server can connect to a registered endpoint and this one cannot.
+// The other server's success alone proves nothing, because the kernel also accepts connections for a hung application.
+func (w *watcher) compareWithPeers(ctx context.Context) witnessResult {
+	ctx, cancel := context.WithTimeout(ctx, w.loop.opts.Timeout*4/5) // Finish before the next probe times out.
+	defer cancel()
+	target, reached := *w.target, make(chan bool, 1)
+	w.loop.wg.Go(func() {
+		// The delay spares a hung application and the other servers the question if this server connects at once.
+		reached <- backoff.Sleep(ctx, w.loop.opts.Timeout/10) == nil && w.loop.opts.ReachedByPeer(ctx, target)
+	})
+	conn, err := w.loop.opts.Dial(ctx, "tcp", target.Addr.String())
+	if err == nil {
+		_ = conn.Close()
+	} else if classifyDialError(err) == eventUnreachable && <-reached {
+		return resultNetworkFault
+	}
+	return resultNoWitness
 }
 
 // investigateRefusal checks concurrently whether the member's gossip port also refuses, over TCP and UDP, and whether
