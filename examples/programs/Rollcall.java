@@ -15,6 +15,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /**
  * Registers this process with rollcall over HTTP. Copy this file into your application. It needs Java 17 or later.
@@ -35,14 +36,16 @@ public final class Rollcall {
     private final String path;
     private final String body;
     private final CountDownLatch stopped = new CountDownLatch(1);
-    private volatile List<String> servers =
+    private final List<String> givenServers =
             List.of(System.getenv().getOrDefault("EDS", "http://127.0.0.1:8080").split(","));
+    private volatile List<String> servers = givenServers;
     private int retrySeconds = 1;
 
     private Rollcall(String service, String address, String health) {
         path = "/register/" + URLEncoder.encode(service, UTF_8) + "/" + URLEncoder.encode(address, UTF_8);
         // URI.create rejects quotes and backslashes, so the path is safe to put into a JSON string.
-        // The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration.
+        // The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration, and
+        // the deregistration does not affect another process at the same address.
         body = "{\"health\":\"%s\",\"instance\":\"%s\"}".formatted(URI.create(health), UUID.randomUUID());
     }
 
@@ -65,7 +68,7 @@ public final class Rollcall {
     public boolean stop() {
         stopped.countDown();
         for (String server : servers) {
-            try (BufferedReader response = request(server, "DELETE", "wait=acked", null)) {
+            try (BufferedReader response = request(server, "DELETE", "wait=acked")) {
                 String answer = response.readLine();
                 if (answer == null || !answer.contains("\"acked\":true")) {
                     log("deregistered, but requests may still be in flight: " + answer);
@@ -106,29 +109,32 @@ public final class Rollcall {
 
     /** Registers the endpoint and keeps the request open, so that the server notices a crash at once. */
     private void hold(String server) throws IOException {
-        try (BufferedReader response = request(server, "PUT", "hold=true", body)) {
+        try (BufferedReader response = request(server, "PUT", "hold=true")) {
             String line;
             while ((line = response.readLine()) != null && stopped.getCount() > 0) {
                 if (!line.isEmpty()) { // An empty line is a heartbeat.
-                    readStatus(URI.create(server).getScheme(), line);
+                    readStatus(server, line);
                 }
             }
         }
     }
 
-    private void readStatus(String scheme, String status) throws IOException {
+    private void readStatus(String server, String status) throws IOException {
         Matcher addresses = SERVERS.matcher(status);
         Matcher again = AGAIN.matcher(status);
         if (!addresses.find() || !again.find()) {
             throw new IOException("unexpected response: " + status);
         }
-        servers = Arrays.stream(addresses.group(1).split("\",\"")).map(address -> scheme + "://" + address).toList();
+        // Stay with this URL until it fails, because a reverse proxy decides whom the requests come from.
+        String scheme = URI.create(server).getScheme();
+        Stream<String> others = Arrays.stream(addresses.group(1).split("\",\"")).map(other -> scheme + "://" + other);
+        servers = Stream.concat(Stream.concat(Stream.of(server), givenServers.stream()), others).distinct().toList();
         retrySeconds = Integer.parseInt(again.group(1));
         log(status.contains("\"served\":true") ? "in service" : "not in service: " + status);
     }
 
     /** Sends a request, and throws an exception with the server's explanation unless the status is 200. */
-    private BufferedReader request(String server, String method, String query, String content) throws IOException {
+    private BufferedReader request(String server, String method, String query) throws IOException {
         var connection = (HttpURLConnection) URI.create(server + path + "?" + query).toURL().openConnection();
         connection.setRequestMethod(method);
         connection.setConnectTimeout(TIMEOUT_MILLIS);
@@ -137,11 +143,9 @@ public final class Rollcall {
         if (token != null) {
             connection.setRequestProperty("Authorization", "Bearer " + token);
         }
-        if (content != null) {
-            connection.setDoOutput(true);
-            try (OutputStream out = connection.getOutputStream()) {
-                out.write(content.getBytes(UTF_8));
-            }
+        connection.setDoOutput(true);
+        try (OutputStream out = connection.getOutputStream()) {
+            out.write(body.getBytes(UTF_8));
         }
         int status = connection.getResponseCode();
         if (status != HttpURLConnection.HTTP_OK) {

@@ -1,7 +1,7 @@
 // Registers this process with rollcall over HTTP. Copy this file into your application. It needs Node.js 18 or later.
 //
-// Call start() once the application listens, and stop() before it closes its port. Do not use this module in a worker
-// process of pm2 or node:cluster: the workers share one address, so the first to exit would deregister them all.
+// Call start() once the application listens, and stop() before it closes its port. Several processes may register the
+// same address, as during a pm2 reload: stop() then leaves the endpoint in service for the others.
 //
 // Environment variables:
 //   EDS    URLs of EDS servers or of the local agent, separated by commas (default http://127.0.0.1:8080)
@@ -20,7 +20,8 @@ const TIMEOUT_MS = 20_000;
 
 /** One endpoint of a service, which stays registered until stop() is called. */
 class Registration {
-  #servers = (process.env.EDS ?? "http://127.0.0.1:8080").split(",");
+  #givenServers = (process.env.EDS ?? "http://127.0.0.1:8080").split(",");
+  #servers = this.#givenServers;
   #retrySeconds = 1;
   #stopped = false;
   #abort = new AbortController();
@@ -34,7 +35,8 @@ class Registration {
    */
   constructor(service, address, health) {
     this.#path = `/register/${encodeURIComponent(service)}/${encodeURIComponent(address)}`;
-    // The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration.
+    // The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration, and the
+    // deregistration does not affect another process at the same address.
     this.#body = JSON.stringify({ health, instance: randomUUID() });
   }
 
@@ -76,12 +78,14 @@ class Registration {
    * @param {string} server
    */
   async #hold(server) {
-    const response = await this.#request(server, "PUT", "hold=true", this.#body);
+    const response = await this.#request(server, "PUT", "hold=true");
     for await (const line of readLines(response)) {
       if (this.#stopped || line === "") continue; // An empty line is a heartbeat.
       /** @type {Status} */
       const status = JSON.parse(line);
-      this.#servers = status.servers.map((address) => `${new URL(server).protocol}//${address}`);
+      // Stay with this URL until it fails, because a reverse proxy decides whom the requests come from.
+      const others = status.servers.map((address) => `${new URL(server).protocol}//${address}`);
+      this.#servers = [...new Set([server, ...this.#givenServers, ...others])];
       this.#retrySeconds = status.again_in_s;
       console.log(status.served ? "rollcall: in service" : `rollcall: not in service: ${status.cause}`);
     }
@@ -108,19 +112,21 @@ class Registration {
    * @param {string} server
    * @param {string} method
    * @param {string} query
-   * @param {string} [body]
    * @returns {Promise<http.IncomingMessage>}
    */
-  async #request(server, method, query, body) {
+  async #request(server, method, query) {
     const url = `${server}${this.#path}?${query}`;
-    const headers = process.env.TOKEN ? { authorization: `Bearer ${process.env.TOKEN}` } : {};
+    const headers = {
+      "content-length": Buffer.byteLength(this.#body), // Node.js does not set it for DELETE.
+      ...(process.env.TOKEN ? { authorization: `Bearer ${process.env.TOKEN}` } : {}),
+    };
     const options = { method, headers, agent: false, timeout: TIMEOUT_MS, signal: this.#abort.signal };
     /** @type {http.IncomingMessage} */
     const response = await new Promise((resolve, reject) => {
       const request = (url.startsWith("https:") ? https : http).request(url, options, resolve);
       request.on("timeout", () => request.destroy(new Error("timed out")));
       request.on("error", reject);
-      request.end(body);
+      request.end(this.#body);
     });
     response.setEncoding("utf8");
     if (response.statusCode !== 200) {

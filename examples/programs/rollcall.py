@@ -1,7 +1,7 @@
 """Registers this process with rollcall over HTTP. Copy this file into your application.
 
-Call start() once the application listens, and stop() before it closes its port. Do not use this module in a worker
-process of gunicorn or uvicorn: the workers share one address, so the first to exit would deregister them all.
+Call start() once the application listens, and stop() before it closes its port. Several processes may register the
+same address, as during a reload: stop() then leaves the endpoint in service for the others.
 
 Environment variables:
     EDS    URLs of EDS servers or of the local agent, separated by commas (default http://127.0.0.1:8080)
@@ -34,9 +34,11 @@ class Registration:
     """One endpoint of a service, which a background thread keeps registered."""
 
     def __init__(self, service: str, address: str, health: str) -> None:
-        self._servers = os.environ.get("EDS", "http://127.0.0.1:8080").split(",")
+        self._given_servers = os.environ.get("EDS", "http://127.0.0.1:8080").split(",")
+        self._servers = self._given_servers
         self._path = f"/register/{urllib.parse.quote(service)}/{urllib.parse.quote(address)}"
-        # The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration.
+        # The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration, and
+        # the deregistration does not affect another process at the same address.
         self._body = json.dumps({"health": health, "instance": str(uuid.uuid4())}).encode()
         self._retry_seconds = 1
         self._stopped = threading.Event()
@@ -48,7 +50,7 @@ class Registration:
         self._stopped.set()
         for server in self._servers:
             try:
-                with self._request(server, "DELETE", "wait=acked") as response:
+                with self._request(server, "DELETE", "wait=acked", self._body) as response:
                     answer = json.load(response)
             except REQUEST_ERRORS as error:
                 log.warning("cannot deregister at %s: %s", server, _describe(error))
@@ -82,14 +84,16 @@ class Registration:
                 if not line.strip():
                     continue  # An empty line is a heartbeat.
                 status = json.loads(line)
-                self._servers = [f"{scheme}://{address}" for address in status["servers"]]
+                # Stay with this URL until it fails, because a reverse proxy decides whom the requests come from.
+                others = [f"{scheme}://{address}" for address in status["servers"]]
+                self._servers = list(dict.fromkeys([server, *self._given_servers, *others]))
                 self._retry_seconds = status["again_in_s"]
                 if status["served"]:
                     log.info("in service")
                 else:
                     log.warning("not in service: %s", status.get("cause"))
 
-    def _request(self, server: str, method: str, query: str, body: bytes | None = None) -> http.client.HTTPResponse:
+    def _request(self, server: str, method: str, query: str, body: bytes) -> http.client.HTTPResponse:
         request = urllib.request.Request(f"{server}{self._path}?{query}", body, method=method)
         if token := os.environ.get("TOKEN"):
             request.add_header("Authorization", f"Bearer {token}")

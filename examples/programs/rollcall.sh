@@ -23,16 +23,18 @@ rollcall_stop() {
 
 # rollcall_configure SERVICE ADDRESS HEALTH sets the endpoint for the functions below.
 rollcall_configure() {
-	rollcall_servers=$(echo "${EDS:-http://127.0.0.1:8080}" | tr , ' ')
+	rollcall_given_servers=$(echo "${EDS:-http://127.0.0.1:8080}" | tr ', ' '\n')
+	rollcall_servers=$rollcall_given_servers
 	rollcall_path=/register/$1/$2
-	# The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration.
+	# The instance is new at each start, so a renewal that is still in flight cannot undo the deregistration, and the
+	# deregistration does not affect another process at the same address.
 	rollcall_body=$(printf '{"health":"%s","instance":"%s-%s"}' "$3" "$$" "$(date +%s)")
 	rollcall_retry_seconds=1
 }
 
 # rollcall_keep_registered renews the registration until the script exits or rollcall_stop is called.
 rollcall_keep_registered() {
-	trap 'rollcall_deregister; exit $?' USR1
+	trap 'rollcall_deregister --data "$rollcall_body"; exit $?' USR1
 	while kill -0 "$$" 2>/dev/null; do
 		rollcall_register || true
 		# A trap interrupts wait, but it would not interrupt a sleep in the foreground.
@@ -45,8 +47,10 @@ rollcall_keep_registered() {
 rollcall_register() {
 	rollcall_request PUT "" --data "$rollcall_body" || return
 	rollcall_retry_seconds=$(expr "$rollcall_answer" : '.*"again_in_s":\([0-9]*\)')
-	rollcall_servers=$(expr "$rollcall_answer" : '.*"servers":\[\(\("[^"]*",*\)*\)' |
+	rollcall_others=$(expr "$rollcall_answer" : '.*"servers":\[\(\("[^"]*",*\)*\)' |
 		tr -d '"' | tr , '\n' | sed "s|^|${rollcall_server%%://*}://|")
+	# Stay with this URL until it fails, because a reverse proxy decides whom the requests come from.
+	rollcall_servers=$(printf '%s\n' "$rollcall_server" "$rollcall_given_servers" "$rollcall_others" | awk '!seen[$0]++')
 	case $rollcall_answer in
 	*'"served":true'*) return 0 ;;
 	esac
@@ -54,9 +58,10 @@ rollcall_register() {
 	return 1
 }
 
-# rollcall_deregister ends the registration. It succeeds if no requests are in flight any more.
+# rollcall_deregister [CURL_OPTION]... ends the registration, whichever instance made it unless the options add a body.
+# It succeeds if no requests are in flight any more.
 rollcall_deregister() {
-	rollcall_request DELETE "?wait=acked" || return
+	rollcall_request DELETE "?wait=acked" "$@" || return
 	case $rollcall_answer in
 	*'"acked":true'*)
 		echo "rollcall: deregistered, no requests in flight" >&2
