@@ -290,9 +290,15 @@ func (m *model) changeApp(p *port) {
 			p.replaced = old
 		}
 	case action < 7:
-		if m.deregister(p, p.app, pick(m, "", p.app.instance)) {
-			p.app, p.deleted = nil, p.app
+		instance := pick(m, "", p.app.instance)
+		if !m.deregister(p, p.app, instance) {
+			return
 		}
+		// Unless the DELETE identifies the application, a server cannot tell a delayed renewal from a restart.
+		if instance != "" || p.app.name != "" {
+			p.deleted = p.app
+		}
+		p.app = nil
 	default:
 		m.logf("%s crashes", p.addr)
 		p.app, p.open, p.durability = nil, false, durability{}
@@ -350,10 +356,10 @@ func (m *model) register(p *port, a *app, isNewProcess bool) bool {
 }
 
 // renew sends a request that leaves the model as it is: a renewal, or one that was delayed until after its application
-// had deregistered. An application with neither an instance nor a name has no protection against the latter.
+// had deregistered.
 func (m *model) renew(p *port) {
 	a := p.app
-	if a == nil && p.deleted != nil && (p.deleted.instance != "" || p.deleted.name != "") {
+	if a == nil {
 		a, p.deleted = p.deleted, nil
 	}
 	if a == nil || !a.renews {
