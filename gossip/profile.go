@@ -2,6 +2,7 @@ package gossip
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -19,9 +20,9 @@ const (
 	Fast Profile = "fast" // For one rack or one machine.
 )
 
-// ParseProfile parses the name of a profile. The empty string means [LAN].
+// ParseProfile parses the name of a profile, in any letter case. The empty string means [LAN].
 func ParseProfile(s string) (Profile, error) {
-	switch p := Profile(s); p {
+	switch p := Profile(strings.ToLower(s)); p {
 	case "":
 		return LAN, nil
 	case LAN, WAN, Fast:

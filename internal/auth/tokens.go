@@ -38,9 +38,9 @@ const (
 	Machine Role = "machine" // A joined machine, which may read and register endpoints. Not valid in a token file.
 )
 
-// ParseRole returns the role with the name s.
+// ParseRole returns the role with the name s, in any letter case.
 func ParseRole(s string) (Role, error) {
-	switch r := Role(s); r {
+	switch r := Role(strings.ToLower(s)); r {
 	case Viewer, Operator, Registrar:
 		return r, nil
 	default:

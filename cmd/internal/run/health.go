@@ -42,11 +42,12 @@ type Health struct {
 // With Register, EDS servers also run path and tcp checks themselves. With Run they do not. Redirects are not followed.
 func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 	noProbe := fleet.Probe{Kind: fleet.ProbeNone}
-	command, isExec := strings.CutPrefix(s, "exec:")
+	keyword, command, hasColon := strings.Cut(s, ":")
+	isExec := hasColon && strings.EqualFold(keyword, "exec")
 	switch {
-	case s == "tcp":
+	case strings.EqualFold(s, "tcp"):
 		return Health{Check: withoutBody(checkTCP(addr)), Probe: fleet.Probe{Kind: fleet.ProbeTCP}}, nil
-	case s == "grpc":
+	case strings.EqualFold(s, "grpc"):
 		return Health{Check: withoutBody(checkGRPC(addr)), Probe: noProbe}, nil
 	case isExec && strings.TrimSpace(command) == "":
 		return Health{}, errors.New(`health check "exec:" names no command: want exec:COMMAND`)

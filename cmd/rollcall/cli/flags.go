@@ -58,14 +58,14 @@ func (a ipValue) String() string {
 	return a.v.String()
 }
 
-// choiceValue is a flag value that must be one of a fixed set of strings.
+// choiceValue is a flag value that must be one of a fixed set of lower-case keywords, given in any letter case.
 type choiceValue struct {
 	v       *string
 	choices []string
 }
 
 func (c choiceValue) Set(s string) error {
-	if !slices.Contains(c.choices, s) {
+	if s = strings.ToLower(s); !slices.Contains(c.choices, s) {
 		return fmt.Errorf("want one of %s", strings.Join(c.choices, ", "))
 	}
 	*c.v = s

@@ -14,7 +14,8 @@ import (
 )
 
 // useLenientParsers makes the list, duration and size flags of c and its subcommands parse their values with package
-// userinput instead of pflag. That applies to the command line, the environment and the --config file.
+// userinput instead of pflag, and makes keywords case-insensitive. That applies to the command line, the environment
+// and the --config file.
 func useLenientParsers(c *cobra.Command) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		v := lenientValue(f)
@@ -44,6 +45,10 @@ func lenientValue(f *pflag.Flag) pflag.Value {
 		return durationValue{f.Value}
 	case strings.HasSuffix(f.Name, "-bytes"):
 		return sizeValue{f.Value}
+	case f.Value.Type() == "bool":
+		return keywordValue{f.Value, []string{"true", "false"}}
+	case f.Value.Type() == "string" && flagKeywords[f.Name] != nil:
+		return keywordValue{f.Value, flagKeywords[f.Name]}
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ shows the current weights.`,
 		ValidArgsFunction: flags.completeEndpoint(1),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			change := client.Change{"load_balancing_weight": nil}
-			if args[2] == "auto" {
+			if strings.EqualFold(args[2], auto) {
 				flags.revoking = true
 			} else {
 				n, err := strconv.ParseUint(args[2], 10, 32)

@@ -60,14 +60,14 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 		}),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			flags.alwaysPreview = true
-			if len(args) == 2 && args[1] == auto {
+			if len(args) == 2 && strings.EqualFold(args[1], auto) {
 				return flags.deleteSplit(ctx, c, out, args[0])
 			}
 			s, err := parseSplit(args[1:])
 			if len(ramp) > 0 {
 				s, err = parseRamp(args[1:], ramp)
 				s.MaxErrors = &maxErrors
-				s.AbortOn = slices.DeleteFunc(abortOn, func(on string) bool { return on == "none" })
+				s.AbortOn = slices.DeleteFunc(abortOn, func(on string) bool { return strings.EqualFold(on, "none") })
 			}
 			if err != nil {
 				return cli.Usage(err)
@@ -107,6 +107,9 @@ func parseSplit(args []string) (client.Split, error) {
 		}
 		group, text := arg[:i], strings.TrimSuffix(arg[i+1:], "%")
 		share, err := strconv.ParseFloat(text, 64)
+		if strings.EqualFold(group, "rest") {
+			group = "rest"
+		}
 		switch {
 		case group == "rest" && s.Rest != nil:
 			return s, errors.New("rest: is given twice")

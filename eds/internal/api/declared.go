@@ -176,7 +176,7 @@ func readMode(query url.Values) (declared.Mode, error) {
 		if !query.Has(name) {
 			continue
 		}
-		on, err := strconv.ParseBool(query.Get(name))
+		on, err := strconv.ParseBool(strings.ToLower(query.Get(name)))
 		switch {
 		case err != nil:
 			return mode, problemf(http.StatusBadRequest, "%s is %.60q: want true or false", name, query.Get(name))

@@ -306,6 +306,7 @@ func (r *stateReader) readSelections(pointer jsontext.Pointer, v jsontext.Value)
 			err = decodeField(v, fieldSelector, `an object such as {"zone": "eu-1a"}`, (*map[string]string)(&s))
 		}
 		if err == nil {
+			lowerCanary(s)
 			err = s.Check()
 		}
 		if err != nil {

@@ -71,7 +71,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
 	invitation := joinserver.Invitation{
-		Role:       cmp.Or(joinclient.Role(req.Role), joinclient.Upstream),
+		Role:       cmp.Or(joinclient.Role(strings.ToLower(req.Role)), joinclient.Upstream),
 		CreatedBy:  actor,
 		CreatorKey: joinserver.CallerKey(r),
 		MaxUses:    cmp.Or(req.Uses, 1),

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -105,7 +106,7 @@ func (p mergePatch) hasExpiry() bool { return p["expires_in"] != nil }
 // removesFromService reports whether p drains or excludes the endpoint.
 func (p mergePatch) removesFromService() bool {
 	var state override.State
-	_ = decodeField(p["state"], "state", "a string", (*string)(&state)) // apply reports an invalid value.
+	_ = decodeField(lowerKeyword(p["state"]), "state", "a string", (*string)(&state)) // apply reports an invalid value.
 	return state == override.Drain || state == override.Exclude
 }
 
@@ -116,7 +117,7 @@ func (p mergePatch) applyField(o *override.Override, name string, now time.Time)
 	}
 	switch name {
 	case "state":
-		if err := decodeField(v, name, "a string", (*string)(&o.State)); err != nil {
+		if err := decodeField(lowerKeyword(v), name, "a string", (*string)(&o.State)); err != nil {
 			return err
 		}
 		if !isNull(v) && o.State == "" {
@@ -162,6 +163,9 @@ func (p mergePatch) applyField(o *override.Override, name string, now time.Time)
 func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) error {
 	if string(bytes.TrimSpace(v)) == `""` {
 		return fmt.Errorf("%s is empty: want null to revoke it", name)
+	}
+	if name != "warmup" { // That is a duration, and the other settings are keywords or numbers.
+		v = lowerKeyword(v)
 	}
 	changed := s.JSON()
 	change, err := json.Marshal(map[string]jsontext.Value{name: v})
@@ -221,6 +225,16 @@ func decodeField[T any](v jsontext.Value, name, expected string, into *T) error 
 		return fmt.Errorf("%s is not %s", name, expected)
 	}
 	return nil
+}
+
+// lowerKeyword returns v in lower case if it is a string, and otherwise unchanged.
+func lowerKeyword(v jsontext.Value) jsontext.Value {
+	var text string
+	if v.Kind() != '"' || json.Unmarshal(v, &text) != nil {
+		return v
+	}
+	lower, _ := json.Marshal(strings.ToLower(text)) // The string is valid, because it has just been decoded.
+	return lower
 }
 
 func isNull(v jsontext.Value) bool { return bytes.Equal(bytes.TrimSpace(v), []byte("null")) }

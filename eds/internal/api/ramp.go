@@ -2,6 +2,7 @@ package api
 
 import (
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -63,6 +64,7 @@ func (a *apiHandler) steerRamp(w http.ResponseWriter, r *http.Request) error {
 	if err := json.Unmarshal(body, &change, json.RejectUnknownMembers(true)); err != nil {
 		return problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
+	change.Ramp = strings.ToLower(change.Ramp)
 	ramp, ok := a.Overrides.Ramp(name)
 	if !ok {
 		return problemf(http.StatusNotFound, "service %q has no ramp", name)

@@ -59,8 +59,8 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	hold := query.Get("hold") == "true"
-	if query.Has("hold") && !hold && query.Get("hold") != "false" {
+	hold := strings.EqualFold(query.Get("hold"), "true")
+	if query.Has("hold") && !hold && !strings.EqualFold(query.Get("hold"), "false") {
 		return problemf(http.StatusBadRequest, "hold is %.60q: want true or false", query.Get("hold"))
 	}
 	body, err := readRegistration(r)
@@ -291,7 +291,7 @@ func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Memb
 		Version: fleet.FormatVersion,
 		Service: service,
 		// The flags call the default protocol "http1", but the metadata uses "".
-		Protocol: strings.TrimPrefix(b.Protocol, "http1"),
+		Protocol: strings.TrimPrefix(strings.ToLower(b.Protocol), "http1"),
 		Endpoint: fleet.Endpoint{
 			Addr:     addr,
 			Weight:   fleet.DefaultWeight,
@@ -308,9 +308,9 @@ func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Memb
 		m.Endpoint.Weight = uint32(*b.Weight)
 	}
 	switch {
-	case b.Health == "", b.Health == string(fleet.ProbeTCP):
+	case b.Health == "", strings.EqualFold(b.Health, string(fleet.ProbeTCP)):
 		m.Probe.Kind = fleet.ProbeTCP
-	case b.Health == string(fleet.ProbeNone):
+	case strings.EqualFold(b.Health, string(fleet.ProbeNone)):
 		m.Probe.Kind = fleet.ProbeNone
 	case strings.HasPrefix(b.Health, "/"):
 		m.Probe.Kind, m.Probe.Path = fleet.ProbeHTTP, b.Health

@@ -61,7 +61,16 @@ func readSelection(query url.Values) (override.Selection, error) {
 		}
 		s[override.WithTag+name] = value
 	}
+	lowerCanary(s)
 	return s, s.Check()
+}
+
+// lowerCanary converts the selector's value for the canary tag to lower case. It is the only value that is a keyword.
+func lowerCanary(s override.Selection) {
+	const name = override.WithTag + "canary"
+	if value, ok := s[name]; ok {
+		s[name] = strings.ToLower(value)
+	}
 }
 
 // selectedEndpoints returns a service's endpoints that match the selector, one per address.

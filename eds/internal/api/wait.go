@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,7 +33,7 @@ func readWait(query url.Values) (time.Duration, error) {
 	switch {
 	case !query.Has("wait") && !query.Has("timeout"):
 		return 0, nil
-	case query.Get("wait") != "acked":
+	case !strings.EqualFold(query.Get("wait"), "acked"):
 		return 0, problemf(http.StatusBadRequest, "wait is %.60q: want acked", query.Get("wait"))
 	case query.Has("dry_run"):
 		return 0, problemf(http.StatusBadRequest, "wait and dry_run are both set: want one")

@@ -40,7 +40,7 @@ func readWriteOptions(r *http.Request, now time.Time, allowed ...string) (writeO
 	}
 	opts := writeOptions{reason: query.Get("reason")}
 	if query.Has("dry_run") {
-		if opts.dryRun, err = strconv.ParseBool(query.Get("dry_run")); err != nil {
+		if opts.dryRun, err = strconv.ParseBool(strings.ToLower(query.Get("dry_run"))); err != nil {
 			return writeOptions{}, problemf(http.StatusBadRequest,
 				"dry_run is %.60q: want true or false", query.Get("dry_run"))
 		}

@@ -2,9 +2,11 @@ package split
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
@@ -13,6 +15,16 @@ import (
 // FromJSON converts the JSON form of a split, which is used in the API, on the wire and on disk. The caller must still
 // call Check.
 func FromJSON(j client.Split) (*Split, error) {
+	if j.Tag == "canary" { // The values of this tag are the keywords true and false.
+		shares := make(map[string]float64, len(j.Shares))
+		for value, share := range j.Shares {
+			shares[strings.ToLower(value)] = share
+		}
+		if len(shares) < len(j.Shares) {
+			return nil, errors.New("a value of canary is given twice")
+		}
+		j.Shares = shares
+	}
 	s := &Split{Tag: j.Tag, Overflow: j.Overflow}
 	for _, value := range slices.Sorted(maps.Keys(j.Shares)) {
 		s.Groups = append(s.Groups, Group{Value: value})
@@ -32,7 +44,10 @@ func FromJSON(j client.Split) (*Split, error) {
 	if len(j.Ramp)+len(j.AbortOn) == 0 && j.MaxErrors == nil {
 		return s, nil
 	}
-	s.Ramp = &Ramp{AbortOn: j.AbortOn, MaxErrors: DefaultMaxErrors, Steps: make([]Step, len(j.Ramp))}
+	s.Ramp = &Ramp{AbortOn: slices.Clone(j.AbortOn), MaxErrors: DefaultMaxErrors, Steps: make([]Step, len(j.Ramp))}
+	for i, condition := range j.AbortOn {
+		s.Ramp.AbortOn[i] = strings.ToLower(condition)
+	}
 	if j.MaxErrors != nil {
 		var ok bool
 		if s.Ramp.MaxErrors, ok = FromPercent(*j.MaxErrors); !ok {
