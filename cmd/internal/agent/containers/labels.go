@@ -65,7 +65,7 @@ const (
 
 func isBoolean(value string) bool {
 	value, _ = userinput.Unquote(value)
-	return value == "true" || value == "false"
+	return strings.EqualFold(value, "true") || strings.EqualFold(value, "false")
 }
 
 // isOneOff reports whether the labels are those of a container of docker compose run.
@@ -75,7 +75,7 @@ func isOneOff(labels map[string]string) bool {
 
 // wantsRegistration reports whether a container has a rollcall label, and is neither switched off nor a one-off.
 func wantsRegistration(labels map[string]string) bool {
-	if enabled, _ := userinput.Unquote(labels[enableLabel]); enabled == "false" || isOneOff(labels) {
+	if enabled, _ := userinput.Unquote(labels[enableLabel]); strings.EqualFold(enabled, "false") || isOneOff(labels) {
 		return false
 	}
 	for label := range labels {
@@ -210,6 +210,9 @@ func (spec *serviceSpec) set(field, value string) (err error) {
 		}
 		spec.Endpoint.Tags[name] = value
 		return nil
+	}
+	if field == "canary" || field == "protocol" || field == "health" && !strings.HasPrefix(value, "/") {
+		value = strings.ToLower(value) // These values are keywords.
 	}
 	switch field {
 	case "service":

@@ -68,6 +68,8 @@ func TestLabelsSayWhatIsServed(t *testing.T) {
 		{"rollcall.port=8080", " refused: label rollcall.service is missing: set it to the service's name"},
 		{"rollcall.service=shop rollcall.health=/healthz", "shop" + at + "/healthz"},
 		{"rollcall.service=shop rollcall.health=grpc", "shop" + at + "grpc"},
+		{"rollcall.service=Shop rollcall.health=GRPC rollcall.canary=True rollcall.protocol=H2", "Shop" + at + "grpc"},
+		{"rollcall.service=shop rollcall.health=/Health", "shop" + at + "/Health"},
 		{"rollcall.service=shop rollcall.health=none", "shop" + at + "none"},
 		{"rollcall.service=shop rollcall.health=http", `shop refused: label rollcall.health: "http" is not a health check: want a path such as /healthz, tcp, grpc or none`},
 		{"rollcall.service=shop rollcall.port=http", `shop refused: label rollcall.port: "http" is not a port: want the container port that the application listens on, 1 to 65535`},
