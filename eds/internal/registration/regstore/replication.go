@@ -58,7 +58,7 @@ func (s *Store) Merge(others []Registration) (accepted []Registration, err error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range others {
-		won, err := s.merge(now, r.withHistory())
+		won, err := s.merge(now, r)
 		if err != nil {
 			return accepted, err
 		}
@@ -86,7 +86,11 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		return false, err
 	}
 	s.observe(r)
-	winner := resolve(version{prev.Registration, prev.member.Service}, version{r, m.Service})
+	ours := prev.Registration
+	if prev.postdatesLegacyEnd(r) {
+		ours.Claimed = s.clock.Next(now)
+	}
+	winner := resolve(version{ours, prev.member.Service}, version{r.withHistory(), m.Service})
 	if won = winner.Stamp == r.Stamp; won {
 		err = s.put(now, winner.Registration)
 	} else if !slices.Equal(prev.Ends, winner.Ends) || prev.Claimed != winner.Claimed || prev.Stated != winner.Stated {
@@ -103,6 +107,10 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		} else {
 			s.setState(now, e, Leaving)
 		}
+	case e.isRegistered() && (ours.retiresID(e.ID) || r.retiresID(e.ID)):
+		next := e.Registration
+		next.ID = uuid.New()
+		s.update(now, next)
 	case won && (r.State == Overdue || r.State == Lost) && prev.ID == r.ID && s.receivesRenewals(prev):
 		s.setState(now, e, Renewed) // The sender is wrong: the renewals arrive here.
 		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
@@ -112,6 +120,20 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		s.republish(now, e.Registration)
 	}
 	return won, nil
+}
+
+// retiresID reports whether r is the deregistration of an instance with this ID. A server of an earlier release that
+// has r never accepts an active version with that ID, so a worker that wins against r needs a new one.
+func (r Registration) retiresID(id uuid.UUID) bool {
+	return r.State.isDeregistered() && r.Instance != "" && r.ID == id
+}
+
+// postdatesLegacyEnd reports whether r, from a server of an earlier release, deregisters another instance, and did so
+// before the holder of e claimed the address. The stamp of r does not show that, because such a server renews it
+// whenever it rejects a version (see retiresID).
+func (e *entry) postdatesLegacyEnd(r Registration) bool {
+	return r.Claimed.IsZero() && r.retiresID(r.ID) && r.Instance != e.Instance && e.isRegistered() &&
+		r.Since.UnixMilli() < e.Claimed.Wall && r.Stamp.Compare(e.Claimed) > 0
 }
 
 // leavesToReceiver reports whether another server should republish e, because a new stamp from this one would claim
