@@ -152,7 +152,7 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	defer cancel()
 	// Reads may be long polls, and a registration with hold=true stays open for as long as its application runs. End
 	// those when the agent stops, and let other writes finish.
-	if isRead || req.URL.Query().Get("hold") == "true" {
+	if isRead || strings.EqualFold(req.URL.Query().Get("hold"), "true") {
 		defer context.AfterFunc(r.ctx, cancel)()
 	}
 	r.forward(w, req.WithContext(ctx), r.awaitTarget(ctx))

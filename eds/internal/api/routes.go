@@ -204,7 +204,7 @@ func readAhead(r *http.Request) (bool, error) {
 	if text == "" {
 		return false, nil
 	}
-	ahead, err := strconv.ParseBool(text)
+	ahead, err := strconv.ParseBool(strings.ToLower(text))
 	if err != nil {
 		return false, problemf(http.StatusBadRequest, "ahead is %.60q: want true or false", text)
 	}
