@@ -112,6 +112,7 @@ func (p *parts) components() []component {
 				metric.Gauge("rollcall_agents", "Agents that are connected to this server.", p.agents.Agents),
 			},
 		},
+		{name: "machine outages", run: p.outages.Run, onSnapshot: p.outages.Update},
 		{name: "endings", run: p.orphans.Run, onSnapshot: p.orphans.Update},
 		{name: "claims", run: p.claims.Run, onSnapshot: p.claims.Update},
 		{name: "ramps", run: p.ramps.Run, onSnapshot: p.ramps.Update},

@@ -61,7 +61,6 @@ func newWaiters(
 		}
 		return cluster.pool.SendReceipt(m, r)
 	}
-	registrars.agents.FleetAcks = fleetAcks(acks, cluster.otherServers)
 	ackTimes := membersync.NewAckLatencyMetric()
 	receipts := membersync.NewReceipts(acks.serviceAcks, acks.ackedForMembers, sendReceipt,
 		readers.discovery, ackTimes.Add, base.opts.Logger)

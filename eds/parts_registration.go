@@ -26,6 +26,7 @@ type registrationParts struct {
 	consulAgent         *consulapi.Agent // Nil unless Consul's API is enabled.
 	catalog             *consul.Server   // Nil unless Consul's API is enabled.
 	agents              *agentserver.Server
+	outages             *agentserver.OutageWatcher
 }
 
 func newRegistration(
@@ -95,6 +96,7 @@ func newRegistration(
 		CheckNow:            func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
 		MachineReachable:    isMachineUp,
 		WasPaused:           evidence.prober.PausedSince,
+		FleetAcks:           fleetAcks(acks, cluster.otherServers),
 		KeyRemoved:          evidence.keyRemovedForAgents,
 		Allow:               base.opts.Trust.AllowAddresses,
 		MaxEndpoints:        base.opts.Trust.AgentEndpoints,
@@ -107,5 +109,6 @@ func newRegistration(
 		consulAgent:         consulAgent,
 		catalog:             catalog,
 		agents:              agents,
+		outages:             newOutageWatcher(base, cluster, stores, evidence),
 	}
 }

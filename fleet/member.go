@@ -123,6 +123,10 @@ type Registered struct {
 
 	// Vanished is true if nothing else on the endpoint's machine responded when its agent became unreachable.
 	Vanished bool `json:"Vanished"`
+
+	// Unconfirmed is true if the endpoint's machine was unreachable and no agent has reported on it since. After a reboot,
+	// its port may belong to another container.
+	Unconfirmed bool `json:"Unconfirmed,omitempty"`
 }
 
 // ProbeKind is the kind of health check that EDS servers may use for an endpoint.

@@ -48,7 +48,7 @@ type request struct {
 	Services []string `json:"services,omitempty"` // For "acks". A "holders" request has one service and sets Addr.
 	Routes   []string `json:"routes,omitempty"`   // For "acks", as HOST[/PREFIX].
 
-	ID   uuid.UUID      `json:"id,omitzero"`   // For "reaches" and "gone": the registered process.
+	ID   uuid.UUID      `json:"id,omitzero"`   // For "reaches", "healthy_for" and "gone": the registered process.
 	Addr netip.AddrPort `json:"addr,omitzero"` // The endpoint's address.
 }
 
@@ -179,6 +179,8 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 			return encode(sources.holders(q)), true
 		case "reaches":
 			return encode(sources.Registered.CanReach(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
+		case "healthy_for":
+			return encode(healthyForMillis(p.Snapshot(), q.ID, time.Now())), true
 		case "gone":
 			return encode(sources.Registered.LocalDrainStatus(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "api":

@@ -18,6 +18,7 @@ const (
 	basisLostByGossip                        // Silent: gossip has lost the member, and no probe contradicts that.
 	basisRegistrationEnded                   // Dead or silent: the endpoint's HTTP registration is no longer valid.
 	basisAgentReported                       // Dead: the agent on the endpoint's machine reports this.
+	basisUnconfirmed                         // Dead or silent: the machine is back after an outage, but its agent is not.
 	basisReplaced                            // Dead: another process answers at the endpoint's address.
 	basisEjected                             // Lying: ejected because of the failures that clients report.
 	basisOnTrial                             // Lying: back in service to test whether requests succeed.
@@ -92,6 +93,9 @@ const registerAgainHint = "its registration has expired: the application must se
 
 // describeState describes what was observed about ep.
 func (ep *Endpoint) describeState() string {
+	if ep.basis == basisUnconfirmed && (ep.State == StateDead || ep.State == StateSilent) {
+		return "its machine was unreachable, and no agent has confirmed what runs at its port since"
+	}
 	switch ep.State {
 	case StateHealthy:
 		return "it answers"

@@ -127,6 +127,9 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 		if m.Registered.Watched {
 			p.basis = basisAgentReported
 		}
+		if m.Registered.Unconfirmed {
+			p.basis = basisUnconfirmed
+		}
 	case p.state == StateDead:
 		p.hidden = p.hidden || lost
 	case reported == fleet.Unhealthy:
@@ -136,6 +139,8 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 			reasonHanging, m.Since, lost, basisSelfReported, false
 	case p.reason != reasonNone:
 		// The probes have found a fault, so their proposal is kept.
+	case m.Registered.Unconfirmed: // Whatever answers may be another container, so the endpoint remains silent.
+		p.state, p.reason, p.since, p.basis, p.answered = StateSilent, reasonSilent, m.Since, basisUnconfirmed, false
 	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Probed:
 		// The endpoint has not been probed yet.
 	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):

@@ -63,6 +63,28 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 			})
 		}
 	})
+	return append(list, lateStops(was, current)...)
+}
+
+// lateStops returns an entry for each process that was recorded as dead, and has turned out to have shut down normally.
+// An agent may learn only after an exit that the container was stopped on purpose.
+func lateStops(was, current *registry.Service) (list []client.StateChange) {
+	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
+	slicediff.SortedPointers(was.Departed, current.Departed, byAddr, func(_, b *registry.Endpoint) {
+		if b == nil || b.State != registry.StateLeft {
+			return
+		}
+		if before := was.FindCurrent(b); before != nil && before.State == registry.StateDead {
+			list = append(list, client.StateChange{
+				Service: current.Name,
+				Host:    b.Addr,
+				ID:      b.IDText(),
+				Kind:    KindEndpoint,
+				State:   b.State,
+				Cause:   current.Cause(b),
+			})
+		}
+	})
 	return list
 }
 

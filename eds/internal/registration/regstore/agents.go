@@ -92,7 +92,7 @@ func (s *Store) DeregisterInstance(req Request) (id uuid.UUID, known bool) {
 func (s *Store) MarkExited(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.entryOf(endpoint); e != nil && !e.State.isEnded() {
+	if e := s.entryOf(endpoint); e != nil && (!e.State.isEnded() || e.endedUnconfirmed()) {
 		s.setState(time.Now(), e, Refused)
 	}
 }

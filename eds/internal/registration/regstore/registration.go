@@ -70,7 +70,7 @@ type Registration struct {
 	Instance string `json:"Instance,omitempty"`
 	// An agent registered the endpoint and checks its health, so EDS servers rarely do.
 	ViaAgent bool `json:"Watched,omitempty"`
-	// The registration is overdue and its whole machine is unreachable.
+	// The registration is overdue and its whole machine is unreachable, or it has ended for that reason.
 	Vanished bool `json:"Vanished,omitempty"`
 	// The agent session that made the registration. Later sessions have higher numbers.
 	Session int64 `json:"Session,omitempty"`

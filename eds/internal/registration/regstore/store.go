@@ -84,6 +84,7 @@ type entry struct {
 	listed bool // Whether member is in Store.members.
 	leaseClock
 	suspicion
+	awaitsAgent bool // Whether the registration is unconfirmed. See unconfirmed.go.
 	// When this server first left it to the receiver of the renewals to republish this version. See Store.merge.
 	contestedAt time.Time
 }
@@ -302,6 +303,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 	if err != nil {
 		return err
 	}
+	m.Registered.Unconfirmed = prev.staysUnconfirmed(r) || r.endedUnconfirmed()
 	if prev != nil {
 		s.unindexNames(prev)
 		if prev.member.Equal(m) {
@@ -313,6 +315,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 		member:       m,
 		leaseClock:   leaseClock{leaseStart: now, lastRequest: r.LastRequest, grantedTTL: s.leaseTerms().TTL},
 		suspicion:    doubt,
+		awaitsAgent:  prev.staysUnconfirmed(r),
 	}
 	s.entries.Put(r.Addr, e)
 	s.indexNames(e)

@@ -1,0 +1,47 @@
+package peers
+
+import (
+	"context"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// healthyForMillis answers a "healthy_for" request: for how long this server has found an endpoint healthy without
+// interruption. It is a duration, so that the servers' clocks need not agree.
+func healthyForMillis(snap *registry.Snapshot, id uuid.UUID, now time.Time) int64 {
+	m, known := snap.Member(id)
+	if !known {
+		return 0
+	}
+	service, _ := snap.Find(m.Service)
+	for _, e := range service.EndpointsAt(m.Endpoint.Addr) {
+		if e.ID == id && e.State == registry.StateHealthy && !e.Since.IsZero() {
+			return now.Sub(e.Since).Milliseconds()
+		}
+	}
+	return 0
+}
+
+// AnyReachedThroughout reports whether another server has found a registered endpoint healthy for the whole of the given
+// period, which ends now. complete is false if a server could not be asked. Older releases count as saying no.
+func (p *Peers) AnyReachedThroughout(
+	ctx context.Context,
+	endpoint probe.Key,
+	period time.Duration,
+) (reached, complete bool) {
+	alive := p.Alive()
+	complete = len(alive) == len(p.otherServers())
+	req := request{Type: "healthy_for", ID: endpoint.ID, Addr: endpoint.Addr}
+	for r := range peerquery.All[int64](ctx, p.Ask, alive, reachTimeout, req) {
+		if r.Value > period.Milliseconds() {
+			return true, true
+		}
+		complete = complete && (r.Err == nil || r.Empty)
+	}
+	return false, complete
+}

@@ -1,0 +1,98 @@
+package agentserver
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+// outageScenario describes what an EDS server finds out about a machine whose agent is not connected.
+type outageScenario struct {
+	onlyApplicationHangs bool
+	agentSurvives        bool
+	peerReached          bool
+	peersAnswerAfter     time.Duration
+	wantServed           bool
+}
+
+func TestEndpointReturnsAfterAnOutageOnlyIfItsMachineHasNotRebooted(t *testing.T) {
+	for name, scenario := range map[string]outageScenario{
+		"the agent is gone":                 {},
+		"the other server stays away":       {peersAnswerAfter: time.Hour, peerReached: true},
+		"the agent process has survived":    {agentSurvives: true, wantServed: true},
+		"another server never lost it":      {peerReached: true, wantServed: true},
+		"this server was the one cut off":   {peerReached: true, peersAnswerAfter: 5 * time.Second, wantServed: true},
+		"only the application had been out": {onlyApplicationHangs: true, wantServed: true},
+	} {
+		t.Run(name, func(t *testing.T) { withFixture(t, scenario.run) })
+	}
+}
+
+func (s outageScenario) run(r *fixture) {
+	a, disconnect := r.agent()
+	r.hear(a, r.entry(agentproto.Running, "a"))
+	r.hears(agentproto.Reply{Instance: "a", Served: true})
+	disconnect()
+	key := probe.KeyOf(r.registration())
+
+	var evidence atomic.Pointer[probe.Evidence]
+	evidence.Store(&probe.Evidence{Verdict: probe.Silent, Since: time.Now(), Probed: true})
+	isBack := func() bool { return evidence.Load().Verdict == probe.Good }
+	w := NewOutageWatcher(OutageOptions{
+		Store:          r.store,
+		Evidence:       func() map[probe.Key]probe.Evidence { return map[probe.Key]probe.Evidence{key: *evidence.Load()} },
+		MachineAnswers: func(context.Context, []netip.AddrPort) bool { return s.onlyApplicationHangs || isBack() },
+		AgentAnswers:   func(context.Context, string, time.Time) bool { return s.agentSurvives },
+		PeerReached: func(context.Context, probe.Key, time.Duration) (reached, complete bool) {
+			complete = time.Since(evidence.Load().Since) >= s.peersAnswerAfter
+			return complete && s.peerReached, complete
+		},
+		WasPaused: func(time.Time) bool { return false },
+		Logger:    slog.New(slog.DiscardHandler),
+	})
+	ctx, cancel := context.WithCancel(r.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	running.Go(func() { w.Run(ctx) })
+	// Each decision uses a new registry, which has no earlier state for its guard to keep.
+	isServed := func() bool {
+		snap, _ := registry.New(registry.Options{}).Decide(
+			registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: w.Evidence()})
+		w.Update(snap)
+		service, _ := snap.Find("shop")
+		list := service.EndpointsAt(address)
+		return len(list) > 0 && list[0].State == registry.StateHealthy
+	}
+	isServed()
+	time.Sleep(time.Minute)
+
+	evidence.Store(&probe.Evidence{Verdict: probe.Good, Since: time.Now(), Probed: true})
+	for range 3000 {
+		if isServed() && !s.wantServed {
+			r.Fatal("the endpoint is back in service without a confirmation")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	if m := r.registration().Registered; isServed() != s.wantServed || m.Unconfirmed == s.wantServed || m.Refused == s.wantServed {
+		r.Fatalf("in the end the endpoint is served: %t, with %+v", isServed(), m)
+	}
+
+	// An agent that does not list the container settles the question.
+	a, disconnect = r.agent()
+	defer disconnect()
+	r.hear(a, agentproto.Entry{State: agentproto.SnapshotEnd})
+	synctest.Wait()
+	if m := r.registration().Registered; m.Unconfirmed || !m.Refused {
+		r.Errorf("after the agent's report it is %+v", m)
+	}
+}
