@@ -2,6 +2,7 @@ package replace
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -97,7 +98,7 @@ func (r *replacer) checkAllRunning(ctx context.Context, fresh ...containers.Info
 		fresh = append(fresh, s.fresh)
 	}
 	for _, started := range fresh {
-		c, known, err := containers.Find(ctx, r.Stop.Engine, started.ID)
+		c, known, err := r.find(ctx, started.ID)
 		switch {
 		case err != nil:
 			return fmt.Errorf("cannot tell whether %s is running: %w", started.Name, err)
@@ -110,4 +111,19 @@ func (r *replacer) checkAllRunning(ctx context.Context, fresh ...containers.Info
 		}
 	}
 	return nil
+}
+
+// findAttempts is how often a request for a container's details may time out. Docker does not answer it while it is
+// restarting that container, which can take many seconds on a busy machine.
+const findAttempts = 12
+
+// find is like containers.Find, but waits longer for a slow engine.
+func (r *replacer) find(ctx context.Context, id string) (c containers.Info, known bool, err error) {
+	for range findAttempts {
+		c, known, err = containers.Find(ctx, r.Stop.Engine, id)
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			break
+		}
+	}
+	return c, known, err
 }

@@ -173,7 +173,7 @@ func (r *replacer) serviceContainers(ctx context.Context, active bool) (list []c
 		if summary.Active != active || !slices.Contains(containers.ServicesOf(summary.Labels), r.Service) {
 			continue
 		}
-		c, known, err := containers.Find(ctx, r.Stop.Engine, summary.ID)
+		c, known, err := r.find(ctx, summary.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -227,7 +227,7 @@ func (r *replacer) identify(ctx context.Context, ids []string) (containers.Info,
 		return containers.Info{}, fmt.Errorf("the command has created %s in the engine at %s, but must start exactly "+
 			"one, with the label rollcall.service=%s", plural.Count(len(ids), "container"), r.Stop.Engine, r.Service)
 	}
-	c, known, err := containers.Find(ctx, r.Stop.Engine, ids[0])
+	c, known, err := r.find(ctx, ids[0])
 	switch {
 	case err != nil:
 		return c, err
@@ -291,11 +291,11 @@ func (r *replacer) forgetFresh(id string) {
 
 // discard stops and removes a new container. It drains the container first, because clients may be using it already.
 func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
-	c, known, err := containers.Find(ctx, r.Stop.Engine, id)
-	if err != nil {
-		return fmt.Errorf("the new container %.12s may still be running: %w", id, err)
-	}
-	if !known {
+	c, known, err := r.find(ctx, id)
+	switch {
+	case err != nil: // The container must go all the same.
+		c = containers.Info{ID: id, Name: fmt.Sprintf("%.12s", id)}
+	case !known:
 		return nil
 	}
 	if c.AutoRemove && showLog { // The log disappears as soon as the container stops.

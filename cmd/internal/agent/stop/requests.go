@@ -13,7 +13,7 @@ import (
 
 const (
 	changeTimeout = time.Minute // Limits starting or removing a container.
-	logTimeout    = 10 * time.Second
+	logTimeout    = time.Minute
 	maxLogBytes   = 64 << 10
 )
 
