@@ -99,7 +99,7 @@ func (p *parts) httpPorts(apiHandler http.Handler) []httpPort {
 	}
 	ports := []httpPort{
 		{"http server", srv, limited(p.resources.http)},
-		{"tunnels", newTunnelServer(p.opts, p.access, p.agents, apiHandler, p.catcher), p.pool.Tunnels()},
+		{"tunnels", newTunnelServer(p.opts, p.access, p.agents, apiHandler, p.consulAgent, p.catcher), p.pool.Tunnels()},
 	}
 	if p.resources.consul != nil {
 		ports = append(ports, httpPort{

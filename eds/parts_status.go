@@ -34,6 +34,7 @@ func openStatus(
 	// ever sent. statusInput below adds that.
 	notifierInput := func(now time.Time) status.Input {
 		active, _ := stores.overrides.Active()
+		rejected, replaced := registrars.incidents.List()
 		return status.Input{
 			Now:                now,
 			Server:             client.Server{ID: base.self.ID.String(), Address: base.resources.http.Addr().String()},
@@ -58,6 +59,9 @@ func openStatus(
 			CA:                 base.access.caSuccession(now),
 			EdgeCertProblems:   base.access.edgeCerts.Problems(now),
 			KeyRotationPending: cluster.joinHandler.IsRotationPending(),
+
+			RejectedRegistrations: rejected,
+			ReplacedServices:      replaced,
 		}
 	}
 	notificationMetrics, sent := notify.Messages()

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
@@ -73,11 +75,15 @@ func newTunnelServer(
 	opts Options,
 	access accessControl,
 	agents, apiHandler http.Handler,
+	consulAgent *consulapi.Agent, // Nil unless Consul's API is enabled.
 	catcher panics.Catcher,
 ) *http.Server {
 	mux := http.NewServeMux()
 	mux.Handle("POST "+agentproto.Path, agents)
 	mux.Handle("GET "+agentproto.RolloutPath, agents)
+	if consulAgent != nil {
+		mux.HandleFunc("POST "+healthcheck.LoopbackPath, consulAgent.ServeLoopbackChecks)
+	}
 	apiHandler = middleware.New(apiHandler, middleware.Options{
 		Hosts:         []string{"*"},
 		Rate:          opts.Access.Rate,
@@ -92,7 +98,7 @@ func newTunnelServer(
 			// With authentication enabled, an unverified actor name must not be accepted.
 			r.Header.Del(fleet.ActorHeader)
 		}
-		apiHandler.ServeHTTP(w, r)
+		apiHandler.ServeHTTP(w, consulapi.MarkRelayed(r))
 	})
 	for _, path := range slices.Concat([]string{regapi.RegisterPath}, regapi.ConsulPaths) {
 		mux.Handle(path, forwardToAPI)

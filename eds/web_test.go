@@ -27,7 +27,7 @@ func TestAProgramBehindAnAgentHasNoNameWhereNamesAreProven(t *testing.T) {
 		{nil, "/register/shop", http.StatusOK, "alice"}, {proving, "/register/shop", http.StatusOK, ""}, {proving, "/v1/agent/service/register", http.StatusOK, ""},
 		{nil, "/edsservice/shop", http.StatusNotFound, ""}, {nil, "/keys", http.StatusNotFound, ""},
 	} {
-		web := newTunnelServer(Options{Logger: slog.New(slog.DiscardHandler)}, accessControl{auth: tt.auth}, http.NotFoundHandler(), shown, panics.Catcher{})
+		web := newTunnelServer(Options{Logger: slog.New(slog.DiscardHandler)}, accessControl{auth: tt.auth}, http.NotFoundHandler(), shown, nil, panics.Catcher{})
 		r, w := httptest.NewRequest(http.MethodPut, "http://localhost:8080"+tt.path, nil), httptest.NewRecorder()
 		r.Header.Set(fleet.ActorHeader, "alice")
 		if web.Handler.ServeHTTP(w, r); w.Code != tt.want || w.Header().Get("Name") != tt.name {

@@ -74,6 +74,9 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindRampStopped:       {"RollcallRampTakenBack", "warning", time.Minute},
 	status.KindPartialLoss:       {"RollcallServiceLostEndpoints", "warning", time.Minute},
 	status.KindFailing:           {"RollcallRequestsFail", "critical", time.Minute},
+
+	status.KindRegistrationRejected: {"RollcallRegistrationRejected", "warning", 2 * time.Minute},
+	status.KindServiceReplaced:      {"RollcallServiceReplaced", "warning", 2 * time.Minute},
 }
 
 // defaultPendingFor returns how long a condition must last before the named alert fires.

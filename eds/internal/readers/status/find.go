@@ -46,6 +46,8 @@ func findAll(in Input) statusBuilder {
 	s.checkOutliers(in)
 	s.checkSplits(in.Snapshot)
 	s.checkRejectedMembers(in.Now, refusals)
+	s.checkRejectedRegistrations(in)
+	s.checkReplacedServices(in)
 	s.checkRouteConflicts(in.Snapshot)
 	s.checkDNSCollisions(in.DNS.Conflicts)
 	s.checkLostEndpoints(in)

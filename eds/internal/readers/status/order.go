@@ -13,6 +13,7 @@ import (
 // services, single endpoints, clients, and finally EDS servers.
 var kindOrder = []Kind{
 	KindIsolated, KindZoneDown, KindMachineDown, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
+	KindRegistrationRejected, KindServiceReplaced,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindFailsRequests, KindPartition,
 	KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,

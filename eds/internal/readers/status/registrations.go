@@ -1,8 +1,14 @@
 package status
 
 import (
+	"cmp"
+	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // RejectedRegistration is a request to register that this server answered with an error.
@@ -18,4 +24,59 @@ type ReplacedService struct {
 	Addr                 netip.AddrPort
 	Service, Replacement string
 	Since                time.Time
+}
+
+// checkRejectedRegistrations reports rejected requests, because many client libraries hide the error. A rejection is a
+// problem if its service has no endpoint in service, and a note otherwise.
+func (s *statusBuilder) checkRejectedRegistrations(in Input) {
+	notes := 0
+	for _, r := range in.RejectedRegistrations {
+		svc, _ := in.Snapshot.Find(r.Service)
+		if hasRegisteredSince(svc, r.Sender, r.Last) {
+			continue
+		}
+		name := sanitize.Clean(r.Service)
+		finding := client.Finding{
+			Service: name,
+			Name:    r.Sender.String(),
+			Since:   r.Since,
+			Text: fmt.Sprintf("%s: a registration from %s was rejected: %s",
+				cmp.Or(name, "a service without a name"), r.Sender, sanitize.Clean(r.Reason)),
+		}
+		if served, _ := svc.Count(); served == 0 {
+			s.addProblem(KindRegistrationRejected, finding)
+			continue
+		}
+		notes++
+		s.addNote(notes, KindRegistrationRejected, finding)
+	}
+}
+
+// hasRegisteredSince reports whether an endpoint on a machine was registered after the given time. That is how this
+// server learns that the sender has succeeded at another EDS server.
+func hasRegisteredSince(svc registry.Service, machine netip.Addr, since time.Time) bool {
+	for ep := range svc.Each() {
+		if ep.Addr.Addr() == machine && ep.Started.After(since) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkReplacedServices reports services that lost their address to another service, unless they have since registered
+// again on the same machine.
+func (s *statusBuilder) checkReplacedServices(in Input) {
+	for _, r := range in.ReplacedServices {
+		if svc, _ := in.Snapshot.Find(r.Service); hasRegisteredSince(svc, r.Addr.Addr(), r.Since) {
+			continue
+		}
+		s.addProblem(KindServiceReplaced, client.Finding{
+			Service: r.Service,
+			Name:    r.Addr.String(),
+			Since:   r.Since,
+			Text: fmt.Sprintf("%s was still running at %s when %s registered the same address and replaced it; "+
+				"give each service its own port", r.Service, r.Addr, r.Replacement),
+			Command: "rollcall hosts " + shellQuote(r.Replacement),
+		})
+	}
 }

@@ -58,6 +58,9 @@ type Input struct {
 	Ramps           []override.Ramp // The active ramps, which shift traffic to a new group of endpoints step by step.
 	// Endpoints that tried to register but fail their health check.
 	Unready []UnreadyEndpoint
+	// Recent requests to Consul's API that were rejected, and services that such a request has replaced.
+	RejectedRegistrations []RejectedRegistration
+	ReplacedServices      []ReplacedService
 	// ListAll lists every problem instead of summarizing long lists.
 	ListAll bool
 }
@@ -125,6 +128,10 @@ const (
 	KindRampStopped Kind = "ramp"    // A ramp was rolled back or paused automatically.
 	KindPartialLoss Kind = "part"    // A service lost at least a third of its endpoints at once.
 	KindFailing     Kind = "failing" // A service has a high error rate.
+
+	// A request to register was rejected. It is only a note if the service has an endpoint in service.
+	KindRegistrationRejected Kind = "rejected"
+	KindServiceReplaced      Kind = "replaced" // A running service lost its address to another service.
 )
 
 // Kinds of notes, which are informational.

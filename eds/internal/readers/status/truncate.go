@@ -36,6 +36,9 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindServerUnreachable: {"EDS servers are unreachable from this server", "rollcall members"},
 	KindServerDisagrees:   {"EDS servers send their Envoys different endpoints", "rollcall status -o json"},
 	KindClockSkew:         {"EDS servers have clock skew", "rollcall status -o json"},
+
+	KindRegistrationRejected: {"rejected registrations are listed in the log", ""},
+	KindServiceReplaced:      {"services were replaced by another service at their address", "rollcall services"},
 }
 
 // problemGroup identifies the problems that have the same kind and the same cause, which may be empty.
