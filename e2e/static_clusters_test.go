@@ -58,7 +58,7 @@ type virtualHost struct {
 	} `json:"routes"`
 }
 
-// clusters returns those of services, as "name", with "h2" and a policy other than round robin.
+// clusters returns those of services, as "name", with "h2" and a policy other than the default.
 func (c configured) clusters() (list []string) {
 	for _, part := range c.Configs {
 		for _, has := range part.Clusters {
@@ -66,8 +66,8 @@ func (c configured) clusters() (list []string) {
 			if strings.Contains(fmt.Sprint(has.Cluster.Protocol), "http2_protocol_options") {
 				line += " h2"
 			}
-			if has.Cluster.Policy != "" {
-				line += " " + has.Cluster.Policy
+			if has.Cluster.Policy != "LEAST_REQUEST" {
+				line += " " + cmp.Or(has.Cluster.Policy, "ROUND_ROBIN")
 			}
 			list = append(list, line)
 		}

@@ -80,6 +80,10 @@ type Options struct {
 	// zone and then its region. With "region", it prefers its region. With "off", it has no preference.
 	Near string
 
+	// LBPolicy is the load balancing policy that Envoys with dynamic clusters use for services that have none of their
+	// own: "adaptive", "full_scan", "round_robin" or "least_request". Proxyless gRPC clients always use round robin.
+	LBPolicy string
+
 	// BelieveEnvoys enables outlier ejection: an endpoint is taken out of service if the requests of all Envoys to it
 	// fail, even though its health check passes.
 	BelieveEnvoys bool
@@ -187,6 +191,7 @@ func (o Options) withDefaults() Options {
 	o.MaxFailed = cmp.Or(o.MaxFailed, status.DefaultMaxFailed)
 	o.Forget = cmp.Or(o.Forget, gossip.DefaultForget)
 	o.Near = cmp.Or(o.Near, string(zoneaware.Off))
+	o.LBPolicy = cmp.Or(o.LBPolicy, override.PolicyAdaptive)
 	o.ShutdownTimeout = cmp.Or(o.ShutdownTimeout, 25*time.Second) // Kubernetes waits for 30 s.
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -250,6 +255,10 @@ func (o Options) Check() error {
 	if o.Aperture != 0 && (o.Aperture < override.MinAperture || o.Aperture > override.MaxAperture) {
 		errs = append(errs, opterr.Errorf("%s is %d: want %d to %d, or 0 for all endpoints",
 			opterr.Name("Aperture"), o.Aperture, override.MinAperture, override.MaxAperture))
+	}
+	if !slices.Contains(override.DefaultPolicies(), o.LBPolicy) {
+		errs = append(errs, opterr.Errorf("%s is %q: want %s",
+			opterr.Name("LBPolicy"), o.LBPolicy, strings.Join(override.DefaultPolicies(), ", ")))
 	}
 	if slices.Contains(o.Trust.Reserved, "") {
 		errs = append(errs, opterr.Errorf("%s has an empty name: want the names of static clusters, such as collector",

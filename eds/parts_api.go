@@ -43,6 +43,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		RegistrationService: p.registrationService,
 		Discovery:           p.discovery,
 		Near:                p.zoneScope,
+		DefaultPolicy:       p.opts.LBPolicy,
 		Aperture:            p.opts.Aperture,
 		Consul:              consulAPI,
 		Loads:               p.loadReports,

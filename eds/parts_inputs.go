@@ -143,6 +143,12 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		Machines:      clients.Machines,
 		QueryPeers:    cluster.otherServers.QueryObservations,
 		IsSoleMachine: clients.IsOnlyMachineInZone,
+		Penalty: outlier.PenaltyOptions{
+			Counts:           loadReports,
+			DefaultPolicy:    base.opts.LBPolicy,
+			HasDynamicEnvoys: clients.HasDynamicEnvoys,
+			EjectOutliers:    base.opts.BelieveEnvoys,
+		},
 	})
 	return &evidenceParts{
 		keyRemovedForMembers: keyRemovedForMembers,
@@ -186,6 +192,7 @@ func newDecisionLoop(
 			ProbeRound:    max(registry.DefaultProbeRound, 2*base.opts.ProbeInterval+registry.DefaultProbeRound/2),
 			PriorStates:   base.priorStates,
 			Near:          base.zoneScope,
+			Policy:        base.opts.LBPolicy,
 			EjectOutliers: base.opts.BelieveEnvoys,
 			ReportWindow:  loadstats.MaxEvidenceAge,
 		},

@@ -102,6 +102,7 @@ func newXDSServer(
 		Lean:            base.opts.LeanEndpoints,
 		Aperture:        base.opts.Aperture,
 		Near:            base.zoneScope,
+		LBPolicy:        base.opts.LBPolicy,
 		Reserved:        base.opts.Trust.Reserved,
 		Refused:         base.access.countRefusal,
 		Panics:          base.catcher,

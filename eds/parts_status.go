@@ -51,6 +51,7 @@ func openStatus(
 			ZoneScope:          base.zoneScope,
 			FailingClients:     evidence.loadReports.FailingClients,
 			Traffic:            evidence.loadReports.Traffic(now),
+			Stalled:            evidence.loadReports.Stalled(now),
 			MaxFailureRatio:    base.opts.MaxFailed,
 			Losses:             *losses.current.Load(),
 			Ramps:              stores.overrides.Ramps(),

@@ -117,6 +117,10 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 		"more if there are few clients; 0 sends all")
 	cli.ChoiceVar(fs, &opts.Near, "near", defaults.Near,
 		"which endpoints clients prefer: zone (their zone, then their region), region, or off", "zone", "region", "off")
+	cli.ChoiceVar(fs, &opts.LBPolicy, "lb-policy", defaults.LBPolicy,
+		"load balancing policy that Envoys with --dynamic use unless a service has its own: adaptive, full_scan, "+
+			"round_robin or least_request (see rollcall lb-policy --help)",
+		"adaptive", "full_scan", "round_robin", "least_request")
 	fs.BoolVar(&opts.BelieveEnvoys, "believe-envoys", false,
 		"take an endpoint out of service while Envoys report that all requests to it fail, even if its "+
 			"health check passes; limited to the fraction set by --guard")
@@ -247,7 +251,7 @@ var edsFlagByOption = map[string]string{
 	"HTTP": "--http", "XDS": "--xds", "Gossip": "--gossip", "Advertise": "--advertise",
 	"Seeds": "--join", "Debug": "--debug", "ConsulHTTP": "--consul-http", "DataDir": "--data-dir",
 	"ProbeInterval": "--probe-interval", "Guard": "--guard", "GuardHold": "--guard-hold", "MaxFailed": "--max-failed",
-	"Forget": "--forget", "Subsets": "--subset-keys", "Near": "--near",
+	"Forget": "--forget", "Subsets": "--subset-keys", "Near": "--near", "LBPolicy": "--lb-policy",
 	"Aperture": "--aperture", "Reserved": "--reserved-names",
 	"DNS": "--dns", "Domain": "--dns-domain",
 }

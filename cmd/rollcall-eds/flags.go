@@ -10,7 +10,7 @@ var edsFlagGroups = []cli.FlagGroup{
 	},
 	{Title: "Endpoints and requests:", Flags: []string{
 		"probe-interval", "guard", "guard-hold", "max-failed", "believe-envoys",
-		"near", "subset-keys", "lean-endpoints", "aperture", "forget", "reserved-names",
+		"lb-policy", "near", "subset-keys", "lean-endpoints", "aperture", "forget", "reserved-names",
 	}},
 	{Title: "DNS and Consul's API:", Flags: []string{"dns", "dns-domain", "dns-zone", "consul", "consul-http"}},
 	{Title: "Authentication and permissions:", Flags: []string{

@@ -35,11 +35,22 @@ Use "auto" to go back to the registered protocol.`,
 }
 
 func newPolicy() *cobra.Command {
-	return newSetting("lb_policy", []string{"round_robin", "least_request", "random", "ring_hash", "maglev", auto},
+	return newSetting("lb_policy",
+		[]string{"adaptive", "full_scan", "round_robin", "least_request", "random", "ring_hash", "maglev", auto},
 		"Set the load balancing policy of a service",
-		`Sets the load balancing policy that Envoys with --dynamic use for a service. Use
-"auto" to go back to the default.`,
-		"  rollcall lb-policy payments least_request --for 1h")
+		`Sets the load balancing policy that Envoys with --dynamic use for a service:
+  adaptive       the least busy of three random endpoints
+  full_scan      the least busy of all endpoints, for slow, serial servers
+  round_robin    each endpoint in turn
+  least_request  the less busy of two endpoints, with Envoy's own defaults
+  random         any endpoint, regardless of weights
+  ring_hash      the same endpoint for each caller's IP address
+  maglev         like ring_hash, but faster for large services
+  auto           use the --lb-policy setting of the EDS servers
+
+While the endpoints' weights differ, adaptive and full_scan use weighted round
+robin, so that weights, splits and warm-up stay exact.`,
+		"  rollcall lb-policy llm full_scan\n  rollcall lb-policy payments round_robin --for 1h")
 }
 
 func newNear() *cobra.Command {
@@ -106,11 +117,14 @@ func newSetting(field string, values []string, short, long, example string) *cob
 			}
 		}),
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-			change := client.Change{field: args[1]}
-			if !slices.Contains(values, args[1]) && !freeForm {
-				return cli.Usage(fmt.Errorf("%s is %q: want one of %s", field, args[1], strings.Join(values, ", ")))
+			value := args[1]
+			if keyword := strings.ToLower(value); slices.Contains(values, keyword) {
+				value = keyword
+			} else if !freeForm {
+				return cli.Usage(fmt.Errorf("%s is %q: want one of %s", field, value, strings.Join(values, ", ")))
 			}
-			if args[1] == auto {
+			change := client.Change{field: value}
+			if value == auto {
 				change[field] = nil
 			}
 			return flags.changeSetting(ctx, c, out, args[0], change)

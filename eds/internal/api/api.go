@@ -121,6 +121,7 @@ type Options struct {
 	StatusInput    func(now time.Time) status.Input // StatusInput collects the input for package status.
 	Losses         func() status.Losses
 	Near           zoneaware.Scope // The default scope of zone-aware routing.
+	DefaultPolicy  string          // The load balancing policy of services that have none of their own.
 	Aperture       int             // How many of a large service's endpoints each client receives. Zero means all.
 	Probe          func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
 	Events         func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.

@@ -2679,7 +2679,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, disagrees, clock, expiring, unsent, name_taken, zone, machine, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
+          enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, disagrees, clock, expiring, unsent, name_taken, zone, machine, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }
@@ -2970,7 +2970,7 @@ components:
             additionalProperties: false
             required: [rule, result]
             properties:
-              rule: { type: string, enum: [admission, evidence, requests, damping, guard, address, list, split, override, warmup, near] }
+              rule: { type: string, enum: [admission, evidence, requests, damping, guard, address, list, split, override, warmup, near, balancing] }
               result: { type: string }
 
     Service:
@@ -3181,7 +3181,7 @@ components:
         lb_policy:
           type: string
           nullable: true
-          enum: [round_robin, least_request, random, ring_hash, maglev, null]
+          enum: [adaptive, full_scan, round_robin, least_request, random, ring_hash, maglev, null]
           description: The load balancing policy.
         near:
           type: string

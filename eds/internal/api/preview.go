@@ -228,7 +228,7 @@ func changedHosts(was, next *registry.Service) []client.HostPreview {
 		// stays the same.
 		if a != nil && b != nil {
 			same := *b
-			same.Weight = a.Weight
+			same.Weight, same.EnvoyWeight = a.Weight, a.EnvoyWeight
 			if a.SameForClients(&same) &&
 				(float64(a.Weight)/before.unit == float64(b.Weight)/after.unit || v.Share.Before == v.Share.After) {
 				return

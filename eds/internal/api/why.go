@@ -49,6 +49,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 			s.Localities()); spread != "" {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
+		v.Rules = append(v.Rules, s.BalancingRules(&ref.endpoint, a.DefaultPolicy, a.Near)...)
 	// Neither the service nor the member list knows it.
 	case m == nil:
 		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s",

@@ -1,10 +1,15 @@
 package decide
 
-import "github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+import (
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+)
 
 // noOutliers say nothing of any endpoint.
 type noOutliers struct{}
 
 func (noOutliers) Verdicts() map[string][]loadstats.Verdict { return nil }
+
+func (noOutliers) Penalties() map[string][]probe.Key { return nil }
 
 func (noOutliers) Changed() <-chan struct{} { return nil }

@@ -26,6 +26,7 @@ type Count struct {
 	Done   uint64 // Requests completed since the previous report.
 	Failed uint64 // The part of Done that got a 5xx response or could not connect.
 	Active uint64 // Requests in flight.
+	Issued uint64 // Requests sent since the previous report. It is read only for endpoints.
 }
 
 // ServiceReport is the part of a report that covers one service. It may omit targets without requests.
@@ -70,6 +71,7 @@ type serviceStats struct {
 	drained Requests             // The part of total that DrainCounts has returned.
 	recent  window               // Recent requests to all targets.
 	covered window               // The time covered by recent reports, summed over all clients.
+	flow    flow
 	targets map[Target]*targetStats
 }
 
@@ -79,6 +81,7 @@ type targetStats struct {
 	total    Requests // Counted for as long as some client has reported the target.
 	active   uint64
 	recent   window
+	stall    *stall // Nil if the target has finished a request since it was last sent one.
 	byClient map[*Client]*clientTargetStats
 }
 
@@ -229,6 +232,7 @@ func (c *Client) record(svc *serviceStats, clientStats *clientServiceStats, n Ta
 		svc.targets[n.Target], stats.byClient[c], clientStats.targets = stats,
 			perClient, append(clientStats.targets, perClient)
 	}
+	svc.recordFlow(stats, n.Count, c.lastReport)
 	active := n.Active
 	if perClient.reportSeq == c.reportSeq {
 		active += perClient.active
@@ -243,7 +247,7 @@ func (c *Client) record(svc *serviceStats, clientStats *clientServiceStats, n Ta
 }
 
 // prune deletes the service and targets that the latest report omits, but keeps targets with recently completed
-// requests.
+// or abandoned requests.
 func (c *Client) prune(name string, clientStats *clientServiceStats, epoch int32) {
 	if clientStats.reportSeq != c.reportSeq {
 		c.dropService(name, clientStats)
@@ -255,7 +259,7 @@ func (c *Client) prune(name string, clientStats *clientServiceStats, epoch int32
 		}
 		perClient.overall.active -= perClient.active
 		perClient.active = 0
-		if !perClient.recent.isEmpty(epoch) {
+		if !perClient.recent.isEmpty(epoch) || perClient.overall.hasStall(c.lastReport) {
 			return false
 		}
 		c.dropTarget(name, perClient)

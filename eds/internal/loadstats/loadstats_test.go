@@ -17,7 +17,7 @@ var (
 )
 
 func at(addr netip.AddrPort, done, failed, active uint64) TargetCount {
-	return TargetCount{Target{Addr: addr}, Count{done, failed, active}}
+	return TargetCount{Target{Addr: addr}, Count{Done: done, Failed: failed, Active: active}}
 }
 
 // web is a report about one service.

@@ -47,7 +47,7 @@ const (
 // clients have the same endpoints.
 func (s ServiceSettings) ApertureSize(endpoints, serverDefault int) int {
 	size := s.Aperture
-	if size == 0 && s.Policy != "ring_hash" && s.Policy != "maglev" {
+	if size == 0 && !IsHashingPolicy(s.Policy) {
 		size = serverDefault
 	}
 	if size == ApertureOff || size >= endpoints {
@@ -64,9 +64,6 @@ const (
 	HTTP1 = "http1"
 	HTTP2 = "h2"
 )
-
-// policies are the names of Envoy's load balancing policies that an operator can set for a service.
-var policies = []string{"round_robin", "least_request", "random", "ring_hash", "maglev"}
 
 // MaxWarmup limits ServiceSettings.Warmup.
 const MaxWarmup = time.Hour

@@ -93,6 +93,9 @@ type serviceCandidates struct {
 	nextWarmupStep time.Time // When the warm-up next changes a weight. Zero if it never does.
 	result         Service   // The service as it appears in the last Snapshot.
 	serving        bool      // At least one endpoint is in service.
+
+	penalized       []probe.Key // The service's entry in Input.Penalties.
+	hasEnvoyWeights bool        // The endpoints in result may have an EnvoyWeight.
 }
 
 // reachability says how well this server reaches the endpoints of a service. Hanging endpoints are ignored.

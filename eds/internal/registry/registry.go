@@ -33,6 +33,7 @@ type Options struct {
 	ProbeRound    time.Duration   // The time within which every reachable endpoint answers a probe.
 	PriorStates   PriorStates     // Endpoint states from before a restart. May be nil.
 	Near          zoneaware.Scope // The default scope of zone-aware routing. A service's settings can override it.
+	Policy        string          // The load balancing policy of services that have none of their own.
 	EjectOutliers bool            // Whether to eject endpoints on which the requests of all clients fail.
 	ReportWindow  time.Duration   // The maximum age of the requests that a load report covers.
 }
@@ -57,6 +58,8 @@ type Input struct {
 	ResumedAt        time.Time // When this process last resumed after a pause.
 
 	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
+	// The endpoints that fail far more requests than the rest of their service, by service.
+	Penalties map[string][]probe.Key
 
 	// Which routes each service may claim. The pointer changes whenever the content does.
 	RoutePermissions *route.Permissions
@@ -255,9 +258,10 @@ func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliest
 		state.damping.waiveExcess(now, svc, r.maxExcludedShare())
 	}
 	r.detectOutliers(in, svc, due)
+	svc.setPenalties(in.Penalties[svc.name])
 	state := r.states[svc.name]
 	if svc.changed || !svc.stateless || state != nil || !svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep) {
-		svc.result = svc.evaluate(now, state, due, r.opts.Near)
+		svc.result = svc.evaluate(now, state, due, &r.opts)
 		svc.changed, svc.stateless = false, state == nil
 	}
 	due.add(svc.nextWarmupStep)
@@ -270,7 +274,7 @@ func (svc *serviceCandidates) evaluate(
 	now time.Time,
 	state *serviceState,
 	due *earliestDeadline,
-	scope zoneaware.Scope,
+	opts *Options,
 ) Service {
 	s := Service{
 		Name:     svc.name,
@@ -295,7 +299,8 @@ func (svc *serviceCandidates) evaluate(
 		anyServed, svc.anyOnTrial = anyServed || cand.served, svc.anyOnTrial || cand.onTrial
 	}
 	svc.serving = anyServed
-	s.Split, s.Outliers = svc.assignWeights(now, cmp.Or(s.Near, scope)), svc.listOutliers(state)
+	s.Split, s.Outliers = svc.assignWeights(now, cmp.Or(s.Near, opts.Near)), svc.listOutliers(state)
+	svc.assignEnvoyWeights(&s, opts.Policy)
 	operatorCausedOutage := false
 	if !anyServed {
 		if last, leftAt := svc.lastToLeave(); last != nil {

@@ -113,8 +113,13 @@ type Endpoint struct {
 	State  string // One of the State constants.
 	Served bool   // The endpoint is sent to clients and gets traffic.
 	// The endpoint fails its probes, but is kept in service because the fault may be in the network. See Guard.
-	Held    bool
-	Warmth  uint8     // Tenths of its weight that the endpoint gets during warm-up. Zero means the full weight.
+	Held   bool
+	Warmth uint8 // Tenths of its weight that the endpoint gets during warm-up. Zero means the full weight.
+	// Penalized says that Envoys give the endpoint a tenth of its weight, because most requests to it fail.
+	Penalized bool
+	// EnvoyWeight is the weight that Envoys receive, or zero if that is Weight. See balancing.go.
+	EnvoyWeight uint32
+
 	Until   time.Time // When a damped or ejected endpoint returns to service.
 	Since   time.Time // When State began, by this server's clock.
 	Started time.Time // When the member's process started. Zero for a manual endpoint.
@@ -129,7 +134,7 @@ type Endpoint struct {
 
 // SameForClients reports whether two endpoints produce the same configuration for clients.
 func (ep *Endpoint) SameForClients(o *Endpoint) bool {
-	return ep == o || ep.Addr == o.Addr && ep.ID == o.ID && ep.Weight == o.Weight &&
+	return ep == o || ep.Addr == o.Addr && ep.ID == o.ID && ep.Weight == o.Weight && ep.EnvoyWeight == o.EnvoyWeight &&
 		ep.Canary == o.Canary && ep.Locality == o.Locality && maps.Equal(ep.Tags, o.Tags)
 }
 

@@ -56,9 +56,11 @@ type configFeed struct {
 
 func newConfigFeed(opts Options, onProgress func()) *configFeed {
 	return &configFeed{
-		logger:         opts.Logger,
-		onProgress:     onProgress,
-		emptyTable:     routing.New(routing.Options{Subsets: opts.Subsets, Near: opts.Near, Reserved: opts.Reserved}),
+		logger:     opts.Logger,
+		onProgress: onProgress,
+		emptyTable: routing.New(routing.Options{
+			Subsets: opts.Subsets, Near: opts.Near, Policy: opts.LBPolicy, Reserved: opts.Reserved,
+		}),
 		snapshots:      latest.New[*registry.Snapshot](),
 		subscribed:     latest.NewSignal(),
 		routeDelayOver: latest.NewSignal(),

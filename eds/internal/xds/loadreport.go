@@ -30,6 +30,7 @@ const (
 	fieldStatsEndpoints protowire.Number = 7
 
 	fieldEndpointAddress protowire.Number = 1 // In UpstreamEndpointStats.
+	fieldEndpointIssued  protowire.Number = 7
 
 	fieldSuccessful protowire.Number = 2 // In UpstreamLocalityStats and UpstreamEndpointStats.
 	fieldInProgress protowire.Number = 3
@@ -197,6 +198,9 @@ func (r *loadReport) add(c loadstats.TargetCount) {
 func readEndpointLoad(b []byte) (e loadstats.TargetCount, err error) {
 	err = eachField(b, func(f wireField) (err error) {
 		switch {
+		case f.typ == protowire.VarintType && f.num == fieldEndpointIssued:
+			n, _ := protowire.ConsumeVarint(f.value)
+			e.Issued = min(n, maxCounterValue)
 		case f.typ == protowire.VarintType:
 			addCounter(&e.Count, f)
 		case f.typ == protowire.BytesType && f.num == fieldEndpointAddress:

@@ -6,6 +6,9 @@
 // prove nothing, unless it runs all clients of the fleet or of a zone. The registry ejects no larger share of a service
 // than it would remove for timeouts. An ejected endpoint gets no requests that could clear it, so it returns after a
 // delay.
+//
+// The package also decides which endpoints get a lower weight because they fail far more requests than the rest of
+// their service. See PenaltyOptions.
 package outlier
 
 import (
@@ -17,6 +20,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
@@ -44,6 +48,8 @@ type Options struct {
 	// QueryPeers fetches the reports of all other EDS servers, which must cover at least the given endpoints. Its
 	// second result reports whether every server answered.
 	QueryPeers func(ctx context.Context, about loadstats.EndpointSet) (heard []loadstats.ServerEvidence, all bool)
+
+	Penalty PenaltyOptions
 }
 
 // Detector combines what the clients of all EDS servers report about endpoints, and decides whether enough of them
@@ -52,18 +58,21 @@ type Options struct {
 // it, or if that machine is the sole machine that runs clients.
 type Detector struct {
 	Options
-	verdicts atomic.Pointer[map[string][]loadstats.Verdict]
-	changed  latest.Signal
+	verdicts  atomic.Pointer[map[string][]loadstats.Verdict]
+	penalized atomic.Pointer[map[string][]probe.Key]
+	changed   latest.Signal
 
 	// The following fields are owned by Run.
-	soleMachineSince time.Time // Since when all clients have been on one machine. Zero if they are not.
-	lastPeerQuery    time.Time // When the other servers were last queried.
+	soleMachineSince time.Time                        // Since when all clients have been on one machine. Zero if they are not.
+	lastPeerQuery    time.Time                        // When the other servers were last queried.
+	penalties        map[string]map[probe.Key]penalty // Suspected and penalized endpoints, by service.
 }
 
 // New returns a Detector with no verdicts.
 func New(opts Options) *Detector {
 	d := &Detector{Options: opts, changed: latest.NewSignal()}
 	d.verdicts.Store(new(map[string][]loadstats.Verdict))
+	d.penalized.Store(new(map[string][]probe.Key))
 	return d
 }
 
@@ -71,7 +80,7 @@ func New(opts Options) *Detector {
 // signalled.
 func (d *Detector) Verdicts() map[string][]loadstats.Verdict { return *d.verdicts.Load() }
 
-// Changed is signalled after the verdicts have changed.
+// Changed is signalled after the verdicts or the penalties have changed.
 func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
@@ -94,7 +103,7 @@ func (d *Detector) withSuspects(about loadstats.EndpointSet) loadstats.EndpointS
 	return all
 }
 
-// Run updates the verdicts once per reporting interval until ctx is done.
+// Run updates the penalties and the verdicts once per reporting interval until ctx is done.
 func (d *Detector) Run(ctx context.Context) {
 	tick := time.NewTicker(loadstats.Interval)
 	defer tick.Stop()
@@ -103,6 +112,7 @@ func (d *Detector) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+			d.updatePenalties(time.Now())
 			d.update(ctx, time.Now())
 		}
 	}

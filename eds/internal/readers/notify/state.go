@@ -53,6 +53,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindEmpty:             {"RollcallServiceHasNoEndpoint", "critical", time.Minute},
 	status.KindGuarded:           {"RollcallGuardActive", "warning", 2 * time.Minute},
 	status.KindFailsRequests:     {"RollcallEndpointFailsRequests", "critical", time.Minute},
+	status.KindStalled:           {"RollcallEndpointStalled", "critical", time.Minute},
 	status.KindPartition:         {"RollcallZoneCutOff", "warning", time.Minute},
 	status.KindSplit:             {"RollcallShareNotMet", "warning", time.Minute},
 	status.KindRefused:           {"RollcallMembersRefused", "warning", 2 * time.Minute},

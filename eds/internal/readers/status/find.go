@@ -44,6 +44,8 @@ func findAll(in Input) statusBuilder {
 	s.checkLosses(in)
 	s.checkErrorRates(in)
 	s.checkOutliers(in)
+	s.checkPenalties(in)
+	s.checkStalledEndpoints(in)
 	s.checkSplits(in.Snapshot)
 	s.checkRejectedMembers(in.Now, refusals)
 	s.checkRejectedRegistrations(in)

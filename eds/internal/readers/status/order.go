@@ -15,7 +15,7 @@ var kindOrder = []Kind{
 	KindIsolated, KindZoneDown, KindMachineDown, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
 	KindRegistrationRejected, KindServiceReplaced,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
-	KindFailsRequests, KindPartition,
+	KindFailsRequests, KindStalled, KindPartition,
 	KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees,
 	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,

@@ -52,6 +52,8 @@ type Input struct {
 	// FailingClients counts the clients whose requests to an endpoint all fail. It may be nil.
 	FailingClients func(service string, endpoint netip.AddrPort) int
 	Traffic        map[string]loadstats.Traffic // The clients' load reports, by service.
+	// The endpoints whose requests never finish, by service.
+	Stalled map[string][]loadstats.StalledEndpoint
 	// The share of failed requests that makes a service a problem. Zero disables the check.
 	MaxFailureRatio float64
 	Losses          Losses          // The endpoints that each service has lost unexpectedly. See LossTracker.
@@ -105,6 +107,7 @@ const (
 	KindEmpty             Kind = "empty"      // Clients subscribe to a service with no endpoint in service.
 	KindGuarded           Kind = "guard"      // The guard keeps unresponsive endpoints in service.
 	KindFailsRequests     Kind = "lying"      // An endpoint passes its health check but fails every request.
+	KindStalled           Kind = "stalled"    // An endpoint passes its health check but finishes no request.
 	KindPartition         Kind = "partition"  // An endpoint fails requests from one zone only.
 	KindSplit             Kind = "split"      // A group of a split does not get its share of traffic.
 	KindRefused           Kind = "refused"    // Members' registrations were rejected.

@@ -22,6 +22,7 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindClientDenied:      {"Envoys ask for services that they are not allowed to read", "rollcall clients"},
 	KindEdgeCert:          {"certificate problems are listed in the Envoy logs", ""},
 	KindFailsRequests:     {"endpoints fail all requests even though their health checks pass", "rollcall hosts"},
+	KindStalled:           {"endpoints finish no requests even though their health checks pass", "rollcall hosts"},
 	KindPartition:         {"endpoints fail requests from one zone only", "rollcall hosts"},
 	KindFile:              {"changed files could not be reloaded", ""},
 	KindEmpty:             {"services that Envoys ask for have no endpoint in service", "rollcall services"},

@@ -109,7 +109,7 @@ func lbEndpoint(ep Endpoint, keys Keys) *endpointv3.LbEndpoint {
 		}},
 		HealthStatus:        health,
 		Metadata:            endpointMetadata(ep, keys),
-		LoadBalancingWeight: wrapperspb.UInt32(ep.Weight),
+		LoadBalancingWeight: wrapperspb.UInt32(ep.WeightForEnvoy()),
 	}
 }
 

@@ -126,9 +126,10 @@ func (a *Assignment) newPartSource(size int, previous *partSource) (*partSource,
 	old := 0
 	for i := range s.endpoints {
 		ep := &s.endpoints[i]
-		if weight := s.layout.Weight(i, ep.Weight); weight != ep.Weight {
+		weight, envoyWeight := s.layout.Weight(i, ep.Weight), s.layout.Weight(i, ep.WeightForEnvoy())
+		if weight != ep.Weight || envoyWeight != ep.WeightForEnvoy() {
 			ep.Endpoint = new(*ep.Endpoint)
-			ep.Weight = weight
+			ep.Weight, ep.EnvoyWeight = weight, envoyWeight
 		}
 		for old < len(previous.endpoints) && previous.endpoints[old].Addr.Compare(ep.Addr) < 0 {
 			old++

@@ -2,13 +2,10 @@ package routing
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
@@ -103,29 +100,15 @@ func (bld *builder) buildService(s settings) *service {
 	if !bld.options.proxyless {
 		bld.ConfigureConnections(cluster, s.protocol == fleet.ProtocolH2)
 	}
-	var known bool
-	if cluster.LbPolicy, known = lbPolicies[s.policy]; !known {
-		bld.Err = errors.Join(bld.Err,
-			fmt.Errorf("policy %q of service %q is unknown; using round_robin", s.policy, s.name))
-	}
 	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
 		// The guard may keep dead endpoints at the highest priority, so Envoy must be able to fail over by itself.
 		envoyconfig.EjectUnreachableEndpoints(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, bld.options.Subsets)
+	bld.setPolicy(cluster, cmp.Or(s.policy, bld.options.Policy))
 	if b := bld.encode(cluster); b != nil {
 		built.cluster = newResource(ClusterURL, s.name, versionOf(1, b), b)
 	}
 	return built
-}
-
-// lbPolicies maps the policy names that operators use to Envoy's load balancing policies.
-var lbPolicies = map[string]clusterv3.Cluster_LbPolicy{
-	"":              clusterv3.Cluster_ROUND_ROBIN,
-	"round_robin":   clusterv3.Cluster_ROUND_ROBIN,
-	"least_request": clusterv3.Cluster_LEAST_REQUEST,
-	"random":        clusterv3.Cluster_RANDOM,
-	"ring_hash":     clusterv3.Cluster_RING_HASH,
-	"maglev":        clusterv3.Cluster_MAGLEV,
 }

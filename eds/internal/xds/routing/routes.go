@@ -100,6 +100,7 @@ func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
 		}
 		action := envoyRoute.GetRoute()
 		setTargets(action, r.To)
+		action.RetryPolicy.HostSelectionRetryMaxAttempts = retryHostAttempts
 		action.HashPolicy = []*routev3.RouteAction_HashPolicy{{PolicySpecifier: &routev3.RouteAction_HashPolicy_ConnectionProperties_{
 			// Only ring_hash and maglev use this.
 			ConnectionProperties: &routev3.RouteAction_HashPolicy_ConnectionProperties{SourceIp: true},

@@ -28,6 +28,9 @@ type Options struct {
 	// client's traffic leaves its zone.
 	Near zoneaware.Scope
 
+	// Policy is the load balancing policy of services that have none of their own. Empty means round robin.
+	Policy string
+
 	Reserved reserved.Names // Reserved lists the service names that get no cluster and no route.
 
 	proxyless bool // The clusters are for proxyless gRPC clients, so they omit the settings that only Envoy knows.
@@ -58,7 +61,7 @@ func New(opts Options) *Table {
 	}
 	slices.SortFunc(sets, slices.Compare)
 	return &Table{
-		options:      Options{Subsets: sets, Near: opts.Near, Reserved: opts.Reserved},
+		options:      Options{Subsets: sets, Near: opts.Near, Policy: opts.Policy, Reserved: opts.Reserved},
 		fetchTimeout: fetchTimeoutFor(0),
 	}
 }

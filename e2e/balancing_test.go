@@ -1,0 +1,369 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+// balancedService is a service behind a dynamic Envoy whose endpoints are HTTP servers in the test process. A request to
+// /stream is never answered, and a request to /broken gets a 500 from every endpoint.
+type balancedService struct {
+	*harness
+	name     string
+	caller   *localfleet.Client
+	held     chan struct{} // Receives a value for each request that an endpoint leaves unanswered.
+	inFlight sync.WaitGroup
+}
+
+// testEndpoint is an endpoint of a balancedService.
+type testEndpoint struct {
+	addr         netip.AddrPort
+	requests     atomic.Int64
+	hangs, fails atomic.Bool
+}
+
+// maxHeldRequests limits the requests that the endpoints of one service leave unanswered.
+const maxHeldRequests = 1000
+
+func (h *harness) newBalancedService(name string) *balancedService {
+	s := &balancedService{harness: h, name: name, held: make(chan struct{}, maxHeldRequests)}
+	s.caller = localfleet.NewClient(h.Addresses.Listener, true).WithHost(name).WithPost()
+	h.t.Cleanup(func() {
+		s.inFlight.Wait()
+		s.caller.Close()
+	})
+	return s
+}
+
+// addEndpoints starts one endpoint for each JSON object of tags. Each takes workTime for a request that succeeds.
+func (s *balancedService) addEndpoints(workTime time.Duration, tags ...string) (endpoints []*testEndpoint) {
+	s.t.Helper()
+	var hosts []string
+	for _, endpointTags := range tags {
+		e := new(testEndpoint)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			e.requests.Add(1)
+			switch {
+			case e.hangs.Load() || r.URL.Path == "/stream":
+				select {
+				case s.held <- struct{}{}:
+				default:
+				}
+				<-s.t.Context().Done()
+			case e.fails.Load() || r.URL.Path == "/broken":
+				w.WriteHeader(http.StatusInternalServerError)
+			default:
+				time.Sleep(workTime)
+			}
+		}))
+		s.t.Cleanup(server.Close)
+		e.addr = netip.MustParseAddrPort(server.Listener.Addr().String())
+		endpoints = append(endpoints, e)
+		hosts = append(hosts, fmt.Sprintf(`{"ip_address":%q,"port":%d,"tags":%s}`, e.addr.Addr(), e.addr.Port(), endpointTags))
+	}
+	s.request(http.StatusCreated, http.MethodPost, "/edsservice/"+s.name, `{"hosts":[`+strings.Join(hosts, ",")+`]}`)
+	s.eventually("every endpoint gets requests", func(ctx context.Context) error {
+		for range 5 * len(endpoints) {
+			s.caller.Get(ctx)
+		}
+		if slices.ContainsFunc(endpoints, func(e *testEndpoint) bool { return e.requests.Load() == 0 }) {
+			return fmt.Errorf("an endpoint of %s has had no request", s.name)
+		}
+		return nil
+	})
+	resetCounts(endpoints)
+	return endpoints
+}
+
+func untagged(n int) []string { return slices.Repeat([]string{"{}"}, n) }
+
+func resetCounts(endpoints []*testEndpoint) {
+	for _, e := range endpoints {
+		e.requests.Store(0)
+	}
+}
+
+// sendInTurn sends n requests, each as soon as the one before has been answered or is being held. The number of requests
+// in flight to each endpoint therefore does not depend on the speed of the machine. It returns how many failed.
+func (s *balancedService) sendInTurn(n int, path string) (failed int) {
+	for range n {
+		answered := make(chan localfleet.Answer, 1)
+		s.inFlight.Go(func() { answered <- s.caller.WithPath(path).Get(s.t.Context()) })
+		select {
+		case <-s.held:
+		case a := <-answered:
+			if a.Status != http.StatusOK {
+				failed++
+			}
+		}
+	}
+	return failed
+}
+
+// startLoad sends requests to a path at a steady rate until the test ends.
+func (s *balancedService) startLoad(path string, rate int) *localfleet.Load {
+	load := localfleet.StartLoad(testContext(s.t, 3*time.Minute), s.caller.WithPath(path), rate)
+	s.t.Cleanup(func() { load.Stop() })
+	return load
+}
+
+// balancingRule returns what `rollcall why` says about the balancing policy of an endpoint, or "" if it says nothing.
+func (s *balancedService) balancingRule(e *testEndpoint) string {
+	s.t.Helper()
+	var why client.Why
+	must(s.t, 0, s.API.Get(testContext(s.t, waitTimeout), "/why/"+s.name+"/"+e.addr.String(), &why))
+	if i := slices.IndexFunc(why.Rules, func(r client.Rule) bool { return r.Rule == "balancing" }); i >= 0 {
+		return why.Rules[i].Result
+	}
+	return ""
+}
+
+// problemsOfKind returns the service and endpoint of each problem of one kind in the status.
+func (h *harness) problemsOfKind(ctx context.Context, kind string) (subjects []string, err error) {
+	var status client.Status
+	err = h.API.Get(ctx, "/status", &status)
+	for _, problem := range status.Problems {
+		if problem.Kind == kind {
+			subjects = append(subjects, problem.Service+" "+problem.Name)
+		}
+	}
+	return subjects, err
+}
+
+func TestBalancingPolicyDecidesHowManyRequestsAHungEndpointGets(t *testing.T) {
+	t.Parallel()
+	const requests = 400
+	for name, tt := range map[string]struct {
+		flags    []string
+		min, max int64
+	}{
+		// It gets one request while it is idle, and 0.8% of the rest. More than 25 has a probability below 1e-12.
+		"default":     {nil, 1, 25},
+		"full_scan":   {[]string{"--lb-policy", "full_scan"}, 1, 1},
+		"round_robin": {[]string{"--lb-policy", "round_robin"}, requests / 5 * 9 / 10, requests / 5 * 11 / 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			h.eds(tt.flags...)
+			h.dynamicEnvoy(envoy.DeltaADS)
+			shop := h.newBalancedService("shop")
+			hung := shop.addEndpoints(0, untagged(5)...)[0]
+			hung.hangs.Store(true)
+			if failed := shop.sendInTurn(requests, "/"); failed > 0 {
+				t.Errorf("%d requests to the other endpoints failed", failed)
+			}
+			if got := hung.requests.Load(); got < tt.min || got > tt.max {
+				t.Errorf("the hung endpoint got %d of %d requests, want %d to %d", got, requests, tt.min, tt.max)
+			}
+		})
+	}
+}
+
+func TestSlowVersionKeepsItsHalfOfASplit(t *testing.T) {
+	t.Parallel()
+	assertSlowVersionKeepsItsHalf(t, envoyPath, envoy.DeltaADS)
+}
+
+// assertSlowVersionKeepsItsHalf also uses zones and subsets, which a full scan configures in its own way.
+func assertSlowVersionKeepsItsHalf(t *testing.T, envoyBinary string, api envoy.API) {
+	h := newHarness(t)
+	h.Options.Envoy = envoyBinary
+	h.eds("--near", "zone", "--subset-keys", "version")
+	h.dynamicEnvoy(api, "--region", "eu", "--zone", "a")
+	for _, policy := range []string{"adaptive", "full_scan"} {
+		s := h.newBalancedService(strings.ReplaceAll(policy, "_", "-"))
+		h.rollcall("lb-policy", s.name, policy, "--ahead")
+		local := s.addEndpoints(0, `{"region":"eu","az":"a","version":"1"}`, `{"region":"eu","az":"a","version":"2"}`)
+		if rule := s.balancingRule(local[1]); rule != "" {
+			t.Errorf("%s: without a split, rollcall why says %q", policy, rule)
+		}
+		h.rollcall("split", s.name, "version=1:50%", "version=2:50%", "--wait")
+		if rule := s.balancingRule(local[1]); !strings.Contains(rule, "weighted round robin") {
+			t.Errorf("%s: with a split, rollcall why says %q", policy, rule)
+		}
+		local[1].hangs.Store(true)
+		const requests = 200
+		s.sendInTurn(requests, "/")
+		if got := local[1].requests.Load(); got < requests*45/100 || got > requests*55/100 {
+			t.Errorf("%s: the slow version got %d of %d requests, want half", policy, got, requests)
+		}
+	}
+}
+
+func TestFullScanFollowsZonesAndHeaders(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--lb-policy", "full_scan", "--near", "zone", "--subset-keys", "version")
+	own := h.upstream("--region", "eu", "--az", "a", "--tag", "version=1")
+	var others []*localfleet.Upstream
+	for range 4 {
+		others = append(others, h.upstream("--region", "eu", "--az", "b", "--tag", "version=2"))
+	}
+	h.dynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a")
+	h.chooses("version=1", own)
+	h.chooses("version=2", others...)
+	// A zone with one endpoint keeps 40% of its requests, which is twice the even share of that endpoint.
+	const n = 400
+	if stays := h.answeredBy("", n)[own.ID]; stays < n*35/100 || stays > n*60/100 {
+		t.Errorf("%d of %d requests stay in the zone", stays, n)
+	}
+}
+
+// An endpoint that refuses connections has no requests in flight, so least request prefers it for retries too.
+func TestRetryLeavesAnEndpointThatRefusesConnections(t *testing.T) {
+	t.Parallel()
+	// With a full scan, a request can use up its retries just before Envoy has ejected the endpoint.
+	for policy, maxFailed := range map[string]int{"adaptive": 0, "full_scan": 10} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			server := h.eds("--lb-policy", policy)
+			h.dynamicEnvoy(envoy.DeltaADS)
+			shop := h.newBalancedService("shop")
+			busy := shop.addEndpoints(0, "{}")[0]
+			shop.sendInTurn(1, "/stream")
+			h.request(http.StatusOK, http.MethodPut, "/edsservice/shop?wait=acked",
+				localfleet.HostList(int(busy.addr.Port()), mustFunc(localfleet.FreePort())(t)))
+			server.Kill() // Otherwise it would lower the endpoint's weight.
+			if failed := shop.sendInTurn(200, "/"); failed > maxFailed {
+				t.Errorf("%d of 200 requests failed, want at most %d", failed, maxFailed)
+			}
+		})
+	}
+}
+
+func TestOnlyAnEndpointThatFailsAloneLosesTraffic(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--near", "zone") // This turns on Envoy's own outlier detection, which must not eject anything either.
+	h.dynamicEnvoy(envoy.DeltaADS)
+	shop, brokenPath, noDatabase := h.newBalancedService("shop"), h.newBalancedService("path"), h.newBalancedService("db")
+	const workTime = 20 * time.Millisecond
+	endpoints := make(map[*balancedService][]*testEndpoint)
+	for _, s := range []*balancedService{brokenPath, noDatabase, shop} {
+		endpoints[s] = s.addEndpoints(workTime, untagged(3)...)
+	}
+	for _, e := range endpoints[noDatabase] {
+		e.fails.Store(true)
+	}
+	sharedFailures := []*localfleet.Load{
+		brokenPath.startLoad("/", 50), brokenPath.startLoad("/broken", 50), noDatabase.startLoad("/", 50),
+	}
+	awaitAnswers(t, 50, sharedFailures...)
+	failing := endpoints[shop][0]
+	failing.fails.Store(true)
+	load := shop.startLoad("/", 100)
+	h.eventually("the failing endpoint is penalized", func(context.Context) error {
+		if rule := shop.balancingRule(failing); !strings.Contains(rule, "10% of its weight") {
+			return fmt.Errorf("rollcall why says %q", rule)
+		}
+		return nil
+	})
+	h.eventually("the failing endpoint gets less than half of its share", func(context.Context) error {
+		resetCounts(endpoints[shop])
+		if awaitAnswers(t, 120, load); failing.requests.Load() >= 20 {
+			return fmt.Errorf("it got %d of about 120 requests", failing.requests.Load())
+		}
+		return nil
+	})
+	reported, err := h.problemsOfKind(testContext(t, waitTimeout), "lying")
+	if !slices.Contains(reported, "shop "+failing.addr.String()) {
+		t.Errorf("the status reports %q, error %v", reported, err)
+	}
+
+	for _, s := range []*balancedService{brokenPath, noDatabase} {
+		for _, e := range endpoints[s] {
+			if rule := s.balancingRule(e); rule != "" {
+				t.Errorf("all endpoints of %s fail alike, but rollcall why says %q", s.name, rule)
+			}
+		}
+	}
+	const ejections = "/stats?filter=ejections_enforced_total&usedonly"
+	if stats, err := localfleet.NewAPI(h.Addresses.Admin).Expect(t.Context(), http.StatusOK, http.MethodGet, ejections, ""); strings.TrimSpace(stats) != "" || err != nil {
+		t.Errorf("Envoy has ejected endpoints: %s, error %v", stats, err)
+	}
+}
+
+func TestRampBehindADynamicEnvoyRollsBackAFailingCanary(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.dynamicEnvoy(envoy.DeltaADS)
+	s := h.newBalancedService(h.Service)
+	canary := s.addEndpoints(0, `{"version":"2"}`, `{"version":"1"}`, `{"version":"1"}`)[0]
+	h.rollcall("split", s.name, "version=2:0%", "rest:", "--wait")
+	canary.fails.Store(true)
+	s.startLoad("/", 200)
+	h.rollcall("split", s.name, "version=2", "--ramp", "5%/1h,100%")
+	began := time.Now()
+	(&serverPair{harness: h, at: [2]localfleet.Addresses{h.Addresses}}).atStep(0, "after its errors", 0)
+	if took := time.Since(began); took > 20*time.Second || canary.requests.Load() == 0 {
+		t.Errorf("the rollback took %s and %d requests, want about 2 s", took, canary.requests.Load())
+	}
+}
+
+func TestStatusReportsAHungEndpointButNotLongLivedStreams(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.dynamicEnvoy(envoy.DeltaADS)
+	shop, chat := h.newBalancedService("shop"), h.newBalancedService("chat")
+	hung := shop.addEndpoints(0, untagged(3)...)[0]
+	chat.addEndpoints(0, untagged(3)...)
+	chat.sendInTurn(10, "/stream")
+	hung.hangs.Store(true)
+	h.eventually("the status reports the hung endpoint", func(ctx context.Context) error {
+		chat.sendInTurn(1, "/stream")
+		chat.sendInTurn(10, "/")
+		shop.sendInTurn(20, "/")
+		reported, err := h.problemsOfKind(ctx, "stalled")
+		if want := []string{"shop " + hung.addr.String()}; err == nil && !slices.Equal(reported, want) {
+			err = fmt.Errorf("it reports %q, want %q", reported, want)
+			if len(reported) > 0 {
+				t.Error(err)
+			}
+		}
+		time.Sleep(100 * time.Millisecond) // This limits the number of open streams.
+		return err
+	})
+	h.awaitOutput(5, []string{"requests to " + hung.addr.String() + " has finished", "rollcall why shop"}, "status")
+
+	hung.hangs.Store(false)
+	h.eventually("the report ends when the endpoint answers again", func(ctx context.Context) error {
+		shop.sendInTurn(20, "/")
+		reported, err := h.problemsOfKind(ctx, "stalled")
+		if len(reported) > 0 {
+			err = fmt.Errorf("it reports %q", reported)
+		}
+		return err
+	})
+}
+
+// A release that does not know a policy cannot apply it, but must keep serving and keep accepting other overrides.
+func TestPreviousReleaseKeepsServingAServiceWithANewPolicy(t *testing.T) {
+	t.Parallel()
+	f := newMixedFleet(t, binary)
+	a, b := f.joinByGossip(binary), f.joinByGossip(binary)
+	service := "/edsservice/" + f.Service
+	f.call(f.api[0], http.MethodPatch, service+"?ahead=true", `{"lb_policy":"full_scan"}`)
+	f.startServer(1, mustFunc(previousRelease())(t))
+	f.startEnvoys(a, b)
+	f.withoutFailedRequests(func() {
+		f.call(f.api[0], http.MethodPatch, service+"/hosts/"+localfleet.LoopbackAddr(a.Port), `{"state":"drain"}`)
+		f.allServe(b)
+	})
+}

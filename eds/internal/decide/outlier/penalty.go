@@ -1,0 +1,145 @@
+package outlier
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+const (
+	// penaltyTime is how long a penalty lasts after the last evidence for it. It is long compared with the few seconds
+	// that detection takes, so an endpoint that keeps failing stays below its share even if it is penalized repeatedly.
+	penaltyTime = 30 * time.Second
+
+	// minRequests is how many recent requests it takes to start a penalty, or to end one early.
+	minRequests = 5
+)
+
+// RequestCounts is the part of loadstats.Table that penalties are based on.
+type RequestCounts interface {
+	Traffic(now time.Time) map[string]loadstats.Traffic
+	Completed(service string, now time.Time) map[netip.AddrPort]loadstats.Completed
+	FailsForMostMachines(service string, addr netip.AddrPort, now time.Time) bool
+}
+
+// PenaltyOptions configures which endpoints a Detector penalizes.
+//
+// Least request favours an endpoint that fails its requests at once, because it always looks idle. A penalty corrects
+// that by lowering the endpoint's weight. Envoy's own outlier detection cannot do this job, because it also ejects
+// endpoints for failures that all of them share, whereas a penalty requires that the other endpoints do clearly better.
+//
+// A penalty takes no endpoint out of service and must begin within seconds, so each EDS server decides from its own
+// clients' reports, without querying the others.
+type PenaltyOptions struct {
+	Counts        RequestCounts // If it is nil, no endpoint is penalized.
+	DefaultPolicy string        // The load balancing policy of services that have none of their own.
+	// HasDynamicEnvoys reports whether any Envoy gets its clusters, and with them their policy, from this server.
+	HasDynamicEnvoys func() bool
+	// EjectOutliers says that endpoints whose requests all fail are ejected. That takes several failures from each
+	// Envoy, which a penalized endpoint may get too few requests for, so its penalty is then not extended.
+	EjectOutliers bool
+}
+
+// penalty is the state of an endpoint that fails far more requests than the other endpoints of its service.
+type penalty struct {
+	failed uint64    // The endpoint's total number of failed requests at the last update.
+	until  time.Time // When the penalty ends. Zero if the failures have been seen only once.
+}
+
+// Penalties returns the penalized endpoints by service. The map is never modified. It is replaced before Changed is
+// signalled.
+func (d *Detector) Penalties() map[string][]probe.Key { return *d.penalized.Load() }
+
+// updatePenalties starts and ends penalties according to the latest load reports.
+func (d *Detector) updatePenalties(now time.Time) {
+	if d.Penalty.Counts == nil {
+		return
+	}
+	traffic := d.Penalty.Counts.Traffic(now)
+	states, penalized := make(map[string]map[probe.Key]penalty), make(map[string][]probe.Key)
+	for _, s := range d.Snapshot().Services {
+		if traffic[s.Name].Requests.Failed < minRequests && len(d.penalties[s.Name]) == 0 ||
+			!s.MayPenalize(d.Penalty.DefaultPolicy) {
+			continue
+		}
+		if states[s.Name] = d.nextPenalties(s, now); len(states[s.Name]) == 0 {
+			continue
+		}
+		if keys := activePenalties(s, states[s.Name]); len(keys) > 0 {
+			penalized[s.Name] = keys
+		}
+	}
+	if len(penalized) > 0 && !d.Penalty.HasDynamicEnvoys() {
+		clear(penalized)
+	}
+	d.penalties = states
+	if !maps.EqualFunc(penalized, d.Penalties(), slices.Equal) {
+		d.penalized.Store(&penalized)
+		d.changed.Set()
+	}
+}
+
+// nextPenalties returns the new state of the endpoints of s that are suspected or penalized.
+func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Key]penalty {
+	completed := d.Penalty.Counts.Completed(s.Name, now)
+	recentOf := func(ep *registry.Endpoint) loadstats.Requests {
+		return loadstats.Requests{Done: completed[ep.Addr].Done, Failed: completed[ep.Addr].Failed}
+	}
+	var all loadstats.Requests
+	for ep := range s.EachServed() {
+		all = all.Plus(recentOf(ep))
+	}
+	next := make(map[probe.Key]penalty)
+	for ep := range s.EachServed() {
+		key, recent := keyOf(ep), recentOf(ep)
+		// An endpoint that the guard holds already fails its health check, and says nothing new by failing requests.
+		if ep.Held || recent.Done >= minRequests && recent.Failed == 0 {
+			continue
+		}
+		others := all.Minus(recent)
+		isWorse := failsFarMore(recent, others) && d.Penalty.Counts.FailsForMostMachines(s.Name, ep.Addr, now)
+		isProven := isWorse && recent.Failed >= minRequests && recent.FailsSignificantlyMore(others)
+		p, known := d.penalties[s.Name][key]
+		// Reports are by address, so the failures may be those of an earlier process. They count against this process
+		// only if more of them have been reported since the last update.
+		stillFails := known && completed[ep.Addr].AllFailed > p.failed
+		if stillFails && (isProven || isWorse && now.Before(p.until) && !d.Penalty.EjectOutliers) {
+			p.until = now.Add(penaltyTime)
+		}
+		switch {
+		case now.Before(p.until):
+			next[key] = penalty{failed: completed[ep.Addr].AllFailed, until: p.until}
+		case isProven:
+			next[key] = penalty{failed: completed[ep.Addr].AllFailed}
+		}
+	}
+	return next
+}
+
+// failsFarMore reports whether at least half of an endpoint's requests fail, and it succeeds less than half as often as
+// the other endpoints.
+func failsFarMore(endpoint, others loadstats.Requests) bool {
+	successRatio := func(r loadstats.Requests) float64 { return 1 - float64(r.Failed)/float64(r.Done) }
+	return endpoint.Done > 0 && others.Done > 0 && 2*endpoint.Failed >= endpoint.Done &&
+		2*successRatio(endpoint) < successRatio(others)
+}
+
+// activePenalties returns the endpoints of s whose penalty has begun, but at most half of those in service, so that
+// wrong reports cannot overload the rest. Further failing endpoints attract no extra requests either, because one
+// penalty is enough to make Envoy follow the weights.
+func activePenalties(s registry.Service, states map[probe.Key]penalty) (keys []probe.Key) {
+	served := 0
+	for ep := range s.EachServed() {
+		if served++; !states[keyOf(ep)].until.IsZero() {
+			keys = append(keys, keyOf(ep))
+		}
+	}
+	return keys[:min(len(keys), served/2)]
+}
+
+func keyOf(ep *registry.Endpoint) probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr} }

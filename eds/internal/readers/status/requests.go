@@ -1,0 +1,60 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// checkStalledEndpoints reports endpoints that pass their health check but finish no requests. A TCP check does not
+// notice a hung application, because the kernel still accepts its connections.
+func (s *statusBuilder) checkStalledEndpoints(in Input) {
+	for _, svc := range in.Snapshot.Services {
+		// Hashing can send an endpoint nothing but the streams of one caller, which looks the same as a stall.
+		if override.IsHashingPolicy(svc.Policy) {
+			continue
+		}
+		for _, stalled := range in.Stalled[svc.Name] {
+			atAddr := svc.EndpointsAt(stalled.Addr)
+			// An endpoint that is out of service or held by the guard fails its health check, which other findings cover.
+			if len(atAddr) == 0 || !atAddr[0].Served || atAddr[0].Held {
+				continue
+			}
+			args := shellQuote(svc.Name) + " " + stalled.Addr.String()
+			s.addProblem(KindStalled, client.Finding{
+				Service: svc.Name,
+				Name:    stalled.Addr.String(),
+				Since:   stalled.Since,
+				Command: "rollcall why " + args,
+				Then:    "rollcall drain " + args,
+				Text: fmt.Sprintf("%s: none of the last %d requests to %s has finished, but requests to other "+
+					"endpoints do; its application may be hung even though its health check passes",
+					svc.Name, stalled.Requests, stalled.Addr),
+			})
+		}
+	}
+}
+
+// checkPenalties reports endpoints that get less traffic because most of their requests fail. It leaves those whose
+// requests all fail to checkOutliers.
+func (s *statusBuilder) checkPenalties(in Input) {
+	for _, svc := range in.Snapshot.Services {
+		for _, ep := range svc.Endpoints {
+			isOutlier := func(o registry.Outlier) bool { return o.Addr == ep.Addr }
+			if !ep.Penalized || slices.ContainsFunc(svc.Outliers, isOutlier) {
+				continue
+			}
+			s.addProblem(KindFailsRequests, client.Finding{
+				Service: svc.Name,
+				Name:    ep.Addr.String(),
+				Command: "rollcall why " + shellQuote(svc.Name) + " " + ep.Addr.String(),
+				Because: s.causes.keyForEndpoint(svc.Name, ep.Addr),
+				Text: fmt.Sprintf("%s: most requests to %s fail even though its health check passes; "+
+					"Envoys give it 10%% of its weight", svc.Name, ep.Addr),
+			})
+		}
+	}
+}

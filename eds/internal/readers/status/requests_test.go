@@ -1,0 +1,42 @@
+package status
+
+import (
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+func TestStalledEndpointIsReportedWhileItsHealthCheckPasses(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change func(*registry.Service)
+		want   int
+	}{
+		"in service":        {func(*registry.Service) {}, 1},
+		"out of service":    {func(s *registry.Service) { s.Endpoints[0].Served = false }, 0},
+		"held by the guard": {func(s *registry.Service) { s.Endpoints[0].Held = true }, 0},
+		"chosen by hashing": {func(s *registry.Service) { s.Policy = override.PolicyRingHash }, 0},
+	} {
+		web := service("web", endpoint("10.0.0.1:80", registry.StateHealthy, true), endpoint("10.0.0.2:80", registry.StateHealthy, true))
+		tt.change(&web)
+		problems := Evaluate(Input{Now: now, Snapshot: settled(web), Stalled: map[string][]loadstats.StalledEndpoint{
+			"web": {{Addr: web.Endpoints[0].Addr, Requests: 12}},
+		}}).Problems
+		if len(problems) != tt.want || tt.want > 0 && problems[0].Kind != string(KindStalled) {
+			t.Errorf("%s: the problems are %+v", name, problems)
+		}
+	}
+}
+
+func TestPenalizedEndpointIsReportedOnce(t *testing.T) {
+	web := serviceWithOutlier(registry.Outlier{})
+	web.Endpoints[0].Penalized = true
+	for _, outliers := range [][]registry.Outlier{web.Outliers, nil} {
+		web.Outliers = outliers
+		problems := Evaluate(Input{Now: now, Snapshot: settled(web)}).Problems
+		if len(problems) != 1 || problems[0].Kind != string(KindFailsRequests) {
+			t.Errorf("with the outliers %v, the problems are %+v", outliers, problems)
+		}
+	}
+}

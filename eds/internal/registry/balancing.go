@@ -1,0 +1,159 @@
+package registry
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// With the adaptive policies, Envoy uses least request while the endpoints that it chooses from have equal weights, and
+// weighted round robin otherwise. This file changes the weights that Envoys receive in the two cases in which least
+// request would do harm:
+//   - Under a split, equal weights would let the faster version take part of the other version's share.
+//   - An endpoint that fails its requests at once always looks idle, and would attract more than its share.
+//
+// The result is in Endpoint.EnvoyWeight, and Endpoint.Weight stays as it is. That keeps the changes away from gRPC
+// clients and DNS, and from the comparison between EDS servers, each of which penalizes by its own clients' reports.
+
+const (
+	penaltyDivisor = 10 // A penalized endpoint's weight is divided by this.
+
+	// maxScaledWeightSum limits the sum of weights that were scaled up for a penalty. An aperture may multiply them by
+	// 1,024 again, and Envoy sums them in 32 bits.
+	maxScaledWeightSum = 1 << 21
+
+	// maxNudgeDivisor limits how far separateGroups moves a weight: by at most this fraction of it.
+	maxNudgeDivisor = 100
+)
+
+// WeightForEnvoy returns the weight that Envoys receive for ep.
+func (ep *Endpoint) WeightForEnvoy() uint32 { return cmp.Or(ep.EnvoyWeight, ep.Weight) }
+
+// MayPenalize reports whether endpoints of s need a penalty if they fail requests. Under a split they do not, because
+// Envoy then follows the weights.
+func (s Service) MayPenalize(defaultPolicy string) bool {
+	return override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && s.Split == nil
+}
+
+// setPenalties records which of the service's endpoints are penalized.
+func (svc *serviceCandidates) setPenalties(penalized []probe.Key) {
+	if !slices.Equal(svc.penalized, penalized) {
+		svc.penalized, svc.changed = penalized, true
+	}
+}
+
+// assignEnvoyWeights sets EnvoyWeight and Penalized in the endpoints of s, or resets them. It must run after
+// assignWeights.
+func (svc *serviceCandidates) assignEnvoyWeights(s *Service, defaultPolicy string) {
+	adjust := override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && (s.Split != nil || len(svc.penalized) > 0)
+	if !adjust && !svc.hasEnvoyWeights {
+		return
+	}
+	svc.hasEnvoyWeights = adjust
+	var serving []*rankedCandidate
+	for i := range svc.ranked {
+		if cand := &svc.ranked[i]; cand.served && adjust {
+			serving = append(serving, cand)
+		} else {
+			cand.setEnvoyWeight(cand.endpoint.Weight, false)
+		}
+	}
+	if s.Split != nil {
+		separateGroups(serving)
+	} else {
+		applyPenalties(serving, svc.penalized)
+	}
+}
+
+// separateGroups changes weights as little as possible so that no two groups of a split have a weight in common, for
+// example from 1024 and 1024 to 1024 and 1025. The weights then differ in every set of endpoints that spans several
+// groups, such as a zone. A weight that is too small for that is left as it is.
+func separateGroups(serving []*rankedCandidate) {
+	groupOfWeight := make(map[uint32]int)
+	for _, cand := range serving {
+		weight := cand.endpoint.Weight
+		isFree := func(w uint32) bool {
+			group, taken := groupOfWeight[w]
+			return w <= fleet.MaxWeight && (!taken || group == cand.group)
+		}
+		for nudge := range weight/maxNudgeDivisor + 1 {
+			nearby := []uint32{weight + nudge, weight - nudge}
+			if i := slices.IndexFunc(nearby, isFree); i >= 0 {
+				weight = nearby[i]
+				groupOfWeight[weight] = cand.group
+				break
+			}
+		}
+		cand.setEnvoyWeight(weight, false)
+	}
+}
+
+// applyPenalties gives each penalized endpoint a tenth of its weight. Weights are whole numbers, so it multiplies those
+// of the other endpoints instead, unless their sum would get too large. An outlier on trial already has a tenth.
+func applyPenalties(serving []*rankedCandidate, penalized []probe.Key) {
+	isPenalized := func(cand *rankedCandidate) bool { return !cand.onTrial && slices.Contains(penalized, cand.key) }
+	sum, scale := uint64(0), uint32(1)
+	for _, cand := range serving {
+		sum += uint64(cand.endpoint.Weight)
+	}
+	if sum*penaltyDivisor <= maxScaledWeightSum && slices.ContainsFunc(serving, isPenalized) {
+		scale = penaltyDivisor
+	}
+	for _, cand := range serving {
+		if weight := cand.endpoint.Weight * scale; isPenalized(cand) {
+			cand.setEnvoyWeight(max(weight/penaltyDivisor, 1), true)
+		} else {
+			cand.setEnvoyWeight(weight, false)
+		}
+	}
+}
+
+// setEnvoyWeight copies the endpoint before changing it, because earlier Snapshots share it.
+func (c *rankedCandidate) setEnvoyWeight(weight uint32, penalized bool) {
+	if weight == c.endpoint.Weight {
+		weight = 0
+	}
+	if c.endpoint.EnvoyWeight != weight || c.endpoint.Penalized != penalized {
+		c.endpoint = new(*c.endpoint)
+		c.endpoint.EnvoyWeight, c.endpoint.Penalized = weight, penalized
+	}
+}
+
+// BalancingRules explains to an operator why Envoys do not use least request for an endpoint although the service has
+// an adaptive policy. It returns nil if they do use it, or if the service has another policy.
+func (s Service) BalancingRules(ep *Endpoint, defaultPolicy string, defaultScope zoneaware.Scope) []client.Rule {
+	if !ep.Served || !override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) {
+		return nil
+	}
+	// With zone-aware routing, Envoy first chooses a zone, and then compares the weights in that zone only.
+	byZone := cmp.Or(s.Near, defaultScope).IsEnabled()
+	weightsDiffer, anyPenalized := false, false
+	for other := range s.EachServed() {
+		if !byZone || other.Locality == ep.Locality {
+			weightsDiffer = weightsDiffer || other.WeightForEnvoy() != ep.WeightForEnvoy()
+			anyPenalized = anyPenalized || other.Penalized
+		}
+	}
+	var reason string
+	switch {
+	case !weightsDiffer:
+		return nil
+	case ep.Penalized:
+		reason = "most requests to it fail: it gets 10% of its weight"
+	case anyPenalized:
+		reason = "most requests to another endpoint fail"
+	case s.Split != nil:
+		reason = "the service has a split"
+	default:
+		reason = "the endpoints' weights differ"
+	}
+	return []client.Rule{{
+		Rule:   "balancing",
+		Result: "Envoys with --dynamic use weighted round robin instead of least request, because " + reason,
+	}}
+}

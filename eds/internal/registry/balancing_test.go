@@ -1,0 +1,71 @@
+package registry
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+)
+
+func withPolicy(policy string) func(*Options) { return func(o *Options) { o.Policy = policy } }
+
+// assertWeights checks the weights that Envoys receive, and those that all other clients do.
+func assertWeights(t *testing.T, s *script, wantForEnvoy, wantForOthers []uint32) {
+	t.Helper()
+	var forEnvoy, forOthers []uint32
+	for ep := range s.snap.Services[0].EachServed() {
+		forEnvoy, forOthers = append(forEnvoy, ep.WeightForEnvoy()), append(forOthers, ep.Weight)
+	}
+	if !slices.Equal(forEnvoy, wantForEnvoy) || !slices.Equal(forOthers, wantForOthers) {
+		t.Errorf("the weights are %v for Envoy and %v for others, want %v and %v",
+			forEnvoy, forOthers, wantForEnvoy, wantForOthers)
+	}
+}
+
+func assertBalancingRule(t *testing.T, s *script, name, want string) {
+	t.Helper()
+	ep, _ := s.endpoint(name)
+	rules := s.snap.Services[0].BalancingRules(&ep, s.registry.opts.Policy, "")
+	if want == "" && len(rules) > 0 || want != "" && (len(rules) != 1 || !strings.Contains(rules[0].Result, want)) {
+		t.Errorf("the rules for %s are %v, want %q", name, rules, want)
+	}
+}
+
+func TestGroupsOfASplitShareNoWeightUnderLeastRequest(t *testing.T) {
+	const evenSplit = "a-d join\nc d newer\nsplit 50"
+	even := []uint32{1024, 1024, 1024, 1024}
+	s := play(t, evenSplit, withPolicy(override.PolicyAdaptive))
+	assertWeights(t, s, []uint32{1024, 1024, 1025, 1025}, even)
+	assertBalancingRule(t, s, "a", "has a split")
+
+	s.line([]string{"split", "off"})
+	assertWeights(t, s, []uint32{1, 1, 1, 1}, []uint32{1, 1, 1, 1})
+	assertBalancingRule(t, s, "a", "")
+
+	for _, policy := range []string{override.PolicyRoundRobin, override.PolicyLeastRequest} {
+		s := play(t, evenSplit, withPolicy(policy))
+		assertWeights(t, s, even, even)
+		assertBalancingRule(t, s, "a", "")
+	}
+}
+
+func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
+	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
+	s.decide()
+	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
+	assertBalancingRule(t, s, "a", "another endpoint")
+	assertBalancingRule(t, s, "b", "10% of its weight")
+
+	s.in.Penalties = nil
+	s.decide()
+	assertWeights(t, s, []uint32{1, 1, 1}, []uint32{1, 1, 1})
+}
+
+func TestWarmupIsExplainedAsWeightedRoundRobin(t *testing.T) {
+	s := play(t, "a-c join\n10m warmup 50s\n10m d join", withPolicy(override.PolicyFullScan))
+	assertWeights(t, s, []uint32{10, 10, 10, 1}, []uint32{10, 10, 10, 1})
+	assertBalancingRule(t, s, "a", "weights differ")
+}
