@@ -2,7 +2,7 @@
 # the other targets.
 
 .PHONY: demo release test test-all check test-long test-clients compat build envoy setup lint bench bench-against \
-	bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots
+	bench-peers bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots
 
 demo: build envoy
 	bin/rollcall demo $(ARGS)
@@ -90,6 +90,11 @@ bench: setup build envoy
 # Also builds the commit BASE, and measures the two builds alternately.
 bench-against: envoy
 	go run ./e2e/bench -against $(or $(BASE),$(error say which commit: make bench-against BASE=COMMIT)) $(ARGS)
+
+# Compares rollcall with Consul and Traefik, Caddy and HAProxy, and prints a Markdown table. Needs root and micromamba.
+bench-peers: build envoy
+	scripts/setup.sh peers
+	ROLLCALL_E2E_BIN=$(abspath $(BIN)) go run ./e2e/bench/peers $(ARGS)
 
 bench-fanout: setup envoy
 	go run ./eds/internal/bench/fanout $(ARGS)

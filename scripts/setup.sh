@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks for the system packages that make test-all needs. As root on Debian or Ubuntu it installs the missing ones, and
-# elsewhere it lists them. The argument "long", "dns" or "clients" adds those of make test-long, make bench-dns or
-# make test-clients.
+# elsewhere it lists them. The argument "long", "dns", "peers" or "clients" adds those of make test-long,
+# make bench-dns, make bench-peers or make test-clients.
 set -euo pipefail
 
 need() { command -v "$1" >/dev/null 2>&1 || missing+=("$2"); }
@@ -34,6 +34,11 @@ if [ "${1:-}" = long ]; then
 	# The tests start Docker engines of their own, so it is unpacked into the cache instead of being installed.
 	"$(dirname "$0")/fetch-docker.sh" >/dev/null
 	command -v micromamba >/dev/null || echo "no micromamba: install it for the tests with Traefik, Compose and a Prometheus that reads Consul" >&2
+fi
+if [ "${1:-}" = peers ]; then
+	need haproxy haproxy
+	need caddy caddy
+	need wrk wrk
 fi
 if [ "${1:-}" = dns ]; then
 	need dnsperf dnsperf

@@ -1,0 +1,33 @@
+// Command app is the application behind every proxy in the comparison with other stacks. It answers each request with
+// its process ID, and takes a fixed time for requests to /work. Like many applications, it exits at once on SIGTERM.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strconv"
+	"time"
+)
+
+func main() {
+	addr := flag.String("listen", "127.0.0.1:9000", "address to listen on")
+	workTime := flag.Duration("work", 5*time.Millisecond, "how long a request to /work takes")
+	flag.Parse()
+	pid := strconv.Itoa(os.Getpid())
+	server := http.Server{
+		Addr:              *addr,
+		ReadHeaderTimeout: time.Minute,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.Copy(io.Discard, r.Body) // The benchmark sees a broken request as a failure.
+			if r.URL.Path == "/work" {
+				time.Sleep(*workTime)
+			}
+			_, _ = io.WriteString(w, pid)
+		}),
+	}
+	fmt.Fprintln(os.Stderr, "app:", server.ListenAndServe())
+	os.Exit(1)
+}

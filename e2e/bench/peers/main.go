@@ -1,0 +1,118 @@
+// Command peers compares rollcall with other ways to keep a proxy's list of endpoints current: Consul with Traefik,
+// Caddy and HAProxy. Each stack in turn gets the same applications, the same load and the same faults, in network
+// namespaces of its own. The result is a Markdown table. docs/internals/performance.md describes the method.
+//
+// It is not a test: only a scenario that cannot complete makes it fail. Run it as root on an otherwise idle machine,
+// with `make bench-peers`.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"regexp"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// trialTimeout limits one trial, including the start of its deployment.
+const trialTimeout = 2 * time.Minute
+
+func main() {
+	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more")
+	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression: "+
+		"crash, rolling, hang, slow, machine, throughput")
+	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+
+		"rollcall, envoy, rollcall-full-scan, rollcall-tcp, traefik, traefik-p2c, caddy, caddy-least, haproxy, "+
+		"haproxy-least")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx, *trials, *rowPattern, *stackPattern)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench-peers:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, trials int, rowPattern, stackPattern string) error {
+	if trials < 1 {
+		return fmt.Errorf("-trials is %d: want 1 or more", trials)
+	}
+	rows, rowErr := filterByName(allRows(), rowPattern, func(r row) string { return r.name })
+	stacks, stackErr := filterByName(allStacks(), stackPattern, func(s stack) string { return s.name })
+	if err := errors.Join(rowErr, stackErr); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "rollcall-peers-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	tools, err := findTools(ctx, dir, stacks)
+	if err != nil {
+		return err
+	}
+	var all []stackResult
+	var failed []error
+	for _, s := range stacks {
+		result := stackResult{stack: s, samples: make(samples)}
+		for _, r := range rows {
+			if ctx.Err() != nil || s.onlyRow != "" && s.onlyRow != r.name {
+				continue
+			}
+			began := time.Now()
+			if err := measure(ctx, tools, s, r, trials, result.samples); err != nil {
+				failed = append(failed, fmt.Errorf("%s, %s: %w", s.name, r.name, err))
+			}
+			fmt.Fprintf(os.Stderr, "%s: %s took %s\n", s.name, r.name, time.Since(began).Round(time.Second))
+		}
+		all = append(all, result)
+	}
+	return errors.Join(append(failed, ctx.Err(), printTable(os.Stdout, all))...)
+}
+
+// filterByName returns the items whose name matches a regular expression. It is an error if there are none.
+func filterByName[T any](items []T, pattern string, nameOf func(T) string) ([]T, error) {
+	wanted, err := regexp.Compile(pattern)
+	if err != nil {
+		return nil, err
+	}
+	items = slices.DeleteFunc(items, func(item T) bool { return !wanted.MatchString(nameOf(item)) })
+	if len(items) == 0 {
+		return nil, fmt.Errorf("nothing matches %q: see -help for the names", pattern)
+	}
+	return items, nil
+}
+
+// measure runs the trials of one row on one stack. Each trial gets a new deployment, so that a stack's memory of an
+// earlier fault cannot affect the result.
+func measure(ctx context.Context, tools tools, s stack, r row, trials int, results samples) error {
+	if r.once {
+		trials = 1
+	}
+	for range trials {
+		if err := runTrial(ctx, tools, s, r, results); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func runTrial(ctx context.Context, tools tools, s stack, r row, results samples) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, trialTimeout)
+	defer cancel()
+	d, err := newDeployment(ctx, tools, s)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, d.close()) }()
+	if err := d.startAll(ctx, r.slowEndpoint); err != nil {
+		return err
+	}
+	return r.trial(ctx, d, results)
+}

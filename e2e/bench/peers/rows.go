@@ -1,0 +1,223 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+const (
+	crashTime      = 2 * time.Second // How long a crashed endpoint stays down.
+	faultTime      = 4 * time.Second // How long the load continues after a hang or the loss of a machine.
+	slowLoadTime   = 3 * time.Second
+	throughputRuns = 3
+)
+
+// row is a scenario. It fills one or two columns of the table.
+type row struct {
+	name         string // The name for -rows.
+	once         bool   // One trial is enough, because it already covers many requests or many restarts.
+	slowEndpoint bool   // The first endpoint is 60 times slower than the others.
+	trial        func(ctx context.Context, d *deployment, results samples) error
+}
+
+func allRows() []row {
+	return []row{
+		{name: "crash", trial: crashAndRestart},
+		{name: "rolling", once: true, trial: restartInTurn},
+		{name: "hang", trial: hangEndpoint},
+		{name: "slow", once: true, slowEndpoint: true, trial: measureSlowShare},
+		{name: "machine", trial: loseMachine},
+		{name: "throughput", once: true, trial: measureThroughput},
+	}
+}
+
+// underLoad runs a scenario while the load is sent, and returns the answers. The scenario begins at a random moment, so
+// that a fault does not always hit the same phase of a stack's health checks.
+func underLoad(ctx context.Context, d *deployment, scenario func(*load) error) ([]localfleet.Answer, error) {
+	l := startLoad(ctx, d)
+	defer l.stop()
+	if err := sleep(ctx, 200*time.Millisecond+rand.N(time.Second)); err != nil { // #nosec G404 -- This is only jitter.
+		return nil, err
+	}
+	if err := scenario(l); err != nil {
+		return nil, err
+	}
+	return l.stop(), nil
+}
+
+// startAndAwait starts an endpoint, and returns how long it took until it answered a request of the load.
+func startAndAwait(ctx context.Context, d *deployment, e *endpoint, l *load) (time.Duration, error) {
+	if err := d.stack.driver.startEndpoint(ctx, d, e); err != nil {
+		return 0, err
+	}
+	var pid int
+	if err := e.process.Await(ctx, func(ctx context.Context) (err error) {
+		pid, err = d.appPID(ctx, e)
+		return err
+	}); err != nil {
+		return 0, err
+	}
+	var took time.Duration
+	err := e.process.Await(ctx, func(context.Context) error {
+		received, found := l.firstAnswerFrom(strconv.Itoa(pid))
+		if took = received.Sub(e.process.Started); !found {
+			return fmt.Errorf("endpoint %s gets no requests", e.addr())
+		}
+		return nil
+	})
+	return took, err
+}
+
+// crashAndRestart kills an application with SIGKILL, and later starts it again.
+func crashAndRestart(ctx context.Context, d *deployment, results samples) error {
+	e := d.endpoints[0]
+	var startTime time.Duration
+	answers, err := underLoad(ctx, d, func(l *load) (err error) {
+		if err := d.signalApp(ctx, e, syscall.SIGKILL); err != nil {
+			return err
+		}
+		if err := errors.Join(sleep(ctx, crashTime), d.stack.driver.stopEndpoint(ctx, d, e)); err != nil {
+			return err
+		}
+		startTime, err = startAndAwait(ctx, d, e, l)
+		return err
+	})
+	if err == nil {
+		results.add(columnCrash, countLost(answers))
+		results.add(columnStart, float64(startTime.Milliseconds()))
+	}
+	return err
+}
+
+// restartInTurn restarts each endpoint, and moves on as soon as its new process has answered a request.
+func restartInTurn(ctx context.Context, d *deployment, results samples) error {
+	answers, err := underLoad(ctx, d, func(l *load) error {
+		for _, e := range d.endpoints {
+			if err := d.stack.driver.stopEndpoint(ctx, d, e); err != nil {
+				return err
+			}
+			if _, err := startAndAwait(ctx, d, e, l); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		results.add(columnRolling, countLost(answers))
+	}
+	return err
+}
+
+// hangEndpoint pauses an application with SIGSTOP. Its kernel still accepts connections. If rollcall checks only that,
+// it never removes the endpoint, so the load then continues until its status reports the problem.
+func hangEndpoint(ctx context.Context, d *deployment, results samples) error {
+	var hungAt time.Time
+	answers, err := underLoad(ctx, d, func(*load) error {
+		if err := d.signalApp(ctx, d.endpoints[0], syscall.SIGSTOP); err != nil {
+			return err
+		}
+		hungAt = time.Now()
+		if r, isRollcall := d.stack.driver.(rollcall); isRollcall && r.health == "tcp" {
+			if err := awaitStallReport(ctx, d); err != nil {
+				return err
+			}
+			results.add(columnStallReport, time.Since(hungAt).Seconds())
+		}
+		return sleep(ctx, time.Until(hungAt.Add(faultTime)))
+	})
+	if err == nil {
+		isLater := func(a localfleet.Answer) bool { return a.Sent.After(hungAt.Add(faultTime)) }
+		results.add(columnHang, countLost(slices.DeleteFunc(answers, isLater)))
+	}
+	return err
+}
+
+func awaitStallReport(ctx context.Context, d *deployment) error {
+	api := d.api(localfleet.DefaultAddresses().HTTP)
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
+		var status client.Status
+		if err := api.Get(ctx, "/status", &status); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(status.Problems, func(f client.Finding) bool { return f.Kind == "stalled" }) {
+			return fmt.Errorf("the status does not report the hung endpoint: %+v", status.Problems)
+		}
+		return nil
+	})
+}
+
+// measureSlowShare measures the share of the requests that the slow endpoint answers.
+func measureSlowShare(ctx context.Context, d *deployment, results samples) error {
+	pid, err := d.appPID(ctx, d.endpoints[0])
+	if err != nil {
+		return err
+	}
+	answers, err := underLoad(ctx, d, func(*load) error { return sleep(ctx, slowLoadTime) })
+	if err != nil {
+		return err
+	}
+	if lost := countLost(answers); lost > 0 {
+		return fmt.Errorf("%.0f of %d requests failed although no endpoint did", lost, len(answers))
+	}
+	slow := 0
+	for _, a := range answers {
+		if a.Body == strconv.Itoa(pid) {
+			slow++
+		}
+	}
+	results.add(columnSlow, 100*float64(slow)/float64(len(answers)))
+	return nil
+}
+
+// loseMachine disconnects a machine with two endpoints, which to the other machines is the same as a power loss.
+func loseMachine(ctx context.Context, d *deployment, results samples) error {
+	answers, err := underLoad(ctx, d, func(*load) error {
+		if err := d.network.Cut(ctx, d.endpoints[0].machine, true); err != nil {
+			return err
+		}
+		return sleep(ctx, faultTime)
+	})
+	if err == nil {
+		results.add(columnMachine, countLost(answers))
+	}
+	return err
+}
+
+// measureThroughput has wrk send as many GET requests as the proxy can forward.
+func measureThroughput(ctx context.Context, d *deployment, results samples) error {
+	program, args := d.network.Command(proxyMachine, "wrk",
+		"--threads", "1", "--connections", "32", "--duration", "2s", "--header", "Host: "+service, "http://"+proxyAddr)
+	for range throughputRuns {
+		report, err := output(ctx, program, args...)
+		if err != nil {
+			return err
+		}
+		rate, err := parseWrkRate(report)
+		if err != nil {
+			return err
+		}
+		results.add(columnThroughput, rate)
+	}
+	return nil
+}
+
+// parseWrkRate returns the requests per second in a report of wrk. A run with failed requests is rejected, because a
+// proxy produces errors faster than it forwards requests.
+func parseWrkRate(report string) (float64, error) {
+	match := regexp.MustCompile(`Requests/sec:\s+(\S+)`).FindStringSubmatch(report)
+	if match == nil || strings.Contains(report, "Non-2xx") || strings.Contains(report, "Socket errors") {
+		return 0, fmt.Errorf("wrk reports errors or no rate:\n%s", report)
+	}
+	return strconv.ParseFloat(match[1], 64)
+}

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+// column is one measured quantity.
+type column int
+
+const (
+	columnStart column = iota
+	columnCrash
+	columnRolling
+	columnHang
+	columnSlow
+	columnMachine
+	columnThroughput
+	columnStallReport // Only one stack has this figure, so it is printed below the table.
+)
+
+// describe returns the heading of a column, and the format of its values.
+func (c column) describe() (heading, format string) {
+	switch c {
+	case columnStart:
+		return "Start to first request", "%.0f ms"
+	case columnCrash:
+		return "Lost to `kill -9`", "%.0f"
+	case columnRolling:
+		return "Lost in a rolling restart", "%.0f"
+	case columnHang:
+		return "Lost to a hang", "%.0f"
+	case columnSlow:
+		return "Share of a slow endpoint", "%.1f%%"
+	case columnMachine:
+		return "Lost with a machine", "%.0f"
+	case columnThroughput:
+		return "Requests/s", "%.0f"
+	default:
+		return "Hang reported after", "%.0f s"
+	}
+}
+
+// samples holds the results of a stack's trials.
+type samples map[column][]float64
+
+func (s samples) add(c column, value float64) { s[c] = append(s[c], value) }
+
+// median returns the median of a column, which must have values.
+func (s samples) median(c column) float64 {
+	sorted := slices.Sorted(slices.Values(s[c]))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
+
+// cell formats the median of a column, followed by the worst trial if that differs.
+func (s samples) cell(c column) string {
+	if len(s[c]) == 0 {
+		return ""
+	}
+	_, format := c.describe()
+	median, worst := fmt.Sprintf(format, s.median(c)), fmt.Sprintf(format, slices.Max(s[c]))
+	if c == columnThroughput {
+		worst = fmt.Sprintf(format, slices.Min(s[c]))
+	}
+	if worst == median {
+		return median
+	}
+	return median + " (" + worst + ")"
+}
+
+type stackResult struct {
+	stack
+	samples samples
+}
+
+// printTable prints a Markdown table with a line for each stack that was measured, and the figures derived from it.
+func printTable(w io.Writer, results []stackResult) error {
+	results = slices.DeleteFunc(slices.Clone(results), func(r stackResult) bool { return len(r.samples) == 0 })
+	var columns []column
+	headings := []string{"Stack", "Policy"}
+	for c := range columnStallReport {
+		if slices.ContainsFunc(results, func(r stackResult) bool { return len(r.samples[c]) > 0 }) {
+			heading, _ := c.describe()
+			columns, headings = append(columns, c), append(headings, heading)
+		}
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, "| %s |\n|%s\n", strings.Join(headings, " | "), strings.Repeat("---|", len(headings)))
+	byName := make(map[string]samples)
+	for _, r := range results {
+		cells := []string{r.title, r.policy}
+		for _, c := range columns {
+			cells = append(cells, r.samples.cell(c))
+		}
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(cells, " | "))
+		byName[r.name] = r.samples
+	}
+	if ours, bare := byName["rollcall"], byName["envoy"]; ours[columnThroughput] != nil && bare[columnThroughput] != nil {
+		fmt.Fprintf(&b, "\nrollcall's configuration reaches %.0f%% of the throughput of the hand-written Envoy.\n",
+			100*ours.median(columnThroughput)/bare.median(columnThroughput))
+	}
+	if cell := byName["rollcall-tcp"].cell(columnStallReport); cell != "" {
+		fmt.Fprintf(&b, "\nWith `--health tcp`, the hung endpoint stays in service, and `rollcall status` reports it "+
+			"after %s.\n", cell)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

@@ -1,0 +1,33 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTableShowsTheMedianAndTheWorstTrialOfWhatWasMeasured(t *testing.T) {
+	stacks := allStacks()
+	var out strings.Builder
+	err := printTable(&out, []stackResult{
+		{stacks[0], samples{columnHang: {9, 14, 7}, columnThroughput: {950, 900, 960}}},
+		{stacks[1], samples{columnThroughput: {1000}}},
+		{stacks[2], samples{}},
+	})
+	want := "| Stack | Policy | Lost to a hang | Requests/s |\n" +
+		"|---|---|---|---|\n" +
+		"| rollcall | `adaptive` (default) | 9 (14) | 950 (900) |\n" +
+		"| Envoy, hand-written | round robin |  | 1000 |\n" +
+		"\nrollcall's configuration reaches 95% of the throughput of the hand-written Envoy.\n"
+	if err != nil || out.String() != want {
+		t.Errorf("got error %v and table\n%s\nwant\n%s", err, &out, want)
+	}
+}
+
+func TestThroughputWithFailedRequestsIsRejected(t *testing.T) {
+	if rate, err := parseWrkRate("Requests/sec:   9120.50\n"); rate != 9120.5 || err != nil {
+		t.Errorf("got %v, %v, want 9120.5", rate, err)
+	}
+	if _, err := parseWrkRate("  Non-2xx or 3xx responses: 7\nRequests/sec:   9120.50\n"); err == nil {
+		t.Error("a run with failed requests was accepted")
+	}
+}
