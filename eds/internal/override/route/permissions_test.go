@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // permissions returns the permissions of a fleet of several machines, in which the named services have keys.
@@ -85,4 +86,14 @@ func TestNameWithoutPermissionBlocksNoClaimForOutsideCallers(t *testing.T) {
 	table := startInOrder(permissions(t, "web: [shop.org]"), "shop.org", "web shop.org")
 	expect(t, "public routes", publicRoutes(table), "shop.org -> web", "web -> web")
 	expect(t, "conflicts", conflicts(table), "shop.org of web: shop.org has shop.org already")
+}
+
+func TestRouteForOutsideCallersOnlyDoesNotChangeTheTableOverTime(t *testing.T) {
+	in := Input{Now: time.Unix(1, 0), Services: services("shop.org", "web shop.org"), Permissions: permissions(t, "web: [shop.org]")}
+	in.Previous = Resolve(in)
+	expect(t, "conflicts", conflicts(in.Previous), "shop.org of web: shop.org has shop.org already")
+	in.Now = time.Unix(2, 0)
+	if Resolve(in) != in.Previous {
+		t.Error("the same claims produce a new table")
+	}
 }

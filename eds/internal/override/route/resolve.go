@@ -52,6 +52,10 @@ func Resolve(in Input) *Table {
 	if slices.ContainsFunc(claims, func(c *claim) bool { return c.publicRejection != "" }) {
 		// Leaving out the routes afterwards would not do, because a name could then block a claim that has permission.
 		public = &Table{Rules: in.resolve(publicClaims(claims)).Rules}
+		for i := range public.Rules {
+			// A rule that only this table has would get the current time, so the table would never equal the previous one.
+			public.Rules[i].Since = time.Time{}
+		}
 	}
 	t := in.resolve(claims)
 	t.Public = public

@@ -98,7 +98,7 @@ type Table struct {
 	Holders   []Holder   // The holders of contested routes only, sorted by route.
 
 	// Public is the table for outside callers, in which the claims that have a PublicRejection were never made. Only its
-	// Rules are set. It is nil if there are no such claims.
+	// Rules are set, without Since. It is nil if there are no such claims.
 	Public *Table
 
 	// The holder of every claimed route, even where an operator's rule replaces the claim.
