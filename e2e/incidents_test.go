@@ -177,6 +177,8 @@ func (f incidents) otherServerDies() {
 
 // A server whose machine is off closes no connection.
 func (f incidents) ownServerFallsSilent() {
+	// The other server has just restarted. The page can link to it only after it has loaded a status that lists it.
+	must(f.t, 0, f.pages[0].AwaitText(testContext(f.t, waitTimeout), "2 EDS servers"))
 	must(f.t, 0, f.eds[0].Signal(syscall.SIGSTOP))
 	silent := []string{"EDS server " + f.at[0].Gossip, "does not respond", "rollcall members"}
 	began := time.Now()
@@ -190,6 +192,6 @@ func (f incidents) ownServerFallsSilent() {
 func (f incidents) leadsToTheOther(i int) {
 	f.t.Helper()
 	must(f.t, 0, f.pages[i].Until(testContext(f.t, waitTimeout), fmt.Sprintf(
-		"%s && document.querySelector('.truth a').href === 'http://%s/' && document.title.startsWith('? no connection') && !document.querySelector('h1.good')",
+		"%s && document.querySelector('.truth a')?.href === 'http://%s/' && document.title.startsWith('? no connection') && !document.querySelector('h1.good')",
 		hasAll(".truth", []string{"Connection lost", "the server does not answer"}), f.at[1-i].HTTP)))
 }

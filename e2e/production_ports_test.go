@@ -176,7 +176,8 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 	}
 	j.forgetReachabilityTest(secondServer)
 	j.startOn(secondServer, "rollcall eds")
-	j.awaitOutput(firstServer, "rollcall members", secondServer+":7946")
+	// A machine that joins learns only of the EDS servers that the first server has already polled.
+	j.awaitOutput(firstServer, "rollcall status -o json", secondServer+":8080")
 	for machine, role := range map[string]string{
 		shopMachine: "upstream", otherAppMachine: "upstream", plainEnvoy: "envoy", httpsEnvoy: "envoy",
 		workstation: "operator",
