@@ -63,21 +63,34 @@ func question(name string, kind uint16) *dns.Msg {
 	return new(dns.Msg).SetQuestion(name, kind)
 }
 
-// ask returns the answer to q, which must be one that the library can read.
+// pack returns a message in wire format.
+func pack(t testing.TB, m *dns.Msg) []byte {
+	t.Helper()
+	b, err := m.Pack()
+	if err != nil {
+		t.Fatalf("pack %v: %v", m, err)
+	}
+	return b
+}
+
+// overTheWire returns a message as its receiver would read it.
+func overTheWire(t testing.TB, m *dns.Msg) *dns.Msg {
+	t.Helper()
+	received := new(dns.Msg)
+	if err := received.Unpack(pack(t, m)); err != nil {
+		t.Fatalf("unpack %v: %v", m, err)
+	}
+	return received
+}
+
+// ask returns the response that a client receives, and checks that it matches the query.
 func ask(t *testing.T, z *zone, q *dns.Msg, by requester) *dns.Msg {
 	t.Helper()
-	msg, err := q.Pack()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var a dns.Msg
-	if err := a.Unpack(z.answer(nil, msg, by)); err != nil {
-		t.Fatal(err)
-	}
+	a := overTheWire(t, z.answer(overTheWire(t, q), by))
 	if a.Id != q.Id || !a.Response || a.RecursionAvailable || a.RecursionDesired != q.RecursionDesired || len(a.Question) != 1 || a.Question[0] != q.Question[0] {
-		t.Errorf("the answer is not one to the query: %v", &a)
+		t.Errorf("the answer is not one to the query: %v", a)
 	}
-	return &a
+	return a
 }
 
 // records are the data of records, sorted.
@@ -177,8 +190,7 @@ func TestOtherQueriesAreRefused(t *testing.T) {
 			t.Errorf("%v was answered with %v", tt.q, a)
 		}
 	}
-	msg, _ := update.Pack()
-	if a := new(dns.Msg); a.Unpack(someZone(t).answer(nil, msg, requester{})) != nil || a.Rcode != dns.RcodeNotImplemented {
+	if a := someZone(t).answer(update, requester{}); a.Rcode != dns.RcodeNotImplemented {
 		t.Errorf("an update was answered with %v", a)
 	}
 }
@@ -221,8 +233,7 @@ func TestAnswersFitTheirTransport(t *testing.T) {
 		if tt.edns > 0 {
 			q.SetEdns0(tt.edns, true)
 		}
-		msg, _ := q.Pack()
-		size := len(z.answer(nil, msg, requester{tcp: tt.tcp, rotation: 7}))
+		size := len(pack(t, z.answer(q, requester{tcp: tt.tcp, rotation: 7})))
 		a := ask(t, z, q, requester{tcp: tt.tcp, rotation: 7})
 		if size > tt.most || size < tt.most*4/5 || a.Truncated != tt.short || len(a.Extra) == 0 {
 			t.Errorf("%+v: %d bytes, truncated %t", tt, size, a.Truncated)
@@ -241,14 +252,31 @@ func TestUnknownVersionOfEDNS(t *testing.T) {
 	}
 }
 
-func TestUnchangedServicesArePackedOnce(t *testing.T) {
+func TestUnchangedServicesAreBuiltOnce(t *testing.T) {
 	web, other := payments(), serviceOf("other", "10.0.0.1:80")
 	last := zoneOf(t, registrytest.Settled(other, web))
 	next := last.newZone(registrytest.Settled(serviceOf("other", "10.0.0.2:80"), web), last)
 	if next.services["payments"] != last.services["payments"] {
-		t.Error("a service that is the same was packed again")
+		t.Error("a service that is the same was built again")
 	}
 	if next.services["other"] == last.services["other"] {
-		t.Error("a service that changed was not packed again")
+		t.Error("a service that changed was not built again")
+	}
+}
+
+// The sizes of records are computed without packing them, so this compares them with the real size for many shapes.
+func TestResponsesNeverExceedTheirLimit(t *testing.T) {
+	for _, endpoints := range []int{1, 5, 14, 15, 200, 205, 210, 700, 818, 2000} {
+		z := zoneOf(t, registrytest.Settled(largeService(endpoints)))
+		for name, kind := range map[string]uint16{"CrOwd.rollcall.INternal.": dns.TypeA, "_crowD._TCP.Rollcall.internal.": dns.TypeSRV} {
+			if size := len(pack(t, z.answer(question(name, kind), requester{tcp: true}))); size > maxTCPSize {
+				t.Errorf("%s with %d endpoints has %d bytes over TCP", name, endpoints, size)
+			}
+			for limit := uint16(512); limit <= maxUDPSize; limit++ {
+				if size := len(pack(t, z.answer(question(name, kind).SetEdns0(limit, false), requester{}))); size > int(limit) {
+					t.Fatalf("%s with %d endpoints has %d bytes, want at most %d", name, endpoints, size, limit)
+				}
+			}
+		}
 	}
 }

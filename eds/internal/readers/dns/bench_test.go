@@ -19,11 +19,10 @@ func BenchmarkAnswer(b *testing.B) {
 	s.rebuildZone(registrytest.Settled(largeService(1000)))
 	for name, kind := range map[string]uint16{"crowd.rollcall.": dns.TypeA, "_crowd._tcp.rollcall.": dns.TypeSRV} {
 		b.Run(dns.TypeToString[kind], func(b *testing.B) {
-			msg, _ := question(name, kind).SetEdns0(1232, false).Pack()
-			client, buffer := netip.MustParseAddr("10.0.0.1"), make([]byte, maxUDPSize)
+			query, client := question(name, kind).SetEdns0(1232, false), netip.MustParseAddr("10.0.0.1")
 			b.ReportAllocs()
 			for b.Loop() {
-				s.answerUDP(buffer, msg, client, time.Time{})
+				pack(b, s.answerUDP(query, client, time.Time{}))
 			}
 		})
 	}

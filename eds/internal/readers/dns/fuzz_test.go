@@ -1,7 +1,7 @@
 package dns
 
 import (
-	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,28 +20,23 @@ func FuzzAnswer(f *testing.F) {
 	}
 	z := someZone(f)
 	f.Fuzz(func(t *testing.T, msg []byte, tcp bool, turn int) {
-		answer := z.answer(nil, msg, requester{tcp: tcp, rotation: turn & 0x7fffffff, ringPosition: uint64(turn)})
-		if answer == nil {
-			return
+		query := new(dns.Msg)
+		if query.Unpack(msg) != nil || len(query.Question) > 1 {
+			return // The library's server rejects these messages itself.
 		}
-		var got, asked dns.Msg
-		if err := got.Unpack(answer); err != nil {
-			t.Fatalf("the answer %x cannot be read: %v", answer, err)
+		response := z.answer(query, requester{tcp: tcp, rotation: turn & 0x7fffffff, ringPosition: uint64(turn)})
+		got := overTheWire(t, response)
+		if got.Id != query.Id || !got.Response || len(pack(t, response)) > maxUDPSize && !tcp {
+			t.Errorf("%v is not a valid response to %x", got, msg)
 		}
-		if !bytes.Equal(idOf(answer), idOf(msg)) || !got.Response || len(answer) > maxUDPSize && !tcp {
-			t.Errorf("%x is no answer to %x", answer, msg)
+		if !slices.Equal(got.Question, query.Question) {
+			t.Errorf("the question %v became %v", query.Question, got.Question)
 		}
-		if len(got.Question) > 0 && (asked.Unpack(msg) == nil && got.Question[0] != asked.Question[0]) {
-			t.Errorf("the question %v became %v", asked.Question, got.Question)
-		}
-		if s := truncatedAnswer(nil, msg); len(s) == 0 || len(s) > len(msg) {
-			t.Errorf("a short answer has %d bytes, the query %d", len(s), len(msg))
+		if short := overTheWire(t, truncatedAnswer(query)); len(short.Answer)+len(short.Ns)+len(short.Extra) > 0 {
+			t.Errorf("the response to a rate-limited query has records: %v", short)
 		}
 	})
 }
-
-// idOf is the id of a message.
-func idOf(msg []byte) []byte { return msg[:2] }
 
 // Any member can bring a service with a name of its choice.
 func FuzzServiceName(f *testing.F) {

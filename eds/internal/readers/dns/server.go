@@ -1,6 +1,6 @@
 // Package dns is an authoritative DNS server that returns the endpoints of each service that are in service, as A, AAAA
 // and SRV records. The EDS server passes it the registry's Snapshots. Its only other state is which service owns which
-// name.
+// name. The sockets and the wire format are handled by github.com/miekg/dns.
 //
 // Addresses are rotated in each response. SRV weights are scaled so that the largest is about 65535. If two services
 // differ only in case, the older one keeps the name while it has endpoints. Names outside the domain get REFUSED, and
@@ -9,6 +9,7 @@ package dns
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -18,6 +19,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/miekg/dns"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
@@ -168,39 +171,33 @@ func (s *Server) isAllowed(client netip.Addr) bool {
 	return false
 }
 
-// answerUDP writes the response for a UDP client into b. A network that exceeds its rate limit may be the victim of an
-// amplification attack with spoofed source addresses. It gets truncated responses that are no longer than the queries,
-// which make a real resolver retry over TCP.
-func (s *Server) answerUDP(b, msg []byte, client netip.Addr, now time.Time) []byte {
-	client = client.Unmap()
-	if !s.isAllowed(client) {
-		return nil
-	}
-	ok, _ := s.udpLimits.Allow(rateLimitKey(client), now)
-	if !ok {
-		s.Refused(RefusedRate)
-		return truncatedAnswer(b, msg)
-	}
-	b = s.answer(b, msg, client, false)
-	// A client that never retries over TCP gets the partial answer as if it were complete.
-	if b != nil && b[2]&truncatedBit != 0 && !s.tcpRetries.recordTruncation(client, now) {
-		b[2] &^= truncatedBit
-	}
-	return b
+// answer responds to one query from the current zone.
+func (s *Server) answer(query *dns.Msg, client netip.Addr, tcp bool) *dns.Msg {
+	return s.zone.Load().answer(query, requester{tcp: tcp, ringPosition: hashAddr(client), rotation: int(rand.Int32())})
 }
 
-// answer responds to one query from the current zone, and recovers from panics.
-func (s *Server) answer(b, msg []byte, client netip.Addr, tcp bool) (answer []byte) {
-	defer s.Panics.Catch(panics.DNS, func(any) { answer = nil })
-	return s.zone.Load().answer(b, msg, requester{tcp: tcp, ringPosition: hashAddr(client), rotation: int(rand.Int32())})
+// runUntilDone runs one of the library's servers until ctx is done. Closing its socket ends it, and it then waits for
+// the queries in progress. The library's Shutdown method is not used, because it fails before the server has started.
+func (s *Server) runUntilDone(ctx context.Context, socket io.Closer, server *dns.Server) {
+	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
+	if err := server.ActivateAndServe(); ctx.Err() == nil {
+		s.Logger.Error("the DNS server has stopped; restart this EDS server", "err", err)
+	}
 }
 
-// rateLimitKey returns the network that shares a rate limit: a /24 for IPv4 and a /56 for IPv6.
-func rateLimitKey(client netip.Addr) netip.Addr {
-	bits := 24
-	if client.Is6() {
-		bits = 56
+// backOffAfterError logs a socket error and waits for a second, so that a persistent error does not cause a busy loop.
+func (s *Server) backOffAfterError(ctx context.Context, err error) {
+	s.throttledLog.Warn("receiving DNS queries failed; trying again in a second", "err", err)
+	select {
+	case <-ctx.Done():
+	case <-time.After(time.Second):
 	}
-	p, _ := client.Prefix(bits) // The address is valid, so this cannot fail.
-	return p.Addr()
+}
+
+// addrOf returns the IP address of a UDP or TCP peer. IPv4 addresses are never mapped to IPv6.
+func addrOf(peer net.Addr) netip.Addr {
+	if p, ok := peer.(interface{ AddrPort() netip.AddrPort }); ok {
+		return p.AddrPort().Addr().Unmap()
+	}
+	return netip.Addr{}
 }

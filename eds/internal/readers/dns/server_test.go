@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,7 +112,8 @@ func TestClientThatAsksTooOftenOverTCPWaits(t *testing.T) {
 		s, refused := newServer(t, Options{Rate: 10})
 		here, there := net.Pipe()
 		done, conn := make(chan struct{}), dns.Conn{Conn: there}
-		go func() { defer close(done); s.serveConn(t.Context(), here, netip.MustParseAddr("10.0.0.1")) }()
+		ctx, stop := context.WithCancel(t.Context())
+		go func() { defer close(done); s.ServeTCP(ctx, newPipeListener(here, "10.0.0.1")) }()
 		began := time.Now()
 		for range 50 {
 			if err := conn.WriteMsg(question("payments.rollcall.internal.", dns.TypeA)); err != nil {
@@ -123,16 +126,71 @@ func TestClientThatAsksTooOftenOverTCPWaits(t *testing.T) {
 		if took := time.Since(began); took < 4*time.Second || took > 5*time.Second || refused[RefusedRate] == 0 {
 			t.Errorf("50 answers took %v, want 4s; counted %v", took, refused)
 		}
-		_ = conn.Close()
+		stop()
 		<-done
 	})
 }
 
+// pipeListener accepts a single connection, which seems to come from a given address.
+type pipeListener struct {
+	net.Listener
+	pending chan net.Conn
+	closed  chan struct{}
+	once    sync.Once
+}
+
+type connFrom struct {
+	net.Conn
+	from net.Addr
+}
+
+func (c connFrom) RemoteAddr() net.Addr { return c.from }
+
+func newPipeListener(conn net.Conn, from string) *pipeListener {
+	l := &pipeListener{pending: make(chan net.Conn, 1), closed: make(chan struct{})}
+	l.pending <- connFrom{Conn: conn, from: &net.TCPAddr{IP: net.ParseIP(from), Port: 5353}}
+	return l
+}
+
+func (l *pipeListener) Accept() (net.Conn, error) {
+	select {
+	case conn := <-l.pending:
+		return conn, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *pipeListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func TestTCPClientIsDisconnectedIfItIsNotAllowedOrDoesNotRead(t *testing.T) {
+	for client, want := range map[string]time.Duration{"192.0.2.1": 0, "10.0.0.1": tcpIdleTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			s, _ := newServer(t, Options{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}})
+			here, there := net.Pipe()
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			go s.ServeTCP(ctx, newPipeListener(here, client))
+			began, conn := time.Now(), dns.Conn{Conn: there}
+			// The pipe has no buffer, so the second query waits until the server closes the connection.
+			err := conn.WriteMsg(question("payments.rollcall.internal.", dns.TypeA))
+			if err == nil {
+				err = conn.WriteMsg(question("payments.rollcall.internal.", dns.TypeA))
+			}
+			if took := time.Since(began); err == nil || took != want {
+				t.Errorf("%s: got error %v after %v, want an error after %v", client, err, took, want)
+			}
+		})
+	}
+}
+
 func TestOnlyAllowedNetworksAreAnswered(t *testing.T) {
 	s, refused := newServer(t, Options{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}})
-	msg, _ := question("payments.rollcall.internal.", dns.TypeA).Pack()
 	for client, want := range map[string]bool{"10.1.2.3": true, "::ffff:10.1.2.3": true, "127.0.0.1": true, "::1": true, "192.0.2.1": false, "2001:db8::1": false} {
-		if got := s.answerUDP(nil, msg, netip.MustParseAddr(client), time.Now()) != nil; got != want {
+		if got := s.isAllowed(addrOf(&net.UDPAddr{IP: net.ParseIP(client)})); got != want {
 			t.Errorf("%s is answered: %t", client, got)
 		}
 	}
@@ -144,16 +202,15 @@ func TestOnlyAllowedNetworksAreAnswered(t *testing.T) {
 // The source of a query over UDP may be forged, to have its owner flooded with answers.
 func TestNetworkThatAsksTooOftenGetsShortAnswers(t *testing.T) {
 	s, refused := newServer(t, Options{Rate: 2})
-	msg, _ := question("_payments._tcp.rollcall.internal.", dns.TypeSRV).SetEdns0(1232, false).Pack()
+	query := question("_payments._tcp.rollcall.internal.", dns.TypeSRV).SetEdns0(1232, false)
 	now := time.Now()
 	for i, tt := range []struct {
 		client string
 		short  bool
 	}{{"10.0.0.1", false}, {"10.0.0.2", false}, {"10.0.0.3", true}, {"10.0.1.1", false}, {"2001:db8::1", false}, {"2001:db8::2", false}, {"2001:db8:0:1::1", true}, {"2001:db8:0:100::1", false}} {
-		answer := s.answerUDP(nil, msg, netip.MustParseAddr(tt.client), now)
-		var a dns.Msg
-		if err := a.Unpack(answer); err != nil || a.Truncated != tt.short || (len(a.Answer) == 0) != tt.short || tt.short && len(answer) > len(msg) {
-			t.Errorf("query %d, of %s: %v, %v", i, tt.client, &a, err)
+		a := s.answerUDP(query, netip.MustParseAddr(tt.client), now)
+		if a.Truncated != tt.short || (len(a.Answer) == 0) != tt.short || tt.short && len(pack(t, a)) > len(pack(t, query)) {
+			t.Errorf("query %d, of %s: %v", i, tt.client, a)
 		}
 	}
 	if refused[RefusedRate] != 2 {
@@ -161,14 +218,80 @@ func TestNetworkThatAsksTooOftenGetsShortAnswers(t *testing.T) {
 	}
 }
 
-func TestAnswersToAnswersAreNone(t *testing.T) {
+// Each kind of bad datagram takes a different path through the library, and every path must give its slot back. Responses
+// get no reply, because two servers could otherwise answer each other forever.
+func TestBadDatagramsGetAnErrorOrNothingAndUseUpNoSlot(t *testing.T) {
 	s, _ := newServer(t, Options{})
-	q := question("payments.rollcall.internal.", dns.TypeA)
-	q.Response = true
-	msg, _ := q.Pack()
-	if a := s.answer(nil, msg, netip.Addr{}, false); a != nil {
-		t.Errorf("got %x", a)
+	conn, err := dns.Dial("udp", "127.0.0.1:"+serve(t, s, "127.0.0.1"))
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	good := question("payments.rollcall.internal.", dns.TypeA)
+	response, update, twoQuestions := good.Copy(), good.Copy(), good.Copy()
+	response.Response, update.Opcode = true, dns.OpcodeUpdate
+	twoQuestions.Question = append(twoQuestions.Question, good.Question[0])
+	const noReply = -1
+	for range 2 * maxUDPQueries {
+		for _, tt := range []struct {
+			name  string
+			msg   []byte
+			rcode int
+		}{
+			{"a response", pack(t, response), noReply},
+			{"half a header", pack(t, good)[:headerSize/2], noReply},
+			{"half a question", pack(t, good)[:headerSize+5], dns.RcodeFormatError},
+			{"two questions", pack(t, twoQuestions), dns.RcodeFormatError},
+			{"an update", pack(t, update), dns.RcodeNotImplemented},
+			{"a query", pack(t, good), dns.RcodeSuccess},
+		} {
+			if _, err := conn.Write(tt.msg); err != nil {
+				t.Fatal(err)
+			}
+			if tt.rcode == noReply {
+				continue // An unexpected reply would be read in place of a later one.
+			}
+			if a, err := conn.ReadMsg(); err != nil || a.Rcode != tt.rcode {
+				t.Fatalf("%s was answered with %v, %v", tt.name, a, err)
+			}
+		}
+	}
+}
+
+func TestUDPQueriesBeyondTheLimitWait(t *testing.T) {
+	s, _ := newServer(t, Options{Rate: 1})
+	// A rate-limited query calls Refused from its handler, which lets the test hold the handlers.
+	var inProgress atomic.Int32
+	entered, proceed := make(chan struct{}, 4*maxUDPQueries), make(chan struct{})
+	s.Refused = func(string) {
+		if n := inProgress.Add(1); n > maxUDPQueries {
+			t.Errorf("%d queries are in progress", n)
+		}
+		entered <- struct{}{}
+		<-proceed
+		inProgress.Add(-1)
+	}
+	conn, err := dns.Dial("udp", "127.0.0.1:"+serve(t, s, "127.0.0.1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	defer close(proceed)
+	send := func() { _ = conn.WriteMsg(question("payments.rollcall.internal.", dns.TypeA)) }
+	for held := 0; held < maxUDPQueries; {
+		send()
+		select {
+		case <-entered:
+			held++
+		case <-time.After(10 * time.Millisecond): // The query was within the rate limit.
+		}
+	}
+	for range 20 {
+		send()
+	}
+	proceed <- struct{}{}
+	<-entered
 }
 
 func TestServicesWithoutANameAreLoggedOnce(t *testing.T) {

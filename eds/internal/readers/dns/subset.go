@@ -31,7 +31,7 @@ func (l recordList) recordForClient(position uint64, i int) record {
 // countFitting returns how many records fit in bytesLeft for the client at the given position on the ring.
 func (l recordList) countFitting(position uint64, bytesLeft int) int {
 	for i := range l.records {
-		if bytesLeft -= pointerSize + len(l.recordForClient(position, i).body); bytesLeft < 0 {
+		if bytesLeft -= l.recordForClient(position, i).size(); bytesLeft < 0 {
 			return i
 		}
 	}

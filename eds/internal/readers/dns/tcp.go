@@ -4,15 +4,17 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
-	"sync"
 	"time"
 
+	"github.com/miekg/dns"
 	"golang.org/x/net/netutil"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 const (
@@ -24,61 +26,84 @@ const (
 
 // ServeTCP serves lis until ctx is done, and then closes it. Connections beyond maxConnections wait to be accepted.
 func (s *Server) ServeTCP(ctx context.Context, lis net.Listener) {
-	lis = netutil.LimitListener(lis, maxConnections)
-	defer context.AfterFunc(ctx, func() { _ = lis.Close() })()
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	for {
-		conn, err := lis.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			s.backOffAfterError(ctx, err)
-			continue
-		}
-		clients.Go(func() {
-			defer conn.Close()
-			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			if from, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil &&
-				s.isAllowed(from.Addr().Unmap()) {
-				s.serveConn(ctx, conn, from.Addr().Unmap())
+	lis = tcpListener{Listener: netutil.LimitListener(lis, maxConnections), ctx: ctx, server: s}
+	s.runUntilDone(ctx, lis, &dns.Server{
+		Listener:       lis,
+		MaxTCPQueries:  -1, // A connection may send any number of queries.
+		DecorateReader: func(r dns.Reader) dns.Reader { return tcpReader{Reader: r, ctx: ctx, server: s} },
+		Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+			defer s.Panics.Catch(panics.DNS, func(any) { _ = w.Close() })
+			client := addrOf(w.RemoteAddr())
+			s.tcpRetries.recordTCPQuery(client)
+			if err := w.WriteMsg(s.answer(query, client, true)); err != nil {
+				_ = w.Close()
 			}
-		})
+		}),
+	})
+}
+
+// tcpListener accepts only connections from allowed networks, and closes them when ctx is done.
+type tcpListener struct {
+	net.Listener
+	ctx    context.Context
+	server *Server
+}
+
+// Accept returns the next allowed connection. It fails only when the listener is closed.
+func (l tcpListener) Accept() (net.Conn, error) {
+	for {
+		conn, err := l.Listener.Accept()
+		switch {
+		case errors.Is(err, net.ErrClosed):
+			return nil, err
+		case err != nil:
+			l.server.backOffAfterError(l.ctx, err)
+		case !l.server.isAllowed(addrOf(conn.RemoteAddr())):
+			_ = conn.Close()
+		default:
+			return &tcpConn{Conn: conn, stopWatching: context.AfterFunc(l.ctx, func() { _ = conn.Close() })}, nil
+		}
 	}
 }
 
-// serveConn answers the queries on a connection in order, until it closes.
-func (s *Server) serveConn(ctx context.Context, conn net.Conn, client netip.Addr) {
-	in := make([]byte, maxQuerySize)
-	for {
-		_ = conn.SetDeadline(time.Now().Add(tcpIdleTimeout))
-		// Over TCP, each message is preceded by its length in two bytes.
-		if _, err := io.ReadFull(conn, in[:2]); err != nil {
-			return
-		}
-		size := int(binary.BigEndian.Uint16(in))
-		if size > maxQuerySize {
-			return
-		}
-		if _, err := io.ReadFull(conn, in[:size]); err != nil {
-			return
-		}
-		if !s.waitForRateLimit(ctx, fleet.Party(client)) {
-			return
-		}
-		s.tcpRetries.recordTCPQuery(client)
-		// Allocate per query, so that an idle connection does not retain up to 64 KiB.
-		answer := s.answer(nil, in[:size], client, true)
-		if answer == nil {
-			return
-		}
-		out := make([]byte, 0, 2+len(answer))
-		out = binary.BigEndian.AppendUint16(out, uint16(len(answer))) // #nosec G115 -- at most maxTCPSize
-		if _, err := conn.Write(append(out, answer...)); err != nil {
-			return
-		}
+// tcpConn is a connection that is closed when its listener's context is done.
+type tcpConn struct {
+	net.Conn
+	stopWatching func() bool
+}
+
+// Close closes the connection and releases its reference from the context.
+func (c *tcpConn) Close() error {
+	c.stopWatching()
+	return c.Conn.Close()
+}
+
+// tcpReader applies the limits that the library lacks: on the size of a query, on the rate of queries, and on the time
+// that writing the response may take.
+type tcpReader struct {
+	dns.Reader
+	ctx    context.Context
+	server *Server
+}
+
+// ReadTCP returns the next query as soon as the client is within its rate limit. An error closes the connection.
+func (r tcpReader) ReadTCP(conn net.Conn, _ time.Duration) ([]byte, error) {
+	_ = conn.SetDeadline(time.Now().Add(tcpIdleTimeout))
+	var size uint16
+	if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
+		return nil, err
 	}
+	if size > maxQuerySize {
+		return nil, fmt.Errorf("the query has %d bytes, and the limit is %d", size, maxQuerySize)
+	}
+	msg := make([]byte, size)
+	if _, err := io.ReadFull(conn, msg); err != nil {
+		return nil, err
+	}
+	if !r.server.waitForRateLimit(r.ctx, fleet.Party(addrOf(conn.RemoteAddr()))) {
+		return nil, r.ctx.Err()
+	}
+	return msg, nil
 }
 
 // waitForRateLimit blocks until client is within its rate limit. It returns false if ctx is done first. TCP has its own
@@ -96,14 +121,5 @@ func (s *Server) waitForRateLimit(ctx context.Context, client netip.Addr) bool {
 			return false
 		case <-time.After(rateLimitPollInterval):
 		}
-	}
-}
-
-// backOffAfterError logs a socket error and waits for a second, so that a persistent error does not cause a busy loop.
-func (s *Server) backOffAfterError(ctx context.Context, err error) {
-	s.throttledLog.Warn("receiving DNS queries failed; trying again in a second", "err", err)
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Second):
 	}
 }

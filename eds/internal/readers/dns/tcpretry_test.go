@@ -11,13 +11,13 @@ import (
 // HAProxy takes a truncated answer of addresses for an error, and in the end drops all servers.
 func TestClientThatDoesNotAskOverTCPGetsAnswersWithoutTheMark(t *testing.T) {
 	s, _ := newServer(t, Options{})
-	msg, _ := question("crowd.rollcall.internal.", dns.TypeA).SetEdns0(1232, false).Pack()
+	query := question("crowd.rollcall.internal.", dns.TypeA).SetEdns0(1232, false)
 	now, resolver, haproxy := time.Now(), netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
 	truncated := func(client netip.Addr) bool {
 		t.Helper()
-		var a dns.Msg
-		if err := a.Unpack(s.answerUDP(nil, msg, client, now)); err != nil || len(a.Answer) != 73 {
-			t.Fatalf("got %v, %v", &a, err)
+		a := s.answerUDP(query, client, now)
+		if len(a.Answer) != 73 {
+			t.Fatalf("got %v", a)
 		}
 		return a.Truncated
 	}

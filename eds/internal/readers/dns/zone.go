@@ -1,7 +1,6 @@
 package dns
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/hex"
 	"fmt"
@@ -16,11 +15,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// ttl is how long a resolver may cache any response, including a negative one, in seconds.
-const ttl = 1
-
-// zone is a DNS zone built from a Snapshot. It is immutable, and its records are already in wire format, so answering a
-// query only copies bytes. It is unrelated to availability zones, which only affect the priority of SRV records.
+// zone is a DNS zone built from a Snapshot. It is immutable. It is unrelated to availability zones, which only affect
+// the priority of SRV records.
 type zone struct {
 	// Whether the Snapshot is complete enough to answer from. Until then, queries get SERVFAIL.
 	ready bool
@@ -45,67 +41,45 @@ type recordSet struct {
 	numPreferred int // The number of leading SRV records that are in the preferred availability zone.
 }
 
-// record is a resource record without its owner name.
-type record struct {
-	body          []byte // The wire format, starting at the type field.
-	targetAddress []byte // For an SRV record, the body of its target's address record.
-}
-
-// The offsets of an SRV record's fields within its body.
-const (
-	priorityOffset  = 10
-	weightOffset    = 12
-	srvTargetOffset = 16
-)
-
 // domain is the suffix that all names share, with the availability zone whose endpoints have priority.
 type domain struct {
 	name          string // Fully qualified.
-	origin        []byte // The name in wire format.
-	soa           []byte // The body of the SOA record.
+	labels        []string
 	preferredZone string // The preferred availability zone, or "".
 }
 
 func newDomain(text, preferredZone string) (domain, error) {
 	d := domain{name: strings.ToLower(dns.Fqdn(text)), preferredZone: preferredZone}
-	labels := dns.SplitDomainName(d.name)
-	if len(labels) == 0 || len(d.name) > maxDomainLen {
+	d.labels = dns.SplitDomainName(d.name)
+	if len(d.labels) == 0 || len(d.name) > maxDomainLen {
 		return d, fmt.Errorf("%q is not a domain name of 1 to %d bytes: want one such as rollcall.internal",
 			text, maxDomainLen)
 	}
-	for _, l := range labels {
+	for _, l := range d.labels {
 		if !isLabel(l) {
 			return d, fmt.Errorf("%q has %q between its dots: want letters, digits and hyphens", text, l)
 		}
 	}
-	d.origin = packName(d.name)
-	d.soa = packRecord(&dns.SOA{
-		Hdr:  header(dns.TypeSOA),
-		Ns:   d.name,
-		Mbox: "hostmaster." + d.name,
-		// Minttl limits how long resolvers cache negative responses.
+	return d, nil
+}
+
+// soa returns the domain's SOA record. The name is the domain in the letter case of the query.
+func (d domain) soa(name string) dns.RR {
+	return &dns.SOA{
+		Hdr:     header(name, dns.TypeSOA),
+		Ns:      d.name,
+		Mbox:    "hostmaster." + d.name,
 		Serial:  1,
 		Refresh: 60,
 		Retry:   60,
 		Expire:  60,
-		Minttl:  ttl,
-	})
-	return d, nil
+		Minttl:  ttl, // This limits how long resolvers cache negative responses.
+	}
 }
 
 // maxDomainLen leaves room for a service label and an endpoint label in a 255-byte name, and for that name and the SOA
 // record in a 512-byte response.
 const maxDomainLen = 80
-
-// packName returns a valid name in wire format.
-func packName(name string) []byte {
-	b := make([]byte, len(name)+1)
-	n, err := dns.PackDomainName(name, b, 0, nil, false)
-	if err != nil {
-		panic(fmt.Sprintf("pack %q: %v", name, err)) // This is a bug, because the labels were validated.
-	}
-	return b[:n]
-}
 
 // isLabel reports whether s can be a label of a host name. RFC 952 forbids underscores, but resolvers accept them
 // except at the start.
@@ -153,7 +127,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 	var last netip.Addr
 	for _, e := range served {
 		host, ip := labelOf(e), e.Addr.Addr().Unmap()
-		address := newAddress(ip)
+		address := record{addr: ip}
 		if ip != last { // Endpoints with the same IP address are adjacent, and records must be unique.
 			built.addresses.add(address)
 			last = ip
@@ -165,19 +139,14 @@ func (d domain) newService(label string, s registry.Service) *service {
 			built.srv.numPreferred++
 		}
 		built.srv.srv = append(built.srv.srv, record{
-			body: packRecord(&dns.SRV{
-				Hdr:      header(dns.TypeSRV),
-				Priority: d.priority(e),
-				Weight:   uint16(e.Weight * scale), // #nosec G115 -- at most fleet.MaxWeight
-				Port:     e.Addr.Port(),
-				Target:   host + "." + label + "." + d.name,
-			}),
-			targetAddress: address.body,
+			addr:     ip,
+			target:   host + "." + label + "." + d.name,
+			priority: d.priority(e),
+			weight:   uint16(e.Weight * scale), // #nosec G115 -- at most fleet.MaxWeight
+			port:     e.Addr.Port(),
 		})
 	}
-	slices.SortStableFunc(built.srv.srv, func(a, b record) int {
-		return bytes.Compare(a.body[priorityOffset:weightOffset], b.body[priorityOffset:weightOffset])
-	})
+	slices.SortStableFunc(built.srv.srv, func(a, b record) int { return cmp.Compare(a.priority, b.priority) })
 	built.truncations = slices.Concat(d.findTruncations(s.Name, "_"+label+"._tcp.", &built.srv),
 		d.findTruncations(s.Name, label+".", &built.addresses))
 	return built
@@ -186,7 +155,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 // findTruncations returns the record types of a name that do not fit even in a TCP response. The prefix is the part of
 // the name that precedes the domain.
 func (d domain) findTruncations(service, prefix string, set *recordSet) (truncations []Truncation) {
-	room := maxTCPSize - headerSize - len(prefix) - len(d.origin) - questionTailSize - optSize
+	room := maxTCPSize - headerSize - nameSize(prefix+d.name) - questionTailSize - optSize
 	for _, kind := range []uint16{dns.TypeSRV, dns.TypeA, dns.TypeAAAA} {
 		l := set.recordsOfType(kind)
 		if fit := l.countFitting(0, room); fit < len(l.records) {
@@ -227,38 +196,11 @@ func labelOf(e *registry.Endpoint) string {
 	return hex.EncodeToString(e.Addr.Addr().AsSlice())
 }
 
-func newAddress(addr netip.Addr) record {
-	if addr.Is4() {
-		return record{body: packRecord(&dns.A{Hdr: header(dns.TypeA), A: addr.AsSlice()})}
-	}
-	return record{body: packRecord(&dns.AAAA{Hdr: header(dns.TypeAAAA), AAAA: addr.AsSlice()})}
-}
-
 // add adds an A or AAAA record.
 func (set *recordSet) add(address record) {
-	// The body starts with the two-byte record type.
-	if address.body[1] == byte(dns.TypeA) {
+	if address.addr.Is4() {
 		set.a = append(set.a, address)
 	} else {
 		set.aaaa = append(set.aaaa, address)
 	}
-}
-
-func header(kind uint16) dns.RR_Header {
-	return dns.RR_Header{
-		Name:   ".",
-		Rrtype: kind,
-		Class:  dns.ClassINET,
-		Ttl:    ttl,
-	}
-}
-
-// packRecord returns rr in wire format, without its owner name.
-func packRecord(rr dns.RR) []byte {
-	b := make([]byte, dns.Len(rr))
-	n, err := dns.PackRR(rr, b, 0, nil, false)
-	if err != nil {
-		panic(fmt.Sprintf("pack %v: %v", rr, err)) // This is a bug, because names and addresses were validated.
-	}
-	return b[1:n]
 }
