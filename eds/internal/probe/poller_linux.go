@@ -13,9 +13,8 @@ import (
 )
 
 // poller reads the responses on all persistent connections from one goroutine, using epoll. A goroutine per connection
-// would add 5 KB to each endpoint, which would double its cost. The poller only understands simple responses that
-// arrive in one piece. A connection that delivers anything else falls back to its own goroutine with the full HTTP
-// parser.
+// would add 5 KB to each endpoint, which would double its cost. The poller only handles responses that arrive in one
+// piece. A connection that delivers anything else falls back to its own goroutine, which can wait for the rest.
 type poller struct {
 	epoll     int
 	epollFile *os.File // The epoll descriptor as a file, so that Go's network poller can wait on it.
@@ -33,7 +32,7 @@ type socket struct {
 	owner    io.Closer // The original connection. Closing it updates the count of descriptors in use.
 	yield    responseFunc
 	onBroken func(error)
-	fallback *os.File // Owns fd once a response has needed the full HTTP parser. Guarded by poller.mu.
+	fallback *os.File // Owns fd once the socket has its own goroutine. Guarded by poller.mu.
 }
 
 // detacher is a connection that can hand over its file descriptor. It must still be closed afterwards.
@@ -146,8 +145,8 @@ func (p *poller) read(fd int32) {
 		p.mu.Unlock()
 		return
 	}
-	status, id, simple := parseSimpleResponse(p.buffer[:max(n, 0)])
-	if !simple {
+	good, id, whole := parseWholeResponse(p.buffer[:max(n, 0)])
+	if !whole {
 		_ = unix.EpollCtl(p.epoll, unix.EPOLL_CTL_DEL, int(fd), nil)
 		if n > 0 {
 			p.startFallbackReader(sock, bytes.Clone(p.buffer[:n]))
@@ -155,8 +154,8 @@ func (p *poller) read(fd int32) {
 	}
 	p.mu.Unlock()
 	switch {
-	case simple:
-		sock.yield(status < 300, id, true) // The response is complete, and any 2xx status is healthy.
+	case whole:
+		sock.yield(good, id, true)
 	case n == 0:
 		sock.onBroken(io.EOF)
 	case n < 0:
@@ -164,7 +163,7 @@ func (p *poller) read(fd int32) {
 	}
 }
 
-// startFallbackReader hands sock to its own goroutine, which uses the full HTTP parser. It does not allocate another
+// startFallbackReader hands sock to its own goroutine, which reads it as a stream. It does not allocate another
 // descriptor, because running out of them must not count against the endpoint. The caller must hold mu.
 func (p *poller) startFallbackReader(sock *socket, first []byte) {
 	sock.fallback = os.NewFile(uintptr(sock.fd), "probe")

@@ -1,0 +1,25 @@
+package probe
+
+import (
+	"bufio"
+	"bytes"
+	"net/http"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+)
+
+// parseWholeResponse parses the response to a health check from the data of a single read. It returns whether the check
+// passed, and the process ID in the headers, if any. The result ok is true only if b is exactly one final response that
+// keeps the connection open.
+func parseWholeResponse(b []byte) (good bool, id uuid.UUID, ok bool) {
+	data := bytes.NewReader(b)
+	r := bufio.NewReaderSize(data, bufferSize)
+	resp, err := http.ReadResponse(r, nil)
+	if err != nil || !healthcheck.DrainBody(resp) || resp.StatusCode < 200 || resp.Close || r.Buffered()+data.Len() > 0 {
+		return false, uuid.Nil, false
+	}
+	return healthcheck.Healthy(resp), parseResponderID([]byte(resp.Header.Get(fleet.IDHeader))), true
+}
