@@ -13,11 +13,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
-// maxUDPQueries limits the UDP queries that are answered concurrently. Further queries wait in the socket's buffer.
-const maxUDPQueries = 128
+const (
+	// maxUDPQueries limits the UDP queries that are answered concurrently. Further queries wait in the socket's buffer.
+	maxUDPQueries = 128
+	// readBufferSize is the size to request for that buffer, in bytes. Linux's default holds fewer than 200 queries,
+	// and a resolver waits for seconds before it repeats a dropped one.
+	readBufferSize = 1 << 20
+)
 
 // ServeUDP serves conn until ctx is done, and then closes it.
 func (s *Server) ServeUDP(ctx context.Context, conn *net.UDPConn) {
+	_ = conn.SetReadBuffer(readBufferSize) // The server also works with a smaller buffer.
+
 	// The library starts a goroutine for each datagram. The reader takes a slot for it, and exactly one of the three
 	// functions below gives the slot back.
 	slots := make(chan struct{}, maxUDPQueries)
