@@ -3,6 +3,7 @@ package healthcheck
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -110,10 +111,10 @@ func (r Runner) Run(ctx context.Context, spec Spec, machine string) Result {
 }
 
 func (r Runner) run(ctx context.Context, spec Spec, machine, address string) Result {
-	conn, err := r.Dial(ctx, "tcp", address)
+	conn, err := r.connect(ctx, machine, strconv.Itoa(int(spec.Port)))
 	switch {
-	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.EADDRNOTAVAIL):
-		return Result{Skipped, "no connection is available for the check"}
+	case isLocalShortage(err):
+		return Result{Skipped, noConnectionAvailable}
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Result{Refused, address + " refuses connections"}
 	case err != nil:
@@ -130,6 +131,30 @@ func (r Runner) run(ctx context.Context, spec Spec, machine, address string) Res
 	default:
 		return Result{Skipped, "this kind of check is not supported here"}
 	}
+}
+
+// connect opens a connection to a port of machine. It does not resolve "localhost", because without an entry in the
+// hosts file, DNS could answer with the address of another machine.
+func (r Runner) connect(ctx context.Context, machine, port string) (net.Conn, error) {
+	if !strings.EqualFold(machine, "localhost") {
+		return r.Dial(ctx, "tcp", net.JoinHostPort(machine, port))
+	}
+	conn, err := r.Dial(ctx, "tcp", net.JoinHostPort("127.0.0.1", port))
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		// If this fails too, the first error is returned, because the machine may not have IPv6.
+		if conn, err := r.Dial(ctx, "tcp", net.JoinHostPort("::1", port)); err == nil {
+			return conn, nil
+		}
+	}
+	return conn, err
+}
+
+const noConnectionAvailable = "no connection is available for the check"
+
+// isLocalShortage reports whether this machine has run out of file descriptors or ports, which says nothing about the
+// application.
+func isLocalShortage(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.EADDRNOTAVAIL)
 }
 
 // describeRequest omits the URL's credentials and query, either of which may be secret.
@@ -169,12 +194,12 @@ func (r Runner) checkHTTP(ctx context.Context, conn net.Conn, spec Spec, machine
 	var usedConn atomic.Bool
 	client := http.Client{
 		Transport: &http.Transport{
-			DialContext: func(_ context.Context, network, address string) (net.Conn, error) {
+			DialContext: func(_ context.Context, _, address string) (net.Conn, error) {
 				if !usedConn.Swap(true) {
 					return conn, nil
 				}
 				_, port, _ := net.SplitHostPort(address) // The transport always passes a host and a port.
-				return r.Dial(ctx, network, net.JoinHostPort(machine, port))
+				return r.connect(ctx, machine, port)
 			},
 			TLSClientConfig:        spec.TLSConfig(),
 			TLSHandshakeTimeout:    spec.Timeout,
@@ -231,6 +256,13 @@ func resultOfError(ctx context.Context, redirect *http.Response, err error) Resu
 		if errors.Is(err, known) && redirect != nil {
 			return Result{Failed, describeStatus(redirect) + ": " + known.Error()}
 		}
+	}
+	if isLocalShortage(err) {
+		return Result{Skipped, noConnectionAvailable}
+	}
+	// The text of this error contains the current time, and every change of the output is saved and replicated.
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return Result{Failed, "the certificate has expired or is not yet valid"}
 	}
 	if invalid, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return Result{Failed, "set TLSServerName or TLSSkipVerify: " + invalid.Err.Error()}

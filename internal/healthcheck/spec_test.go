@@ -2,6 +2,8 @@ package healthcheck
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"log"
 	"net"
@@ -114,6 +116,57 @@ func TestCheckDistinguishesAHungApplicationFromAFailureToConnect(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLocalhostIsNotResolved(t *testing.T) {
+	for listening, want := range map[string]Outcome{"127.0.0.1:81": Passed, "[::1]:81": Passed, "": Refused} {
+		runner := Runner{Dial: func(_ context.Context, _, address string) (net.Conn, error) {
+			switch address {
+			case listening:
+				conn, _ := net.Pipe()
+				return conn, nil
+			case "127.0.0.1:81":
+				return nil, syscall.ECONNREFUSED
+			case "[::1]:81":
+				return nil, syscall.EADDRNOTAVAIL // The machine has no IPv6.
+			}
+			t.Errorf("the check tried to connect to %s", address)
+			return nil, net.ErrClosed
+		}}
+		if got := runner.Run(t.Context(), Spec{Protocol: TCP, Port: 81, Timeout: time.Minute}, "LocalHost"); got.Outcome != want {
+			t.Errorf("with a listener at %q: got %+v, want %s", listening, got, want)
+		}
+	}
+}
+
+func TestRedirectWithoutAFileDescriptorSkipsTheCheck(t *testing.T) {
+	port := serve(t, false, func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/ok", http.StatusFound) })
+	dialed := false
+	runner := Runner{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+		if dialed {
+			return nil, syscall.EMFILE
+		}
+		dialed = true
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}}
+	spec := Spec{Protocol: HTTP, URL: "http://shop.test/", Port: port, Timeout: time.Minute}
+	if got := runner.Run(t.Context(), spec, "127.0.0.1"); got.Outcome != Skipped {
+		t.Errorf("got %+v, want %s", got, Skipped)
+	}
+}
+
+func TestOutputForAnExpiredCertificateDoesNotChangeWithTime(t *testing.T) {
+	server := httptest.NewTLSServer(http.NotFoundHandler())
+	defer server.Close()
+	cert := server.Certificate()
+	resultAfter := func(d time.Duration) Result {
+		_, err := cert.Verify(x509.VerifyOptions{Roots: x509.NewCertPool(), CurrentTime: cert.NotAfter.Add(d)})
+		return resultOfError(t.Context(), nil, &tls.CertificateVerificationError{Err: err})
+	}
+	first, second := resultAfter(time.Hour), resultAfter(2*time.Hour)
+	if first != second || first.Outcome != Failed || !strings.Contains(first.Output, "expired") {
+		t.Errorf("the results are %+v and %+v", first, second)
+	}
 }
 
 // Agents and EDS servers of different releases exchange these structs, and a Spec is also stored.
