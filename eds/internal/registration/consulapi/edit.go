@@ -39,6 +39,9 @@ func (a *Agent) beginEdit(prev regstore.Registration, member *fleet.Member) (*ed
 
 // store creates or updates the registration for an edit.
 func (a *Agent) store(r *http.Request, machine netip.Addr, addr netip.AddrPort, e *edit) (key probe.Key, err error) {
+	if addr.Addr() != machine {
+		e.unmarkLoopbackChecks()
+	}
 	e.setLegacyFields(addr.Port())
 	req := regstore.Request{Member: e.toMember(addr), Amends: !e.registers}
 	if req.By, err = a.registrar(r, e.Service.Service, e.prev); err != nil {

@@ -33,12 +33,33 @@ func MarkRelayed(r *http.Request) *http.Request {
 // it is always checked from outside.
 func markLoopbackChecks(r *http.Request, machine netip.Addr, addr netip.AddrPort, checks []check) {
 	from, _ := sender.Address(r) // The caller has already derived machine from this address.
-	if addr.Addr() != machine || !from.IsLoopback() && r.Context().Value(relayedKey{}) == nil {
+	if addr.Addr() != machine || !from.IsLoopback() && r.Context().Value(relayedKey{}) == nil || isProxied(r) {
 		return
 	}
 	for _, c := range checks {
 		if c.Run != nil {
 			c.Run.OnLoopback = healthcheck.IsLoopback(c.Run.Spec.Host) && c.Run.Spec.Port != addr.Port()
+		}
+	}
+}
+
+// isProxied reports whether r shows signs of a reverse proxy. The proxy may connect over loopback, but its client may be
+// anywhere.
+func isProxied(r *http.Request) bool {
+	if !r.ProtoAtLeast(1, 1) { // By default, nginx adds no header, but uses HTTP/1.0.
+		return true
+	}
+	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool {
+		return r.Header.Get(name) != ""
+	})
+}
+
+// unmarkLoopbackChecks makes all checks connect to the endpoint's address. A service can keep its checks when it moves
+// to another machine, whose loopback interface its sender must not reach.
+func (r *record) unmarkLoopbackChecks() {
+	for _, c := range r.Checks {
+		if c.Run != nil {
+			c.Run.OnLoopback = false
 		}
 	}
 }
