@@ -27,10 +27,8 @@ func (m *memberMerger) merge(pool, registered []*fleet.Member) []*fleet.Member {
 	return m.merged
 }
 
-// noRegistrations is a Registrations that is always empty. It never signals, either on Changed (any change) or on
-// Urgent (a change that should be acted on without delay).
+// noRegistrations is a Registrations that is always empty, and therefore never signals a change.
 type noRegistrations struct{}
 
 func (noRegistrations) Members() []*fleet.Member { return nil }
 func (noRegistrations) Changed() <-chan struct{} { return nil }
-func (noRegistrations) Urgent() <-chan struct{}  { return nil }

@@ -192,24 +192,3 @@ func TestMembersAreThoseThatStandOrHaveEndedLately(t *testing.T) {
 		}
 	})
 }
-
-func TestWhatSpeaksAgainstAnEndpointIsUrgent(t *testing.T) {
-	ill, other := agentRequest(), agentRequest()
-	ill.Member.Endpoint.Health, other.Instance = fleet.Unhealthy, "another"
-	for name, happens := range map[string]func(*testing.T, *Store, probe.Key){
-		"it ends":              func(_ *testing.T, s *Store, k probe.Key) { s.MarkRefused(k) },
-		"it leaves":            func(_ *testing.T, s *Store, _ probe.Key) { s.DeregisterInstance(agentRequest()) },
-		"its machine vanishes": func(_ *testing.T, s *Store, k probe.Key) { s.MarkAgentUnreachable(k, true) },
-		"it is unhealthy":      func(t *testing.T, s *Store, _ probe.Key) { put(t, s, ill) },
-		"it is replaced":       func(t *testing.T, s *Store, _ probe.Key) { put(t, s, other) },
-	} {
-		s := open(t, databasetest.New(t), 1)
-		endpoint := probe.Key{ID: put(t, s, agentRequest()), Addr: addr}
-		if len(s.Urgent()) > 0 {
-			t.Fatal("a new endpoint is urgent")
-		}
-		if happens(t, s, endpoint); len(s.Urgent()) == 0 {
-			t.Errorf("it is not urgent that %s", name)
-		}
-	}
-}

@@ -29,7 +29,6 @@ func New(opts Options) (*Store, error) {
 	s := &Store{
 		opts:            opts,
 		changed:         latest.NewSignal(),
-		urgent:          latest.NewSignal(),
 		dirty:           latest.NewSignal(),
 		saveWanted:      latest.NewSignal(),
 		refusalsReady:   latest.NewSignal(),

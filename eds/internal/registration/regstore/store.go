@@ -51,7 +51,6 @@ type Options struct {
 type Store struct {
 	opts          Options
 	changed       latest.Signal
-	urgent        latest.Signal
 	dirty         latest.Signal
 	saveWanted    latest.Signal // Signaled when a request is waiting for the next disk write.
 	refusalsReady latest.Signal
@@ -329,10 +328,6 @@ func (s *Store) put(now time.Time, r Registration) error {
 		e.listed = prev.listed
 	} else if prev != nil {
 		s.setListed(prev, false)
-		// The endpoint may have to stop receiving traffic. See Urgent.
-		if seen.State != Renewed || r.ID != prev.ID && !prev.State.isEnded() || m.Endpoint.Health != fleet.Healthy {
-			s.urgent.Set()
-		}
 	}
 	s.setListed(e, !e.State.isEnded() || now.Sub(e.Since) < s.opts.ListEndedFor)
 	return nil
@@ -408,7 +403,3 @@ func (s *Store) Members() []*fleet.Member {
 
 // Changed is signaled when the result of Members has changed.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
-
-// Urgent is signaled, in addition to Changed, when an endpoint may have to stop receiving traffic: it has ended, is
-// draining, is overdue, was replaced or is not healthy.
-func (s *Store) Urgent() <-chan struct{} { return s.urgent }
