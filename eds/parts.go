@@ -113,6 +113,7 @@ func (p *parts) components() []component {
 			},
 		},
 		{name: "machine outages", run: p.outages.Run, onSnapshot: p.outages.Update},
+		{name: "machine names", run: p.renames.run, onSnapshot: p.renames.latest.Put},
 		{name: "endings", run: p.orphans.Run, onSnapshot: p.orphans.Update},
 		{name: "claims", run: p.claims.Run, onSnapshot: p.claims.Update},
 		{name: "ramps", run: p.ramps.Run, onSnapshot: p.ramps.Update},

@@ -27,6 +27,7 @@ type registrationParts struct {
 	catalog             *consul.Server   // Nil unless Consul's API is enabled.
 	agents              *agentserver.Server
 	outages             *agentserver.OutageWatcher
+	renames             *renameTracker
 }
 
 func newRegistration(
@@ -110,5 +111,6 @@ func newRegistration(
 		catalog:             catalog,
 		agents:              agents,
 		outages:             newOutageWatcher(base, cluster, stores, evidence),
+		renames:             newRenameTracker(stores.overrides),
 	}
 }

@@ -56,6 +56,8 @@ func openStatus(
 			Losses:             *losses.current.Load(),
 			Ramps:              stores.overrides.Ramps(),
 			Unready:            registrars.apps.Unready(),
+			Agents:             registrars.agents.Reports(),
+			RenamedMachines:    registrars.renames.current(),
 			Files:              reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
 			CA:                 base.access.caSuccession(now),
 			EdgeCertProblems:   base.access.edgeCerts.Problems(now),

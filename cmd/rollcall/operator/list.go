@@ -100,16 +100,22 @@ many Envoys have acknowledged its latest change, and any override.`,
 					return err
 				}
 				return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-					return show.Hosts(w, now, resp.Value, true /* withService */)
+					if err := show.Hosts(w, now, resp.Value, true /* withService */); err != nil {
+						return err
+					}
+					return printUnservedContainers(ctx, w, c, "")
 				})
 			}
 			resp, err := findService(ctx, c, args[0])
 			if err != nil {
-				return err
+				return withUnservedContainers(ctx, err, c, args[0])
 			}
 			only := map[string]client.Service{args[0]: resp.Value}
 			return flags.print(out, resp.JSON, func(w io.Writer, now time.Time) error {
-				return show.Hosts(w, now, only, false /* withService */)
+				if err := show.Hosts(w, now, only, false /* withService */); err != nil {
+					return err
+				}
+				return printUnservedContainers(ctx, w, c, args[0])
 			})
 		}),
 	}

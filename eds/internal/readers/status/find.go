@@ -63,6 +63,7 @@ func findAll(in Input) statusBuilder {
 	s.checkRevocation(in.KeyRotationPending)
 	s.checkOverdueRenewals(in.Snapshot)
 	s.checkUnready(in.Now, in.Unready)
+	s.checkAgents(in)
 	s.checkZones(in)
 	s.checkDNSGaps(in.DNS)
 	s.checkOverrides(in)

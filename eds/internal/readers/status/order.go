@@ -12,10 +12,12 @@ import (
 // kindOrder is the order in which problems are listed: causes shared by several services, then operators' changes,
 // services, single endpoints, clients, and finally EDS servers.
 var kindOrder = []Kind{
-	KindIsolated, KindZoneDown, KindMachineDown, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
+	KindIsolated, KindUnconfirmed, KindDrainMissed,
+	KindZoneDown, KindMachineDown, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
 	KindRegistrationRejected, KindServiceReplaced,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindFailsRequests, KindStalled, KindPartition,
+	KindEngineLost,
 	KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees,
 	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
@@ -34,7 +36,7 @@ func rankOf(kind Kind) int {
 var causedByKinds = map[Kind][]Kind{
 	KindEmpty:       {KindPinned},
 	KindPartialLoss: {KindPinned, KindGuarded, KindFailsRequests},
-	KindFailing:     {KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindFailsRequests, KindPartition, KindSplit},
+	KindFailing:     {KindPinned, KindEmpty, KindGuarded, KindPartialLoss, KindFailsRequests, KindStalled, KindPartition, KindSplit},
 }
 
 // coveredByKinds maps a kind of note to the kinds of broader findings that already cover it within the same service.

@@ -63,6 +63,9 @@ type Input struct {
 	// Recent requests to Consul's API that were rejected, and services that such a request has replaced.
 	RejectedRegistrations []RejectedRegistration
 	ReplacedServices      []ReplacedService
+
+	Agents          []AgentReport    // The reports of the agents that are connected to this server.
+	RenamedMachines []RenamedMachine // See RenameTracker.
 	// ListAll lists every problem instead of summarizing long lists.
 	ListAll bool
 }
@@ -135,6 +138,10 @@ const (
 	// A request to register was rejected. It is only a note if the service has an endpoint in service.
 	KindRegistrationRejected Kind = "rejected"
 	KindServiceReplaced      Kind = "replaced" // A running service lost its address to another service.
+
+	KindEngineLost  Kind = "no_engine"    // An agent has lost its container engine.
+	KindUnconfirmed Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
+	KindDrainMissed Kind = "drain_missed" // A drained machine is back in service under another name.
 )
 
 // Kinds of notes, which are informational.
@@ -151,6 +158,8 @@ const (
 	KindOverridePermanent Kind = "without_end" // An override has no expiry.
 	KindCAExpiring        Kind = "ca_ends"     // The fleet's built-in CA expires within a year.
 	KindRevoking          Kind = "revoking"    // A revoked machine still has the gossip key.
+	KindContainer         Kind = "container"   // A container was refused, or has never passed its health check.
+	KindSameName          Kind = "same_name"   // Several machines have the same name.
 	// The opposite of KindUnused: a service has endpoints in service, but gets no traffic because no client subscribes
 	// to it. It is probably missing from an Envoy's configuration.
 	KindUnrequested Kind = "unasked"

@@ -14,6 +14,9 @@ const maxListedPerCause = 20
 var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindZoneDown:          {"zones are down or cut off", "rollcall hosts"},
 	KindMachineDown:       {"machines have all their endpoints down", "rollcall hosts"},
+	KindUnconfirmed:       {"machines are back without their agent", "rollcall members"},
+	KindDrainMissed:       {"drained machines are back in service under another name", "rollcall overrides"},
+	KindEngineLost:        {"agents have lost their container engine", ""},
 	KindVersionDown:       {"versions have all their endpoints down", "rollcall hosts"},
 	KindDrained:           {"drains leave services without endpoints", "rollcall overrides"},
 	KindRampStopped:       {"ramps were rolled back or paused", "rollcall services"},

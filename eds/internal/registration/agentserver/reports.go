@@ -1,8 +1,11 @@
 package agentserver
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -23,4 +26,26 @@ func (a *agent) onReport(sent *agentproto.MachineReport) {
 		c.Reason = clean(c.Reason, agentproto.MaxReasonBytes)
 	}
 	a.report.Store(&report)
+}
+
+// Reports returns the latest reports of the connected agents, sorted by address. It leaves out the containers that are
+// registered after all, for example by an earlier agent on the same machine.
+func (s *Server) Reports() (reports []status.AgentReport) {
+	var agents []*agent
+	s.forEachAgent(func(a *agent) {
+		if a.report.Load() != nil && !a.unreachable {
+			agents = append(agents, a)
+		}
+	})
+	slices.SortFunc(agents, func(a, b *agent) int {
+		return cmp.Or(a.machineIP.Compare(b.machineIP), bytes.Compare(a.engine, b.engine))
+	})
+	for _, a := range agents {
+		report := *a.report.Load()
+		report.Unserved = slices.DeleteFunc(slices.Clone(report.Unserved), func(c agentproto.UnservedContainer) bool {
+			return c.Addr.IsValid() && !c.Refused && s.Store.IsActive(c.Service, c.Addr)
+		})
+		reports = append(reports, status.AgentReport{IP: a.machineIP, MachineReport: report})
+	}
+	return reports
 }

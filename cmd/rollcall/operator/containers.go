@@ -1,0 +1,54 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+)
+
+// containerNoteKind is the kind of the notes about containers that an agent has not registered.
+const containerNoteKind = "container"
+
+// containerQueryTimeout keeps an unreachable EDS server from holding up the list of endpoints for long.
+const containerQueryTimeout = 3 * time.Second
+
+// unservedContainers describes the containers that have no endpoint, because their agent has refused them or they have
+// never passed a health check. An empty service selects all. It returns nothing if the EDS server cannot tell, because
+// the endpoints are worth showing regardless.
+func unservedContainers(ctx context.Context, c *client.Client, service string) (lines []string) {
+	ctx, cancel := context.WithTimeout(ctx, containerQueryTimeout)
+	defer cancel()
+	verdict, _ := c.Verdict(ctx)
+	for _, note := range verdict.Value.Notes {
+		// A container whose labels name no service may be meant for this one.
+		if note.Kind == containerNoteKind && (service == "" || note.Service == service || note.Service == "") {
+			lines = append(lines, client.Printable(note.Text))
+		}
+	}
+	return lines
+}
+
+// printUnservedContainers adds the result of unservedContainers below a table of endpoints.
+func printUnservedContainers(ctx context.Context, w io.Writer, c *client.Client, service string) (err error) {
+	if lines := unservedContainers(ctx, c, service); len(lines) > 0 {
+		_, err = fmt.Fprintf(w, "\n%s\n", strings.Join(lines, "\n"))
+	}
+	return err
+}
+
+// withUnservedContainers adds the result of unservedContainers to an error, because a service is unknown if none of its
+// containers could be registered.
+func withUnservedContainers(ctx context.Context, err error, c *client.Client, service string) error {
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusNotFound {
+		if lines := unservedContainers(ctx, c, service); len(lines) > 0 {
+			return fmt.Errorf("%w\n%s", err, strings.Join(lines, "\n"))
+		}
+	}
+	return err
+}

@@ -1,0 +1,139 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+const (
+	// containerStartPeriod is how long a container may take to pass its first health check before it gets a note.
+	containerStartPeriod = 5 * time.Second
+	// maxListedContainers is higher than maxListedPerKind, because these notes are the only listing of the containers.
+	maxListedContainers = 50
+)
+
+// AgentReport is the latest report of an agent that is connected to this server. Its texts are safe to display.
+type AgentReport struct {
+	IP netip.Addr
+	agentproto.MachineReport
+}
+
+// checkAgents reports what is wrong on the machines that have an agent.
+func (s *statusBuilder) checkAgents(in Input) {
+	for _, a := range in.Agents {
+		if a.EngineError != "" {
+			s.addProblem(KindEngineLost, client.Finding{
+				Name:  a.Name,
+				Since: a.EngineLostAt,
+				Text: fmt.Sprintf("the agent on machine %s has lost its container engine, so new containers are not "+
+					"registered: %s", a.Name, a.EngineError),
+			})
+		}
+	}
+	s.checkUnservedContainers(in.Now, in.Agents)
+	s.checkUnconfirmedMachines(in.Snapshot)
+	s.checkMachineNames(in.Snapshot, in.Agents)
+	for _, r := range in.RenamedMachines {
+		s.addProblem(KindDrainMissed, client.Finding{
+			Name: r.Name,
+			Text: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
+				"in service under the machine name %s", sanitize.Clean(r.Name), r.IP, sanitize.Clean(r.NewName)),
+			Command: "rollcall overrides",
+			Then:    "rollcall drain --machine " + shellQuote(r.NewName),
+		})
+	}
+}
+
+// checkUnservedContainers adds a note for each container that its agent has refused or that has never passed a check.
+func (s *statusBuilder) checkUnservedContainers(now time.Time, agents []AgentReport) {
+	listed, omitted := 0, 0
+	for _, a := range agents {
+		omitted += max(0, a.Omitted)
+		for _, c := range a.Unserved {
+			// A start time in the future only shows that the machine's clock is ahead.
+			if !c.Refused && now.Sub(c.Since).Abs() < containerStartPeriod {
+				continue
+			}
+			if listed++; listed > maxListedContainers {
+				omitted++
+				continue
+			}
+			text := fmt.Sprintf("container %s on machine %s is not served: %s", c.Container, a.Name, c.Reason)
+			if c.Service != "" {
+				text = c.Service + ": " + text
+			}
+			s.addNote(1, KindContainer,
+				client.Finding{Service: c.Service, Name: a.Name + "/" + c.Container, Since: c.Since, Text: text})
+		}
+	}
+	if omitted > 0 && listed > 0 {
+		s.addNote(1, KindContainer, client.Finding{
+			Name:    "more",
+			Text:    plural.Phrase(omitted, "more container is", "more containers are") + " not served; run this on each machine",
+			Command: "rollcall agent --check",
+		})
+	}
+}
+
+func machineNameOf(m *fleet.Member) string {
+	return sanitize.Clean(cmp.Or(m.Endpoint.Tags[agentproto.TagMachine], m.Registered.By))
+}
+
+// checkUnconfirmedMachines reports the machines that have come back from an outage without their agent.
+func (s *statusBuilder) checkUnconfirmedMachines(snap *registry.Snapshot) {
+	byMachine := make(map[string][]*fleet.Member)
+	for _, m := range snap.Members {
+		if m.Registered.Unconfirmed && m.Registered.Refused {
+			byMachine[machineNameOf(m)] = append(byMachine[machineNameOf(m)], m)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(byMachine)) {
+		members := byMachine[name]
+		s.addProblem(KindUnconfirmed, client.Finding{
+			Name:  name,
+			Since: members[0].Since,
+			Text: fmt.Sprintf("machine %s was unreachable and answers again, but its agent does not; %s out of service "+
+				"until an agent confirms what runs there, because a reboot gives the ports to other containers; "+
+				"start rollcall agent there", name, plural.Phrase(len(members), "endpoint stays", "endpoints stay")),
+		})
+	}
+}
+
+// checkMachineNames adds a note for each name that the agents of several machines use.
+func (s *statusBuilder) checkMachineNames(snap *registry.Snapshot, agents []AgentReport) {
+	ipsByName := make(map[string][]string)
+	add := func(name, ip string) {
+		if name != "" && !slices.Contains(ipsByName[name], ip) && len(ipsByName[name]) < maxListedPerKind {
+			ipsByName[name] = append(ipsByName[name], ip)
+		}
+	}
+	for _, a := range agents {
+		add(a.Name, a.IP.String())
+	}
+	for _, m := range snap.Members { // These cover the agents that are connected to other servers.
+		if m.Registered.Watched && m.Liveness == fleet.Alive {
+			add(m.Endpoint.Tags[agentproto.TagMachine], m.Registered.By)
+		}
+	}
+	maps.DeleteFunc(ipsByName, func(_ string, ips []string) bool { return len(ips) < 2 })
+	for i, name := range slices.Sorted(maps.Keys(ipsByName)) {
+		s.addNote(1+i, KindSameName, client.Finding{
+			Name: sanitize.Clean(name),
+			Text: fmt.Sprintf("the machines at %s have the same name, %s, so rollcall drain --machine would drain all of "+
+				"them; give each agent its own --name",
+				strings.Join(slices.Sorted(slices.Values(ipsByName[name])), " and "), sanitize.Clean(name)),
+		})
+	}
+}

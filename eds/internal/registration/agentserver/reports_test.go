@@ -1,0 +1,88 @@
+package agentserver
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"reflect"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+)
+
+func TestStopThatIsReportedAfterTheExitIsNoCrash(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		a, disconnect := r.agent()
+		defer disconnect()
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		r.hear(a, r.entry(agentproto.Exited, "a"))
+		r.hear(a, agentproto.Entry{Addr: address, State: agentproto.Stopped, Instance: "another", Service: "shop"})
+		if m := r.registration(); m.Liveness != fleet.Dead {
+			t.Errorf("after the stop of another instance it is %+v", m)
+		}
+		r.hear(a, agentproto.Entry{Addr: address, State: agentproto.Stopped, Instance: "a", Service: "shop"})
+		if m := r.registration(); m.Liveness != fleet.Left {
+			t.Errorf("after its own stop it is %+v", m)
+		}
+	})
+}
+
+func TestReportOmitsContainersThatAreRegisteredAndEndsWithTheConnection(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		a, disconnect := r.agent()
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		r.hear(a, agentproto.Entry{State: agentproto.Report, Machine: &agentproto.MachineReport{
+			Name: "web-1",
+			Unserved: []agentproto.UnservedContainer{
+				{Container: "registered", Service: "shop", Addr: address}, {Container: "refused", Reason: "no\nport"},
+			},
+		}})
+		want := []agentproto.UnservedContainer{{Container: "refused", Reason: "no port"}}
+		if got := r.Reports(); len(got) != 1 || got[0].IP != machine || !reflect.DeepEqual(got[0].Unserved, want) {
+			t.Errorf("the reports are %+v", got)
+		}
+		disconnect()
+		if got := r.Reports(); len(got) > 0 {
+			t.Errorf("without an agent the reports are %+v", got)
+		}
+	})
+}
+
+func TestAgentLearnsWhichClientsLackItsOwnEndpoint(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.FleetAcks = func(context.Context, string, netip.AddrPort) ledger.AckStatus {
+			return ledger.AckStatus{InService: true, NumAcked: 1, Total: 2, Behind: []string{"edge-2"}}
+		}
+		ask := func(from netip.Addr) (rollout agentproto.Rollout) {
+			req := httptest.NewRequest(http.MethodGet, agentproto.RolloutPath+"?service=shop&addr="+address.String(), nil)
+			req.RemoteAddr = netip.AddrPortFrom(from, 1).String()
+			response := httptest.NewRecorder()
+			r.ServeHTTP(response, req)
+			if err := json.Unmarshal(response.Body.Bytes(), &rollout); err != nil {
+				t.Fatal(err)
+			}
+			return rollout
+		}
+		if got := ask(machine); got.Served {
+			t.Errorf("before it is registered: %+v", got)
+		}
+		a, disconnect := r.agent()
+		defer disconnect()
+		r.hear(a, r.entry(agentproto.Running, "a"))
+		r.hears(agentproto.Reply{Instance: "a", Served: true})
+		synctest.Wait()
+		if got, want := ask(machine), (agentproto.Rollout{Served: true, Acked: 1, Clients: 2, Behind: []string{"edge-2"}}); !reflect.DeepEqual(got, want) {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		if got := ask(machine.Next()); got.Served || got.Clients > 0 {
+			t.Errorf("the agent of another machine learns %+v", got)
+		}
+	})
+}
