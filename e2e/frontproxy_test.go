@@ -129,7 +129,7 @@ func checkStalledUploads(t *testing.T, f *frontProxy) {
 	if grown := f.envoyMemory(t) - memory; f.kind == httpsListener && grown > 16<<20 {
 		t.Errorf("one outside connection makes Envoy use %d MiB", grown>>20)
 	}
-	const size = 32 << 20 // More than the room that is left in the connection's window, so Envoy must replenish it.
+	const size = 32 << 20 // Over HTTPS, this exceeds the connection's window, so Envoy must replenish it.
 	body := io.LimitReader(countingZeros{new(atomic.Int64)}, size)
 	got := mustFunc(readProxiedResponse(client.Post(f.appURL(), "", body)))(t).received(t)
 	if further := f.connected.Load() - connections; got.BodySize != size || further != 0 {

@@ -119,8 +119,8 @@ static_resources:
             - ignore_case: true
               prefix: TLS/
           http2_protocol_options:
-            initial_connection_window_size: 50331648
-            initial_stream_window_size: 1048576
+            initial_connection_window_size: 805306368
+            initial_stream_window_size: 16777216
           local_reply_config:
             mappers:
             - body:

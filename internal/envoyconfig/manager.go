@@ -41,8 +41,8 @@ const (
 
 // HTTP/2 flow-control windows for callers. A stream's window is also the largest request body that Envoy can retry.
 const (
-	// streamWindow equals Envoy's buffer for an HTTP/1.1 connection.
-	streamWindow = 1 << 20
+	// streamWindow equals Envoy's default. A smaller one would slow down uploads and prevent retries of large requests.
+	streamWindow = 16 << 20
 	// publicStreamWindow is smaller, because the windows determine how much one outside connection can make Envoy buffer.
 	publicStreamWindow = 128 << 10
 	// streamsPerConnectionWindow lets 23 uploads stall without delaying other requests on their connection. Envoy
