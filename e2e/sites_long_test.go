@@ -269,6 +269,10 @@ func TestLongSiteThatLosesMostOfAServiceFailsOver(t *testing.T) {
 		}
 	}
 	t.Logf("%d requests through Envoy failed, the last of them sent %s after the loss", failed, lastFailure)
+	// Envoy must fail over by itself. If it waited for the guard, all requests of at least 5 s would fail.
+	if limit := int(3 * time.Second / siteLoadInterval); failed > limit {
+		t.Errorf("%d requests through Envoy failed, want at most the %d that are sent in 3 s", failed, limit)
+	}
 }
 
 func TestLongEndpointsThatOnlyTheServersMachineCannotReachStayInService(t *testing.T) {
