@@ -34,10 +34,22 @@ const (
 // WeightForEnvoy returns the weight that Envoys receive for ep.
 func (ep *Endpoint) WeightForEnvoy() uint32 { return cmp.Or(ep.EnvoyWeight, ep.Weight) }
 
-// MayPenalize reports whether endpoints of s need a penalty if they fail requests. Under a split they do not, because
-// Envoy then follows the weights.
+// MayPenalize reports whether endpoints of s need a penalty if they fail requests. They do not while a split divides
+// the traffic, because Envoy then follows the weights.
 func (s Service) MayPenalize(defaultPolicy string) bool {
-	return override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && s.Split == nil
+	return override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && !s.isDivided()
+}
+
+// isDivided reports whether the service has a split with endpoints in service in more than one group. A ramp that has
+// reached 100% no longer divides anything.
+func (s Service) isDivided() bool {
+	groups := 0
+	if s.Split != nil {
+		for _, served := range s.Split.Served {
+			groups += min(served, 1)
+		}
+	}
+	return groups > 1
 }
 
 // setPenalties records which of the service's endpoints are penalized.
@@ -50,7 +62,7 @@ func (svc *serviceCandidates) setPenalties(penalized []probe.Key) {
 // assignEnvoyWeights sets EnvoyWeight and Penalized in the endpoints of s, or resets them. It must run after
 // assignWeights.
 func (svc *serviceCandidates) assignEnvoyWeights(s *Service, defaultPolicy string) {
-	adjust := override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && (s.Split != nil || len(svc.penalized) > 0)
+	adjust := override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && (s.isDivided() || len(svc.penalized) > 0)
 	if !adjust && !svc.hasEnvoyWeights {
 		return
 	}
@@ -63,7 +75,7 @@ func (svc *serviceCandidates) assignEnvoyWeights(s *Service, defaultPolicy strin
 			cand.setEnvoyWeight(cand.endpoint.Weight, false)
 		}
 	}
-	if s.Split != nil {
+	if s.isDivided() {
 		separateGroups(serving)
 	} else {
 		applyPenalties(serving, svc.penalized)
@@ -147,7 +159,7 @@ func (s Service) BalancingRules(ep *Endpoint, defaultPolicy string, defaultScope
 		reason = "most requests to it fail: it gets 10% of its weight"
 	case anyPenalized:
 		reason = "most requests to another endpoint fail"
-	case s.Split != nil:
+	case s.isDivided():
 		reason = "the service has a split"
 	default:
 		reason = "the endpoints' weights differ"

@@ -64,6 +64,16 @@ func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
 	assertWeights(t, s, []uint32{1, 1, 1}, []uint32{1, 1, 1})
 }
 
+func TestPenaltyAppliesWhenASplitServesOnlyOneGroup(t *testing.T) {
+	s := play(t, "a-d join\nb c d newer\nsplit 100", withPolicy(override.PolicyAdaptive))
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}
+	s.decide()
+	if !s.snap.Services[0].MayPenalize(override.PolicyAdaptive) {
+		t.Error("the service cannot be penalized")
+	}
+	assertBalancingRule(t, s, "b", "10% of its weight")
+}
+
 func TestWarmupIsExplainedAsWeightedRoundRobin(t *testing.T) {
 	s := play(t, "a-c join\n10m warmup 50s\n10m d join", withPolicy(override.PolicyFullScan))
 	assertWeights(t, s, []uint32{10, 10, 10, 1}, []uint32{10, 10, 10, 1})
