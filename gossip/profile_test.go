@@ -13,12 +13,12 @@ import (
 )
 
 func TestProfilesAreReadByTheirNames(t *testing.T) {
-	for text, want := range map[string]Profile{"": LAN, "lan": LAN, "wan": WAN, "fast": Fast} {
+	for text, want := range map[string]Profile{"": LAN, "lan": LAN, "wan": WAN, "fast": Fast, "WAN": WAN} {
 		if got, err := ParseProfile(text); got != want || err != nil {
 			t.Errorf("%q is read as %q, %v", text, got, err)
 		}
 	}
-	if _, err := ParseProfile("LAN"); err == nil || !strings.Contains(err.Error(), `profile is "LAN": want lan, wan or fast`) {
+	if _, err := ParseProfile("slow"); err == nil || !strings.Contains(err.Error(), `profile is "slow": want lan, wan or fast`) {
 		t.Errorf("the error is %v", err)
 	}
 	if _, err := Start(Options{Member: upstreamMember(), Bind: loopback, Profile: "slow"}); err == nil {
