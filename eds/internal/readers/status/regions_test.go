@@ -1,12 +1,16 @@
 package status
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -63,4 +67,16 @@ func TestLostZoneOfAWorkingRegionIsReportedAsAZone(t *testing.T) {
 	p.setVerdict("web", probe.Silent, 1)
 	p.setVerdict("cart", probe.Silent, 1)
 	p.expectProblem(time.Second, "zone", "zone us/a")
+}
+
+func TestEnvoyWithOnlyARegionIsNotReportedIfTheRegionHasEndpoints(t *testing.T) {
+	for region, want := range map[string]bool{"eu": false, "us": true} {
+		endpoint, envoy := endpointInZone("a", "10.0.0.1:80"), envoyInZone("", "web")
+		endpoint.Locality.Region, envoy.Locality.Region = "eu", region
+		var s statusBuilder
+		s.checkZones(Input{ZoneScope: zoneaware.Region, Snapshot: settled(service("web", endpoint)), Envoys: []ledger.Envoy{envoy}})
+		if got := slices.ContainsFunc(s.Notes, func(f client.Finding) bool { return f.Kind == string(KindNoZone) }); got != want {
+			t.Errorf("with an Envoy in region %s, the notes are %v", region, s.Notes)
+		}
+	}
 }

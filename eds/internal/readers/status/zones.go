@@ -38,6 +38,8 @@ func (s *statusBuilder) checkZones(in Input) {
 		groups := svc.Localities()
 		for _, g := range groups {
 			hasEndpoints[g.Locality] = true
+			// A client that gives only its region is near the endpoints in all zones of that region.
+			hasEndpoints[fleet.Locality{Region: g.Locality.Region}] = true
 		}
 		scope := cmp.Or(svc.Near, in.ZoneScope)
 		zoneAware = zoneAware || scope.IsEnabled()
