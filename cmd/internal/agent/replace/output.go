@@ -39,9 +39,17 @@ func (r *replacer) printLog(ctx context.Context, c containers.Info) {
 }
 
 // printState tells the user, after a run that has not finished, which containers were replaced and how to go back.
-func (r *replacer) printState(remaining []containers.Info) {
-	if len(remaining) > 0 {
-		r.printf("not replaced, and still running: %s", namesOf(remaining, ", "))
+func (r *replacer) printState(ctx context.Context, remaining []containers.Info) {
+	var running []containers.Info
+	for _, c := range remaining {
+		if r.isRunning(ctx, c.ID) {
+			running = append(running, c)
+		} else {
+			r.printf("not replaced, but the engine does not report it as running: %s", c.Name)
+		}
+	}
+	if len(running) > 0 {
+		r.printf("not replaced, and still running: %s", namesOf(running, ", "))
 	}
 	var stopped, fresh []containers.Info
 	for _, s := range r.done {

@@ -103,7 +103,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	for i, c := range steps {
 		if err := r.step(ctx, c, fmt.Sprintf("[%d/%d]", i+1, len(steps))); err != nil {
-			r.printState(old[min(i, len(old)):])
+			r.printState(context.WithoutCancel(ctx), old[min(i, len(old)):])
 			return err
 		}
 	}
@@ -192,7 +192,7 @@ func (r *replacer) serviceContainers(ctx context.Context, active bool) (list []c
 // errInterrupted is the reason for undoing a step when the context is done.
 var errInterrupted = errors.New("interrupted")
 
-// step replaces one container. If it returns an error, that container is still running and the new one is gone.
+// step replaces one container. If it returns an error, it has undone the step.
 func (r *replacer) step(ctx context.Context, old containers.Info, label string) error {
 	if ctx.Err() != nil {
 		return errInterrupted
@@ -208,6 +208,9 @@ func (r *replacer) step(ctx context.Context, old containers.Info, label string) 
 		fresh, err = r.identify(uninterrupted, ids)
 	}
 	if err == nil {
+		err = checkSameApplication(old, fresh)
+	}
+	if err == nil {
 		r.printf("%s started %s", label, fresh.Name)
 		err = r.awaitInService(ctx, fresh, label)
 	}
@@ -215,7 +218,7 @@ func (r *replacer) step(ctx context.Context, old containers.Info, label string) 
 		err = r.retire(uninterrupted, old, fresh, label)
 	}
 	if err != nil {
-		return errors.Join(err, r.undo(uninterrupted, ids, err, label))
+		return errors.Join(err, r.undo(uninterrupted, old, ids, err, label))
 	}
 	r.done = append(r.done, swap{old, fresh})
 	return nil
@@ -238,6 +241,18 @@ func (r *replacer) identify(ctx context.Context, ids []string) (containers.Info,
 		return c, fmt.Errorf("the labels of %s do not register it as %s: add --label rollcall.service=%[2]s", c.Name, r.Service)
 	}
 	return c, nil
+}
+
+// checkSameApplication returns an error if fresh does not take over the main service of old. Unrelated applications can
+// share a second service, such as a metrics port, and replacing that service must not remove them.
+func checkSameApplication(old, fresh containers.Info) error {
+	main := old.Labels["rollcall.service"]
+	if slices.Contains(containers.ServicesOf(old.Labels), main) &&
+		!slices.Contains(containers.ServicesOf(fresh.Labels), main) {
+		return fmt.Errorf("%s is a container of %s, which the new container does not serve: run rollcall replace %[2]s "+
+			"to replace it", old.Name, main)
+	}
+	return nil
 }
 
 // retire drains and stops an old container. It leaves the container in service if a new one fails during the drain.
@@ -264,61 +279,11 @@ func (r *replacer) stopOptions(label string) stop.Options {
 	return o
 }
 
-// undo removes the containers that the current step has created. If cause is the failure of a container, which may be
-// from an earlier step, undo removes that one too, after it has shown the log.
-func (r *replacer) undo(ctx context.Context, ids []string, cause error, label string) error {
-	r.printf("%s undoing this step: %v", label, cause)
-	failed, isFailure := errors.AsType[containerFailure](cause)
-	if isFailure && !slices.Contains(ids, failed.ID) {
-		ids = append(ids, failed.ID)
-		r.forgetFresh(failed.ID)
-	}
-	var errs []error
-	for _, id := range ids {
-		errs = append(errs, r.discard(ctx, id, isFailure && id == failed.ID, label))
-	}
-	return errors.Join(errs...)
-}
-
-// forgetFresh records that the new container of a completed step no longer exists.
-func (r *replacer) forgetFresh(id string) {
-	for i := range r.done {
-		if r.done[i].fresh.ID == id {
-			r.done[i].fresh = containers.Info{}
-		}
-	}
-}
-
-// discard stops and removes a new container. It drains the container first, because clients may be using it already.
-func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
-	c, known, err := r.find(ctx, id)
-	switch {
-	case err != nil: // The container must go all the same.
-		c = containers.Info{ID: id, Name: fmt.Sprintf("%.12s", id)}
-	case !known:
-		return nil
-	}
-	if c.AutoRemove && showLog { // The log disappears as soon as the container stops.
-		r.printLog(ctx, c)
-	}
-	if _, err := stop.Container(ctx, r.stopOptions(label), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
-		r.printf("%s %s could not be drained: %v", label, c.Name, err)
-	}
-	if !c.AutoRemove && showLog {
-		r.printLog(ctx, c)
-	}
-	if err := stop.Remove(ctx, r.Stop.Engine, id); err != nil {
-		return fmt.Errorf("the new container %s may still be running: %w", c.Name, err)
-	}
-	r.printf("%s removed %s", label, c.Name)
-	return nil
-}
-
 // finish removes the old containers, so that a restart policy cannot bring them back.
 func (r *replacer) finish(ctx context.Context) error {
 	if err := r.checkAllRunning(ctx); err != nil {
-		err = errors.Join(err, r.undo(ctx, nil, err, "[last]"))
-		r.printState(nil)
+		err = errors.Join(err, r.undo(ctx, containers.Info{}, nil, err, "[last]"))
+		r.printState(ctx, nil)
 		return err
 	}
 	var errs []error
@@ -327,7 +292,12 @@ func (r *replacer) finish(ctx context.Context) error {
 		if fresh = append(fresh, s.fresh); s.old.ID == "" {
 			continue
 		}
-		if err := stop.Remove(ctx, r.Stop.Engine, s.old.ID); err != nil {
+		// A restart policy may have started it again, if it was between two runs when its step tried to stop it.
+		_, err := stop.Container(ctx, r.stopOptions("[last]"), s.old.ID)
+		if err == nil || errors.Is(err, stop.ErrNoSuchContainer) {
+			err = stop.Remove(ctx, r.Stop.Engine, s.old.ID)
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("%s was replaced, but not removed: %w", s.old.Name, err))
 			continue
 		}

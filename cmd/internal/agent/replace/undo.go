@@ -1,0 +1,86 @@
+package replace
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/stop"
+)
+
+// undo removes the containers that the current step has created to replace old. If cause is the failure of a container,
+// which may be from an earlier step, it shows that container's log.
+//
+// If old has stopped meanwhile, for example because the user's command has removed it, the new containers may be all
+// that the service has left. Those that are running and have not failed are then kept.
+func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, cause error, label string) error {
+	r.printf("%s undoing this step: %v", label, cause)
+	failed, isFailure := errors.AsType[containerFailure](cause)
+	oldHasStopped := old.Running && !r.isRunning(ctx, old.ID)
+	var errs []error
+	for _, id := range ids {
+		hasFailed := isFailure && id == failed.ID
+		if oldHasStopped && !hasFailed {
+			if c, _, err := r.find(ctx, id); c.Running || err != nil {
+				r.printf("%s keeping %s, because %s may no longer be running", label, cmp.Or(c.Name, id), old.Name)
+				continue
+			}
+		}
+		errs = append(errs, r.discard(ctx, id, hasFailed, label))
+	}
+	if isFailure && !slices.Contains(ids, failed.ID) {
+		errs = append(errs, r.undoEarlier(ctx, failed.Info, label))
+	}
+	return errors.Join(errs...)
+}
+
+// undoEarlier deals with the new container of a completed step that has exited since. Its predecessor has been stopped
+// already, so it is kept if its restart policy brings it back.
+func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, label string) error {
+	c, known, err := r.find(ctx, failed.ID)
+	if err != nil || known && (c.Running || c.RestartPolicy != "" && c.RestartPolicy != "no") {
+		r.printLog(ctx, failed)
+		r.printf("%s keeping %s, because it can still serve and has no old container to fall back on", label, failed.Name)
+		return nil
+	}
+	for i := range r.done {
+		if r.done[i].fresh.ID == failed.ID {
+			r.done[i].fresh = containers.Info{}
+		}
+	}
+	return r.discard(ctx, failed.ID, true, label)
+}
+
+// isRunning reports whether the engine confirms that a container is running.
+func (r *replacer) isRunning(ctx context.Context, id string) bool {
+	c, _, _ := r.find(ctx, id)
+	return c.Running
+}
+
+// discard stops and removes a new container. It drains the container first, because clients may be using it already.
+func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
+	c, known, err := r.find(ctx, id)
+	switch {
+	case err != nil: // The container must go all the same.
+		c = containers.Info{ID: id, Name: fmt.Sprintf("%.12s", id)}
+	case !known:
+		return nil
+	}
+	if c.AutoRemove && showLog { // The log disappears as soon as the container stops.
+		r.printLog(ctx, c)
+	}
+	if _, err := stop.Container(ctx, r.stopOptions(label), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
+		r.printf("%s %s could not be drained: %v", label, c.Name, err)
+	}
+	if !c.AutoRemove && showLog {
+		r.printLog(ctx, c)
+	}
+	if err := stop.Remove(ctx, r.Stop.Engine, id); err != nil {
+		return fmt.Errorf("the new container %s may still be running: %w", c.Name, err)
+	}
+	r.printf("%s removed %s", label, c.Name)
+	return nil
+}
