@@ -27,6 +27,7 @@ const (
 	// off, gossip needs several seconds to find the others again.
 	peerPatience           = 15 * time.Second
 	maxConcurrentOutageOps = 32 // Limits the machines that are being probed at once.
+	maxWitnesses           = 8  // Limits the endpoints of a machine that the other servers are asked about.
 )
 
 // OutageStore is the part of regstore.Store that an OutageWatcher uses.
@@ -178,7 +179,7 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	if !returned {
 		return
 	}
-	if w.hasNotRebooted(ctx, id, session, answering, began) {
+	if w.hasNotRebooted(ctx, id, session, w.witnesses(answering, marked), began) {
 		w.Logger.Info("machine answers again and has not rebooted", "address", id.machine)
 		return
 	}
@@ -246,24 +247,47 @@ func (w *OutageWatcher) awaitReturn(
 	return probe.Key{}, false
 }
 
+// witnesses returns the endpoints to ask the other servers about, beginning with first. One is not enough, because a
+// container can be unhealthy on a machine that kept running. An endpoint that is never probed proves nothing.
+func (w *OutageWatcher) witnesses(first probe.Key, all map[probe.Key]bool) []probe.Key {
+	list, evidence := []probe.Key{first}, w.Evidence()
+	for key := range all {
+		if key != first && evidence[key].Probed && len(list) < maxWitnesses {
+			list = append(list, key)
+		}
+	}
+	return list
+}
+
 // hasNotRebooted looks for proof that a machine kept running during an outage that this server noticed at began.
 func (w *OutageWatcher) hasNotRebooted(
 	ctx context.Context,
 	id agentID,
 	session time.Time,
-	endpoint probe.Key,
+	witnesses []probe.Key,
 	began time.Time,
 ) bool {
 	for deadline := time.Now().Add(peerPatience); ; {
+		attempt := time.Now()
 		pingCtx, cancel := context.WithTimeout(ctx, agentPingTimeout)
 		survived := w.AgentAnswers(pingCtx, id.machine, session)
 		cancel()
 		if survived {
 			return true
 		}
-		reached, complete := w.PeerReached(ctx, endpoint, time.Since(began))
-		if reached || complete || time.Now().After(deadline) || backoff.Sleep(ctx, outagePollInterval) != nil {
-			return reached
+		isLast := time.Now().After(deadline)
+		for _, endpoint := range witnesses {
+			reached, complete := w.PeerReached(ctx, endpoint, time.Since(began))
+			if reached {
+				return true
+			}
+			if isLast = isLast || complete; !isLast { // The other endpoints can wait until all servers answer.
+				break
+			}
+		}
+		// A server that was paused may have missed the answers.
+		if isLast && !w.WasPaused(attempt) || backoff.Sleep(ctx, outagePollInterval) != nil {
+			return false
 		}
 	}
 }

@@ -37,6 +37,35 @@ func TestEndpointReturnsAfterAnOutageOnlyIfItsMachineHasNotRebooted(t *testing.T
 	}
 }
 
+func TestAnyProbedEndpointCanProveThatItsMachineHasNotRebooted(t *testing.T) {
+	key := func(port uint16) probe.Key { return probe.Key{Addr: netip.AddrPortFrom(address.Addr(), port)} }
+	unhealthy, probed, unprobed := key(1), key(2), key(3)
+	for healthy, want := range map[probe.Key]bool{probed: true, unprobed: false} {
+		w := NewOutageWatcher(OutageOptions{
+			Evidence:     func() map[probe.Key]probe.Evidence { return map[probe.Key]probe.Evidence{probed: {Probed: true}} },
+			AgentAnswers: func(context.Context, string, time.Time) bool { return false },
+			PeerReached:  func(_ context.Context, k probe.Key, _ time.Duration) (bool, bool) { return k == healthy, true },
+			WasPaused:    func(time.Time) bool { return false },
+		})
+		witnesses := w.witnesses(unhealthy, map[probe.Key]bool{unhealthy: true, probed: true, unprobed: true})
+		if got := w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, witnesses, time.Now()); got != want {
+			t.Errorf("if another server never lost %s, the result is %t", healthy.Addr, got)
+		}
+	}
+}
+
+func TestAgentIsPingedAgainIfTheServerWasPausedDuringThePing(t *testing.T) {
+	pings := 0
+	w := NewOutageWatcher(OutageOptions{
+		AgentAnswers: func(context.Context, string, time.Time) bool { pings++; return pings > 1 },
+		PeerReached:  func(context.Context, probe.Key, time.Duration) (bool, bool) { return false, true },
+		WasPaused:    func(time.Time) bool { return pings == 1 },
+	})
+	if !w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, []probe.Key{{Addr: address}}, time.Now()) {
+		t.Error("the machine counts as rebooted")
+	}
+}
+
 func (s outageScenario) run(r *fixture) {
 	a, disconnect := r.agent()
 	r.hear(a, r.entry(agentproto.Running, "a"))
