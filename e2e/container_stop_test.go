@@ -81,7 +81,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			return err
 		}))
 		slow, admins = append(slow, c.WithPost().WithPath(e.slow)), append(admins, admin)
-		loads = append(loads, localfleet.StartLoad(testContext(t, waitTimeout), c.WithPath("/20ms"), 50), localfleet.StartLoad(testContext(t, waitTimeout), c.WithPost().WithPath("/20ms"), 50))
+		loads = append(loads, localfleet.StartLoad(testContext(t, 6*waitTimeout), c.WithPath("/20ms"), 50), localfleet.StartLoad(testContext(t, 6*waitTimeout), c.WithPost().WithPath("/20ms"), 50))
 	}
 	answers := make(chan localfleet.Answer, 20)
 	for i := range cap(answers) {
@@ -103,6 +103,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 			t.Errorf("a request that was in flight failed: %v", err)
 		}
 	}
+	awaitLog(t, p, "[1/2] stopped") // Each step has its own time limit, because Podman is slow on a busy machine.
 	awaitLog(t, p, "all were replaced")
 	assertNoneLost(t, loads)
 }
