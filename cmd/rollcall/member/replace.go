@@ -2,12 +2,15 @@ package member
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/replace"
@@ -39,8 +42,10 @@ running. After Ctrl-C, it completes or undoes the current step.
 
 Exit codes:
   0  all containers were replaced
-  1  a new container failed, or the command was interrupted
-  2  nothing was changed, for example because of a fixed port or name
+  1  a new container failed, the command was interrupted, or the agent, the engine or
+     the Compose file is not available
+  2  the command line is wrong, no engine was found, or the containers have a fixed port
+     or name; nothing was changed
   4  another rollcall replace is running for the service
   5  all containers were replaced, but one still had requests after --drain-timeout`,
 		Example: "  rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2\n" +
@@ -65,11 +70,23 @@ Exit codes:
 			return runReplace(c, o)
 		},
 	}
+	c.SetFlagErrorFunc(replaceFlagError)
 	addStopFlags(c.Flags(), &o.Stop)
 	c.Flags().BoolVar(&compose, "compose", false, "start the new containers from the Compose file in the current directory")
 	c.Flags().DurationVar(&o.Settle, "settle", defaultSettle,
 		"how long a new container must stay in service before an old one is stopped")
 	return c
+}
+
+// replaceFlagError explains an error in the flags. An unknown flag that follows the start of a command belongs to that
+// command, so the mistake is the missing separator.
+func replaceFlagError(c *cobra.Command, err error) error {
+	args := c.Flags().Args() // These are the arguments that precede the flag.
+	if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown && len(args) > 1 {
+		return cli.Usage(fmt.Errorf("%w: put -- before the command, so that it begins with: rollcall replace %s -- %s",
+			err, args[0], strings.Join(args[1:], " ")))
+	}
+	return cli.FlagError(c, err)
 }
 
 // runReplace runs the replacement and chooses the exit code. A lost ssh connection counts as an interruption, instead of

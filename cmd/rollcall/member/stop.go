@@ -45,6 +45,9 @@ CONTAINER is a name or an ID prefix.
 
 Exit codes:
   0  all containers have stopped
+  1  a container could not be stopped, for example because no agent responds
+  2  the command line is wrong, or no engine was found
+  3  a container does not exist
   4  a container was left running because its replacement is not in service
   5  a container was stopped with requests still in flight after --drain-timeout`,
 		Example: "  rollcall stop shop-1\n  rollcall stop --timeout 60 shop-1 shop-2\n  rollcall stop --yes shop-1",

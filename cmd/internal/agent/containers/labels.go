@@ -75,7 +75,7 @@ func isOneOff(labels map[string]string) bool {
 
 // wantsRegistration reports whether a container has a rollcall label, and is neither switched off nor a one-off.
 func wantsRegistration(labels map[string]string) bool {
-	if enabled, _ := userinput.Unquote(labels[enableLabel]); strings.EqualFold(enabled, "false") || isOneOff(labels) {
+	if IsDisabled(labels) || isOneOff(labels) {
 		return false
 	}
 	for label := range labels {
@@ -84,6 +84,12 @@ func wantsRegistration(labels map[string]string) bool {
 		}
 	}
 	return false
+}
+
+// IsDisabled reports whether rollcall.enable=false switches a container's other labels off.
+func IsDisabled(labels map[string]string) bool {
+	enabled, _ := userinput.Unquote(labels[enableLabel])
+	return strings.EqualFold(enabled, "false")
 }
 
 // ServicesOf returns the sorted names of the services that a container's labels mention, even if they have mistakes.

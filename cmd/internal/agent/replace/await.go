@@ -40,6 +40,9 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, la
 		}
 		status, now := r.queryAgents(context.WithoutCancel(ctx), fresh.ID), time.Now()
 		reason := status.Reason
+		if reason == "" {
+			r.served = fresh.ID
+		}
 		// Later changes, such as the steps of a warm-up, leave clients briefly behind without taking the container away.
 		if reason == "" && settlingSince.IsZero() {
 			reason = status.Behind

@@ -74,6 +74,7 @@ type replacer struct {
 	starter   starter
 	done      []swap
 	undrained []string // Describes each drain that timed out.
+	served    string   // The ID of the last new container that an agent has reported as in service.
 }
 
 // Run replaces the containers of a service. When ctx is done, it completes or undoes the current step before it
@@ -131,7 +132,8 @@ func (r *replacer) checkAgent(ctx context.Context) error {
 		case errors.Is(err, agent.ErrNotFound):
 			problem = errors.New("the agent on this machine is too old for rollcall replace: restart it with this release")
 		case status.EngineError != "":
-			problem = fmt.Errorf("the agent on this machine has lost its container engine: %s", status.EngineError)
+			problem = fmt.Errorf("the agent on this machine has lost its container engine: %s; start the engine if it "+
+				"is not running", status.EngineError)
 		case status.Engine != "":
 			return nil
 		}
@@ -238,9 +240,22 @@ func (r *replacer) identify(ctx context.Context, ids []string) (containers.Info,
 		return c, fmt.Errorf("the engine at %s does not have the new container %.12s: either it has exited and --rm "+
 			"has removed it, or the command uses another engine, which you can choose with --containers", r.Stop.Engine, ids[0])
 	case !slices.Contains(containers.ServicesOf(c.Labels), r.Service):
-		return c, fmt.Errorf("the labels of %s do not register it as %s: add --label rollcall.service=%[2]s", c.Name, r.Service)
+		return c, fmt.Errorf("the labels of %s do not register it as %s: %s", c.Name, r.Service, labelAdvice(c.Labels, r.Service))
 	}
 	return c, nil
+}
+
+// labelAdvice says how to correct labels that do not register a container as the service.
+func labelAdvice(labels map[string]string, service string) string {
+	switch others := containers.ServicesOf(labels); {
+	case containers.IsDisabled(labels):
+		return "rollcall.enable=false switches them off, so remove that label or set --label rollcall.enable=true"
+	case len(others) > 0:
+		return fmt.Sprintf("they register it as %s, so correct either the label or the service that you gave to "+
+			"rollcall replace", strings.Join(others, " and "))
+	default:
+		return "add --label rollcall.service=" + service
+	}
 }
 
 // checkSameApplication returns an error if fresh does not take over the main service of old. Unrelated applications can

@@ -61,6 +61,7 @@ func (r *replacer) isRunning(ctx context.Context, id string) bool {
 }
 
 // discard stops and removes a new container. It drains the container first, because clients may be using it already.
+// A container that has been in service and cannot be drained is left running, because removing it would lose requests.
 func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
 	c, known, err := r.find(ctx, id)
 	switch {
@@ -74,6 +75,10 @@ func (r *replacer) discard(ctx context.Context, id string, showLog bool, label s
 	}
 	if _, err := stop.Container(ctx, r.stopOptions(label), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
 		r.printf("%s %s could not be drained: %v", label, c.Name, err)
+		if id == r.served && r.isRunning(ctx, id) {
+			return fmt.Errorf("the new container %s was left running, because it may be serving requests and could not "+
+				"be drained: to stop it, check that rollcall agent is running, and run rollcall stop %[1]s", c.Name)
+		}
 	}
 	if !c.AutoRemove && showLog {
 		r.printLog(ctx, c)

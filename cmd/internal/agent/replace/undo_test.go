@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 )
@@ -98,5 +100,37 @@ func TestContainerOfAnotherApplicationIsNotReplacedForItsSecondService(t *testin
 	err := r.step(t.Context(), containers.Info{ID: "cart", Name: "cart", Running: true, Labels: labels}, "[1/1]")
 	if err == nil || !strings.Contains(err.Error(), "rollcall replace cart") || removed() != "new" {
 		t.Errorf("it removed %q and returned %v", removed(), err)
+	}
+}
+
+func TestServingContainerIsLeftRunningIfItCannotBeDrained(t *testing.T) {
+	r, removed := newTestReplacer(t, map[string]string{"old": runningShop, "new": runningShop})
+	// The agent reports once that the container is in service, and then drops every connection.
+	var answered atomic.Bool
+	dyingAgent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if answered.Swap(true) {
+			panic(http.ErrAbortHandler)
+		}
+		_, _ = fmt.Fprint(w, "{}")
+	}))
+	defer dyingAgent.Close()
+	r.Stop.Agents = []string{"tcp://" + dyingAgent.Listener.Addr().String()}
+	r.starter, r.Settle = fixedStarter{ids: []string{"new"}}, time.Hour
+	err := r.step(t.Context(), containers.Info{ID: "old", Name: "old", Running: true}, "[1/1]")
+	if err == nil || !strings.Contains(err.Error(), "new was left running") || removed() != "" {
+		t.Errorf("it removed %q and returned %v", removed(), err)
+	}
+}
+
+func TestAdviceAboutLabelsDependsOnTheLabelsOfTheNewContainer(t *testing.T) {
+	for labels, want := range map[string]string{
+		``:                          "add --label rollcall.service=shop",
+		`"rollcall.service":"cart"`: "they register it as cart",
+		`"rollcall.service":"shop","rollcall.enable":"false"`: "set --label rollcall.enable=true",
+	} {
+		r, _ := newTestReplacer(t, map[string]string{"new": `"State":{"Pid":1},"Config":{"Labels":{` + labels + `}}`})
+		if _, err := r.identify(t.Context(), []string{"new"}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with the labels {%s} the error is %v, want %q", labels, err, want)
+		}
 	}
 }

@@ -21,7 +21,7 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 		if socket := containers.FindSocket(); socket != "" {
 			return socket, nil
 		}
-		return "", errors.New("no container engine found: set --containers to its socket")
+		return "", errors.New("no container engine found: start Docker or Podman, or set --containers to its socket")
 	}
 	isLocal := selected.Socket != "" && !strings.Contains(selected.Socket, "://")
 	// Without any agent, the command goes on to report that, which is the more useful message.
