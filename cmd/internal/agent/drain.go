@@ -21,6 +21,7 @@ import (
 // (Reply.UnconfirmedClients). For those, the agent watches their TCP connections to the container.
 type containerDrain struct {
 	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
+	began          time.Time
 	// Connection trackers by endpoint. Only the request that waits for the drain uses them.
 	openConns map[netip.AddrPort]*openconns.Connections
 	// Cancels the drain when it fires. Nil while the request is still waiting.
@@ -38,6 +39,7 @@ func (t *endpointTable) startDrain(id string) *containerDrain {
 			d := &containerDrain{
 				name:      ep.Container,
 				instance:  ep.Instance,
+				began:     time.Now(),
 				openConns: make(map[netip.AddrPort]*openconns.Connections),
 			}
 			t.drains[ep.Instance] = d
@@ -120,16 +122,23 @@ const refreshTimeout = 10 * time.Second
 type drainingEndpoint struct {
 	containers.Endpoint
 	status agentproto.Reply
+	// Whether an EDS server is connected and still has time to send its first report.
+	reportExpected bool
 }
+
+// firstDrainReportTimeout is how long a healthy EDS server may take to report on a drain. While requests are in flight,
+// it sends its first report only after two seconds.
+const firstDrainReportTimeout = 4 * time.Second
 
 // drainingEndpoints returns the endpoints of d that clients may still be using. active is false if the drain was
 // cancelled.
 func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEndpoint, active bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	reportExpected := t.server.Load() != nil && time.Since(d.began) < firstDrainReportTimeout
 	for _, ep := range t.endpoints {
 		if ep.Instance == d.instance && !(ep.drainStatus.Drained && len(ep.drainStatus.UnconfirmedClients) == 0) {
-			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus})
+			list = append(list, drainingEndpoint{ep.Endpoint, ep.drainStatus, reportExpected})
 		}
 	}
 	sort.Slice(list, func(i, j int) bool {
@@ -146,6 +155,8 @@ func (d *containerDrain) blockers(list []drainingEndpoint) (phrases []string) {
 		switch {
 		case e.status.Drained:
 			reasons = d.connectionBlockers(e)
+		case e.status.WaitingFor == "" && e.reportExpected:
+			reasons = []string{"clients may still have requests in flight"}
 		case e.status.WaitingFor == "":
 			reasons = []string{"no EDS server has answered yet"}
 		}
