@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -32,9 +33,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /v1/agent/self", s.handleSelf)
 	mux.HandleFunc("GET /v1/status/leader", s.handleLeader)
 	mux.HandleFunc("GET /v1/catalog/services", s.listHandler(listKey{kind: namesList}, s.renderServiceNames))
-	for _, state := range []string{"any", passing, warning, critical} {
-		mux.HandleFunc("GET /v1/health/state/"+state, s.listHandler(listKey{kind: checksList}, s.renderState(state)))
-	}
+	s.addStateRoutes(mux)
 	mux.HandleFunc("GET /v1/health/checks/{service...}", s.serviceHandler(s.renderServiceChecks))
 	mux.HandleFunc("GET /v1/health/node/{node...}", s.handleNodeChecks)
 	mux.HandleFunc("GET /v1/catalog/nodes", s.listHandler(listKey{kind: checksList}, s.renderNodes))
@@ -55,6 +54,26 @@ func (s *Server) routes() http.Handler {
 		})
 	}
 	return mux
+}
+
+// addStateRoutes adds the lists of checks by state, whose names are not case-sensitive. Each state has its own pattern,
+// because responses are cached by pattern.
+func (s *Server) addStateRoutes(mux *http.ServeMux) {
+	const prefix = "/v1/health/state/"
+	states := []string{"any", passing, warning, critical}
+	for _, state := range states {
+		mux.HandleFunc("GET "+prefix+state, s.listHandler(listKey{kind: checksList}, s.renderState(state)))
+	}
+	mux.HandleFunc("GET "+prefix+"{state}", func(w http.ResponseWriter, r *http.Request) {
+		state := strings.ToLower(r.PathValue("state"))
+		if !slices.Contains(states, state) {
+			Unsupported(w, r)
+			return
+		}
+		r = r.Clone(r.Context())
+		r.URL.Path, r.URL.RawPath = prefix+state, ""
+		mux.ServeHTTP(w, r)
+	})
 }
 
 // Unsupported responds to a request for a route of Consul's API that rollcall does not implement. The status is not 404,

@@ -53,6 +53,22 @@ func TestAnswersAreWrittenAsConsulDoes(t *testing.T) {
 	golden.Check(t, "testdata/answers.golden", got.String())
 }
 
+func TestHealthStateIsNotCaseSensitive(t *testing.T) {
+	inBubble(t, 0, func(t *testing.T, r *fixture) {
+		r.publish(mixedServices()...)
+		const prefix = "/v1/health/state/"
+		for _, state := range []string{"CRITICAL", "Any", "Passing"} {
+			got, want := r.get(t.Context(), someone, prefix+state), r.get(t.Context(), someone, prefix+strings.ToLower(state))
+			if got.status != 200 || got.body != want.body {
+				t.Errorf("%s: got %+v, want %+v", state, got, want)
+			}
+		}
+		if got := r.get(t.Context(), someone, prefix+"Other"); got.status != 400 {
+			t.Errorf("an unknown state: got %+v, want status 400", got)
+		}
+	})
+}
+
 func TestErrorsAreTextThatReadersKnow(t *testing.T) {
 	inBubble(t, 0, func(t *testing.T, r *fixture) {
 		if got := r.get(t.Context(), someone, web); got.status != 500 || got.body != "No cluster leader\n" {
