@@ -15,6 +15,7 @@ type stateBasis uint8
 const (
 	basisObserved          stateBasis = iota // The default: the state follows from probes or from the member's metadata.
 	basisSelfReported                        // Unhealthy or hanging: the member reports this itself.
+	basisConsulCheck                         // Unhealthy or hanging: a check of the endpoint's Consul registration is critical.
 	basisLostByGossip                        // Silent: gossip has lost the member, and no probe contradicts that.
 	basisRegistrationEnded                   // Dead or silent: the endpoint's HTTP registration is no longer valid.
 	basisAgentReported                       // Dead: the agent on the endpoint's machine reports this.
@@ -103,6 +104,9 @@ func (ep *Endpoint) describeState() string {
 		if ep.basis == basisSelfReported {
 			return "it reports that it is unhealthy"
 		}
+		if ep.basis == basisConsulCheck {
+			return "its Consul check is critical"
+		}
 		return "its health check fails"
 	case StateDraining:
 		return "it is about to leave"
@@ -123,6 +127,9 @@ func (ep *Endpoint) describeState() string {
 	case StateHanging:
 		if ep.basis == basisSelfReported {
 			return "it reports that its application does not answer in time"
+		}
+		if ep.basis == basisConsulCheck {
+			return "its Consul check is critical, because it does not answer in time"
 		}
 		return "its port does not answer, but its gossip port does"
 	case StateSilent:

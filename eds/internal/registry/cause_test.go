@@ -133,3 +133,23 @@ func TestCauseSaysWhatAProgramHasToDoWhoseRegistrationHasEnded(t *testing.T) {
 		t.Errorf("the cause is %q", got)
 	}
 }
+
+func TestCauseNamesTheConsulCheckOnlyForConsulRegistrations(t *testing.T) {
+	for _, tt := range []struct {
+		registered fleet.Registered
+		health     fleet.Health
+		want       string
+	}{
+		{fleet.Registered{By: "shop"}, fleet.Unhealthy, "its Consul check is critical"},
+		{fleet.Registered{By: "shop"}, fleet.Hanging, "its Consul check is critical, because it does not answer in time"},
+		{fleet.Registered{By: "agent", Watched: true}, fleet.Unhealthy, "it reports that it is unhealthy"},
+		{fleet.Registered{}, fleet.Unhealthy, "it reports that it is unhealthy"},
+	} {
+		m := upstream(1)
+		m.Probe.OnBehalf, m.Registered, m.Endpoint.Health, m.Since = true, tt.registered, tt.health, epoch
+		s := decideOnce(Input{Members: []*fleet.Member{m}, Evidence: evidenceOf(m, probe.Good, epoch.Add(time.Second))})
+		if got := s.EndpointsAt(m.Endpoint.Addr)[0].describeState(); got != tt.want {
+			t.Errorf("with %+v and %s, the cause is %q, want %q", tt.registered, tt.health, got, tt.want)
+		}
+	}
+}

@@ -99,6 +99,15 @@ func proposalFromProbes(e probe.Evidence) proposal {
 	return p
 }
 
+// basisOfReport returns the source of the bad health in a member's metadata. PUT /register cannot report bad health, so
+// a registration that does, and that no agent watches, was made through Consul's API.
+func basisOfReport(m *fleet.Member) stateBasis {
+	if m.Registered.By != "" && !m.Registered.Watched {
+		return basisConsulCheck
+	}
+	return basisSelfReported
+}
+
 // proposalForMember combines a member's own report, its gossip state and its probe results. A member is lost if gossip
 // has declared it dead.
 //
@@ -133,10 +142,10 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	case p.state == StateDead:
 		p.hidden = p.hidden || lost
 	case reported == fleet.Unhealthy:
-		p.state, p.reason, p.since, p.hidden, p.basis = StateUnhealthy, reasonProven, m.Since, lost, basisSelfReported
+		p.state, p.reason, p.since, p.hidden, p.basis = StateUnhealthy, reasonProven, m.Since, lost, basisOfReport(m)
 	case reported == fleet.Hanging:
 		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging,
-			reasonHanging, m.Since, lost, basisSelfReported, false
+			reasonHanging, m.Since, lost, basisOfReport(m), false
 	case p.reason != reasonNone:
 		// The probes have found a fault, so their proposal is kept.
 	case m.Registered.Unconfirmed: // Whatever answers may be another container, so the endpoint remains silent.

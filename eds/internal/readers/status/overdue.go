@@ -48,7 +48,8 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
 			Text: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration; "+
-				"check that the application still sends PUT /register", m.Service, m.Endpoint.Addr),
+				"check that the application still updates its Consul TTL check or sends PUT /register, whichever it "+
+				"uses", m.Service, m.Endpoint.Addr),
 			Command: whyCommand(m),
 		})
 	}

@@ -28,7 +28,7 @@ func TestSilentAgentIsOneNoteThatNamesItsMachine(t *testing.T) {
 	if len(notes) != 2 {
 		t.Fatalf("the notes are %+v, want one of the agent and one of the program", notes)
 	}
-	for _, want := range []string{"lost contact with the agent on machine web-1; 2 endpoints still respond", "cart 10.0.0.2:80 still responds, but has stopped renewing"} {
+	for _, want := range []string{"lost contact with the agent on machine web-1; 2 endpoints still respond", "cart 10.0.0.2:80 still responds, but has stopped renewing", "updates its Consul TTL check"} {
 		if !slices.ContainsFunc(notes, func(f client.Finding) bool { return strings.Contains(f.Text, want) }) {
 			t.Errorf("no note says %q: %+v", want, notes)
 		}
