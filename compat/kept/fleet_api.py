@@ -120,10 +120,14 @@ class FleetAPI:
         reported = [problem for problem in self.fleet.get("/verdict")["problems"] if "a.pem" in json.dumps(problem)]
         self.got["GET /verdict: a reported problem"] = shown(reported)
 
+    def register_until_pushed(self, path: str, body: object) -> None:
+        """Renews a registration until the endpoint has been pushed, because only then does the answer count clients."""
+        until(lambda: '"acked"' in self.ask("web-1", "PUT", path, body)[2])
+
     def register(self) -> None:
         path = "/register/spare/SPARE"
-        self.ask("web-1", "PUT", "/register/shop/SHOP", SHOP)
-        self.ask("web-1", "PUT", "/register/spare", {"port": self.fleet.ports["spare"]})
+        self.register_until_pushed("/register/shop/SHOP", SHOP)
+        self.register_until_pushed("/register/spare", {"port": self.fleet.ports["spare"]})
         self.ask("web-1", "PUT", path, {"none": 1}, note="with an unknown field")
         self.ask("edge-1", "PUT", path, note="without the role")
         self.ask("desk", "PUT", path, note="of another machine")
@@ -136,7 +140,7 @@ class FleetAPI:
         connection.close()
 
         self.ask("web-1", "DELETE", f"{path}?wait=acked&timeout=2s")
-        self.ask("web-1", "PUT", path, {"health": "none", "instance": "second"})
+        self.register_until_pushed(path, {"health": "none", "instance": "second"})
         self.ask("web-1", "DELETE", path)
         self.ask("web-1", "DELETE", "/register/none/SPARE")
 
