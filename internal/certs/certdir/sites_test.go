@@ -31,11 +31,11 @@ func writeRSA(t *testing.T, dir string, life time.Duration, hosts ...string) {
 func describeSites(d *Dir) string {
 	var sites []string
 	for _, site := range d.Sites() {
-		text := strings.Join(site.Names, " ") + ":"
+		words := []string{strings.Join(site.Names, " ") + ":"}
 		for _, c := range site.Certificates {
-			text += " " + filepath.Base(c.File)
+			words = append(words, filepath.Base(c.File))
 		}
-		sites = append(sites, text)
+		sites = append(sites, strings.Join(words, " "))
 	}
 	return strings.Join(sites, "; ")
 }

@@ -117,7 +117,7 @@ func TestOnlyReplacingAnotherRunningServiceIsRecorded(t *testing.T) {
 
 func TestSecretsAreNeitherShownNorLogged(t *testing.T) {
 	withFixture(t, func(r *fixture) {
-		var shown string
+		var shown []string
 		for _, fields := range []string{
 			`"HTTP":"http://user:hunter2@a:bad/"`,
 			`"HTTP":"ftp://user:hunter2@a/"`,
@@ -126,15 +126,15 @@ func TestSecretsAreNeitherShownNorLogged(t *testing.T) {
 			`"HTTP":"http://user:hunter2@a/?key=hunter2","Header":{"Key":["hunter2"]},"Token":"hunter2"`,
 		} {
 			_, text := r.ask(one, http.MethodPut, "service/register", `{"Name":"web","Port":80,"Check":{"Interval":"1s",`+fields+`}}`)
-			shown += text
+			shown = append(shown, text)
 		}
 		r.serves(webAddr, 1)
 		for _, path := range []string{"checks", "services", "service/web", "health/service/id/web"} {
 			_, text := r.ask(one, http.MethodGet, path, "")
-			shown += text
+			shown = append(shown, text)
 		}
-		if shown += r.log.String() + fmt.Sprint(r.only()); strings.Contains(shown, "hunter2") {
-			t.Errorf("the secret appears in %s", shown)
+		if all := fmt.Sprint(shown, r.log.String(), r.only()); strings.Contains(all, "hunter2") {
+			t.Errorf("the secret appears in %s", all)
 		}
 	})
 }

@@ -70,12 +70,12 @@ func TestThresholdsCountConsecutiveResults(t *testing.T) {
 			var got []string
 			for _, phase := range []struct{ status, checks int }{{500, 5}, {200, 3}} {
 				r.apps.set(webAddr, phase.status)
-				seen := ""
+				var seen strings.Builder
 				for range phase.checks {
 					sleep(time.Second)
-					seen += r.check(webCheck).Status[:1]
+					seen.WriteString(r.check(webCheck).Status[:1])
 				}
-				got = append(got, seen)
+				got = append(got, seen.String())
 			}
 			if strings.Join(got, " ") != want {
 				t.Errorf("%s: the initials of the statuses are %q, want %q", fields, got, want)
