@@ -109,6 +109,8 @@ class FleetAPI:
 
     def read(self) -> None:
         until(lambda: self.fleet.ask("desk", "GET", self.fill("/servers/SECOND/edsservice"))[0] == 200)
+        # The answer describes the last probe only once this server has made one.
+        until(lambda: self.fleet.get(self.fill("/why/shop/SHOP"))["probe"]["latency_ms"] is not None)
         for path in READ.split():
             self.ask("desk", "GET", path)
         self.ask("desk", "DELETE", "/servers/SECOND/guards/shop")
