@@ -48,7 +48,7 @@ func FindPodmanSocket() string {
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); os.Geteuid() != 0 && dir != "" {
 		path = filepath.Join(dir, "podman", "podman.sock")
 	}
-	if _, err := os.Stat(path); err != nil {
+	if _, err := os.Stat(path); err != nil { // #nosec G703 -- The user who runs the agent chooses the path.
 		return ""
 	}
 	return path
