@@ -2,8 +2,10 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,7 +69,17 @@ func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	}
 	must(t, 0, first.Signal(syscall.SIGTERM))
 	<-first.Done()
-	h.awaitLogLine(eds, "endpoint removed", "it is about to leave")
+	removalCause := regexp.MustCompile(`endpoint removed.*it is about to leave`)
+	if !slices.Equal(envoy, noRetries) {
+		// An application that needs retries closes its port before it deregisters, so a health check may notice first.
+		removalCause = regexp.MustCompile(`endpoint removed.*(it is about to leave|refuses? connections)`)
+	}
+	h.eventually("the endpoint is removed", func(context.Context) error {
+		if !removalCause.MatchString(eds.Log()) {
+			return fmt.Errorf("the log does not match %s", removalCause)
+		}
+		return nil
+	})
 	h.assertNoFailures(load)
 	serves(two)
 }
