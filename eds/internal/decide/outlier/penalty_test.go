@@ -144,7 +144,7 @@ func TestPenaltyEnds(t *testing.T) {
 		}, 1},
 		"when the others fail too":       {func(m *trafficModel) { m.failures = []float64{1, 1, 1} }, 45},
 		"when the guard holds it":        {func(m *trafficModel) { m.service.Endpoints[0].Held = true }, 1},
-		"when the service gets a split":  {func(m *trafficModel) { m.service.Split = new(registry.Split) }, 1},
+		"when the service gets a split":  {func(m *trafficModel) { m.service.Split = &registry.Split{Served: []int{1, 2}} }, 1},
 		"when an operator sets a policy": {func(m *trafficModel) { m.service.Policy = override.PolicyLeastRequest }, 1},
 		"when no Envoy uses the policy": {func(m *trafficModel) {
 			m.Penalty.HasDynamicEnvoys = func() bool { return false }
