@@ -65,7 +65,7 @@ func (r *replacer) isRunning(ctx context.Context, id string) bool {
 func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
 	c, known, err := r.find(ctx, id)
 	switch {
-	case err != nil: // The container must go all the same.
+	case err != nil: // The container must be removed even if it cannot be inspected.
 		c = containers.Info{ID: id, Name: fmt.Sprintf("%.12s", id)}
 	case !known:
 		return nil

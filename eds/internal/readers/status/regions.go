@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// sameOutageWithin is the longest time between the loss of a region's endpoints and that of an EDS server for which the
-// two count as one outage. Probes and gossip notice a cut link up to half a minute apart.
+// sameOutageWithin decides whether an unreachable EDS server belongs to a region's outage. It does if it was lost within
+// this time of the region's endpoints. Probes and gossip notice a cut link up to half a minute apart.
 const sameOutageWithin = time.Minute
 
 // addRegionCauses records the regions whose endpoints are all down, as happens when the link to a site is cut. Such a

@@ -46,7 +46,7 @@ func (s *Server) decisionAbout(service string, addr netip.AddrPort) (rollout age
 	}
 	svc, _ := snap.Find(service)
 	if atAddr := svc.EndpointsAt(addr); len(atAddr) > 0 {
-		// An endpoint that is down may be in service all the same, if the guard keeps it.
+		// An endpoint that is down can still be in service, if the guard keeps it.
 		if rollout.Served = atAddr[0].Served && !atAddr[0].IsDown(); !rollout.Served {
 			rollout.Cause = svc.Cause(atAddr[0])
 		}

@@ -44,7 +44,8 @@ func (s *Store) End(d Deregistration) (Registration, Outcome, error) {
 		}
 		return e.Registration, Kept, nil
 	}
-	// Only the registrar's own requests are recorded without effect, so that nobody else can add to its record.
+	// The request ends nothing here, but may matter when replicas merge. It is recorded only if it comes from an
+	// operator or the registrar, so that other senders cannot add entries to the registration's history.
 	if !isHolder || !e.isRegistered() {
 		if d.Actor == "" || d.Actor == e.By {
 			s.recordEnd(now, e, d)
