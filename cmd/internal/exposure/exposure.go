@@ -56,31 +56,31 @@ func Warn(logger *slog.Logger, exposed []Address) (stop func()) {
 	if len(exposed) == 0 {
 		return func() {}
 	}
+	logWarning(logger, exposed) // The warning must be in the log before the caller opens the addresses.
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		warnPeriodically(ctx, logger, exposed)
+		tick := time.NewTicker(reminderInterval)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-tick.C:
+				logWarning(logger, exposed)
+			}
+		}
 	}()
 	return func() { cancel(); <-done }
 }
 
-// warnPeriodically logs the warning until ctx is done. Its attribute "open" lists the exposed addresses, and "lock"
-// lists the flags that would secure them.
-func warnPeriodically(ctx context.Context, logger *slog.Logger, exposed []Address) {
+// logWarning logs the exposed addresses in the attribute "open", and the flags that would secure them in "lock".
+func logWarning(logger *slog.Logger, exposed []Address) {
 	var addrs, hints []string
 	for _, a := range exposed {
 		addrs, hints = append(addrs, a.Flag+" "+a.Addr.String()), append(hints, a.AuthHint)
 	}
-	tick := time.NewTicker(reminderInterval)
-	defer tick.Stop()
-	for {
-		logger.Warn("--insecure leaves an address open to every machine that can reach it",
-			"open", strings.Join(addrs, ", "), "lock", strings.Join(hints, "; "))
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
+	logger.Warn("--insecure leaves an address open to every machine that can reach it",
+		"open", strings.Join(addrs, ", "), "lock", strings.Join(hints, "; "))
 }

@@ -70,6 +70,9 @@ func TestWhatIsOpenIsLoggedAtStartAndEveryHour(t *testing.T) {
 		logger := slog.New(slog.NewTextHandler(&log, nil))
 		Warn(logger, nil)()
 		stop := Warn(logger, []Address{at("10.0.0.1", false)})
+		if log.count() != 1 {
+			t.Errorf("%d lines when Warn returns, want 1", log.count())
+		}
 		for hour := range 4 {
 			synctest.Wait()
 			if log.count() != hour+1 {
