@@ -80,9 +80,7 @@ func TestAnAddressThatOthersReachIsOpenedOnPurposeOnly(t *testing.T) {
 			}
 			return err
 		}))
-		if log := opened.Log(); !strings.Contains(log, `level=WARN msg="--insecure leaves an address open to every machine that can reach it" open="`+flag+" "+here+`" lock="`+c.lock) {
-			t.Errorf("%s is opened without a warning:\n%s", flag, log)
-		}
+		awaitLog(t, opened, `level=WARN msg="--insecure leaves an address open to every machine that can reach it" open="`+flag+" "+here+`" lock="`+c.lock)
 		must(t, 0, opened.Stop(testContext(t, waitTimeout)))
 	}
 }

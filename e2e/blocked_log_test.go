@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -16,7 +15,7 @@ import (
 func (h *harness) writesTo(redirection string) {
 	h.t.Helper()
 	script := filepath.Join(h.t.TempDir(), "rollcall")
-	must(h.t, 0, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/bash\nexec %s \"$@\" %s\n", h.Binary, redirection), 0o700))
+	must(h.t, 0, writeScript(script, fmt.Appendf(nil, "#!/bin/bash\nexec %s \"$@\" %s\n", h.Binary, redirection)))
 	h.Binary = script
 }
 

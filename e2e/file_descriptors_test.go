@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -26,7 +25,7 @@ func TestProbesLeaveFileDescriptorsToThePorts(t *testing.T) {
 	h := newHarness(t)
 	shell := filepath.Join(t.TempDir(), "rollcall")
 	script := fmt.Sprintf("#!/bin/sh\nulimit -n %d\nexec %s \"$@\"\n", limit, h.Binary)
-	if err := os.WriteFile(shell, []byte(script), 0o700); err != nil {
+	if err := writeScript(shell, []byte(script)); err != nil {
 		t.Fatal(err)
 	}
 	h.Binary = shell

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -29,7 +28,7 @@ func newHarnessInNetwork(t *testing.T, hosts int) (*harness, *netns.Net) {
 	// A process that another test forks in the meantime would inherit the open file, and executing it would fail.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	must(t, 0, os.WriteFile(h.Binary, []byte(script), 0o700))
+	must(t, 0, writeScript(h.Binary, []byte(script)))
 	return h, network
 }
 

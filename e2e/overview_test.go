@@ -20,6 +20,9 @@ func (p *serverPair) counted(least uint32) (n uint32) {
 			if err := api.Get(ctx, "/overview?service="+p.Service, &v); err != nil {
 				return err
 			}
+			if len(v.Services) != 1 {
+				return fmt.Errorf("server %d lists %d services", i, len(v.Services))
+			}
 			for _, done := range v.Services[0].Done {
 				sums[i] += done
 			}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 	"time"
 )
@@ -16,9 +15,7 @@ func TestEndpointsThatOthersReachStayInService(t *testing.T) {
 	must(t, 0, m.Net.Partition(ctx, 0, apart...))
 	assertKeepsEndpoints(t, m, 15*time.Second)
 	must(t, 0, m.AwaitGuarded(ctx, len(apart)))
-	if log := m.EDS.Tail(50); !strings.Contains(log, "endpoints fail, but their processes are alive") {
-		t.Error("the log does not show the contradiction")
-	}
+	awaitLog(t, m.EDS, "endpoints fail, but their processes are alive")
 	for _, host := range apart {
 		must(t, 0, m.Kill(host))
 	}

@@ -54,7 +54,7 @@ func TestProcess1OfAContainer(t *testing.T) {
 	prereq.Root(t, "create a PID namespace")
 	h := newHarness(t)
 	script := filepath.Join(t.TempDir(), "rollcall")
-	must(t, 0, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --pid --fork --mount-proc --kill-child %s \"$@\"\n", binary), 0o700))
+	must(t, 0, writeScript(script, fmt.Appendf(nil, "#!/bin/sh\nexec unshare --pid --fork --mount-proc --kill-child %s \"$@\"\n", binary)))
 	h.Binary = script
 	eds, envoy, one := h.eds(), h.envoy("grpc"), h.upstream()
 	h.awaitUpstreams(one)

@@ -23,7 +23,8 @@ func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
 	p.envoyOfBoth(envoy.GRPC)
 	p.atStep(1, "without a ramp", 0)
 	made := time.Now()
-	p.rollcall("split", p.Service, "version=2", "--ramp", "5%/7s,25%/7s,50%/7s,100%")
+	const stepTime = 12 * time.Second // Both servers must restart before the second step ends, even on a busy machine.
+	p.rollcall("split", p.Service, "version=2", "--ramp", fmt.Sprintf("5%%/%[1]s,25%%/%[1]s,50%%/%[1]s,100%%", stepTime))
 	p.atStep(1, "at first", 5)
 	for i := range p.eds {
 		p.restart(i, syscall.SIGKILL)
@@ -31,7 +32,7 @@ func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
 	for step, share := range []float64{25, 50} {
 		for i := range p.eds {
 			p.atStep(i, "on time", share)
-			due := time.Duration(step+1) * 7 * time.Second
+			due := time.Duration(step+1) * stepTime
 			if at := time.Since(made); at < due || at > due+10*time.Second {
 				t.Errorf("server %d gives the canary %v %% after %s, want from %s to 10 s later", i, share, at, due)
 			}
@@ -42,7 +43,7 @@ func TestRampIsOnTimeThoughAllServersRestart(t *testing.T) {
 		p.atStep(i, "after the canary has died", 0)
 	}
 	p.restart(0, syscall.SIGKILL)
-	time.Sleep(time.Until(made.Add(23 * time.Second))) // The ramp must stay rolled back after its last step was due.
+	time.Sleep(time.Until(made.Add(3*stepTime + 2*time.Second))) // The ramp must stay rolled back after its last step was due.
 	for i := range p.eds {
 		p.atStep(i, "for good", 0)
 	}

@@ -51,7 +51,11 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 			must(t, 0, err)
 			took := time.Since(began)
 			t.Logf("kept for %s", took)
-			warned := strings.Contains(again.Log(), "clients had more endpoints")
+			const warning = "clients had more endpoints"
+			if lost {
+				awaitLog(t, again, warning)
+			}
+			warned := strings.Contains(again.Log(), warning)
 			switch {
 			case lost && (took < 29*time.Second || !warned):
 				t.Errorf("kept for %s, want 30 s; warned: %v", took, warned)

@@ -13,6 +13,7 @@ func TestNewEndpointGetsATenthWhileItWarmsUp(t *testing.T) {
 	h.eds()
 	fresh := h.upstream()
 	h.envoy(envoy.GRPC)
+	h.awaitUpstreams(fresh)
 	old := []int{h.unroutedUpstream().Port, h.unroutedUpstream().Port} // an operator's endpoints are never new
 	h.request(201, "POST", "/edsservice/"+h.Service+"?wait=acked", fmt.Sprintf(
 		`{"hosts":[{"ip_address":"127.0.0.1","port":%d},{"ip_address":"127.0.0.1","port":%d}]}`, old[0], old[1]))
