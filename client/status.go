@@ -52,6 +52,8 @@ type Finding struct {
 	// Because is the kind, service and name of the problem that causes this finding. It is empty for a root cause.
 	Because string    `json:"because,omitempty"`
 	Since   time.Time `json:"since,omitzero"`
+	// Dismiss is what to pass to Client.Dismiss. It is zero unless an operator can dismiss the finding.
+	Dismiss Subject `json:"dismiss,omitzero"`
 }
 
 // Peer is another EDS server.

@@ -93,6 +93,7 @@ func (p *parts) components() []component {
 		{name: "sharing", run: p.overrideReplicator.Run, onSnapshot: func(snap *registry.Snapshot) {
 			p.overrideReplicator.SetMembers(snap.Members)
 		}},
+		p.dismissalSharing,
 		{name: "registrations", run: p.registrations.Run, metrics: p.registrations.Metrics()},
 		{name: "sharing registrations", run: p.registrationReplicator.Run, onSnapshot: func(snap *registry.Snapshot) {
 			p.registrationReplicator.SetMembers(snap.Members)

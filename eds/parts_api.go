@@ -34,6 +34,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		Peers:               p.otherServers,
 		StatusInput:         p.statusInput,
 		Losses:              func() status.Losses { return *p.losses.current.Load() },
+		Dismiss:             p.dismissals.Add,
 		Registry:            p.loop,
 		Overrides:           p.overrides,
 		Registrations:       p.registrations,

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
@@ -47,6 +48,7 @@ type baseParts struct {
 	// Each endpoint's state before the restart, and when it entered that state.
 	priorStates registry.PriorStates
 	departed    []*fleet.Member
+	dismissals  *dismissal.Store
 }
 
 // openBase acquires the ports and the database, registers their release with stops, and loads the stored state.
@@ -86,6 +88,10 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 	if err != nil {
 		return nil, err
 	}
+	dismissals, err := dismissal.Open(db, self.ID, unreadableRecords.Add, opts.Logger)
+	if err != nil {
+		return nil, err
+	}
 	return &baseParts{
 		opts:              opts,
 		zoneScope:         zoneScope,
@@ -105,6 +111,7 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 		states:            states,
 		priorStates:       priorStates,
 		departed:          departed,
+		dismissals:        dismissals,
 	}, nil
 }
 

@@ -24,6 +24,7 @@ import (
 // storeParts holds the overrides (operators' instructions, such as drains) and the registrations made over HTTP, and
 // replicates both among the EDS servers.
 type storeParts struct {
+	dismissalSharing       component
 	overrides              *override.Store
 	overrideReplicator     *antientropy.Replicator[override.Override]
 	registrations          *regstore.Store
@@ -76,6 +77,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 			Logger: base.opts.Logger,
 		})
 	return &storeParts{
+		dismissalSharing:       newDismissalSharing(base, cluster, overrides),
 		overrides:              overrides,
 		overrideReplicator:     overrideReplicator,
 		registrations:          registrations,

@@ -42,6 +42,7 @@ func openStatus(
 			Version:            base.opts.Version,
 			Started:            base.self.Started,
 			Snapshot:           base.feed.Snapshot(),
+			Dismissed:          base.dismissals.Current(),
 			Overrides:          active,
 			Envoys:             ledger.Envoys(evidence.clients.Clients()),
 			Servers:            cluster.otherServers.Servers(),

@@ -65,7 +65,7 @@ func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 			target, summary = strings.TrimSpace("key "+e.Key), ""
 		case "machine invited":
 			target, summary = "invitation "+e.Key, ""
-		case "machine revoked":
+		case "finding dismissed", "machine revoked":
 			target, summary = e.Key, ""
 		}
 		t.addRow(e.At.In(now.Location()).Format(time.DateTime), e.Action,

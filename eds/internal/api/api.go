@@ -19,6 +19,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/api/console"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
@@ -120,9 +121,10 @@ type Options struct {
 	Peers          Peers
 	StatusInput    func(now time.Time) status.Input // StatusInput collects the input for package status.
 	Losses         func() status.Losses
-	Near           zoneaware.Scope // The default scope of zone-aware routing.
-	DefaultPolicy  string          // The load balancing policy of services that have none of their own.
-	Aperture       int             // How many of a large service's endpoints each client receives. Zero means all.
+	Dismiss        func(dismissal.Dismissal) error // Dismiss stores and replicates a dismissal.
+	Near           zoneaware.Scope                 // The default scope of zone-aware routing.
+	DefaultPolicy  string                          // The load balancing policy of services that have none of their own.
+	Aperture       int                             // How many of a large service's endpoints each client receives. Zero means all.
 	Probe          func(ctx context.Context, k probe.Key) (e probe.Evidence, last probe.Answer, probed bool)
 	Events         func(lastID string) (*events.Reader, error) // Events opens a subscription for GET /events.
 	History        func(history.Query) []client.StateChange    // History returns state changes, newest first.
@@ -175,6 +177,7 @@ func newRouter(opts Options) *mux.Router {
 	get("/status", a.getStatus)
 	get("/overview", a.getOverview)
 	get("/verdict", a.getVerdict)
+	on(http.MethodPost, "/dismissals", a.dismiss)
 	get("/why/{service:[^/]*}/{host:.*}", a.getWhy)
 	get("/servers/{server}/{path:.*}", a.proxyToPeer)
 	on(http.MethodDelete, "/servers/{server}/{path:.*}", a.proxyToPeer)

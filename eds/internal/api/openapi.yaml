@@ -116,6 +116,48 @@ paths:
         "421": { $ref: "#/components/responses/Misdirected" }
         "429": { $ref: "#/components/responses/TooManyRequests" }
 
+  /dismissals:
+    post:
+      tags: [fleet]
+      operationId: dismiss
+      summary: Dismiss a finding on all EDS servers
+      description: >-
+        Only a finding that has the field `dismiss` can be dismissed. The dismissal covers its current occurrence, and
+        is recorded in the audit log. An omitted `service` or `name` matches every finding of the kind.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [kind]
+              properties:
+                kind: { type: string }
+                service: { type: string }
+                name: { type: string }
+                reason: { $ref: "#/components/schemas/Reason" }
+            example: { kind: cut_off, name: edge-2@10.0.0.7, reason: the machine was switched off }
+      responses:
+        "200":
+          description: The findings that were dismissed.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [dismissed]
+                properties:
+                  dismissed: { type: array, items: { $ref: "#/components/schemas/Finding" } }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/UnsupportedMediaType" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
   /why/{service}/{host}:
     parameters:
       - $ref: "#/components/parameters/service"
@@ -2679,7 +2721,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, disagrees, clock, expiring, unsent, name_taken, zone, machine, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
+          enum: [unsettled, isolated, disk, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }
@@ -2687,6 +2729,15 @@ components:
         name: { type: string, description: "The subject other than the service, such as a host, zone, machine, Envoy or EDS server." }
         because: { type: string, description: "The problem that causes this one, written as its non-empty `kind`, `service` and `name` joined by spaces. Absent for a root cause." }
         since: { type: string, format: date-time, description: When the condition began. }
+        dismiss:
+          type: object
+          description: The body for `POST /dismissals`. Present only if an operator can dismiss the finding.
+          additionalProperties: false
+          required: [kind]
+          properties:
+            kind: { type: string }
+            service: { type: string }
+            name: { type: string }
 
     Seen:
       type: object
@@ -2701,6 +2752,7 @@ components:
         name: { $ref: "#/components/schemas/Finding/properties/name" }
         because: { $ref: "#/components/schemas/Finding/properties/because" }
         since: { $ref: "#/components/schemas/Finding/properties/since" }
+        dismiss: { $ref: "#/components/schemas/Finding/properties/dismiss" }
         seen_by:
           type: array
           description: The IDs of the EDS servers that report this finding.
@@ -3548,13 +3600,13 @@ components:
         at: { type: string, format: date-time }
         action:
           type: string
-          enum: [created, changed, revoked, expired, overtaken, confirmed, registration ended, key added, key used, key removed, machine invited, machine revoked, ramp paused, ramp continued, ramp taken back]
+          enum: [created, changed, revoked, expired, overtaken, confirmed, registration ended, key added, key used, key removed, machine invited, machine revoked, finding dismissed, ramp paused, ramp continued, ramp taken back]
           description: >-
             What happened. `overtaken` means that a change arrived from another EDS server after a newer override
             already existed. `confirmed` means that an operator released a guard. Other actions record changes to
             overrides, registrations, gossip keys, machines and ramps. For guard and key actions, `override` contains
             only the actor and, for a guard, the service.
-        key: { type: string, description: "The fingerprint of the key that was added, used or removed." }
+        key: { type: string, description: "The fingerprint of the key that was added, used or removed, or the kind and name of a dismissed finding." }
         override: { $ref: "#/components/schemas/Override" }
         before: { $ref: "#/components/schemas/Override" }
 

@@ -217,6 +217,8 @@ func TestAnswersHaveTheFormInTheDocument(t *testing.T) {
 		{200, "GET", "/overview?service=myservice", ""},
 		{400, "GET", "/overview?zone=a", ""},
 		{404, "GET", "/overview?service=unknown", ""},
+		{400, "POST", "/dismissals", `{}`},
+		{404, "POST", "/dismissals", `{"kind":"refusing"}`},
 		{200, "GET", "/verdict", ""},
 		{400, "GET", "/verdict?all", ""},
 		{200, "GET", "/why/myservice/127.0.0.1:8081", ""},

@@ -35,6 +35,8 @@ const (
 	KeyUsed      Action = "key used"
 	KeyRemoved   Action = "key removed"
 
+	FindingDismissed Action = "finding dismissed" // An operator dismissed or confirmed a finding of the status.
+
 	MachineInvited Action = "machine invited" // An invitation was created. Any machine with its token can join.
 	MachineRevoked Action = "machine revoked" // A machine that had joined was revoked.
 )

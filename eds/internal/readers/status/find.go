@@ -68,6 +68,7 @@ func findAll(in Input) statusBuilder {
 	s.checkDNSGaps(in.DNS)
 	s.checkOverrides(in)
 	s.reportSharedCauses(in)
+	s.Problems, s.Notes = withoutDismissed(s.Problems, in.Dismissed), withoutDismissed(s.Notes, in.Dismissed)
 	all := problemList[client.Finding]{s.Problems, func(f *client.Finding) *client.Finding { return f }}
 	if all.list = all.sortByCause(); !in.ListAll {
 		all.list = truncateProblems(all.list)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -36,6 +37,7 @@ type Report struct {
 	maxFailureRatio float64  // Copied from Input.MaxFailureRatio.
 	served          []string // Services that have an endpoint in service.
 	causes          causeIndex
+	dismissed       dismissal.Set
 }
 
 // ReportOf returns the report that this server sends to its peers.
@@ -48,6 +50,7 @@ func ReportOf(in Input) Report {
 		now:             in.Now,
 		maxFailureRatio: in.MaxFailureRatio,
 		causes:          found.causes,
+		dismissed:       in.Dismissed,
 	}
 	for _, t := range in.Traffic {
 		r.Requests += t.Rate
@@ -91,6 +94,11 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	reports = slices.SortedFunc(slices.Values(reports), func(a, b Report) int {
 		return strings.Compare(a.Server.ID, b.Server.ID)
 	})
+	// Another server's report may be older than a dismissal that this server already has.
+	for i := range reports {
+		r := &reports[i]
+		r.Problems, r.Notes = withoutDismissed(r.Problems, local.dismissed), withoutDismissed(r.Notes, local.dismissed)
+	}
 	if i := slices.IndexFunc(reports, func(r Report) bool { return r.Settled }); i >= 0 && !local.Settled {
 		v.Services, v.Endpoints, v.Refused, v.Overrides = reports[i].Services,
 			reports[i].Endpoints, reports[i].Refused, reports[i].Overrides

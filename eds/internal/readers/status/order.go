@@ -18,8 +18,8 @@ var kindOrder = []Kind{
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindFailsRequests, KindStalled, KindPartition,
 	KindEngineLost,
-	KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
-	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees,
+	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
+	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
 	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
@@ -66,6 +67,8 @@ type Input struct {
 
 	Agents          []AgentReport    // The reports of the agents that are connected to this server.
 	RenamedMachines []RenamedMachine // See RenameTracker.
+	// The findings that operators have dismissed. See dismissible.
+	Dismissed dismissal.Set
 	// ListAll lists every problem instead of summarizing long lists.
 	ListAll bool
 }
@@ -138,6 +141,11 @@ const (
 	// A request to register was rejected. It is only a note if the service has an endpoint in service.
 	KindRegistrationRejected Kind = "rejected"
 	KindServiceReplaced      Kind = "replaced" // A running service lost its address to another service.
+
+	// An Envoy timed out and has not reconnected, so it may be serving outdated endpoints. It later becomes a note.
+	KindClientCutOff Kind = "cut_off"
+	// EDS servers were started with different flags. It is only a note at first, to allow for a rolling change.
+	KindFlagsDiffer Kind = "flags"
 
 	KindEngineLost  Kind = "no_engine"    // An agent has lost its container engine.
 	KindUnconfirmed Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.

@@ -16,11 +16,12 @@ const (
 	Overrides     Topic = "overrides"
 	Registrations Topic = "registrations"
 	Machines      Topic = "machines"
+	Dismissals    Topic = "dismissals"
 )
 
 // topics defines the wire format: a message of the topic at index n is prefixed with n kindNextTopic bytes. New topics
 // must be appended, because servers of different versions have to agree on the indexes.
-var topics = [...]Topic{Overrides, Registrations, Machines}
+var topics = [...]Topic{Overrides, Registrations, Machines, Dismissals}
 
 // kindNextTopic is the byte that a topic's prefix consists of. A server that does not know a topic sees it as an
 // unknown kind of message, and ignores the message.

@@ -11,7 +11,7 @@ import (
 // Released servers expect these prefixes, whatever the order in which the topics are registered.
 func TestTopicsKeepTheirPrefixesOnTheWire(t *testing.T) {
 	payload := []byte{1, 7, 9}
-	onWire := map[Topic][]byte{Overrides: {1, 7, 9}, Registrations: {7, 1, 7, 9}, Machines: {7, 7, 1, 7, 9}}
+	onWire := map[Topic][]byte{Overrides: {1, 7, 9}, Registrations: {7, 1, 7, 9}, Machines: {7, 7, 1, 7, 9}, Dismissals: {7, 7, 7, 1, 7, 9}}
 	for topic, want := range onWire {
 		t.Run(string(topic), func(t *testing.T) {
 			var sent []byte
@@ -20,7 +20,7 @@ func TestTopicsKeepTheirPrefixesOnTheWire(t *testing.T) {
 				return nil
 			})
 			replicators := make(map[Topic]*Replicator[override.Override])
-			for _, name := range []Topic{Machines, Overrides, Registrations} {
+			for _, name := range []Topic{Machines, Dismissals, Overrides, Registrations} {
 				replicators[name] = Register(mux, name, Options[override.Override]{})
 			}
 			if err := replicators[topic].Send(&fleet.Member{}, payload); err != nil || !bytes.Equal(sent, want) {

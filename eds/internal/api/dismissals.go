@@ -1,0 +1,86 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/go-json-experiment/json"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// dismiss handles POST /dismissals. It accepts only findings that some EDS server reports now, so that a mistyped name
+// is an error rather than a dismissal of nothing.
+func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
+	d, err := readDismissal(w, r)
+	if err != nil {
+		return err
+	}
+	others, _, err := a.Peers.Reports(r.Context())
+	if err != nil {
+		return err
+	}
+	in := a.StatusInput(time.Now())
+	in.ListAll, d.Through = true, in.Now
+	d, found := status.Dismiss(append([]status.Report{status.ReportOf(in)}, others...), d)
+	if len(found) == 0 {
+		return problemf(http.StatusNotFound, "no current finding that can be dismissed matches %.200q: "+
+			"`rollcall status` shows the command for each finding that can",
+			strings.Join(strings.Fields(d.Kind+" "+d.Service+" "+d.Name), " "))
+	}
+	if err := a.Dismiss(d); err != nil {
+		return err
+	}
+	a.Logger.Info("finding dismissed by an operator",
+		"kind", d.Kind, "service", d.Service, "name", d.Name, "actor", d.Actor, "remote", r.RemoteAddr)
+	if err := a.Overrides.RecordEvent(DismissalEvent(d)); err != nil {
+		return fmt.Errorf("the finding was dismissed but the audit could not be written: %w", err)
+	}
+	return writeJSON(w, http.StatusOK, map[string]any{"dismissed": found})
+}
+
+func readDismissal(w http.ResponseWriter, r *http.Request) (d dismissal.Dismissal, err error) {
+	if _, err := readQuery(r); err != nil {
+		return d, err
+	}
+	actor, err := sender.Name(r)
+	if err != nil {
+		return d, err
+	}
+	body, err := readBody(w, r, "application/json")
+	if err != nil {
+		return d, err
+	}
+	var req client.Dismissal
+	if err := json.Unmarshal(body, &req, json.RejectUnknownMembers(true)); err != nil {
+		return d, problemf(http.StatusBadRequest, "%v", describeJSONError(err))
+	}
+	d = dismissal.Dismissal{Kind: req.Kind, Service: req.Service, Name: req.Name, Actor: actor, Reason: req.Reason}
+	err = d.Check()
+	if strings.ContainsFunc(d.Reason, func(r rune) bool { return !sanitize.IsDisplayable(r) }) {
+		err = errors.New("reason has an unprintable character: leave it out")
+	}
+	if err != nil {
+		return d, problemf(http.StatusBadRequest, "%v", err)
+	}
+	return d, nil
+}
+
+// DismissalEvent returns the audit log's entry for a dismissal.
+func DismissalEvent(d dismissal.Dismissal) override.AuditEvent {
+	return override.AuditEvent{
+		Action:  override.FindingDismissed,
+		Service: d.Service,
+		Key:     strings.TrimSpace(d.Kind + " " + d.Name),
+		Actor:   d.Actor,
+		Reason:  d.Reason,
+	}
+}
