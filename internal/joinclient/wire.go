@@ -88,6 +88,13 @@ type Request struct {
 	Name string `json:"name,omitempty"` // The requested machine name, such as its host name.
 	// A temporary port on which the server can test that it reaches the machine.
 	Port uint16 `json:"port,omitempty"`
+	// The IP addresses that the machine's members and endpoints may have, most important first. The servers use them to
+	// tell which members belong to a revoked machine. Nil leaves the recorded addresses unchanged.
+	Addresses []string `json:"addresses,omitempty"`
+	// The Keys.Version of the gossip keys that the machine has saved. A server never adopts it.
+	KeysVersion int64 `json:"keys_since,omitempty"`
+	// In a renewal, this says that the machine is about to delete its credentials. The response has no secrets.
+	Leaving bool `json:"leaving,omitempty"`
 }
 
 // Response is the body of a successful response to a Request.
@@ -108,6 +115,8 @@ type Response struct {
 	Authority []byte `json:"authority,omitempty"`
 	// For another EDS server: the revoked machines, which must not get Keys.
 	Revoked []byte `json:"revoked,omitempty"`
+	// For another EDS server: this server has lost its database, so Revoked may be incomplete.
+	Recovering bool `json:"recovering,omitempty"`
 	// All known EDS servers, starting with the one to contact first.
 	Servers []Server  `json:"servers"`
 	Now     time.Time `json:"now"` // The time on the server's clock.

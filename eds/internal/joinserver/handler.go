@@ -115,10 +115,11 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		return problem.Errorf(http.StatusBadRequest, "csr: %v", err)
 	}
 	m := Machine{
-		Key:      key,
-		Name:     sanitizeName(request.Name, from),
-		Address:  from,
-		JoinedAt: time.Now().UTC(),
+		Key:       key,
+		Name:      sanitizeName(request.Name, from),
+		Address:   from,
+		Addresses: parseAddresses(request.Addresses),
+		JoinedAt:  time.Now().UTC(),
 	}
 	invitation, name, err := h.Store.Redeem(secret, Use{
 		Key:     key,
@@ -137,6 +138,7 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 		return withStatusIfFull(err)
 	}
 	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
+	m.InviterKey, m.SeenAt = invitation.CreatorKey, m.JoinedAt
 	h.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
 	return h.respond(w, r, requester{Machine: m, public: public, port: request.Port})
 }
@@ -144,7 +146,7 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 // Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
 // the request has a CSR.
 func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
-	_, public, from, err := parseRequest(r)
+	request, public, from, err := parseRequest(r)
 	if err != nil {
 		return err
 	}
@@ -161,14 +163,17 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		return problem.Errorf(http.StatusForbidden, "the certificate does not belong to a joined machine")
 	}
 	m.Address = from
-	if known := h.Store.machine(m.Key); known.Key != "" {
-		known.Role, known.Address = m.Role, from // The role in the signed certificate is authoritative.
-		m = known
-	} else if public == nil && !isServer {
-		// This database predates the machine. Add it, because otherwise nobody could revoke it.
-		if m, err = h.Store.Upsert(m); err != nil {
-			return withStatusIfFull(err)
-		}
+	if isServer {
+		m.Addresses = parseAddresses(request.Addresses)
+	} else if m, err = h.recordRenewal(m, request); err != nil {
+		return withStatusIfFull(err)
+	}
+	if request.Leaving {
+		return h.respondToLeave(w, m)
+	}
+	if public != nil || cert.NotAfter.Add(time.Minute).Before(m.CertExpiry) {
+		// A connection keeps the certificate that it was opened with, so the machine needs a new one to present the next.
+		w.Header().Set("Connection", "close")
 	}
 	return h.respond(w, r, requester{Machine: m, public: public, isServer: isServer})
 }
@@ -272,7 +277,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		Fleet:     h.Fleet,
 		Address:   m.Address.String(),
 		EDSPublic: h.EDSPublic,
-		Servers:   h.Servers(),
+		Servers:   h.activeServers(),
 		Now:       time.Now().UTC(),
 	}
 	if req.public != nil {
@@ -288,7 +293,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 	}
 	response.CA = string(h.Authority.PEM())
 	if m.Role.HasGossipKeys() {
-		if response.Keys, err = h.currentKeys(); err != nil {
+		if response.Keys, err = h.keysFor(r.Context(), req); err != nil {
 			return err
 		}
 	}
@@ -298,6 +303,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
 	}
 	if req.isServer {
+		response.Recovering = !h.Store.RecoveringSince().IsZero()
 		if response.Revoked, err = Encode(slices.DeleteFunc(h.Store.Machines(), func(m Machine) bool {
 			return m.RevokedAt.IsZero()
 		})); err != nil {

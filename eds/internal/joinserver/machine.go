@@ -30,6 +30,33 @@ type Machine struct {
 	RevokedBy  string          `json:"By,omitempty"`       // Who revoked it.
 	Rotation   *Rotation       `json:"Rotation,omitempty"` // The gossip key rotation that the revocation caused.
 	Stamp      replica.Stamp   `json:"Stamp"`
+
+	// Servers of earlier releases drop the fields below, so each may be zero for any machine.
+
+	// The addresses that the machine last reported, sorted. They need not include Address.
+	Addresses  []netip.Addr `json:"Addresses,omitempty"`
+	InviterKey string       `json:"Inviter,omitempty"` // Key ID of the machine that created its invitation.
+	// The highest version of the gossip keys that a server has sent to it, and when it first received that version.
+	KeysVersion   int64     `json:"KeysSince,omitempty"`
+	KeysFetchedAt time.Time `json:"KeysFetched,omitzero"`
+	// When the newest certificate that it has presented expires. That is before CertExpiry if the machine could not save
+	// the certificate that it was last issued.
+	PresentedExpiry time.Time `json:"Presented,omitzero"`
+	SeenAt          time.Time `json:"Seen,omitzero"` // Its last contact with a server, to within seenResolution.
+	LeftAt          time.Time `json:"Left,omitzero"` // When it ran `rollcall leave`. A later renewal clears this.
+	// When a server that had no record of the machine created this one from its certificate.
+	AdoptedAt time.Time `json:"Adopted,omitzero"`
+}
+
+// IsRevoked reports whether the machine has been revoked.
+func (m Machine) IsRevoked() bool { return !m.RevokedAt.IsZero() }
+
+// UsableUntil returns when the certificate that the machine is known to have expires.
+func (m Machine) UsableUntil() time.Time {
+	if m.PresentedExpiry.IsZero() {
+		return m.CertExpiry
+	}
+	return m.PresentedExpiry
 }
 
 // Rotation describes a gossip key that was added because a revoked machine knows the previous ones.
@@ -39,6 +66,10 @@ type Rotation struct {
 	API string `json:"API"`
 	// Creation time in Unix milliseconds, but always higher than earlier rotations even if a clock is wrong.
 	Version int64 `json:"Since"`
+	// The servers complete the rotation and then set FinishedAt. Earlier releases left that to the operator's command,
+	// and did not record the end.
+	Automatic  bool      `json:"Automatic,omitempty"`
+	FinishedAt time.Time `json:"Finished,omitzero"`
 }
 
 // keyID returns the identifier of an ECDSA public key, which is a truncated SHA-256 hash.
@@ -74,8 +105,10 @@ func (m Machine) hash() uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Length implements antientropy.Record. It estimates the size of m's JSON, allowing 500 bytes for the fixed fields.
-func (m Machine) Length() int { return 500 + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) }
+// Length implements antientropy.Record. It estimates the size of m's JSON, allowing 800 bytes for the fixed fields.
+func (m Machine) Length() int {
+	return 800 + len(m.Name) + len(m.Invitation) + len(m.RevokedBy) + 42*len(m.Addresses)
+}
 
 // NeedsExtendedFormat implements antientropy.Record.
 func (m Machine) NeedsExtendedFormat() bool { return false }

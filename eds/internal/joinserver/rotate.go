@@ -1,6 +1,7 @@
 package joinserver
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"time"
@@ -91,6 +92,12 @@ func keyTexts(keys []Key) (texts []string) {
 		texts = append(texts, key.Text)
 	}
 	return texts
+}
+
+func (h *Handler) activeServers() []joinclient.Server { return h.Servers() }
+
+func (h *Handler) keysFor(context.Context, requester) (*joinclient.Keys, error) {
+	return h.currentKeys()
 }
 
 // currentKeys returns the gossip keys and their version, for a response to a machine.

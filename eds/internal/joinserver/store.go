@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -42,6 +43,9 @@ type Store struct {
 	invitations map[string]Invitation // By hash of the secret.
 	rotation    *Rotation             // The latest rotation by any server, or nil.
 	keysVersion int64                 // Rotation.Version of the gossip keys that this server has.
+	// When a machine last joined from each address. See Store.recordContact.
+	lastJoinAt      map[netip.Addr]time.Time
+	recoveringSince time.Time
 }
 
 var (
@@ -64,6 +68,7 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 		revoked:     latest.NewSignal(),
 		outbox:      replica.NewOutbox[Machine](replica.NoLimit),
 		invitations: make(map[string]Invitation),
+		lastJoinAt:  make(map[netip.Addr]time.Time),
 	}
 	s.clock.Server = self
 	skip := func(err error) {
@@ -95,6 +100,9 @@ const Unreadable = "machine"
 func (s *Store) put(m Machine) {
 	s.machines.Put(m.Key, m)
 	s.clock.Observe(m.Stamp)
+	if m.JoinedAt.After(s.lastJoinAt[m.Address]) {
+		s.lastJoinAt[m.Address] = m.JoinedAt
+	}
 	if m.Rotation != nil && (s.rotation == nil || m.Rotation.Version > s.rotation.Version) {
 		s.rotation = m.Rotation
 	}
@@ -190,8 +198,10 @@ func (s *Store) Upsert(m Machine) (Machine, error) {
 	defer s.mu.Unlock()
 	prev, known := s.machines.Lookup(m.Key)
 	switch {
-	case !prev.RevokedAt.IsZero():
+	case prev.IsRevoked():
 		return prev, nil
+	case prev.KeysVersion > m.KeysVersion:
+		m.KeysVersion, m.KeysFetchedAt = prev.KeysVersion, prev.KeysFetchedAt
 	case !known && s.machines.Len() >= maxMachines:
 		return m, fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	}
@@ -345,4 +355,12 @@ func (s *Store) DrainOutbox() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.outbox.Drain()
+}
+
+// RecoveringSince returns when this server started without its database, or zero if it has synced with another server
+// since then.
+func (s *Store) RecoveringSince() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.recoveringSince
 }
