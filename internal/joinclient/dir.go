@@ -129,7 +129,10 @@ func (d Dir) create() error {
 	if id, err := strconv.Atoi(g.Gid); err != nil || os.Chown(string(d), -1, id) != nil {
 		return nil // This user may not assign the group.
 	}
-	return os.Chmod(string(d), 0o750|fs.ModeSetgid) // #nosec G302 -- for the group
+	if err := os.Chmod(string(d), 0o750|fs.ModeSetgid); err != nil { // #nosec G302 -- for the group
+		return err
+	}
+	return d.createPrivateDir()
 }
 
 // fileMode returns the mode for new files. They are group-readable only if the directory was set up for the group.
@@ -171,6 +174,12 @@ func (d Dir) replace(name string, content []byte) error {
 	if err != nil {
 		return err
 	}
+	switch {
+	case name == authorityFile:
+		return d.replaceAuthority(content)
+	case name == keyFile && d.hasPrivateDir():
+		return d.replacePrivateKey(content, mode)
+	}
 	return atomicfile.Write(d.path(name), content, func(temp *os.File) error { return temp.Chmod(mode) })
 }
 
@@ -192,7 +201,7 @@ func (d Dir) Leave() error {
 		return err
 	}
 	defer unlock()
-	errs := []error{d.remove(settingsFile)}
+	errs := []error{d.remove(settingsFile), d.removePrivateKey()}
 	entries, err := os.ReadDir(string(d))
 	errs = append(errs, err)
 	for _, e := range entries {

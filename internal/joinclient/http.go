@@ -18,6 +18,7 @@ const maxResponseSize = 1 << 20
 
 // newRequest builds the HTTPS request that sends r to server, which is given as host:port.
 func newRequest(ctx context.Context, server, path string, r Request) (*http.Request, error) {
+	r.KeepsAuthority = true
 	body, err := json.Marshal(r) // #nosec G117 -- the secret is for the server, whose CA was checked
 	if err != nil {
 		return nil, err

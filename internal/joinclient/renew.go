@@ -190,8 +190,10 @@ func (d Dir) save(response Response, key []byte, address string, isJoin bool) er
 	}
 	settings := newSettings(response, previous, address, keysVersion)
 	files := d.renderEnvoyFiles(settings)
-	files[caFile], files[edsPublicKeyFile], files[authorityFile] = []byte(response.CA),
-		joinLines(response.EDSPublic), response.Authority
+	files[caFile], files[edsPublicKeyFile] = []byte(response.CA), joinLines(response.EDSPublic)
+	if isJoin { // From then on, the machine's EDS server maintains this file (see UpdateAuthority).
+		files[authorityFile] = response.Authority
+	}
 	for name, content := range files {
 		if err := d.write(name, content); err != nil {
 			return err

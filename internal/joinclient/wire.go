@@ -95,6 +95,8 @@ type Request struct {
 	KeysVersion int64 `json:"keys_since,omitempty"`
 	// In a renewal, this says that the machine is about to delete its credentials. The response has no secrets.
 	Leaving bool `json:"leaving,omitempty"`
+	// The machine keeps its copy of Response.Authority if a renewal lacks that field. Earlier releases delete it.
+	KeepsAuthority bool `json:"keeps_authority,omitempty"`
 }
 
 // Response is the body of a successful response to a Request.
@@ -111,7 +113,8 @@ type Response struct {
 	// The EDS servers' public keys, as lines of an --eds-pub file.
 	EDSPublic []string `json:"eds_public,omitempty"`
 	Keys      *Keys    `json:"keys,omitempty"` // The gossip keys, for roles that get them.
-	// For the EDS role: the CA secrets that are needed to admit machines.
+	// For the EDS role: the CA secrets that are needed to admit machines. A renewal has them only if it comes from
+	// another EDS server or from an earlier release.
 	Authority []byte `json:"authority,omitempty"`
 	// For another EDS server: the revoked machines, which must not get Keys.
 	Revoked []byte `json:"revoked,omitempty"`
