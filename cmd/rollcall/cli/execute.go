@@ -17,6 +17,7 @@ import (
 // Execute runs the command given by the process's arguments, and returns the exit code. The first SIGINT or SIGTERM
 // cancels the command's context, and a second one kills the process.
 func Execute(root *cobra.Command) int {
+	defer Stderr.flush()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // Restore the default handling, so that a second signal kills the process.

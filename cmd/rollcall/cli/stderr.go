@@ -14,6 +14,9 @@ const (
 	// do not wait at all until the reader makes progress.
 	stderrTimeout = 100 * time.Millisecond
 
+	// flushTimeout is how long an exiting process waits for its queued lines to be written.
+	flushTimeout = 2 * time.Second
+
 	// maxQueuedLines is how many lines are queued for a stuck reader.
 	maxQueuedLines = 256
 )
@@ -77,4 +80,21 @@ func (w *nonBlockingWriter) Write(text []byte) (int, error) {
 		w.blocked.Store(true)
 	}
 	return len(text), nil
+}
+
+// flush waits until the queued lines have been written, but no longer than flushTimeout. Without it, a short delay just
+// before the process exits would lose the last lines, which often say why it exits.
+func (w *nonBlockingWriter) flush() {
+	timer := time.NewTimer(flushTimeout)
+	defer timer.Stop()
+	marker := queuedLine{written: make(chan struct{})}
+	select {
+	case w.lines <- marker:
+	case <-timer.C:
+		return
+	}
+	select {
+	case <-marker.written:
+	case <-timer.C:
+	}
 }

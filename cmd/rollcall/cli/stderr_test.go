@@ -72,3 +72,37 @@ func TestAReaderThatHasGoneHoldsUpNobody(t *testing.T) {
 		}
 	})
 }
+
+func TestLastLinesReachASlowReaderBeforeTheProcessExits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reader := &blockingWriter{release: make(chan struct{})}
+		w := newNonBlockingWriter(reader)
+		defer close(w.lines)
+		time.AfterFunc(flushTimeout/2, func() { close(reader.release) })
+		fmt.Fprintln(w, "first")
+		fmt.Fprintln(w, "last")
+		w.flush()
+		if got := reader.text(); got != "first\nlast\n" {
+			t.Errorf("the reader got %q, want both lines", got)
+		}
+	})
+}
+
+func TestStuckReaderDelaysTheExitOnlyUntilTheTimeout(t *testing.T) {
+	for _, lines := range []int{1, 2 * maxQueuedLines} {
+		synctest.Test(t, func(t *testing.T) {
+			reader := &blockingWriter{release: make(chan struct{})}
+			w := newNonBlockingWriter(reader)
+			defer close(w.lines)
+			defer close(reader.release)
+			for range lines {
+				fmt.Fprintln(w, "line")
+			}
+			began := time.Now()
+			w.flush()
+			if took := time.Since(began); took != flushTimeout {
+				t.Errorf("with %d lines, flushing took %s, want %s", lines, took, flushTimeout)
+			}
+		})
+	}
+}
