@@ -44,7 +44,10 @@ func (r *certProblemReporter) run(ctx context.Context, changed <-chan []client.C
 			return
 		}
 		err := r.send(ctx, problems)
-		if err != nil && !r.failing && len(problems) > 0 && ctx.Err() == nil {
+		if ctx.Err() != nil { // The server may have stored a report that was interrupted, so it must still be cleared.
+			continue
+		}
+		if err != nil && !r.failing && len(problems) > 0 {
 			r.logger.Warn("cannot report certificate problems, so rollcall status does not show them yet",
 				"err", err, "do", "set --server to the API address of an EDS server")
 		}
