@@ -62,6 +62,10 @@ func (a Addresses) CheckFree() error {
 
 // CheckFree returns an error unless addr is free for both TCP and UDP.
 func CheckFree(addr string) error {
+	return withoutForks(func() error { return listenBriefly(addr) })
+}
+
+func listenBriefly(addr string) error {
 	tcp, err := net.Listen("tcp", addr)
 	if err != nil {
 		return fmt.Errorf("%s is in use by another process: %w", addr, err)
@@ -97,8 +101,7 @@ func FreePort() (int, error) {
 	defer reservedPorts.Unlock()
 	for range 1000 {
 		port := firstPort + rand.IntN(lastPort-firstPort+1)
-		if reservedPorts.ports[port] != nil ||
-			withoutForks(func() error { return CheckFree(LoopbackAddr(port)) }) != nil {
+		if reservedPorts.ports[port] != nil || CheckFree(LoopbackAddr(port)) != nil {
 			continue
 		}
 		reservation, err := reservePort(port)

@@ -102,10 +102,17 @@ func (c *Client) WithPath(path string) *Client {
 	return &p
 }
 
+// WithTimeout returns a copy of c whose requests may take as long as timeout.
+func (c *Client) WithTimeout(timeout time.Duration) *Client {
+	p := *c
+	p.http = &http.Client{Transport: c.http.Transport, Timeout: timeout}
+	return &p
+}
+
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Get sends one request. It takes at most requestTimeout.
+// Get sends one request. By default, it takes at most requestTimeout.
 func (c *Client) Get(ctx context.Context) (a Answer) {
 	a.Sent = time.Now()
 	defer func() { a.Received = time.Now() }()

@@ -83,10 +83,14 @@ func (p *Process) run(log *os.File, started chan<- error) {
 // PID returns the process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Signal sends sig to the process but not to its children.
+// Signal sends sig to the process but not to its children. On Linux, it returns from SIGSTOP only when the process is
+// suspended, because on a busy machine some threads keep running for a while after the signal has been sent.
 func (p *Process) Signal(sig syscall.Signal) error {
 	if err := p.cmd.Process.Signal(sig); err != nil {
 		return fmt.Errorf("signal %s: %w", p.Name, err)
+	}
+	if sig == syscall.SIGSTOP {
+		return p.awaitSuspended()
 	}
 	return nil
 }
