@@ -93,7 +93,7 @@ func TestWhoIsBehindIsSeenUntilItHasCaughtUp(t *testing.T) {
 	e.acked(u.Port, client.Acked{Have: 1, Of: 2})
 	var first map[string]time.Time
 	e.eventually("the other Envoy has both steps of the removal", func(context.Context) error {
-		if first = e.behind(); !first["eds"].IsZero() {
+		if first = e.behind(); !first["eds"].IsZero() || first["delta-ads"].IsZero() {
 			return fmt.Errorf("behind are %v", first)
 		}
 		return nil

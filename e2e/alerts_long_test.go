@@ -144,6 +144,7 @@ func TestLongAlertsOfSilence(t *testing.T) {
 	for range 5 {
 		ups = append(ups, h.upstream())
 	}
+	h.awaitListed(ups...)
 	signal := func(sig syscall.Signal, ups ...*localfleet.Upstream) {
 		t.Helper()
 		for _, u := range ups {

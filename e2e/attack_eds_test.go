@@ -85,14 +85,20 @@ func serverAt(t *testing.T, api *localfleet.API, addr string) words.Member {
 	var got struct {
 		Members []struct{ ID, Gossip, Role string }
 	}
-	must(t, 0, api.Get(testContext(t, waitTimeout), "/members", &got))
-	for _, m := range got.Members {
-		if m.Gossip == addr && m.Role == string(words.RoleEDS) {
-			return words.Member{ID: uuid.MustParse(m.ID), Gossip: netip.MustParseAddrPort(addr)}
+	var server words.Member
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+		if err := api.Get(ctx, "/members", &got); err != nil {
+			return err
 		}
-	}
-	t.Fatalf("no EDS server gossips at %s: %+v", addr, got)
-	return words.Member{}
+		for _, m := range got.Members {
+			if m.Gossip == addr && m.Role == string(words.RoleEDS) {
+				server = words.Member{ID: uuid.MustParse(m.ID), Gossip: netip.MustParseAddrPort(addr)}
+				return nil
+			}
+		}
+		return fmt.Errorf("no EDS server gossips at %s: %+v", addr, got)
+	}))
+	return server
 }
 
 const unsigned = "not signed with the EDS servers' key"

@@ -35,9 +35,10 @@ func (s slowloris) attack(t *testing.T) (cutOff func()) {
 	var wg sync.WaitGroup
 	errs := make(chan error, s.count)
 	for range s.count {
+		since := time.Now()
 		conn := mustFunc(net.Dial("tcp", s.addr))(t)
 		t.Cleanup(func() { _ = conn.Close() })
-		wg.Go(func() { errs <- s.hold(ctx, conn) })
+		wg.Go(func() { errs <- s.hold(ctx, conn, since) })
 	}
 	return func() {
 		t.Helper()
@@ -52,9 +53,9 @@ func (s slowloris) attack(t *testing.T) (cutOff func()) {
 }
 
 // hold returns nil once the other side has closed conn, but an error if that was at once: then the
-// server refused the data, which proves nothing.
-func (s slowloris) hold(ctx context.Context, conn net.Conn) error {
-	since := time.Now()
+// server refused the data, which proves nothing. The time since must precede the connection, because the
+// server's timeout starts then.
+func (s slowloris) hold(ctx context.Context, conn net.Conn, since time.Time) error {
 	if err := s.held(ctx, conn); err != nil {
 		return err
 	}
@@ -150,11 +151,12 @@ func TestClientThatStopsAfterTheHandshakeIsDisconnected(t *testing.T) {
 	one := l.upstream()
 	l.awaitUpstreams(one)
 	cert := mustFunc(tls.LoadX509KeyPair(l.at("envoy.pem"), l.at("envoy-key.pem")))(t)
+	since := time.Now()
 	conn := mustFunc(tls.Dial("tcp", l.Addresses.XDS, &tls.Config{
 		InsecureSkipVerify: true, Certificates: []tls.Certificate{cert}, NextProtos: []string{"h2"}, // it attacks any port that accepts it
 	}))(t)
 	defer conn.Close()
-	if err := (slowloris{began: preface}).hold(testContext(t, waitTimeout), conn); err != nil {
+	if err := (slowloris{began: preface}).hold(testContext(t, waitTimeout), conn, since); err != nil {
 		t.Error(err)
 	}
 	l.awaitUpstreams(one)

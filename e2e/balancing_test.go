@@ -161,6 +161,8 @@ func TestBalancingPolicyDecidesHowManyRequestsAHungEndpointGets(t *testing.T) {
 			h.eds(tt.flags...)
 			h.dynamicEnvoy(envoy.DeltaADS)
 			shop := h.newBalancedService("shop")
+			// If a held request timed out, the hung endpoint would be idle again and get another.
+			shop.caller = shop.caller.WithTimeout(5 * waitTimeout)
 			hung := shop.addEndpoints(0, untagged(5)...)[0]
 			hung.hangs.Store(true)
 			if failed := shop.sendInTurn(requests, "/"); failed > 0 {
@@ -280,10 +282,13 @@ func TestOnlyAnEndpointThatFailsAloneLosesTraffic(t *testing.T) {
 		}
 		return nil
 	})
-	reported, err := h.problemsOfKind(testContext(t, waitTimeout), "lying")
-	if !slices.Contains(reported, "shop "+failing.addr.String()) {
-		t.Errorf("the status reports %q, error %v", reported, err)
-	}
+	h.eventually("the status reports the failing endpoint", func(ctx context.Context) error {
+		reported, err := h.problemsOfKind(ctx, "lying")
+		if err == nil && !slices.Contains(reported, "shop "+failing.addr.String()) {
+			err = fmt.Errorf("it reports %q", reported)
+		}
+		return err
+	})
 
 	for _, s := range []*balancedService{brokenPath, noDatabase} {
 		for _, e := range endpoints[s] {

@@ -80,6 +80,7 @@ func TestALogWithoutAReaderStopsNoProcess(t *testing.T) {
 				"--join", h.Addresses.Gossip, "--fleet", h.Pool)
 			one := h.upstream()
 			h.awaitEndpointCount(2)
+			h.eventually("rollcall register has started", hasServed(h.API, "other", true))
 			load := h.load()
 			must(t, 0, run.Signal(syscall.SIGTERM))
 			_ = run.Wait(testContext(t, waitTimeout)) // its exit code is the program's

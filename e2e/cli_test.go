@@ -191,7 +191,7 @@ while :; do sleep 0.01; done
 			t.Fatal(err)
 		}
 	}
-	no(os.WriteFile(filepath.Join(dir, "envoy"), []byte(script), 0o700))
+	no(writeScript(filepath.Join(dir, "envoy"), []byte(script)))
 	ctx := testContext(t, waitTimeout)
 	cmd := exec.CommandContext(ctx, binary, "envoy", "run", "--envoy", filepath.Join(dir, "envoy"))
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)

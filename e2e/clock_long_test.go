@@ -68,6 +68,8 @@ func TestLongWallClockOfOneServerIsSet(t *testing.T) {
 	if err := second.Await(testContext(t, waitTimeout), apis[1].Ready); err != nil {
 		t.Fatal(err)
 	}
+	h.awaitPeer(apis[0], other.Gossip)
+	h.awaitPeer(apis[1], h.Addresses.Gossip)
 	change := func(api *localfleet.API, method, path, body string, want int) {
 		t.Helper()
 		mustFunc(api.Expect(testContext(t, waitTimeout), want, method, path, body))(t)
@@ -90,22 +92,23 @@ func TestLongWallClockOfOneServerIsSet(t *testing.T) {
 		}
 		return time.Since(began)
 	}
-	const drain, forFive = `{"state":"drain"}`, `{"state":"drain","expires_in":"5s"}`
+	// The test must see the expiring override at both servers before it ends, also on a busy machine.
+	const drain, expiring = `{"state":"drain"}`, `{"state":"drain","expires_in":"20s"}`
 	onTime := func(service string, made time.Time) {
 		t.Helper()
-		if inForce(service, false, apis...); time.Since(made) < 5*time.Second { // by a wrong clock it would last an hour more
-			t.Errorf("what lasts 5 s ended after %s", time.Since(made))
+		if inForce(service, false, apis...); time.Since(made) < 20*time.Second { // by a wrong clock it would last an hour more
+			t.Errorf("what lasts 20 s ended after %s", time.Since(made))
 		}
 	}
 
 	made := time.Now()
-	change(apis[0], http.MethodPatch, "/edsservice/set-ahead/hosts/10.1.2.3:80", forFive, 200)
+	change(apis[0], http.MethodPatch, "/edsservice/set-ahead/hosts/10.1.2.3:80", expiring, 200)
 	inForce("set-ahead", true, apis...)
 	set("+3600")
 	onTime("set-ahead", made)
 
 	made = time.Now()
-	change(apis[0], http.MethodPatch, "/edsservice/made-ahead/hosts/10.1.2.3:80", forFive, 200)
+	change(apis[0], http.MethodPatch, "/edsservice/made-ahead/hosts/10.1.2.3:80", expiring, 200)
 	change(apis[0], http.MethodPatch, "/edsservice/overruled/hosts/10.1.2.3:80", drain, 200)
 	inForce("made-ahead", true, apis...)
 	inForce("overruled", true, apis...)

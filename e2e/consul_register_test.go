@@ -63,7 +63,7 @@ func registersAtConsul(t *testing.T, envoy []string, command ...string) {
 	_, two := start()
 	serves(one, two)
 	load := h.load()
-	time.Sleep(6 * time.Second) // No registration may become overdue for twice its TTL.
+	time.Sleep(16 * time.Second) // No registration may become overdue for twice its TTL.
 	if log := eds.Log(); strings.Contains(log, "were not renewed") {
 		t.Errorf("the programs are late: %s", log)
 	}

@@ -56,7 +56,7 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 	h, port := newHarness(t), mustFunc(localfleet.FreePort())(t)
 	eds := h.eds("--dns", localfleet.LoopbackAddr(port))
 	first := h.upstream()
-	keeps := func(when string) {
+	hasName := func(when string) {
 		t.Helper()
 		h.eventually(when+" the first service has the name", func(ctx context.Context) error {
 			got, err := dig(ctx, port, "_myservice._tcp.rollcall", "SRV")
@@ -65,11 +65,17 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 			}
 			return err
 		})
+	}
+	keeps := func(when string) {
+		t.Helper()
+		hasName(when)
 		h.awaitOutput(5, []string{"MyService: not in DNS because its name differs from myservice only in case"}, "status")
 	}
+	hasName("while it is alone,")
 	h.upstream("--service", "MyService")
 	h.upstream("--service", "MyService")
 	keeps("at first")
+	h.request(200, "PATCH", "/edsservice/other/hosts/10.1.2.3:80", `{"state":"drain"}`) // This write follows that of the name.
 	eds.Kill()
 	h.eds("--dns", localfleet.LoopbackAddr(port))
 	keeps("after a restart")

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -9,15 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// A removed host that answers health checks may get requests for this long.
-const (
-	firmWithin     = time.Second
-	firmWithinPoll = 4 * time.Second // with the default polling delay, up to twice a second
-)
+// firmWithin is how long a removed host that answers health checks may get requests after Envoy has acknowledged the
+// removal.
+const firmWithin = time.Second
 
 // checking writes a bootstrap with a cluster that checks the health of its endpoints, so that Envoy
 // keeps using a removed one while its checks succeed. Panic threshold and merge window have Envoy's
@@ -47,8 +47,8 @@ func TestARemovalIsFirmThoughEnvoyChecksHealth(t *testing.T) {
 		h.awaitUpstreams(a, b, c, d)
 
 		load := h.load()
-		h.remains(load, firmWithin, []*localfleet.Upstream{a, b, c}, d)
-		h.remains(load, firmWithin, []*localfleet.Upstream{a}, b, c) // more than half are unhealthy for a moment
+		h.remains(load, []*localfleet.Upstream{a, b, c}, d)
+		h.remains(load, []*localfleet.Upstream{a}, b, c) // more than half are unhealthy for a moment
 		h.assertNoFailures(load)
 	})
 }
@@ -65,7 +65,7 @@ func TestARemovalIsFirmForAnEnvoyThatPollsSeldom(t *testing.T) {
 	h.awaitUpstreams(a, b, c)
 
 	load := h.load()
-	h.remains(load, firmWithinPoll, []*localfleet.Upstream{a, b}, c)
+	h.remains(load, []*localfleet.Upstream{a, b}, c)
 	h.assertNoFailures(load)
 }
 
@@ -125,8 +125,8 @@ func (h *harness) beside(api envoy.API, args ...string) int {
 }
 
 // remains makes us the hosts of the service, and fails the test if a removed one gets requests for
-// longer than most after the answer.
-func (h *harness) remains(load *localfleet.Load, most time.Duration, us []*localfleet.Upstream, gone ...*localfleet.Upstream) {
+// longer than firmWithin after Envoy has acknowledged that.
+func (h *harness) remains(load *localfleet.Load, us []*localfleet.Upstream, gone ...*localfleet.Upstream) {
 	h.t.Helper()
 	ports := portsOf(us)
 	for _, u := range gone {
@@ -134,9 +134,13 @@ func (h *harness) remains(load *localfleet.Load, most time.Duration, us []*local
 			h.t.Fatalf("no request to a host that is about to be removed: %v", err)
 		}
 	}
-	h.requestService(http.StatusOK, http.MethodPut, localfleet.HostList(ports...))
+	_, body := h.send(http.StatusOK, http.MethodPut, "/edsservice/"+h.Service+"?wait=acked&timeout=50s", localfleet.HostList(ports...))
+	var waited client.Waited
+	if err := json.Unmarshal([]byte(body), &waited); err != nil || !waited.Acked || waited.By != 1 {
+		h.t.Fatalf("Envoy has not acknowledged the removal: %s", body)
+	}
 	answered := time.Now()
-	time.Sleep(most + 2*time.Second) // The load continues past the limit, so that a late request would be seen.
+	time.Sleep(firmWithin + 2*time.Second) // The load continues past the limit, so that a late request would be seen.
 	for _, u := range gone {
 		var last time.Duration
 		for _, a := range load.Answers() {
@@ -144,9 +148,9 @@ func (h *harness) remains(load *localfleet.Load, most time.Duration, us []*local
 				last = a.Sent.Sub(answered)
 			}
 		}
-		h.t.Logf("the last request to a removed host was sent %s after the answer", last)
-		if last > most {
-			h.t.Errorf("a removed host got requests for %s, want at most %s", last, most)
+		h.t.Logf("the last request to a removed host was sent %s after the acknowledgement", last)
+		if last > firmWithin {
+			h.t.Errorf("a removed host got requests for %s, want at most %s", last, firmWithin)
 		}
 	}
 }

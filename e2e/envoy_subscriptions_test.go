@@ -3,13 +3,15 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
-	"time"
 
 	"sigs.k8s.io/yaml"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // asksAll is what a bootstrap of users asks for over ADS beside what an EDS server has for them: the endpoints
@@ -61,10 +63,12 @@ func TestEnvoyThatAsksForMoreThanThereIsHasAllThereIs(t *testing.T) {
 			shop, cart := h.upstream("--service", "shop"), h.upstream("--service", "cart")
 
 			bootstrap := h.writeYAML("asks.yaml", h.asking(api))
-			began := time.Now()
 			h.envoyWithBootstrap(bootstrap)
-			if took := time.Since(began); took > 10*time.Second {
-				t.Errorf("Envoy was ready after %s", took)
+			const timeouts = "/stats?filter=init_fetch_timeout&usedonly"
+			admin := localfleet.NewAPI(h.Addresses.Admin)
+			stats := mustFunc(admin.Expect(testContext(t, waitTimeout), http.StatusOK, http.MethodGet, timeouts, ""))(t)
+			if strings.TrimSpace(stats) != "" {
+				t.Errorf("Envoy became ready only by giving up on a response: %s", stats)
 			}
 			h.awaitServiceUpstreams("shop", shop)
 			h.awaitOutput(5, []string{"Envoy web receives no endpoints of cart: --xds-policy"}, "status")

@@ -115,11 +115,16 @@ func TestAReaderThatComesBackHasMissedNothing(t *testing.T) {
 	h.eds()
 	const all, each = 70, 7 // each is synced to a disk that others may use
 	stays := h.subscribeEvents("")
-	must(t, 0, h.overrideHosts(all+1, 1))
+	// Changes that the server notices together are sorted as text, so all ports have the same number of digits.
+	const firstPort = 100
+	// The events of the server's own start can follow the first override's event, but not the second's.
+	must(t, 0, h.overrideHosts(1, 1))
+	stays.until(t, "override")
+	must(t, 0, h.overrideHosts(2, 1))
 	drops := h.subscribeEvents(stays.until(t, "override").ID) // both begin after what the server says of its own start
 	var deciding sync.WaitGroup
 	deciding.Go(func() {
-		if err := h.overrideHosts(1, all); err != nil {
+		if err := h.overrideHosts(firstPort, all); err != nil {
 			t.Error(err)
 		}
 	})
@@ -140,7 +145,7 @@ func TestAReaderThatComesBackHasMissedNothing(t *testing.T) {
 		t.Errorf("one that stays hears\n%v\none that drops\n%v", staid, dropped)
 	}
 	for i, e := range staid {
-		if !strings.Contains(e.Data, fmt.Sprintf(`"host":"10.0.0.1:%d"`, i+1)) {
+		if !strings.Contains(e.Data, fmt.Sprintf(`"host":"10.0.0.1:%d"`, firstPort+i)) {
 			t.Fatalf("event %d is %v", i, e)
 		}
 	}
@@ -164,11 +169,17 @@ func TestReaderThatWasAwayTooLongGetsAReset(t *testing.T) {
 	must(t, 0, h.overrideHosts(2, 3))
 	began := first.next(t)
 	h.request(http.StatusCreated, "POST", "/edsservice/large", listOf(4200)) // more events than are kept
-	late := h.subscribeEvents(began.ID)
-	reset := late.next(t)
-	if reset.Name != "reset" || reset.Data != "{}" {
-		t.Fatalf("a reader that missed too much gets %+v", reset)
-	}
+	var late *stream
+	var reset event
+	// The server creates the events in the background, so they may follow its response.
+	h.eventually("a reader that missed too much gets a reset", func(context.Context) error {
+		late = h.subscribeEvents(began.ID)
+		if reset = late.next(t); reset.Name != "reset" || reset.Data != "{}" {
+			_ = late.body.Close()
+			return fmt.Errorf("it gets %+v", reset)
+		}
+		return nil
+	})
 	must(t, 0, h.overrideHosts(5, 2))
 	after := []event{reset, late.next(t), late.next(t)}
 	consecutive(t, after)

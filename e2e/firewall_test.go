@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -22,9 +21,7 @@ func TestAFirewallThatRejectsTakesNoEndpointOut(t *testing.T) {
 			must(t, 0, m.Reject(ctx, tt.with))
 			assertKeepsEndpoints(t, m, 5*time.Second)
 			must(t, 0, m.AwaitGuarded(ctx, tt.upstreams))
-			if log := m.EDS.Tail(50); !strings.Contains(log, "endpoints fail, but their processes are alive") {
-				t.Error("the log does not show the contradiction")
-			}
+			awaitLog(t, m.EDS, "endpoints fail, but their processes are alive")
 			must(t, 0, m.Kill(1))
 			took, err := m.AwaitEndpointCount(ctx, tt.upstreams-1)
 			if must(t, took, err) > 10*time.Second {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/e2e/callers"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
@@ -55,6 +56,15 @@ func followAfterADeath(t *testing.T, languages ...string) {
 
 	p.eds[0].Kill()
 	successor := deploy()
+	// A drain waits only a few seconds for gRPC applications to reconnect, which is too short on a busy machine.
+	h.eventually("every application is connected to the remaining EDS server", func(ctx context.Context) error {
+		var service client.Service
+		err := p.api[1].Get(ctx, "/edsservice/payments", &service)
+		if err == nil && service.Clients != len(programs) {
+			err = fmt.Errorf("it has %d clients, want %d", service.Clients, len(programs))
+		}
+		return err
+	})
 	must(t, 0, old.Stop(testContext(t, 2*waitTimeout)))
 	for language, c := range programs {
 		if seen := c.calls(20); seen[successor.Addr] != 20 {

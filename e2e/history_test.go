@@ -91,6 +91,9 @@ func TestRemovalSaysForHowLongEnvoysCouldUseTheEndpoint(t *testing.T) {
 	h.request(200, "PATCH", "/edsservice/"+h.Service+"/hosts/"+leaves.ID, `{"state":"drain","reason":"disk"}`)
 	h.eventually("exposure", func(context.Context) error {
 		changes := h.history()
+		if len(changes) == 0 {
+			return errors.New("the history is empty")
+		}
 		last := changes[len(changes)-1]
 		if last.ID != leaves.ID || last.Served || !strings.Contains(last.Cause, "disk") || last.Exposure == nil {
 			return fmt.Errorf("the latest change is %+v", last)

@@ -10,9 +10,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -24,19 +24,21 @@ func TestLongProgramEndsOnlyAfterRequestsThatALostServerKnewOf(t *testing.T) {
 	t.Parallel()
 	p := newServerPair(t)
 	dir, port := p.pythonApp()
-	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(strings.Replace(lateServer, "sleep(3)", "sleep(12)", 1)), 0o600))
+	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(heldServer), 0o600))
 	app := p.command(dir, "run", "--service", p.Service, "--port", port, "--health", "/health", "--join", p.Addresses.Gossip, "--fleet", p.Pool,
 		"--drain-timeout", "1m", "--", "python3", "app.py", port)
 	p.envoyOfBoth(envoy.GRPC)
 	p.awaitStatus(200, "python")
 	slow := make(chan error, 1)
-	go func() { slow <- completes(testContext(t, waitTimeout), "http://"+p.Addresses.Listener+"/slow") }()
+	go func() { slow <- completes(testContext(t, 3*waitTimeout), "http://"+p.Addresses.Listener+"/slow") }()
 	awaitLog(t, app, "asked")
 	awaitLog(t, p.upstream().Process, "endpoint in service") // half of them may then be unhealthy
 	at := p.reporting()
 	must(t, 0, app.Signal(syscall.SIGTERM))
 	awaitLog(t, app, "draining")
 	p.eds[at].Kill()
+	time.Sleep(12 * time.Second) // The application must outlive the time that the drain allows for Envoy to reconnect.
+	must(t, 0, os.WriteFile(filepath.Join(dir, "release"), nil, 0o600))
 	if err := <-slow; err != nil {
 		t.Errorf("a request in flight: %v", err)
 	}

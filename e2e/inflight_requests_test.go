@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -22,6 +23,9 @@ var lateServer = strings.Replace(pythonServer, "        sick =", `        if sel
             print("asked", flush=True)
             time.sleep(3)
         sick =`, 1)
+
+// heldServer is like lateServer, but answers /slow only when its directory has a file named release.
+var heldServer = strings.Replace(lateServer, "time.sleep(3)", `while not os.path.exists("release"): time.sleep(0.05)`, 1)
 
 func TestProgramEndsOnlyAfterItsRequestsInFlight(t *testing.T) {
 	t.Parallel()
@@ -52,27 +56,30 @@ func TestEnvoyReportsTheRequestsAtTheLastEndpointThatDrains(t *testing.T) {
 	h.eds()
 	h.envoy(envoy.GRPC)
 	dir, port := h.pythonApp()
-	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(lateServer), 0o600))
-	p := h.command(dir, "run", "--service", h.Service, "--port", port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", "python3", "app.py", port)
+	must(t, 0, os.WriteFile(filepath.Join(dir, "app.py"), []byte(heldServer), 0o600))
+	p := h.command(dir, "run", "--service", h.Service, "--port", port, "--health", "/health", "--join", h.Addresses.Gossip, "--fleet", h.Pool,
+		"--drain-timeout", "5m", "--", "python3", "app.py", port)
 	h.awaitStatus(200, "python")
 	slow := make(chan localfleet.Answer, 1)
-	go func() { slow <- h.Client.WithPath("/slow").Get(testContext(t, waitTimeout)) }()
+	go func() { slow <- h.Client.WithTimeout(3 * waitTimeout).WithPath("/slow").Get(t.Context()) }()
 	h.requests(h.Service, func(s client.Service) bool { return s.Load.InFlight == 1 })
 	must(t, 0, p.Signal(syscall.SIGTERM))
-	var unreported time.Time // since then
-	for {
-		select {
-		case a := <-slow:
-			if a.Status != 200 || !unreported.IsZero() && time.Since(unreported) > time.Second {
-				t.Errorf("the last request was answered %d, %v, and was in no report for %s", a.Status, a.Err, time.Since(unreported))
-			}
-			return
-		case <-time.After(10 * time.Millisecond):
-			none := h.reported(testContext(t, waitTimeout), h.Service, func(s client.Service) bool { return s.Load.InFlight == 0 }) == nil
-			if none && unreported.IsZero() {
-				unreported = time.Now()
-			}
+	h.eventually("Envoy has the drain", func(ctx context.Context) error {
+		healthy, err := h.Admin.HealthyCount(ctx, localfleet.Backend)
+		if err == nil && healthy > 0 {
+			err = fmt.Errorf("it has %d healthy endpoints", healthy)
 		}
+		return err
+	})
+	// The request must stay in the reports for several of their intervals.
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		if h.reported(testContext(t, waitTimeout), h.Service, func(s client.Service) bool { return s.Load.InFlight == 0 }) == nil {
+			t.Fatal("the request in flight is in no report")
+		}
+	}
+	must(t, 0, os.WriteFile(filepath.Join(dir, "release"), nil, 0o600))
+	if a := <-slow; a.Status != 200 {
+		t.Errorf("the last request was answered %d, %v", a.Status, a.Err)
 	}
 }
 

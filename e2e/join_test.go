@@ -87,14 +87,7 @@ func TestMachinesJoinByTheLinesOfTheManual(t *testing.T) {
 	j.joins(second, first, invite+" --role eds --yes --from "+second)
 	other := j.startOn(second, "rollcall eds")
 	awaitLog(t, other, "gossip has settled") // until then the first one answers for it
-	if err := other.Await(testContext(t, waitTimeout), func(context.Context) error {
-		if said := j.output(second, "rollcall hosts myservice"); !strings.Contains(said, j.addr(web)) {
-			return fmt.Errorf("it knows %s", said)
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	j.awaitOutput(second, "rollcall hosts myservice", web)
 	for host, p := range map[string]*localfleet.Process{first: server, second: other, web: upstream, edge: envoy} {
 		j.output(host, fmt.Sprint("rollcall security check --pid ", p.PID()))
 	}
@@ -136,8 +129,11 @@ func TestRevokedMachineIsOutOfThePool(t *testing.T) {
 	}
 	serve := func(hosts ...string) {
 		t.Helper()
-		if err := server.Await(testContext(t, waitTimeout), func(context.Context) error {
-			said := j.output(first, "rollcall hosts myservice")
+		if err := server.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+			said, err := j.tryScript(ctx, first, "rollcall hosts myservice") // It fails until the service is known.
+			if err != nil {
+				return err
+			}
 			for _, host := range []string{stays, lost} {
 				if strings.Contains(said, j.addr(host)+":8081") != slices.Contains(hosts, host) {
 					return errors.New(said)

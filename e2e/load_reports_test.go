@@ -39,7 +39,8 @@ func TestEnvoysReportTheirRequests(t *testing.T) {
 	load := h.load()
 	h.requests(h.Service, func(s client.Service) bool {
 		good, bad := s.Hosts[1].Load, s.Hosts[0].Load
-		return s.Load.Clients == 1 && good != nil && good.Requests > 10 && good.Failed == 0 && bad.Requests > 10 && bad.Failed == bad.Requests
+		return s.Load.Clients == 1 && good != nil && bad != nil &&
+			good.Requests > 10 && good.Failed == 0 && bad.Requests > 10 && bad.Failed == bad.Requests
 	})
 	c := h.console()
 	c.open("#/services/" + h.Service)

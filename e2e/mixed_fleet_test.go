@@ -55,6 +55,9 @@ func (f *mixedFleet) startServer(i int, rollcall string) {
 	}
 	f.start(i)
 	f.ready(i)
+	if i > 0 {
+		f.awaitEachOther()
+	}
 }
 
 // startEnvoys starts an Envoy for each server, checks that both serve the endpoints, and waits for their load reports.

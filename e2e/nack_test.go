@@ -57,7 +57,7 @@ func rejects(t *testing.T, path string, api envoy.API) {
 func (h *harness) withoutRingHash(path string) {
 	h.Options.Envoy = filepath.Join(h.Dir, "envoy")
 	script := "#!/bin/sh\nexec " + path + ` --disable-extensions envoy.load_balancing_policies/envoy.load_balancing_policies.ring_hash "$@"`
-	must(h.t, 0, os.WriteFile(h.Options.Envoy, []byte(script), 0o700))
+	must(h.t, 0, writeScript(h.Options.Envoy, []byte(script)))
 }
 
 // Envoy 1.40.0 answers a response that removes one cluster and has another that it rejects only with its

@@ -40,6 +40,7 @@ func (h *harness) pairWith(second localfleet.Addresses, args ...string) *serverP
 	for i := range p.eds {
 		p.ready(i)
 	}
+	p.awaitEachOther()
 	return p
 }
 

@@ -30,7 +30,7 @@ ending = threading.Event()
 signal.signal(signal.SIGTERM, lambda *_: ending.set())
 address, _, consul_port = host.partition(":")
 agent = consul.Consul(host=address, port=int(consul_port)).agent
-agent.service.register(service, service_id=name, port=port, tags=["v1"], check=consul.Check.ttl("3s"))
+agent.service.register(service, service_id=name, port=port, tags=["v1"], check=consul.Check.ttl("8s"))
 while not ending.is_set():
     agent.check.ttl_pass("service:" + name)
     ending.wait(1)

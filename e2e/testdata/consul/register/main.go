@@ -44,7 +44,7 @@ func serve(consul, service, port, answer string) error {
 		Name:  service,
 		Port:  number,
 		Tags:  []string{"v1"},
-		Check: &api.AgentServiceCheck{TTL: "3s", DeregisterCriticalServiceAfter: "1m"},
+		Check: &api.AgentServiceCheck{TTL: "8s", DeregisterCriticalServiceAfter: "1m"},
 	})
 	if err != nil {
 		return err

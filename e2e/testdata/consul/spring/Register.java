@@ -22,7 +22,8 @@ public class Register {
     answer = args[3];
     SpringApplication program = new SpringApplication(Register.class);
     program.setDefaultProperties(Map.of("spring.cloud.consul.host", consul[0], "spring.cloud.consul.port", consul[1],
-        "spring.cloud.consul.discovery.heartbeat.enabled", "true", "spring.cloud.consul.discovery.heartbeat.ttl", "3s",
+        "spring.cloud.consul.discovery.heartbeat.enabled", "true", "spring.cloud.consul.discovery.heartbeat.ttl", "8s",
+        "spring.cloud.consul.discovery.heartbeat.interval-ratio", "0.125",
         "spring.cloud.consul.discovery.hostname", "127.0.0.1",
         "spring.application.name", args[1], "server.port", args[2], "server.address", "127.0.0.1"));
     program.run();
