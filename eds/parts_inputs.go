@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
@@ -62,6 +63,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 			m, known := snap.Member(id)
 			return known && snap.Serves(m)
 		},
+		Combine:    consulapi.Combine,
 		Unreadable: base.unreadableRecords.Add,
 		Logger:     base.opts.Logger,
 	})

@@ -97,6 +97,7 @@ func (c *cluster) start(s *server) {
 		DB:           s.disk,
 		ListEndedFor: time.Hour,
 		ClockLead:    func() (time.Duration, bool) { return 0, true },
+		Combine:      combineNotes,
 		Unreadable:   func(string) { c.t.Error("a stored registration cannot be read") },
 		Logger:       slog.New(slog.DiscardHandler),
 	})

@@ -110,6 +110,8 @@ type port struct {
 	app      *app // Nil if it has deregistered or crashed. After a deregistration the port stays open.
 	replaced *app // The old process of a reload, which has yet to deregister.
 	deleted  *app // A deregistered application, one of whose renewals may still be on its way.
+	// What the requests of a Consul application have last stated, by part. See model_consul_test.go.
+	stated map[string]*statement
 }
 
 // target is an endpoint that operators override.
@@ -177,6 +179,8 @@ func (m *model) runRound() {
 				m.changeApp(p)
 			} else if (second+i)%renewEvery == 0 {
 				m.renew(p)
+			} else if p.app != nil && p.app.name != "" && m.oneIn(4) {
+				m.changeConsulService(p)
 			}
 		}
 		if m.oneIn(4) {
@@ -237,6 +241,9 @@ func (m *model) injectFault() {
 		for i := range m.ports {
 			m.ports[i].loseDisk(s)
 			m.targets[i].loseDisk(s)
+			for _, st := range m.ports[i].stated {
+				st.loseDisk(s)
+			}
 		}
 		m.start(s)
 	}
@@ -250,6 +257,9 @@ func (m *model) noteCopies() {
 		for i := range m.ports {
 			if s.isRunning() {
 				m.ports[i].noteCopy(s, s.record(m.ports[i].addr).Stamp)
+				for _, st := range m.ports[i].stated {
+					st.noteCopy(s, s.record(m.ports[i].addr).Stamp)
+				}
 				m.targets[i].noteCopy(s, s.overrides.Newest(m.targets[i].key).Stamp)
 			}
 		}
@@ -314,10 +324,10 @@ func (m *model) newInstance() string {
 // stale server has.
 func (m *model) startApp(p *port) {
 	a := &app{service: pick(m, "shop", "shop", "cart"), weight: pick[uint32](m, 1, 1, 2), renews: !m.oneIn(3)}
-	switch m.random.IntN(5) {
+	switch m.random.IntN(6) {
 	case 0, 1:
 		a.instance = m.newInstance()
-	case 2:
+	case 2, 3:
 		a.name, a.renews = fmt.Sprint(a.service, "-", p.addr.Port()), true
 	}
 	if m.register(p, a, true) {
@@ -326,7 +336,7 @@ func (m *model) startApp(p *port) {
 }
 
 func (a *app) request(addr netip.AddrPort) regstore.Request {
-	req := regstore.Request{
+	return regstore.Request{
 		Member: fleet.Member{
 			Service:  a.service,
 			Endpoint: fleet.Endpoint{Addr: addr, Weight: a.weight},
@@ -335,18 +345,22 @@ func (a *app) request(addr netip.AddrPort) regstore.Request {
 		By:       fleet.Registered{By: addr.Addr().String()},
 		Instance: a.instance,
 	}
-	if a.name != "" {
-		req.Lease = regstore.Lease{Names: []string{a.name}, TTL: 3 * renewEvery * time.Second}
-	}
-	return req
 }
 
 // register registers a at p, or updates its registration.
 func (m *model) register(p *port, a *app, isNewProcess bool) bool {
 	return m.request(fmt.Sprintf("PUT %s %+v", p.addr, *a), func(s *server) bool {
 		before := s.record(p.addr).Stamp
-		if _, _, err := s.registrations.Put(a.request(p.addr)); err != nil {
+		req := a.request(p.addr)
+		if a.name != "" {
+			req, _ = a.consulRequest(s, p.addr, partWeight, fmt.Sprint(a.weight))
+		}
+		if _, _, err := s.registrations.Put(req); err != nil {
 			return false
+		}
+		// A server that does not know the service starts it with default values, and any other keeps what it has.
+		if isNewProcess || s.record(p.addr).Parts[partMaintenance] == s.record(p.addr).Parts[partWeight] {
+			p.stated = make(map[string]*statement)
 		}
 		p.add(s, before, s.record(p.addr).Stamp, isNewProcess)
 		p.app = a
@@ -365,16 +379,12 @@ func (m *model) renew(p *port) {
 	if a == nil || !a.renews {
 		return
 	}
+	if a.name != "" {
+		m.statePart(p, a, partStatus, pick(m, "passing", "passing", "passing", "warning"))
+		return
+	}
 	m.request(fmt.Sprintf("renewal of %s %+v", p.addr, *a), func(s *server) bool {
-		req := a.request(p.addr)
-		if a.name != "" { // A check update sends nothing but the name.
-			_, stored, known := s.registrations.Find(a.name)
-			if !known {
-				return false
-			}
-			req.Amends, req.Member.Endpoint.Weight = true, stored.Endpoint.Weight
-		}
-		_, _, err := s.registrations.Put(req)
+		_, _, err := s.registrations.Put(a.request(p.addr))
 		s.registrations.WaitSaved(m.t.Context(), p.addr)
 		return err == nil || p.app == nil
 	})
@@ -445,6 +455,7 @@ func (m *model) check() {
 			}
 			return "nothing"
 		})
+		m.compareParts(p)
 	}
 	for _, tg := range m.targets {
 		m.compare(&tg.durability, "the override of "+tg.key.Endpoint, string(tg.state), func(s *server) string {

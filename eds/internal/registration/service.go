@@ -39,6 +39,8 @@ type Service struct {
 	Store   Store
 	Tracker *lifecycle.Tracker
 	Probe   func(ctx context.Context, m fleet.Member) error // Runs one health check.
+	// Incidents is where the protocols report the requests that they reject. May be nil.
+	Incidents *Incidents
 }
 
 // Result describes a registration that was stored.

@@ -61,7 +61,7 @@ func (a *Agent) addCheck(r *http.Request, machine netip.Addr, d checkDefinition)
 		} else {
 			e.Checks = append(e.Checks, chk)
 		}
-		e.renewed = []check{chk}
+		e.renewed, e.stated = []check{chk}, append(e.stated, partChecks)
 		return nil
 	})
 }
@@ -74,6 +74,7 @@ func (a *Agent) deregisterCheck(r *http.Request) (any, error) {
 	}
 	return nil, a.updateDurably(r, machine, checkLeaseName(machine, id), unknownCheck(id), func(e *edit) error {
 		e.Checks = slices.DeleteFunc(e.Checks, func(c check) bool { return c.ID == id })
+		e.stated = append(e.stated, partChecks)
 		return nil
 	})
 }
@@ -118,7 +119,7 @@ func (a *Agent) setCheckStatus(r *http.Request, status, output string) error {
 		if c.Status != status {
 			c.Status, c.Output = status, sanitize.Clip(output, maxOutputBytes)
 		}
-		e.renewed = []check{*c}
+		e.renewed, e.stated = []check{*c}, append(e.stated, statusPart(id))
 		return nil
 	})
 	return err

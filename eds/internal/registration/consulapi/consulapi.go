@@ -48,7 +48,7 @@ type Store interface {
 	Lookup(addr netip.AddrPort) (regstore.Registration, *fleet.Member, bool)
 	List(prefix string) []regstore.Registration
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
-	Amend(prev regstore.Registration, member fleet.Member, lease regstore.Lease) error
+	Amend(prev regstore.Registration, member fleet.Member, lease regstore.Lease, parts []string) error
 }
 
 // Options are the dependencies of an Agent.

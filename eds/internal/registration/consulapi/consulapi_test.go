@@ -54,52 +54,71 @@ type fixture struct {
 // withFixture runs a test in virtual time with an Agent that runs.
 func withFixture(t *testing.T, f func(r *fixture)) {
 	t.Helper()
-	db := databasetest.New(t)
+	withFixtures(t, 1, func(servers []*fixture) { f(servers[0]) })
+}
+
+// withFixtures is like withFixture for n EDS servers, which replicate nothing by themselves.
+func withFixtures(t *testing.T, n int, f func(servers []*fixture)) {
+	t.Helper()
+	var dbs []database.Transactor
+	for range n {
+		dbs = append(dbs, databasetest.New(t))
+	}
 	synctest.Test(t, func(t *testing.T) {
-		store, err := regstore.New(regstore.Options{Self: uuid.UUID{1}, DB: db, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
-		if err != nil {
-			t.Fatal(err)
+		var servers []*fixture
+		for i, db := range dbs {
+			servers = append(servers, startFixture(t, uuid.UUID{byte(i + 1)}, db))
 		}
-		r := &fixture{T: t, store: store, disk: db}
-		follower := lifecycle.New(lifecycle.Options{
-			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1),
-			PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
-			Audit:           func(d override.AuditEvent) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
-		})
-		refuses := func(service string, by fleet.Registered) string {
-			if service == "keyed" && !by.Named {
-				return "it has a key"
-			}
-			return ""
-		}
-		service := &registration.Service{Store: store, Tracker: follower}
-		logger := slog.New(slog.NewTextHandler(&r.log, nil))
-		r.Agent = New(Options{
-			RegistrationService: service, Self: uuid.UUID{1}, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
-			Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, WasPaused: func(time.Time) bool { return r.paused.Load() },
-			Incidents: registration.NewIncidents(logger), Logger: logger,
-		})
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		defer running.Wait()
-		defer cancel()
-		for _, run := range []func(context.Context){store.Run, follower.Run, r.Agent.Run} {
-			running.Go(func() { run(ctx) })
-		}
-		running.Go(func() { // the registry
-			for {
-				select {
-				case <-store.Changed():
-					snap := r.decide()
-					follower.Update(snap)
-					r.Update(snap)
-				case <-ctx.Done():
-					return
-				}
-			}
-		})
-		f(r)
+		f(servers)
 	})
+}
+
+func startFixture(t *testing.T, self uuid.UUID, db database.Transactor) *fixture {
+	store, err := regstore.New(regstore.Options{Self: self, DB: db, Combine: Combine, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &fixture{T: t, store: store, disk: db}
+	follower := lifecycle.New(lifecycle.Options{
+		Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1),
+		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
+		Audit:           func(d override.AuditEvent) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
+	})
+	refuses := func(service string, by fleet.Registered) string {
+		if service == "keyed" && !by.Named {
+			return "it has a key"
+		}
+		return ""
+	}
+	service := &registration.Service{Store: store, Tracker: follower}
+	logger := slog.New(slog.NewTextHandler(&r.log, nil))
+	r.Agent = New(Options{
+		RegistrationService: service, Self: self, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
+		Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, WasPaused: func(time.Time) bool { return r.paused.Load() },
+		Incidents: registration.NewIncidents(logger), Logger: logger,
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
+	for _, run := range []func(context.Context){store.Run, follower.Run, r.Agent.Run} {
+		running.Go(func() { run(ctx) })
+	}
+	running.Go(func() { // the registry
+		for {
+			select {
+			case <-store.Changed():
+				snap := r.decide()
+				follower.Update(snap)
+				r.Update(snap)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return r
 }
 
 // evidence returns what the prober would find.

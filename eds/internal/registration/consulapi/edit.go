@@ -19,6 +19,9 @@ type edit struct {
 	prev      *regstore.Registration // Nil for a new service.
 	renewed   []check                // The checks that the request has defined or updated, which restarts their TTLs.
 	registers bool                   // The request registers the service, as opposed to changing or renewing its registration.
+	// The parts that the request sets, even if they keep their value. A status that it changes need not be listed.
+	stated []string
+	before []check // The checks as they were stored.
 }
 
 // beginEdit decodes a registration so that a request can change it.
@@ -27,14 +30,16 @@ func (a *Agent) beginEdit(prev regstore.Registration, member *fleet.Member) (*ed
 	if err != nil {
 		return nil, err
 	}
+	e := &edit{record: &rec, prev: &prev, before: slices.Clone(rec.Checks)}
 	rec.upgradeLegacyChecks(prev.Addr, endpointOf(a.opts.Snapshot(), member.Service, probe.KeyOf(member)))
 	for i := range rec.Checks {
 		// Checks stop when a registration ends, so their results are outdated when a request brings it back.
 		if c := &rec.Checks[i]; c.isProbed() && member.Registered.Refused {
 			c.inheritStatus(check{Status: critical})
+			e.stated = append(e.stated, statusPart(c.ID))
 		}
 	}
-	return &edit{record: &rec, prev: &prev}, nil
+	return e, nil
 }
 
 // store creates or updates the registration for an edit.
@@ -43,7 +48,11 @@ func (a *Agent) store(r *http.Request, machine netip.Addr, addr netip.AddrPort, 
 		e.unmarkLoopbackChecks()
 	}
 	e.setLegacyFields(addr.Port())
-	req := regstore.Request{Member: e.toMember(addr), Amends: !e.registers}
+	req := regstore.Request{
+		Member: e.toMember(addr),
+		Amends: !e.registers,
+		Parts:  e.parts(slices.Concat(e.stated, changedStatuses(e.before, e.Checks))),
+	}
 	if req.By, err = a.registrar(r, e.Service.Service, e.prev); err != nil {
 		return key, err
 	}
@@ -151,7 +160,7 @@ func (a *Agent) amend(key probe.Key, change func(*record) bool) {
 	}
 	lease, err := rec.encodeInto(reg.Lease)
 	if err == nil {
-		err = a.opts.Store.Amend(reg, rec.toMember(key.Addr), lease)
+		err = a.opts.Store.Amend(reg, rec.toMember(key.Addr), lease, changedStatuses(before, rec.Checks))
 	}
 	if err != nil {
 		a.throttledLogger.Warn("cannot store the result of a check", "address", key.Addr, "err", err)

@@ -104,9 +104,10 @@ func (a *Agent) register(
 			return key, err
 		}
 		a.expireOverdue(machine, &reg, old.Checks)
-		e.prev = &reg
+		e.prev, e.before, e.stated = &reg, old.before, old.stated
 		rec.carryOver(*old.record, replaceChecks, reg.Addr != addr)
 	}
+	e.stated = append(e.stated, partService, partChecks)
 	by, err := a.registrar(r, rec.Service.Service, e.prev)
 	if err != nil {
 		return key, err
@@ -248,7 +249,7 @@ func (a *Agent) setMaintenance(r *http.Request) (any, error) {
 	}
 	errNotFound := problem.Errorf(http.StatusNotFound, "No service registered with ID %.200q", id)
 	return nil, a.updateDurably(r, machine, serviceLeaseName(machine, id), errNotFound, func(e *edit) error {
-		e.Maintenance = nil
+		e.Maintenance, e.stated = nil, append(e.stated, partMaintenance)
 		if enable {
 			e.Maintenance = new(sanitize.Clip(query.Get("reason"), maxOutputBytes))
 		}

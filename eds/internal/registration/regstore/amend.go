@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -22,11 +23,12 @@ func (s *Store) Lookup(addr netip.AddrPort) (Registration, *fleet.Member, bool) 
 }
 
 // Amend replaces the metadata and the lease of prev because of something that this server has observed, such as the
-// result of a health check. It does nothing if the registration has ended or prev is no longer its current version.
+// result of a health check. parts names what has changed (see Part). Amend does nothing if the registration has ended or
+// prev is no longer its current version.
 //
-// Unlike Put, Amend is not a renewal and leaves the History as it is, so the result loses against any request that this
-// server has not received yet.
-func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease) error {
+// Unlike Put, Amend is neither a renewal nor a statement, so the result loses against any request for those parts that
+// this server has not received yet.
+func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease, parts []string) error {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,18 +36,40 @@ func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease) error
 	if !e.isActive() || e.Stamp != prev.Stamp {
 		return nil
 	}
-	amended, err := Request{Member: member, Instance: e.Instance, Lease: lease}.toRegistration(now, e)
+	r, err := e.withContents(now, member, lease)
 	if err != nil {
 		return err
 	}
+	stamp := s.amendmentStamp(now, e)
+	r.Parts = r.partsAfterObservation(parts, stamp)
+	return s.putAmended(now, e, r, stamp)
+}
+
+// withContents returns the registration of e with other metadata and another lease. It is still the same process.
+func (e *entry) withContents(now time.Time, member fleet.Member, lease Lease) (Registration, error) {
+	contents, err := Request{Member: member}.toRegistration(e.member.Started, nil)
 	r := e.Registration
-	r.Metadata, r.Tags, r.ProbePort, r.Lease, r.Since = amended.Metadata, amended.Tags, amended.ProbePort, lease, now.UTC()
-	// The stamp keeps its server, because that identifies the receiver of the renewals. Several servers may amend a record
-	// in the same millisecond, so a random count keeps their stamps distinct.
-	r.Stamp = s.clock.Next(now)
-	r.Stamp.Count += rand.N(min(1<<24, math.MaxUint32-r.Stamp.Count) + 1)
-	s.clock.Observe(r.Stamp)
-	r.Stamp.Server = e.Stamp.Server
+	r.Metadata, r.Tags, r.ProbePort, r.Lease = contents.Metadata, contents.Tags, contents.ProbePort, lease
+	if !r.State.isEnded() { // Otherwise Since is the time of the end.
+		r.Since = now.UTC()
+	}
+	return r, err
+}
+
+// amendmentStamp returns the stamp for a version of e that no request has caused. It keeps the server of e's stamp,
+// because that identifies the receiver of the renewals. Several servers may amend a record in the same millisecond, so
+// a random count keeps their stamps distinct. The caller holds mu.
+func (s *Store) amendmentStamp(now time.Time, e *entry) replica.Stamp {
+	stamp := s.clock.Next(now)
+	stamp.Count += rand.N(min(1<<24, math.MaxUint32-stamp.Count) + 1)
+	s.clock.Observe(stamp)
+	stamp.Server = e.Stamp.Server
+	return stamp
+}
+
+// putAmended stores and replicates r in place of e, whose lease keeps running. The caller holds mu.
+func (s *Store) putAmended(now time.Time, e *entry, r Registration, stamp replica.Stamp) error {
+	r.Stamp = stamp
 	if err := s.put(now, r); err != nil {
 		return err
 	}

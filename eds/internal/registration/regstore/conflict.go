@@ -16,6 +16,8 @@ import (
 //  4. The later statement of the contents wins.
 //  5. Only between versions with the same statement do observations decide. An ended registration wins against an
 //     active one, and otherwise the later stamp wins.
+//
+// The winner may then take over parts of the loser's contents. See parts.go.
 
 // version is a registration together with its service, which would otherwise have to be decoded from the metadata.
 type version struct {
@@ -52,6 +54,9 @@ func resolve(a, b version) version {
 func compareVersions(a, b version) int {
 	if a.isOtherSessionOf(b) {
 		return cmp.Compare(a.Session, b.Session)
+	}
+	if a.sharesPartsWith(b) { // Otherwise a check update would bring back all the other contents of its version.
+		a.Stated, b.Stated = a.lastStatement(), b.lastStatement()
 	}
 	byClaim, byStatement := a.Claimed.Compare(b.Claimed), a.Stated.Compare(b.Stated)
 	switch {

@@ -8,5 +8,5 @@ import (
 
 // EDS servers store registrations and replicate them to servers of other versions.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Lease{}, Registration{}, History{}, End{}, Worker{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Lease{}, Registration{}, History{}, End{}, Worker{}, Part{})
 }

@@ -28,6 +28,9 @@ type History struct {
 	Ends []End `json:"Ends,omitempty"`
 	// The other instances that have registered the same service at this address, oldest first. See workers.go.
 	Workers []Worker `json:"Workers,omitempty"`
+	// The stamps of the parts of the contents by name, if requests change them separately. The map is replaced, never
+	// modified. See parts.go.
+	Parts map[string]Part `json:"Parts,omitempty"`
 }
 
 // End is a deregistration request. It says which registrations it applies to, because the server that received it may
@@ -90,6 +93,9 @@ func (h History) length() int {
 	for _, w := range h.Workers {
 		n += 60 + len(w.Instance)
 	}
+	for name := range h.Parts {
+		n += 2*(15+replica.StampLen) + len(name)
+	}
 	return n
 }
 
@@ -101,6 +107,10 @@ func (s *Store) observe(r Registration) {
 	for _, end := range r.Ends {
 		s.clock.Observe(end.At)
 	}
+	for _, part := range r.Parts {
+		s.clock.Observe(part.Stated)
+		s.clock.Observe(part.Observed)
+	}
 }
 
 // recordStatement fills in the History of r, which req is about to store in place of prev. prev may be nil. isRenewal
@@ -108,7 +118,7 @@ func (s *Store) observe(r Registration) {
 func (s *Store) recordStatement(now time.Time, r *Registration, req Request, prev *entry, isRenewal bool) {
 	if prev == nil {
 		stamp := s.clock.Next(now)
-		r.History = History{Claimed: stamp, Stated: stamp}
+		r.History = History{Claimed: stamp, Stated: stamp, Parts: req.partsAfter(nil, stamp)}
 		return
 	}
 	s.observe(prev.Registration)
@@ -116,6 +126,7 @@ func (s *Store) recordStatement(now time.Time, r *Registration, req Request, pre
 	if sameProcess || req.Amends {
 		r.History = prev.History
 	}
+	r.Parts = req.partsAfter(prev, stamp)
 	if !req.Amends || !sameProcess || !isRenewal {
 		r.Stated = stamp
 	}
@@ -135,13 +146,17 @@ func (s *Store) recordStatement(now time.Time, r *Registration, req Request, pre
 // recordRenewal updates the History of e for a request that changes nothing. Such a request still has to outrank
 // whatever an unreachable server was told before it, so it is saved if there are other servers. The caller holds mu.
 func (s *Store) recordRenewal(now time.Time, e *entry, req Request) {
-	if req.Amends || req.ViaAgent { // The first claims nothing, and sessions order the second.
+	if req.ViaAgent { // Sessions order these requests.
 		return
 	}
 	lead, hasPeers := s.opts.ClockLead()
 	stamp := replica.UnsharedStamp(now, lead, s.opts.Self)
-	e.Stated = replica.Later(e.Stated, stamp)
+	e.Parts = req.partsAfter(e, stamp)
+	if !req.Amends {
+		e.Stated = replica.Later(e.Stated, stamp)
+	}
 	switch {
+	case req.Amends: // It claims nothing.
 	case e.hasWorker(req.Instance):
 		e.Workers = e.workersAfterRenewal(req.Instance, now)
 	case req.Instance == "":

@@ -132,8 +132,8 @@ func (r Registration) decodeMember() (*fleet.Member, error) {
 	case m.Role != fleet.RoleUpstream || m.Endpoint.Addr != r.Addr || !m.Probe.OnBehalf ||
 		health != fleet.Healthy && health != fleet.Unhealthy && health != fleet.Hanging:
 		return nil, fmt.Errorf("its metadata does not describe a registered endpoint at %s", r.Addr)
-	case len(r.Ends) > maxEnds || len(r.Workers) > maxWorkers:
-		return nil, errors.New("it lists too many deregistrations or workers")
+	case len(r.Ends) > maxEnds || len(r.Workers) > maxWorkers || len(r.Parts) > maxParts:
+		return nil, errors.New("it lists too many deregistrations, workers or parts")
 	case r.ID == uuid.Nil || r.By == "":
 		return nil, errors.New("it has no id or no registrar")
 	}

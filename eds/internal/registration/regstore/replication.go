@@ -90,8 +90,10 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	if prev.postdatesLegacyEnd(r) {
 		ours.Claimed = s.clock.Next(now)
 	}
-	winner := resolve(version{ours, prev.member.Service}, version{r.withHistory(), m.Service})
+	loser := version{r.withHistory(), m.Service}
+	winner := resolve(version{ours, prev.member.Service}, loser)
 	if won = winner.Stamp == r.Stamp; won {
+		loser = version{ours, prev.member.Service}
 		err = s.put(now, winner.Registration)
 	} else if !slices.Equal(prev.Ends, winner.Ends) || prev.Claimed != winner.Claimed || prev.Stated != winner.Stated {
 		prev.History = winner.History
@@ -100,6 +102,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	s.mergeParts(now, loser)
 	switch e := s.entries.Get(r.Addr); {
 	case e.isRegistered() && winner.isDeleted():
 		if next, ok := s.handOver(now, e.Registration, winner.service); ok {

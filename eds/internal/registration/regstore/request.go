@@ -27,13 +27,18 @@ type Request struct {
 	// The request edits an existing registration, as a Consul check update does. Unlike a registration request, it does
 	// not undo a deregistration that this server has yet to receive.
 	Amends bool
+	// The names of all parts of the contents, if requests change them separately. The value is true if this request
+	// states the part, and false if it was copied from the current version. See Part.
+	Parts map[string]bool
 	Lease
 }
 
 // Errors that callers of a Store can test for.
 var (
-	ErrFull         = errors.New("too many registrations: end some, or have them expire")
-	ErrEnded        = errors.New("this instance has ended its registration: start another one, with another name for it")
+	ErrFull  = errors.New("too many registrations: end some, or have them expire")
+	ErrEnded = errors.New("this instance has ended its registration: start another one, with another name for it")
+	// ErrJustEnded wraps ErrEnded if the request may have been sent before the deregistration.
+	ErrJustEnded    = fmt.Errorf("%w", ErrEnded)
 	ErrStaleSession = errors.New("the agent has started a newer session")
 )
 
@@ -84,6 +89,9 @@ func (e *entry) checkConflict(now time.Time, req Request) error {
 		return TakenError{Addr: e.Addr, By: e.By, Service: e.member.Service}
 	case e != nil && req.Instance != "" && e.hasDeregistered(now, req):
 		// A late renewal must not bring back an instance that has deregistered.
+		if e.Instance != req.Instance || now.Sub(e.Since) < maxRequestDelay {
+			return ErrJustEnded
+		}
 		return ErrEnded
 	}
 	return nil

@@ -39,7 +39,9 @@ type Options struct {
 	ClockLead func() (lead time.Duration, hasPeers bool)
 	// IsServed reports whether this server gives traffic to the endpoint with this ID. It must not block. May be nil.
 	IsServed func(id uuid.UUID) bool
-	Logger   *slog.Logger
+	// Combine merges two versions of a registration that has parts. If it is nil, one version wins as a whole.
+	Combine CombineFunc
+	Logger  *slog.Logger
 }
 
 // Store holds the registrations of all EDS servers, one for each address. A registration is a lease, which the
@@ -83,7 +85,7 @@ type entry struct {
 	listed bool // Whether member is in Store.members.
 	leaseClock
 	suspicion
-	awaitsAgent bool // Whether the registration is unconfirmed. See unconfirmed.go.
+	outage
 	// When this server first left it to the receiver of the renewals to republish this version. See Store.merge.
 	contestedAt time.Time
 }
@@ -296,13 +298,13 @@ func (s *Store) putLocal(now time.Time, r Registration) error {
 func (s *Store) put(now time.Time, r Registration) error {
 	r = r.withHistory()
 	prev := s.entries.Get(r.Addr)
-	doubt := prev.suspicionOf(r)
-	seen := doubt.view(r)
+	doubt, outage := prev.suspicionOf(r), prev.outageOf(r)
+	seen := outage.view(doubt.view(r))
 	m, err := seen.Member()
 	if err != nil {
 		return err
 	}
-	m.Registered.Unconfirmed = prev.staysUnconfirmed(r) || r.endedUnconfirmed()
+	m.Registered.Unconfirmed = outage.awaitsAgent || r.endedUnconfirmed()
 	if prev != nil {
 		s.unindexNames(prev)
 		if prev.member.Equal(m) {
@@ -314,7 +316,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 		member:       m,
 		leaseClock:   leaseClock{leaseStart: now, lastRequest: r.LastRequest, grantedTTL: s.leaseTerms().TTL},
 		suspicion:    doubt,
-		awaitsAgent:  prev.staysUnconfirmed(r),
+		outage:       outage,
 	}
 	s.entries.Put(r.Addr, e)
 	s.indexNames(e)

@@ -36,8 +36,10 @@ type suspicion struct {
 
 func (s suspicion) isSuspected() bool { return !s.suspectedAt.IsZero() }
 
-// isActive reports whether e exists, has not ended and is not suspected.
-func (e *entry) isActive() bool { return e != nil && !e.State.isEnded() && !e.isSuspected() }
+// isActive reports whether e exists, has not ended, and is neither suspected nor withdrawn.
+func (e *entry) isActive() bool {
+	return e != nil && !e.State.isEnded() && !e.isSuspected() && !e.isWithdrawn()
+}
 
 // RecordSecondOpinion records what the other servers said about an endpoint that this server has failed to reach.
 func (s *Store) RecordSecondOpinion(endpoint probe.Key, opinion SecondOpinion) {
