@@ -19,13 +19,10 @@ import (
 )
 
 const (
-	outagePollInterval  = 100 * time.Millisecond // How often the prober's results are read during an outage.
-	outageProbeInterval = 2 * time.Second        // How often the machine's ports are tried in addition.
-	outageConfirmations = 2                      // Failed attempts in a row that make a machine unreachable.
-	agentPingTimeout    = 600 * time.Millisecond
-	// peerPatience is how long to wait for EDS servers that cannot be asked. If this server was the one that was cut
-	// off, gossip needs several seconds to find the others again.
-	peerPatience           = 15 * time.Second
+	outagePollInterval     = 100 * time.Millisecond // How often the prober's results are read during an outage.
+	outageProbeInterval    = 2 * time.Second        // How often the machine's ports are tried in addition.
+	outageConfirmations    = 2                      // Failed attempts in a row that make a machine unreachable.
+	agentPingTimeout       = 600 * time.Millisecond
 	maxConcurrentOutageOps = 32 // Limits the machines that are being probed at once.
 	maxWitnesses           = 8  // Limits the endpoints of a machine that the other servers are asked about.
 )
@@ -37,6 +34,8 @@ type OutageStore interface {
 	AgentRegistrations(machine string, engine json.RawMessage) []regstore.Registration
 	// SetUnconfirmed decides whether this server ignores successful probes of an overdue endpoint.
 	SetUnconfirmed(endpoint probe.Key, unconfirmed bool)
+	// WithdrawUnconfirmed takes such an endpoint away from this server's clients, even if the guard would keep it.
+	WithdrawUnconfirmed(endpoint probe.Key)
 	// EndUnconfirmed ends such an endpoint's registration at all EDS servers.
 	EndUnconfirmed(endpoint probe.Key)
 }
@@ -62,7 +61,8 @@ type OutageOptions struct {
 // While such a machine is unreachable, its registrations are marked as unconfirmed at this server, so that they do not
 // return to service by themselves. When it answers again, the mark is lifted if there is proof that it has not
 // rebooted: its agent process has survived, or another EDS server never lost it. Otherwise the registrations end, and
-// only an agent can register the endpoints again.
+// only an agent can register the endpoints again. Until all other servers have answered, the endpoints are only
+// withdrawn at this one.
 type OutageWatcher struct {
 	OutageOptions
 	latest latest.Value[*registry.Snapshot]
@@ -179,11 +179,16 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	if !returned {
 		return
 	}
-	if w.hasNotRebooted(ctx, id, session, w.witnesses(answering, marked), began) {
+	isOpen := true
+	withdraw := func() bool {
+		isOpen = w.withdraw(id, marked)
+		return isOpen
+	}
+	if w.hasNotRebooted(ctx, id, session, w.witnesses(answering, marked), began, withdraw) {
 		w.Logger.Info("machine answers again and has not rebooted", "address", id.machine)
 		return
 	}
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || !isOpen {
 		return
 	}
 	w.Logger.Warn("machine answers again without its agent; its endpoints stay out of service until an agent confirms them",
@@ -191,6 +196,19 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	for key := range marked {
 		w.Store.EndUnconfirmed(key)
 	}
+}
+
+// withdraw withdraws the marked endpoints at this server. It reports false if none of them is overdue any longer,
+// because the agent is back or another server has ended the registrations.
+func (w *OutageWatcher) withdraw(id agentID, marked map[probe.Key]bool) (remaining bool) {
+	keys, _ := w.overdue(id)
+	for _, key := range keys {
+		if marked[key] {
+			w.Store.WithdrawUnconfirmed(key)
+			remaining = true
+		}
+	}
+	return remaining
 }
 
 // machineAnswers tries a few of the machine's ports, preferring those that answered their last probe.
@@ -259,35 +277,51 @@ func (w *OutageWatcher) witnesses(first probe.Key, all map[probe.Key]bool) []pro
 	return list
 }
 
-// hasNotRebooted looks for proof that a machine kept running during an outage that this server noticed at began.
+// hasNotRebooted looks for proof that a machine kept running during an outage that this server noticed at began. It
+// returns false once all other servers have failed to supply any, or the question has become pointless. A server that
+// cannot ask them may be the one that was cut off, so it only calls withdraw, and keeps asking.
 func (w *OutageWatcher) hasNotRebooted(
 	ctx context.Context,
 	id agentID,
 	session time.Time,
 	witnesses []probe.Key,
 	began time.Time,
+	withdraw func() (isOpen bool),
 ) bool {
-	for deadline := time.Now().Add(peerPatience); ; {
+	for delay := outagePollInterval; ; delay = backoff.Next(delay, outagePollInterval, outageProbeInterval) {
 		attempt := time.Now()
-		pingCtx, cancel := context.WithTimeout(ctx, agentPingTimeout)
-		survived := w.AgentAnswers(pingCtx, id.machine, session)
-		cancel()
-		if survived {
+		proven, complete := w.askForProof(ctx, id, session, witnesses, began)
+		switch {
+		case proven:
 			return true
+		case w.WasPaused(attempt): // A server that was paused may have missed the answers.
+		case complete, !withdraw():
+			return false
 		}
-		isLast := time.Now().After(deadline)
-		for _, endpoint := range witnesses {
-			reached, complete := w.PeerReached(ctx, endpoint, time.Since(began))
-			if reached {
-				return true
-			}
-			if isLast = isLast || complete; !isLast { // The other endpoints can wait until all servers answer.
-				break
-			}
-		}
-		// A server that was paused may have missed the answers.
-		if isLast && !w.WasPaused(attempt) || backoff.Sleep(ctx, outagePollInterval) != nil {
+		if backoff.Sleep(ctx, delay) != nil {
 			return false
 		}
 	}
+}
+
+// askForProof asks the agent and the other servers once. complete is false if some server could not be asked.
+func (w *OutageWatcher) askForProof(
+	ctx context.Context,
+	id agentID,
+	session time.Time,
+	witnesses []probe.Key,
+	began time.Time,
+) (proven, complete bool) {
+	pingCtx, cancel := context.WithTimeout(ctx, agentPingTimeout)
+	defer cancel()
+	if w.AgentAnswers(pingCtx, id.machine, session) {
+		return true, true
+	}
+	for _, endpoint := range witnesses {
+		// The other endpoints can wait until all servers answer.
+		if proven, complete = w.PeerReached(ctx, endpoint, time.Since(began)); proven || !complete {
+			break
+		}
+	}
+	return proven, complete
 }

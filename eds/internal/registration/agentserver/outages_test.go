@@ -22,12 +22,15 @@ type outageScenario struct {
 	peerReached          bool
 	peersAnswerAfter     time.Duration
 	wantServed           bool
+	wantUndecided        bool // The registration must not end at the other servers.
 }
 
 func TestEndpointReturnsAfterAnOutageOnlyIfItsMachineHasNotRebooted(t *testing.T) {
 	for name, scenario := range map[string]outageScenario{
 		"the agent is gone":                 {},
-		"the other server stays away":       {peersAnswerAfter: time.Hour, peerReached: true},
+		"the other server stays away":       {peersAnswerAfter: time.Hour, peerReached: true, wantUndecided: true},
+		"the other server denies it late":   {peersAnswerAfter: 20 * time.Second},
+		"this server was cut off for long":  {peerReached: true, peersAnswerAfter: 20 * time.Second, wantServed: true},
 		"the agent process has survived":    {agentSurvives: true, wantServed: true},
 		"another server never lost it":      {peerReached: true, wantServed: true},
 		"this server was the one cut off":   {peerReached: true, peersAnswerAfter: 5 * time.Second, wantServed: true},
@@ -48,7 +51,7 @@ func TestAnyProbedEndpointCanProveThatItsMachineHasNotRebooted(t *testing.T) {
 			WasPaused:    func(time.Time) bool { return false },
 		})
 		witnesses := w.witnesses(unhealthy, map[probe.Key]bool{unhealthy: true, probed: true, unprobed: true})
-		if got := w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, witnesses, time.Now()); got != want {
+		if got := w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, witnesses, time.Now(), nil); got != want {
 			t.Errorf("if another server never lost %s, the result is %t", healthy.Addr, got)
 		}
 	}
@@ -61,7 +64,7 @@ func TestAgentIsPingedAgainIfTheServerWasPausedDuringThePing(t *testing.T) {
 		PeerReached:  func(context.Context, probe.Key, time.Duration) (bool, bool) { return false, true },
 		WasPaused:    func(time.Time) bool { return pings == 1 },
 	})
-	if !w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, []probe.Key{{Addr: address}}, time.Now()) {
+	if !w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, []probe.Key{{Addr: address}}, time.Now(), nil) {
 		t.Error("the machine counts as rebooted")
 	}
 }
@@ -106,7 +109,11 @@ func (s outageScenario) run(r *fixture) {
 	time.Sleep(time.Minute)
 
 	evidence.Store(&probe.Evidence{Verdict: probe.Good, Since: time.Now(), Probed: true})
-	for range 3000 {
+	for i := range 3000 {
+		// The guard keeps a silent endpoint, but not one whose registration counts as ended.
+		if i == 100 && s.peersAnswerAfter > 0 && !r.registration().Registered.Refused {
+			r.Error("the guard may keep the endpoint while the other servers cannot be asked")
+		}
 		if isServed() && !s.wantServed {
 			r.Fatal("the endpoint is back in service without a confirmation")
 		}
@@ -114,6 +121,9 @@ func (s outageScenario) run(r *fixture) {
 	}
 	if m := r.registration().Registered; isServed() != s.wantServed || m.Unconfirmed == s.wantServed || m.Refused == s.wantServed {
 		r.Fatalf("in the end the endpoint is served: %t, with %+v", isServed(), m)
+	}
+	if _, _, overdue := r.store.AgentOf(key); overdue != (s.wantServed || s.wantUndecided) {
+		r.Errorf("the replicated registration is still active: %t", overdue)
 	}
 
 	// An agent that does not list the container settles the question.
