@@ -71,7 +71,7 @@ func TestConsulCheckKeepsItsStatusAcrossARestart(t *testing.T) {
 	f.eventually("the output has the status", responds(f.API, "/v1/health/service/cold", "503 Service Unavailable"))
 }
 
-func TestRejectedConsulRegistrationAppearsInTheLogAndInStatus(t *testing.T) {
+func TestRejectedRegistrationAppearsInTheLogAndInStatus(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	eds := h.eds("--consul")
@@ -94,6 +94,12 @@ func TestRejectedConsulRegistrationAppearsInTheLogAndInStatus(t *testing.T) {
 		fmt.Sprintf(`{"Name":"shop","Port":%d}`, startSwitchableApp(t, http.StatusOK).port))
 	if got := rejections(); len(got) != 0 {
 		t.Errorf("after a success, the problems are %q", got)
+	}
+
+	h.request(http.StatusBadRequest, http.MethodPut, "/register/cart/127.0.0.1:9000", `{"weight":0}`)
+	h.awaitLogLine(eds, "registration rejected", "cart", "weight is 0")
+	if got := rejections(); len(got) != 1 || !strings.Contains(got[0], "cart: a registration from 127.0.0.1 was rejected") {
+		t.Errorf("after PUT /register, the problems are %q", got)
 	}
 }
 

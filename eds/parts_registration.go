@@ -54,6 +54,7 @@ func newRegistration(
 	})
 	service := &registration.Service{Store: stores.registrations, Tracker: apps, Probe: evidence.reach.checkOnce}
 	incidents := registration.NewIncidents(base.opts.Logger)
+	service.Incidents = incidents
 	var consulAgent *consulapi.Agent
 	var catalog *consul.Server
 	if base.opts.Consul {

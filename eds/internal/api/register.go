@@ -53,34 +53,46 @@ type registerRequest struct {
 	Instance string            `json:"instance"`
 }
 
-// register handles PUT /register. The same request creates, renews or updates a registration.
-func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
+// parseRegistration validates PUT /register, and reports whether the sender wants the response to stay open.
+func (a *apiHandler) parseRegistration(r *http.Request) (req regstore.Request, hold bool, err error) {
 	query, err := readQuery(r, "hold")
 	if err != nil {
-		return err
+		return req, false, err
 	}
-	hold := strings.EqualFold(query.Get("hold"), "true")
+	hold = strings.EqualFold(query.Get("hold"), "true")
 	if query.Has("hold") && !hold && !strings.EqualFold(query.Get("hold"), "false") {
-		return problemf(http.StatusBadRequest, "hold is %.60q: want true or false", query.Get("hold"))
+		return req, false, problemf(http.StatusBadRequest, "hold is %.60q: want true or false", query.Get("hold"))
 	}
 	body, err := readRegistration(r)
 	if err != nil {
-		return err
+		return req, false, err
 	}
 	service, addr, err := a.endpointFromRequest(r, body.Port)
 	if err != nil {
-		return err
+		return req, false, err
 	}
 	registrar, err := sender.RegistrarOf(r, service, a.GossipIP)
 	if err != nil {
+		return req, false, err
+	}
+	req = regstore.Request{Instance: body.Instance, By: registrar.Registered}
+	if req.Member, err = body.member(service, addr); err != nil {
+		return req, false, problemf(http.StatusBadRequest, "%v", err)
+	}
+	return req, hold, nil
+}
+
+// register handles PUT /register. The same request creates, renews or updates a registration.
+func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
+	req, hold, err := a.parseRegistration(r)
+	if err != nil {
+		a.recordOutcome(r, err)
 		return err
 	}
-	req := regstore.Request{Instance: body.Instance, By: registrar.Registered}
-	if req.Member, err = body.member(service, addr); err != nil {
-		return problemf(http.StatusBadRequest, "%v", err)
-	}
+	service, addr := req.Member.Service, req.Member.Endpoint.Addr
 	result, isNew, err := a.RegistrationService.Register(r.Context(), req)
 	if _, unready := errors.AsType[registration.UnreadyError](err); unready {
+		a.recordOutcome(r, nil) // The request is valid, and status reports the failing health check by itself.
 		a.throttledLog.Info("registration deferred until the health check passes",
 			"service", service, "address", addr, "actor", req.By.By, "err", err)
 		return writeJSON(w, http.StatusOK, client.Registration{
@@ -90,7 +102,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 			Servers: a.serverAddresses(r),
 		})
 	}
-	if err != nil {
+	if a.recordOutcome(r, err); err != nil {
 		return registrationProblem(err)
 	}
 	if isNew {
@@ -100,7 +112,7 @@ func (a *apiHandler) register(w http.ResponseWriter, r *http.Request) error {
 	state, watch := a.RegistrationService.WaitDecided(r.Context(), service, result.Key)
 	defer watch.Close()
 	if hold {
-		defer a.Registrations.HoldInstance(addr, body.Instance)()
+		defer a.Registrations.HoldInstance(addr, req.Instance)()
 		return a.holdRegistration(w, r, result.Key, result.Terms, watch, state)
 	}
 	return writeJSON(w, http.StatusOK, a.viewRegistration(r, state, result.Terms))

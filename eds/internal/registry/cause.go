@@ -90,7 +90,7 @@ func (s Service) ownsAddress(ep *Endpoint) bool {
 	return len(sameAddr) == 0 || sameAddr[0].ID == ep.ID && sameAddr[0].Source == ep.Source
 }
 
-const registerAgainHint = "its registration has expired: the application must send PUT /register again"
+const registerAgainHint = "its registration has expired: the application must register again"
 
 // describeState describes what was observed about ep.
 func (ep *Endpoint) describeState() string {

@@ -129,7 +129,7 @@ func TestCauseSaysWhatAProgramHasToDoWhoseRegistrationHasEnded(t *testing.T) {
 	m.Probe.OnBehalf, m.Registered.By, m.Liveness, m.Since = true, "shop", fleet.Dead, epoch
 	m.Registered.Refused = true
 	s := decideOnce(Input{Members: []*fleet.Member{m}, Evidence: evidenceOf(m, probe.Good, epoch.Add(time.Second))})
-	if got := s.Cause(s.EndpointsAt(m.Endpoint.Addr)[0]); got != "its registration has expired: the application must send PUT /register again" {
+	if got := s.Cause(s.EndpointsAt(m.Endpoint.Addr)[0]); got != "its registration has expired: the application must register again" {
 		t.Errorf("the cause is %q", got)
 	}
 }
