@@ -163,6 +163,7 @@ type request struct {
 	query     url.Values
 	body      any // Encoded as JSON, unless it is nil.
 	ifMatch   string
+	proof     string        // The value of AuthorityProofHeader.
 	wait      time.Duration // How long the server may wait for ACKs, which is added to the timeout.
 	plainText bool          // The response is plain text instead of JSON.
 }
@@ -263,6 +264,7 @@ func (c *Client) newRequest(ctx context.Context, server string, r request) (*htt
 		set("Content-Type", "application/json")
 	}
 	set("If-Match", r.ifMatch)
+	set(AuthorityProofHeader, r.proof)
 	set(fleet.ActorHeader, c.actor)
 	if c.token != "" {
 		set("Authorization", "Bearer "+c.token)

@@ -30,6 +30,9 @@ type Invite struct {
 	Uses int    `json:"uses,omitempty"` // Defaults to 1.
 	// The IP address of the only machine that may use it. Empty means any.
 	From string `json:"ip_address,omitempty"`
+	// For the role eds: the contents of the file authority in an EDS server's machine directory, which only root and the
+	// server's user can read. It is not sent. See AuthorityProof.
+	Authority string `json:"-"`
 }
 
 // Invitation lets a machine that presents the token join the fleet.
@@ -60,7 +63,11 @@ func (c *Client) Machines(ctx context.Context) (Answer[[]Machine], error) {
 // Invite creates an invitation. Only the EDS server that handles this request accepts its token, and Invitation.Server
 // says which one that is.
 func (c *Client) Invite(ctx context.Context, i Invite) (Answer[Invitation], error) {
-	return fetch[Invitation](ctx, c, request{method: http.MethodPost, path: "/invitations", body: i}, "")
+	proof, err := i.AuthorityProof()
+	if err != nil {
+		return Answer[Invitation]{}, err
+	}
+	return fetch[Invitation](ctx, c, request{method: http.MethodPost, path: "/invitations", body: i, proof: proof}, "")
 }
 
 // RevokeMachine makes all EDS servers reject a machine. name is the machine's name or a prefix of its key.

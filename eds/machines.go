@@ -44,6 +44,10 @@ type Machines struct {
 	Authority []byte
 	Keys      []byte // The contents of a gossip key file.
 
+	// SaveAuthority receives the current value of Authority when the server starts, and then every hour, so that the
+	// caller can keep its copy up to date. It may be nil.
+	SaveAuthority func(authority []byte) error
+
 	// Known lists the HTTP addresses (ip:port) of the EDS servers that this machine last knew. If they do not appear in
 	// gossip, this server asks them for newer gossip keys, because the key may have been rotated while it was down.
 	Known []string
@@ -173,6 +177,7 @@ func openJoinHandler(
 	return joinHandler, []component{
 		// Components start before the HTTP port is serving, so the join request waits until it is.
 		{name: "this machine", run: func(ctx context.Context) { inviteOwnMachine(ctx, opts, joinHandler) }},
+		{name: "authority file", run: func(ctx context.Context) { keepAuthoritySaved(ctx, opts, verifier.Authority) }},
 		{name: "machines", run: joinHandler.Run},
 		{name: "revoked machines", run: verifier.Run},
 		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) {

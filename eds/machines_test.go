@@ -72,12 +72,22 @@ func trust(t *testing.T, machine joinclient.Dir) *tls.Config {
 	return config
 }
 
+// edsInvite returns the request for an invitation with the role eds, as the server's own user makes it.
+func (f *fleetServer) edsInvite(t *testing.T) client.Invite {
+	t.Helper()
+	authority, err := f.machine.Authority()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return client.Invite{Role: string(joinclient.EDS), From: "127.0.0.1", Authority: string(authority)}
+}
+
 // joins has a machine join.
 func (f *fleetServer) joins(t *testing.T, role joinclient.Role) joinclient.Dir {
 	t.Helper()
 	asked := client.Invite{Role: string(role)}
 	if role == joinclient.EDS {
-		asked.From = "127.0.0.1"
+		asked = f.edsInvite(t)
 	}
 	made, err := f.api.Invite(t.Context(), asked)
 	if err != nil {
@@ -294,7 +304,7 @@ func tap(t *testing.T, to string, sent io.Writer) (at string) {
 func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
 	var seen notes
 	s := lets(t, Options{Logger: slog.New(slog.NewTextHandler(&seen, &slog.HandlerOptions{Level: slog.LevelDebug}))}, nil)
-	made, err := s.api.Invite(t.Context(), client.Invite{Role: string(joinclient.EDS), From: "127.0.0.1"})
+	made, err := s.api.Invite(t.Context(), s.edsInvite(t))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -191,7 +191,11 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	if !opts.Machines.Join {
 		return nil
 	}
+	opts.Machines.SaveAuthority = machine.UpdateAuthority
 	opts.Machines.Authority, err = machine.Authority()
+	if errors.Is(err, os.ErrPermission) {
+		err = fmt.Errorf("%w: give the file to the user who runs this server, with chown", err)
+	}
 	// Without a CA the server starts a new fleet, which must not reuse another fleet's keys.
 	if err == nil && opts.Machines.Authority != nil {
 		opts.Machines.Keys, err = machine.GossipKeys()

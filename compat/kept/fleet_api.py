@@ -191,7 +191,9 @@ class FleetAPI:
         request = {"secret": secret, "csr": (RELEASES / "machine.csr").read_text(), "name": "by-request"}
         self.ask(None, "POST", "/join", {**request, "port": self.fleet.ports["spare"]})
         self.ask(None, "POST", "/join", {**request, "secret": "A" * len(secret)}, note="with a wrong secret")
-        for machine in ("eds-2", "web-1", "edge-1", "desk", None):
+        # eds-2 has been upgraded by now. A machine that still runs e473a016 has the certificate that it had before.
+        self.ask("eds-2-before-upgrade", "POST", "/renew", {}, note="by eds-2")
+        for machine in ("web-1", "edge-1", "desk", None):
             self.ask(machine, "POST", "/renew", {}, note=f"by {machine or 'an anonymous client'}")
         self.ask("desk", "DELETE", "/machines/by-request")
         self.ask("desk", "DELETE", "/machines/none")

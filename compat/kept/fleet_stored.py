@@ -2,6 +2,7 @@
 
 import base64
 import json
+import shutil
 import time
 from pathlib import Path
 from typing import Any
@@ -81,6 +82,7 @@ class ReopenedFleet:
 
     def check_machines(self) -> None:
         fleet = self.fleet
+        shutil.copytree(fleet.machine("eds-2"), fleet.machine("eds-2-before-upgrade"))
         for name in ("eds-1", "eds-2", "web-1", "web-offline", "edge-1", "desk"):
             for command in ("services", "join"):  # Without arguments, `rollcall join` renews.
                 r = fleet.rollcall(name, command)

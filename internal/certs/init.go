@@ -113,6 +113,7 @@ type Leaf struct {
 	// A certificate is valid from a minute before it is issued. Backdate moves that time further back, for peers whose
 	// clocks are behind.
 	Backdate time.Duration
+	Unit     string // The subject's organizational unit. Optional.
 }
 
 // defaultValidity is how long a certificate is valid unless specified otherwise.
@@ -175,6 +176,9 @@ func (c *CA) Issue(l Leaf) (cert, key []byte, err error) {
 func (c *CA) Sign(l Leaf, public *ecdsa.PublicKey) ([]byte, error) {
 	template := newTemplate(l.Name, l.Validity)
 	template.NotBefore = template.NotBefore.Add(-l.Backdate)
+	if l.Unit != "" {
+		template.Subject.OrganizationalUnit = []string{l.Unit}
+	}
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if len(l.Hosts) > 0 {

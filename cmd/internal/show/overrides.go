@@ -63,7 +63,7 @@ func Audit(w io.Writer, now time.Time, entries []client.Entry) error {
 			target, summary = "", ""
 		case "key added", "key used", "key removed":
 			target, summary = strings.TrimSpace("key "+e.Key), ""
-		case "machine invited":
+		case "machine invited", "invitation cancelled":
 			target, summary = "invitation "+e.Key, ""
 		case "finding dismissed", "machine revoked":
 			target, summary = e.Key, ""

@@ -31,7 +31,7 @@ var commandGroups = []commandGroup{
 	{"Keep overrides in a file:", []string{"apply", "diff", "export", "import"}},
 	{
 		"Set up:", []string{
-			"invite", "machines", "register", "doctor", "grpc", "keygen", "keys",
+			"invite", "invitations", "machines", "register", "doctor", "grpc", "keygen", "keys",
 			"certs", "leave", "security", "completion", "help", "version",
 		},
 	},

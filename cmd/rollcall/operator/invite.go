@@ -21,7 +21,9 @@ func newInvite() *cobra.Command {
 		yes      bool
 		validFor time.Duration
 	)
-	c := &cobra.Command{
+	var c *cobra.Command
+	machineDir := func() joinclient.Dir { return cli.MachineDir(c) }
+	c = &cobra.Command{
 		Use:   "invite",
 		Short: "Print a command that another machine runs to join the fleet",
 		Long: `Prints a "rollcall join" command with a token. By default, the token can be used
@@ -31,7 +33,10 @@ The role determines what the machine may do:
   upstream  run and register applications, run Envoys, read the API
   envoy     run Envoys and gRPC applications, read the API
   operator  change what is served; meant for a person's machine
-  eds       run another EDS server; receives the key of the fleet's CA`,
+  eds       run another EDS server; receives the key of the fleet's CA
+
+Only root or the server's own user on an EDS server's machine can invite a
+machine with the role eds.`,
 		Example: `  rollcall invite
   rollcall invite --role operator
   rollcall invite --uses 20 --for 1d
@@ -41,8 +46,15 @@ The role determines what the machine may do:
 			if validFor != 0 {
 				invite.For = validFor.String()
 			}
-			// Without --from there is nothing to confirm, because the server rejects the request.
-			if invite.Role == string(joinclient.EDS) && invite.From != "" && !yes {
+			if invite.Role == string(joinclient.EDS) {
+				authority, err := machineDir().Authority()
+				if err != nil {
+					return fmt.Errorf("only root or the EDS server's user can invite another EDS server: %w", err)
+				}
+				invite.Authority = string(authority)
+			}
+			// Without --from or the CA's key there is nothing to confirm, because the server rejects the request.
+			if invite.Authority != "" && invite.From != "" && !yes {
 				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA and will be "+
 					"able to admit other machines", true /* requireYes */); err != nil {
 					return err

@@ -23,7 +23,7 @@ func Commands() []*cobra.Command {
 		settingCommands(),
 		[]*cobra.Command{
 			newOverrides(), newApply(), newDiff(), newExport(), newImport(), newHistory(), newAudit(),
-			newGuards(), newKeys(), newPing(), newInvite(), newMachines(), newConsole(),
+			newGuards(), newKeys(), newPing(), newInvite(), newInvitations(), newMachines(), newConsole(),
 		},
 	)
 }

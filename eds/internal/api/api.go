@@ -225,6 +225,8 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPost, joinclient.RenewPath,
 		a.requireJoinServer(func(w http.ResponseWriter, r *http.Request) error { return a.JoinServer.Renew(w, r) }))
 	on(http.MethodPost, "/invitations", a.requireJoinServer(a.invite))
+	get("/invitations", a.requireJoinServer(a.listInvitations))
+	on(http.MethodDelete, "/invitations/{id}", a.requireJoinServer(a.cancelInvitation))
 	get("/machines", a.requireJoinServer(a.listMachines))
 	on(http.MethodDelete, "/machines/{machine}", a.requireJoinServer(a.revokeMachine))
 

@@ -94,6 +94,11 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := invitation.Check(ttl); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
+	if invitation.Role == joinclient.EDS {
+		if err := a.requireAuthorityProof(r, req); err != nil {
+			return err
+		}
+	}
 	token, invitation, err := a.JoinServer.Invite(invitation, ttl)
 	if err != nil {
 		return err

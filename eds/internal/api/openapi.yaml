@@ -1641,7 +1641,72 @@ paths:
         "429": { $ref: "#/components/responses/TooManyRequests" }
         "500": { $ref: "#/components/responses/Failed" }
 
+  /invitations/{id}:
+    parameters:
+      - name: id
+        in: path
+        required: true
+        description: The invitation's ID.
+        schema: { type: string }
+    delete:
+      tags: [fleet]
+      operationId: cancelInvitation
+      summary: Cancel an invitation
+      description: Machines that have already joined with the invitation stay in the fleet.
+      parameters:
+        - name: local
+          in: query
+          description: Consider only the invitations that this EDS server created.
+          schema: { type: boolean }
+      responses:
+        "200":
+          description: The invitation that was cancelled.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/OpenInvitation" }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
+        "502":
+          description: The invitation was not found, but an EDS server that may have it did not respond.
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
   /invitations:
+    get:
+      tags: [fleet]
+      operationId: listInvitations
+      summary: List the invitations with which a machine can still join
+      parameters:
+        - name: local
+          in: query
+          description: Consider only the invitations that this EDS server created.
+          schema: { type: boolean }
+      responses:
+        "200":
+          description: The invitations of all EDS servers, starting with the one that expires first.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [invitations]
+                properties:
+                  invitations: { type: array, items: { $ref: "#/components/schemas/OpenInvitation" } }
+                  unreachable:
+                    type: array
+                    items: { type: string }
+                    description: The gossip addresses of the EDS servers that did not respond or run an earlier release.
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "404": { $ref: "#/components/responses/NoMachines" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
     post:
       tags: [fleet]
       operationId: invite
@@ -1649,6 +1714,14 @@ paths:
       description: >-
         Returns a token that the machine presents to this EDS server with `rollcall join`. By default the token can be
         used once and is valid for one hour.
+      parameters:
+        - name: X-Rollcall-Authority-Proof
+          in: header
+          description: >-
+            Required for the role `eds`, which receives the key of the fleet's CA. It proves that the caller can read the
+            JSON file `authority` in an EDS server's machine directory. The value is the hexadecimal HMAC-SHA256 of
+            `invite eds IP_ADDRESS`, keyed with the base64-decoded field `eds` of that file.
+          schema: { type: string }
       requestBody:
         content:
           application/json:
@@ -2413,6 +2486,20 @@ components:
         server: { type: string, description: "The ip:port to join. Only this EDS server accepts the token." }
         role: { type: string }
         uses: { type: integer }
+        until: { type: string, format: date-time }
+
+    OpenInvitation:
+      type: object
+      additionalProperties: false
+      required: [id, server, role, created_by, uses, used_by, until]
+      properties:
+        id: { type: string }
+        server: { type: string, description: "The ip:port of the only EDS server that accepts the token." }
+        role: { type: string }
+        created_by: { type: string }
+        uses: { type: integer, description: How many machines may use the token in total. }
+        used_by: { type: array, items: { type: string }, description: The names of the machines that have used it. }
+        ip_address: { type: string, description: The IP address of the only machine that may use the token. }
         until: { type: string, format: date-time }
 
     Machine:
@@ -3600,7 +3687,7 @@ components:
         at: { type: string, format: date-time }
         action:
           type: string
-          enum: [created, changed, revoked, expired, overtaken, confirmed, registration ended, key added, key used, key removed, machine invited, machine revoked, finding dismissed, ramp paused, ramp continued, ramp taken back]
+          enum: [created, changed, revoked, expired, overtaken, confirmed, registration ended, key added, key used, key removed, machine invited, invitation cancelled, machine revoked, finding dismissed, ramp paused, ramp continued, ramp taken back]
           description: >-
             What happened. `overtaken` means that a change arrived from another EDS server after a newer override
             already existed. `confirmed` means that an operator released a guard. Other actions record changes to

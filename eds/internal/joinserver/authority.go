@@ -62,6 +62,7 @@ type Authority struct {
 	cas        []*certs.CA
 	signingKey ed25519.PrivateKey
 	serverCert *tls.Certificate // This server's certificate. Nil until it is first needed.
+	serverCA   *certs.CA        // The CA that signed serverCert.
 	serverLeaf certs.Leaf       // Template for serverCert.
 }
 
@@ -267,6 +268,22 @@ func (a *Authority) signerCertificate() *x509.Certificate {
 	return a.signer(time.Now()).Certificate()
 }
 
+// limitToSigner shortens ttl so that it ends when another CA starts signing. An invitation pins the CA that signs when
+// it is created, so it cannot be used after that.
+func (a *Authority) limitToSigner(now time.Time, ttl time.Duration) time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	current := a.signer(now)
+	for _, c := range a.cas {
+		for _, change := range []time.Time{c.Certificate().NotBefore.Add(backdate + leafLifetime), c.Certificate().NotAfter} {
+			if !change.Before(now) && a.signer(change.Add(time.Nanosecond)) != current {
+				ttl = min(ttl, change.Sub(now))
+			}
+		}
+	}
+	return ttl
+}
+
 // Succession returns when the signing CA expires and when its successor takes over. Both are zero if no replacement is
 // in progress.
 func (a *Authority) Succession(now time.Time) (signerExpiry, takeover time.Time) {
@@ -300,12 +317,13 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	for _, c := range a.cas {
 		peers.AddCert(c.Certificate())
 	}
-	// This compares wall clock times, as clients do.
-	if a.serverCert != nil && now.After(a.serverCert.Leaf.NotBefore) &&
+	// The certificate is replaced as soon as another CA signs, because new invitations pin that CA. The times are
+	// compared by the wall clock, as clients do.
+	signer := a.signer(now)
+	if a.serverCA == signer && now.After(a.serverCert.Leaf.NotBefore) &&
 		now.Before(a.serverCert.Leaf.NotAfter.Add(-leafLifetime*2/3)) {
 		return a.serverCert, peers, nil
 	}
-	signer := a.signer(now)
 	cert, key, err := signer.Issue(a.serverLeaf)
 	if err != nil {
 		return nil, nil, err
@@ -314,6 +332,6 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	a.serverCert = &pair
+	a.serverCert, a.serverCA = &pair, signer
 	return a.serverCert, peers, nil
 }

@@ -77,7 +77,7 @@ func (h *Handler) Invite(i Invitation, ttl time.Duration) (token string, created
 		return "", created, problem.Errorf(http.StatusConflict, "other machines cannot reach this server: "+
 			"set --http and --xds to the --ip address, or omit them")
 	}
-	secret, created, err := h.Store.Invite(i, ttl)
+	secret, created, err := h.Store.Invite(i, h.Authority.limitToSigner(time.Now(), ttl))
 	if err != nil {
 		return "", created, withStatusIfFull(err)
 	}
@@ -140,7 +140,7 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
 	m.InviterKey, m.SeenAt = invitation.CreatorKey, m.JoinedAt
 	h.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
-	return h.respond(w, r, requester{Machine: m, public: public, port: request.Port})
+	return h.respond(w, r, requester{Machine: m, public: public, port: request.Port, grant: grantAtJoin(m.Role, request)})
 }
 
 // Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
@@ -175,7 +175,11 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		// A connection keeps the certificate that it was opened with, so the machine needs a new one to present the next.
 		w.Header().Set("Connection", "close")
 	}
-	return h.respond(w, r, requester{Machine: m, public: public, isServer: isServer})
+	req := requester{Machine: m, public: public, isServer: isServer}
+	if err := grantAtRenewal(w, r, request, &req); err != nil {
+		return err
+	}
+	return h.respond(w, r, req)
 }
 
 // parseRequest decodes a request. It also returns the public key in its CSR, if there is one, and the sender's address.
@@ -265,6 +269,7 @@ type requester struct {
 	public   *ecdsa.PublicKey // The key to issue a certificate for. Nil if none was requested.
 	port     uint16           // The port for the reachability test, or 0 to skip it.
 	isServer bool             // The request is from an EDS server process, not from the machine that it runs on.
+	grant    authorityGrant
 }
 
 // respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
@@ -281,8 +286,8 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		Now:       time.Now().UTC(),
 	}
 	if req.public != nil {
-		chain, until, err := h.Authority.Sign(certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key))},
-			req.public)
+		leaf := certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key)), Unit: req.grant.unit}
+		chain, until, err := h.Authority.Sign(leaf, req.public)
 		if err != nil {
 			return err
 		}
@@ -311,7 +316,10 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		}
 	}
 	if m.Role == joinclient.EDS {
-		response.Authority, response.Servers = h.Authority.Export(), withLocalServerFirst(m.Address, response.Servers)
+		response.Servers = withLocalServerFirst(m.Address, response.Servers)
+		if req.grant.send {
+			response.Authority = h.Authority.Export()
+		}
 	}
 	if req.port != 0 {
 		response.UnreachableReason = checkReachable(r.Context(), netip.AddrPortFrom(m.Address, req.port))

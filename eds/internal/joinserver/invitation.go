@@ -29,6 +29,8 @@ type Invitation struct {
 	MaxUses    int             `json:"Most"`          // Limit on the number of machines.
 	From       netip.Addr      `json:"From,omitzero"` // If set, only the machine at this address may use the invitation.
 	Uses       []Use           `json:"Used"`
+	// Who cancelled the invitation, if anyone. Cancelling also sets ExpiresAt, which is all that earlier releases read.
+	CancelledBy string `json:"CancelledBy,omitempty"`
 }
 
 // Use records that a machine has redeemed an invitation.
@@ -117,6 +119,41 @@ func (s *Store) saveInvitation(secretHash string, i Invitation, expired ...strin
 	return nil
 }
 
+// isOpen reports whether a new machine could join with i. It mirrors the checks in Redeem.
+func (s *Store) isOpen(i Invitation, now time.Time) bool {
+	return i.CancelledBy == "" && !now.After(i.ExpiresAt) && len(i.Uses) < i.MaxUses && !s.IsRevoked(i.CreatorKey) &&
+		!slices.ContainsFunc(i.Uses, func(u Use) bool { return s.IsRevoked(u.Key) })
+}
+
+// OpenInvitations returns this server's invitations with which a machine can still join, in no particular order.
+func (s *Store) OpenInvitations(now time.Time) (open []Invitation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, i := range s.invitations {
+		if s.isOpen(i, now) {
+			open = append(open, i)
+		}
+	}
+	return open
+}
+
+// CancelInvitation ends the open invitation with the given ID. IDs are short, so if several have it, all are cancelled.
+func (s *Store) CancelInvitation(id, by string, now time.Time) (cancelled Invitation, found bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for secretHash, i := range s.invitations {
+		if i.ID != id || !s.isOpen(i, now) {
+			continue
+		}
+		i.CancelledBy, i.ExpiresAt = by, now.UTC()
+		if err := s.saveInvitation(secretHash, i); err != nil {
+			return i, true, err
+		}
+		cancelled, found = i, true
+	}
+	return cancelled, found, nil
+}
+
 // RejectedError explains why a token was not accepted. It is safe to show to the caller, who has the token.
 type RejectedError string
 
@@ -136,6 +173,8 @@ func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err err
 	case !known:
 		return i, "", RejectedError(
 			"this server did not create the invitation: join at the server that did, or " + inviteAgainHint)
+	case i.CancelledBy != "":
+		return i, "", RejectedError(fmt.Sprintf("the invitation was cancelled by %s: %s", i.CancelledBy, inviteAgainHint))
 	case u.At.After(i.ExpiresAt):
 		return i, "", RejectedError(fmt.Sprintf("the invitation expired at %s: %s",
 			i.ExpiresAt.Format(time.RFC3339), inviteAgainHint))

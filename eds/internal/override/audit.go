@@ -39,6 +39,8 @@ const (
 
 	MachineInvited Action = "machine invited" // An invitation was created. Any machine with its token can join.
 	MachineRevoked Action = "machine revoked" // A machine that had joined was revoked.
+
+	InvitationCancelled Action = "invitation cancelled"
 )
 
 // SystemActor is the actor of changes that EDS servers make automatically.

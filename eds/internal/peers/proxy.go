@@ -75,8 +75,8 @@ var (
 // proxiedPaths lists, by method, the API paths that may be proxied. They are the paths whose results differ between
 // servers.
 var proxiedPaths = map[string][]string{
-	http.MethodGet:    {"/status", "/clients", "/guards", "/history", "/timeline", "/why", "/edsservice"},
-	http.MethodDelete: {"/guards"},
+	http.MethodGet:    {"/status", "/clients", "/guards", "/history", "/timeline", "/why", "/edsservice", "/invitations"},
+	http.MethodDelete: {"/guards", "/invitations"},
 }
 
 // proxiedTypes lists the allowed content types. A browser could treat any other type as a page from this server.

@@ -1,0 +1,137 @@
+package api
+
+import (
+	"cmp"
+	"crypto/subtle"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorilla/mux"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/internal/auth"
+)
+
+// requireAuthorityProof returns an error unless the caller has shown that it can read the CA's key. An invitation with
+// the role eds gives that key away, so no certificate or token is enough to create one.
+func (a *apiHandler) requireAuthorityProof(r *http.Request, invite client.Invite) error {
+	invite.Authority = string(a.JoinServer.Authority.Export())
+	want, err := invite.AuthorityProof()
+	if err != nil {
+		return err
+	}
+	if subtle.ConstantTimeCompare([]byte(r.Header.Get(client.AuthorityProofHeader)), []byte(want)) != 1 {
+		return problemf(http.StatusForbidden, "an invitation with the role eds gives away the key of the fleet's CA: "+
+			"run `rollcall invite` of this release on an EDS server's machine, as root or as the server's user")
+	}
+	return nil
+}
+
+func (a *apiHandler) viewInvitation(i joinserver.Invitation) client.OpenInvitation {
+	v := client.OpenInvitation{
+		ID:        i.ID,
+		Server:    a.JoinServer.Servers()[0].HTTP,
+		Role:      string(i.Role),
+		CreatedBy: i.CreatedBy,
+		Uses:      i.MaxUses,
+		UsedBy:    []string{},
+		Until:     i.ExpiresAt.Truncate(time.Second),
+	}
+	for _, u := range i.Uses {
+		v.UsedBy = append(v.UsedBy, u.Name)
+	}
+	if i.From.IsValid() {
+		v.From = i.From.String()
+	}
+	return v
+}
+
+func (a *apiHandler) listInvitations(w http.ResponseWriter, r *http.Request) error {
+	list := client.OpenInvitations{Invitations: []client.OpenInvitation{}}
+	for _, i := range a.JoinServer.Store.OpenInvitations(time.Now()) {
+		list.Invitations = append(list.Invitations, a.viewInvitation(i))
+	}
+	answers, unreachable := askPeersAboutInvitations[client.OpenInvitations](a, r, http.MethodGet, "/invitations")
+	for _, answer := range answers {
+		list.Invitations = append(list.Invitations, answer.Invitations...)
+	}
+	list.Unreachable = unreachable
+	slices.SortFunc(list.Invitations, func(a, b client.OpenInvitation) int {
+		return cmp.Or(a.Until.Compare(b.Until), cmp.Compare(a.ID, b.ID))
+	})
+	return writeJSON(w, http.StatusOK, list)
+}
+
+func (a *apiHandler) cancelInvitation(w http.ResponseWriter, r *http.Request) error {
+	actor, err := sender.Name(r)
+	if err != nil {
+		return err
+	}
+	id := mux.Vars(r)["id"]
+	invitation, found, err := a.JoinServer.Store.CancelInvitation(id, actor, time.Now())
+	if err != nil {
+		return err
+	}
+	if !found {
+		return a.cancelInvitationAtPeers(w, r, id)
+	}
+	a.Logger.Info("invitation cancelled by an operator", "invitation", id, "actor", actor, "remote", r.RemoteAddr)
+	event := override.AuditEvent{Action: override.InvitationCancelled, Key: id, Actor: actor}
+	if err := a.Overrides.RecordEvent(event); err != nil {
+		return fmt.Errorf("the invitation is cancelled but the audit could not be written: %w", err)
+	}
+	return writeJSON(w, http.StatusOK, a.viewInvitation(invitation))
+}
+
+func (a *apiHandler) cancelInvitationAtPeers(w http.ResponseWriter, r *http.Request, id string) error {
+	path := "/invitations/" + url.PathEscape(id)
+	cancelled, unreachable := askPeersAboutInvitations[client.OpenInvitation](a, r, http.MethodDelete, path)
+	switch {
+	case len(cancelled) > 0:
+		return writeJSON(w, http.StatusOK, cancelled[0])
+	case len(unreachable) > 0:
+		return problemf(http.StatusBadGateway, "invitation %.60q was not found, but these EDS servers did not respond "+
+			"or run an earlier release, and may have it: %s", id, strings.Join(unreachable, ", "))
+	default:
+		return problemf(http.StatusNotFound, "no open invitation has the id %.60q: `rollcall invitations` lists them", id)
+	}
+}
+
+// askPeersAboutInvitations repeats a request at the other EDS servers, because each stores only its own invitations. It
+// returns their successful responses, and the gossip addresses of those that failed with anything but a 404. It does
+// nothing if r has the parameter local=true, as the repeated requests do.
+func askPeersAboutInvitations[T any](a *apiHandler, r *http.Request, method, path string) (answers []T, failed []string) {
+	if r.URL.Query().Get("local") == "true" {
+		return nil, nil
+	}
+	caller, _ := auth.IdentityOf(r.Context()) // A server that admits machines always authenticates its callers.
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, server := range a.Peers.Servers() {
+		wg.Go(func() {
+			var answer T
+			resp, err := a.Peers.Proxy(r.Context(), server.ID, method, path+"?local=true", caller)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case err == nil && resp.Status == http.StatusNotFound:
+			case err == nil && resp.Status == http.StatusOK && json.Unmarshal(resp.Body, &answer) == nil:
+				answers = append(answers, answer)
+			default:
+				failed = append(failed, server.Address)
+			}
+		})
+	}
+	wg.Wait()
+	slices.Sort(failed)
+	return answers, failed
+}
