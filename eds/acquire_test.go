@@ -6,18 +6,26 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
 func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
-	free := netip.MustParseAddrPort("127.0.0.1:0")
-	dir := t.TempDir()
-	var first, second stopper
-	has, err := acquire(Options{HTTP: free, XDS: free, Gossip: free, DataDir: dir}, &first, panics.Catcher{})
+	// The ports are closed and opened again, so no other test may be given them meanwhile.
+	free, err := localfleet.FreeAddresses()
 	if err != nil {
 		t.Fatal(err)
 	}
-	gossip, err := listen("Gossip", free)
+	dir := t.TempDir()
+	var first, second stopper
+	has, err := acquire(Options{
+		HTTP: netip.MustParseAddrPort(free.HTTP), XDS: netip.MustParseAddrPort(free.XDS),
+		Gossip: netip.MustParseAddrPort(free.Gossip), DataDir: dir,
+	}, &first, panics.Catcher{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	gossip, err := listen("Gossip", netip.MustParseAddrPort(free.Gossip))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,15 +38,15 @@ func reportSlowStart(ctx context.Context, o envoy.Options, report func(string)) 
 		}
 	}
 	for _, server := range servers {
-		if why := diagnoseServer(ctx, server, o); ctx.Err() == nil {
+		if why := diagnoseServer(ctx, server, o, diagnoseTimeout); ctx.Err() == nil {
 			report(fmt.Sprintf("Envoy is waiting for endpoints from the EDS server %s: %s", server, why))
 		}
 	}
 }
 
 // diagnoseServer connects to an EDS server the way Envoy does, and describes what fails and which flag fixes it.
-func diagnoseServer(ctx context.Context, server string, o envoy.Options) string {
-	ctx, cancel := context.WithTimeout(ctx, diagnoseTimeout)
+func diagnoseServer(ctx context.Context, server string, o envoy.Options, timeout time.Duration) string {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	config, err := certs.Client(certs.Files{PeerCA: o.TLS.CA, Cert: o.TLS.Cert, Key: o.TLS.Key})
 	if !reload.Usable(err) {
@@ -90,6 +90,9 @@ const noEndpointsYetMessage = "it responds but has sent no endpoints yet (check 
 
 // sendHTTP2Preface opens an HTTP/2 connection and returns the first bytes of the response.
 func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([]byte, error) {
+	// Use only half of the time, to leave the rest for speaksTLS.
+	end, _ := ctx.Deadline()
+	halfway := end.Add(-time.Until(end) / 2)
 	var dialer interface {
 		DialContext(ctx context.Context, network, addr string) (net.Conn, error)
 	} = &net.Dialer{}
@@ -101,9 +104,7 @@ func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([
 		return nil, err
 	}
 	defer conn.Close()
-	// Use only half of the time, to leave the rest for speaksTLS.
-	end, _ := ctx.Deadline()
-	if err := conn.SetDeadline(end.Add(-diagnoseTimeout / 2)); err != nil {
+	if err := conn.SetDeadline(halfway); err != nil {
 		return nil, err
 	}
 	// Send the client connection preface and an empty SETTINGS frame.

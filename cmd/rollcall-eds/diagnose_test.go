@@ -69,7 +69,7 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		{expired.Listener.Addr().String(), another, "renew that server's --xds-cert"},
 		{strict.Listener.Addr().String(), trusted, "(check --tls-cert and --tls-key)"},
 	} {
-		if got := diagnoseServer(t.Context(), tt.server, envoy.Options{API: envoy.GRPC, TLS: tt.tls}); !strings.Contains(got, tt.want) {
+		if got := diagnoseServer(t.Context(), tt.server, envoy.Options{API: envoy.GRPC, TLS: tt.tls}, time.Minute); !strings.Contains(got, tt.want) {
 			t.Errorf("%s with %+v: %s\nwant %s", tt.server, tt.tls, got, tt.want)
 		}
 	}

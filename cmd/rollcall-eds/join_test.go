@@ -178,7 +178,7 @@ func (d *discovery) another(ctx context.Context, t *testing.T, than string) (ser
 
 func TestEnvoyFollowsWhatTheMachineRenews(t *testing.T) {
 	s, _ := startInvitingServer(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -100,6 +101,24 @@ func TestKillTakesTheChildrenAlong(t *testing.T) {
 	})
 	if err != nil {
 		t.Errorf("child %d: %v", child, err)
+	}
+}
+
+func TestProcessIsSuspendedWhenSignalReturns(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("Signal waits only on Linux")
+	}
+	p := sh(t, `exec sleep 300`)
+	for range 20 {
+		if err := p.Signal(syscall.SIGSTOP); err != nil {
+			t.Fatal(err)
+		}
+		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID())); !strings.Contains(string(stat), ") T ") {
+			t.Fatalf("the process is not suspended: %s, error %v", stat, err)
+		}
+		if err := p.Signal(syscall.SIGCONT); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

@@ -209,12 +209,19 @@ func TestAProgramAsksAgainWhenItsEDSServerHasDied(t *testing.T) {
 }
 
 func TestAProgramThatLeavesBetweenTwoEDSServersIsAnswered(t *testing.T) {
-	r := newRelayFixture(t, Ports{}, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"acked":true}`) })
-	r.relay.setDisconnected(errors.New("it was restarted"))
-	time.AfterFunc(failoverTimeout/10, r.connect)
-	if text := r.text(r.ask("DELETE", "/register/shop/127.0.0.1:9000?wait=acked", "")); text != `{"acked":true}` {
-		t.Errorf("the answer is %s", text)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRelay(t.Context(), slog.New(slog.DiscardHandler))
+		r.setDisconnected(errors.New("it was restarted"))
+		time.AfterFunc(failoverTimeout/10, func() {
+			acked := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"acked":true}`) }
+			r.setTarget(&relayTarget{transport: new(http.Transport), Handler: http.HandlerFunc(acked)})
+		})
+		w := httptest.NewRecorder()
+		r.ServeHTTP(w, httptest.NewRequest(http.MethodDelete, "http://localhost/register/shop/127.0.0.1:9000?wait=acked", nil))
+		if text := w.Body.String(); text != `{"acked":true}` {
+			t.Errorf("the answer is %s", text)
+		}
+	})
 }
 
 func TestNoRequestLeadsElsewhere(t *testing.T) {

@@ -299,6 +299,14 @@ func listen(t *testing.T) net.Listener {
 	return ln
 }
 
+// writeProgram writes a file that a test is going to run. A child that another test forks meanwhile would inherit the
+// open file, and running the program would then fail with ETXTBSY.
+func writeProgram(path, text string, mode os.FileMode) error {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return os.WriteFile(path, []byte(text), mode)
+}
+
 // get sends the program at addr a request.
 func get(t *testing.T, addr netip.AddrPort, path string) int {
 	t.Helper()

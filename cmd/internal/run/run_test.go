@@ -86,11 +86,25 @@ func TestAProgramThatEndsByItselfLeavesThePool(t *testing.T) {
 func TestAProgramThatFailsIsStartedAgainAndKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	o, addr := observe(t), unusedAddr(t)
-	r := start(t, "server", run.Options{Endpoint: endpoint(addr, "/healthz", o.seed()), RestartOnFailure: true})
+	// The program does not start while this file exists, so the endpoint stays unhealthy until the test has seen that.
+	hold := filepath.Join(t.TempDir(), "hold")
+	r := start(t, "", run.Options{
+		Endpoint: endpoint(addr, "/healthz", o.seed()), RestartOnFailure: true,
+		Program: []string{
+			"sh", "-c", `while [ -e "$0" ]; do sleep 0.05; done; exec "$@"`, hold,
+			"env", asProgram + "=server", os.Args[0], addr.String(),
+		},
+	})
 	first := r.started(t)
 	was := o.await(t, "healthy", hasHealth(fleet.Healthy))
+	if err := os.WriteFile(hold, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	get(t, addr, "/exit?3")
 	o.await(t, "unhealthy", hasHealth(fleet.Unhealthy))
+	if err := os.Remove(hold); err != nil {
+		t.Fatal(err)
+	}
 	if second := r.started(t); second == first {
 		t.Errorf("process %d has started twice", first)
 	}
@@ -255,16 +269,16 @@ func TestExitCodeOfAProgramThatDoesNotStart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for name, mode := range map[string]os.FileMode{"plain": 0o644, "empty": 0o755} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("no program\n"), mode); err != nil {
+		if err := writeProgram(filepath.Join(dir, name), "no program\n", mode); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for name, line := range map[string]string{"windows": "#!/bin/sh", "windows-env": "#!/usr/bin/env sh"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(line+"\r\nexit 0\r\n"), 0o755); err != nil { // #nosec G306 -- a program
+		if err := writeProgram(filepath.Join(dir, name), line+"\r\nexit 0\r\n", 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "marked"), []byte("\ufeff#!/bin/sh\r\nexit 0\r\n"), 0o755); err != nil { // #nosec G306 -- a program
+	if err := writeProgram(filepath.Join(dir, "marked"), "\ufeff#!/bin/sh\r\nexit 0\r\n", 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for program, want := range map[string]struct {
@@ -297,7 +311,7 @@ func TestExitCodeOfAProgramThatDoesNotStart(t *testing.T) {
 func TestScriptOfWindowsStartsWhereItsInterpreterIsFound(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "script")
-	if err := os.WriteFile(path, []byte("#!/usr/bin/env -S sh -e\r\nexit 0 # \r\n"), 0o755); err != nil { // #nosec G306 -- a program
+	if err := writeProgram(path, "#!/usr/bin/env -S sh -e\r\nexit 0 # \r\n", 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if err := exec.Command(path).Run(); err != nil {

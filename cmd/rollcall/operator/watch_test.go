@@ -89,12 +89,19 @@ func TestOnlyRoutesOfTheServiceAreWatched(t *testing.T) {
 	var out, all screen
 	end := startWatch(t, io.MultiWriter(&out, &all), "web")
 	out.await(t, "endpoint is      web 127.0.0.1:8082")
+	// The server merges changes in quick succession, so the test waits for the event of each. Only an unfiltered watch
+	// shows the first.
+	var unfiltered screen
+	startWatch(t, &unfiltered)
+	unfiltered.await(t, "endpoint is      web 127.0.0.1:8082")
 	r.mustRun("route", "set", "a", "other")
+	unfiltered.await(t, "override added   a to other")
 	r.mustRun("route", "set", "a", "web")
 	out.await(t, "override changed a to web by ann, until revoked\n")
 	r.mustRun("route", "set", "a", "other")
 	out.await(t, "override changed a to other by ann, until revoked\n") // it led to web
 	r.mustRun("route", "set", "a", "web=1", "other=1")
+	out.await(t, "override changed a to other=1 web=1")
 	r.mustRun("route", "rm", "a")
 	out.await(t, "override removed a to other=1 web=1\n")
 	r.mustRun("protocol", "web", "h2")

@@ -3,6 +3,7 @@ package subprocess
 import (
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -23,7 +24,10 @@ func TestOrphansAreThoseThatRunAndWereNotStartedHere(t *testing.T) {
 	if got := Orphans(); len(got) > 0 {
 		t.Errorf("%v are orphans while their parent runs", got)
 	}
-	await(t, "the parent's own work", func() bool { return len(children(t)) == 1 })
+	await(t, "the parent's own work", func() bool { // The shell has forked by the time that it becomes sleep.
+		all := children(t)
+		return len(all) == 1 && strings.HasSuffix(all[0], "sleep")
+	})
 	_ = cmd.Process.Kill()
 	_ = Wait(cmd)
 	left := Orphans()
