@@ -64,6 +64,13 @@ type Options struct {
 	// Unsettled, if not nil, is called when a response comes from a server whose gossip has not settled yet, so that
 	// its lists may be incomplete. It may be called from any goroutine.
 	Unsettled func(server string)
+
+	// ServersListed, if not nil, receives the API addresses of the fleet's EDS servers from each response that lists
+	// them. Servers list them only for the certificate of a joined machine. It may be called from any goroutine.
+	ServersListed func(servers []string)
+	// MoreServers, if not nil, is called for each request, and returns servers to try after those in Servers. Invalid
+	// entries are skipped. It may be called from any goroutine.
+	MoreServers func() []string
 }
 
 // Client sends requests to the API. It is safe for concurrent use.
@@ -77,6 +84,7 @@ type Client struct {
 	proxy      func(*http.Request) (*url.URL, error) // Looks up the proxy in the environment.
 
 	onUnsettled func(server string)
+	moreServers func() []string // Returns base URLs. It may be nil.
 }
 
 // New returns a Client. It fails if a server is invalid, or if the token would be sent to one unencrypted. Call Close
@@ -106,14 +114,21 @@ func New(opts Options) (*Client, error) {
 		}
 		c.servers = append(c.servers, server)
 	}
+	if opts.MoreServers != nil {
+		c.moreServers = opts.parseMoreServers()
+	}
+	transport := &http.Transport{
+		Proxy:             func(r *http.Request) (*url.URL, error) { return c.proxy(r) },
+		DialContext:       dial,
+		ForceAttemptHTTP2: true,
+		TLSClientConfig:   opts.TLS,
+	}
 	c.http = &http.Client{
-		Transport: &http.Transport{
-			Proxy:             func(r *http.Request) (*url.URL, error) { return c.proxy(r) },
-			DialContext:       dial,
-			ForceAttemptHTTP2: true,
-			TLSClientConfig:   opts.TLS,
-		},
+		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	if opts.ServersListed != nil {
+		c.http.Transport = listingTransport{transport, opts.ServersListed}
 	}
 	return c, nil
 }
@@ -178,10 +193,11 @@ type response struct {
 func (c *Client) do(ctx context.Context, r request) (response, error) {
 	deadline := time.Now().Add(c.timeout)
 	var errs []error
-	for i, server := range c.servers {
+	servers := c.allServers()
+	for i, server := range servers {
 		// Divide the remaining time among the servers not tried yet, but allow minServerTimeout if that much is left.
 		timeout := time.Until(deadline)
-		timeout = max(timeout/time.Duration(len(c.servers)-i), min(timeout, minServerTimeout))
+		timeout = max(timeout/time.Duration(len(servers)-i), min(timeout, minServerTimeout))
 		result, err := c.tryServer(ctx, server, timeout+r.wait, r)
 		if err == nil || ctx.Err() != nil || !r.canRetry(err) {
 			return result, err

@@ -44,7 +44,8 @@ func (c *Client) Follow(ctx context.Context, l Listener) error {
 	var cursor streamCursor
 	wait := minRetryDelay
 	for serverIndex := 0; ; {
-		wasOpened, err := cursor.readStream(ctx, c, c.servers[serverIndex%len(c.servers)], l)
+		servers := c.allServers()
+		wasOpened, err := cursor.readStream(ctx, c, servers[serverIndex%len(servers)], l)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()

@@ -27,15 +27,16 @@ func (c *Client) Forward() http.Handler {
 // failoverTransport keeps using one server until a connection to it fails, and then moves to the next.
 type failoverTransport struct {
 	*Client
-	current atomic.Int64 // The index in servers.
+	current atomic.Int64 // The index in allServers, modulo its length.
 }
 
 // RoundTrip implements http.RoundTripper. A request with a body is not retried, because the failed attempt has closed
 // the body.
 func (f *failoverTransport) RoundTrip(in *http.Request) (resp *http.Response, err error) {
-	for range f.servers {
+	servers := f.allServers()
+	for range servers {
 		index := f.current.Load()
-		server, _ := url.Parse(f.servers[index]) // New has validated it.
+		server, _ := url.Parse(servers[index%int64(len(servers))]) // It has been validated.
 		p := httputil.ProxyRequest{In: in, Out: in.Clone(in.Context())}
 		p.SetURL(server)
 		// Only same-origin requests are rewritten, so that the server still recognizes cross-origin ones.
@@ -46,7 +47,7 @@ func (f *failoverTransport) RoundTrip(in *http.Request) (resp *http.Response, er
 		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {
 			break
 		}
-		if f.current.CompareAndSwap(index, (index+1)%int64(len(f.servers))); in.Body != nil {
+		if f.current.CompareAndSwap(index, (index+1)%int64(len(servers))); in.Body != nil {
 			break
 		}
 	}

@@ -171,8 +171,8 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 	j.startFirstServer(firstServer,
 		"rollcall eds --ip 10.0.0.5 --consul-http 10.0.0.5:8500 --dns 10.0.0.5:8053 --dns-allow-cidr 10.0.0.11/32")
 	joined := j.script(secondServer, j.script(firstServer, productionCommand(t, "rollcall invite")+" --yes"))
-	if !strings.Contains(joined, "cannot reach this machine") {
-		t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", productionPage, joined)
+	if strings.Contains(joined, "firewall") || strings.Contains(joined, "Random ports") {
+		t.Errorf("rollcall join warns although an EDS server's ports are fixed and open:\n%s", joined)
 	}
 	j.forgetReachabilityTest(secondServer)
 	j.startOn(secondServer, "rollcall eds")
@@ -182,7 +182,17 @@ func TestFirewallTableListsEveryPortThatAFleetUses(t *testing.T) {
 		shopMachine: "upstream", otherAppMachine: "upstream", plainEnvoy: "envoy", httpsEnvoy: "envoy",
 		workstation: "operator",
 	} {
-		j.script(machine, j.script(firstServer, "rollcall invite --role "+role))
+		// The test port is open on shopMachine, and closed on otherAppMachine.
+		gossip := map[string]string{shopMachine: " --gossip 10.0.0.7:7950", otherAppMachine: " --gossip 10.0.0.10:7950"}
+		joined := j.script(machine, j.script(firstServer, "rollcall invite --role "+role)+gossip[machine])
+		if machine == otherAppMachine && !strings.Contains(joined, "cannot reach this machine") {
+			t.Errorf("rollcall join does not print the warning that %s quotes:\n%s", productionPage, joined)
+		}
+		// After a stall, the server's test can time out at any port, so only the firewall's record is reliable.
+		if dropped := j.script(machine, "nft list set ip manual dropped"); machine == shopMachine &&
+			strings.Contains(dropped, "elements") {
+			t.Errorf("the EDS server tested a port other than that of --gossip:\n%s", dropped)
+		}
 		j.forgetReachabilityTest(machine)
 	}
 	shop := j.startOn(shopMachine, productionCommand(t, "rollcall run"))

@@ -39,6 +39,10 @@ type Machines struct {
 
 	Hosts []string // Additional IP addresses and host names at which machines reach this server.
 
+	// PublicIP is the address at which other machines reach this server through 1:1 NAT. It is announced for the HTTP
+	// and gRPC ports. Set Options.Advertise and Access.Hosts to it too.
+	PublicIP netip.Addr
+
 	// Authority and Keys are what this server received from another EDS server when it joined. They are only used on
 	// its first start, and may be nil.
 	Authority []byte
@@ -191,7 +195,7 @@ func inviteOwnMachine(ctx context.Context, opts Options, joinHandler *joinserver
 	if opts.Machines.Here == nil {
 		return
 	}
-	server := joinHandler.Servers()[0].HTTP
+	server := localAPI(opts, joinHandler.Servers()[0].HTTP)
 	// If there is no address, other machines cannot reach this server, which Invite reports.
 	addr, _ := netip.ParseAddrPort(server)
 	token, _, err := joinHandler.Invite(joinserver.Invitation{

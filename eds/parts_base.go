@@ -149,9 +149,10 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 		return nil, opterr.Rename(err, map[string]string{"Bind": "option Gossip"})
 	}
 	stops.addWithTimeout("gossip", leaveTimeout+stopTimeout, func() error { return leavePool(pool) })
+	publicIP := base.opts.Machines.PublicIP
 	selfAddrs := joinclient.Server{
-		HTTP:   advertisedAddr(base.resources.http.Addr(), pool.Self().Gossip),
-		XDS:    advertisedAddr(base.resources.xds.Addr(), pool.Self().Gossip),
+		HTTP:   withIP(advertisedAddr(base.resources.http.Addr(), pool.Self().Gossip), publicIP),
+		XDS:    withIP(advertisedAddr(base.resources.xds.Addr(), pool.Self().Gossip), publicIP),
 		Gossip: pool.Self().Gossip.String(),
 	}
 	otherServers := peers.New(peers.Options{

@@ -61,6 +61,7 @@ func openStatus(
 			RenamedMachines:    registrars.renames.current(),
 			Files:              reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
 			CA:                 base.access.caSuccession(now),
+			Clones:             clonedMachines(cluster.joinHandler, now),
 			EdgeCertProblems:   base.access.edgeCerts.Problems(now),
 			KeyRotationPending: cluster.joinHandler.IsRotationPending(),
 

@@ -10,4 +10,7 @@ const (
 	// UnsettledHeader in an API response means that the EDS server has just started and is still discovering the fleet,
 	// so the result may be incomplete.
 	UnsettledHeader = "X-Rollcall-Unsettled"
+	// ServersHeader in an API response lists the API addresses of the fleet's EDS servers, separated by commas. It is
+	// sent to a joined machine whose request has the same header, with any value.
+	ServersHeader = "X-Rollcall-Servers"
 )

@@ -56,6 +56,7 @@ every registered endpoint, and serves the endpoints to Envoy over gRPC and REST.
 			gctune.ForServer()
 			defer gctune.AdaptToHeap()()
 			defer reloadOnSIGHUP(c, &flags.logs)()
+			defer followOwnServer(opts, cli.MachineDir(c))()
 			return explainEDSError(opterr.Rename(eds.Run(c.Context(), opts), edsFlagByOption))
 		},
 	}
@@ -157,12 +158,13 @@ func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), er
 	if err := e.pool.Check(e.pool.Gossip); err != nil {
 		return opts, nil, err
 	}
-	opts.Gossip, opts.Advertise, opts.Seeds, opts.Fleet = e.pool.Gossip, e.pool.Advertise, e.pool.Join, e.pool.Fleet
+	opts.Gossip, opts.Advertise, opts.Seeds, opts.Fleet = e.pool.Gossip, e.pool.Advertised(), e.pool.Join, e.pool.Fleet
 	opts.Profile, opts.KeyFile = e.pool.Profile, e.pool.KeyFile
 	if opts.Trust, err = e.trust.trust(); err != nil {
 		return opts, nil, err
 	}
 	stop, err = e.access.apply(&opts, &e.pool)
+	applyPublicIP(&opts, e.pool.PublicIP)
 	return opts, stop, err
 }
 
@@ -199,8 +201,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	// Without a CA the server starts a new fleet, which must not reuse another fleet's keys.
 	if err == nil && opts.Machines.Authority != nil {
 		opts.Machines.Keys, err = machine.GossipKeys()
-		settings, _ := machine.Settings() // If the settings cannot be read, no other servers are known.
-		opts.Machines.Known = settings.APIs()
+		opts.Machines.Known = machine.KnownServers(opts.Gossip.Addr())
 	}
 	if err != nil {
 		return fmt.Errorf("read this machine's fleet credentials: %w", err)
@@ -208,7 +209,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	if !machine.Joined() {
 		// The running server calls this with an invitation for its own machine.
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
-			_, err := machine.Join(ctx, joinclient.Options{Server: server, Token: token})
+			_, err := machine.Join(ctx, joinclient.Options{Server: server, Token: token, PublicIP: opts.Machines.PublicIP})
 			if err == nil {
 				stop := machine.StartRenewing(opts.Logger)
 				<-ctx.Done()

@@ -6,7 +6,7 @@ import "github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 var edsFlagGroups = []cli.FlagGroup{
 	{
 		Title: "Addresses and pool:",
-		Flags: []string{"ip", "http", "xds", "gossip", "advertise", "join", "fleet", "profile"},
+		Flags: []string{"ip", "public-ip", "http", "xds", "gossip", "advertise", "join", "fleet", "profile"},
 	},
 	{Title: "Endpoints and requests:", Flags: []string{
 		"probe-interval", "guard", "guard-hold", "max-failed", "believe-envoys",

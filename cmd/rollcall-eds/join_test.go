@@ -31,7 +31,7 @@ func TestJoinSaysWhatTheMachineMayDoAndWhatIsNext(t *testing.T) {
 	t.Setenv("ENVOY", "")
 	t.Setenv("PATH", "")
 	for role, want := range map[joinclient.Role][]string{
-		joinclient.Upstream: {"can register endpoints", "cannot reach this machine (no route)", "2h0m0s behind", "Next: rollcall upstream -p 8081"},
+		joinclient.Upstream: {"can register endpoints", "Random ports on this machine are closed to the EDS server (no route)", "2h0m0s behind", "Next: rollcall upstream -p 8081"},
 		joinclient.Envoy:    {"can discover services", "There is no Envoy on the PATH", "Next: rollcall envoy run --dynamic"},
 		joinclient.EDS:      {"invite other machines", "Next: rollcall eds"},
 		joinclient.Operator: {"can set overrides", "Next: rollcall status"},

@@ -27,6 +27,8 @@ type Dir string
 const (
 	settingsFile     = "machine.yaml"
 	locationFile     = "location.json"
+	addressesFile    = "addresses.json"
+	nextKeyFile      = "next-key.pem" // Exists only while an expired certificate is being replaced.
 	caFile           = "ca.pem"
 	certFile         = "machine.pem"
 	keyFile          = "machine-key.pem"
@@ -177,6 +179,8 @@ func (d Dir) replace(name string, content []byte) error {
 	switch {
 	case name == authorityFile:
 		return d.replaceAuthority(content)
+	case name == nextKeyFile: // Applications in the group must not read the key that the machine is about to use.
+		mode = 0o600
 	case name == keyFile && d.hasPrivateDir():
 		return d.replacePrivateKey(content, mode)
 	}
@@ -218,6 +222,7 @@ func isManagedFile(name string) bool {
 	for _, file := range []string{
 		caFile, certFile, keyFile, gossipKeyFile, edsPublicKeyFile,
 		authorityFile, envoyServersFile, envoyCertFile, envoyCAFile, settingsFile, locationFile,
+		addressesFile, nextKeyFile,
 	} {
 		if name == file || strings.HasPrefix(name, "."+file+"-") {
 			return true

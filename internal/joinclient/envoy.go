@@ -15,7 +15,7 @@ func (d Dir) renderEnvoyFiles(s Settings) map[string][]byte {
 		return object{"@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret", "name": name}
 	}
 	var endpoints, serverSANs []object
-	for _, server := range s[edsSetting] {
+	for _, server := range Distinct(s[edsSetting]) {
 		addr, _ := netip.ParseAddrPort(server) // The address was validated by Server.isValid.
 		endpoints = append(endpoints, object{
 			"endpoint": object{

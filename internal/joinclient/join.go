@@ -19,7 +19,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
-	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -40,7 +40,10 @@ type Options struct {
 	Name   string // The requested machine name. The default is the host name.
 	// The address at which others should reach this machine. The default is its source address towards the server.
 	Address  netip.Addr
-	Location Location
+	PublicIP netip.Addr // The address at which others reach this machine through 1:1 NAT, if there is any.
+	// The port on which the server tests that it can reach this machine. The default is a random one.
+	GossipPort uint16
+	Location   Location
 }
 
 // Report summarises the result of a join or renewal, for display.
@@ -54,6 +57,10 @@ type Report struct {
 	// How far this machine's clock is ahead of the server's.
 	ClockSkew  time.Duration
 	CertExpiry time.Time // When the machine's certificate expires.
+
+	PublicIP        netip.Addr // This machine's address behind 1:1 NAT, or the zero value.
+	PreviousAddress netip.Addr // The address that Address has replaced, or the zero value.
+	HasLostAddress  bool       // Whether Address no longer belongs to this machine.
 }
 
 // maxClockSkew is the clock difference above which the user is warned. Smaller differences are harmless, because
@@ -69,27 +76,33 @@ var ErrJoined = errors.New("this machine has joined a fleet already: run `rollca
 
 // Join redeems an invitation and stores the resulting credentials in the directory. It saves the machine's key before
 // it sends the request, so that it can retry if the response is lost: the server accepts a used invitation again for
-// the same key.
+// the same key. If the machine's certificate has expired, the new credentials replace the old ones.
 func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 	invitation, err := ParseInvitation(o.Token)
 	if err != nil {
 		return Report{}, err
 	}
-	host, port, err := userinput.HostPort(o.Server, defaultPort)
-	if err != nil {
-		return Report{}, fmt.Errorf("invalid EDS server address %q: %w", o.Server, err)
+	server, err := apiAddress(o.Server)
+	if err = cmp.Or(err, checkLocal(o.Address)); err != nil {
+		return Report{}, err
 	}
-	if d.Joined() {
+	if !d.CanJoin() {
 		return Report{}, ErrJoined
 	}
+	isReplacement := d.Joined()
 	if err := d.create(); err != nil {
 		return Report{}, fmt.Errorf("create the directory for this machine's credentials: %w", err)
 	}
 	// Saving the location first rejects an invalid one before the invitation is used up.
-	if err := d.saveLocation(o.Location); err != nil {
-		return Report{}, err
+	if !isReplacement || o.Location != (Location{}) {
+		if err := d.saveLocation(o.Location); err != nil {
+			return Report{}, err
+		}
 	}
-	key, keyPEM, err := d.loadOrCreateKey()
+	if isReplacement {
+		o = d.withSavedAddresses(o)
+	}
+	key, keyPEM, err := d.loadOrCreateKey(d.joinKeyFile)
 	if err != nil {
 		return Report{}, err
 	}
@@ -98,32 +111,47 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 	if request.CSR, err = newCSR(key); err != nil {
 		return Report{}, err
 	}
-	j := joiner{invitation, net.JoinHostPort(host, strconv.Itoa(int(port))), host, o.Address}
-	response, sourceAddr, err := j.send(ctx, request)
+	j := joiner{invitation: invitation, server: server, options: o}
+	answer, err := j.send(ctx, request)
 	if errors.Is(err, errNoResponse) && ctx.Err() == nil { // Retry once, because the response may have been lost.
-		response, sourceAddr, err = j.send(ctx, request)
+		answer, err = j.send(ctx, request)
 	}
 	if err != nil {
 		return Report{}, err
 	}
-	err = d.save(response, keyPEM, sourceAddr.String(), true /* isJoin */)
-	report := response.report(j.server, sourceAddr.String())
-	report.CertExpiry = d.certExpiry()
+	err = d.save(update{
+		reply: answer, key: keyPEM, address: answer.local, publicIP: &o.PublicIP, isJoin: true, isNewServer: true,
+	})
+	report := answer.report(server, answer.local.String())
+	report.CertExpiry, report.PublicIP = d.certExpiry(), o.PublicIP
 	return report, err
 }
 
-// loadOrCreateKey returns the machine's private key and the contents of its file. A new key is written to disk before
-// it is returned.
-func (d Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
+// withSavedAddresses fills in the addresses that o does not specify from the expired credentials that a join replaces.
+func (d Dir) withSavedAddresses(o Options) Options {
+	// Files that cannot be read provide nothing, and the join overwrites them.
+	settings, _ := d.Settings()
+	book, _ := d.addressBook()
+	if book.IsChosen {
+		o.Address = cmp.Or(o.Address, settings.sourceAddress())
+	}
+	o.PublicIP = cmp.Or(o.PublicIP, book.PublicIP)
+	return o
+}
+
+// loadOrCreateKey returns a private key and the contents of its file. chooseFile returns the name of the file, and is
+// called with the lock held. A new key is written to disk before it is returned.
+func (d Dir) loadOrCreateKey(chooseFile func() string) (*ecdsa.PrivateKey, []byte, error) {
 	unlock, err := d.lock() // Several processes may be joining at once with the same invitation.
 	if err != nil {
 		return nil, nil, err
 	}
 	defer unlock()
-	text, err := d.read(keyFile)
+	file := chooseFile()
+	text, err := d.read(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		if text, err = newKey(); err == nil {
-			err = d.write(keyFile, text)
+			err = d.write(file, text)
 		}
 	}
 	if err != nil {
@@ -136,7 +164,7 @@ func (d Dir) loadOrCreateKey() (*ecdsa.PrivateKey, []byte, error) {
 			}
 		}
 	}
-	return nil, nil, fmt.Errorf("%s is not a valid machine key: run `rollcall leave` to remove it", d.path(keyFile))
+	return nil, nil, fmt.Errorf("%s is not a valid machine key: run `rollcall leave` to remove it", d.path(file))
 }
 
 func newKey() ([]byte, error) {
@@ -162,62 +190,63 @@ func newCSR(key *ecdsa.PrivateKey) (string, error) {
 // joiner sends a join request to the server that created an invitation.
 type joiner struct {
 	invitation Invitation
-	// The server as host:port, and its host alone, which its certificate must cover.
-	server, host string
-	// The local address to connect from. If it is the zero value, the kernel chooses one.
-	sourceAddr netip.Addr
+	server     string // The server as host:port. Its certificate must cover the host.
+	options    Options
 }
 
-// send sends r, and returns the response and this machine's source address on the connection.
-func (j joiner) send(ctx context.Context, r Request) (response Response, sourceAddr netip.Addr, err error) {
+// send adds this machine's addresses and the port for the reachability test to r, and sends it.
+func (j joiner) send(ctx context.Context, r Request) (answer reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout+responseTimeout)
 	defer cancel()
 	conn, err := j.dial(ctx)
 	if err != nil {
-		return response, sourceAddr, err
+		return answer, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	sourceAddr = conn.LocalAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
-	listener, err := net.Listen("tcp", netip.AddrPortFrom(sourceAddr, 0).String())
-	if err != nil {
-		return response, sourceAddr, fmt.Errorf("listen on %s for the server's reachability test: %w", sourceAddr, err)
+	answer = reply{server: j.server, local: addrPortOf(conn.LocalAddr()).Addr(), remote: addrPortOf(conn.RemoteAddr())}
+	r.Addresses, r.Port = reportedAddresses(answer.local, j.options.PublicIP), j.options.GossipPort
+	switch listener, err := net.Listen("tcp", netip.AddrPortFrom(answer.local, r.Port).String()); {
+	case err == nil:
+		defer listener.Close() // Accept is not needed, because the kernel completes the server's test connection.
+		r.Port = addrPortOf(listener.Addr()).Port()
+	case !errors.Is(err, syscall.EADDRINUSE): // If the port is in use, its listener serves for the test.
+		return answer, fmt.Errorf("listen on %s for the server's reachability test: %w", answer.local, err)
 	}
-	defer listener.Close() // Accept is not needed, because the kernel completes the server's test connection.
-	r.Port = listener.Addr().(*net.TCPAddr).AddrPort().Port()
 	req, err := newRequest(ctx, j.server, JoinPath, r)
 	if err != nil {
-		return response, sourceAddr, err
+		return answer, err
 	}
 	req.Close = true
 	if err := req.Write(conn); err != nil {
-		return response, sourceAddr, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
+		return answer, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), req)
 	if err != nil {
-		return response, sourceAddr, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
+		return answer, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, j.server, err)
 	}
-	response, err = readResponse(j.server, resp)
-	return response, sourceAddr, err
+	answer.Response, err = readResponse(j.server, resp)
+	return answer, err
 }
 
 // dial opens a TLS connection, and verifies that the server's certificate is from the invitation's CA.
 func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
+	host := userinput.Host(j.server)
 	d := tls.Dialer{
 		NetDialer: &net.Dialer{},
 		Config: &tls.Config{
 			MinVersion:         tls.VersionTLS12,
-			ServerName:         j.host,
+			ServerName:         host,
 			InsecureSkipVerify: true, // #nosec G402 -- VerifyConnection does that, by the CA of the token
 			VerifyConnection: func(state tls.ConnectionState) error {
-				return j.invitation.verifyServer(state.PeerCertificates, j.host, time.Now())
+				return j.invitation.verifyServer(state.PeerCertificates, host, time.Now())
 			},
 		},
 	}
-	if j.sourceAddr.IsValid() {
-		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.sourceAddr, 0))
+	if j.options.Address.IsValid() {
+		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.options.Address, 0))
 	}
 	conn, err := d.DialContext(ctx, "tcp", j.server)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
@@ -260,7 +289,8 @@ func (i Invitation) verifyServer(chain []*x509.Certificate, host string, now tim
 			from.UTC().Format(time.RFC3339), until.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	if err != nil {
-		return fmt.Errorf("its certificate is not valid for that address, so nothing was sent: %w", err)
+		return fmt.Errorf("its certificate is not valid for that address, so nothing was sent: "+
+			"start the server with --http-host %s: %w", host, err)
 	}
 	return nil
 }

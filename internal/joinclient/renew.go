@@ -2,24 +2,21 @@ package joinclient
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/netip"
 	"os"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
-	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 // staleAfter is the time without a renewal after which IsStale reports true.
@@ -29,10 +26,36 @@ const staleAfter = 24 * time.Hour
 var ErrNotJoined = errors.New(
 	"this machine has not joined a fleet: run `rollcall invite` on an EDS server to get the join command")
 
+// RenewOptions configures Dir.RenewWith. Changes are saved only if an EDS server answers.
+type RenewOptions struct {
+	// The EDS server to ask instead of the saved ones, as host or host:port. The servers that it lists replace them.
+	Server string
+	// The machine's new address.
+	Address netip.Addr
+	// Whether to replace an address that the machine has lost, if it is clear which address takes its place.
+	FollowAddress bool
+	// If not nil, the machine's new address behind 1:1 NAT. The zero Addr removes it.
+	PublicIP *netip.Addr
+
+	fallbacks []string // Further servers to ask if the saved ones do not answer.
+}
+
 // Renew fetches the current certificates, gossip keys and EDS server addresses, and stores whatever has changed.
-func (d Dir) Renew(ctx context.Context) (Report, error) {
+func (d Dir) Renew(ctx context.Context) (Report, error) { return d.RenewWith(ctx, RenewOptions{}) }
+
+// RenewWith is like Renew, but can also change the machine's addresses and its EDS servers.
+func (d Dir) RenewWith(ctx context.Context, o RenewOptions) (report Report, err error) {
+	if err := checkLocal(o.Address); err != nil {
+		return report, err
+	}
+	if o.Server != "" {
+		if o.Server, err = apiAddress(o.Server); err != nil {
+			return report, err
+		}
+	}
 	r := newRenewer(d)
-	defer r.transport.CloseIdleConnections()
+	r.options = o
+	defer r.close()
 	return r.renew(ctx)
 }
 
@@ -41,96 +64,194 @@ func (d Dir) Renew(ctx context.Context) (Report, error) {
 // machine certificate once a third of the old one's lifetime has passed. The connection is reused between renewals.
 type renewer struct {
 	dir       Dir
+	options   RenewOptions
 	transport *http.Transport
-	key       []byte // The machine key with which the connection was opened.
+
+	// The machine key and the local address with which the connection was opened.
+	key    []byte
+	source netip.Addr
 }
 
-func newRenewer(dir Dir) *renewer {
+func newRenewer(dir Dir) *renewer { return &renewer{dir: dir, transport: dir.transport(netip.Addr{})} }
+
+func (r *renewer) close() { r.transport.CloseIdleConnections() }
+
+// transport returns a transport that authenticates with the machine's certificate. It connects from source, unless that
+// is the zero value.
+func (d Dir) transport(source netip.Addr) *http.Transport {
+	netDialer := &net.Dialer{Timeout: responseTimeout}
+	if source.IsValid() {
+		netDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
+	}
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		config, err := certs.Client(certs.Files{
-			PeerCA: dir.path(caFile),
-			Cert:   dir.path(certFile),
-			Key:    dir.path(keyFile),
-		})
+		config, err := certs.Client(certs.Files{PeerCA: d.path(caFile), Cert: d.path(certFile), Key: d.path(keyFile)})
 		if !reload.Usable(err) {
 			return nil, err
 		}
-		return (&tls.Dialer{Config: config, NetDialer: dir.dialer()}).DialContext(ctx, network, addr)
+		return (&tls.Dialer{Config: config, NetDialer: netDialer}).DialContext(ctx, network, addr)
 	}
-	return &renewer{dir: dir, transport: &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewInterval}}
+	return &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewInterval}
 }
 
-// dialer returns a dialer that connects from the machine's registered address, if the machine still has it. A machine
-// with several addresses might otherwise use a different one.
-func (d Dir) dialer() *net.Dialer {
-	netDialer := &net.Dialer{}
-	settings, _ := d.Settings() // After an error, the settings are empty.
-	if ip, err := netip.ParseAddr(settings.Get(addrSetting)); err == nil && localaddr.Has(ip) {
-		netDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(ip, 0))
+// sourceAddress returns the address to connect from: the saved one, because a machine with several addresses might
+// otherwise use a different one. It returns the zero value if the machine has lost that address.
+func (s Settings) sourceAddress() netip.Addr {
+	if s.HasLostAddress() {
+		return netip.Addr{}
 	}
-	return netDialer
+	return s.Address()
+}
+
+// renewIfWritable renews the machine, unless this process could not save the result.
+func (r *renewer) renewIfWritable(ctx context.Context) error {
+	if !r.dir.Joined() {
+		return ErrNotJoined
+	}
+	if err := r.dir.checkWritable(); err != nil {
+		return fmt.Errorf("the machine directory is read-only: %w", err)
+	}
+	_, err := r.renew(ctx)
+	return err
 }
 
 func (r *renewer) renew(ctx context.Context) (Report, error) {
 	if !r.dir.Joined() {
-		return Report{}, ErrNotJoined
+		return Report{}, cmp.Or(r.dir.CheckReadable(), ErrNotJoined)
+	}
+	if err := r.dir.CheckExpiry(); err != nil {
+		return Report{}, err
 	}
 	settings, err := r.dir.Settings()
 	if err != nil {
 		return Report{}, err
 	}
-	key, keyPEM, err := r.dir.loadOrCreateKey()
+	book, err := r.dir.addressBook()
 	if err != nil {
 		return Report{}, err
 	}
-	if !bytes.Equal(keyPEM, r.key) { // The machine has left and joined again.
-		r.transport.CloseIdleConnections()
-		r.key = keyPEM
+	key, keyPEM, err := r.dir.loadOrCreateKey(func() string { return keyFile })
+	if err != nil {
+		return Report{}, err
 	}
-	var request Request
+	source := cmp.Or(r.options.Address, settings.sourceAddress())
+	if !bytes.Equal(keyPEM, r.key) || source != r.source { // The machine has joined again, or has a new address.
+		r.transport.CloseIdleConnections()
+		r.transport, r.key, r.source = r.dir.transport(source), keyPEM, source
+	}
+	publicIP := *cmp.Or(r.options.PublicIP, &book.PublicIP)
+	request := Request{Addresses: reportedAddresses(source, publicIP), KeysVersion: settings.keysVersion()}
 	if r.dir.certRenewalTime().Before(time.Now()) {
 		if request.CSR, err = newCSR(key); err != nil {
 			return Report{}, err
 		}
 	}
-	var errs []error
-	if len(settings.APIs()) == 0 {
-		errs = append(errs,
-			fmt.Errorf("%s lists no EDS server: run `rollcall leave`, and join again", r.dir.path(settingsFile)))
+	answer, err := r.ask(ctx, r.candidates(settings, book), request)
+	if err != nil {
+		return Report{}, err
 	}
-	for _, server := range settings.APIs() {
-		response, err := r.send(ctx, server, request)
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		address := settings.Get(addrSetting)
-		report := response.report(server, address)
-		err = r.dir.save(response, keyPEM, address, false /* isJoin */)
-		report.CertExpiry = r.dir.certExpiry()
-		return report, err
+	u := update{reply: answer, key: keyPEM, address: r.options.Address, publicIP: r.options.PublicIP}
+	u.isNewServer = r.options.Server != ""
+	if !source.IsValid() && r.options.FollowAddress && answer.lossOf(settings, book).isUnambiguous() {
+		u.address = answer.local
 	}
-	return Report{}, errors.Join(errs...)
+	report := answer.report(answer.server, cmp.Or(u.address, settings.Address()).String())
+	report.PublicIP, report.HasLostAddress = publicIP, !source.IsValid() && !u.address.IsValid()
+	if u.address.IsValid() && u.address != settings.Address() {
+		report.PreviousAddress = settings.Address()
+	}
+	if err = r.dir.save(u); err == nil && answer.Certificate != "" {
+		r.presentCertificate(ctx, answer.server)
+	}
+	report.CertExpiry = r.dir.certExpiry()
+	return report, err
 }
 
-func (r *renewer) send(ctx context.Context, server string, request Request) (response Response, err error) {
+// presentCertificate shows a server the certificate that was just saved. The servers track the one that a machine last
+// presented, and an operator's machine may not connect again for weeks.
+func (r *renewer) presentCertificate(ctx context.Context, server string) {
+	r.transport.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, QuickRenewalTimeout)
+	defer cancel()
+	_, _ = r.send(ctx, server, Request{}) // After an error, the next connection presents it.
+}
+
+// candidates returns the servers to ask, in order.
+func (r *renewer) candidates(settings Settings, book addressBook) []string {
+	if r.options.Server != "" {
+		return []string{r.options.Server}
+	}
+	servers := settings.APIs()
+	if settings.Role() == EDS && settings.HasLostAddress() {
+		servers = append(settings.movedServerCandidates(), servers...)
+	}
+	if alias := book.Alias.Server.HTTP; alias != "" { // A process of an earlier release removes it from the settings.
+		servers = append(servers, alias)
+	}
+	return Distinct(append(servers, r.options.fallbacks...))
+}
+
+// ask returns the first reply from any of the servers.
+func (r *renewer) ask(ctx context.Context, servers []string, request Request) (reply, error) {
+	if len(servers) == 0 {
+		return reply{}, fmt.Errorf("%s lists no EDS server: run `rollcall join` with the address of one",
+			r.dir.path(settingsFile))
+	}
+	return firstReply(ctx, servers, func(ctx context.Context, server string) (reply, error) {
+		return r.send(ctx, server, request)
+	})
+}
+
+func (r *renewer) send(ctx context.Context, server string, request Request) (answer reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
+	answer.server = server
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+		answer.local, answer.remote = addrPortOf(info.Conn.LocalAddr()).Addr(), addrPortOf(info.Conn.RemoteAddr())
+	}})
 	req, err := newRequest(ctx, server, RenewPath, request)
 	if err != nil {
-		return response, err
+		return answer, err
 	}
 	// An empty value is not sent, but makes net/http retry if the idle connection was closed.
 	req.Header["Idempotency-Key"] = []string{}
 	resp, err := r.transport.RoundTrip(req)
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // This is a TLS alert.
-		return response, fmt.Errorf("the EDS server at %s rejected this machine's certificate (%w): "+
-			"it was revoked or has expired: run `rollcall leave`, and join again", server, err)
-	}
 	if err != nil {
-		return response, fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
+		return answer, explainRenewalError(server, err)
 	}
-	return readResponse(server, resp)
+	if request.Leaving && resp.StatusCode == http.StatusOK { // This response has nothing to validate.
+		return answer, resp.Body.Close()
+	}
+	answer.Response, err = readResponse(server, resp)
+	return answer, err
+}
+
+// explainRenewalError says why a request to server got no response, and what to do.
+func explainRenewalError(server string, err error) error {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" { // This is a TLS alert.
+		return fmt.Errorf("the EDS server at %s rejected this machine's certificate (%w): "+
+			"it may have been revoked: run `rollcall leave`, and join again", server, err)
+	}
+	if mismatch, ok := errors.AsType[x509.HostnameError](err); ok {
+		return fmt.Errorf("the certificate of %s is not valid for that address: if it is an EDS server of this fleet, "+
+			"start it with --http-host %s: %w", server, mismatch.Host, err)
+	}
+	_, isPlain := errors.AsType[tls.RecordHeaderError](err)
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok || isPlain {
+		return fmt.Errorf("%s is %w, so nothing was sent to it: %w", server, ErrOtherServer, err)
+	}
+	return fmt.Errorf("%w from the EDS server at %s: %w", errNoResponse, server, err)
+}
+
+// AnnounceLeave tells an EDS server that this machine is about to remove its credentials.
+func (d Dir) AnnounceLeave(ctx context.Context) error {
+	settings, err := d.Settings()
+	if err = cmp.Or(err, d.CheckExpiry()); err != nil {
+		return err
+	}
+	r := &renewer{dir: d, transport: d.transport(settings.sourceAddress())}
+	defer r.close()
+	_, err = r.ask(ctx, settings.APIs(), Request{Leaving: true})
+	return err
 }
 
 // certificate returns the machine's certificate, or nil if it cannot be read.
@@ -158,98 +279,16 @@ func (d Dir) certRenewalTime() time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3)
 }
 
-// save writes the changes in a response to the directory. key is the machine key that the request used. isJoin is true
-// for a join, and false for a renewal, which requires that the machine is still joined.
-func (d Dir) save(response Response, key []byte, address string, isJoin bool) error {
-	unlock, err := d.lock()
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	current, err := d.read(keyFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if !bytes.Equal(current, key) || !isJoin && !d.Joined() {
-		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
-	}
-	previous, err := d.Settings()
-	if err != nil && !isJoin {
-		return err
-	}
-	if response.Certificate != "" || isJoin {
-		if err := d.saveCertificate(response.Certificate, key); err != nil {
-			return err
-		}
-	}
-	keysVersion := previous.keysVersion()
-	if response.Role.HasGossipKeys() {
-		if keysVersion, err = d.saveGossipKeys(response, keysVersion); err != nil {
-			return err
-		}
-	}
-	settings := newSettings(response, previous, address, keysVersion)
-	files := d.renderEnvoyFiles(settings)
-	files[caFile], files[edsPublicKeyFile] = []byte(response.CA), joinLines(response.EDSPublic)
-	if isJoin { // From then on, the machine's EDS server maintains this file (see UpdateAuthority).
-		files[authorityFile] = response.Authority
-	}
-	for name, content := range files {
-		if err := d.write(name, content); err != nil {
-			return err
-		}
-	}
-	if err := d.write(settingsFile, settings.marshal()); err != nil {
-		return err
-	}
-	// The file's modification time records the last renewal, so update it even if nothing has changed.
-	return d.touch(settingsFile, settings.marshal())
-}
-
 // IsStale reports whether the credentials have not been renewed for a day, and this user could renew them. That happens
 // on a workstation that has no long-running rollcall process.
-func (d Dir) IsStale() bool { return d.notRenewedFor(staleAfter) && d.isWritable() }
+func (d Dir) IsStale() bool { return d.notRenewedFor(staleAfter) && d.IsWritable() }
 
-// notRenewedFor reports whether the last renewal was longer ago than the given duration.
+// IsDue reports whether the gossip keys may be out of date, as after a boot, and this user could renew them.
+func (d Dir) IsDue() bool { return d.notRenewedFor(renewInterval) && d.IsWritable() }
+
+// notRenewedFor reports whether the last renewal was longer ago than the given duration. A renewal that far in the
+// future counts too, because the clock may be behind after a boot.
 func (d Dir) notRenewedFor(duration time.Duration) bool {
 	info, err := os.Stat(d.path(settingsFile))
-	return err == nil && d != "" && time.Since(info.ModTime()) > duration
-}
-
-func joinLines(texts []string) []byte {
-	if len(texts) == 0 {
-		return nil
-	}
-	return []byte(strings.Join(texts, "\n") + "\n")
-}
-
-func (d Dir) saveCertificate(chain string, key []byte) error {
-	if _, err := tls.X509KeyPair([]byte(chain), certs.NormalizePEM(key)); err != nil {
-		return fmt.Errorf("the EDS server issued an unusable certificate: %w", err)
-	}
-	return d.write(certFile, []byte(chain))
-}
-
-// saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. keysVersion is the version
-// of this machine's keys, and the result is the version that it has afterwards.
-func (d Dir) saveGossipKeys(response Response, keysVersion int64) (int64, error) {
-	current, err := d.read(gossipKeyFile)
-	missing := errors.Is(err, fs.ErrNotExist)
-	if err != nil && !missing {
-		return keysVersion, err
-	}
-	if !missing && response.Keys.Version < keysVersion {
-		return keysVersion, nil
-	}
-	if slices.Equal(parseKeyLines(current), response.Keys.Keys) {
-		return response.Keys.Version, nil
-	}
-	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" +
-		string(joinLines(response.Keys.Keys))
-	return response.Keys.Version, d.write(gossipKeyFile, []byte(text))
-}
-
-func parseKeyLines(text []byte) (keys []string) {
-	_ = textfile.Lines(text, func(line string) error { keys = append(keys, textfile.WithoutComment(line)); return nil })
-	return keys
+	return err == nil && d != "" && time.Since(info.ModTime()).Abs() > duration
 }

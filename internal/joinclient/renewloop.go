@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"time"
 )
@@ -16,43 +15,32 @@ const (
 )
 
 // StartRenewing renews the machine's credentials periodically in the background. stop ends the renewals and waits for
-// them. It does nothing if the machine has not joined or this user cannot write to the directory.
+// them. It does nothing if the machine has not joined. If this user cannot write to the directory, it only warns when
+// nothing else renews it either.
 func (d Dir) StartRenewing(logger *slog.Logger) (stop func()) {
-	if !d.Joined() || !d.isWritable() {
+	if !d.Joined() {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		r := newRenewer(d)
-		defer r.transport.CloseIdleConnections()
+		defer r.close()
 		// The machine was off. It cannot gossip until it has the pool's current key, so renew now.
 		if d.notRenewedFor(2 * renewInterval) {
-			_, _ = r.renew(ctx) // After an error, the loop retries shortly.
+			_ = r.renewIfWritable(ctx) // After an error, the loop retries shortly.
 		}
-		renewLoop(ctx, logger, func() error { _, err := r.renew(ctx); return err })
+		renewLoop(ctx, logger, func() error {
+			if !d.IsAbandoned() && !d.IsWritable() {
+				return nil
+			}
+			return r.renewIfWritable(ctx)
+		})
 	})
 	return func() { cancel(); wg.Wait() }
 }
 
-// isWritable tests write access by trying it, because the file mode does not reflect a service's sandbox. It also
-// requires access to the lock file: if root joined, root's timer does the renewing, even if an EDS server's user can
-// write to the directory.
-func (d Dir) isWritable() bool {
-	lock, err := d.openLock()
-	if err != nil {
-		return false
-	}
-	_ = lock.Close()
-	temp, err := os.CreateTemp(string(d), "."+settingsFile+"-*")
-	if err != nil {
-		return false
-	}
-	_ = temp.Close()
-	return os.Remove(temp.Name()) == nil
-}
-
-// renewLoop calls renew every renewInterval, give or take 20%, until ctx is done or the machine leaves the fleet.
+// renewLoop calls renew every renewInterval, give or take 20%, until ctx is done.
 func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 	for failures := 0; ; {
 		select {
@@ -61,8 +49,9 @@ func renewLoop(ctx context.Context, logger *slog.Logger, renew func() error) {
 		case <-time.After(renewInterval*4/5 + rand.N(renewInterval*2/5)): // #nosec G404 -- it spreads load
 		}
 		switch err := renew(); {
-		case ctx.Err() != nil, errors.Is(err, ErrNotJoined): // The machine has left the fleet.
+		case ctx.Err() != nil:
 			return
+		case errors.Is(err, ErrNotJoined): // The machine has left the fleet, and may join again.
 		case err != nil:
 			if failures++; failures == warnAfterFailures {
 				logger.Warn("cannot renew this machine's keys and certificates", "err", err)

@@ -28,8 +28,9 @@ func TestMachineRenewsHoweverItsFilesAreSaved(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		before := requestCount(s)
 		_, err := f.Renew(t.Context())
-		if requests, _ := s.Requests(); err != nil || requests[len(requests)-1].CSR == "" {
+		if requests, _ := s.Requests(); err != nil || requests[before].CSR == "" {
 			t.Errorf("%s: it has no new certificate: %v", variant, err)
 		}
 	}

@@ -21,8 +21,7 @@ func prepare(c *cobra.Command, _ []string) error {
 	if err := ResolveFlags(c, os.Getenv); err != nil {
 		return err
 	}
-	renewIfStale(c)
-	return joinFromEnvironment(c)
+	return prepareMachine(c)
 }
 
 // ResolveFlags sets the flags that are not on the command line: first from the variables that getenv returns, then from

@@ -152,7 +152,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		Pool: gossip.Options{
 			Fleet:     a.pool.Fleet,
 			Bind:      bind,
-			Advertise: a.pool.Advertise,
+			Advertise: a.pool.Advertised(),
 			Seeds:     a.pool.Join,
 			Keys:      keys,
 			KeyFile:   a.pool.KeyFile,
@@ -178,6 +178,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 			o.Address = a.pool.Advertise.Addr()
 		}
 	}
+	o.Address = a.pool.announced(o.Address)
 	host, _ := os.Hostname()
 	o.Name, o.ControlSocket = cmp.Or(a.name, host, o.Address.String()), agent.ControlSocket(o.EngineSocket)
 	o.Locality = a.locality

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -39,6 +40,7 @@ func (p profileFlag) String() string {
 // PoolFlags holds the flags shared by every command that joins the gossip pool.
 type PoolFlags struct {
 	Gossip, Advertise netip.AddrPort
+	PublicIP          netip.Addr
 	Join              []string
 	Fleet, KeyFile    string
 	Profile           gossip.Profile
@@ -49,6 +51,7 @@ func (p *PoolFlags) Add(fs *pflag.FlagSet, gossipDefault string, join []string) 
 	cli.AddrPortVar(fs, &p.Gossip, "gossip", gossipDefault, "gossip address (UDP and TCP); port 0 picks a free port")
 	cli.AddrPortVar(fs, &p.Advertise, "advertise", "",
 		"gossip address to announce to other members, if it differs from --gossip")
+	cli.PublicIPVar(fs, &p.PublicIP)
 	fs.StringSliceVar(&p.Join, "join", join, "seeds: existing members of the gossip pool, as host[:port]; "+
 		"comma-separated or repeated (default port 7946)")
 	fs.StringVar(&p.Fleet, "fleet", "rollcall", "name of the fleet; members of other fleets are ignored")
@@ -59,13 +62,30 @@ func (p *PoolFlags) Add(fs *pflag.FlagSet, gossipDefault string, join []string) 
 		"file with the gossip encryption key (see rollcall keygen gossip)", cli.Secret)
 }
 
+// Advertised returns the gossip address to announce, or the zero value if that is the address that gossip listens on.
+// Port 0 stands for the port that it listens on.
+func (p *PoolFlags) Advertised() netip.AddrPort {
+	if p.Advertise.IsValid() || !p.PublicIP.IsValid() {
+		return p.Advertise
+	}
+	return netip.AddrPortFrom(p.PublicIP, 0)
+}
+
+// announced returns the IP address at which other machines reach an endpoint that is at addr.
+func (p *PoolFlags) announced(addr netip.Addr) netip.Addr {
+	if p.PublicIP.IsValid() && !addr.IsLoopback() && localaddr.Has(addr) {
+		return p.PublicIP
+	}
+	return addr
+}
+
 // Check validates the flags. bind is the effective gossip address, which comes from --gossip or is derived from
 // --address.
 func (p *PoolFlags) Check(bind netip.AddrPort) error {
 	err := gossip.Options{
 		Fleet:     p.Fleet,
 		Bind:      bind,
-		Advertise: p.Advertise,
+		Advertise: p.Advertised(),
 		Seeds:     p.Join,
 		Profile:   p.Profile,
 	}.Check()

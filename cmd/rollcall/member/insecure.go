@@ -48,7 +48,7 @@ func GossipAddresses(p *PoolFlags, defaultIP netip.Addr) []exposure.Address {
 		},
 		{
 			Flag:     "--advertise",
-			Addr:     p.Advertise.Addr(),
+			Addr:     p.Advertised().Addr(),
 			Secured:  secured,
 			AuthHint: GossipAuthHint,
 		},

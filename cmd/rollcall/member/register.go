@@ -138,5 +138,8 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 	}
 	stop, err = p.checkGossip(e.Logger, gossipAddr)
 	e.Pool = append(e.Pool, upstream.WithGossip(gossipAddr))
+	if public := p.pool.announced(addr.Addr()); public != addr.Addr() {
+		e.Pool = append(e.Pool, upstream.WithAdvertise(netip.AddrPortFrom(public, 0)))
+	}
 	return e, stop, err
 }

@@ -62,7 +62,7 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 	}
 	return append([]upstream.Option{
 		upstream.WithFleet(r.pool.Fleet), upstream.WithSeeds(r.pool.Join...), upstream.WithKeys(keys...),
-		upstream.WithGossipAdvertise(r.pool.Advertise), upstream.WithProfile(r.pool.Profile),
+		upstream.WithGossipAdvertise(r.pool.Advertised()), upstream.WithProfile(r.pool.Profile),
 		upstream.WithDrainTimeout(r.drainTimeout),
 		upstream.WithRoute(r.routes.routes...), upstream.WithProtocol(protocol),
 	}, trust...), nil

@@ -47,6 +47,9 @@ first, so no request is lost.`,
 			if err != nil {
 				return err
 			}
+			if public := flags.pool.announced(address); public != address {
+				advertise = netip.AddrPortFrom(public, 0)
+			}
 			gossip := flags.pool.Gossip
 			if !gossip.IsValid() {
 				gossip = netip.AddrPortFrom(address, 0)

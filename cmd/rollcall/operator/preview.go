@@ -1,16 +1,11 @@
 package operator
 
 import (
-	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
-
-	"golang.org/x/term"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
@@ -129,30 +124,11 @@ func describeTarget(p client.Preview) string {
 // confirm asks whether to continue if stdin is a terminal. Otherwise it continues without asking, or returns an error
 // that asks for --yes if requireYes is set.
 func confirm(ctx context.Context, stdin io.Reader, out io.Writer, message string, requireYes bool) error {
-	switch interactive := isTerminal(stdin); {
+	switch interactive := cli.IsTerminal(stdin); {
 	case !interactive && !requireYes:
 		return nil
 	case !interactive:
 		return cli.Usage(fmt.Errorf("%s: pass --yes if that is intended", message))
 	}
-	fmt.Fprintf(out, "%s. Continue? [y/N] ", message)
-	answered := make(chan string, 1)
-	go func() { // If the user never answers, this goroutine ends with the process.
-		line, _ := bufio.NewReader(stdin).ReadString('\n')
-		answered <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case answer := <-answered:
-		if answer != "y" && answer != "yes" {
-			return errors.New("nothing was changed")
-		}
-		return nil
-	}
-}
-
-func isTerminal(in io.Reader) bool {
-	f, ok := in.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
+	return cli.Confirm(ctx, stdin, out, message)
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // remoteFlags select the EDS server, the credentials and the output format.
@@ -43,7 +44,9 @@ type remoteFlags struct {
 	onUnsettled func(server string)
 
 	// These are set by withClient.
-	warn func(text string) // Prints to standard error.
+	watcher          *joinclient.ServerWatcher // Nil unless the command uses this machine's certificate.
+	usesSavedServers bool                      // Whether --server comes from the machine directory.
+	warn             func(text string)         // Prints to standard error.
 	// Calls confirm with the command's standard input and error.
 	confirm func(ctx context.Context, message string, requireYes bool) error
 }
@@ -117,7 +120,7 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--token-file: %w", err))
 	}
-	c, err := client.New(client.Options{
+	opts := client.Options{
 		Servers:   r.servers,
 		At:        r.forwardTo,
 		Actor:     r.actorName(),
@@ -125,7 +128,14 @@ func (r *remoteFlags) connect(timeout time.Duration) (*client.Client, error) {
 		Token:     token,
 		TLS:       tlsConfig,
 		Unsettled: r.onUnsettled,
-	})
+	}
+	if r.watcher != nil {
+		opts.ServersListed = r.watcher.Observe
+		if r.usesSavedServers {
+			opts.MoreServers = r.watcher.Servers
+		}
+	}
+	c, err := client.New(opts)
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--server: %w", err))
 	}
@@ -214,11 +224,26 @@ func (r *remoteFlags) withClient(
 				warn("the EDS server at " + server + " has not settled yet: its lists may be incomplete")
 			})
 		}
+		if dir := cli.MachineDir(cmd); dir.IsOwnCertificate(r.certs.Cert) && dir.Joined() {
+			r.watcher, r.usesSavedServers = dir.WatchServers(), !cmd.Flags().Changed("server")
+			defer r.watcher.Stop()
+		}
 		c, err := r.newClient()
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		return withHint(run(cmd.Context(), c, cmd.OutOrStdout(), args), r.certs.Cert != "")
+		return r.explain(cmd, run(cmd.Context(), c, cmd.OutOrStdout(), args))
 	}
+}
+
+// explain adds advice to a command's error. If no server answered, the cause may be in the machine directory.
+func (r *remoteFlags) explain(cmd *cobra.Command, err error) error {
+	if errors.Is(err, client.ErrUnreachable) {
+		if expired := cli.MachineDir(cmd).CheckExpiry(); expired != nil && r.watcher != nil {
+			return errors.Join(expired, err)
+		}
+		cli.WarnIfSystemDirIsUnreadable(cmd)
+	}
+	return withHint(err, r.certs.Cert != "")
 }

@@ -1,8 +1,11 @@
 package setup
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/exec"
 	"time"
@@ -18,78 +21,111 @@ import (
 const renewTimer = "rollcall-renew.timer"
 
 func newJoin() *cobra.Command {
-	var o joinclient.Options
+	var (
+		o      joinclient.Options
+		gossip netip.AddrPort
+	)
 	c := &cobra.Command{
-		Use:   "join [HOST[:PORT] TOKEN]",
+		Use:   "join [HOST[:PORT] [TOKEN]]",
 		Short: "Join this machine to a fleet",
 		Long: `Redeems an invitation. Run rollcall invite on an EDS server to get the complete command.
 The token is only ever sent to the server that issued it.
 
 The machine receives a certificate and, if it runs upstreams, the gossip keys. They are
 stored in /etc/rollcall/machine for root and in ~/.config/rollcall/machine for other
-users. From then on, all rollcall commands on this machine use them by default.
+users. From then on, all rollcall commands on this machine use them by default. If the
+certificate has expired, a new invitation replaces it.
 
 --region and --zone save the machine's location, which its upstreams, agent, Envoys and gRPC
-applications then use by default. To change it later, pass the flags without arguments, and
-restart those processes.
+applications then use by default. To change it, --address or --public-ip later, pass the
+flags without arguments, and restart those processes.
 
 Without arguments, the command renews the machine's credentials. The OS packages install a
 timer that does this. Long-running commands also renew them if they can write to the
-directory.`,
-		Example: "  rollcall join 10.0.0.5 TOKEN\n  rollcall join 10.0.0.5 TOKEN --region eu --zone eu-1a\n  rollcall join",
-		Args: func(c *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
-			}
-			return cli.NArgs(2, 2)(c, args)
-		},
+directory.
+
+With a host but no token, it switches to an EDS server that has a new address, after
+checking that the server belongs to this fleet. Running Envoys follow.`,
+		Example: `  rollcall join 10.0.0.5 TOKEN
+  rollcall join 10.0.0.5 TOKEN --region eu --zone eu-1a
+  rollcall join
+  rollcall join --address 10.0.0.17
+  rollcall join 10.0.0.15`,
+		Args: cli.NArgs(0, 2),
 		RunE: func(c *cobra.Command, args []string) error {
-			dir, out := cli.MachineDir(c), c.OutOrStdout()
 			if err := o.Location.Validate(); err != nil {
 				return cli.Usage(err)
 			}
-			if len(args) == 0 {
-				return renewMachine(c, o.Location)
+			if len(args) > 0 {
+				o.Server = args[0]
 			}
-			o.Server, o.Token = args[0], args[1]
-			r, err := dir.Join(c.Context(), o)
-			if err != nil {
-				return err
+			if len(args) < 2 {
+				return renewMachine(c, o)
 			}
-			if err := printJoinReport(out, r, o.Location); err != nil {
-				return err
-			}
-			if dir.IsSystem() {
-				if err := systemd.Enable(c.Context(), renewTimer); err != nil {
-					fmt.Fprintf(c.ErrOrStderr(),
-						"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
-							"command always runs here as root\n", renewTimer, err)
-				}
-			}
-			return printNextStep(out, r.Role)
+			o.Token, o.GossipPort = args[1], gossip.Port()
+			return joinMachine(c, o)
 		},
 	}
 	c.Flags().StringVar(&o.Name, "name", "", "name of this machine in the fleet (default: the host name)")
 	cli.IPVar(c.Flags(), &o.Address, "address",
 		"IP address at which other machines reach this one (default: the local address used to reach the "+
 			"server)")
+	cli.PublicIPVar(c.Flags(), &o.PublicIP)
+	cli.AddrPortVar(c.Flags(), &gossip, "gossip", "", "fixed gossip address of a process on this machine; when you "+
+		"join, the server tests whether it can reach that port (default: a random port)")
 	cli.LocationVars(c.Flags(), &o.Location.Region, &o.Location.Zone, "this machine")
 	return c
 }
 
-// renewMachine renews the credentials of a machine that has joined, and saves its location if one was given.
-func renewMachine(c *cobra.Command, location joinclient.Location) error {
-	dir := cli.MachineDir(c)
-	if cli.LocationGiven(c) {
-		if err := dir.SetLocation(location); err != nil {
-			return err
-		}
-	}
-	r, err := dir.Renew(c.Context())
+// joinMachine redeems an invitation, and starts the timer that renews the credentials.
+func joinMachine(c *cobra.Command, o joinclient.Options) error {
+	dir, out := cli.MachineDir(c), c.OutOrStdout()
+	r, err := dir.Join(c.Context(), o)
 	if err != nil {
 		return err
 	}
-	return printJoinReport(c.OutOrStdout(), r, location)
+	printJoinReport(out, r, o)
+	if dir.IsSystem() {
+		if err := systemd.Enable(c.Context(), renewTimer); err != nil {
+			fmt.Fprintf(c.ErrOrStderr(),
+				"rollcall: could not start %s (%v): run `rollcall join` every minute instead, unless a rollcall "+
+					"command always runs here as root\n", renewTimer, err)
+		}
+	}
+	return printNextStep(out, r.Role)
+}
+
+// renewMachine renews the credentials of a machine that has joined, and saves the server, addresses and location in o.
+func renewMachine(c *cobra.Command, o joinclient.Options) error {
+	dir := cli.MachineDir(c)
+	if _, err := joinclient.ParseInvitation(o.Server); err == nil {
+		return cli.Usage(errors.New("the EDS server's address is missing: copy the whole line that `rollcall invite` printed"))
+	}
+	if o.Server != "" && !dir.Joined() {
+		return cli.Usage(fmt.Errorf("the token is missing: %w", cmp.Or(dir.CheckReadable(), joinclient.ErrNotJoined)))
+	}
+	if cli.LocationGiven(c) {
+		if err := dir.SetLocation(o.Location); err != nil {
+			return err
+		}
+	}
+	changes := joinclient.RenewOptions{Server: o.Server, Address: o.Address, FollowAddress: true}
+	if c.Flags().Changed(cli.PublicIPFlag) {
+		changes.PublicIP = &o.PublicIP
+	}
+	r, err := dir.RenewWith(c.Context(), changes)
+	if err != nil {
+		return err
+	}
+	printJoinReport(c.OutOrStdout(), r, o)
+	if o.Server != "" {
+		fmt.Fprintf(c.OutOrStdout(), "It now uses the EDS server at %s.\n", r.Server)
+	}
+	if r.HasLostAddress {
+		fmt.Fprintf(c.ErrOrStderr(), "rollcall: this machine no longer has the address %s, and it is not clear which "+
+			"one replaces it: run `rollcall join --address ADDRESS`\n", r.Address)
+	}
+	return nil
 }
 
 // roleDescriptions says what a machine with each role may do. Each text completes the sentence "it ...".
@@ -101,27 +137,50 @@ var roleDescriptions = map[joinclient.Role]string{
 }
 
 // printJoinReport prints the machine's identity in the fleet, and any connectivity or clock problem that was found.
-func printJoinReport(out io.Writer, r joinclient.Report, location joinclient.Location) error {
+func printJoinReport(out io.Writer, r joinclient.Report, o joinclient.Options) {
 	fmt.Fprintf(out, "%s, at %s, is in the fleet %s as %s: it %s.\n",
 		r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
 	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n",
 		r.CertExpiry.Format(time.DateOnly))
-	if location != (joinclient.Location{}) {
-		fmt.Fprintf(out, "Its location is %s.\n", formatLocation(location))
+	if o.Location != (joinclient.Location{}) {
+		fmt.Fprintf(out, "Its location is %s.\n", formatLocation(o.Location))
 	}
-	if r.SeenAddress != r.Address {
-		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
-			"may not reach it at %s.\n", r.Server, r.SeenAddress, r.Address)
+	if r.PreviousAddress.IsValid() {
+		fmt.Fprintf(out, "Its address was %s: restart the processes that still use it.\n", r.PreviousAddress)
 	}
-	if r.UnreachableReason != "" && r.Role.HasGossipKeys() {
-		fmt.Fprintf(out, "The EDS server %s cannot reach this machine (%s): open the gossip port and your "+
-			"applications' ports in this machine's firewall.\n", r.Server, r.UnreachableReason)
-	}
+	printNAT(out, r)
+	printReachability(out, r, o.GossipPort)
 	if r.HasClockSkew() {
 		fmt.Fprintf(out, "This machine's clock is %s the EDS server's: correct it, or certificates will be rejected.\n",
 			formatClockSkew(r.ClockSkew))
 	}
-	return nil
+}
+
+// printNAT prints the machine's public address, and whether the EDS server sees it at an unexpected address.
+func printNAT(out io.Writer, r joinclient.Report) {
+	if r.PublicIP.IsValid() {
+		fmt.Fprintf(out, "Other machines reach it at %s.\n", r.PublicIP)
+	}
+	// Nothing connects to a machine that has no members, so NAT does not matter there.
+	if r.Role.HasGossipKeys() && !r.HasLostAddress && r.SeenAddress != r.Address && r.SeenAddress != r.PublicIP.String() {
+		fmt.Fprintf(out, "The EDS server %s sees this machine as %s. There is NAT between them, so other machines "+
+			"may not reach it at %s. If it is 1:1 NAT, run `rollcall join --public-ip %[2]s`.\n",
+			r.Server, r.SeenAddress, r.Address)
+	}
+}
+
+// printReachability prints the result of the server's connection to this machine, if it failed. A blocked random port
+// proves nothing about fixed ports, which are all that an EDS server uses.
+func printReachability(out io.Writer, r joinclient.Report, gossipPort uint16) {
+	switch {
+	case r.UnreachableReason == "" || !r.Role.HasGossipKeys():
+	case gossipPort != 0:
+		fmt.Fprintf(out, "The EDS server %s cannot reach this machine (%s): open the gossip port and your "+
+			"applications' ports in this machine's firewall.\n", r.Server, r.UnreachableReason)
+	case r.Role != joinclient.EDS:
+		fmt.Fprintf(out, "Random ports on this machine are closed to the EDS server (%s), so give each rollcall "+
+			"process here an open port with --gossip.\n", r.UnreachableReason)
+	}
 }
 
 func formatLocation(l joinclient.Location) string {
@@ -155,32 +214,4 @@ func printNextStep(out io.Writer, role joinclient.Role) error {
 	}
 	_, err := fmt.Fprintln(out, "Next: "+lines[role])
 	return err
-}
-
-func newLeave() *cobra.Command {
-	return &cobra.Command{
-		Use:   "leave",
-		Short: "Remove this machine's fleet credentials",
-		Long: `Removes the files that rollcall join wrote. Running processes keep working until they are
-restarted. Any copy of the certificate remains valid until you revoke it with rollcall
-machines revoke.`,
-		Example: "  rollcall leave",
-		Args:    cli.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			dir := cli.MachineDir(c)
-			wasJoined := dir.Joined()
-			if wasJoined && dir.IsSystem() {
-				_ = systemd.Disable(c.Context(), renewTimer) // The timer may not be installed.
-			}
-			if err := dir.Leave(); err != nil {
-				return err
-			}
-			message := "this machine had not joined"
-			if wasJoined {
-				message = "this machine has left: its credentials were removed from " + string(dir)
-			}
-			_, err := fmt.Fprintln(c.OutOrStdout(), message)
-			return err
-		},
-	}
 }

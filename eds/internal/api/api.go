@@ -139,7 +139,9 @@ type Options struct {
 
 // New returns the handler for the whole HTTP port. The handler is safe for concurrent use, and New starts no
 // goroutines.
-func New(opts Options) http.Handler { return withDefaultHeaders(newRouter(opts)) }
+func New(opts Options) http.Handler {
+	return withDefaultHeaders(withServerList(newRouter(opts), opts.JoinServer))
+}
 
 type apiHandler struct {
 	Options

@@ -57,6 +57,7 @@ type Handler struct {
 	Options
 	rejectionLogRate *ratelimit.Table // Rate-limits the log lines about rejected requests.
 	keysMu           sync.Mutex       // Serialises changes to Keys.
+	clones           cloneDetector
 }
 
 // NewHandler returns a Handler. Call Run to start its background work.
@@ -170,6 +171,9 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	}
 	if request.Leaving {
 		return h.respondToLeave(w, m)
+	}
+	if !isServer {
+		h.clones.observe(m, from, request.Addresses, time.Now())
 	}
 	if public != nil || cert.NotAfter.Add(time.Minute).Before(m.CertExpiry) {
 		// A connection keeps the certificate that it was opened with, so the machine needs a new one to present the next.

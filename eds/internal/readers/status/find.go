@@ -57,6 +57,7 @@ func findAll(in Input) statusBuilder {
 	s.checkClients(in)
 	s.checkDeniedClients(in.Envoys)
 	s.checkEdgeCertificates(in.EdgeCertProblems)
+	s.checkClones(in.Clones)
 	s.checkServers(in.Snapshot, in.Servers)
 	s.checkCertificates(in, KindCertExpiring)
 	s.checkCAExpiry(in.CA)

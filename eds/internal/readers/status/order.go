@@ -17,7 +17,7 @@ var kindOrder = []Kind{
 	KindRegistrationRejected, KindServiceReplaced,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindFailsRequests, KindStalled, KindPartition,
-	KindEngineLost,
+	KindEngineLost, KindClonedMachine,
 	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
 	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,

@@ -48,6 +48,8 @@ type Input struct {
 	KeyRotationPending bool
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
+	// The machine keys that are in use on several machines at once.
+	Clones []Clone
 	// Why the last notification could not be sent. Empty if it was sent.
 	NotifyError string
 	// FailingClients counts the clients whose requests to an endpoint all fail. It may be nil.
@@ -121,6 +123,7 @@ const (
 	KindClientBehind      Kind = "behind"     // A client has not acknowledged an update.
 	KindClientNACK        Kind = "refusing"   // A client rejected an update.
 	KindClientDenied      Kind = "denied"     // A client subscribes to services that it may not read.
+	KindClonedMachine     Kind = "cloned"     // Several machines share one key.
 	KindEdgeCert          Kind = "https"      // An Envoy's edge certificate is missing or expiring.
 	KindServerUnreachable Kind = "silent"     // Another EDS server does not respond.
 	KindServerDisagrees   Kind = "disagrees"  // Another EDS server serves different endpoints.

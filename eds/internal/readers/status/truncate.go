@@ -24,6 +24,7 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindClientNACK:        {"Envoys rejected an update", "rollcall clients"},
 	KindClientBehind:      {"Envoys have not acknowledged an update", "rollcall clients"},
 	KindClientDenied:      {"Envoys ask for services that they are not allowed to read", "rollcall clients"},
+	KindClonedMachine:     {"machines share their key with a copy", "rollcall machines"},
 	KindEdgeCert:          {"certificate problems are listed in the Envoy logs", ""},
 	KindFailsRequests:     {"endpoints fail all requests even though their health checks pass", "rollcall hosts"},
 	KindStalled:           {"endpoints finish no requests even though their health checks pass", "rollcall hosts"},

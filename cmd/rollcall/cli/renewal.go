@@ -1,0 +1,150 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+// startupRenewalTimeout is how long a long-running command waits for a renewal before it starts without one.
+const startupRenewalTimeout = 3 * time.Second
+
+// prepareMachine brings the machine directory up to date before c runs, and warns if it cannot be used.
+func prepareMachine(c *cobra.Command) error {
+	if err := joinFromEnvironment(c); err != nil {
+		return err
+	}
+	switch {
+	case isLongRunning(c):
+		warnAboutMachineDir(c)
+		renewBeforeStart(c)
+	case c.Flags().Lookup("server") != nil && c.Flags().Lookup("cert") != nil: // The command calls the API.
+		warnAboutMachineDir(c)
+		renewIfStale(c)
+		trustFleetServers(c)
+	case slices.ContainsFunc(machineFlagGroups, func(group []string) bool { return c.Flags().Lookup(group[0]) != nil }):
+		warnAboutMachineDir(c)
+	}
+	return nil
+}
+
+// isLongRunning reports whether c will run until it is stopped: it has the LongRunning annotation, and --check is not
+// set.
+func isLongRunning(c *cobra.Command) bool {
+	return c.Annotations["service"] != "" && flagValue(c, checkFlag) != "true"
+}
+
+// warnAboutMachineDir warns if the machine directory cannot be read or renewed.
+func warnAboutMachineDir(c *cobra.Command) {
+	dir := MachineDir(c)
+	if err := dir.CheckReadable(); err != nil {
+		warnUnreadable(c, err)
+		return
+	}
+	if err := dir.CheckRenewable(); err != nil {
+		flagLogger(c).Warn("the machine directory is read-only, so this process cannot renew its keys and certificate",
+			"err", err, "do", "make it writable, or have its owner run `rollcall join` every minute")
+	}
+	if !isLongRunning(c) {
+		return
+	}
+	WarnIfSystemDirIsUnreadable(c)
+	if err := dir.CheckExpiry(); err != nil {
+		flagLogger(c).Warn("this machine cannot authenticate to the EDS servers", "err", err)
+	}
+}
+
+// WarnIfSystemDirIsUnreadable warns if c runs with the default servers only because its user cannot read the
+// system-wide machine directory. The packages create that directory whether or not the machine joins, so a short-lived
+// command calls this only after it has failed.
+func WarnIfSystemDirIsUnreadable(c *cobra.Command) {
+	dir := MachineDir(c)
+	isGiven := func(group []string) bool { return c.Flags().Changed(group[0]) }
+	if flagValue(c, joinedFlag) != "" || dir.Joined() || dir.IsSystem() || c.Name() == "eds" ||
+		slices.ContainsFunc(machineFlagGroups, isGiven) {
+		return
+	}
+	if err := joinclient.CheckSystemReadable(); err != nil {
+		warnUnreadable(c, err)
+	}
+}
+
+func warnUnreadable(c *cobra.Command, err error) {
+	flagLogger(c).Warn("the machine directory cannot be read; continuing as if this machine had not joined",
+		"err", err, "do", "run the command as the user who joined, or pass --joined none")
+}
+
+// renewBeforeStart renews the machine before a long-running command starts, if it has not been renewed lately or has
+// lost its address. The command would otherwise start with a gossip key that was removed while the machine was off, or
+// fail to listen.
+func renewBeforeStart(c *cobra.Command) {
+	dir := MachineDir(c)
+	settings, err := dir.Settings()
+	if err != nil || !dir.Joined() || dir.CheckExpiry() != nil {
+		return // These have been reported already.
+	}
+	// Only a command that uses the saved address may replace it. A container that shares its host's directory does not
+	// have that address either.
+	needsAddress := settings.HasLostAddress() && slices.ContainsFunc([]string{"address", "ip"}, func(name string) bool {
+		return flagValue(c, name) == settings.Address().String() && !c.Flags().Changed(name)
+	})
+	// An EDS server fetches its own keys, and the first saved server is the one that has yet to start.
+	if !needsAddress && (c.Name() == "eds" || !dir.IsDue()) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), startupRenewalTimeout)
+	defer cancel()
+	log := flagLogger(c)
+	r, err := dir.RenewWith(ctx, joinclient.RenewOptions{FollowAddress: needsAddress})
+	switch {
+	case needsAddress && (err != nil || r.HasLostAddress):
+		log.Warn("this machine no longer has its saved address", "address", settings.Address(),
+			"do", "run `rollcall join --address ADDRESS`")
+	case err != nil:
+		log.Warn("cannot renew this machine's keys and certificates; starting with the saved ones", "err", err)
+	case r.PreviousAddress.IsValid():
+		log.Info("this machine has a new address", "address", r.Address, "previous", r.PreviousAddress)
+	}
+	FromMachine(c)
+}
+
+// renewIfStale renews the machine's saved settings and certificate once a day, when a short-lived command calls an EDS
+// server. An operator's machine has no long-running process to do that. It also finds the machine's own EDS server after
+// both have moved to a new address.
+func renewIfStale(c *cobra.Command) {
+	dir := MachineDir(c)
+	if !dir.Joined() {
+		return
+	}
+	settings, _ := dir.Settings() // FromMachine has reported any error.
+	hasMoved := settings.Role() == joinclient.EDS && settings.HasLostAddress() && dir.IsWritable()
+	if !hasMoved && !dir.IsStale() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(c.Context(), joinclient.QuickRenewalTimeout)
+	defer cancel()
+	// On failure, the command's own request reports what is wrong.
+	if _, err := dir.RenewWith(ctx, joinclient.RenewOptions{FollowAddress: hasMoved}); err == nil {
+		FromMachine(c)
+	}
+}
+
+// renewWhileRunning makes the long-running commands at and below c keep the machine's saved settings and certificate up
+// to date while they run.
+func renewWhileRunning(c *cobra.Command) {
+	if run := c.RunE; run != nil && c.Annotations["service"] != "" {
+		c.RunE = func(c *cobra.Command, args []string) error {
+			if isLongRunning(c) {
+				defer MachineDir(c).StartRenewing(flagLogger(c))()
+			}
+			return run(c, args)
+		}
+	}
+	for _, sub := range c.Commands() {
+		renewWhileRunning(sub)
+	}
+}

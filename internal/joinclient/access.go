@@ -1,0 +1,57 @@
+package joinclient
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+)
+
+// abandonedAfter is the time without a renewal after which no timer or process can be looking after a directory.
+const abandonedAfter = 10 * time.Minute
+
+// CheckReadable returns an error if this user cannot tell whether the machine has joined.
+func (d Dir) CheckReadable() error {
+	if d == "" {
+		return nil
+	}
+	if _, err := os.Stat(d.path(settingsFile)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// CheckSystemReadable is CheckReadable for the system-wide directory, which Find passes over if it cannot be read.
+func CheckSystemReadable() error { return Dir(systemDir).CheckReadable() }
+
+// CheckRenewable returns an error if the machine has joined, but this process cannot save a renewal. The system-wide
+// directory is meant to be read-only for most processes, so it passes for as long as something else renews it.
+func (d Dir) CheckRenewable() error {
+	if !d.Joined() || d.IsSystem() && !d.IsAbandoned() {
+		return nil
+	}
+	return d.checkWritable()
+}
+
+// IsAbandoned reports whether the last renewal was so long ago that nothing can be renewing the directory regularly.
+func (d Dir) IsAbandoned() bool { return d.notRenewedFor(abandonedAfter) }
+
+// IsWritable reports whether this process could save a renewal.
+func (d Dir) IsWritable() bool { return d.checkWritable() == nil }
+
+// checkWritable tests write access by trying it, because the file mode does not reflect a service's sandbox. It also
+// requires access to the lock file: if root joined, root's timer does the renewing, even if an EDS server's user can
+// write to the directory.
+func (d Dir) checkWritable() error {
+	lock, err := d.openLock()
+	if err != nil {
+		return err
+	}
+	_ = lock.Close()
+	temp, err := os.CreateTemp(string(d), "."+settingsFile+"-*")
+	if err != nil {
+		return err
+	}
+	_ = temp.Close()
+	return os.Remove(temp.Name())
+}

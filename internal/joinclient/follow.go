@@ -1,0 +1,148 @@
+package joinclient
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+)
+
+// Address returns the machine's saved IP address, or the zero value if it has none.
+func (s Settings) Address() netip.Addr {
+	addr, _ := netip.ParseAddr(s.Get(addrSetting))
+	return addr
+}
+
+// HasLostAddress reports whether the saved IP address no longer belongs to this machine.
+func (s Settings) HasLostAddress() bool { return s.Address().IsValid() && !localaddr.Has(s.Address()) }
+
+// checkLocal returns an error unless addr is the zero value or belongs to this machine.
+func checkLocal(addr netip.Addr) error {
+	if addr.IsValid() && (addr.IsUnspecified() || !localaddr.Has(addr)) {
+		return fmt.Errorf("%s is not an address of this machine: if NAT translates it to one, "+
+			"pass it as --public-ip instead", addr)
+	}
+	return nil
+}
+
+// addressLoss describes a successful renewal by a machine that no longer has its saved address.
+type addressLoss struct {
+	role   Role
+	saved  netip.Addr
+	source netip.Addr // The local address from which the EDS server was reached.
+	seen   netip.Addr // The address from which the server received the request.
+	// Whether saved was chosen over the kernel's default. See addressBook.IsChosen.
+	wasChosen bool
+	// Whether the interface with source has another address that would serve equally well.
+	hasAlternative bool
+}
+
+// lossOf returns the loss that the reply reveals, given that the machine no longer has the address in settings.
+func (r reply) lossOf(settings Settings, book addressBook) addressLoss {
+	seen, _ := netip.ParseAddr(r.Address) // An invalid address matches no other.
+	return addressLoss{
+		role: r.Role, saved: settings.Address(), source: r.local, seen: seen,
+		wasChosen: book.IsChosen, hasAlternative: hasAlternative(r.local),
+	}
+}
+
+// isUnambiguous reports whether l.source should replace the saved address.
+func (l addressLoss) isUnambiguous() bool {
+	switch {
+	// The machine still has the address, but this process cannot see it, as in a container that shares the directory.
+	case l.seen == l.saved, l.source.IsLoopback():
+		return false
+	case !l.role.HasGossipKeys(): // Nothing connects to such a machine, so any address will do.
+		return true
+	default:
+		return !l.wasChosen && !l.hasAlternative
+	}
+}
+
+// reportedAddresses returns the value of Request.Addresses. address and publicIP may be zero. IPv6 addresses are left out
+// unless the machine uses one, because temporary ones change often, and every change is replicated between servers.
+func reportedAddresses(address, publicIP netip.Addr) (texts []string) {
+	for i, addr := range slices.Concat([]netip.Addr{address, publicIP}, slices.Concat(interfaceAddrs()...)) {
+		if addr.IsValid() && (i < 2 || addr.Is4() || !address.Is4()) {
+			texts = append(texts, addr.String())
+		}
+	}
+	return Distinct(texts)
+}
+
+// isContainerBridge reports whether an interface belongs to Docker or Podman, going by their naming conventions. Its
+// addresses are the same on many machines, and come and go with containers.
+func isContainerBridge(name string) bool {
+	return strings.HasPrefix(name, "docker") || strings.HasPrefix(name, "podman") || strings.HasPrefix(name, "cni-") ||
+		strings.HasPrefix(name, "br-") && len(name) == len("br-0123456789ab")
+}
+
+// interfaceAddrs returns the routable addresses of each network interface except container bridges, or nothing if they
+// cannot be read.
+func interfaceAddrs() (all [][]netip.Addr) {
+	interfaces, _ := net.Interfaces()
+	for _, i := range interfaces {
+		if isContainerBridge(i.Name) {
+			continue
+		}
+		var routable []netip.Addr
+		addrs, _ := i.Addrs()
+		for _, a := range addrs {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr().IsGlobalUnicast() {
+				routable = append(routable, prefix.Addr())
+			}
+		}
+		all = append(all, routable)
+	}
+	return all
+}
+
+// hasAlternative reports whether the interface with addr has another address of the same family.
+func hasAlternative(addr netip.Addr) bool {
+	return slices.ContainsFunc(interfaceAddrs(), func(addrs []netip.Addr) bool {
+		return slices.Contains(addrs, addr) &&
+			slices.ContainsFunc(addrs, func(a netip.Addr) bool { return a != addr && a.Is4() == addr.Is4() })
+	})
+}
+
+// isDefaultSource reports whether the kernel would use source to reach remote. It sends no packets.
+func isDefaultSource(source netip.Addr, remote netip.AddrPort) bool {
+	if source.IsLoopback() || source == remote.Addr() {
+		return true
+	}
+	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(remote))
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	return addrPortOf(conn.LocalAddr()).Addr() == source
+}
+
+func addrPortOf(addr net.Addr) netip.AddrPort {
+	parsed, _ := netip.ParseAddrPort(addr.String()) // The addresses of TCP and UDP sockets are always valid.
+	return netip.AddrPortFrom(parsed.Addr().Unmap(), parsed.Port())
+}
+
+// isAt reports whether a server's host:port has the given IP address.
+func isAt(server string, ip netip.Addr) bool {
+	addr, err := netip.ParseAddrPort(server)
+	return err == nil && addr.Addr() == ip
+}
+
+// movedServerCandidates returns where the EDS server on this machine may be listening, now that the machine has lost
+// the address that the server had.
+func (s Settings) movedServerCandidates() (servers []string) {
+	for _, api := range s.APIs() {
+		old, err := netip.ParseAddrPort(api)
+		if err != nil || old.Addr() != s.Address() {
+			continue
+		}
+		for _, addr := range slices.Concat(interfaceAddrs()...) {
+			servers = append(servers, netip.AddrPortFrom(addr, old.Port()).String())
+		}
+	}
+	return servers
+}

@@ -1,0 +1,157 @@
+package joinclient
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/internal/certs"
+	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+)
+
+// reply is a server's response, together with the connection on which it arrived.
+type reply struct {
+	Response
+	server string // The host:port that was dialed.
+	local  netip.Addr
+	remote netip.AddrPort
+}
+
+// update is the result of a join or a renewal that is to be saved.
+type update struct {
+	reply
+	key      []byte      // The machine key that the request used.
+	address  netip.Addr  // The machine's new address. The zero value keeps the saved one.
+	publicIP *netip.Addr // The machine's new address behind NAT. Nil keeps the saved one.
+	// A renewal requires that the machine is still joined, and a join does not.
+	isJoin bool
+	// Whether the user specified the server, as opposed to its being one of the saved ones.
+	isNewServer bool
+}
+
+// save writes the changes in an update to the directory.
+func (d Dir) save(u update) error {
+	unlock, err := d.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if u.isJoin {
+		if err := d.adoptNextKey(u.key); err != nil {
+			return err
+		}
+	}
+	current, err := d.read(keyFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if !bytes.Equal(current, u.key) || !u.isJoin && !d.Joined() {
+		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
+	}
+	previous, settingsErr := d.Settings()
+	book, bookErr := d.addressBook()
+	if err := cmp.Or(settingsErr, bookErr); err != nil && !u.isJoin {
+		return err
+	}
+	if u.Certificate != "" || u.isJoin {
+		if err := d.saveCertificate(u.Certificate, u.key); err != nil {
+			return err
+		}
+	}
+	keysVersion := previous.keysVersion()
+	if u.Role.HasGossipKeys() {
+		if keysVersion, err = d.saveGossipKeys(u.Response, keysVersion); err != nil {
+			return err
+		}
+	}
+	settings, book := u.apply(previous, book, keysVersion)
+	files := d.renderEnvoyFiles(settings)
+	files[addressesFile] = book.marshal()
+	files[caFile], files[edsPublicKeyFile] = []byte(u.CA), joinLines(u.EDSPublic)
+	if u.isJoin { // From then on, the machine's EDS server maintains this file (see UpdateAuthority).
+		files[authorityFile] = u.Authority
+	}
+	for name, content := range files {
+		if err := d.write(name, content); err != nil {
+			return err
+		}
+	}
+	if err := d.write(settingsFile, settings.marshal()); err != nil {
+		return err
+	}
+	// The file's modification time records the last renewal, so update it even if nothing has changed.
+	return d.touch(settingsFile, settings.marshal())
+}
+
+// apply returns the settings and the address book that result from the update. It modifies previous.
+func (u update) apply(previous Settings, book addressBook, keysVersion int64) (Settings, addressBook) {
+	oldAddress, oldAlias := previous.Address(), book.Alias
+	address := cmp.Or(u.address, oldAddress, u.local)
+	book.PublicIP = *cmp.Or(u.publicIP, &book.PublicIP)
+	if u.local == address {
+		book.IsChosen = u.Role.HasGossipKeys() && !isDefaultSource(address, u.remote)
+	}
+	if u.isNewServer || u.server == oldAlias.Server.HTTP {
+		book.Alias = aliasFor(u.reply)
+	}
+	// newSettings keeps the previous servers if the response lists only one, so remove those that are known to be gone.
+	previous.removeServers(func(api string) bool {
+		switch {
+		case api == oldAlias.Server.HTTP, api == oldAlias.Target && book.Alias != oldAlias:
+			return true
+		case u.Role == EDS: // It keeps its peers, because its own server may not have found them yet.
+			return isAt(api, oldAddress) && (u.isNewServer || address != oldAddress)
+		default:
+			return u.isNewServer
+		}
+	})
+	settings := newSettings(u.Response, previous, address.String(), keysVersion)
+	if book.Alias != (serverAlias{}) {
+		settings.addAlias(book.Alias.Server, u.reply)
+	}
+	return settings, book
+}
+
+func joinLines(texts []string) []byte {
+	if len(texts) == 0 {
+		return nil
+	}
+	return []byte(strings.Join(texts, "\n") + "\n")
+}
+
+func (d Dir) saveCertificate(chain string, key []byte) error {
+	if _, err := tls.X509KeyPair([]byte(chain), certs.NormalizePEM(key)); err != nil {
+		return fmt.Errorf("the EDS server issued an unusable certificate: %w", err)
+	}
+	return d.write(certFile, []byte(chain))
+}
+
+// saveGossipKeys writes the gossip keys, unless the server's are older than this machine's. keysVersion is the version
+// of this machine's keys, and the result is the version that it has afterwards.
+func (d Dir) saveGossipKeys(response Response, keysVersion int64) (int64, error) {
+	current, err := d.read(gossipKeyFile)
+	missing := errors.Is(err, fs.ErrNotExist)
+	if err != nil && !missing {
+		return keysVersion, err
+	}
+	if !missing && response.Keys.Version < keysVersion {
+		return keysVersion, nil
+	}
+	if slices.Equal(parseKeyLines(current), response.Keys.Keys) {
+		return response.Keys.Version, nil
+	}
+	text := "# The pool's keys, the one to encrypt with first. Written by rollcall join.\n" +
+		string(joinLines(response.Keys.Keys))
+	return response.Keys.Version, d.write(gossipKeyFile, []byte(text))
+}
+
+func parseKeyLines(text []byte) (keys []string) {
+	_ = textfile.Lines(text, func(line string) error { keys = append(keys, textfile.WithoutComment(line)); return nil })
+	return keys
+}
