@@ -27,7 +27,8 @@ func newSplit() *cobra.Command {
 
 		maxErrors float64
 	)
-	c := &cobra.Command{
+	var c *cobra.Command
+	c = &cobra.Command{
 		Use: "split SERVICE TAG=VALUE:SHARE... [rest:[SHARE]] | split SERVICE TAG=VALUE --ramp STEPS | " +
 			"split SERVICE auto",
 		Short: "Split a service's requests between groups of endpoints by tag",
@@ -58,10 +59,15 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 				return nil
 			}
 		}),
-		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+		RunE: flags.withClient(func(ctx context.Context, api *client.Client, out io.Writer, args []string) error {
 			flags.alwaysPreview = true
+			for _, name := range []string{"abort-on", "max-errors"} {
+				if len(ramp) == 0 && c.Flags().Changed(name) {
+					flags.warn("warning: --" + name + " has no effect without --ramp: only a ramp is rolled back automatically")
+				}
+			}
 			if len(args) == 2 && strings.EqualFold(args[1], auto) {
-				return flags.deleteSplit(ctx, c, out, args[0])
+				return flags.deleteSplit(ctx, api, out, args[0])
 			}
 			s, err := parseSplit(args[1:])
 			if len(ramp) > 0 {
@@ -73,7 +79,7 @@ requests. Use "rollcall ramp" to pause or roll back the ramp.`,
 				return cli.Usage(err)
 			}
 			s.Overflow = overflow
-			return flags.setSplit(ctx, c, out, args[0], s)
+			return flags.setSplit(ctx, api, out, args[0], s)
 		}),
 	}
 	flags.add(c, true /* withForFlag */)

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
@@ -64,4 +65,19 @@ func TestAnOperatorSteersARamp(t *testing.T) {
 		step{"split web version=2 --ramp x/10m,100%", cli.ExitUsage, `step "x/10m" of the ramp has no share`},
 		step{"split web version=2 --ramp 5%/10m,100% --abort-on fire", cli.ExitUsage, `abort_on has "fire"`},
 	)
+}
+
+func TestSplitWarnsAboutRollbackFlagsWithoutARamp(t *testing.T) {
+	newTestAPI(t)
+	const warning = "warning: --abort-on has no effect without --ramp"
+	for args, want := range map[string]bool{
+		"version=2:5% rest: --abort-on errors":           true,
+		"version=2:5% rest:":                             false,
+		"version=2 --ramp 5%/10m,100% --abort-on errors": false,
+	} {
+		stderr, err := runAtTerminal(t, "", strings.Fields("split web --dry-run "+args)...)
+		if err != nil || strings.Contains(stderr, warning) != want {
+			t.Errorf("%s: error %v, and it printed %q", args, err, stderr)
+		}
+	}
 }
