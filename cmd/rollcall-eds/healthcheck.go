@@ -89,11 +89,10 @@ func checkAgent(ctx context.Context, service *cobra.Command) error {
 func checkHealthz(ctx context.Context, service *cobra.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, healthcheckTimeout)
 	defer cancel()
-	scheme, flags := "http", service.Flags()
-	if flags.Lookup("http-cert").Value.String() != "" {
-		scheme = "https"
+	url, err := healthzURL(serviceFlags{service.Flags()})
+	if err != nil {
+		return err
 	}
-	url := fmt.Sprintf("%s://%s/healthz", scheme, flags.Lookup("http").Value)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -109,4 +108,17 @@ func checkHealthz(ctx context.Context, service *cobra.Command) error {
 		return fmt.Errorf("%s answers %s", url, resp.Status)
 	}
 	return nil
+}
+
+// healthzURL returns the URL of /healthz at the EDS server with these flags.
+func healthzURL(flags serviceFlags) (string, error) {
+	addr, err := flags.address("http")
+	if err != nil {
+		return "", fmt.Errorf("read the server's --http: %w", err)
+	}
+	scheme := "http"
+	if flags.usesFleetCA() || !flags.isEmpty("http-cert") {
+		scheme = "https"
+	}
+	return fmt.Sprintf("%s://%s/healthz", scheme, addr), nil
 }

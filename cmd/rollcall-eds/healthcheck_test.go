@@ -49,3 +49,19 @@ func TestHealthcheckAsksWhereTheServerListens(t *testing.T) {
 		t.Errorf("without a server it says %v", err)
 	}
 }
+
+func TestHealthcheckFollowsTheIPFlag(t *testing.T) {
+	for line, want := range map[string]string{
+		"eds --ip 10.0.0.5":                       "https://10.0.0.5:8080/healthz",
+		"eds --ip 10.0.0.5 --http 10.0.0.6:8443":  "https://10.0.0.6:8443/healthz",
+		"eds --ip 10.0.0.5 --xds-cert server.pem": "http://10.0.0.5:8080/healthz",
+	} {
+		service, err := parseServiceCommand(strings.Fields(line), func(string) string { return "" })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := healthzURL(serviceFlags{service.Flags()}); got != want {
+			t.Errorf("%s: got %q, %v, want %q", line, got, err, want)
+		}
+	}
+}

@@ -6,12 +6,10 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/exposure"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
@@ -69,10 +67,10 @@ The exit code is 1 if there are any findings.`,
 				return err
 			}
 			s := &securityScan{
-				flags:   command.Flags(),
-				command: command.Name(),
-				machine: cli.MachineDir(command),
-				now:     time.Now(),
+				serviceFlags: serviceFlags{command.Flags()},
+				command:      command.Name(),
+				machine:      cli.MachineDir(command),
+				now:          time.Now(),
 			}
 			s.run()
 			for _, line := range s.findings {
@@ -132,7 +130,7 @@ func parseServiceCommand(args []string, getenv func(string) string) (*cobra.Comm
 // it, and collects findings about its addresses, unused protections, file permissions and certificates. Each finding is
 // one line of output.
 type securityScan struct {
-	flags   *pflag.FlagSet
+	serviceFlags
 	command string
 	machine joinclient.Dir // Directory written by rollcall join. Its group is meant to have read access.
 	now     time.Time
@@ -145,16 +143,6 @@ type securityScan struct {
 func (s *securityScan) addFinding(format string, args ...any) {
 	s.findings = append(s.findings, fmt.Sprintf(format, args...))
 }
-
-// flagValue returns the value of a flag, or "" if the command has no such flag.
-func (s *securityScan) flagValue(flag string) string {
-	if f := s.flags.Lookup(flag); f != nil {
-		return f.Value.String()
-	}
-	return ""
-}
-
-func (s *securityScan) hasFlag(flag string) bool { return s.flags.Lookup(flag) != nil }
 
 func (s *securityScan) run() {
 	reachable := s.checkAddresses()
@@ -169,39 +157,20 @@ func (s *securityScan) run() {
 	}
 }
 
-// usesFleetCA reports whether the command is an EDS server that secures its own ports with the fleet's CA, as it does
-// with --ip.
-func (s *securityScan) usesFleetCA() bool {
-	_, err := netip.ParseAddr(s.flagValue("ip"))
-	return err == nil && !slices.ContainsFunc([]string{"http-cert", "http-client-ca", "xds-cert", "xds-client-ca"},
-		func(flag string) bool { return s.flagValue(flag) != "" })
-}
-
-// address returns the effective address of a flag, taking --ip into account.
-func (s *securityScan) address(flag string) (netip.AddrPort, error) {
-	addr, err := netip.ParseAddrPort(s.flagValue(flag))
-	if ip, ipErr := netip.ParseAddr(s.flagValue("ip")); err == nil && ipErr == nil &&
-		slices.Contains([]string{"http", "xds", "gossip"}, flag) && !s.flags.Changed(flag) {
-		addr = netip.AddrPortFrom(ip, addr.Port())
-	}
-	return addr, err
-}
-
 // checkAddresses adds a finding for each address that is exposed without authentication. It reports whether other
 // machines can reach any address, secured or not.
 func (s *securityScan) checkAddresses() (reachable bool) {
 	fleetCA := s.usesFleetCA()
 	gossipSecured := fleetCA || s.flagValue("gossip-key-file") != ""
+	httpSecured := fleetCA ||
+		isHTTPSecured(s.flagValue("http-cert"), s.flagValue("http-tokens"), s.flagValue("http-client-ca"))
 	for _, a := range []struct {
 		flag, authHint string
 		secured        bool
 	}{
-		{
-			"http", httpAuthHint, fleetCA ||
-				isHTTPSecured(s.flagValue("http-cert"), s.flagValue("http-tokens"), s.flagValue("http-client-ca")),
-		},
+		{"http", httpAuthHint, httpSecured}, {"consul-http", httpAuthHint, httpSecured},
 		{"xds", xdsAuthHint, fleetCA || s.flagValue("xds-client-ca") != ""},
-		{"dns", dnsAuthHint, s.flagValue("dns-allow-cidr") != "[]"},
+		{"dns", dnsAuthHint, !s.isEmpty("dns-allow-cidr")},
 		{"gossip", member.GossipAuthHint, gossipSecured}, {"advertise", member.GossipAuthHint, gossipSecured},
 		{"admin", adminAuthHint, false},
 	} {
@@ -240,7 +209,7 @@ func (s *securityScan) checkOptionalProtections() {
 			filepath.Dir(s.flagValue("gossip-key-file")) == string(s.machine) {
 			continue // Only invited machines have this key.
 		}
-		if s.hasFlag(protection.flag) && (s.flagValue(protection.flag) == "" || s.flagValue(protection.flag) == "[]") {
+		if s.hasFlag(protection.flag) && s.isEmpty(protection.flag) {
 			s.addFinding("not locked: without --%s %s", protection.flag, protection.without)
 		}
 	}

@@ -72,6 +72,9 @@ func TestWhatIsOpenOrNotLockedIsFound(t *testing.T) {
 		{"eds --eds-key " + dir + "/none " + data, []string{"file: --eds-key: stat"}},
 		{"eds --notify " + notify + " " + data, []string{"header (mode 0644) is a secret and can be read by its group", "can be read by every user", `"soon" in --notify`}},
 		{"eds --config " + config + " " + data, []string{"open: --http 0.0.0.0", "without --eds-key", "without --service-keys", "without --xds-policy", "without --eds-pub", "without --allow-cidr", "config.yaml (mode 0602) can be written by every user"}},
+		{"eds --ip 10.0.0.5 --consul-http 10.0.0.5:8500 --dns 10.0.0.5:53 " + data, []string{"open: --dns 10.0.0.5"}},
+		{"eds --ip 10.0.0.5 --dns 10.0.0.5:53 --dns-allow-cidr 10.0.0.0/8 " + data, nil},
+		{"eds --consul-http 10.0.0.5:8500 " + data, []string{"open: --consul-http 10.0.0.5", "without --eds-key", "without --service-keys", "without --xds-policy", "without --eds-pub", "without --allow-cidr"}},
 		{"envoy run --admin 0.0.0.0:9901", []string{"open: --admin 0.0.0.0"}},
 	} {
 		out, err := runSecurityCheck(t, strings.Fields(tt.line)...)
