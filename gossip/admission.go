@@ -106,7 +106,7 @@ func (p *Pool) Refused() Refused {
 type admission struct {
 	Bounds
 	fleet      string
-	edsKeys    []ed25519.PublicKey
+	edsKeys    func() []ed25519.PublicKey
 	rejections *rejectionCounters
 
 	// Token bucket that rate-limits new members. It is guarded by memberTable.mu.
@@ -118,7 +118,7 @@ func (o *Options) admission(c *rejectionCounters) admission {
 	return admission{
 		Bounds:     o.Bounds,
 		fleet:      o.Fleet,
-		edsKeys:    o.EDSKeys,
+		edsKeys:    o.trustedKeys(),
 		rejections: c,
 		joinTokens: float64(o.MaxMembers),
 		refilledAt: time.Now(),
@@ -127,10 +127,12 @@ func (o *Options) admission(c *rejectionCounters) admission {
 
 // verifyRole returns an error if m claims to be an EDS server but lacks the required signature.
 func (a *admission) verifyRole(m fleet.Member) error {
-	if m.Role == fleet.RoleEDS && len(a.edsKeys) > 0 && !fleet.Verify(a.fleet, m, a.edsKeys) {
+	if m.Role != fleet.RoleEDS {
+		return nil
+	}
+	if keys := a.edsKeys(); len(keys) > 0 && !fleet.Verify(a.fleet, m, keys) {
 		a.rejections.forged.Add(1)
-		return errors.New(
-			"it claims to be an EDS server but is not signed with the EDS servers' key: see --eds-key and --eds-pub")
+		return errUnsignedServer
 	}
 	return nil
 }
@@ -144,6 +146,8 @@ func (b *Bounds) allowsAddr(addr netip.Addr) bool {
 var (
 	_ memberlist.AliveDelegate = (*memberTable)(nil)
 
+	errUnsignedServer = errors.New(
+		"it claims to be an EDS server but is not signed with the EDS servers' key: see --eds-key and --eds-pub")
 	errAddrNotAllowed       = errors.New("its address is outside the networks in --allow-cidr")
 	errTooManyMembers       = errors.New("the pool has reached --max-members")
 	errTooManyMembersAtAddr = errors.New("its address has reached --max-members-per-address")
@@ -214,7 +218,7 @@ func (o *Options) encode(m fleet.Member) ([]byte, error) {
 
 // envelopes returns the signer and verifier for this member's direct messages.
 func (o *Options) envelopes() *message.Envelopes {
-	e := &message.Envelopes{Fleet: o.Fleet, Self: o.Member.ID, TrustedKeys: o.EDSKeys}
+	e := &message.Envelopes{Fleet: o.Fleet, Self: o.Member.ID, TrustedKeys: o.trustedKeys()}
 	if o.Member.Role == fleet.RoleEDS {
 		e.SigningKey = o.SigningKey
 	}

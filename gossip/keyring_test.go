@@ -332,7 +332,7 @@ func FuzzMessages(f *testing.F) {
 		f.Add(e.Seal(self, m))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, e := range []*message.Envelopes{{Self: self}, {Fleet: "rollcall", Self: self, TrustedKeys: keysOf(pub)}} {
+		for _, e := range []*message.Envelopes{{Self: self}, {Fleet: "rollcall", Self: self, TrustedKeys: func() []ed25519.PublicKey { return keysOf(pub) }}} {
 			m, err := e.Open(b)
 			if err != nil {
 				continue

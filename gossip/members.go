@@ -37,6 +37,7 @@ type memberTable struct {
 	throttle *logThrottle
 	panics   panics.Catcher // Catches panics caused by other members' metadata.
 	admission
+	claims  serverClaims
 	changed latest.Signal
 	// Set when a healthy member reports directly that it is no longer healthy.
 	urgent latest.Signal
@@ -101,15 +102,23 @@ func (ms *memberTable) NotifyJoin(n *memberlist.Node) { ms.NotifyUpdate(n) }
 // NotifyUpdate implements memberlist.EventDelegate.
 func (ms *memberTable) NotifyUpdate(n *memberlist.Node) {
 	defer ms.panics.Catch(panics.Gossip, nil)
-	ms.put(n.Name, ms.decodeNode(n))
+	ms.putNode(n, fleet.Alive)
 }
 
 // NotifyLeave implements memberlist.EventDelegate. memberlist does not say whether the member left or crashed, so
 // memberTable.store decides that from whether the member's last announcement was draining.
 func (ms *memberTable) NotifyLeave(n *memberlist.Node) {
 	defer ms.panics.Catch(panics.Gossip, nil)
+	ms.putNode(n, fleet.Dead)
+}
+
+// putNode decodes and stores the latest gossip about a node.
+func (ms *memberTable) putNode(n *memberlist.Node, liveness fleet.Liveness) {
+	ms.claims.mu.Lock()
+	defer ms.claims.mu.Unlock()
 	m := ms.decodeNode(n)
-	m.Liveness = fleet.Dead
+	m.Liveness = liveness
+	ms.claims.record(n, m)
 	ms.put(n.Name, m)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/link"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
 // Default values for [Options].
@@ -76,6 +77,11 @@ type Options struct {
 	// recognised as an EDS server or to send messages that only EDS servers may send. If empty, every member is
 	// trusted.
 	EDSKeys []ed25519.PublicKey
+
+	// EDSKeyFile is the path of a file with the public keys of the EDS servers, as "rollcall keygen eds" writes it. The
+	// pool reloads the file when it changes. Its keys replace EDSKeys, which apply only until the file can be read.
+	EDSKeyFile string
+	fileKeys   *reload.Value[[]ed25519.PublicKey] // The keys in EDSKeyFile. Nil if there is no such file.
 
 	Bounds // Bounds limits the members and connections that this process accepts.
 
@@ -217,7 +223,7 @@ func (o *Options) linkIdentity(ring *memberlist.Keyring) link.Identity {
 	i := link.Identity{
 		Fleet:       o.Fleet,
 		ID:          o.Member.ID,
-		TrustedKeys: o.EDSKeys,
+		TrustedKeys: o.trustedKeys(),
 		Keys: func() [][]byte {
 			if ring == nil {
 				return nil

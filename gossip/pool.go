@@ -140,8 +140,13 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
+	var p *Pool
+	keyWatcher, err := opts.watchEDSKeyFile(func() { p.members.reverifyServers() })
+	if err != nil {
+		return nil, fmt.Errorf("gossip: %w", err)
+	}
 	limiter, rejections := newLogThrottle(), &rejectionCounters{}
-	p := &Pool{
+	p = &Pool{
 		id:             opts.Member.ID,
 		log:            opts.Logger,
 		throttle:       limiter,
@@ -208,6 +213,7 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 	})
 	p.wg.Go(p.announceLoop)
 	p.wg.Go(p.keyLoop)
+	p.wg.Go(func() { keyWatcher.Run(p.ctx) })
 	p.wg.Go(p.notifyLostServersLoop)
 	p.wg.Go(p.watchAddress)
 	if opts.Member.Role == fleet.RoleEDS {

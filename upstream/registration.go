@@ -145,6 +145,7 @@ func (o *options) startPool(m *fleet.Member, remembered []netip.AddrPort) (*goss
 		KeyFile:    o.trust.keyFile,
 		SigningKey: o.trust.serviceKey,
 		EDSKeys:    o.trust.edsKeys,
+		EDSKeyFile: o.trust.edsKeyFile,
 		Bounds:     o.trust.bounds,
 	})
 	if err != nil {

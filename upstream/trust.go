@@ -13,6 +13,7 @@ type trustOptions struct {
 	keyFile    string
 	serviceKey ed25519.PrivateKey
 	edsKeys    []ed25519.PublicKey
+	edsKeyFile string
 	bounds     gossip.Bounds
 }
 
@@ -33,6 +34,13 @@ func WithServiceKey(key ed25519.PrivateKey) Option {
 // Without this option, any member of the pool can do these things.
 func WithEDSKeys(keys ...ed25519.PublicKey) Option {
 	return func(o *options) { o.trust.edsKeys = slices.Clone(keys) }
+}
+
+// WithEDSKeyFile is like [WithEDSKeys], but reads the keys from a file that "rollcall keygen eds" or "rollcall join"
+// wrote. The file is reloaded when it changes. If you also use [WithEDSKeys], those keys apply only until the file can
+// be read.
+func WithEDSKeyFile(path string) Option {
+	return func(o *options) { o.trust.edsKeyFile = path }
 }
 
 // WithKeyFile encrypts gossip with the keys in a file created by "rollcall keygen gossip". The file is reloaded when it

@@ -164,6 +164,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 		if o.Pool.EDSKeys, err = keyfile.ReadEDSPublic(a.edsPubFile); err != nil {
 			return o, nil, cli.Usage(err)
 		}
+		o.Pool.EDSKeyFile = reloadablePath(a.edsPubFile)
 	}
 	o.Keys = make(map[string]ed25519.PrivateKey, len(a.serviceKeyFiles))
 	for _, file := range a.serviceKeyFiles {

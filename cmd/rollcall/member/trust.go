@@ -2,6 +2,7 @@ package member
 
 import (
 	"fmt"
+	"os"
 
 	"github.com/spf13/pflag"
 
@@ -64,7 +65,15 @@ func (t *trustFlags) options(service, gossipKeyFile string) ([]upstream.Option, 
 		if err != nil {
 			return nil, cli.Usage(err)
 		}
-		opts = append(opts, upstream.WithEDSKeys(keys...))
+		opts = append(opts, upstream.WithEDSKeys(keys...), upstream.WithEDSKeyFile(reloadablePath(t.edsPubFile)))
 	}
 	return opts, nil
+}
+
+// reloadablePath returns path if it is a regular file, and "" otherwise, because a pipe can be read only once.
+func reloadablePath(path string) string {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	return path
 }

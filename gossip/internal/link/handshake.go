@@ -55,9 +55,10 @@ type Identity struct {
 	Fleet string
 	ID    uuid.UUID
 	// Keys returns the pool's gossip keys, primary first. Without keys, streams are not protected.
-	Keys        func() [][]byte
-	SigningKey  ed25519.PrivateKey  // SigningKey is the EDS servers' private key, or nil.
-	TrustedKeys []ed25519.PublicKey // TrustedKeys are the EDS servers' public keys. If empty, no signature is required.
+	Keys       func() [][]byte
+	SigningKey ed25519.PrivateKey // SigningKey is the EDS servers' private key, or nil.
+	// TrustedKeys returns the EDS servers' current public keys. If it is nil or returns none, no signature is required.
+	TrustedKeys func() []ed25519.PublicKey
 }
 
 // Dial performs the EDS server's side of the handshake with member. The caller must set a deadline on conn, and close
@@ -130,9 +131,13 @@ func (i Identity) accept(conn net.Conn, isKnownServer func(server uuid.UUID) boo
 	if !hmac.Equal(proof[:macSize], computeMAC(key, labelServerProof, transcript)) {
 		return nil, ErrKey
 	}
-	if len(i.TrustedKeys) > 0 {
+	var trusted []ed25519.PublicKey
+	if i.TrustedKeys != nil {
+		trusted = i.TrustedKeys()
+	}
+	if len(trusted) > 0 {
 		signed := append([]byte(labelServerSignature), transcript...)
-		if !slices.ContainsFunc(i.TrustedKeys, func(k ed25519.PublicKey) bool {
+		if !slices.ContainsFunc(trusted, func(k ed25519.PublicKey) bool {
 			return ed25519.Verify(k, signed, proof[macSize:])
 		}) {
 			return nil, ErrSignature

@@ -89,11 +89,11 @@ func TestHandshakeProvesBothEnds(t *testing.T) {
 		"the server has no key":                {server: Identity{Keys: keys()}, member: Identity{Keys: keys(a)}, wantServer: ErrKey},
 		"another fleet":                        {server: Identity{Fleet: "x", Keys: keys(a)}, member: Identity{Fleet: "y", Keys: keys(a)}, wantMember: ErrFleet},
 		"not in the pool":                      {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a)}, known: func(uuid.UUID) bool { return false }, wantMember: ErrUnknownServer},
-		"signed":                               {server: Identity{Keys: keys(a), SigningKey: right}, member: Identity{Keys: keys(a), TrustedKeys: []ed25519.PublicKey{pub}}},
-		"signed, plain":                        {server: Identity{Keys: keys(), SigningKey: right}, member: Identity{Keys: keys(), TrustedKeys: []ed25519.PublicKey{pub}}},
+		"signed":                               {server: Identity{Keys: keys(a), SigningKey: right}, member: Identity{Keys: keys(a), TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}},
+		"signed, plain":                        {server: Identity{Keys: keys(), SigningKey: right}, member: Identity{Keys: keys(), TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}},
 		"signed, and no signature is required": {server: Identity{Keys: keys(), SigningKey: right}, member: Identity{Keys: keys()}},
-		"not signed":                           {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a), TrustedKeys: []ed25519.PublicKey{pub}}, wantMember: ErrSignature},
-		"signed by another":                    {server: Identity{Keys: keys(a), SigningKey: wrong}, member: Identity{Keys: keys(a), TrustedKeys: []ed25519.PublicKey{pub}}, wantMember: ErrSignature},
+		"not signed":                           {server: Identity{Keys: keys(a)}, member: Identity{Keys: keys(a), TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}, wantMember: ErrSignature},
+		"signed by another":                    {server: Identity{Keys: keys(a), SigningKey: wrong}, member: Identity{Keys: keys(a), TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}, wantMember: ErrSignature},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tt.server.ID, tt.member.ID = uuid.New(), uuid.New()

@@ -40,10 +40,11 @@ func (k Kind) IsServerOnly() bool {
 
 // Envelopes signs outgoing messages, and verifies incoming ones and rejects replays. The zero value does neither.
 type Envelopes struct {
-	Fleet       string
-	Self        uuid.UUID
-	SigningKey  ed25519.PrivateKey  // Nil unless this is an EDS server with a signing key.
-	TrustedKeys []ed25519.PublicKey // The EDS servers' public keys. If empty, every member is trusted.
+	Fleet      string
+	Self       uuid.UUID
+	SigningKey ed25519.PrivateKey // Nil unless this is an EDS server with a signing key.
+	// Returns the EDS servers' current public keys. If it is nil or returns none, every member is trusted.
+	TrustedKeys func() []ed25519.PublicKey
 
 	mu   sync.Mutex
 	seq  uint64                   // Sequence number of the last signed message.
@@ -75,9 +76,13 @@ func (e *Envelopes) signedBytes(receiver uuid.UUID, seq uint64, inner []byte) []
 
 // Open decodes a received message. It returns an error if the message lacks a required signature or is a replay.
 func (e *Envelopes) Open(b []byte) (Message, error) {
+	var trusted []ed25519.PublicKey
+	if e.TrustedKeys != nil {
+		trusted = e.TrustedKeys()
+	}
 	if len(b) == 0 || b[0] != signedMarker {
 		m, err := Decode(b)
-		if err == nil && len(e.TrustedKeys) > 0 && m.Kind.IsServerOnly() {
+		if err == nil && len(trusted) > 0 && m.Kind.IsServerOnly() {
 			return m, ErrUnsigned
 		}
 		return m, err
@@ -87,11 +92,11 @@ func (e *Envelopes) Open(b []byte) (Message, error) {
 	}
 	seq, signature, inner := binary.BigEndian.Uint64(b[1:]), b[9:envelopeSize], b[envelopeSize:]
 	m, err := Decode(inner)
-	if err != nil || len(e.TrustedKeys) == 0 {
+	if err != nil || len(trusted) == 0 {
 		return m, err
 	}
 	covered := e.signedBytes(e.Self, seq, inner)
-	if !slices.ContainsFunc(e.TrustedKeys, func(k ed25519.PublicKey) bool {
+	if !slices.ContainsFunc(trusted, func(k ed25519.PublicKey) bool {
 		return ed25519.Verify(k, covered, signature)
 	}) {
 		return m, ErrUnsigned

@@ -38,7 +38,7 @@ func TestOnlyWhatIsSignedForThisMemberIsBelieved(t *testing.T) {
 		{"changed on the way", changed, ErrUnsigned},
 		{"a member's own word", seal(&Envelopes{Fleet: "rollcall"}, self, word), nil},
 	} {
-		e := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: []ed25519.PublicKey{pub}}
+		e := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}
 		m, err := e.Open(c.b)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: error is %v, want %v", c.name, err, c.want)
@@ -58,7 +58,7 @@ func TestAMessageIsBelievedOnce(t *testing.T) {
 	key, pub := newKey(1)
 	self, server := uuid.New(), uuid.New()
 	from := Envelopes{Fleet: "rollcall", SigningKey: key}
-	to := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: []ed25519.PublicKey{pub}}
+	to := Envelopes{Fleet: "rollcall", Self: self, TrustedKeys: func() []ed25519.PublicKey { return []ed25519.PublicKey{pub} }}
 	var sent [][]byte
 	for range replayWindowSize + 10 {
 		sent = append(sent, from.Seal(self, Message{Kind: Missing, Member: self, Sender: server}))
