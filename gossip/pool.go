@@ -187,9 +187,7 @@ func openPool(opts Options, lookup lookupFunc) (*Pool, error) {
 		p.cancel()
 		return nil, err
 	}
-	p.startWatchdog(watchdog{check: func() {
-		p.memberlist.NumMembers()
-	}, interval: watchdogInterval, maxTicks: watchdogMaxTicks})
+	p.startWatchdog(newWatchdog(func() { p.memberlist.NumMembers() }))
 	ctx, stop := context.WithCancel(p.ctx)
 	p.stopRejoin = stop
 	r := &rejoiner{

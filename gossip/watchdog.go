@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"errors"
+	"runtime/metrics"
 	"time"
 )
 
@@ -12,16 +13,47 @@ var ErrWedged = errors.New("memberlist has deadlocked: this process receives not
 
 // watchdog detects that a check function hangs. It counts ticks instead of elapsed time, so that a paused process,
 // which gets one tick for the whole pause, is not mistaken for a deadlocked one.
+//
+// A check also hangs while the holder of memberlist's lock waits for CPU time. The two cases differ in that a starved
+// goroutine is runnable, whereas a deadlocked one is blocked. The watchdog therefore requires that the process was idle
+// at several ticks during the check.
 type watchdog struct {
-	check    func() // Returns immediately unless there is a deadlock.
+	check    func()      // Returns immediately unless there is a deadlock.
+	isBusy   func() bool // Reports whether another goroutine is using or waiting for a CPU. Nil means never.
 	interval time.Duration
-	maxTicks int // Number of ticks that one check may take.
+	maxTicks int // Number of ticks that one check may take in an idle process.
 }
 
 const (
 	watchdogInterval = time.Second
 	watchdogMaxTicks = 10
+
+	// watchdogIdleTicks is more than one because the runtime's counts of goroutines are approximate.
+	watchdogIdleTicks = 3
+
+	// watchdogMaxBusyTicks limits a check in a process that is never idle, such as an application under constant load.
+	watchdogMaxBusyTicks = 300
 )
+
+func newWatchdog(check func()) watchdog {
+	return watchdog{check: check, isBusy: othersNeedCPU, interval: watchdogInterval, maxTicks: watchdogMaxTicks}
+}
+
+// othersNeedCPU reports whether any goroutine besides the caller is running or runnable.
+func othersNeedCPU() bool {
+	samples := []metrics.Sample{
+		{Name: "/sched/goroutines/running:goroutines"},
+		{Name: "/sched/goroutines/runnable:goroutines"},
+	}
+	metrics.Read(samples)
+	var n uint64
+	for _, s := range samples {
+		if s.Value.Kind() == metrics.KindUint64 {
+			n += s.Value.Uint64()
+		}
+	}
+	return n > 1
+}
 
 // run calls the check function once per interval. It returns true when a call hangs, or false when ctx is done.
 func (w watchdog) run(ctx context.Context) bool {
@@ -33,22 +65,37 @@ func (w watchdog) run(ctx context.Context) bool {
 			defer close(done)
 			w.check()
 		}()
-		for waited := 0; done != nil; waited++ {
-			select {
-			case <-ctx.Done():
-				return false
-			case <-done:
-				done = nil
-			case <-tick.C:
-				if waited == w.maxTicks {
-					return true
-				}
-			}
+		if w.hangs(ctx, done, tick.C) {
+			return true
 		}
 		select {
 		case <-ctx.Done():
 			return false
 		case <-tick.C:
+		}
+	}
+}
+
+// hangs waits for a check, which closes done when it returns, and reports whether the check is deadlocked.
+func (w watchdog) hangs(ctx context.Context, done <-chan struct{}, ticks <-chan time.Time) bool {
+	for waited, idle := 0, 0; ; waited++ {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-done:
+			return false
+		case <-ticks:
+		}
+		if w.isBusy == nil || !w.isBusy() {
+			idle++
+		}
+		if waited >= w.maxTicks && idle >= watchdogIdleTicks || waited >= watchdogMaxBusyTicks {
+			select {
+			case <-done: // The check returned while this goroutine was waiting for a CPU.
+				return false
+			default:
+				return true
+			}
 		}
 	}
 }
@@ -65,7 +112,8 @@ func (p *Pool) startWatchdog(w watchdog) {
 	})
 }
 
-// Failed returns a channel that receives [ErrWedged] once, about ten seconds after memberlist deadlocks.
+// Failed returns a channel that receives [ErrWedged] once, about ten seconds after memberlist deadlocks. In a process
+// that is never idle it takes five minutes, because a lack of CPU time looks the same until then.
 func (p *Pool) Failed() <-chan error { return p.failed }
 
 // unlessWedged runs f and returns its result. If the watchdog detects a deadlock first, it abandons f and returns

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -53,6 +54,60 @@ func TestTheWatchdogBarksAtWhatHangs(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestWatchdogWaitsLongerInABusyProcess(t *testing.T) {
+	for name, c := range map[string]struct {
+		busy, hangs time.Duration
+		want        time.Duration // When the watchdog fires, or zero for never.
+	}{
+		"starved":                    {busy: 4 * time.Minute, hangs: 4 * time.Minute},
+		"deadlocked while starved":   {busy: time.Minute, hangs: time.Hour, want: 62 * time.Second},
+		"deadlocked and always busy": {busy: time.Hour, hangs: time.Hour, want: 301 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+				defer cancel()
+				start := time.Now()
+				w := newWatchdog(func() { time.Sleep(c.hangs - time.Since(start)) })
+				w.isBusy = func() bool { return time.Since(start) < c.busy }
+				defer time.Sleep(2 * time.Hour) // This lets the hanging check return.
+				var got time.Duration
+				if w.run(ctx) {
+					got = time.Since(start)
+				}
+				if got != c.want {
+					t.Errorf("the watchdog fired after %s, want %s", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+// The check stands for a lock holder that needs more CPU time than it gets. It keeps computing for many times the
+// watchdog's limit.
+func TestWatchdogDoesNotMistakeARunnableGoroutineForADeadlock(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var stop atomic.Bool
+	defer stop.Store(true)
+	w := newWatchdog(func() {
+		for !stop.Load() {
+			runtime.Gosched()
+		}
+	})
+	w.interval = time.Millisecond
+	ticks, isBusy := 0, w.isBusy
+	w.isBusy = func() bool {
+		if ticks++; ticks == 5*w.maxTicks {
+			cancel()
+		}
+		return isBusy()
+	}
+	if w.run(ctx) {
+		t.Errorf("the watchdog fired after %d ticks", ticks)
 	}
 }
 

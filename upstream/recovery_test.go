@@ -173,8 +173,13 @@ func TestServeEndsWhenMemberlistHasDeadlocked(t *testing.T) {
 	served := make(chan error, 1)
 	go func() { served <- reg.Serve(t.Context(), &http.Server{Handler: says("own")}) }()
 	spoof(t, reg.Member(), math.MaxUint32, reg.Member()) // which memberlist logs under its lock
-	if err := receive(t, served, "Serve's end"); !errors.Is(err, gossip.ErrWedged) {
-		t.Errorf("Serve = %v, want gossip.ErrWedged", err)
+	select {
+	case err := <-served:
+		if !errors.Is(err, gossip.ErrWedged) {
+			t.Errorf("Serve = %v, want gossip.ErrWedged", err)
+		}
+	case <-time.After(6 * time.Minute): // The watchdog waits longer while other tests keep this process busy.
+		t.Fatal("Serve has not returned")
 	}
 	if conn, err := net.Dial("tcp", ln.Addr().String()); err == nil {
 		conn.Close()
