@@ -159,8 +159,8 @@ func TestFindings(t *testing.T) {
 		{"an override without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web"}, Mode: override.Pin, Since: now}}}, "", "without_end: pin of web has no expiry, set on 2026-01-02"},
 		{"an override in a file", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web"}, Mode: override.Pin, Owner: "ci", Actor: "ci", Since: now}}}, "", ""},
 		{"an override for a process", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web", Endpoint: uuid.UUID{1}.String()}, State: override.Drain, Since: now}}}, "", "without_end: drain of web " + uuid.UUID{1}.String() + " lasts until its process exits, set on 2026-01-02"},
-		{"a route without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Route: "shop/api"}, Since: now}}}, "", "without_end: route shop/api has no expiry, set on 2026-01-02"},
-		{"settings without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: "h2"}, Since: now}}}, "", "without_end: settings of web has no expiry, set on 2026-01-02"},
+		{"a route without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Route: "shop/api"}, Since: now}}}, "", ""},
+		{"settings without an end", Input{Snapshot: settled(), Overrides: []override.Override{{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}, ServiceSettings: override.ServiceSettings{Protocol: "h2"}, Since: now}}}, "", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			tt.in.Now = now

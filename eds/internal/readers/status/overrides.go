@@ -15,17 +15,21 @@ import (
 // those that expire soon or never.
 func (s *statusBuilder) checkOverrides(in Input) {
 	s.Overrides.InForce = len(in.Overrides)
+	permanentNotes := 0
 	for _, o := range in.Overrides {
 		switch end := o.EndsAt(in.Now); {
 		case end.IsZero() && o.IsDeclared(): // Overrides declared in a file are meant to be permanent.
+		case end.IsZero() && (o.Kind() == override.KindRoute || o.Kind() == override.KindSettings):
+			s.Overrides.WithoutEnd++ // These are meant to be permanent too, so they get no note.
 		case end.IsZero():
 			s.Overrides.WithoutEnd++
+			permanentNotes++
 			end := "has no expiry"
 			// The override applies to a member ID rather than an address, and that ID is new on each start.
 			if uuid.Validate(o.Endpoint) == nil {
 				end = "lasts until its process exits"
 			}
-			s.addNote(s.Overrides.WithoutEnd, KindOverridePermanent, client.Finding{
+			s.addNote(permanentNotes, KindOverridePermanent, client.Finding{
 				Service: o.Service,
 				Text: fmt.Sprintf("%s %s, set on %s%s",
 					describeOverride(o), end, o.Since.UTC().Format(time.DateOnly), actorSuffix(o)),
