@@ -15,7 +15,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
-	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // selectorFlags select endpoints across all services, by zone, region, IP address, machine or tag. Together they form a
@@ -31,8 +30,8 @@ func (s *selectorFlags) add(c *cobra.Command, remote *remoteFlags) {
 	fs.StringVar(&s.zone, "zone", "", "select the endpoints in this zone, instead of SERVICE ENDPOINT")
 	fs.StringVar(&s.region, "region", "", "select the endpoints in this region, instead of SERVICE ENDPOINT")
 	fs.StringVar(&s.ip, "member-host", "", "select the endpoints at this IP address, instead of SERVICE ENDPOINT")
-	fs.StringVar(&s.machine, "machine", "", "select the endpoints registered by this machine's agent, instead of "+
-		"SERVICE ENDPOINT; short for --tag machine=NAME")
+	fs.StringVar(&s.machine, "machine", "", "select the endpoints on this machine, instead of SERVICE ENDPOINT; "+
+		"a name from rollcall machines, or an agent's --name")
 	fs.StringArrayVar(&s.tags, "tag", nil, "select the endpoints with the tag NAME=VALUE, instead of SERVICE "+
 		"ENDPOINT; may be repeated")
 	for _, name := range []string{"zone", "region", "member-host", "tag"} {
@@ -42,30 +41,13 @@ func (s *selectorFlags) add(c *cobra.Command, remote *remoteFlags) {
 		func(ctx context.Context, c *client.Client, _ []string) []string { return machineNames(ctx, c) }))
 }
 
-// machineNames returns the sorted names of the machines whose agents have registered endpoints.
-func machineNames(ctx context.Context, c *client.Client) []string {
-	resp, err := c.Services(ctx)
-	if err != nil {
-		return nil
-	}
-	names := make(map[string]bool)
-	for _, s := range resp.Value {
-		for _, h := range s.Hosts {
-			if name := h.Tags.Further[agentproto.TagMachine]; name != "" {
-				names[name] = true
-			}
-		}
-	}
-	return slices.Sorted(maps.Keys(names))
-}
-
 // selector returns the conditions given on the command line. An empty value is an error, because ignoring it would let
 // a script with an unset variable drain more than it intended.
 func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 	selector := make(client.Selector)
 	for _, c := range []struct{ flag, name, value string }{
 		{"zone", "zone", s.zone}, {"region", "region", s.region},
-		{"member-host", "ip", s.ip}, {"machine", "tag." + agentproto.TagMachine, s.machine},
+		{"member-host", "ip", s.ip}, {"machine", machineCondition, s.machine},
 	} {
 		switch {
 		case !fs.Changed(c.flag):
@@ -86,6 +68,24 @@ func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 		selector["tag."+name] = value
 	}
 	return selector, nil
+}
+
+// selection is what the selector flags ask for.
+type selection struct {
+	conditions client.Selector
+	byMachine  bool // The machine's name came from --machine, so it may also be that of a joined machine.
+}
+
+// expand returns the selectors for s. It calls forMachine to translate a machine's name.
+func (s selection) expand(
+	ctx context.Context,
+	c *client.Client,
+	forMachine func(context.Context, *client.Client, client.Selector) ([]client.Selector, error),
+) ([]client.Selector, error) {
+	if s.byMachine {
+		return forMachine(ctx, c, s.conditions)
+	}
+	return []client.Selector{s.conditions}, nil
 }
 
 func newDrain() *cobra.Command {
@@ -112,7 +112,7 @@ in service.`,
   rollcall drain --zone eu-1a --for 2h --reason maintenance
   rollcall drain --machine web-1`)
 	c.Use = "drain SERVICE ENDPOINT | drain IP | drain --zone ZONE"
-	flags.acceptSelectors(c, flags.drainSelected, flags.drainAt)
+	flags.acceptSelectors(c, flags.drainSelection, flags.drainAt)
 	return c
 }
 
@@ -121,7 +121,7 @@ in service.`,
 // name.
 func (f *overrideFlags) acceptSelectors(
 	c *cobra.Command,
-	onSelector func(context.Context, *client.Client, io.Writer, client.Selector) error,
+	onSelector func(context.Context, *client.Client, io.Writer, selection) error,
 	onAddress func(context.Context, *client.Client, io.Writer, addrFilter) error,
 ) {
 	var (
@@ -142,7 +142,7 @@ func (f *overrideFlags) acceptSelectors(
 		return checkArgs(c, args)
 	}
 	runSelected := f.withClient(func(ctx context.Context, c *client.Client, out io.Writer, _ []string) error {
-		return onSelector(ctx, c, out, selector)
+		return onSelector(ctx, c, out, selection{conditions: selector, byMachine: flags.machine != ""})
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
 		filter, ok := soleAddressArg(c, args)
@@ -167,6 +167,20 @@ func soleAddressArg(c *cobra.Command, args []string) (filter addrFilter, ok bool
 	return parseAddrFilter(args[0])
 }
 
+// drainSelection drains the endpoints that the selector flags describe.
+func (f *overrideFlags) drainSelection(ctx context.Context, c *client.Client, out io.Writer, s selection) error {
+	selectors, err := s.expand(ctx, c, selectorsToDrain)
+	if err != nil {
+		return err
+	}
+	for _, selector := range selectors {
+		if err := f.drainSelected(ctx, c, out, selector); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // drainSelected drains the endpoints that match s, in all services.
 func (f *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
 	f.alwaysPreview = true
@@ -184,16 +198,27 @@ func (f *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out
 	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Selected(w, now, resp.Value) })
 }
 
-// undrainSelected revokes the override that drainSelected created for the same selector.
-func (f *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, out io.Writer, s client.Selector) error {
+// undrainSelected revokes the overrides that drainSelection created for the same flags.
+func (f *overrideFlags) undrainSelected(ctx context.Context, c *client.Client, out io.Writer, s selection) error {
+	selectors, err := s.expand(ctx, c, selectorsToUndrain)
+	if err != nil {
+		return err
+	}
 	all, err := c.Overrides(ctx, "")
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(all.Value, func(o client.Override) bool { return maps.Equal(o.Selector, s) })
-	if i < 0 {
+	drains := slices.DeleteFunc(all.Value, func(o client.Override) bool {
+		return !slices.ContainsFunc(selectors, func(s client.Selector) bool { return maps.Equal(o.Selector, s) })
+	})
+	if len(drains) == 0 {
 		return cli.NotFound(fmt.Errorf("there is no override for all endpoints with %s: rollcall overrides lists the "+
-			"active ones", s))
+			"active ones", s.conditions))
 	}
-	return f.revoke(ctx, c, out, all.Value[i].ID, s.String())
+	for _, o := range drains {
+		if err := f.revoke(ctx, c, out, o.ID, o.Selector.String()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
