@@ -23,6 +23,10 @@ type Status struct {
 	Refused    string   // Why an EDS server last rejected the endpoint (its address, its key or a limit), or "".
 	Draining   []string // What the current drain is waiting for.
 	Ready      bool     // An EDS server has confirmed that all of its clients received the endpoint.
+
+	// Unlinked has the gossip addresses of the active EDS servers that have no TCP connection to Gossip. A server
+	// connects within moments of admitting the endpoint, so an entry that persists suggests a firewall.
+	Unlinked []netip.AddrPort
 }
 
 // Status returns the registration's current status.
@@ -38,7 +42,11 @@ func (r *Registration) Status() Status {
 		Seeds:      r.opts.seeds,
 		EDSServers: r.EDSServers(),
 	}
-	for _, other := range r.pool.Load().Members() {
+	pool := r.pool.Load()
+	for _, other := range pool.Members() {
+		if other.Role == fleet.RoleEDS && isActive(other) && !pool.HasLink(other.ID) {
+			s.Unlinked = append(s.Unlinked, other.Gossip)
+		}
 		if other.Liveness == fleet.Alive {
 			s.Members++
 		}

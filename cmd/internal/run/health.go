@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -133,9 +134,10 @@ func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers 
 	reminders, isFirstReminder := logthrottle.NewLines(reminderInterval), true
 	start := time.Now()
 	for passed := false; ctx.Err() == nil; {
+		passedBefore := passed
 		took, err := e.checkOnce(ctx, func(err error) {
 			passed = passed || err == nil
-			if !passed && ctx.Err() == nil && reminders.Allow("waiting", time.Now()) {
+			if !passed && ctx.Err() == nil && reminders.Allow(reminderKey(err), time.Now()) {
 				e.logWaiting(err, isFirstReminder)
 				isFirstReminder = false
 			}
@@ -144,6 +146,9 @@ func (e *Endpoint) runChecks(ctx context.Context, results chan<- error, servers 
 			case <-ctx.Done():
 			}
 		})
+		if passed && !passedBefore {
+			e.warnIfLoopbackOnly(ctx)
+		}
 		// Scale the interval with the time since the start, so that a program is noticed soon after it is ready.
 		pause := min(max(minStartupInterval, time.Since(start)/4, took), maxStartupInterval, e.HealthInterval)
 		if passed {
@@ -198,6 +203,8 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 		// Checks of a lost address are sometimes refused and sometimes time out.
 		err = fmt.Errorf("this machine no longer has the address %s: restart rollcall with the current address: %w",
 			e.Address.Addr(), err)
+	case e.isLocal && errors.Is(err, syscall.ECONNREFUSED):
+		err = e.explainRefusal(ctx, err)
 	case !time.Now().Before(end): // The connection can time out just before ctx does.
 		err = fmt.Errorf("%w within %s: %w", errCheckTimeout, e.HealthTimeout, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/netip"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -21,8 +22,15 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// admissionTimeout is how long to wait for an EDS server to reject a new member before assuming that it was accepted.
-const admissionTimeout = 5 * time.Second
+const (
+	// admissionTimeout is how long to wait for an EDS server to reject a new member before assuming that it was
+	// accepted.
+	admissionTimeout = 5 * time.Second
+
+	// linkTimeout is how long the EDS servers have to connect to the gossip port. It is long enough for a busy server,
+	// and for gossip to notice that a server has died.
+	linkTimeout = 15 * time.Second
+)
 
 func newDoctor() *cobra.Command {
 	var (
@@ -39,7 +47,8 @@ registered for a few seconds only, and as unhealthy, so no Envoy sends it traffi
 
 The report shows whether the health check passes, whether a seed responds, whether the
 gossip pool has an EDS server, and whether that server accepts the endpoint's address and
-keys within its limits.
+keys within its limits. It also detects an application that listens only on 127.0.0.1, and
+a firewall that blocks the gossip port.
 
 The exit code is 5 if there is a problem.`,
 		Example: `  rollcall doctor --config /etc/rollcall/web.yaml
@@ -100,6 +109,7 @@ func parseEndpointAddr(address string, port uint16) (netip.AddrPort, error) {
 // see whether an EDS server accepts it, and prints the results.
 func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	health, healthErr := runHealthCheck(ctx, e)
+	listenErr := run.CheckListenAddress(ctx, e.Address)
 	// The report below includes everything that would be logged.
 	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler))
 	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service,
@@ -108,21 +118,17 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, reg.Close()) }()
-	s := awaitAdmission(ctx, reg)
+	s := awaitAdmission(ctx, reg.Status)
 	// The endpoint was announced as unhealthy on purpose, so do not report that as a problem.
 	s.Health = fleet.Healthy
-	problem := s.Problem()
-	if problem == "" && healthErr != nil {
-		problem = "the health check fails: " + healthErr.Error()
-	}
+	problem := firstProblem(s, listenErr, healthErr)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "health check\t%s\n", health)
 	fmt.Fprintf(w, "gossip key\t%s\n", ifElse(s.Encrypted, "given", "none"))
 	fmt.Fprintf(w, "service key\t%s\n", ifElse(s.Signed, "given", "none"))
 	fmt.Fprintf(w, "pool\t%s\n", ifElse(s.Joined,
 		fmt.Sprintf("joined; live members: %d, EDS servers: %d", s.Members, s.EDSServers), "not joined"))
-	fmt.Fprintf(w, "EDS servers\t%s\n",
-		ifElse(s.Refused == "", ifElse(s.EDSServers > 0, "accept the endpoint", "none"), "refuse the endpoint"))
+	fmt.Fprintf(w, "EDS servers\t%s\n", describeServers(s))
 	if err := w.Flush(); err != nil {
 		return err
 	}
@@ -132,6 +138,48 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	_, err = fmt.Fprintf(out,
 		"nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
 	return err
+}
+
+// unprovenReason is part of the reason that an EDS server gives if its UDP challenges are not answered.
+const unprovenReason = "has not answered this server at its gossip address"
+
+// firstProblem returns the problem to fix first, or "" if there is none.
+func firstProblem(s upstream.Status, listenErr, healthErr error) string {
+	const advice = "allow TCP and UDP to it from all members; the port is random unless you set --gossip " +
+		"(see docs/production.md#firewall-ports)"
+	switch {
+	case strings.Contains(s.Refused, unprovenReason):
+		return fmt.Sprintf("%s: a firewall probably blocks UDP to the gossip port: %s", s.Problem(), advice)
+	case s.Problem() != "":
+		return s.Problem()
+	case listenErr != nil:
+		return listenErr.Error()
+	case len(s.Unlinked) > 0:
+		servers := make([]string, len(s.Unlinked))
+		for i, server := range s.Unlinked {
+			servers[i] = server.String()
+		}
+		return fmt.Sprintf("a firewall probably blocks the gossip port %s, because the EDS %s at %s did not connect "+
+			"to it within %s: %s", s.Gossip, ifElse(len(servers) == 1, "server", "servers"), strings.Join(servers, ", "),
+			linkTimeout, advice)
+	case healthErr != nil:
+		return "the health check fails: " + healthErr.Error()
+	default:
+		return ""
+	}
+}
+
+func describeServers(s upstream.Status) string {
+	switch {
+	case s.Refused != "":
+		return "refuse the endpoint"
+	case s.EDSServers == 0:
+		return "none"
+	case len(s.Unlinked) > 0:
+		return fmt.Sprintf("%d of %d cannot connect to the gossip port", len(s.Unlinked), s.EDSServers)
+	default:
+		return "accept the endpoint"
+	}
 }
 
 // runHealthCheck runs the health check once and returns a summary for the user.
@@ -152,20 +200,26 @@ func runHealthCheck(ctx context.Context, e run.Endpoint) (message string, err er
 	}
 }
 
-// awaitAdmission returns the registration's status as soon as it is rejected, or after admissionTimeout.
-func awaitAdmission(ctx context.Context, reg *upstream.Registration) upstream.Status {
-	ctx, cancel := context.WithTimeout(ctx, admissionTimeout)
-	defer cancel()
+// awaitAdmission returns the registration's status as soon as it is rejected. Otherwise it waits for admissionTimeout,
+// or for up to linkTimeout while an EDS server has not connected to the gossip port.
+func awaitAdmission(ctx context.Context, status func() upstream.Status) upstream.Status {
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()
+	began, last := time.Now(), status()
 	for {
 		select {
 		case <-ctx.Done():
-			return reg.Status()
+			return last
 		case <-ticker.C:
-			if s := reg.Status(); s.Refused != "" {
-				return s
-			}
+		}
+		// Behind a firewall that also drops replies, gossip soon declares the EDS servers dead. The last status that
+		// lists them is the one that shows the cause.
+		if s := status(); s.EDSServers > 0 || len(last.Unlinked) == 0 || s.Refused != "" {
+			last = s
+		}
+		waited := time.Since(began)
+		if last.Refused != "" || waited >= linkTimeout || waited >= admissionTimeout && len(last.Unlinked) == 0 {
+			return last
 		}
 	}
 }

@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
 func TestDoctorGivesAHealthCheckItsTimeoutAndClaimsNoMoreThanItSaw(t *testing.T) {
@@ -33,6 +35,37 @@ func TestDoctorGivesAHealthCheckItsTimeoutAndClaimsNoMoreThanItSaw(t *testing.T)
 			e := run.Endpoint{HealthTimeout: tt.timeout, Health: run.Health{Check: slow, Probe: fleet.Probe{Kind: tt.kind}}}
 			if said, _ := runHealthCheck(t.Context(), e); !strings.HasPrefix(said, tt.want) {
 				t.Errorf("timeout %v, kind %v: %q, want %q", tt.timeout, tt.kind, said, tt.want)
+			}
+		})
+	}
+}
+
+func TestDoctorBlamesAFirewallOnlyIfNoServerConnectsInTime(t *testing.T) {
+	linked := upstream.Status{Joined: true, EDSServers: 1, Health: fleet.Healthy}
+	unlinked, alone, unproven := linked, linked, linked
+	unlinked.Unlinked = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:7946")}
+	alone.EDSServers = 0
+	unproven.Refused = "it has not answered this server at its gossip address 10.0.0.7:7950 yet"
+	for name, tt := range map[string]struct {
+		first, later upstream.Status // The status changes after 8 seconds.
+		want         string
+	}{
+		"a slow server":    {unlinked, linked, ""},
+		"TCP is blocked":   {unlinked, unlinked, "the EDS server at 10.0.0.5:7946 did not connect"},
+		"UDP is blocked":   {unlinked, unproven, "a firewall probably blocks UDP"},
+		"both are blocked": {unlinked, alone, "a firewall probably blocks the gossip port"},
+		"no server":        {alone, alone, "the pool has no EDS server"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			got := firstProblem(awaitAdmission(t.Context(), func() upstream.Status {
+				if time.Since(began) < 8*time.Second {
+					return tt.first
+				}
+				return tt.later
+			}), nil, nil)
+			if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+				t.Errorf("%s: got %q, want %q", name, got, tt.want)
 			}
 		})
 	}
