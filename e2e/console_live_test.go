@@ -63,7 +63,7 @@ func TestConsoleSurvivesItsServer(t *testing.T) {
 	c.open("#/services/myservice")
 	c.shows("2 of 2 in service")
 	eds.Kill()
-	c.shows("Connection lost: this is what was known")
+	c.shows("This page shows data from")
 	c.shows("2 of 2 in service")
 	b.Kill()
 	h.eds()
@@ -83,7 +83,7 @@ func TestSecondOperatorAtTheConsoleLearnsOfTheFirst(t *testing.T) {
 	c.shows("1 of 2 endpoints")
 	h.override(200, "PATCH", local(a.Port), `{"state":"exclude","reason":"disk errors"}`, "X-Rollcall-Actor", "ann")
 	c.click("", "Drain")
-	c.shows("ann has set exclude: disk errors. Close this, and look at it")
+	c.shows("ann has set an override: exclude (disk errors). Close this dialog and review")
 	if body := h.request(200, "GET", "/overrides", ""); strings.Contains(body, "drain") {
 		t.Errorf("both are in force: %s", body)
 	}
@@ -98,18 +98,18 @@ func TestSecondOperatorAtTheConsoleLearnsOfTheFirst(t *testing.T) {
 	c.fill("Service, or several", "myservice")
 	set("new")
 	c.click("", "Save")
-	c.shows("ann has set shop to myservice: new. Close this, and look at it")
+	c.shows("ann has set an override: shop routed to myservice (new). Close this dialog and review")
 	c.click("", "Close")
 	c.click("shop", "Edit")
 	c.shows("Set a route ✕ Host, or host and path")
 	set("newer")
 	c.click("", "Save")
-	c.shows("ann has set shop to myservice: newer. Close this, and look at it")
+	c.shows("ann has set an override: shop routed to myservice (newer). Close this dialog and review")
 	c.click("", "Close")
 	c.click("shop", "Edit")
-	c.shows("ann has set shop to myservice: newer. This ends it.")
+	c.shows("ann has set an override: shop routed to myservice (newer). Your change replaces it.")
 	c.click("", "Save")
-	c.shows("ann has set shop to myservice: newer. This has ended it.")
+	c.shows("ann has set an override: shop routed to myservice (newer). Your change replaced it.")
 }
 
 // A field that is emptied by mistake takes nothing out of service, as with the commands.
@@ -125,32 +125,32 @@ func TestConsoleAsksBeforeNoEndpointIsLeft(t *testing.T) {
 	c.answer(false)
 
 	c.click("", "Pin or add endpoints")
-	c.shows("Endpoints, ip:port, one a line") // the table behind it has the same name
-	c.fill("Endpoints, ip:port", "")
+	c.shows("Endpoints (one ip:port per line)") // the table behind it has the same name
+	c.fill("Endpoints (one", "")
 	c.click("", "Save")
-	c.asked("No endpoint of myservice would be in service any more")
+	c.asked("myservice would have no endpoints in service")
 	c.click("", "Close")
 
 	c.click(local(a.Port), "Change")
-	c.click("What", "Weight")
-	c.fill("Weight, 1", "")
+	c.click("Action", "Weight")
+	c.fill("Weight (1", "")
 	c.shows("load_balancing_weight is 0: want 1 to 65535")
 	c.click("", "Weight")
 	c.click("", "Close")
 
-	c.click("", "choose "+local(a.Port))
-	c.click("", "choose "+local(b.Port))
+	c.click("", "Select "+local(a.Port))
+	c.click("", "Select "+local(b.Port))
 	c.click("", "Change 2 endpoints")
-	c.click("What", "Drain")
-	c.shows("Nothing will be left")
+	c.click("Action", "Drain")
+	c.shows("No endpoints will remain")
 	c.click("", "Drain")
-	c.asked("No endpoint of myservice would be in service any more")
+	c.asked("myservice would have no endpoints in service")
 	if body := h.request(200, "GET", "/overrides", ""); strings.Count(body, `"id"`) != 1 || !strings.Contains(body, `"load_balancing_weight":7`) {
 		t.Errorf("in force is %s", body)
 	}
 	c.answer(true)
 	c.click("", "Drain")
-	c.shows("Changed. No Envoy is connected")
+	c.shows("The change is active. It affects no connected Envoy")
 	c.click("", "Close")
 	c.shows("0 of 2 in service")
 }
@@ -167,9 +167,9 @@ func TestConsoleShowsTheSettingsOfAService(t *testing.T) {
 	c.shows("2 of 2 in service")
 	c.shows("zone a keeps 50 % of its requests, the rest goes to b")
 	h.send(200, "PATCH", "/edsservice/myservice", `{"protocol":"h2","lb_policy":"random","reason":"gRPC"}`, "X-Rollcall-Actor", "ann")
-	c.shows("An operator set: h2, random, by ann: gRPC; no end")
+	c.shows("Override by ann: protocol h2, load balancing random (gRPC). No expiry.")
 	c.open("#/overrides")
-	c.shows("myservice settings h2, random never ann gRPC")
+	c.shows("myservice settings protocol h2, load balancing random never ann gRPC")
 	c.assertNoProblems()
 }
 
@@ -190,7 +190,7 @@ func TestConsoleAsksForAToken(t *testing.T) {
 		c.fill("Token", token)
 		c.click("", "Log in")
 	}
-	c.shows("This server wants to know who asks")
+	c.shows("This EDS server requires authentication")
 	login("wrong")
 	c.shows("the token is not known here")
 	login(token)
@@ -203,7 +203,7 @@ func TestConsoleAsksForAToken(t *testing.T) {
 		t.Errorf("the token is in %s, %v", where, err)
 	}
 	must(t, 0, os.WriteFile(file, []byte(otherToken(t)), 0o600))
-	c.shows("This server wants to know who asks")
+	c.shows("This EDS server requires authentication")
 }
 
 // The bar of a change fills as Envoys acknowledge it, and names the one that hangs.
@@ -222,8 +222,8 @@ func TestConsoleNamesTheEnvoyThatIsBehind(t *testing.T) {
 	c.click(local(a.Port), "Change")
 	c.shows("1 of 2 endpoints")
 	c.click("", "Drain")
-	c.shows("1 of 2 Envoys acknowledged Behind: edge-7")
+	c.shows("1 of 2 Envoys acknowledged Waiting for: edge-7")
 	e.signal(syscall.SIGCONT)
-	c.shows("2 of 2 Envoys acknowledged ✓ No Envoy sends new requests there")
+	c.shows("2 of 2 Envoys acknowledged ✓ No Envoy sends new requests to these endpoints")
 	c.assertNoProblems()
 }

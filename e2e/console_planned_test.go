@@ -20,34 +20,35 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 
 	c.open("#/places")
 	c.click("zone a", "Drain")
-	c.shows("2 endpoints of 2 services. Nothing will be left of unasked. unasked: 0 of 1 in service, before 1 myservice: 1 of 2 in service, before 2")
+	c.shows("2 endpoints in 2 services. No endpoints will remain for unasked. unasked: 0 of 1 in service (currently 1) myservice: 1 of 2 in service (currently 2)")
 	c.answer(true)
 	c.click("", "Drain")
-	c.asked("Less than half of the endpoints in service would be left: unasked 0 of 1")
-	c.shows("1 of 1 Envoy acknowledged ✓ No Envoy sends new requests there")
+	c.asked("Fewer than half of the endpoints would remain in service: unasked (0 of 1)")
+	c.shows("1 of 1 Envoy acknowledged ✓ No Envoy sends new requests to these endpoints")
 	c.click("", "Close")
 	h.awaitUpstreams(b)
 	c.click("zone a", "Undrain")
-	c.shows("2 endpoints of 2 services. myservice: 2 of 2 in service, before 1")
+	c.shows("2 endpoints in 2 services. myservice: 2 of 2 in service (currently 1)")
 	c.done("Undrain")
 	h.awaitUpstreams(a, b)
 
 	c.open("#/services/myservice")
-	c.click("", "Split")
+	c.click("", "Split traffic")
 	c.fill("version=2", "5")
-	c.shows("All others get 95 %. ")
-	c.shows("version=2 gets 5 %")
+	c.shows("The other endpoints get 95%. ")
+	c.shows("version=2 gets 5%")
 	c.done("Split")
-	c.shows("version=2 (1 endpoint): 5 %")
+	c.shows("version=2 (1 endpoint): 5%")
+	c.shows("State Version Since")
 
-	c.click("", "Split")
+	c.click("", "Split traffic")
 	c.click("At once", "Step by step")
-	c.shows("version=2 gets 5 %")
+	c.shows("version=2 gets 5%")
 	c.done("Start")
 	for _, turn := range []struct{ name, expected, then string }{
-		{"Pause", "version=2 gets 5 % of the requests, and keeps that", "paused at step 1 of 3"},
-		{"Next step", "version=2 gets 25 % of the requests at once, before 5 %. The next step follows in 30m", "step 2 of 3"},
-		{"Take back", "version=2 gets 0 % of the requests from now on, for good", "rolled back"},
+		{"Pause", "version=2 gets 5% of the requests until you start the next step", "paused at step 1 of 3"},
+		{"Next step", "version=2 gets 25% of the requests immediately, instead of 5%. The next step follows in 30m", "step 2 of 3"},
+		{"Roll back", "version=2 gets 0% of the requests. The ramp cannot be resumed", "rolled back"},
 	} {
 		c.click("", turn.name)
 		c.shows(turn.expected)
@@ -55,7 +56,7 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 		c.shows(turn.then)
 	}
 	h.awaitUpstreams(a)
-	c.assertNoProblems()
+	c.assertNoProblems(noMachines)
 }
 
 // The page that is open when something breaks says so, and leads on when its own server is what broke.
@@ -74,7 +75,7 @@ func TestOpenConsoleNamesWhatIsWrongAndLeadsToTheOtherServer(t *testing.T) {
 	must(t, 0, c.page.Until(testContext(t, waitTimeout), "document.title.startsWith('✕ 1 problem · ')"))
 
 	p.eds[0].Kill()
-	c.shows("Connection lost: this is what was known")
+	c.shows("This page shows data from")
 	c.click("", p.at[1].HTTP)
 	c.shows("EDS server " + p.at[0].Gossip)
 	c.shows("1 of 2")

@@ -35,24 +35,24 @@ func marked(t *testing.T) (c console, screens []screen) {
 	h.send(200, "PUT", "/routes/shop.example.org?expires_in=1h&reason="+url.QueryEscape(markup), `{"service":"myservice"}`, "X-Rollcall-Actor", markup)
 	return h.console(), []screen{
 		{"#/", markup + " no zone"},
-		{"#/services", markup + " 1"},
+		{"#/services", markup + " (1)"},
 		{"#/services/myservice", "drained by " + markup},
 		{"#/services/myservice?tab=topology", "● " + local(a.Port)},
 		{"#/services/myservice?tab=history", "drained by " + markup},
 		{"#/services/myservice?tab=assignment", `"port": ` + strconv.Itoa(a.Port)},
 		{"#/services/myservice/" + local(a.Port), "note=" + markup},
-		{"#/services/myservice/" + local(1), "no longer known"},
-		{"#/services/nosuch", "No endpoint and no override is known"},
-		{"#/routes", markup + ", operator"},
+		{"#/services/myservice/" + local(1), "not registered"},
+		{"#/services/nosuch", "This service has no endpoints or overrides"},
+		{"#/routes", markup + " (operator)"},
 		{"#/places", "zone " + markup},
-		{"#/envoys", markup + " ✓ all"},
+		{"#/envoys", markup},
 		{"#/envoys/" + "%3Cimg%20src%3Dx%20onerror%3Dalert(1)%3E", "✓ acknowledged"},
-		{"#/pool?keys=1", "The pool is not encrypted"},
+		{"#/pool?keys=1", "Gossip is not encrypted"},
 		{"#/overrides", markup},
 		{"#/timeline", "2 changes by operators"},
 		{"#/audit", "created"},
-		{"#/events", "live"},
-		{"#/nosuch", "There is no such screen"},
+		{"#/events", "Showing changes as they happen"},
+		{"#/nosuch", "This page does not exist"},
 	}
 }
 
@@ -64,7 +64,7 @@ func TestConsoleShowsTextOfOthersAsTextAndIsAccessible(t *testing.T) {
 	c, screens := marked(t)
 	const unknown = "/edsservice/nosuch" // one of the screens asks for it, maybe more than once
 	for _, s := range screens {
-		c.assertNoProblems(unknown)
+		c.assertNoProblems(unknown, noMachines)
 		c.open(s.at)
 		c.shows(s.shows)
 		must(t, 0, c.page.Until(testContext(t, waitTimeout), noImage))
@@ -84,7 +84,7 @@ func TestConsoleShowsTextOfOthersAsTextAndIsAccessible(t *testing.T) {
 	c.open("api")
 	c.shows("openapi.yaml")
 	must(t, 0, c.page.Until(testContext(t, waitTimeout), noImage))
-	c.assertNoProblems(unknown)
+	c.assertNoProblems(unknown, noMachines)
 	c.open("")
 	const refused = `(() => { try { document.createElement('p').innerHTML = 'x'; return false } catch { return true } })()`
 	if ok, err := browser.Eval[bool](c.page, refused); !ok || err != nil {

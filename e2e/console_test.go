@@ -18,6 +18,9 @@ import (
 
 var chromium browser.Shared
 
+// noMachines is the request that the Machines screen makes and that a fleet without a CA answers with a 404.
+const noMachines = "/machines"
+
 // console is a tab with the console of a fleet's EDS server. What cannot be done in time fails
 // the test.
 type console struct {
@@ -105,85 +108,85 @@ func TestEveryActionOfTheConsole(t *testing.T) {
 	change := func(u *localfleet.Upstream, what, preview string) {
 		t.Helper()
 		c.click(local(u.Port), "Change")
-		c.click("What", what)
+		c.click("Action", what)
 		if what == "Weight" {
-			c.fill("Weight, 1", "3")
+			c.fill("Weight (1", "3")
 		}
 		c.shows(preview)
 		c.click("", what)
 		c.shows("1 of 1 Envoy acknowledged")
 		c.click("", "Close")
 	}
-	change(a, "Drain", "1 of 3 endpoints, 33 % of the traffic, 1 Envoy.")
+	change(a, "Drain", "1 of 3 endpoints, with 33% of the traffic, will be taken out of service. 1 Envoy will")
 	h.awaitUpstreams(b, d)
-	change(a, "Undo", "3 of 3 endpoints in service afterwards")
+	change(a, "Undo", "3 of 3 endpoints will be in service")
 	h.awaitUpstreams(a, b, d)
-	change(a, "Weight", "3 of 3 endpoints in service afterwards")
+	change(a, "Weight", "3 of 3 endpoints will be in service")
 	h.awaitWeight(a, 3)
-	change(a, "Exclude", "1 of 3 endpoints, 60 % of the traffic, 1 Envoy.")
+	change(a, "Exclude", "1 of 3 endpoints, with 60% of the traffic, will be taken out of service. 1 Envoy will")
 	h.awaitUpstreams(b, d)
-	change(a, "Force", "3 of 3 endpoints in service afterwards")
+	change(a, "Force", "3 of 3 endpoints will be in service")
 	h.awaitUpstreams(a, b, d)
 
-	c.click("", "choose "+local(a.Port))
-	c.click("", "choose "+local(b.Port))
+	c.click("", "Select "+local(a.Port))
+	c.click("", "Select "+local(b.Port))
 	c.click("", "Change 2 endpoints")
-	c.click("What", "Drain")
+	c.click("Action", "Drain")
 	c.shows("2 of 3 endpoints")
 	c.click("", "Drain")
-	c.shows("No Envoy sends new requests there")
+	c.shows("No Envoy sends new requests to these endpoints")
 	c.click("", "Close")
 	h.awaitUpstreams(d)
 
 	c.open("#/overrides")
 	for _, u := range []*localfleet.Upstream{a, b} {
-		c.click(local(u.Port), "End")
-		c.shows("endpoints in service afterwards")
-		c.done("End it")
+		c.click(local(u.Port), "Revoke")
+		c.shows("endpoints will be in service")
+		c.done("Revoke")
 	}
-	c.shows("None in force")
+	c.shows("There are no active overrides")
 	h.awaitUpstreams(a, b, d)
 
 	c.open("#/services/myservice")
 	list := func(how, hosts string) {
 		t.Helper()
 		c.click("", "Pin or add endpoints")
-		c.click("Pin exactly", how)
+		c.click("Pin serve only", how)
 		c.fill("Endpoints", hosts)
 		c.done("Save")
 	}
 	list("Pin", local(a.Port)+"\n"+local(b.Port))
 	h.awaitUpstreams(a, b)
 	c.click("", "Unpin")
-	c.shows("3 of 3 endpoints in service afterwards")
-	c.done("Remove it")
+	c.shows("3 of 3 endpoints will be in service")
+	c.done("Remove")
 	h.awaitUpstreams(a, b, d)
 	other := h.unroutedUpstream()
 	list("Add", local(other.Port))
 	h.awaitUpstreams(a, b, d, other)
 	c.click("", "Remove the manual list")
-	c.done("Remove it")
+	c.done("Remove")
 	h.awaitUpstreams(a, b, d)
 
 	c.open("#/routes")
 	c.click("", "Set a route")
 	c.fill("Host, or host and path", "shop.example.org/api")
 	c.fill("Service, or several", "myservice")
-	c.shows("shop.example.org/api is answered by myservice, before by none")
+	c.shows("shop.example.org/api will be routed to myservice (currently no service)")
 	c.done("Save")
 	c.shows("shop.example.org /api myservice")
 	c.answer(true)
-	c.click("shop.example.org", "End")
-	c.shows("shop.example.org/api is answered by no service, before by myservice")
-	c.done("End it")
-	c.asked("No service would answer shop.example.org/api any more")
+	c.click("shop.example.org", "Revoke")
+	c.shows("shop.example.org/api will be routed to no service (currently myservice)")
+	c.done("Revoke")
+	c.asked("No service would handle requests for shop.example.org/api")
 	must(t, 0, c.page.Until(testContext(t, waitTimeout), "!document.querySelector('main').innerText.includes('shop.example.org')"))
 
 	c.open("#/")
 	for _, u := range []*localfleet.Upstream{a, b} {
 		must(t, 0, u.Signal(syscall.SIGSTOP))
 	}
-	c.click("", "They are dead: remove them")
+	c.click("", "Remove the unreachable endpoints")
 	h.eventually("envoy lets go of them", func(ctx context.Context) error {
 		healthy, err := h.Admin.HealthyAddrs(ctx, localfleet.Backend)
 		if err == nil && len(healthy) != 1 {

@@ -44,8 +44,8 @@ func TestEnvoysReportTheirRequests(t *testing.T) {
 	})
 	c := h.console()
 	c.open("#/services/" + h.Service)
-	c.shows("✕ 100 %")
+	c.shows("✕ 100%")
 	c.open("#/services/" + h.Service + "/" + local(u.Port))
-	c.shows("Requests, as Envoys report them: ")
+	c.shows("Requests reported by Envoys since you opened this page (now ")
 	h.assertNoFailures(load) // Envoy retries
 }

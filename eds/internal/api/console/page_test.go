@@ -21,9 +21,9 @@ func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 	t.Parallel()
 	c := newCanned(t, read(t, "incident.json"))
 	c.open("")
-	c.shows("✕ 3 problems 95 requests a second, 9.8 % fail · 2 Envoys, 2 EDS servers · 1 set by operators zone eu-1c: none of its 21 endpoints is up")
-	c.shows("13 consequences billing: 44 % of the requests fail")
-	c.until("document.title === '✕ 3 problems · 95/s, 9.8 % fail · rollcall'")
+	c.shows("✕ 3 problems 95 requests/s, 9.8% failing · 2 Envoys, 2 EDS servers · 1 override zone eu-1c: none of its 21 endpoints is up")
+	c.shows("13 related findings billing: 44 % of the requests fail")
+	c.until("document.title === '✕ 3 problems · 95/s, 9.8% failing · rollcall'")
 	c.until("says(document.querySelector('tbody tr')).startsWith('orders 0 of 6 0/2')")
 
 	for _, width := range []int64{390, 1440} {
@@ -34,7 +34,7 @@ func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 		c.until("document.documentElement.scrollWidth <= innerWidth")
 	}
 	c.until("click('orders: no endpoint', 'Unpin')")
-	c.shows("The manual list of orders")
+	c.shows("Remove the manual list of orders")
 }
 
 // A page that is open all day says what has changed, also to those who do not see it, and never that all is well
@@ -56,7 +56,7 @@ func TestOpenPageFollowsTheVerdict(t *testing.T) {
 
 	c.server.CloseClientConnections()
 	c.server.Listener.Close()
-	c.shows("Connection lost: this is what was known")
+	c.shows("This page shows data from")
 	c.until("document.querySelector('.truth a').href === 'http://10.0.0.2:8080/'")
 	c.until("document.title.startsWith('? no connection') && !document.querySelector('h1.good')")
 }
@@ -73,7 +73,7 @@ func TestOpenPageNoticesThatItsServerIsSilent(t *testing.T) {
 	func() {
 		c.mu.Lock() // no request is answered
 		defer c.mu.Unlock()
-		c.shows("Connection lost: this is what was known")
+		c.shows("This page shows data from")
 		c.until("document.title.startsWith('? no connection') && !document.querySelector('h1.good')")
 		c.answers["verdict"] = verdict
 	}()
@@ -112,7 +112,7 @@ func TestPinFromAnOpenPageHasTheEndpointsAsTheyAre(t *testing.T) {
 	c.until("front().querySelector('textarea')?.value === '10.0.0.7:8081\\n10.0.0.7:8082'")
 	c.set("edsservice/web", service(host(8081, "3", "2")))
 	c.until("click('', 'Save')")
-	c.shows("10.0.0.7:8082 has left since this was opened, or is restarting")
+	c.shows("No longer registered: 10.0.0.7:8082.")
 	c.set("edsservice/web", service(host(8081, "3", "2"), host(8082, "4", "2")))
 	c.until("click('', 'Save')")
 	c.wrote("PUT /edsservice/web?", `"port":8081,"tags":{"az":"eu-1a","canary":false,"version":"2"}`, `"port":8082,"tags":{"az":"eu-1a","canary":false,"version":"2"}`)

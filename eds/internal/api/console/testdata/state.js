@@ -35,16 +35,16 @@ const tests = {
   },
   'a change that leaves a group of a split without endpoints says what fails': (is) => {
     is(failing({ hosts: [], split: { groups: [] } }), '')
-    is(failing({ split: { dropped: 95 } }), ' 95 % of the requests will fail: a group of the split has no endpoint left.')
+    is(failing({ split: { dropped: 95 } }), ' 95% of the requests will fail, because a group in the split has no endpoints left.')
   },
   'a person is asked before requests fail': (is) => {
     const left = (before, after, more) => ({ service: 'web', served: { before, after }, ...more })
     is(consequence(left(2, 1)), '')
     is(consequence(left(0, 0)), '')
-    is(consequence(left(2, 0)), 'No endpoint of web would be in service any more: every request to it would fail')
-    is(consequence(left(3, 2, { split: { dropped: 5 } })), '5 % of the requests of web would fail, since a group of its split would have no endpoint in service')
-    is(consequence({ selector: { zone: 'a' }, changes: [left(4, 2), left(5, 2)] }), 'Less than half of the endpoints in service would be left: web 2 of 5')
-    is(consequence({ route: 'shop', services: { before: { web: 1 }, after: {} } }), 'No service would answer shop any more')
+    is(consequence(left(2, 0)), 'web would have no endpoints in service, so every request to it would fail')
+    is(consequence(left(3, 2, { split: { dropped: 5 } })), '5% of the requests to web would fail, because a group in its split would have no endpoints in service')
+    is(consequence({ selector: { zone: 'a' }, changes: [left(4, 2), left(5, 2)] }), 'Fewer than half of the endpoints would remain in service: web (2 of 5)')
+    is(consequence({ route: 'shop', services: { before: { web: 1 }, after: {} } }), 'No service would handle requests for shop')
     is(consequence({ route: 'shop', services: { before: { web: 1 }, after: { api: 1 } } }), '')
   },
   'an override for a process is told from others': (is) => {
@@ -64,12 +64,12 @@ const tests = {
   },
   'an override is named by what it is about': (is) => {
     const named = (o) => `${aboutOf(o)}: ${overrideOf(o)}`
-    is(named({ route: 'shop/api', services: { a: 95, b: 5 } }), 'shop/api: to a=95 b=5')
-    is(named({ route: 'shop', services: { a: 1 } }), 'shop: to a')
-    is(named({ service: 'web', host: 'settings', protocol: 'h2', lb_policy: 'random', near: 'zone' }), 'settings: h2, random, near zone')
-    is(named({ service: '', selector: { zone: 'a', region: 'eu' }, state: 'drain' }), 'all with region=eu zone=a: drain')
-    is(named({ service: 'web', mode: 'pin', hosts: [host(1)] }), 'its list: pin 1 endpoint')
-    is(named({ service: 'web', mode: 'pin' }), 'its list: pin')
+    is(named({ route: 'shop/api', services: { a: 95, b: 5 } }), 'shop/api: routed to a (weight 95), b (weight 5)')
+    is(named({ route: 'shop', services: { a: 1 } }), 'shop: routed to a')
+    is(named({ service: 'web', host: 'settings', protocol: 'h2', lb_policy: 'random', near: 'zone' }), 'settings: protocol h2, load balancing random, near zone')
+    is(named({ service: '', selector: { zone: 'a', region: 'eu' }, state: 'drain' }), 'endpoints with region=eu zone=a: drain')
+    is(named({ service: 'web', mode: 'pin', hosts: [host(1)] }), 'manual list: pin 1 endpoint')
+    is(named({ service: 'web', mode: 'pin' }), 'manual list: pin')
   },
   'guards come and end': (is) => {
     const on = (state, data) => apply(state, { id: '', kind: 'guard', data }, 0)
@@ -91,7 +91,7 @@ const tests = {
   },
   'an endpoint is up, failing, down or out, with the reason beside it': (is) => {
     for (const { word, ...endpoint } of words) is(`${JSON.stringify(endpoint)} ${conditionOf(endpoint).word}`, `${JSON.stringify(endpoint)} ${word}`)
-    is(conditionOf(host(1, { load: { requests_per_second: 10, failed_per_second: 4 } })).reason, 'it answers its health check, but 40 % of its requests fail')
+    is(conditionOf(host(1, { load: { requests_per_second: 10, failed_per_second: 4 } })).reason, 'it answers its health check, but 40% of its requests fail')
     is(conditionOf(host(1, { state: 'dead', served: false })).reason, 'its ports refuse connections')
     is(conditionOf(host(1, { state: 'dead', served: false, override: { state: 'drain' } })).word, 'out')
   },

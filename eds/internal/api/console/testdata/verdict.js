@@ -20,7 +20,7 @@ const tests = {
     is(causesOf([{ ...zone, because: 'part web' }, web]).reduce((n, c) => n + 1 + c.follows.length, 0), 2)
   },
   'the title has the verdict, and how many requests fail': (is) => {
-    is(titleOf(live(load(empty, 'status', verdict([zone, web], { requests: { per_s: 95.1, failed: 0.098 } })))), '✕ 1 problem · 95/s, 9.8 % fail · rollcall')
+    is(titleOf(live(load(empty, 'status', verdict([zone, web], { requests: { per_s: 95.1, failed: 0.098 } })))), '✕ 1 problem · 95/s, 9.8% failing · rollcall')
     is(titleOf(live(load(empty, 'status', verdict([], { requests: { per_s: 2.31 } })))), '✓ All is well · 2.3/s · rollcall')
     is(titleOf(empty), 'rollcall')
   },
@@ -33,8 +33,8 @@ const tests = {
   },
   'all is not well while endpoints are down': (is) => {
     const noted = load(live(load(empty, 'status', verdict([zone]))), 'status', verdict([], { notes: [zone] }))
-    is(titleOf(noted), '! No problem, but endpoints are down · rollcall')
-    is(noted.news, 'No problem any more, but endpoints are down')
+    is(titleOf(noted), '! No problems, but some endpoints are down · rollcall')
+    is(noted.news, 'No problems remain, but some endpoints are down')
   },
   'what is new is said once, consequences with their cause': (is) => {
     const first = load(empty, 'status', verdict([other]))

@@ -35,7 +35,7 @@ async function refusal(response) {
     const problem = JSON.parse(text)
     return new Problem(response.status, problem.detail ?? problem.title ?? response.statusText)
   } catch {
-    return new Problem(response.status, `the server answered ${response.status} ${response.statusText}`)
+    return new Problem(response.status, `the server responded with ${response.status} ${response.statusText}`)
   }
 }
 
@@ -112,7 +112,7 @@ export async function follow(listener, signal) {
   while (!signal.aborted) {
     try {
       await stream(last, signal, () => ((wait = 200), listener.opened()), () => listener.lost(noAnswer()), (event) => ((last = event.id || last), listener.event(event)))
-      listener.lost(new Problem(0, 'the server ended the stream'))
+      listener.lost(new Problem(0, 'the server closed the event stream'))
     } catch (err) {
       if (signal.aborted) return
       listener.lost(err instanceof Problem ? err : noAnswer())

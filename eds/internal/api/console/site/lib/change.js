@@ -4,11 +4,11 @@
 export function consequence(preview) {
   const { service, served, services, route, changes = [] } = preview
   const failing = [preview, ...changes].find((c) => c.split?.dropped > 0)
-  if (failing) return `${failing.split.dropped} % of the requests of ${failing.service} would fail, since a group of its split would have no endpoint in service`
-  const little = changes.filter((c) => 2 * c.served.after < c.served.before).map((c) => `${c.service} ${c.served.after} of ${c.served.before}`)
-  if (little.length > 0) return `Less than half of the endpoints in service would be left: ${little.slice(0, 5).join(', ')}${little.length > 5 ? ' …' : ''}`
-  if (served?.before > 0 && served.after === 0) return `No endpoint of ${service} would be in service any more: every request to it would fail`
-  if (Object.keys(services?.before ?? {}).length > 0 && Object.keys(services.after ?? {}).length === 0) return `No service would answer ${route} any more`
+  if (failing) return `${failing.split.dropped}% of the requests to ${failing.service} would fail, because a group in its split would have no endpoints in service`
+  const little = changes.filter((c) => 2 * c.served.after < c.served.before).map((c) => `${c.service} (${c.served.after} of ${c.served.before})`)
+  if (little.length > 0) return `Fewer than half of the endpoints would remain in service: ${little.slice(0, 5).join(', ')}${little.length > 5 ? ' …' : ''}`
+  if (served?.before > 0 && served.after === 0) return `${service} would have no endpoints in service, so every request to it would fail`
+  if (Object.keys(services?.before ?? {}).length > 0 && Object.keys(services.after ?? {}).length === 0) return `No service would handle requests for ${route}`
   return ''
 }
 

@@ -17,7 +17,7 @@ export function seenBy(app) {
   const name = chosen?.address ?? app.state.status?.server?.address ?? 'this server'
   return {
     server: chosen,
-    line: h('p', { class: 'quiet' }, `As ${name} sees it.`, servers.length > 0 && [' See it as ',
-      [undefined, ...servers].filter((s) => s !== chosen).map((s) => [h('a', { key: s?.id ?? 'own', href: withQuery(app.route, { at: s?.id ?? '' }) }, s?.address ?? app.state.status.server.address), ' ']), 'does.']),
+    line: h('p', { class: 'quiet' }, `Data from EDS server ${name}.`, servers.length > 0 && [' Switch to: ',
+      [undefined, ...servers].filter((s) => s !== chosen).map((s) => [h('a', { key: s?.id ?? 'own', href: withQuery(app.route, { at: s?.id ?? '' }) }, s?.address ?? app.state.status.server.address), ' '])]),
   }
 }

@@ -37,11 +37,11 @@ export const isDown = (/** @type {Finding} */ n) => ['part', 'zone', 'machine', 
 
 // verdictOf says in a word or two how the pool is. It is old once the connection was lost, or it cannot be read.
 export function verdictOf({ status, link, unread }) {
-  if (!status) return { kind: 'none', mark: '', text: 'Loading …' }
+  if (!status) return { kind: 'none', mark: '', text: 'Loading…' }
   const n = causesOf(status.problems).length
   const said = n ? { kind: 'bad', mark: '✕', text: count(n, 'problem') }
-    : status.notes.some(isDown) ? { kind: 'held', mark: '!', text: 'No problem, but endpoints are down' }
-      : status.services.known ? { kind: 'good', mark: '✓', text: 'All is well' } : { kind: 'none', mark: '', text: 'No service yet' }
+    : status.notes.some(isDown) ? { kind: 'held', mark: '!', text: 'No problems, but some endpoints are down' }
+      : status.services.known ? { kind: 'good', mark: '✓', text: 'All is well' } : { kind: 'none', mark: '', text: 'No services yet' }
   return (link.live || !link.why) && !unread ? said : { ...said, kind: 'old', mark: '?', old: true }
 }
 
@@ -49,14 +49,14 @@ export function verdictOf({ status, link, unread }) {
 export function requestsOf(status) {
   const { per_s: perSecond, failed } = status?.requests ?? {}
   if (!perSecond) return []
-  return [`${figure(perSecond)} requests a second`, failed > 0 && `${percent(failed)} fail`].filter(Boolean)
+  return [`${figure(perSecond)} requests/s`, failed > 0 && `${percent(failed)} failing`].filter(Boolean)
 }
 
 // titleOf is the title of the tab: its beginning is all that many tabs have room for.
 export function titleOf(state) {
   const { mark, text, old } = verdictOf(state)
   if (!state.status) return 'rollcall'
-  const requests = requestsOf(state.status).join(', ').replace(' requests a second', '/s')
+  const requests = requestsOf(state.status).join(', ').replace(' requests/s', '/s')
   return [`${mark} ${old ? 'no connection' : text}`.trim(), !old && requests, 'rollcall'].filter(Boolean).join(' · ')
 }
 
@@ -66,5 +66,5 @@ export function newsOf(before, after) {
   const known = new Set(before.problems.map(idOf))
   const fresh = causesOf(after.problems).filter((p) => !known.has(idOf(p)))
   if (fresh.length > 0) return `New: ${fresh.slice(0, 3).map((p) => p.text).join('. ')}${fresh.length > 3 ? `. And ${fresh.length - 3} more` : ''}`
-  return before.problems.length > 0 && after.problems.length === 0 ? (after.notes.some(isDown) ? 'No problem any more, but endpoints are down' : 'All is well again') : ''
+  return before.problems.length > 0 && after.problems.length === 0 ? (after.notes.some(isDown) ? 'No problems remain, but some endpoints are down' : 'All is well again') : ''
 }

@@ -33,13 +33,13 @@ export const count = (n, noun) => `${n.toLocaleString('en')} ${n === 1 ? noun : 
 export const figure = (n) => (n >= 10 ? Math.round(n).toLocaleString('en') : String(Number(n.toPrecision(2))))
 
 // loadOf says how many requests there are, and how many of them fail.
-export const loadOf = (load) => `${figure(load.requests_per_second)} a second` +
-  (load.failed_per_second > 0 ? `, ${percent(load.failed_per_second / load.requests_per_second)} fail` : '') + `, ${load.in_flight} in flight`
+export const loadOf = (load) => `${figure(load.requests_per_second)} requests/s` +
+  (load.failed_per_second > 0 ? `, ${percent(load.failed_per_second / load.requests_per_second)} failing` : '') + `, ${load.in_flight} in flight`
 
-export const percent = (share) => (share >= 0.0995 || share === 0 ? Math.round(share * 100) : (share * 100).toFixed(1)) + ' %'
+export const percent = (share) => (share >= 0.0995 || share === 0 ? Math.round(share * 100) : (share * 100).toFixed(1)) + '%'
 
 // shareOf writes what a group gets, in percent: weights come close to what it is to have.
-export const shareOf = (reached) => (reached < 1 ? Number(reached.toPrecision(2)) : Math.round(reached * 10) / 10) + ' %'
+export const shareOf = (reached) => (reached < 1 ? Number(reached.toPrecision(2)) : Math.round(reached * 10) / 10) + '%'
 
 // hostAt is the endpoint at an address, as the API names it.
 export function hostAt(address) {
@@ -104,21 +104,47 @@ export function lookOf(host) {
   return { ...said, kind: said.word === 'up' && host.state === 'unprobed' ? 'unproven' : kinds[said.word] }
 }
 
+/**
+ * sinceOf returns when an endpoint entered the condition that conditionOf reports, or undefined if the API does not say.
+ * The API's own field since covers only health. statusSince in cmd/internal/show/services.go has the same rules.
+ * @param {{ state: string, since: string, cause?: string, override?: { state?: string, since: string } }} host
+ * @param {{ override?: { since: string } }} service
+ * @returns {string | undefined}
+ */
+export function sinceOf(host, service) {
+  const { word } = conditionOf(host)
+  if (word === 'out' && host.override?.state) return host.override.since
+  if (word === 'out' && host.cause?.startsWith('not in the list') && service.override) return service.override.since
+  return word === 'failing' && answering.includes(host.state) ? undefined : host.since
+}
+
+/**
+ * clientName identifies an xDS client. Many Envoys share one node id, so the name includes the machine if it is known.
+ * @param {{ node: string, machine?: string }} client
+ */
+export const clientName = ({ node, machine }) => (machine && machine !== node ? `${node} on ${machine}` : node)
+
 // sharesOf writes services that share requests: a, or a=95 b=5.
 export function sharesOf(services) {
   const all = Object.entries(services)
   return all.length === 1 ? all[0][0] : all.map(([name, weight]) => `${name}=${weight}`).join(' ')
 }
 
-// splitOf writes the groups of a split: version=2 5 %, the rest 95 %.
+/** targetsOf is like sharesOf, but for reading instead of for a command. @param {Record<string, number>} services */
+export function targetsOf(services) {
+  const all = Object.entries(services)
+  return all.map(([name, weight]) => (all.length === 1 ? name : `${name} (weight ${weight})`)).join(', ')
+}
+
+// splitOf writes the groups of a split: 5% to version=2, 95% to the rest.
 function splitOf(split) {
-  const groups = Object.entries(split.shares).map(([value, share]) => `${split.tag}=${value} ${share} %`)
-  if (split.rest !== undefined) groups.push(`the rest ${split.rest} %`)
+  const groups = Object.entries(split.shares).map(([value, share]) => `${share}% to ${split.tag}=${value}`)
+  if (split.rest !== undefined) groups.push(`${split.rest}% to the rest`)
   return groups.join(', ')
 }
 
 // aboutOf says what an override is about, beside its service.
-export const aboutOf = (o) => o.route ?? o.host ?? (o.selector ? 'all with ' + selectorOf(o.selector) : 'its list')
+export const aboutOf = (o) => o.route ?? o.host ?? (o.selector ? 'endpoints with ' + selectorOf(o.selector) : 'manual list')
 
 // selectorOf writes the conditions for endpoints of all services.
 const selectorOf = (selector) => Object.keys(selector).sort().map((name) => `${name}=${selector[name]}`).join(' ')
@@ -130,8 +156,8 @@ export const ofProcess = (o) => /^[0-9a-f]{8}-/.test(o.host ?? '')
 export function overrideOf(o) {
   const parts = []
   if (o.mode) parts.push(o.hosts ? `${o.mode} ${count(o.hosts.length, 'endpoint')}` : o.mode) // events do not have them
-  parts.push(...[o.state, o.protocol, o.lb_policy, o.near && 'near ' + o.near, o.warmup && 'warmup ' + o.warmup, o.aperture && 'aperture ' + o.aperture].filter(Boolean))
-  if (o.services) parts.push('to ' + sharesOf(o.services))
+  parts.push(...[o.state, o.protocol && 'protocol ' + o.protocol, o.lb_policy && 'load balancing ' + o.lb_policy, o.near && 'near ' + o.near, o.warmup && 'warm-up ' + o.warmup, o.aperture && 'aperture ' + o.aperture].filter(Boolean))
+  if (o.services) parts.push('routed to ' + targetsOf(o.services))
   if (o.split) parts.push(splitOf(o.split))
   if (o.load_balancing_weight) parts.push(`weight ${o.load_balancing_weight}`)
   for (const [name, value] of Object.entries(o.tags ?? {})) parts.push(`${name}=${value}`)
@@ -139,10 +165,10 @@ export function overrideOf(o) {
 }
 
 // setBy says what another operator has set, and why.
-export const setBy = (o) => [o.actor || 'An operator', 'has set', o.route, overrideOf(o), o.selector && 'for ' + aboutOf(o)].filter(Boolean).join(' ') + (o.reason ? `: ${o.reason}` : '')
+export const setBy = (o) => `${o.actor || 'An operator'} has set an override: ` + [o.route, overrideOf(o), o.selector && 'for ' + aboutOf(o), o.reason && `(${o.reason})`].filter(Boolean).join(' ')
 
 // failing says which requests a change makes fail since a group of a split keeps no endpoint; '' for none.
 export function failing(preview) {
   const dropped = preview.split?.dropped ?? 0
-  return dropped > 0 ? ` ${dropped} % of the requests will fail: a group of the split has no endpoint left.` : ''
+  return dropped > 0 ? ` ${dropped}% of the requests will fail, because a group in the split has no endpoints left.` : ''
 }

@@ -9,8 +9,8 @@ import { commandOf } from './commands.js'
 import { opened, plan, radios } from './plan.js'
 
 const choices = [
-  ['drain', 'Drain', 'no new requests; those in flight finish'], ['exclude', 'Exclude', 'never served: it is bad'], ['force', 'Force', 'served whatever probes and gossip say'],
-  ['weight', 'Weight', 'its share of the requests'], ['undo', 'Undo', 'back to automatic'],
+  ['drain', 'Drain', 'stop new requests, and let those in flight finish'], ['exclude', 'Exclude', 'keep a faulty endpoint out of service'], ['force', 'Force', 'keep it in service even if its health check fails'],
+  ['weight', 'Weight', 'change its share of the requests'], ['undo', 'Undo', 'remove its override'],
 ]
 
 // may reports whether the person may change anything.
@@ -37,8 +37,8 @@ export async function act(app, service, list) {
     title,
     does: () => choices.find(([id]) => id === form.what)[1],
     fields: (_, set) => [
-      h('fieldset', { class: 'choices' }, h('legend', {}, 'What'), radios('what', form.what, choices.filter(([id]) => id !== 'undo' || Object.keys(form.had).length > 0), set)),
-      form.what === 'weight' && h('label', {}, 'Weight, 1 to 65535', h('input', { type: 'number', required: true, min: 1, max: 65535, value: form.weight, oninput: (e) => set({ weight: e.target.value }) })),
+      h('fieldset', { class: 'choices' }, h('legend', {}, 'Action'), radios('what', form.what, choices.filter(([id]) => id !== 'undo' || Object.keys(form.had).length > 0), set)),
+      form.what === 'weight' && h('label', {}, 'Weight (1 to 65535)', h('input', { type: 'number', required: true, min: 1, max: 65535, value: form.weight, oninput: (e) => set({ weight: e.target.value }) })),
     ],
     ends: () => form.what !== 'undo',
     writes: () => targets().map(write),
@@ -48,7 +48,7 @@ export async function act(app, service, list) {
       return { ...one, query: { ...one.query, also: more.join() } }
     },
     command: () => targets().map((host) => commandOf(form, [form.what, service.name, host, ...(form.what === 'weight' ? [form.weight] : [])], form.what !== 'undo')).join('\n'),
-    well: () => (['drain', 'exclude'].includes(form.what) ? 'No Envoy sends new requests there. Requests in flight still finish.' : 'Every Envoy has it.'),
+    stopsRequests: () => ['drain', 'exclude'].includes(form.what),
   }, form)
 }
 
@@ -60,7 +60,7 @@ export function listActions(app, service) {
 
 // unpin asks before it removes the manual list of a service.
 export const unpin = (app, name) => plan(app, {
-  title: `The manual list of ${name}`, does: () => 'Remove it', ends: () => false,
+  title: `Remove the manual list of ${name}`, does: () => 'Remove', ends: () => false,
   writes: (form) => [{ method: 'DELETE', path: servicePath(name), query: { reason: form.reason } }], command: (form) => commandOf(form, ['unpin', name], false),
 })
 
@@ -100,13 +100,13 @@ async function editList(app, name) {
   plan(app, {
     title, does: () => 'Save',
     fields: (_, set) => [
-      h('fieldset', { class: 'choices' }, radios('pin', form.pin, [[true, 'Pin', 'exactly these are served'], [false, 'Add', 'these beside the registered ones']], set)),
-      h('label', {}, 'Endpoints, ip:port, one a line', h('textarea', { rows: 6, value: form.text, oninput: (e) => set({ text: e.target.value }) })),
+      h('fieldset', { class: 'choices' }, radios('pin', form.pin, [[true, 'Pin', 'serve only these endpoints'], [false, 'Add', 'serve these in addition to the registered endpoints']], set)),
+      h('label', {}, 'Endpoints (one ip:port per line)', h('textarea', { rows: 6, value: form.text, oninput: (e) => set({ text: e.target.value }) })),
     ],
     ready: async () => {
       await read()
       const gone = wanted().filter((address) => form.had.includes(address) && !form.hosts.has(address))
-      if (gone.length > 0) throw new Error(`${gone.join(', ')} has left since this was opened, or is restarting: wait until it is back, or take it off the list.`)
+      if (gone.length > 0) throw new Error(`No longer registered: ${gone.join(', ')}. If an endpoint is restarting, wait until it is back. Otherwise remove it from the list.`)
     },
     writes: () => [{ method: form.pin ? 'PUT' : 'POST', path: servicePath(name), query: { expires_in: form.end, reason: form.reason }, body: { hosts: wanted().map(entry) }, match: form.seen }],
     command: () => commandOf(form, [form.pin ? 'pin' : 'merge', name, ...wanted()]),

@@ -13,6 +13,7 @@ import { services } from './services.js'
 import { timeline } from './timeline.js'
 
 export { release, unpin } from './actions.js'
+export { dismiss } from './dismiss.js'
 export { revoke } from './overrides.js'
 export { keys } from './keys.js'
 export { login } from './login.js'

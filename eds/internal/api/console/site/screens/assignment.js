@@ -10,7 +10,7 @@ export function assignment(app, s) {
   const before = new Set(seen.before ? seen.before.split('\n') : text)
   const gone = seen.before.split('\n').filter((line) => line && !text.includes(line))
   return [
-    h('p', { class: 'quiet' }, 'Lines that are new since this page was opened are marked with +, those that no longer exist with −.'),
+    h('p', { class: 'quiet' }, 'These are the endpoints that Envoy receives for this service. After a change, added lines are marked with + and removed lines with −.'),
     now.problem && h('p', { class: 'banner bad' }, now.problem),
     h('pre', { class: 'assignment' }, gone.map((line, i) => h('span', { key: 'gone' + i, class: 'gone' }, '− ' + line + '\n')),
       text.map((line, i) => h('span', { key: i, class: before.has(line) ? undefined : 'new' }, (before.has(line) ? '  ' : '+ ') + line + '\n'))),

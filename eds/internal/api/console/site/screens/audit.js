@@ -10,18 +10,24 @@ export function audit(app) {
   const { value, problem } = app.ask(`audit?${new URLSearchParams({ since: span, limit: 500 })}`)
   const list = value?.audit ?? []
   return [
-    h('h1', {}, 'Audit'),
+    h('h1', {}, 'Audit log'),
     h('div', { class: 'tools' }, since(app, ['24h', '7d', '90d'], span)),
     problem && h('p', { class: 'banner bad' }, problem),
-    value && list.length === 0 ? h('p', { class: 'empty' }, `No override was made in the last ${span}.`)
+    value && list.length === 0 ? h('p', { class: 'empty' }, `No operator changed anything in the last ${span}.`)
       : table([
-        ['At', (e) => h('time', { datetime: e.at }, moment(e.at))], ['What', (e) => h('b', {}, e.action)],
-        ['Service', (e) => e.override.service && h('a', { href: link(['services', e.override.service]), 'data-row': true }, e.override.service)], ['About', about],
-        ['Before', (e) => (e.before ? overrideOf(e.before) : '–'), 'wide'], ['After', (e) => (e.action === 'revoked' || e.action === 'expired' ? '–' : overrideOf(e.override)), 'wide'],
-        ['By', (e) => e.override.actor ?? '', 'wide'], ['Reason', (e) => e.override.reason ?? '', 'wide'],
-      ], list, { key: (e) => e.id, label: 'Audit' }),
+        ['Time', (e) => h('time', { datetime: e.at, title: moment(e.at) }, moment(e.at).slice(0, 19))], ['Action', (e) => h('b', {}, e.action)],
+        ['Target', (e) => [e.override.service && h('a', { href: link(['services', e.override.service]), 'data-row': true }, e.override.service), e.override.service && ' ', about(e)], 'text'],
+        ['Change', change, 'text'], ['Operator', (e) => e.override.actor ?? '', 'text'], ['Reason', (e) => e.override.reason ?? '', 'text long'],
+      ], list, { key: (e) => e.id, label: 'Audit', stack: true }),
   ]
 }
 
 // about says what an entry is about, beside its service. Confirmed deaths are about the whole of it.
-const about = (e) => (e.key ? `key ${e.key}` : e.action === 'confirmed' ? '' : aboutOf(e.override))
+const about = (e) => e.key || (e.action === 'confirmed' ? '' : aboutOf(e.override))
+
+/** @param {{ action: string, override: object, before?: object }} entry */
+function change({ action, override, before }) {
+  const was = before ? overrideOf(before) : ''
+  const now = ['revoked', 'expired'].includes(action) ? '' : overrideOf(override)
+  return was && was !== now ? `${was} → ${now || 'no override'}` : now
+}

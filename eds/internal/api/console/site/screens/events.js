@@ -1,6 +1,6 @@
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
-import { aboutOf, addressOf, lookOf, moment, overrideOf } from '../lib/words.js'
+import { aboutOf, addressOf, clientName, count, lookOf, moment, overrideOf } from '../lib/words.js'
 
 let paused = null
 
@@ -13,8 +13,8 @@ export function events(app) {
   }
   return [
     h('h1', {}, 'Events'),
-    h('div', { class: 'tools' }, h('button', { 'aria-pressed': String(paused !== null), onclick: toggle }, paused ? 'Continue' : 'Pause'),
-      h('span', { class: 'quiet' }, paused ? `paused; ${Math.max(app.state.events.indexOf(paused[0]), 0)} newer` : 'live')),
+    h('div', { class: 'tools' }, h('button', { 'aria-pressed': String(paused !== null), onclick: toggle }, paused ? 'Resume' : 'Pause'),
+      h('span', { class: 'quiet' }, paused ? `Paused, ${count(Math.max(app.state.events.indexOf(paused[0]), 0), 'new event')}` : 'Showing changes as they happen')),
     list.length === 0 ? h('p', { class: 'empty' }, 'Nothing has changed since this page was opened.') : lines(app, list.slice(0, 300)),
   ]
 }
@@ -32,11 +32,11 @@ function about({ kind, data }) {
     case 'override':
       return ['override ', data.change, ': ', service, ' ', aboutOf(data), ' ', overrideOf(data), data.actor && ` by ${data.actor}`]
     case 'member':
-      return [`member ${data.id.slice(0, 8)} ${data.change}: `, service ?? data.role, ` ${data.late ? 'late' : data.liveness}`, data.quarantine && `, refused: ${data.quarantine}`]
+      return [`member ${data.id.slice(0, 8)} ${data.change}: `, service ?? data.role, ` ${data.late ? 'overdue' : data.liveness}`, data.quarantine && `, rejected: ${data.quarantine}`]
     case 'client':
-      return [`Envoy ${data.node} `, data.refused ? `refused an update: ${data.refused}` : { added: 'connected', removed: 'disconnected' }[data.change] ?? data.change]
+      return [`Envoy ${clientName(data)} `, data.refused ? `rejected an update: ${data.refused}` : { added: 'connected', removed: 'disconnected' }[data.change] ?? data.change]
     case 'guard':
-      return [service ?? 'this server', data.change === 'removed' ? ': endpoints answer again' : data.service ? `: ${data.held} silent endpoints are kept in service` : ': no endpoint answers']
+      return [service ?? 'this EDS server', data.change === 'removed' ? ': the guard has ended' : data.service ? `: the guard is keeping ${count(data.held, 'unreachable endpoint')} in service` : ': no endpoint is reachable']
     default:
       return kind
   }

@@ -8,11 +8,11 @@ import { overview } from './overview.js'
 
 const tabs = [
   ['', 'Overview', 'o'], ['services', 'Services', 's'], ['places', 'Machines', 'm'], ['routes', 'Routes', 'r'], ['envoys', 'Envoys', 'e'], ['pool', 'Pool', 'p'],
-  ['overrides', 'Overrides', 'v'], ['timeline', 'Time line', 'l'], ['audit', 'Audit', 'a'], ['events', 'Events', 't'],
+  ['overrides', 'Overrides', 'v'], ['timeline', 'Timeline', 'l'], ['audit', 'Audit', 'a'], ['events', 'Events', 't'],
 ]
 
-const none = () => h('p', { class: 'empty' }, 'There is no such screen.')
-const loading = () => h('p', { class: 'empty' }, 'Loading …')
+const none = () => h('p', { class: 'empty' }, 'This page does not exist.')
+const loading = () => h('p', { class: 'empty' }, 'Loading…')
 
 const screenOf = (app) => (app.route.path.length === 0 ? overview : app.screens ? (app.screens.screenOf(app.route) ?? none) : loading)
 
@@ -46,19 +46,19 @@ function truth({ state, now }, read) {
   const { link, status } = state
   const said = []
   if (!link.live && link.why) {
-    said.push(['stale', `Connection lost: this is what was known ${age(now, new Date(link.since))} ago. Trying again: ${link.why}.`, elsewhere(status)])
+    said.push(['stale', `Connection lost: ${link.why}. This page shows data from ${age(now, new Date(link.since))} ago, and is reconnecting.`, elsewhere(status)])
   } else if (state.unread && read.problem) {
-    said.push(['stale', `What is wrong was known ${age(now, new Date(read.known))} ago. Since then: ${read.problem}.`])
+    said.push(['stale', `Cannot refresh the status: ${read.problem}. The problems shown are from ${age(now, new Date(read.known))} ago.`])
   }
-  if (status && !status.settled) said.push(['unsettled', 'This server has just started and is still discovering the fleet. Envoys keep their current endpoints.'])
-  if (status?.isolated) said.push(['isolated', 'This server cannot reach any endpoint and may be cut off from the network. It is keeping all endpoints in service.'])
+  if (status && !status.settled) said.push(['unsettled', 'This EDS server has just started and is still discovering the fleet. Envoys keep their current endpoints.'])
+  if (status?.isolated) said.push(['isolated', 'This EDS server cannot reach any endpoint and may be cut off from the network. It is keeping all endpoints in service.'])
   return h('div', { class: 'truth', role: 'status', 'aria-live': 'polite' }, said.map(([kind, text, more]) => h('p', { key: kind, class: 'banner ' + kind }, text, more)))
 }
 
 // elsewhere links to the same screen at the other EDS servers, which know the fleet while this one is away.
 function elsewhere(status) {
   const others = (status?.servers ?? []).filter((s) => s.api)
-  return others.length > 0 && [' The same at ', others.map((s, i) => [i > 0 && ', ', h('a', { href: `${location.protocol}//${s.api}/${location.hash}` }, s.api)]), '.']
+  return others.length > 0 && [' Open this page on another EDS server: ', others.map((s, i) => [i > 0 && ', ', h('a', { href: `${location.protocol}//${s.api}/${location.hash}` }, s.api)]), '.']
 }
 
 // Keys work wherever no text is being written.

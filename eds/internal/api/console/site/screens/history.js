@@ -4,6 +4,7 @@ import { h } from '../lib/dom.js'
 import { choose, link } from '../lib/route.js'
 import { at, seenBy } from '../lib/servers.js'
 import { age, byName, count, lookOf, moment } from '../lib/words.js'
+import { timeAxis } from './chart.js'
 
 const spans = [['15m', 900], ['1h', 3600], ['6h', 21600], ['1d', 86400]]
 
@@ -31,7 +32,8 @@ export function lanes(app, s) {
     h('div', { class: 'tools' }, since(app, spans.map(([id]) => id), chosen)),
     answer.problem && h('p', { class: 'banner bad' }, answer.problem),
     list.length === 0 && answer.value && h('p', { class: 'empty' }, `Nothing changed in the last ${chosen}.`),
-    h('div', { class: 'lanes' }, [...byHost].sort(([a], [b]) => byName(a, b)).slice(0, 200).map(lane)),
+    h('div', { class: 'lanes' }, [...byHost].sort(([a], [b]) => byName(a, b)).slice(0, 200).map(lane),
+      byHost.size > 0 && h('div', { key: 'axis', class: 'lane' }, h('span'), timeAxis(app.now - seconds * 1000, app.now))),
     entries(app, list.slice(0, 200)),
   ]
 }
@@ -51,5 +53,5 @@ export function entries(app, list) {
 function exposure({ clients, median_ms: median, worst = [] }) {
   const last = worst[0]
   if (clients === 1) return `acknowledged by 1 Envoy after ${median} ms`
-  return `acknowledged by ${count(clients, 'Envoy')}, median ${median} ms` + (last ? `, ${last.node} after ${last.ms} ms` : '')
+  return `acknowledged by ${count(clients, 'Envoy')}, median ${median} ms` + (last ? `, slowest ${last.node} after ${last.ms} ms` : '')
 }

@@ -2,9 +2,9 @@ import { h } from '../lib/dom.js'
 import { dialog } from './dialog.js'
 
 const all = [
-  ['o s m r e p v l a t', 'Overview, Services, Machines, Routes, Envoys, Pool, Overrides, Time line, Audit, Events'], ['/', 'search'],
-  ['j k', 'next and previous row'], ['Enter', 'open the row'], ['Esc', 'close a dialog'], ['?', 'this list'],
+  ['o s m r e p v l a t', 'Overview, Services, Machines, Routes, Envoys, Pool, Overrides, Timeline, Audit, Events'], ['/', 'Search'],
+  ['j k', 'Move to the next or previous row'], ['Enter', 'Open the selected row'], ['Esc', 'Close the dialog'], ['?', 'Show these shortcuts'],
 ]
 
 // keys lists the keyboard shortcuts.
-export const keys = (app) => dialog(app, 'Keyboard', h('dl', { class: 'keys' }, all.map(([key, what]) => [h('dt', {}, h('kbd', {}, key)), h('dd', {}, what)])))
+export const keys = (app) => dialog(app, 'Keyboard shortcuts', h('dl', { class: 'keys' }, all.map(([key, what]) => [h('dt', {}, h('kbd', {}, key)), h('dd', {}, what)])))

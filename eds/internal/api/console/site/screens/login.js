@@ -10,10 +10,10 @@ export function login(app, done) {
   }
   return h('main', { class: 'login' },
     h('h1', {}, 'rollcall'),
-    h('p', {}, 'This server wants to know who asks.'),
+    h('p', {}, 'This EDS server requires authentication. Enter your token to continue.'),
     app.denied && h('p', { class: 'banner bad', role: 'alert' }, app.denied),
     h('form', { onsubmit: enter },
       h('label', {}, 'Token', h('input', { name: 'token', type: 'password', autocomplete: 'off', required: true, autofocus: true })),
       h('button', { class: 'primary' }, 'Log in')),
-    h('p', { class: 'hint' }, 'Make one with ', h('code', {}, 'rollcall keygen token'), '. With a client certificate in the browser, none is needed.'))
+    h('p', { class: 'hint' }, 'Create a token with ', h('code', {}, 'rollcall keygen token'), '. You do not need one if your browser has a client certificate.'))
 }

@@ -10,7 +10,7 @@ import { table } from './table.js'
 
 // end asks before it ends an override, and shows what follows.
 export const end = (app, o) => plan(app, {
-  title: `End ${overrideOf(o)}: ${[o.service, aboutOf(o)].filter(Boolean).join(' ')}`, does: () => 'End it', ends: () => false,
+  title: `Revoke the override for ${[o.service, aboutOf(o)].filter(Boolean).join(' ')}: ${overrideOf(o)}`, does: () => 'Revoke', ends: () => false,
   writes: () => [{ method: 'DELETE', path: 'overrides/' + o.id }], command: (form) => commandOf(form, ['undo', o.id], false),
 })
 
@@ -35,13 +35,13 @@ export function overrides(app) {
   return [
     h('h1', {}, 'Overrides'),
     read.problem && h('p', { class: 'banner bad' }, read.problem),
-    !read.known && list.length === 0 ? h('p', { class: 'empty' }, 'Loading …') : list.length === 0 ? h('div', { class: 'empty' }, h('p', {}, 'None in force: gossip and probes alone say what is served. To take an endpoint out for an hour:'), h('pre', {}, 'rollcall drain web 127.0.0.1:8081 --for 1h --reason "disk errors"'))
+    !read.known && list.length === 0 ? h('p', { class: 'empty' }, 'Loading…') : list.length === 0 ? h('div', { class: 'empty' }, h('p', {}, 'There are no active overrides, so only registrations and health checks decide which endpoints get traffic. To drain an endpoint for an hour, run:'), h('pre', {}, 'rollcall drain web 127.0.0.1:8081 --for 1h --reason "disk errors"'))
       : table([
-        ['Service', (o) => o.service && h('a', { href: link(['services', o.service]), 'data-row': true }, o.service)], ['About', aboutOf], ['Does', (o) => h('b', {}, overrideOf(o))],
-        ['Ends', (o) => (o.until ? h('span', { title: moment(o.until) }, 'in ' + age(app.now, o.until)) : ofProcess(o) ? 'with its process' : 'never'), 'number'],
-        ['By', (o) => o.actor ?? '', 'wide'], ['Reason', (o) => o.reason ?? '', 'wide'], ['Since', (o) => age(app.now, o.since), 'wide number'],
-        ['', (o) => may(app) && [o.host?.includes(':') && h('button', { onclick: () => edit(o) }, 'Edit'), ' ', h('button', { onclick: () => end(app, o) }, 'End')]],
-      ], list, { key: (o) => o.id, label: 'Overrides' }),
-    h('p', {}, h('a', { href: link(['audit']) }, 'those that have ended are in the audit')),
+        ['Service', (o) => o.service && h('a', { href: link(['services', o.service]), 'data-row': true }, o.service)], ['Target', aboutOf, 'text'], ['Effect', (o) => h('b', {}, overrideOf(o)), 'text'],
+        ['Expires', (o) => (o.until ? h('span', { title: moment(o.until) }, 'in ' + age(app.now, o.until)) : ofProcess(o) ? 'when its process exits' : 'never')],
+        ['Operator', (o) => o.actor ?? '', 'text'], ['Reason', (o) => o.reason ?? '', 'text long'], ['Age', (o) => age(app.now, o.since), 'number'],
+        ['', (o) => may(app) && [o.host?.includes(':') && h('button', { onclick: () => edit(o) }, 'Edit'), ' ', h('button', { onclick: () => end(app, o) }, 'Revoke')]],
+      ], list, { key: (o) => o.id, label: 'Overrides', stack: true }),
+    h('p', {}, h('a', { href: link(['audit']) }, 'View expired and revoked overrides in the audit log')),
   ]
 }

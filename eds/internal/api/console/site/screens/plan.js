@@ -5,7 +5,7 @@ import { actor, pathWith, request, servicePath } from '../lib/api.js'
 import { agreed } from '../lib/change.js'
 import { h } from '../lib/dom.js'
 import { others } from '../lib/servers.js'
-import { addressOf, count, failing, percent, setBy, shareOf, sharesOf } from '../lib/words.js'
+import { addressOf, count, failing, percent, setBy, shareOf, targetsOf } from '../lib/words.js'
 import { curlOf } from './commands.js'
 import { dialog } from './dialog.js'
 
@@ -23,16 +23,16 @@ import { dialog } from './dialog.js'
  * @property {(form: object) => any} [expected] - what they do, where there is no dry run
  * @property {(form: object) => string} command
  * @property {(form: object) => Promise<void>} [ready] - reads again what the writes are made of, and throws if that is not as it was
- * @property {(form: object) => string} [well] - what is true once every Envoy has the change
+ * @property {(form: object) => boolean} [stopsRequests] - whether the change takes endpoints out of service
  */
 
-const ends = [['15m', '15 minutes'], ['1h', '1 hour'], ['4h', '4 hours'], ['1d', '1 day'], ['', 'until it is revoked']]
+const ends = [['15m', '15 minutes'], ['1h', '1 hour'], ['4h', '4 hours'], ['1d', '1 day'], ['', 'Until revoked']]
 
 const acknowledged = 20 // s in which a write waits for the Envoys; proxies wait longer for an answer
 
 // opened shows an empty dialog while read asks for what it is about. It reports whether the dialog is still open then.
 export async function opened(app, title, form, read) {
-  const waiting = () => dialog(app, title, h('p', { class: 'quiet' }, 'Reading …'))
+  const waiting = () => dialog(app, title, h('p', { class: 'quiet' }, 'Loading…'))
   app.open(waiting)
   try {
     await read()
@@ -61,13 +61,19 @@ function view(app, work, form) {
   return dialog(app, work.title,
     h('form', { onsubmit: (e) => (e.preventDefault(), commit(app, work, form)) },
       work.fields?.(form, set),
-      (work.ends?.(form) ?? true) && h('label', {}, 'For', h('select', { value: form.end, onchange: (e) => set({ end: e.target.value }) }, [...(work.end ? [work.end] : []), ...ends].map(([value, text]) => h('option', { value }, text)))),
-      h('label', {}, 'Reason', h('input', { value: form.reason, maxlength: 1000, placeholder: 'shown to your colleagues', oninput: (e) => ((form.reason = e.target.value), app.draw()) })),
-      !app.state.status?.you?.name && h('label', {}, 'Your name', h('input', { value: actor.get(), oninput: (e) => actor.set(e.target.value) })),
+      (work.ends?.(form) ?? true) && h('label', {}, 'Duration', h('select', { value: form.end, onchange: (e) => set({ end: e.target.value }) }, [...(work.end ? [work.end] : []), ...ends].map(([value, text]) => h('option', { value }, text)))),
+      reasonField(app, form),
+      nameField(app),
       form.problem ? h('p', { class: 'banner bad', role: 'alert' }, form.problem) : work.expected ? h('p', { class: 'preview' }, work.expected(form)) : writes.length > 0 && [replaced(form), expected(app, form)],
-      h('div', { class: 'buttons' }, h('button', { class: 'primary', disabled: form.busy }, form.busy ? 'Changing …' : work.does(form)))),
-    writes.length > 0 && h('details', {}, h('summary', {}, 'the same as a command and with curl'), [work.command(form), ...writes.map(curlOf)].map((text) => h('pre', {}, text))))
+      h('div', { class: 'buttons' }, h('button', { class: 'primary', disabled: form.busy }, form.busy ? 'Applying…' : work.does(form)))),
+    writes.length > 0 && h('details', {}, h('summary', {}, 'Show as a command or with curl'), [work.command(form), ...writes.map(curlOf)].map((text) => h('pre', {}, text))))
 }
+
+/** reasonField edits the reason that the audit log records. @param {{ reason: string }} form */
+export const reasonField = (app, form) => h('label', {}, 'Reason', h('input', { value: form.reason, maxlength: 1000, placeholder: 'Shown to other operators', oninput: (e) => ((form.reason = e.target.value), app.draw()) }))
+
+/** nameField asks for the operator's name, unless a token or certificate has already given it. @param {{ state: object }} app */
+export const nameField = (app) => !app.state.status?.you?.name && h('label', {}, 'Your name', h('input', { value: actor.get(), oninput: (e) => actor.set(e.target.value) }))
 
 // radios are choices of which one counts: its value, its title, and what it means.
 export const radios = (name, chosen, choices, set) => choices.map(([value, title, text]) => h('label', { key: title, title: text },
@@ -95,25 +101,25 @@ const trial = (work, form) => work.trial?.(form) ?? work.writes(form)[0]
 async function whyNot(work, form, err) {
   if (err.status !== 412) return err.message
   const { value } = await send({ ...trial(work, form), match: '' }, { dry_run: true }).catch(() => ({}))
-  return `${value?.replaces ? setBy(value.replaces) : 'This was changed meanwhile'}. Close this, and look at it before you try again.`
+  return `${value?.replaces ? setBy(value.replaces) : 'Someone else has changed this'}. Close this dialog and review that change before you try again.`
 }
 
 // replaced says what another operator has set, which the change ends, or has ended.
-const replaced = ({ preview, sent }) => preview?.replaces && h('p', { class: 'banner out' }, `${setBy(preview.replaces)}. This ${sent ? 'has ended' : 'ends'} it.`)
+const replaced = ({ preview, sent }) => preview?.replaces && h('p', { class: 'banner out' }, `${setBy(preview.replaces)}. Your change ${sent ? 'replaced' : 'replaces'} it.`)
 
 // expected says what the change will do, as the server's own decision on a copy has it.
 function expected(app, { preview }) {
-  if (!preview) return h('p', { class: 'preview quiet' }, 'Looking at what this would do …')
-  if (preview.route) return h('p', { class: 'preview' }, `${preview.route} is answered by ${sharesOf(preview.services.after) || 'no service'}, before by ${sharesOf(preview.services.before) || 'none'}.`)
+  if (!preview) return h('p', { class: 'preview quiet' }, 'Calculating the effect…')
+  if (preview.route) return h('p', { class: 'preview' }, `${preview.route} will be routed to ${targetsOf(preview.services.after) || 'no service'} (currently ${targetsOf(preview.services.before) || 'no service'}).`)
   if (preview.changes) return selected(preview)
   const { served, of, clients, hosts, split } = preview
   const share = hosts.reduce((sum, host) => sum + (host.served.before && !host.served.after ? host.share.before : 0), 0)
   const gone = hosts.filter((host) => host.served.before && !host.served.after).length
-  const envoys = count(clients, 'Envoy') + (others(app.state).length > 0 ? ' of this server and those of the others' : '')
+  const envoys = clients > 0 ? ` ${count(clients, 'Envoy')}${others(app.state).length > 0 ? ' on this EDS server, and those on the others,' : ''} will receive the change.` : ''
   const groups = split?.groups.map((g) => `${g.name} gets ${shareOf(g.reached)}`).join(', ')
-  if (gone === 0) return h('p', { class: 'preview' + (failing(preview) ? ' bad' : '') }, groups && `${groups}. `, `${served.after} of ${of} endpoints in service afterwards; ${envoys} will receive it.`, h('strong', {}, failing(preview)))
-  const fails = served.after === 0 ? ' Nothing will be left: every request to this service will fail.' : failing(preview)
-  return h('p', { class: 'preview' + (fails ? ' bad' : '') }, h('b', {}, `${gone} of ${of} endpoints`), `, ${percent(share)} of the traffic, ${envoys}.`, fails && h('strong', {}, fails))
+  if (gone === 0) return h('p', { class: 'preview' + (failing(preview) ? ' bad' : '') }, groups && `${groups}. `, `${served.after} of ${count(of, 'endpoint')} will be in service.${envoys}`, h('strong', {}, failing(preview)))
+  const fails = served.after === 0 ? ' No endpoints will remain, so every request to this service will fail.' : failing(preview)
+  return h('p', { class: 'preview' + (fails ? ' bad' : '') }, h('b', {}, `${gone} of ${count(of, 'endpoint')}`), `, with ${percent(share)} of the traffic, will be taken out of service.${envoys}`, fails && h('strong', {}, fails))
 }
 
 // selected says what a change for endpoints of all services leaves of each.
@@ -121,9 +127,9 @@ function selected({ of, changes }) {
   const list = changes.toSorted((a, b) => a.served.after / a.of - b.served.after / b.of)
   const empty = list.filter((c) => c.served.after === 0 && c.served.before > 0)
   return h('div', { class: 'preview' + (empty.length > 0 ? ' bad' : '') },
-    h('b', {}, `${count(of, 'endpoint')} of ${count(changes.length, 'service')}`), changes.length === 0 ? ': nothing changes now, later ones are covered, too.' : '.',
-    empty.length > 0 && h('strong', {}, ` Nothing will be left of ${empty.slice(0, 5).map((c) => c.service).join(', ')}${empty.length > 5 ? ' …' : ''}.`),
-    h('ul', { class: 'plain' }, list.slice(0, 8).map((c) => h('li', { key: c.service }, `${c.service}: ${c.served.after} of ${c.of} in service, before ${c.served.before}`, failing(c)))),
+    'This affects ', h('b', {}, `${count(of, 'endpoint')} in ${count(changes.length, 'service')}`), changes.length === 0 ? '. Nothing changes now, but it also applies to endpoints that register later.' : '.',
+    empty.length > 0 && h('strong', {}, ` No endpoints will remain for ${empty.slice(0, 5).map((c) => c.service).join(', ')}${empty.length > 5 ? ' …' : ''}.`),
+    h('ul', { class: 'plain' }, list.slice(0, 8).map((c) => h('li', { key: c.service }, `${c.service}: ${c.served.after} of ${c.of} in service (currently ${c.served.before})`, failing(c)))),
     list.length > 8 && `and ${list.length - 8} more`)
 }
 
@@ -154,7 +160,7 @@ async function commit(app, work, form) {
 function standing(view, { hosts = [] }) {
   const after = new Map(hosts.map((host) => [host.host, host.served.after]))
   const { clients: of = 0, hosts: now = [] } = view.value ?? {}
-  return { of, behind: of - Math.min(of, ...now.map((host) => ((after.get(addressOf(host)) ?? host.served) === host.served ? host.acked.have : 0))) }
+  return { of, unconfirmed: Math.max(0, ...now.map((host) => host.acked.unconfirmed ?? 0)), behind: of - Math.min(of, ...now.map((host) => ((after.get(addressOf(host)) ?? host.served) === host.served ? host.acked.have : 0))) }
 }
 
 // outcome follows the change until every Envoy has acknowledged it: in the five services that lose most, and at last by
@@ -167,15 +173,20 @@ function outcome(app, work, form) {
   })
   const of = Math.max(0, ...views.map((view) => view.of))
   const have = of - Math.max(0, ...views.map((view) => view.behind))
-  const done = form.waited && have >= of && views.every((view) => view.known)
+  // The counts cover only connected Envoys. The server also knows about Envoys and EDS servers that are unreachable.
+  const countsCoverAll = views.length > 0 && views.length >= (form.preview?.changes?.length ?? 0)
+  const unreachable = form.waited && !form.waited.acked && have >= of && (views.some((view) => view.unconfirmed > 0) || (form.waited.acked === false && !countsCoverAll))
+  const done = form.waited && !unreachable && have >= of && views.every((view) => view.known)
   if (!done) setTimeout(app.draw, 320)
-  else if (of === 0) return [h('p', {}, form.waited.acked_by ? `✓ Changed: ${count(form.waited.acked_by, 'Envoy')} acknowledged.` : 'Changed. No Envoy is connected that asks for this.'), replaced(form), close()]
+  else if (of === 0) return [h('p', {}, form.waited.acked_by ? `✓ ${count(form.waited.acked_by, 'Envoy')} acknowledged the change.` : 'The change is active. It affects no connected Envoy.'), replaced(form), close()]
+  const envoy = form.waited?.acked && !form.waited.connected_only ? 'Envoy' : 'connected Envoy'
   const behind = form.waited?.behind ?? changes.flatMap((c) => app.state.progress.get(c.service)?.behind ?? [])
   return [
-    of === 0 ? h('p', {}, 'Asking who has acknowledged it …')
+    of === 0 ? !unreachable && h('p', {}, 'Waiting for acknowledgements…')
       : h('div', { class: 'progress', role: 'progressbar', 'aria-valuemin': 0, 'aria-valuemax': of, 'aria-valuenow': have, 'aria-label': 'Envoys that have acknowledged' },
-        h('i', { style: { width: (100 * have) / of + '%' } }), h('span', {}, `${have} of ${count(of, 'Envoy')} acknowledged`)),
-    done ? h('p', { class: 'well' }, '✓ ', work.well?.(form) ?? 'Every Envoy has it.') : h('p', {}, 'Behind: ', [...new Set(behind)].join(', ') || '…'),
+        h('i', { style: { width: (100 * have) / of + '%' } }), h('span', {}, `${have} of ${count(of, unreachable ? 'connected Envoy' : 'Envoy')} acknowledged`)),
+    done ? h('p', { class: 'well' }, '✓ ', work.stopsRequests?.(form) ? `No ${envoy} sends new requests to these endpoints. Requests in flight will finish.` : `Every ${envoy} has the change.`)
+      : h('p', { class: unreachable ? 'banner held' : undefined }, unreachable ? 'The change is active, but not confirmed everywhere: ' : 'Waiting for: ', [...new Set(behind)].join(', ') || (unreachable ? 'an Envoy or an EDS server is unreachable' : '…')),
     replaced(form), close(),
   ]
 }

@@ -11,7 +11,7 @@ import { plan } from './plan.js'
 import { acked } from './service.js'
 import { table } from './table.js'
 
-const claims = { operator: 'an operator', signed: 'its members, signed', policy: 'its members, by policy', member: 'its members', name: 'its name' }
+const claims = { operator: 'an operator', signed: 'the service’s members (signed)', policy: 'the service’s members (allowed by policy)', member: 'the service’s members', name: 'the service’s name' }
 
 const nameOf = (r) => r.host + (r.prefix === '/' ? '' : r.prefix)
 const servicesOf = (r) => (r.service ? [r.service] : Object.keys(r.services))
@@ -23,21 +23,21 @@ export function routes(app) {
     h('h1', {}, 'Routes'),
     h('div', { class: 'tools' }, may(app) && h('button', { onclick: () => edit(app) }, 'Set a route')),
     problem && h('p', { class: 'banner bad' }, problem),
-    value?.routes.length === 0 ? h('p', { class: 'empty' }, 'No service has a host name yet.')
+    value?.routes.length === 0 ? h('p', { class: 'empty' }, 'There are no routes yet.')
       : table([
         ['Host', (r) => r.host], ['Path', (r) => r.prefix],
-        ['Service', (r) => servicesOf(r).map((name, i) => [i > 0 && ', ', h('a', { href: link(['services', name]), 'data-row': i === 0 }, name), r.services && ' ' + r.services[name]])],
-        ['Claimed by', (r) => (r.override?.actor ? `${r.override.actor}, operator` : claims[r.source])],
+        ['Service', (r) => servicesOf(r).map((name, i) => [i > 0 && ', ', h('span', { class: 'phrase' }, h('a', { href: link(['services', name]), 'data-row': i === 0 }, name), r.services && ` (weight ${r.services[name]})`)]), 'text'],
+        ['Source', (r) => (r.override?.actor ? `${r.override.actor} (operator)` : claims[r.source]), 'text'],
         ['Acknowledged', (r) => acked({ acked: r.clients }), 'wide'],
-        ['Ends', (r) => r.override?.until && h('span', { title: moment(r.override.until) }, 'in ' + age(app.now, r.override.until)), 'wide number'],
-        ['Reason', (r) => r.override?.reason, 'wide'],
-        ['', (r) => may(app) && [h('button', { onclick: () => edit(app, r) }, 'Edit'), ' ', r.override && h('button', { onclick: () => end(app, { ...r.override, route: nameOf(r) }) }, 'End')]],
-      ], value?.routes ?? [], { key: nameOf, label: 'Routes' }),
+        ['Expires', (r) => r.override?.until && h('span', { title: moment(r.override.until) }, 'in ' + age(app.now, r.override.until))],
+        ['Reason', (r) => r.override?.reason, 'text long'],
+        ['', (r) => may(app) && [h('button', { onclick: () => edit(app, r) }, 'Edit'), ' ', r.override && h('button', { onclick: () => end(app, { ...r.override, route: nameOf(r) }) }, 'Revoke')]],
+      ], value?.routes ?? [], { key: nameOf, label: 'Routes', stack: true }),
     value?.conflicts.length > 0 && [
-      h('h2', {}, 'Claims that are not followed'),
+      h('h2', {}, 'Route claims that were not granted'),
       table([
-        ['Host and path', nameOf], ['Claimed by', (c) => c.service], ['Answered by', (c) => c.has], ['Why', (c) => c.reason],
-      ], value.conflicts, { key: (c) => `${nameOf(c)} ${c.service}`, label: 'Conflicts', rowClass: () => 'held' }),
+        ['Host and path', nameOf], ['Claimed by', (c) => c.service], ['Routed to', (c) => c.has], ['Reason', (c) => c.reason, 'text long'],
+      ], value.conflicts, { key: (c) => `${nameOf(c)} ${c.service}`, label: 'Conflicts', stack: true, rowClass: () => 'held' }),
     ],
   ]
 }
@@ -50,7 +50,7 @@ async function edit(app, r) {
   const was = seen.value
   const targets = (form) => form.services.split(/[\s,]+/).filter(Boolean)
   plan(app, {
-    title: 'Set a route', does: () => 'Save', end: was?.until && [was.until, `${age(Date.now(), was.until)}, as before`],
+    title: 'Set a route', does: () => 'Save', end: was?.until && [was.until, `${age(Date.now(), was.until)} (unchanged)`],
     fields: (form, set) => [
       h('label', {}, 'Host, or host and path', h('input', { value: form.route, required: true, placeholder: 'shop.example.org/api', oninput: (e) => set({ route: e.target.value }) })),
       h('label', {}, 'Service, or several with their weights', h('input', { value: form.services, required: true, placeholder: 'shop=95 shop-next=5', oninput: (e) => set({ services: e.target.value }) })),

@@ -26,7 +26,7 @@ function valuesOf(hosts) {
 export async function editSplit(app, name) {
   const form = { ramp: false, steps: '5%/10m, 25%/30m, 100%', shares: {} }
   let tags = new Map()
-  const title = `Share the requests of ${name}`
+  const title = `Split the traffic of ${name}`
   const open = await opened(app, title, form, async () => {
     const { value } = await get(servicePath(name))
     tags = valuesOf(value.hosts)
@@ -50,15 +50,15 @@ export async function editSplit(app, name) {
   plan(app, {
     title, does: () => (form.ramp ? 'Start' : 'Split'), ends: () => !form.ramp,
     fields: (_, set) => [
-      h('label', {}, 'Endpoints differ in', h('select', { value: form.tag, onchange: (e) => set({ tag: e.target.value, shares: {}, group: undefined }) }, [...tags.keys()].map((tag) => h('option', { value: tag }, tag)))),
+      h('label', {}, 'Group endpoints by tag', h('select', { value: form.tag, onchange: (e) => set({ tag: e.target.value, shares: {}, group: undefined }) }, [...tags.keys()].map((tag) => h('option', { value: tag }, tag)))),
       h('fieldset', { class: 'choices' }, radios('ramp', form.ramp, [[false, 'At once'], [true, 'Step by step', 'rolled back automatically if requests fail']], set)),
       form.ramp ? [
-        h('label', {}, `${form.tag} that is new`, h('select', { value: newest(), onchange: (e) => set({ group: e.target.value }) }, groups().map(([value]) => h('option', { value }, value)))),
+        h('label', {}, `New ${form.tag}`, h('select', { value: newest(), onchange: (e) => set({ group: e.target.value }) }, groups().map(([value]) => h('option', { value }, value)))),
         h('label', {}, 'Steps, as share/duration', h('input', { value: form.steps, required: true, oninput: (e) => set({ steps: e.target.value }) })),
       ] : [
-        groups().map(([value, n]) => h('label', { key: value }, `${form.tag}=${value}, ${count(n, 'endpoint')}: percent`,
+        groups().map(([value, n]) => h('label', { key: value }, `${form.tag}=${value} (${count(n, 'endpoint')}): share in percent`,
           h('input', { type: 'number', min: 0, max: 100, step: 'any', value: form.shares[value] ?? '', oninput: (e) => set({ shares: { ...form.shares, [value]: e.target.value } }) }))),
-        h('p', { class: 'quiet' }, rest() > 0 ? `All others get ${rest()} %.` : ''),
+        h('p', { class: 'quiet' }, rest() > 0 ? `The other endpoints get ${rest()}%.` : ''),
       ],
     ],
     writes: () => [{ method: 'PUT', path: servicePath(name) + '/split', query: { expires_in: form.ramp ? '' : form.end, reason: form.reason }, body: body(), match: form.match }],
@@ -67,7 +67,7 @@ export async function editSplit(app, name) {
   }, form)
 }
 
-const turns = { pause: 'Pause', go: 'Next step', back: 'Take back' }
+const turns = { pause: 'Pause', go: 'Next step', back: 'Roll back' }
 
 // rampActions are the buttons that change the course of a ramp.
 export function rampActions(app, service) {
@@ -85,7 +85,7 @@ function steer(app, { name, split }, to) {
   const share = { pause: ramp[at - 1], go: ramp[at], back: { share: 0 } }[to]?.share
   plan(app, {
     title: `${turns[to]}: ${group} of ${name}`, does: () => turns[to], ends: () => false,
-    expected: () => [h('b', {}, `${group} gets ${share} % of the requests`), to === 'pause' ? ', and keeps that until the next step is taken.' : to === 'back' ? ' from now on, for good.' : ` at once, before ${ramp[at - 1].share} %.`,
+    expected: () => [h('b', {}, `${group} gets ${share}% of the requests`), to === 'pause' ? ' until you start the next step.' : to === 'back' ? '. The ramp cannot be resumed afterwards.' : ` immediately, instead of ${ramp[at - 1].share}%.`,
       to === 'go' && ramp[at].for && ` The next step follows in ${ramp[at].for}.`],
     writes: (form) => [{ method: 'PATCH', path: servicePath(name) + '/split', query: { reason: form.reason }, body: { ramp: to } }],
     command: (form) => commandOf(form, ['ramp', to, name], false),

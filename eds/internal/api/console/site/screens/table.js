@@ -5,17 +5,20 @@ import { h } from '../lib/dom.js'
 const rowHeight = 36 // px, as in style.css
 const most = 200 // rows that are drawn anyway
 const beyond = 20 // rows drawn above and below what is seen
+const mostStacked = 500 // rows
 
 // table draws rows. columns are [title, cell(row), class]; key names a row.
-export function table(columns, rows, { key, label, rowClass }) {
-  const [from, to] = rows.length > most ? seen(label, rows.length) : [0, rows.length]
+// With stack, a phone shows each row as a list of labelled values. Such rows differ in height, so all of them are drawn.
+export function table(columns, rows, { key, label, rowClass, stack }) {
+  const stacked = stack && rows.length <= mostStacked
+  const [from, to] = rows.length > most && !stacked ? seen(label, rows.length) : [0, rows.length]
   const gap = (n) => n > 0 && h('tr', { 'aria-hidden': 'true', class: 'gap' }, h('td', { colspan: columns.length, style: { height: n * rowHeight + 'px' } }))
   return h('div', { class: 'scroll', tabindex: '0', role: 'region', 'aria-label': label },
-    h('table', { 'aria-label': label, 'aria-rowcount': rows.length + 1, 'data-table': label },
+    h('table', { class: stacked ? 'stacked' : undefined, 'aria-label': label, 'aria-rowcount': rows.length + 1, 'data-table': label },
       h('thead', {}, h('tr', {}, columns.map(([title, , kind]) => h('th', { scope: 'col', class: kind }, title)))),
       h('tbody', {},
         gap(from),
-        rows.slice(from, to).map((row) => h('tr', { key: key(row), class: rowClass?.(row) }, columns.map(([, cell, kind]) => h('td', { class: kind }, cell(row))))),
+        rows.slice(from, to).map((row) => h('tr', { key: key(row), class: rowClass?.(row) }, columns.map(([title, cell, kind]) => h('td', { class: kind, 'data-label': stacked ? title : undefined }, cell(row))))),
         gap(rows.length - to))))
 }
 

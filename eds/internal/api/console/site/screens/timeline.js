@@ -4,6 +4,7 @@ import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
 import { at, seenBy } from '../lib/servers.js'
 import { age, byName, count, moment } from '../lib/words.js'
+import { timeAxis } from './chart.js'
 import { since } from './history.js'
 
 const spans = [['1h', 1], ['8h', 8], ['24h', 24]]
@@ -21,14 +22,14 @@ export function timeline(app) {
   const all = [...outages.map((o) => [o.begin, o.service, outage(app, o)]), ...marks.map((m) => [m.at, m.service, mark(m)])]
     .sort(([a], [b]) => Date.parse(b) - Date.parse(a)).slice(0, 500)
   return [
-    h('h1', {}, 'Time line'), line,
+    h('h1', {}, 'Timeline'), line,
     h('div', { class: 'tools' }, since(app, spans.map(([id]) => id), span),
       value && h('span', { class: 'quiet' }, `${count(outages.length, 'outage')}, ${count(marks.length, 'change')} by operators`)),
     problem && h('p', { class: 'banner bad' }, problem),
-    value && all.length === 0 && h('p', { class: 'empty' }, `No outage and no change in the last ${span}.`),
+    value && all.length === 0 && h('p', { class: 'empty' }, `There were no outages or operator changes in the last ${span}.`),
     all.length > 0 && h('div', { class: 'lanes' },
-      lane('', 'Time', h('svg', { viewBox: '0 0 1000 20', 'aria-hidden': 'true' }, clock(app.now, hours).map((at) => h('text', { key: at, x: x(at), y: 15, 'text-anchor': 'middle' }, moment(at).slice(11, 16))))),
-      lane('', 'Operators', strip(`${count(marks.length, 'change')} by operators`, marks.map((m, i) => h('rect', { key: m.at + i, class: 'out', x: x(m.at), y: 2, width: 3, height: 16 }, h('title', {}, `${moment(m.at)}: ${m.text}`))))),
+      lane('', '', timeAxis(app.now - hours * 3_600_000, app.now)),
+      lane('', 'Operator changes', strip(`${count(marks.length, 'change')} by operators`, marks.map((m, i) => h('rect', { key: m.at + i, class: 'out', x: x(m.at), y: 2, width: 3, height: 16 }, h('title', {}, `${moment(m.at)}: ${m.text}`))))),
       lanes.map(([name, own]) => lane(link(['services', name], { tab: 'history' }), name, strip(`${name}: ${count(own.length, 'outage')}`, own.map((o) =>
         h('rect', { key: o.begin, class: 'bad', x: x(o.begin), y: 4, height: 12, width: Math.max((o.end ? x(o.end) : 1000) - x(o.begin), 3) }, h('title', {}, `${moment(o.begin)}: ${o.cause}`))))))),
     h('ul', { class: 'plain entries' }, all.map(([at, service, text], i) => h('li', { key: at + i }, h('time', { datetime: at, title: moment(at) }, moment(at).slice(5, 19)), ' ',
@@ -36,19 +37,13 @@ export function timeline(app) {
   ]
 }
 
-const lane = (href, name, content) => h('div', { key: name, class: name === 'Time' ? 'lane wide' : 'lane' }, href ? h('a', { href }, name) : h('span', { class: 'quiet' }, name), content)
+const lane = (href, name, content) => h('div', { key: name, class: 'lane' }, href ? h('a', { href }, name) : h('span', { class: 'quiet' }, name), content)
 const strip = (label, content) => h('svg', { viewBox: '0 0 1000 20', preserveAspectRatio: 'none', role: 'img', 'aria-label': label }, content)
-
-// clock returns six full moments of the time that is shown.
-function clock(now, hours) {
-  const step = (hours * 3_600_000) / 6
-  return Array.from({ length: 6 }, (_, i) => new Date(Math.floor(now / step - i) * step).toISOString()).filter((at) => now - Date.parse(at) < hours * 3_540_000)
-}
 
 /** @param {Outage} o */
 function outage(app, o) {
   const lasted = o.end ? age(Date.parse(o.end), o.begin) : `${age(app.now, o.begin)} so far`
-  const failed = o.failed > 0 && `, ${o.estimated === o.failed ? 'about ' : ''}${count(o.failed, 'request')} failed${o.estimated && o.estimated < o.failed ? `, ${o.estimated.toLocaleString('en')} of them by estimate` : ''}`
+  const failed = o.failed > 0 && `, ${o.estimated === o.failed ? 'about ' : ''}${count(o.failed, 'request')} failed${o.estimated && o.estimated < o.failed ? `, ${o.estimated.toLocaleString('en')} of them estimated` : ''}`
   return [h('b', { class: 'bad' }, '✕ outage for ', lasted), failed, `: ${o.cause}`]
 }
 

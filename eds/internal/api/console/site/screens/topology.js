@@ -2,14 +2,14 @@
 
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
-import { addressOf, count, lookOf } from '../lib/words.js'
+import { addressOf, clientName, count, lookOf } from '../lib/words.js'
 
 const most = 24 // of a column; the rest is counted
 const gap = 26
 
 export function topology(app, s) {
   app.need('clients')
-  const envoys = [...new Set(app.state.clients.filter((c) => (c.services ?? []).some((f) => f.name === s.name)).map((c) => c.node))]
+  const envoys = [...new Set(app.state.clients.filter((c) => (c.services ?? []).some((f) => f.name === s.name)).map(clientName))]
   const zones = Map.groupBy(s.hosts, (host) => host.tags.az || 'no zone')
   const hosts = [...zones.values()].flat()
   const rows = Math.max(Math.min(envoys.length, most), Math.min(hosts.length, most), zones.size, 1)
@@ -21,7 +21,7 @@ export function topology(app, s) {
   const middle = height / 2
   const names = [...zones.keys()]
   return h('div', { class: 'scroll', tabindex: '0', role: 'region', 'aria-label': 'Topology' },
-    h('svg', { class: 'topology', viewBox: `0 0 900 ${height}`, role: 'img', 'aria-label': `${count(envoys.length, 'Envoy')} send to ${count(hosts.length, 'endpoint')} in ${count(zones.size, 'zone')}` },
+    h('svg', { class: 'topology', viewBox: `0 0 900 ${height}`, role: 'img', 'aria-label': `${count(envoys.length, 'Envoy')} sending requests to ${count(hosts.length, 'endpoint')} in ${count(zones.size, 'zone')}` },
       shownEnvoys.map((_, i) => curve(190, spread(i, shownEnvoys.length), 300, middle)),
       names.map((_, i) => curve(400, middle, 500, spread(i, names.length))),
       shownHosts.map((host, i) => curve(590, spread(names.indexOf(host.tags.az || 'no zone'), names.length), 690, spread(i, shownHosts.length), lookOf(host).kind)),
@@ -29,5 +29,5 @@ export function topology(app, s) {
       h('text', { class: 'hub', x: 350, y: middle + 4, 'text-anchor': 'middle' }, s.name.slice(0, 16)),
       names.map((zone, i) => h('text', { x: 545, y: spread(i, names.length) + 4, 'text-anchor': 'middle' }, zone.slice(0, 14))),
       shownHosts.map((host, i) => h('text', { x: 695, y: spread(i, shownHosts.length) + 4, class: lookOf(host).kind }, `${lookOf(host).mark} ${addressOf(host)}`))),
-    hosts.length > most && h('p', {}, `${hosts.length - most} more endpoints: `, h('a', { href: link(['services', s.name]) }, 'the table has all')))
+    hosts.length > most && h('p', {}, `${hosts.length - most} more endpoints are not shown. `, h('a', { href: link(['services', s.name]) }, 'View all endpoints')))
 }

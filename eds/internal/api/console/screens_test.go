@@ -1,0 +1,164 @@
+package console
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+)
+
+// ago formats the time that was d before now.
+func ago(d time.Duration) string { return time.Now().Add(-d).UTC().Format(time.RFC3339) }
+
+// shopHost returns an endpoint that has been healthy for three days.
+func shopHost(ip, version string) object {
+	return object{
+		"ip_address": ip, "port": 80, "state": "healthy", "served": true, "since": ago(72 * time.Hour),
+		"tags": object{"az": "a", "version": version}, "acked": object{"have": 2, "of": 2},
+	}
+}
+
+func drainedHost(ip, version string) object {
+	h := shopHost(ip, version)
+	h["served"], h["cause"], h["override"] = false, "drained by ann", object{"state": "drain", "since": ago(2 * time.Hour)}
+	return h
+}
+
+func shopService(hosts ...object) object { return object{"mode": "auto", "clients": 2, "hosts": hosts} }
+
+// openShop opens the console of a fleet in which the service shop has these endpoints.
+func openShop(t *testing.T, screen string, more object, hosts ...object) *canned {
+	t.Helper()
+	answers := read(t, "incident.json")
+	answers["edsservice/shop"], answers["edsservice"] = shopService(hosts...), object{"shop": shopService(hosts...)}
+	answers["overrides"] = object{"overrides": []object{}}
+	for path, answer := range more {
+		answers[path] = answer
+	}
+	c := newCanned(t, answers)
+	c.resize(1280)
+	c.open(screen)
+	return c
+}
+
+func (c *canned) resize(width int64) {
+	c.t.Helper()
+	if err := c.page.Do(chromedp.EmulateViewport(width, 800)); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func TestServiceShowsVersionsAndTheStartOfADrain(t *testing.T) {
+	t.Parallel()
+	c := openShop(t, "#/services", nil,
+		shopHost("10.0.0.7", "1"), shopHost("10.0.0.8", "1"), shopHost("10.0.0.9", "2"), drainedHost("10.0.0.10", "2"))
+	c.shows("version=1 (2 endpoints), version=2 (1 endpoint)")
+	c.open("#/services/shop")
+	c.shows("State Version Since")
+	c.shows("10.0.0.10:80 ⊘ out drained by ann 2 2h")
+	c.shows("10.0.0.7:80 ● up it answers its health check 1 3d")
+	c.resize(390)
+	c.shows("10.0.0.9:80 version=2 ● up")
+}
+
+func TestChartsHaveAxesAndShowTheValueUnderThePointer(t *testing.T) {
+	t.Parallel()
+	overview := object{"at": ago(0), "every_s": 10, "services": []object{
+		{"name": "shop", "zones": []object{}, "done": []int{100, 100, 370}, "failures": []int{0, 0, 20}, "bar": "uuup"},
+	}}
+	c := openShop(t, "#/services/shop", object{"overview": overview}, shopHost("10.0.0.7", "1"))
+	c.shows("40/s 20/s 0/s")
+	c.until(`/^(\d\d:\d\d ?){3}$/.test(says(document.querySelector('.x-axis')))`)
+	pointAtRightEdge := func(chart, want string) {
+		t.Helper()
+		c.until(fmt.Sprintf(`(() => {
+			const chart = document.querySelector(%q)
+			chart?.dispatchEvent(new PointerEvent('pointermove', { bubbles: true, clientX: chart.getBoundingClientRect().right }))
+			return says(document.querySelector('[role=tooltip]')).endsWith(%q)
+		})()`, chart, want))
+	}
+	for _, screen := range []string{"#/services/shop", "#/"} {
+		c.open(screen)
+		pointAtRightEdge("svg.area", "37 requests/s, 2 failed/s")
+		pointAtRightEdge("svg.past", "some endpoints down")
+	}
+}
+
+func TestAuditShowsTheWholeReasonAndOperatorOnEveryScreenSize(t *testing.T) {
+	t.Parallel()
+	const (
+		operator = "alexandra.kowalczyk@example.org"
+		reason   = "the disk reports read errors; see the ticket at https://tickets.example.org/infrastructure/48213 before you undrain it"
+	)
+	audit := object{"audit": []object{{"id": "1", "at": ago(0), "action": "created", "override": object{
+		"service": "recommendations", "host": "10.200.100.107:18080", "state": "drain", "actor": operator, "reason": reason,
+	}}}}
+	c := openShop(t, "#/audit", object{"audit": audit})
+	for _, width := range []int64{1280, 390} {
+		c.resize(width)
+		c.shows(operator + " " + reason)
+		c.until(fmt.Sprintf("innerWidth === %d && [...document.querySelectorAll('td')].every((td) => "+
+			"td.scrollWidth <= td.clientWidth && td.getBoundingClientRect().right <= innerWidth)", width))
+	}
+}
+
+func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
+	t.Parallel()
+	dead := func(ip string) object { return maps(maps(shopHost(ip, "1"), "served", false), "state", "dead") }
+	machines := object{"machines": []object{{"name": "web-1", "ip_address": "10.0.0.7"}, {"name": "web-2", "ip_address": "10.0.0.8"}}}
+	c := openShop(t, "#/places", object{"machines": machines},
+		dead("10.0.0.7"), dead("10.0.0.8"), maps(shopHost("10.0.0.8", "1"), "port", 81))
+	c.shows("machine web-1 10.0.0.7 ✕ 0 of 1")
+	c.shows("machine web-2 10.0.0.8 ◐ 1 of 2")
+	c.until("getComputedStyle(document.querySelector('.count.bad')).color !== getComputedStyle(document.querySelector('.count.held')).color")
+	c.until("click('web-2', 'Drain')")
+	c.wrote("PATCH /hosts?ip=10.0.0.8")
+}
+
+func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
+	t.Parallel()
+	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"
+	drained := drainedHost("10.0.0.7", "1")
+	why := object{"clients": object{"have": 1, "of": 1, "unconfirmed": []string{cutOff}}}
+	c := openShop(t, "#/services/shop/10.0.0.7:80", object{"why/shop/10.0.0.7:80": why},
+		maps(drained, "acked", object{"have": 1, "of": 1, "unconfirmed": 1}))
+	c.shows("Not safe to stop: this endpoint may still receive requests. " + cutOff)
+	c.set("edsservice/shop", shopService(drained))
+	c.shows("✓ Safe to stop")
+
+	c.server.CloseClientConnections()
+	c.server.Listener.Close()
+	c.until("says(document.body).includes('This page is out of date') && !says(document.body).includes('Safe to stop')")
+}
+
+func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {
+	t.Parallel()
+	const cutOff = "Envoy envoy on edge-2 (10.0.0.3) has been cut off for 40s"
+	// The same answer serves as the endpoint, as the preview and as the result of the write.
+	answer := object{
+		"service": "shop", "served": object{"before": 2, "after": 1}, "of": 2, "clients": 2, "hosts": []object{},
+		"acked": false, "behind": []string{cutOff},
+	}
+	c := openShop(t, "#/services/shop", object{"edsservice/shop/hosts/10.0.0.7:80": answer},
+		maps(shopHost("10.0.0.7", "1"), "acked", object{"have": 2, "of": 2, "unconfirmed": 1}))
+	c.until("click('10.0.0.7', 'Change')")
+	c.shows("will be in service")
+	c.until("click('', 'Drain')")
+	c.shows("2 of 2 connected Envoys acknowledged The change is active, but not confirmed everywhere: " + cutOff)
+}
+
+func TestFindingIsDismissedWithAReason(t *testing.T) {
+	t.Parallel()
+	finding := object{
+		"kind": "cut_off", "name": "edge-2", "text": "Envoy edge-2 is cut off",
+		"dismiss": object{"kind": "cut_off", "name": "edge-2"},
+	}
+	verdict := maps(read(t, "incident.json")["verdict"].(object), "problems", []object{finding})
+	c := openShop(t, "", object{"verdict": verdict, "dismissals": object{}})
+	c.until("click('Envoy edge-2', 'Dismiss')")
+	c.until("fill('Reason', 'retired')")
+	c.until("click('', 'Dismiss')")
+	c.wrote(`POST /dismissals {"kind":"cut_off","name":"edge-2","reason":"retired"}`)
+	c.until("!document.querySelector('dialog')")
+}

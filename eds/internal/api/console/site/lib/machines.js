@@ -1,0 +1,106 @@
+// Groups endpoints by zone and by machine. A machine's name comes from its agent's tag, or from the list of machines that
+// have joined. The rules are those of `rollcall drain --machine`, in cmd/rollcall/operator/machineselector.go.
+
+import { addressOf, byName, conditionOf } from './words.js'
+
+/** @typedef {{ name: string, ip_address: string, until: string, revoked?: string }} Machine */
+/** @typedef {{ ip_address: string, port: number, served: boolean, tags: Record<string, string> }} Host */
+/** @typedef {{ id: string, selector?: Record<string, string> }} Override */
+/**
+ * A place is something that can be drained as a whole: a zone, a machine, or an IP address that has no machine's name.
+ * @typedef {object} Place
+ * @property {string} key
+ * @property {string} kind - one of kinds
+ * @property {string} name
+ * @property {string} [address] - the address of a joined machine
+ * @property {Map<string, Host>} hosts - by service and address
+ * @property {Set<string>} services
+ * @property {Override[]} overrides - the active drains
+ */
+
+const kinds = ['zone', 'machine', 'address']
+
+/**
+ * namesByAddress ignores revoked machines. Addresses are reused, so each belongs to the machine whose certificate was
+ * issued last.
+ * @param {Machine[]} machines
+ */
+function namesByAddress(machines) {
+  const oldestFirst = machines.filter((m) => !m.revoked).sort((a, b) => Date.parse(a.until) - Date.parse(b.until))
+  return new Map(oldestFirst.map((m) => [m.ip_address, m.name]))
+}
+
+/**
+ * placesOf lists every place that has an endpoint or is drained.
+ * @param {Iterable<{ name: string, hosts: Host[] }>} services
+ * @param {Iterable<Override>} overrides
+ * @param {Machine[]} machines
+ * @returns {Place[]}
+ */
+export function placesOf(services, overrides, machines) {
+  const names = namesByAddress(machines)
+  /** @type {Map<string, number>} */
+  const uses = new Map()
+  for (const name of names.values()) uses.set(name, (uses.get(name) ?? 0) + 1)
+  /** @type {Map<string, Place>} */
+  const places = new Map()
+  /** @type {(kind: string, name: string) => Place} */
+  const place = (kind, name) => {
+    const key = `${kind} ${name}`
+    const found = places.get(key) ?? { key, kind, name, hosts: new Map(), services: new Set(), overrides: [] }
+    places.set(key, found)
+    return found
+  }
+  // A name that several machines share cannot tell them apart, so those are listed by address.
+  /** @param {string} ip */
+  const joinedMachine = (ip) => {
+    const name = names.get(ip)
+    return name && uses.get(name) === 1 ? Object.assign(place('machine', name), { address: ip }) : undefined
+  }
+  for (const o of overrides) {
+    const { zone, ip, 'tag.machine': machine } = o.selector ?? {}
+    if (Object.keys(o.selector ?? {}).length !== 1) continue
+    if (zone) place('zone', zone).overrides.push(o)
+    else if (machine) place('machine', machine).overrides.push(o)
+    else if (ip) (joinedMachine(ip) ?? place('address', ip)).overrides.push(o)
+  }
+  for (const service of services) {
+    for (const host of service.hosts) {
+      const { az, machine } = host.tags
+      const byAddress = joinedMachine(host.ip_address) ?? (!machine && place('address', host.ip_address))
+      const key = `${service.name} ${addressOf(host)}`
+      for (const p of [az && place('zone', az), machine && place('machine', machine), byAddress]) {
+        if (!p) continue
+        p.services.add(service.name)
+        if (host.served || !p.hosts.has(key)) p.hosts.set(key, host)
+      }
+    }
+  }
+  return [...places.values()].sort((a, b) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind) || byName(a.name, b.name))
+}
+
+/**
+ * healthOf counts a place's endpoints. Its kind is bad if endpoints are down and none is in service, held if only some
+ * are down, and out if the whole place was taken out on purpose.
+ * @param {Place} place
+ */
+export function healthOf({ hosts, overrides }) {
+  const all = [...hosts.values()]
+  const served = all.filter((host) => host.served).length
+  let kind = served === 0 || overrides.length > 0 ? 'out' : 'good'
+  if (all.some((host) => conditionOf(host).word === 'down')) kind = served === 0 ? 'bad' : 'held'
+  return { served, of: all.length, kind }
+}
+
+/**
+ * drainQueries returns the queries for PATCH /hosts that together cover a place.
+ * @param {Place} place
+ * @returns {Record<string, string>[]}
+ */
+export function drainQueries({ kind, name, address, hosts }) {
+  if (kind !== 'machine') return [kind === 'zone' ? { zone: name } : { ip: name }]
+  const all = [...hosts.values()]
+  const byTag = { tag: `machine=${name}` }
+  if (!address || all.every((host) => host.tags.machine === name)) return [byTag]
+  return all.every((host) => host.ip_address === address) ? [{ ip: address }] : [{ ip: address }, byTag]
+}

@@ -1,0 +1,45 @@
+// Tests of lib/machines.js, which run in a browser. run returns what failed.
+
+import { drainQueries, healthOf, placesOf } from '../site/lib/machines.js'
+
+let port = 0
+const host = (ip, more) => ({ ip_address: ip, port: ++port, state: 'healthy', served: true, tags: {}, ...more })
+const container = (ip) => host(ip, { tags: { machine: 'web-1' } })
+const machine = (name, ip, day = 1, more = {}) => ({ name, ip_address: ip, until: `2026-01-0${day}T00:00:00Z`, ...more })
+const dead = { state: 'dead', served: false }
+const drained = { served: false, override: { state: 'drain' } }
+const web1 = [machine('web-1', '10.0.0.7')]
+const group = (hosts, machines = web1, overrides = []) => placesOf([{ name: 'shop', hosts }], overrides, machines)
+const keys = (places) => places.map((p) => p.key).join()
+
+const tests = {
+  'a joined machine is listed by its name': (is) => {
+    is(keys(group([host('10.0.0.7'), container('10.0.0.7'), host('10.0.0.9')])), 'machine web-1,address 10.0.0.9')
+    is(keys(group([], web1, [{ id: '1', selector: { ip: '10.0.0.7' } }])), 'machine web-1')
+  },
+  'a reused address belongs to the latest machine that is not revoked': (is) => {
+    const machines = [machine('new', '10.0.0.7', 2), machine('old', '10.0.0.7'), machine('revoked', '10.0.0.7', 3, { revoked: '2026-01-01' })]
+    is(keys(group([host('10.0.0.7')], machines)), 'machine new')
+  },
+  'machines that share a name are listed by address': (is) => {
+    is(keys(group([host('10.0.0.7'), host('10.0.0.8')], [...web1, machine('web-1', '10.0.0.8')])), 'address 10.0.0.7,address 10.0.0.8')
+  },
+  'a drain covers every endpoint of a machine': (is) => {
+    const queries = (...hosts) => JSON.stringify(drainQueries(group(hosts)[0]))
+    is(queries(container('10.0.0.7'), container('10.9.0.2')), '[{"tag":"machine=web-1"}]')
+    is(queries(container('10.0.0.7'), host('10.0.0.7')), '[{"ip":"10.0.0.7"}]')
+    is(queries(container('10.9.0.2'), host('10.0.0.7')), '[{"ip":"10.0.0.7"},{"tag":"machine=web-1"}]')
+  },
+  'a machine that is down differs from one that is partly down or drained': (is) => {
+    const kind = (...states) => healthOf(group(states.map((state) => host('10.0.0.7', state)))[0]).kind
+    is([kind({}, {}), kind({}, dead), kind(dead, dead), kind(drained, drained), kind({}, drained)].join(), 'good,held,bad,out,good')
+  },
+}
+
+export function run() {
+  const failed = []
+  for (const [name, test] of Object.entries(tests)) {
+    test((got, want) => got === want || failed.push(`${name}: got ${got}, want ${want}`))
+  }
+  return failed
+}
