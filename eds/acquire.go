@@ -71,14 +71,19 @@ func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database
 		Recover:     opts.Recover,
 		Logger:      opts.Logger,
 		Panics:      catcher,
-		Buckets: append(slices.Concat(override.BucketNames(), joinserver.BucketNames()),
-			regstore.Bucket, string(checkpoint.LegacyBucket), history.Bucket, notify.Bucket),
+		Buckets:     bucketNames(),
 	})
 	if errors.Is(err, database.ErrInUse) {
 		return nil, opterr.Errorf("%s %s is in use by another EDS server: give each server its own",
 			opterr.Name("DataDir"), opts.DataDir)
 	}
 	return db, err
+}
+
+// bucketNames returns the buckets by which a database is recognized as rollcall's.
+func bucketNames() []string {
+	return append(slices.Concat(override.BucketNames(), joinserver.BucketNames()),
+		regstore.Bucket, string(checkpoint.LegacyBucket), history.Bucket, notify.Bucket)
 }
 
 func listen(name string, addr netip.AddrPort) (net.Listener, error) {

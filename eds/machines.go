@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/backup"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
@@ -58,7 +59,7 @@ type Machines struct {
 }
 
 // keyFileName is the name of the gossip key file in DataDir, which is used if no key is configured.
-const keyFileName = "gossip.key"
+const keyFileName = backup.KeyFile
 
 // openCertVerifier opens the fleet's CA and the store of joined machines. It generates any missing keys and adds them
 // to opts. It returns nil if machines do not join by invitation.
@@ -92,7 +93,11 @@ func openCertVerifier(
 			return nil, err
 		}
 	}
-	return &joinserver.CertVerifier{Authority: authority, Store: store}, nil
+	restore, err := joinserver.OpenRestoreMonitor(store, opts.Logger)
+	if err != nil {
+		return nil, err
+	}
+	return &joinserver.CertVerifier{Authority: authority, Store: store, Restore: restore}, nil
 }
 
 // certificateHosts returns the addresses and host names that an EDS server's certificate must cover.

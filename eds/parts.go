@@ -162,6 +162,7 @@ func (p *parts) components() []component {
 			metric.Counter("rollcall_probe_connections_refused_total",
 				"Probes that were skipped because their budget of file descriptors was used up.", p.fdBudget.Refused),
 		}},
+		{name: "restore", run: p.monitorRestore},
 		{name: "files", run: p.reloader.Run},
 		{name: "certificates", run: func(ctx context.Context) {
 			warnAboutCertificates(ctx, p.access.certificates, p.opts.Logger)

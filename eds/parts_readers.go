@@ -97,7 +97,7 @@ func newXDSServer(
 		MaxRequestBytes: base.opts.Access.RequestBytes,
 		CutExpired:      base.opts.Access.CutExpired,
 		MaxLongPolls:    max(1, base.opts.Access.Connections/2), // Each long poll occupies a connection.
-		PriorsEnd:       trustClientsDeadline,
+		PriorsEnd:       base.extendTrustAfterRestore(trustClientsDeadline),
 		Subsets:         base.opts.Subsets,
 		Lean:            base.opts.LeanEndpoints,
 		Aperture:        base.opts.Aperture,

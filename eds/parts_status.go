@@ -62,6 +62,7 @@ func openStatus(
 			Files:              reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
 			CA:                 base.access.caSuccession(now),
 			Clones:             clonedMachines(cluster.joinHandler, now),
+			Restore:            base.restoreStatus(),
 			EdgeCertProblems:   base.access.edgeCerts.Problems(now),
 			KeyRotationPending: cluster.joinHandler.IsRotationPending(),
 

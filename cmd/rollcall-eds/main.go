@@ -17,6 +17,8 @@ import (
 func main() { os.Exit(cli.Execute(newRoot())) }
 
 func newRoot() *cobra.Command {
-	edsCommands := []*cobra.Command{newEDS(), newEnvoy(), newGRPC(), newDemo(), newHealthcheck(), newSecurity()}
+	edsCommands := []*cobra.Command{
+		newEDS(), newEnvoy(), newGRPC(), newDemo(), newHealthcheck(), newSecurity(), newBackup(), newRestore(),
+	}
 	return cli.Root(slices.Concat(edsCommands, member.Commands(), operator.Commands(), setup.Commands())...)
 }

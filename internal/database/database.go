@@ -39,6 +39,7 @@ type DB struct {
 	file    fs.FileInfo // Identifies the file that was opened.
 	logger  *slog.Logger
 	panics  panics.Catcher
+	pause   writePause
 	broken  atomic.Bool
 	faulted atomic.Bool // Set once a page could not be read, so that this is logged only once.
 	failing atomic.Bool // Whether the last write failed.
@@ -51,6 +52,7 @@ func (d *DB) View(fn func(*bbolt.Tx) error) error {
 
 // Update runs fn in a write transaction, which is rolled back if fn fails or panics.
 func (d *DB) Update(fn func(*bbolt.Tx) error) error {
+	d.pause.wait()
 	err := d.update(fn)
 	d.failing.Store(err != nil)
 	return err
@@ -132,6 +134,7 @@ func (d *DB) reportFault() error {
 
 // Close waits for open transactions and closes the file.
 func (d *DB) Close() error {
+	d.pause.close()
 	if d.broken.Load() { // bbolt would block forever on its own locks.
 		return ErrBroken
 	}

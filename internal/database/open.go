@@ -130,6 +130,7 @@ func (o Options) openBolt(path string) (*DB, error) {
 		logger: o.Logger,
 		panics: o.Panics,
 	}
+	db.pause.dir, _ = os.Open(o.Dir) // After an error, writes never pause.
 	if err := db.View(o.checkOwnership); err != nil {
 		return nil, errors.Join(&DamagedError{path, err}, db.Close())
 	}

@@ -8,5 +8,7 @@ var EDSCommands = map[string]string{
 	"envoy":    "Write a bootstrap for Envoy, or run Envoy with it",
 	"grpc":     "Write a bootstrap for proxyless gRPC applications",
 	"demo":     "Run a demo fleet on this machine",
+	"backup":   "Write an EDS server's database, keys and CA to an archive",
+	"restore":  "Restore an EDS server's data directory from a backup",
 	"security": "Check the security settings of a rollcall process",
 }

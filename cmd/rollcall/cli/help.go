@@ -29,6 +29,7 @@ var commandGroups = []commandGroup{
 	{"Override which endpoints are served:", []string{"exclude", "force", "pin", "merge", "unpin"}},
 	{"Set how requests reach a service:", []string{"route", "near", "warmup", "aperture", "lb-policy", "protocol"}},
 	{"Keep overrides in a file:", []string{"apply", "diff", "export", "import"}},
+	{"Back up an EDS server:", []string{"backup", "restore"}},
 	{
 		"Set up:", []string{
 			"invite", "invitations", "machines", "register", "doctor", "grpc", "keygen", "keys",

@@ -21,6 +21,7 @@ type connRegistry struct {
 type CertVerifier struct {
 	Authority *Authority
 	Store     *Store
+	Restore   *RestoreMonitor // It may be nil.
 	conns     connRegistry
 }
 
@@ -154,6 +155,7 @@ func (v *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Confi
 					if v.Store.IsRevoked(key) {
 						return errRevoked
 					}
+					v.Restore.recordConnection(key)
 					return nil
 				},
 			}, nil

@@ -179,6 +179,9 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		// A connection keeps the certificate that it was opened with, so the machine needs a new one to present the next.
 		w.Header().Set("Connection", "close")
 	}
+	if !isServer {
+		h.Restore.recordClaim(m, request.KeysVersion, time.Now())
+	}
 	req := requester{Machine: m, public: public, isServer: isServer}
 	if err := grantAtRenewal(w, r, request, &req); err != nil {
 		return err

@@ -47,6 +47,7 @@ type alertRule struct {
 var alertRules = map[status.Kind]alertRule{
 	status.KindUnsettled:         {"RollcallServerNotSettled", "critical", time.Minute},
 	status.KindIsolated:          {"RollcallServerIsolated", "critical", time.Minute},
+	status.KindRestored:          {"RollcallServerRestored", "warning", time.Minute},
 	status.KindDisk:              {"RollcallDiskFails", "warning", time.Minute},
 	status.KindFile:              {"RollcallFileNotFollowed", "warning", time.Minute},
 	status.KindCertExpired:       {"RollcallCertificateExpired", "critical", time.Minute},
@@ -112,7 +113,7 @@ func conditionsOf(s client.Status, server string) (conditions []Condition) {
 		subject := p.Name
 		switch kind {
 		// These concern the reporting server itself, so each server gets its own alert.
-		case status.KindUnsettled, status.KindIsolated, status.KindDisk:
+		case status.KindUnsettled, status.KindIsolated, status.KindRestored, status.KindDisk:
 			subject = server
 		case status.KindServerDisagrees, status.KindClockSkew:
 			subject = ""

@@ -61,6 +61,7 @@ func findAll(in Input) statusBuilder {
 	s.checkServers(in.Snapshot, in.Servers)
 	s.checkCertificates(in, KindCertExpiring)
 	s.checkCAExpiry(in.CA)
+	s.checkRestore(in.Restore)
 	s.checkRevocation(in.KeyRotationPending)
 	s.checkOverdueRenewals(in.Snapshot)
 	s.checkUnready(in.Now, in.Unready)

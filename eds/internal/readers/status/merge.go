@@ -287,6 +287,7 @@ var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 // perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
 // servers can have the same problem independently.
 var perServerKinds = []Kind{
+	KindRestored,
 	KindUnsettled, KindIsolated, KindDisk, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
 }
 

@@ -20,7 +20,7 @@ var kindOrder = []Kind{
 	KindEngineLost, KindClonedMachine,
 	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
-	KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
+	KindRestored, KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
 }
 
 // rankOf returns the position of a kind in kindOrder. Unknown kinds, which come from newer releases, sort last.

@@ -46,6 +46,7 @@ type Input struct {
 	CA           CARotation // The pending rotation of the fleet's built-in CA.
 	// Whether a machine was revoked, but the gossip key that it knows has not been replaced yet.
 	KeyRotationPending bool
+	Restore            *Restore // Nil unless a restore of this server is unconfirmed.
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
 	// The machine keys that are in use on several machines at once.
@@ -110,6 +111,7 @@ const (
 	KindUnsettled         Kind = "unsettled"  // This server is still discovering the fleet.
 	KindIsolated          Kind = "isolated"   // This server cannot reach any endpoint.
 	KindDisk              Kind = "disk"       // This server cannot write to its disk.
+	KindRestored          Kind = "restored"   // This server was restored from a backup, and may have lost revocations.
 	KindFile              Kind = "file"       // This server cannot reload a changed file.
 	KindCertExpired       Kind = "expired"    // A certificate of this server has expired.
 	KindEmpty             Kind = "empty"      // Clients subscribe to a service with no endpoint in service.

@@ -1,0 +1,44 @@
+package eds
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/backup"
+	"github.com/rollcall-fleet/rollcall/gossip"
+)
+
+// Backup writes a consistent archive of an EDS server's DataDir to w. The server may be running, in this process or
+// another. The archive contains the key of the fleet's CA, so it must be kept secret.
+func Backup(ctx context.Context, w io.Writer, dataDir string) error {
+	return backup.Write(ctx, w, dataDir)
+}
+
+// Restored describes the result of Restore.
+type Restored struct {
+	MadeAt  time.Time // When the backup was made.
+	HasCA   bool      // Whether machines join this fleet by invitation.
+	HasKeys bool      // Whether the server kept its gossip keys in DataDir, and not in a file of the user's.
+	MovedTo string    // The directory with the files that were replaced, or "" if there were none.
+}
+
+// Restore replaces the contents of dataDir with an archive that Backup wrote. No server may be running on it. If
+// machines join the fleet by invitation, Restore also issues a new gossip key and cancels all invitations, and the
+// server reports a problem until an operator confirms the restore.
+//
+// authority is the Machines.Authority with which the server will start, or nil. Restore fails if that belongs to
+// another fleet.
+func Restore(archive io.Reader, dataDir string, authority []byte) (Restored, error) {
+	key, err := gossip.NewKey()
+	if err != nil {
+		return Restored{}, err
+	}
+	result, err := backup.Restore(archive, backup.RestoreOptions{
+		DataDir:   dataDir,
+		Buckets:   bucketNames(),
+		Authority: authority,
+		NewKey:    key,
+	})
+	return Restored(result), err
+}

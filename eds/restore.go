@@ -1,0 +1,63 @@
+package eds
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
+)
+
+// trustClientsAfterRestore is how long a restored server holds back lists of endpoints that are shorter than those that
+// its clients have. Members cannot reach the server until their machine has fetched the new gossip key, which takes the
+// packaged timer up to 90 seconds.
+const trustClientsAfterRestore = 2 * time.Minute
+
+// restoreMonitor returns nil unless machines join by invitation.
+func (b *baseParts) restoreMonitor() *joinserver.RestoreMonitor {
+	if b.verifier == nil {
+		return nil
+	}
+	return b.verifier.Restore
+}
+
+// extendTrustAfterRestore returns deadline, but extended to trustClientsAfterRestore if this server has started with a
+// restore that is not confirmed.
+func (b *baseParts) extendTrustAfterRestore(deadline func() time.Time) func() time.Time {
+	if b.restoreMonitor().Unconfirmed() == nil {
+		return deadline
+	}
+	return func() time.Time { return cmpx.Later(deadline(), b.self.Started.Add(trustClientsAfterRestore)) }
+}
+
+// monitorRestore runs the RestoreMonitor, if there is one, until ctx is done.
+func (b *baseParts) monitorRestore(ctx context.Context) {
+	if monitor := b.restoreMonitor(); monitor != nil {
+		monitor.Run(ctx, func(since time.Time) bool {
+			return b.dismissals.Current().Covers(string(status.KindRestored), "", "", since)
+		})
+	}
+}
+
+// restoreStatus describes an unconfirmed restore for the status report. It returns nil if there is none.
+func (b *baseParts) restoreStatus() *status.Restore {
+	r := b.restoreMonitor().Unconfirmed()
+	if r == nil {
+		return nil
+	}
+	memberAddrs := make(map[netip.Addr]bool)
+	for _, m := range b.feed.Snapshot().Members {
+		if m.Liveness == fleet.Alive && m.Gossip.IsValid() {
+			memberAddrs[m.Gossip.Addr()] = true
+		}
+	}
+	return &status.Restore{
+		Since:        r.Since,
+		BackupMadeAt: r.BackupMadeAt,
+		RevealedBy:   r.RevealedBy,
+		Admitted:     b.restoreMonitor().AdmittedNames(r, memberAddrs),
+	}
+}
