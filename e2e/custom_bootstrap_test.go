@@ -57,14 +57,17 @@ func TestAnOwnEnvoyHasTheEndpointsOf1100Clusters(t *testing.T) {
 	u := h.upstream()
 	boot := h.own()
 	boot.grow(1100)
-	h.envoyWithBootstrap(h.writeYAML("own.yaml", boot))
-	h.eventually("each cluster has the endpoint", func(ctx context.Context) error {
+	proxy := mustFunc(h.StartEnvoyWithBootstrap(h.writeYAML("own.yaml", boot)))(t)
+	// Envoy needs seconds of CPU time for this many clusters, which has taken more than a minute on a busy machine.
+	ctx := testContext(t, 5*waitTimeout)
+	must(t, 0, proxy.Await(ctx, h.Admin.Ready))
+	must(t, 0, proxy.Await(ctx, func(ctx context.Context) error {
 		body, err := localfleet.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
 		if n := strings.Count(body, fmt.Sprintf("::127.0.0.1:%d::cx_active", u.Port)); err == nil && n != 1100 {
 			err = fmt.Errorf("%d of 1100 clusters have the endpoint", n)
 		}
 		return err
-	})
+	}))
 }
 
 // An EDS server that hangs, or whose host lost power, does not close its connections.
