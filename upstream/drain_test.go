@@ -55,7 +55,7 @@ func TestDrainWaitsForTheReceiptOfEveryEDSServer(t *testing.T) {
 func TestDrainNamesWhoIsMissing(t *testing.T) {
 	t.Parallel()
 	o := observe(t, gossip.Options{})
-	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(2*time.Second))
+	reg := register(t, listen(t), shop, o.seed(), upstream.WithDrainTimeout(patience/2))
 	o.meet(t, reg)
 	drained := startDrain(t.Context(), reg)
 	o.receipt(t, reg.ID(), fleet.ReceiptPending, "envoy-7")

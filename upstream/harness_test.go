@@ -43,9 +43,10 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// listen opens a port that no other test is given once it is closed.
 func listen(t *testing.T) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := net.Listen("tcp", freeAddr(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +76,8 @@ func observe(t *testing.T, opts gossip.Options) observer {
 	t.Helper()
 	opts.Member = fleet.Member{ID: uuid.New(), Role: fleet.RoleEDS, Started: time.Now()}
 	if !opts.Bind.IsValid() {
-		opts.Bind = netip.MustParseAddrPort("127.0.0.1:0")
+		// Members keep contacting a dead observer, so its port must not go to the pool of another test.
+		opts.Bind = netip.MustParseAddrPort(freeAddr(t).String())
 	}
 	pool, err := gossip.Start(opts)
 	if err != nil {
@@ -228,4 +230,15 @@ func (b *logBuffer) String() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.text.String()
+}
+
+// await waits until the log contains text.
+func (b *logBuffer) await(t *testing.T, text string) {
+	t.Helper()
+	// The sleep paces a bounded poll.
+	for end := time.Now().Add(patience); !strings.Contains(b.String(), text); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("the log lacks %q:\n%s", text, b)
+		}
+	}
 }

@@ -164,6 +164,7 @@ func TestARefusalIsLoggedWithItsReasonAndNotWithoutEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	log.await(t, `reason="not at home"`) // Each receipt has its own connection, so the next one could overtake these.
 	if err := o.SendReceipt(&m, fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptServing, Clients: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package upstream_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
@@ -244,9 +245,12 @@ func TestListenAndServe(t *testing.T) {
 	addr := freeAddr(t)
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
+	var log logBuffer
 	go func() {
-		served <- upstream.ListenAndServe(ctx, &http.Server{Addr: addr.String(), Handler: says("own")}, shop, o.seed())
+		served <- upstream.ListenAndServe(ctx, &http.Server{Addr: addr.String(), Handler: says("own")}, shop, o.seed(),
+			upstream.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 	}()
+	log.await(t, "msg=registered") // Until then, a drain has no EDS server to wait for.
 	m := o.awaitService(t, "shop")
 	if m.Endpoint.Addr.String() != addr.String() {
 		t.Errorf("the pool sees %s, want %s", m.Endpoint.Addr, addr)

@@ -119,7 +119,7 @@ func TestWhileDrainingItServesButIsNotHealthy(t *testing.T) {
 		Pool: []upstream.Option{upstream.WithDrainTimeout(time.Hour), upstream.WithSeeds(server.Self().Gossip.String())},
 	})
 	defer r.finish(t)
-	joined.await(t, "joined the pool") // Until then, a drain has no EDS server to wait for.
+	joined.await(t, "msg=registered")
 	r.stop()
 	// The sleep paces a bounded poll.
 	for end := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
