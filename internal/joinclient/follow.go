@@ -34,6 +34,7 @@ type addressLoss struct {
 	saved  netip.Addr
 	source netip.Addr // The local address from which the EDS server was reached.
 	seen   netip.Addr // The address from which the server received the request.
+	server netip.Addr // The address at which the server was reached.
 	// Whether saved was chosen over the kernel's default. See addressBook.IsChosen.
 	wasChosen bool
 	// Whether the interface with source has another address that would serve equally well.
@@ -44,7 +45,7 @@ type addressLoss struct {
 func (r reply) lossOf(settings Settings, book addressBook) addressLoss {
 	seen, _ := netip.ParseAddr(r.Address) // An invalid address matches no other.
 	return addressLoss{
-		role: r.Role, saved: settings.Address(), source: r.local, seen: seen,
+		role: r.Role, saved: settings.Address(), source: r.local, seen: seen, server: r.remote.Addr(),
 		wasChosen: book.IsChosen, hasAlternative: hasAlternative(r.local),
 	}
 }
@@ -53,7 +54,9 @@ func (r reply) lossOf(settings Settings, book addressBook) addressLoss {
 func (l addressLoss) isUnambiguous() bool {
 	switch {
 	// The machine still has the address, but this process cannot see it, as in a container that shares the directory.
-	case l.seen == l.saved, l.source.IsLoopback():
+	case l.seen == l.saved, l.role == EDS && l.server == l.saved:
+		return false
+	case l.source.IsLoopback():
 		return false
 	case !l.role.HasGossipKeys(): // Nothing connects to such a machine, so any address will do.
 		return true

@@ -10,8 +10,10 @@
 //
 // Credentials are renewed in three ways:
 //   - every minute by the systemd timer in the OS packages, which joining as root enables
-//   - every 15 seconds by long-running commands, if they can write to the directory
-//   - once a day by commands that query an EDS server
+//   - every 15 seconds by long-running commands, and before they start, if they can write to the directory
+//   - once a day by commands that query an EDS server, and whenever a response lists a new server
+//
+// A renewal can also change the machine's address and its EDS servers (see [RenewOptions]).
 //
 // A bootstrap from `rollcall envoy` refers to files in the directory, so Envoy picks up renewed certificates and new
 // EDS servers. With --eds or --tls-name, it picks up only the certificates.

@@ -102,8 +102,11 @@ func renewBeforeStart(c *cobra.Command) {
 	r, err := dir.RenewWith(ctx, joinclient.RenewOptions{FollowAddress: needsAddress})
 	switch {
 	case needsAddress && (err != nil || r.HasLostAddress):
-		log.Warn("this machine no longer has its saved address", "address", settings.Address(),
-			"do", "run `rollcall join --address ADDRESS`")
+		advice := "run `rollcall join --address ADDRESS`"
+		if c.Name() == "eds" {
+			advice = "pass --ip with the new address"
+		}
+		log.Warn("this machine no longer has its saved address", "address", settings.Address(), "do", advice)
 	case err != nil:
 		log.Warn("cannot renew this machine's keys and certificates; starting with the saved ones", "err", err)
 	case r.PreviousAddress.IsValid():

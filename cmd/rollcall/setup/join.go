@@ -121,6 +121,9 @@ func renewMachine(c *cobra.Command, o joinclient.Options) error {
 	if o.Server != "" {
 		fmt.Fprintf(c.OutOrStdout(), "It now uses the EDS server at %s.\n", r.Server)
 	}
+	if o.Name != "" && o.Name != r.Name {
+		fmt.Fprintln(c.ErrOrStderr(), "rollcall: --name is ignored, because a machine keeps its name until it joins again")
+	}
 	if r.HasLostAddress {
 		fmt.Fprintf(c.ErrOrStderr(), "rollcall: this machine no longer has the address %s, and it is not clear which "+
 			"one replaces it: run `rollcall join --address ADDRESS`\n", r.Address)
