@@ -2,6 +2,8 @@ package peers
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/google/uuid"
@@ -41,7 +43,9 @@ func (p *Peers) AnyReachedThroughout(
 		if r.Value > period.Milliseconds() {
 			return true, true
 		}
-		complete = complete && (r.Err == nil || r.Empty)
+		// Release e473a016 takes an unknown query for one about acknowledgements, and replies with an object.
+		_, isOtherReply := errors.AsType[*json.UnmarshalTypeError](r.Err)
+		complete = complete && (r.Err == nil || r.Empty || isOtherReply)
 	}
 	return false, complete
 }
