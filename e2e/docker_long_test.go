@@ -41,7 +41,7 @@ func TestLongStopKeepsTheOldContainerIfTheNewOneIsBroken(t *testing.T) {
 		f.awaitEndpoints(1)
 		assertMentions(t, f.exits(4, stopOld), "crashes, the newest container of shop, has exited")
 		f.assertImages("1", 4)
-		f.sh("rollcall stop --yes old")
+		assertMentions(t, f.exits(0, "rollcall stop --yes old"), "warning: shop now has no container in service on this machine")
 		f.assertImages("", 5)
 	})
 }
@@ -72,6 +72,15 @@ func TestLongPlainStopIsNotRecordedAsACrash(t *testing.T) {
 	f.awaitEndpoints(2)
 	f.sh("kill -9 $(docker inspect --format {{.State.Pid}} crashes)")
 	f.awaitOutput("status", "1 of 2 endpoints went down")
+
+	// A new agent learns from Docker's past events that the newest container has not crashed. It reads them in the
+	// background, so the command is repeated.
+	f.sh(runShop + "--name stopped my/shop:1")
+	f.awaitEndpoints(2)
+	f.agent.Kill()
+	f.sh("docker rm crashes; docker stop stopped")
+	f.startAgent()
+	f.sh("until rollcall stop shop-5; do sleep 0.5; done")
 }
 
 // The image's first HEALTHCHECK runs after 15 seconds, which is longer than a drain may take.

@@ -149,9 +149,10 @@ var _ pflag.Value = secondsFlag{}
 // stopAll stops the containers in parallel and prints the outcome for each.
 func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io.Writer) error {
 	var (
-		mu        sync.Mutex // Guards failed, undrained and the two writers.
+		mu        sync.Mutex // Guards failed, undrained, services and the two writers.
 		failed    []error
 		undrained []string // One message per container that was stopped before its drain finished.
+		services  []string // The services of the containers that were stopped.
 		working   sync.WaitGroup
 		slots     = make(chan struct{}, maxConcurrentStops)
 	)
@@ -173,6 +174,7 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 				return
 			}
 			fmt.Fprintf(out, "%s: %s\n", name, describeStop(s))
+			services = append(services, s.Services...)
 			if len(s.PendingClients) > 0 {
 				undrained = append(undrained, fmt.Sprintf(
 					"%s: stopped, although clients may still have had requests in flight after %v: %s",
@@ -181,6 +183,10 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 		})
 	}
 	working.Wait()
+	emptied, _ := stop.EmptiedServices(ctx, o, services) // The containers have stopped, with or without this warning.
+	for _, service := range emptied {
+		fmt.Fprintf(errOut, "rollcall: warning: %s now has no container in service on this machine\n", client.Printable(service))
+	}
 	if len(undrained) == 0 {
 		return errors.Join(failed...)
 	}

@@ -3,6 +3,8 @@ package containers
 import (
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // RecentStart is how long after its start a container counts as new, and so as a possible replacement for another.
@@ -25,10 +27,13 @@ type Exit struct {
 
 func exitOf(c *container) Exit {
 	return Exit{
-		Instance:   c.instance(),
-		Container:  c.name(),
-		Services:   ServicesOf(c.Config.Labels),
-		Code:       c.State.ExitCode,
+		Instance:  c.instance(),
+		Container: c.name(),
+		Services:  ServicesOf(c.Config.Labels),
+		Code:      c.State.ExitCode,
+		// This is the only sign of a stop that Podman 4.3 gives. A process that dies of SIGTERM, and a JVM that handles it,
+		// exit with 128 plus its number. SIGKILL proves nothing, because the kernel also sends it when memory runs out.
+		Stopped:    c.State.Pid == 0 && c.State.ExitCode == 128+int(unix.SIGTERM),
 		stopSignal: c.Config.StopSignal,
 	}
 }
@@ -75,4 +80,9 @@ func (l *exitLog) markStopped(id string, at time.Time, applies func(Exit) bool) 
 			return
 		}
 	}
+}
+
+// markSignalled is like markStopped for a signal, which may or may not be one that stops the container.
+func (l *exitLog) markSignalled(id string, signal int, at time.Time) {
+	l.markStopped(id, at, func(e Exit) bool { return isStopSignal(signal, e.stopSignal) })
 }

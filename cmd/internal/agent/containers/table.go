@@ -99,7 +99,7 @@ func (t *containerTable) dropRow(id string) {
 // exit describes the end of the run that r stands for.
 func (r *containerState) exit() Exit {
 	e := exitOf(r.container)
-	e.Stopped = r.signal != 0 || r.State.Status == "stopping"
+	e.Stopped = e.Stopped || r.signal != 0 || r.State.Status == "stopping"
 	return e
 }
 
@@ -114,11 +114,19 @@ func (t *containerTable) recordSignal(id string, signal int, sentAt, now time.Ti
 	r := t.rows[id]
 	// Docker sends the event after the signal, so the run that received it may have ended already.
 	if r == nil || r.exited || sentAt.Before(r.startedAt()) {
-		t.exits.markStopped(id, sentAt, func(e Exit) bool { return isStopSignal(signal, e.stopSignal) })
+		t.exits.markSignalled(id, signal, sentAt)
 		return
 	}
 	if isStopSignal(signal, r.Config.StopSignal) {
 		r.signal, r.stoppingUntil = signal, now.Add(r.stoppingPeriod())
+	}
+}
+
+// recordPastSignal is like recordSignal for a signal from before the agent was watching. A container that is still
+// running has survived it.
+func (t *containerTable) recordPastSignal(id string, signal int, sentAt time.Time) {
+	if r := t.rows[id]; r == nil || sentAt.Before(r.startedAt()) {
+		t.exits.markSignalled(id, signal, sentAt)
 	}
 }
 

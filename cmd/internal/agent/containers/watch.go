@@ -131,14 +131,16 @@ func (w *watcher) reportEngine(err error) {
 
 // watchEvents reads all containers and then handles events until the stream fails. It requests the stream first so that
 // no change is missed: Docker buffers the events that occur during the read, and Podman, which may not respond until
-// there is an event, replays them from the requested time.
+// there is an event, replays them from the requested time. That time is RecentStart ago, because only an event shows that
+// a container was stopped on purpose while the agent was not watching.
 func (w *watcher) watchEvents(ctx context.Context, onStable func()) error {
 	stream, ended := make(chan event), make(chan error, 1)
 	var reader sync.WaitGroup
 	defer reader.Wait()
 	streamCtx, stop := context.WithCancel(ctx)
 	defer stop()
-	reader.Go(func() { ended <- w.engine.streamEvents(streamCtx, time.Now(), stream) })
+	connected := time.Now().Round(0) // Events are compared with it by the wall clock.
+	reader.Go(func() { ended <- w.engine.streamEvents(streamCtx, connected.Add(-RecentStart), stream) })
 
 	if err := w.resync(ctx); err != nil {
 		return err
@@ -151,7 +153,11 @@ func (w *watcher) watchEvents(ctx context.Context, onStable func()) error {
 		case <-stable:
 			onStable()
 		case ev := <-stream:
-			w.handleEvent(ctx, ev)
+			if ev.isReplayed(connected, time.Now()) {
+				w.handleReplayedEvent(ctx, ev)
+			} else {
+				w.handleEvent(ctx, ev)
+			}
 		case <-resync.C:
 			if err := w.resync(ctx); err != nil {
 				return err
@@ -260,6 +266,24 @@ func (w *watcher) handleEvent(ctx context.Context, e event) {
 		}
 	case isWatched || w.uninspected[id]: // Other containers have no rollcall labels or are not running.
 		w.refreshContainer(ctx, id)
+	}
+}
+
+// isReplayed reports whether e is from the time before the stream was requested. If the clock has been set back since,
+// that cannot be told.
+func (e event) isReplayed(connected, now time.Time) bool {
+	age := connected.Sub(time.Unix(0, e.TimeNano))
+	return age > time.Second && age <= RecentStart+time.Second && !now.Before(connected)
+}
+
+// handleReplayedEvent records that an earlier exit was deliberate. The list of containers has shown everything else.
+func (w *watcher) handleReplayedEvent(ctx context.Context, e event) {
+	id, at := e.container(), time.Unix(0, e.TimeNano)
+	switch signal := signalNumber(e.Actor.Attributes["signal"]); e.Action {
+	case "kill":
+		w.sendChange(ctx, func(t *containerTable) { t.recordPastSignal(id, signal, at) })
+	case "stop":
+		w.sendChange(ctx, func(t *containerTable) { t.recordStop(id, at) })
 	}
 }
 

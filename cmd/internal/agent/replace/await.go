@@ -71,6 +71,42 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, la
 	}
 }
 
+// awaitEarlierInService returns a containerFailure unless the new containers of all completed steps are still running
+// and in service. One that has dropped out gets the start timeout to return, because the cause may be a restart of the
+// agent or of an EDS server.
+func (r *replacer) awaitEarlierInService(ctx context.Context, label string) error {
+	began, printed := time.Now(), ""
+	for {
+		if err := r.checkAllRunning(context.WithoutCancel(ctx)); err != nil {
+			return err
+		}
+		fresh, status := r.findOutOfService(context.WithoutCancel(ctx))
+		switch waited := time.Since(began); {
+		case status.Reason == "":
+			return nil
+		case status.Refused, waited > r.Stop.StartTimeout:
+			return containerFailure{fresh, "is no longer in service: " + status.Reason}
+		case status.Reason != printed && waited > progressDelay:
+			printed = status.Reason
+			r.printf("%s waiting for %s: %s", label, fresh.Name, status.Reason)
+		}
+		if backoff.Sleep(ctx, pollInterval) != nil {
+			return errInterrupted
+		}
+	}
+}
+
+// findOutOfService returns the first new container of a completed step that is not in service, or a status without a
+// reason if there is none.
+func (r *replacer) findOutOfService(ctx context.Context) (containers.Info, agent.ContainerStatus) {
+	for _, s := range r.done {
+		if status := r.queryAgents(ctx, s.fresh.ID); status.Reason != "" {
+			return s.fresh, status
+		}
+	}
+	return containers.Info{}, agent.ContainerStatus{}
+}
+
 func describeClients(clients int) string {
 	if clients < 0 {
 		return ", but the EDS server is too old to say on which clients"

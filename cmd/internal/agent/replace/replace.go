@@ -4,7 +4,7 @@
 // Each step starts a new container, waits until every client has it and it has stayed in service for a settling time,
 // and then drains and stops an old one. Until that drain begins, a failure or an interruption undoes the step. Once it
 // has begun, an interruption lets the step finish. The old containers are removed only after the last step, so that
-// they can be started again if a step fails.
+// they can be started again if a step fails or a new container of an earlier step turns unhealthy.
 //
 // Like package stop, it acts on the engine with the permissions of the calling user, and only queries the agent.
 package replace
@@ -108,7 +108,7 @@ func Run(ctx context.Context, o Options) error {
 			return err
 		}
 	}
-	return r.finish(context.WithoutCancel(ctx))
+	return r.finish(ctx)
 }
 
 // lockService prevents a second run for the service until the result is closed. The lock is an abstract Unix socket,
@@ -216,6 +216,9 @@ func (r *replacer) step(ctx context.Context, old containers.Info, label string) 
 		r.printf("%s started %s", label, fresh.Name)
 		err = r.awaitInService(ctx, fresh, label)
 	}
+	if err == nil {
+		err = r.awaitEarlierInService(ctx, label)
+	}
 	if err == nil && old.ID != "" {
 		err = r.retire(uninterrupted, old, fresh, label)
 	}
@@ -294,9 +297,11 @@ func (r *replacer) stopOptions(label string) stop.Options {
 	return o
 }
 
-// finish removes the old containers, so that a restart policy cannot bring them back.
-func (r *replacer) finish(ctx context.Context) error {
-	if err := r.checkAllRunning(ctx); err != nil {
+// finish removes the old containers, so that a restart policy cannot bring them back. It keeps them unless all new
+// containers are in service. An interruption only ends the wait for that.
+func (r *replacer) finish(interruptible context.Context) error {
+	ctx := context.WithoutCancel(interruptible)
+	if err := r.awaitEarlierInService(interruptible, "[last]"); err != nil {
 		err = errors.Join(err, r.undo(ctx, containers.Info{}, nil, err, "[last]"))
 		r.printState(ctx, nil)
 		return err

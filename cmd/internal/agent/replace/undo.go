@@ -37,13 +37,13 @@ func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, 
 	return errors.Join(errs...)
 }
 
-// undoEarlier deals with the new container of a completed step that has exited since. Its predecessor has been stopped
-// already, so it is kept if its restart policy brings it back.
+// undoEarlier deals with the new container of a completed step that has failed since. Its predecessor has been stopped
+// already, so it is kept if it is still running or its restart policy brings it back.
 func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, label string) error {
 	c, known, err := r.find(ctx, failed.ID)
 	if err != nil || known && (c.Running || c.RestartPolicy != "" && c.RestartPolicy != "no") {
 		r.printLog(ctx, failed)
-		r.printf("%s keeping %s, because it can still serve and has no old container to fall back on", label, failed.Name)
+		r.printf("%s keeping %s, because it may serve again and has no old container to fall back on", label, failed.Name)
 		return nil
 	}
 	for i := range r.done {

@@ -47,6 +47,7 @@ type Options struct {
 type Result struct {
 	WasRunning     bool
 	WasServed      bool          // Whether the container had registered endpoints.
+	Services       []string      // The services in its labels, if WasServed.
 	DrainTime      time.Duration // Time until no client had a request in flight.
 	TotalTime      time.Duration // Time for the drain and the stop together.
 	PendingClients []string      // Clients that may still have had requests when the drain timed out.
@@ -89,6 +90,9 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 	agentSocket, pending, err := o.drain(ctx, c.ID, stopTimeout)
 	if result.WasServed, result.PendingClients = agentSocket != "", pending; err != nil {
 		return result, err
+	}
+	if result.WasServed {
+		result.Services = containers.ServicesOf(c.Labels)
 	}
 	result.DrainTime = time.Since(began)
 	if o.BeforeStop != nil {
