@@ -1,6 +1,7 @@
 package eds
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
@@ -116,7 +118,9 @@ func newTunnelServer(
 		},
 	}
 	srv.Protocols.SetUnencryptedHTTP2(true)
-	srv.ConnContext = agentserver.WithConn
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return sender.WithTunnel(agentserver.WithConn(ctx, c), c)
+	}
 	return srv
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,9 +45,10 @@ func (p *Pool) Tunnel(ctx context.Context, server *fleet.Member) (net.Conn, erro
 }
 
 // tunnelHandshake is the agent's side of the handshake. It sends this member's ID. The server then starts the same
-// authentication that it uses when it opens a connection to a member (see package link), and the agent responds.
-func (p *Pool) tunnelHandshake(conn net.Conn, server uuid.UUID) (net.Conn, error) {
-	if _, err := conn.Write(append([]byte(link.TunnelPreamble), p.id[:]...)); err != nil {
+// authentication that it uses when it opens a connection to a member (see package link), and the agent responds. marker
+// is sent in front of the ID.
+func (p *Pool) tunnelHandshake(conn net.Conn, server uuid.UUID, marker ...byte) (net.Conn, error) {
+	if _, err := conn.Write(slices.Concat([]byte(link.TunnelPreamble), marker, p.id[:])); err != nil {
 		return nil, err
 	}
 	preamble := make([]byte, len(link.TunnelPreamble))
@@ -76,6 +78,7 @@ type tunnelListener struct {
 	cancel      context.CancelFunc
 	address     net.Addr
 	keysRemoved atomic.Int64 // Number of gossip keys removed so far.
+	proofs      addressProofs
 
 	mu   sync.Mutex
 	open map[uuid.UUID]*link.Tunnel // Open tunnels by agent ID. Each agent has at most one.
@@ -95,10 +98,11 @@ func newTunnelListener(ctx context.Context, bind netip.AddrPort) *tunnelListener
 // Tunnels returns the listener on which an EDS server accepts the connections that agents open with [Pool.Tunnel]. The
 // listener closes with the pool. A tunnel that is not accepted within a few seconds is closed.
 //
-// Each accepted connection has an additional method, which returns the agent's ID and the time at which it last sent
-// data:
+// Each accepted connection has two additional methods. The first returns the agent's ID and the time at which it last
+// sent data. The second reports whether the agent has recently called [Pool.ProveAddress] for an address.
 //
 //	Heard() (agent uuid.UUID, at time.Time)
+//	HasProved(addr netip.Addr) bool
 func (p *Pool) Tunnels() net.Listener { return p.tunnels }
 
 // acceptTunnel authenticates an incoming tunnel and passes it to the listener.
@@ -109,28 +113,38 @@ func (p *Pool) acceptTunnel(conn net.Conn) {
 	}
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	keysRemovedAtStart := p.tunnels.keysRemoved.Load()
-	t, err := p.authenticateAgent(conn)
+	t, isProof, err := p.authenticateAgent(conn)
 	p.links.endHandshake(conn)
 	if err != nil {
 		p.log.Debug("refused a tunnel", "from", conn.RemoteAddr(), "reason", err)
 		_ = conn.Close()
 		return
 	}
+	if isProof {
+		p.tunnels.proofs.accept(t)
+		return
+	}
 	_ = conn.SetDeadline(noDeadline)
 	p.tunnels.deliver(t, keysRemovedAtStart)
 }
 
-// authenticateAgent is the server's side of the handshake. It verifies that the peer is an agent in the pool.
-func (p *Pool) authenticateAgent(conn net.Conn) (*link.Tunnel, error) {
+// authenticateAgent is the server's side of the handshake. It verifies that the peer is an agent in the pool. isProof
+// means that the connection only proves its source address.
+func (p *Pool) authenticateAgent(conn net.Conn) (t *link.Tunnel, isProof bool, err error) {
 	var id uuid.UUID
-	if _, err := io.ReadFull(conn, id[:]); err != nil {
-		return nil, err
+	_, err = io.ReadFull(conn, id[:])
+	if isProof = err == nil && id == proofMarker; isProof {
+		_, err = io.ReadFull(conn, id[:])
+	}
+	if err != nil {
+		return nil, false, err
 	}
 	m, known := p.members.find(id)
 	if !known || m.Role != fleet.RoleAgent || m.Liveness == fleet.Left || p.Self().Role != fleet.RoleEDS {
-		return nil, errors.New("the peer is not an agent in the pool, or this member is not an EDS server")
+		return nil, false, errors.New("the peer is not an agent in the pool, or this member is not an EDS server")
 	}
-	return p.links.DialTunnel(conn, id)
+	t, err = p.links.DialTunnel(conn, id)
+	return t, isProof, err
 }
 
 // onKeyRemoved closes all tunnels, because any of them may have been authenticated with the removed key. Agents that

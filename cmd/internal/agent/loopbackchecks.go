@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
@@ -81,13 +82,18 @@ func serveLoopbackChecks(ctx context.Context, target *relayTarget) error {
 		}
 		running.Go(func() {
 			defer slots.Release(1)
-			result := healthcheck.Runner{Dial: new(net.Dialer).DialContext}.Run(ctx, request.Spec, request.Spec.Host)
+			result := checkOnLoopback(ctx, request.Spec)
 			if ctx.Err() == nil { // An interrupted check says nothing about the application.
 				_ = replies.Write(healthcheck.LoopbackReply{ID: request.ID, Result: result}) // Read notices a broken stream.
 			}
 		})
 		return nil
 	})
+}
+
+// checkOnLoopback runs a check whose host is a loopback address or "localhost".
+func checkOnLoopback(ctx context.Context, spec healthcheck.Spec) healthcheck.Result {
+	return healthcheck.Runner{Dial: new(net.Dialer).DialContext, CheckGRPC: run.CheckGRPCSpec}.Run(ctx, spec, spec.Host)
 }
 
 func sendHeartbeats(ctx context.Context, replies *agentproto.Writer) {

@@ -52,6 +52,7 @@ type relayTarget struct {
 	http.Handler
 	transport *http.Transport // Nil if no EDS server is connected.
 	host      string          // The address of the EDS server.
+	prove     proveFunc       // Nil if no EDS server is connected.
 	replaced  chan struct{}   // Closed when another target replaces this one.
 }
 
@@ -85,10 +86,11 @@ func (r *relay) setDisconnected(why error) {
 }
 
 // setConnected makes the relay forward requests through transport to the EDS server at host.
-func (r *relay) setConnected(host string, transport *http.Transport) {
+func (r *relay) setConnected(host string, transport *http.Transport, prove proveFunc) {
 	r.setTarget(&relayTarget{
 		transport: transport,
 		host:      host,
+		prove:     prove,
 		Handler: &httputil.ReverseProxy{
 			Transport:     transport,
 			FlushInterval: -1,
@@ -103,6 +105,10 @@ func (r *relay) setConnected(host string, transport *http.Transport) {
 					// These apply only to the application's own connection. For example, Java's client requests an upgrade
 					// to HTTP/2.
 					p.Out.Header.Del(header)
+				}
+				// The signs of a reverse proxy do not survive forwarding, but decide which checks the sender may define.
+				if regapi.IsProxied(p.In) {
+					p.Out.Header.Set("Via", "1.1 proxy")
 				}
 			},
 			ModifyResponse: func(answer *http.Response) error {
@@ -155,7 +161,9 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if isRead || strings.EqualFold(req.URL.Query().Get("hold"), "true") {
 		defer context.AfterFunc(r.ctx, cancel)()
 	}
-	r.forward(w, req.WithContext(ctx), r.awaitTarget(ctx))
+	target := r.awaitTarget(ctx)
+	r.proveIfOwn(ctx, target, addressInPath(req))
+	r.forward(w, req.WithContext(ctx), target)
 }
 
 // forward passes a request to target.

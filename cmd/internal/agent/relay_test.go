@@ -85,7 +85,7 @@ func (r *relayFixture) connect() {
 	transport := &http.Transport{Protocols: new(http.Protocols), DisableCompression: true}
 	transport.Protocols.SetUnencryptedHTTP2(true)
 	r.Cleanup(transport.CloseIdleConnections)
-	r.relay.setConnected(r.eds.Listener.Addr().String(), transport)
+	r.relay.setConnected(r.eds.Listener.Addr().String(), transport, nil)
 }
 
 // ask sends a request as a program, which has the answer read.

@@ -45,6 +45,7 @@ func (r *relay) forwardHeld(w http.ResponseWriter, req *http.Request) {
 	send := func(ctx context.Context, target *relayTarget) {
 		attempt := req.WithContext(ctx)
 		attempt.Body = io.NopCloser(bytes.NewReader(body))
+		r.proveIfOwn(ctx, target, addressInDefinition(body))
 		r.forward(w, attempt, target)
 	}
 	holding, cancel := context.WithTimeout(req.Context(), r.holdTimeout)

@@ -41,7 +41,7 @@ func TestHeldRegistrationIsRepeatedAtTheNextServer(t *testing.T) {
 		r := newRelay(t.Context(), slog.New(slog.DiscardHandler))
 		r.setConnected("dead.test", &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 			return nil, errors.New("the connection is closed")
-		}})
+		}}, nil)
 		time.AfterFunc(2*time.Second, func() { r.setDisconnected(errNoServer) })
 		time.AfterFunc(7*time.Second, func() {
 			echo := func(w http.ResponseWriter, req *http.Request) { _, _ = io.Copy(w, req.Body) }

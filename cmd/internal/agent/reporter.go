@@ -168,7 +168,7 @@ func (r *reporter) streamToServer(ctx context.Context, server *fleet.Member) (er
 		return fmt.Errorf("the EDS server at %s answers %s", server.Gossip, resp.Status)
 	}
 	r.logger.Info("connected to an EDS server", "server", server.Gossip)
-	r.relay.setConnected(host, transport)
+	r.relay.setConnected(host, transport, r.proverFor(server))
 	r.table.server.Store(&serverConn{host: host, transport: transport})
 	defer r.table.server.Store(nil)
 	var writing sync.WaitGroup

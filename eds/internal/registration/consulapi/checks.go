@@ -53,6 +53,9 @@ func (a *Agent) addCheck(r *http.Request, machine netip.Addr, d checkDefinition)
 	chk.Separate = true
 	errNotFound := problem.Errorf(http.StatusNotFound, "ServiceID %.200q does not exist", d.ServiceID)
 	return a.updateDurably(r, machine, serviceLeaseName(machine, d.ServiceID), errNotFound, func(e *edit) error {
+		if err := a.authorizeChecks(r, e.prev.Addr, []check{chk}); err != nil {
+			return err
+		}
 		markLoopbackChecks(r, machine, e.prev.Addr, []check{chk})
 		if i := e.checkIndex(chk.ID); i >= 0 {
 			a.expireOverdue(machine, e.prev, e.Checks[i:i+1])

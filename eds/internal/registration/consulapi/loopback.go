@@ -11,6 +11,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/stream"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
@@ -33,7 +34,7 @@ func MarkRelayed(r *http.Request) *http.Request {
 // it is always checked from outside.
 func markLoopbackChecks(r *http.Request, machine netip.Addr, addr netip.AddrPort, checks []check) {
 	from, _ := sender.Address(r) // The caller has already derived machine from this address.
-	if addr.Addr() != machine || !from.IsLoopback() && r.Context().Value(relayedKey{}) == nil || isProxied(r) {
+	if addr.Addr() != machine || !from.IsLoopback() && r.Context().Value(relayedKey{}) == nil || regapi.IsProxied(r) {
 		return
 	}
 	for _, c := range checks {
@@ -41,17 +42,6 @@ func markLoopbackChecks(r *http.Request, machine netip.Addr, addr netip.AddrPort
 			c.Run.OnLoopback = healthcheck.IsLoopback(c.Run.Spec.Host) && c.Run.Spec.Port != addr.Port()
 		}
 	}
-}
-
-// isProxied reports whether r shows signs of a reverse proxy. The proxy may connect over loopback, but its client may be
-// anywhere.
-func isProxied(r *http.Request) bool {
-	if !r.ProtoAtLeast(1, 1) { // By default, nginx adds no header, but uses HTTP/1.0.
-		return true
-	}
-	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool {
-		return r.Header.Get(name) != ""
-	})
 }
 
 // unmarkLoopbackChecks makes all checks connect to the endpoint's address. A service can keep its checks when it moves

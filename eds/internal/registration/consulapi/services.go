@@ -107,6 +107,9 @@ func (a *Agent) register(
 		e.prev, e.before, e.stated = &reg, old.before, old.stated
 		rec.carryOver(*old.record, replaceChecks, reg.Addr != addr)
 	}
+	if err := a.authorizeChecks(r, addr, rec.Checks); err != nil { // This includes the checks that were carried over.
+		return key, err
+	}
 	e.stated = append(e.stated, partService, partChecks)
 	by, err := a.registrar(r, rec.Service.Service, e.prev)
 	if err != nil {

@@ -73,8 +73,8 @@ func ResolveEndpoint(
 	}
 	senderIP := ExternalAddr(from, machineIP)
 	addr = netip.AddrPortFrom(ExternalAddr(addr.Addr(), senderIP), addr.Port())
-	if addr.Addr() == senderIP {
-		from = senderIP // Behind NAT, this address may not be on any local interface.
+	if addr.Addr() == senderIP || hasProved(r, addr.Addr()) {
+		from = addr.Addr() // Behind NAT, this address may not be on any local interface.
 	}
 	if id, _ := auth.IdentityOf(r.Context()); id.Role == auth.Operator && r.Method == http.MethodDelete {
 		// Treat the operator as the owner of the address, so that the check passes.
