@@ -31,8 +31,9 @@ var deployCommands = map[string]string{
 	"useradd --system --user-group rollcall":                                                   "TestLongInstalledByHand",
 	"install -m 755 bin/rollcall bin/rollcall-eds /usr/bin/":                                   "TestLongInstalledByHand",
 	"install -D -m 644 -t /etc/rollcall packaging/config/eds.yaml packaging/config/agent.yaml": "TestLongInstalledByHand",
+	"install -d -m 2770 -g rollcall /etc/rollcall/machine /etc/rollcall/machine/private":       "TestLongInstalledByHand",
 	"install -m 644 -t /etc/systemd/system packaging/systemd/rollcall*":                        "TestLongInstalledByHand",
-	"systemctl daemon-reload":                                                                  "TestLongInstalledByHand",
+	"systemctl daemon-reload": "TestLongInstalledByHand",
 
 	"systemctl start rollcall@web":                                                "TestLongInstalledByHand",
 	"rollcall rolling-restart 'rollcall@web*'":                                    "TestLongInstalledByHand",

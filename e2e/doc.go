@@ -37,6 +37,11 @@
 //   - TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in
 //     eds/internal/joinserver
 //
+// Only root and the server's user on an EDS server's machine can obtain the CA's key. Operators cannot, and neither can
+// the packaged Envoy and applications on that machine:
+//   - TestOnlyAnEDSServersOwnUserObtainsTheCAKey
+//   - TestPackagedUsersCannotObtainTheCAKey
+//
 // A machine cannot impersonate another machine, and a certificate for a machine's ID from another CA is not accepted as
 // that machine:
 //   - TestMachineIsFoundByItsName and TestNoMachineHasANameThatStandsForSomethingElse (names that resemble a flag or a

@@ -12,7 +12,7 @@ import (
 
 const securityPage = "docs/security.md"
 
-// The test runs every command of the page in order, alongside an EDS server that has a gossip key.
+// The test runs the commands of the page in order, alongside an EDS server that has a gossip key.
 func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 	t.Parallel()
 	const host = "10.0.0.5"
@@ -40,6 +40,7 @@ func TestSecurityPageRotatesAKeyAndLocksAService(t *testing.T) {
 				t.Errorf("%s\nexit code %d: %s", line, p.ExitCode(), p.Log())
 			}
 			printed(t, securityPage, line).check(t, p.Log())
+		case strings.HasPrefix(line, "rollcall invitations"): // TestInvitationsAreListedAndCancelledAtAnyServer runs these.
 		case line == "rollcall keys list":
 			keys(2)
 			printed(t, securityPage, line).inAnyOrder().check(t, j.output(host, line))

@@ -1,0 +1,200 @@
+package e2e
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// postAsMachine returns a command that sends a JSON body to the EDS server at 10.0.0.5, with the machine's certificate.
+func postAsMachine(path, body string) string {
+	return "curl -sS --cacert /etc/rollcall/machine/ca.pem --cert /etc/rollcall/machine/machine.pem " +
+		"--key /etc/rollcall/machine/machine-key.pem -H content-type:application/json -d '" + body + "' " +
+		"https://10.0.0.5:8080" + path
+}
+
+// requireNoRouteToTheCAKey checks that the certificate with which run executes commands cannot obtain the CA's key.
+func requireNoRouteToTheCAKey(t *testing.T, run func(command string) string) {
+	t.Helper()
+	for _, c := range []struct{ path, body, want string }{
+		{"/renew", `{}`, `"status":403`},
+		{"/renew", `{"keeps_authority":true}`, `"role":"eds"`},
+		{"/invitations", `{"role":"eds","ip_address":"10.0.0.5"}`, `"status":403`},
+	} {
+		if out := run(postAsMachine(c.path, c.body)); !strings.Contains(out, c.want) || strings.Contains(out, `"authority"`) {
+			t.Errorf("POST %s with %s: want %s and no CA key, got %.300s", c.path, c.body, c.want, out)
+		}
+	}
+}
+
+func TestOnlyAnEDSServersOwnUserObtainsTheCAKey(t *testing.T) {
+	t.Parallel()
+	prereq.Program(t, "curl", "curl")
+	const first, second, desk = "10.0.0.5", "10.0.0.6", "10.0.0.9"
+	release := mustFunc(previousRelease())(t)
+	j := joinHosts{newReadmeHosts(t, first, second, desk)}
+	j.startFirstServer(first, "rollcall eds --ip "+first)
+	requireNoRouteToTheCAKey(t, func(command string) string { return j.script(first, command) })
+
+	j.script(desk, j.script(first, "rollcall invite --role operator"))
+	for _, binary := range []string{"rollcall", release} {
+		out := j.script(desk, "! "+binary+" invite --role eds --yes --from "+desk+" 2>&1")
+		if !strings.Contains(out, "as root or as the server's user") {
+			t.Errorf("on an operator's machine, %s printed %q", binary, out)
+		}
+	}
+
+	// A machine that runs the previous release keeps the key when it renews, and so does the upgraded machine.
+	j.script(second, strings.Replace(j.script(first, "rollcall invite --role eds --yes --from "+second), "rollcall", release, 1))
+	file := filepath.Join(j.folder(second), "authority")
+	want := mustFunc(os.ReadFile(file))(t)
+	for _, command := range []string{release + " join", "rollcall join", "rollcall join", "! " + release + " join"} {
+		j.script(second, command)
+		if got, err := os.ReadFile(file); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("after %s, the machine has lost the CA's key: %v", command, err)
+		}
+	}
+	requireNoRouteToTheCAKey(t, func(command string) string { return j.script(second, command) })
+}
+
+func TestInvitationsAreListedAndCancelledAtAnyServer(t *testing.T) {
+	t.Parallel()
+	const first, second, web1, web2 = "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8"
+	j := joinHosts{newReadmeHosts(t, first, second, web1, web2)}
+	j.startFirstServer(first, "rollcall eds --ip "+first)
+	j.script(second, j.script(first, "rollcall invite --role eds --yes --from "+second)+" --name eds-2")
+	j.startOn(second, "rollcall eds")
+	j.awaitOutput(second, "rollcall machines --server "+second, "eds-2")
+
+	var invitation client.Invitation
+	must(t, 0, json.Unmarshal([]byte(j.script(second, "rollcall invite --uses 20 -o json --server "+second)), &invitation))
+	join := "rollcall join " + invitation.Server + " " + invitation.Token
+	j.script(web1, join+" --name web-1")
+	list := printed(t, securityPage, "rollcall invitations").ignoring(`\b[0-9a-f]{6}\b`)
+	j.awaitPrinted(first, list)
+
+	cancel := commandsStarting(t, securityPage, "rollcall invitations cancel")[0]
+	cancel = strings.Replace(cancel, "3f2a9c", invitation.ID, 1)
+	j.awaitOutput(first, cancel+" 2>&1", "stay in the fleet unless you revoke them: web-1")
+	if out := j.script(web2, "! "+join+" 2>&1"); !strings.Contains(out, "the invitation was cancelled by") {
+		t.Errorf("joining with the cancelled invitation printed %q", out)
+	}
+	j.awaitOutput(first, "rollcall invitations", "there are no open invitations")
+	j.awaitOutput(first, "! "+cancel+" 2>&1", "no open invitation has the id")
+	j.awaitOutput(second, "rollcall audit --server "+second, "invitation cancelled")
+	j.script(web1, "rollcall join")
+}
+
+// addSuccessorCA adds a CA that starts signing at the given time to the directory of an EDS server's machine.
+func addSuccessorCA(t *testing.T, dir string, takeover time.Time) {
+	t.Helper()
+	key := mustFunc(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
+	template := &x509.Certificate{
+		Subject:               pkix.Name{CommonName: "successor"},
+		NotBefore:             takeover.Add(-91 * 24 * time.Hour),
+		NotAfter:              takeover.AddDate(11, 0, 0),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		KeyUsage:              x509.KeyUsageCertSign,
+	}
+	der := mustFunc(x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key))(t)
+	certPEM := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: mustFunc(x509.MarshalPKCS8PrivateKey(key))(t)})
+
+	var secrets struct {
+		CAs  []map[string][]byte `json:"cas"`
+		Seed []byte              `json:"eds"`
+	}
+	authority, trusted := filepath.Join(dir, "authority"), filepath.Join(dir, "ca.pem")
+	must(t, 0, json.Unmarshal(mustFunc(os.ReadFile(authority))(t), &secrets))
+	secrets.CAs = append(secrets.CAs, map[string][]byte{"Cert": certPEM, "Key": keyPEM})
+	must(t, 0, os.WriteFile(authority, mustFunc(json.Marshal(secrets))(t), 0o600))
+	must(t, 0, os.WriteFile(trusted, append(mustFunc(os.ReadFile(trusted))(t), certPEM...), 0o600))
+}
+
+func TestInvitationWorksRightAfterTheCAsSuccessorStartsSigning(t *testing.T) {
+	t.Parallel()
+	const first, web = "10.0.0.5", "10.0.0.7"
+	j := joinHosts{newReadmeHosts(t, first, web)}
+	j.stopServer(j.startFirstServer(first, "rollcall eds --ip "+first))
+	takeover := time.Now().Add(4 * time.Second)
+	addSuccessorCA(t, j.folder(first), takeover)
+	j.startOn(first, "rollcall eds")
+	j.awaitOutput(first, "rollcall machines", first) // This makes the server issue its certificate.
+
+	time.Sleep(time.Until(takeover))
+	j.script(web, j.script(first, "rollcall invite"))
+	block, _ := pem.Decode(mustFunc(os.ReadFile(filepath.Join(j.folder(web), "machine.pem")))(t))
+	if issuer := mustFunc(x509.ParseCertificate(block.Bytes))(t).Issuer.CommonName; issuer != "successor" {
+		t.Errorf("the machine's certificate is from %q, want the successor", issuer)
+	}
+}
+
+// The previous release sets up the machine, and is then upgraded. Commands run in the units' sandboxes, as their users.
+func TestPackagedUsersCannotObtainTheCAKey(t *testing.T) {
+	t.Parallel()
+	prereq.Program(t, "curl", "curl")
+	release := filepath.Dir(mustFunc(previousRelease())(t))
+	h := newHost(t, true)
+	for from, to := range map[string]string{
+		envoyPath:                              "/usr/local/bin/envoy",
+		filepath.Join(release, "rollcall-eds"): "/opt/previous/rollcall-eds",
+		"../packaging/scripts/postinstall.sh":  "/root/postinstall.sh",
+	} {
+		h.write(to, 0o755, mustFunc(os.ReadFile(from))(t))
+	}
+	h.write("/etc/systemd/system/rollcall-envoy.service", 0o644, mustFunc(os.ReadFile("../packaging/systemd/rollcall-envoy.service"))(t))
+	h.write("/etc/rollcall/eds.yaml", 0o644, []byte("ip: 10.0.0.5\ndata-dir: /var/lib/rollcall\n"))
+	h.write("/etc/rollcall/envoy.yaml", 0o644, []byte("dynamic: true\n"))
+	h.write("/etc/rollcall/web.yaml", 0o644, []byte("service: web\nport: 9000\nprogram: [python3, -m, http.server, 9000]\n"))
+	const previous = "/etc/systemd/system/rollcall-eds.service.d/previous.conf"
+	h.write(previous, 0o644, []byte("[Service]\nExecStart=\nExecStart=/opt/previous/rollcall-eds eds --config /etc/rollcall/eds.yaml\n"))
+	const startServer = "systemctl start rollcall-eds; until rollcall machines; do sleep 0.1; done"
+	const awaitTraffic = "until curl -sf -H host:web localhost:10000; do sleep 0.1; done"
+	h.sh("ip link set lo up; ip address add 10.0.0.5/32 dev lo; /root/postinstall.sh; rmdir /etc/rollcall/machine/private")
+	h.sh(startServer + "; test $(stat -c %a /etc/rollcall/machine/authority) = 640")
+	h.sh("/root/postinstall.sh; systemctl start rollcall-envoy rollcall@web; " + awaitTraffic)
+
+	as := func(unit, command string) string {
+		pid := h.property(unit, "MainPID")
+		return "nsenter -m -t " + pid + " setpriv --reuid $(stat -c %u /proc/" + pid + ") --regid rollcall --clear-groups " + command
+	}
+	requireKeysHidden := func() {
+		t.Helper()
+		for _, unit := range []string{"rollcall-envoy", "rollcall@web"} {
+			h.sh(as(unit, "cat /etc/rollcall/machine/ca.pem"))
+			h.sh("! " + as(unit, "head -c 1 /etc/rollcall/machine/authority"))
+			h.sh("! " + as(unit, "ls /var/lib/rollcall"))
+			h.sh("! " + as(unit, "rollcall invite --role eds --from 10.0.0.5 --yes"))
+			h.sh("! " + as(unit, "rollcall backup --data-dir /var/lib/rollcall /tmp/fleet.tar.gz"))
+		}
+		h.sh("! " + as("rollcall@web", "head -c 1 /etc/rollcall/machine/machine-key.pem"))
+		requireNoRouteToTheCAKey(t, func(command string) string { return h.sh(as("rollcall-envoy", command)) })
+		h.sh("rollcall invite --role eds --from 10.0.0.6 --yes; runuser -u rollcall -- rollcall invite --role eds --from 10.0.0.6 --yes")
+	}
+	h.sh("rm " + previous + "; systemctl daemon-reload; systemctl stop rollcall-eds; " + startServer)
+	h.sh("rollcall join; until [ $(stat -c %a /etc/rollcall/machine/authority) = 600 ]; do sleep 0.1; done")
+	requireKeysHidden()
+	// The Envoy that was started before the upgrade still receives changes.
+	h.sh("rollcall route set shop.example.org web; until curl -sf -H host:shop.example.org localhost:10000; do sleep 0.1; done")
+
+	// Root restores a backup for the server's user. Joining again replaces every key file under the running units.
+	h.sh("cd /root; " + commandsStarting(t, backupPage, "rollcall backup")[0] + "; systemctl stop rollcall-eds; rollcall leave")
+	h.sh("cd /root; " + commandsStarting(t, backupPage, "rollcall restore")[0] + "; " + startServer)
+	requireKeysHidden()
+	h.sh("systemctl restart rollcall@web rollcall-envoy; " + awaitTraffic)
+	requireKeysHidden()
+}
