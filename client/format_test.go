@@ -11,7 +11,7 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
 		CertificateReport{}, CertificateProblem{}, Plan{}, PlanStep{}, Applied{}, StateChange{}, Exposure{}, SlowClient{},
 		Load{}, ServiceLoad{}, LocalityLoad{}, ClientLoad{}, Machine{}, Invite{}, Invitation{}, OpenInvitation{}, OpenInvitations{},
-		Revocation{}, Service{},
+		Revocation{}, Aftermath{}, Service{},
 		Last{}, Refused{}, Guard{}, Guards{}, Host{}, HostOverride{}, Acked{}, Registered{}, Registration{},
 		Deregistration{}, ListedHost{}, Tags{}, Member{}, Follower{}, Received{}, Followed{}, NACK{}, Keys{}, KeyHolder{},
 		Key{}, KeyProblem{}, Override{}, Entry{}, Changed{}, Preview{}, BeforeAfter[int]{}, HostPreview{}, Overview{},

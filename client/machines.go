@@ -18,9 +18,14 @@ type Machine struct {
 	// The id of the invitation that it used and who created it, in the form "ID of CREATOR".
 	Invitation string     `json:"invitation"`
 	Joined     time.Time  `json:"joined"`
-	Until      time.Time  `json:"until"`                // When its certificate expires, unless it is renewed.
+	Until      time.Time  `json:"until"`                // When the certificate that it last presented expires.
 	Revoked    *time.Time `json:"revoked,omitempty"`    // When it was revoked, or nil.
 	RevokedBy  string     `json:"revoked_by,omitempty"` // Who revoked it.
+
+	Left time.Time `json:"left,omitzero"` // When it ran `rollcall leave`, or zero.
+	// KnowsGossipKey is true for a revoked machine until the EDS servers have removed the gossip keys that it has.
+	KnowsGossipKey bool `json:"knows_gossip_key,omitzero"`
+	You            bool `json:"you,omitzero"` // The request was made with this machine's certificate.
 }
 
 // Invite holds the parameters with which Client.Invite creates an Invitation.
@@ -50,9 +55,21 @@ type Revocation struct {
 	Machine Machine `json:"machine"`
 
 	// Key is the fingerprint of a new key for encrypting gossip, and is unrelated to Machine.Key. The new key is needed
-	// because the revoked machine has the old ones. The other members receive it within a minute. You should then call
-	// UseKey with it, and remove the old keys. Key is empty if the machine had no gossip key.
+	// because the revoked machine has the old ones. The other members receive it within a minute, and the EDS
+	// servers then switch to it and remove the old keys. Key is empty if the machine had no gossip key, or if another
+	// server is to create the new one.
 	Key string `json:"key,omitempty"`
+
+	// Aftermath is nil if the EDS server runs an earlier release. Such a server does not switch keys by itself, so call
+	// UseKey with Key, and remove the old keys.
+	Aftermath *Aftermath `json:"aftermath,omitzero"`
+}
+
+// Aftermath lists what revoking a machine leaves in place.
+type Aftermath struct {
+	Overrides []Override `json:"overrides,omitempty"` // The active overrides that the machine has made.
+	Invited   []Machine  `json:"invited,omitempty"`   // The machines that it has invited.
+	Namesakes []Machine  `json:"namesakes,omitempty"` // Newer machines with the same host name.
 }
 
 // Machines returns the machines that have joined.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/gossip"
@@ -150,14 +152,14 @@ func makeKeyFile(path string, contents []byte) error {
 }
 
 // openJoinHandler returns the handler through which machines join and its background components, and registers the
-// replication of machines with topics. If verifier is nil, it does nothing and the handler is nil.
+// replication of machines with topics. If machines cannot join, it does nothing and the handler is nil.
 func openJoinHandler(
-	opts Options,
-	verifier *joinserver.CertVerifier,
+	base *baseParts,
 	selfAddrs joinclient.Server,
 	otherServers *peers.Peers,
 	topics *antientropy.Mux,
 ) (*joinserver.Handler, []component) {
+	opts, verifier := base.opts, base.verifier
 	if verifier == nil {
 		return nil, nil
 	}
@@ -172,6 +174,9 @@ func openJoinHandler(
 		EDSPublic:         public,
 		RememberedServers: opts.Machines.Known,
 		Logger:            opts.Logger,
+		IsLossConfirmed: func(since time.Time) bool {
+			return base.dismissals.Current().Covers(string(status.KindRevocationsLost), "", "", since)
+		},
 		Servers: func() []joinclient.Server {
 			return append([]joinclient.Server{selfAddrs}, otherServers.Reachable()...)
 		},
@@ -241,6 +246,12 @@ func (k gossipKeys) New() (joinserver.Key, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(text)
 	return joinserver.Key{Fingerprint: gossip.FingerprintOf(key).String(), Text: text}, err
+}
+
+// Fingerprint implements joinserver.Keys.
+func (gossipKeys) Fingerprint(text string) string {
+	key, _ := base64.StdEncoding.DecodeString(text) // Replace rejects a key that is not in base64.
+	return gossip.FingerprintOf(key).String()
 }
 
 // Replace implements joinserver.Keys.

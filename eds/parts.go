@@ -29,7 +29,8 @@ type parts struct {
 	*registrationParts
 	*waiterParts
 	*statusParts
-	loop *decide.Loop
+	loop       *decide.Loop
+	revocation *revocationParts
 }
 
 // newParts creates the parts in the order in which data flows: first the stores and the evidence about endpoints, then
@@ -61,7 +62,8 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	acks := newAcks(base, readers)
 	registrars := newRegistration(base, cluster, stores, evidence, acks)
 	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
-	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars)
+	revocation := newRevocation(base, cluster, stores)
+	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars, revocation)
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +79,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 		waiterParts:       waiters,
 		statusParts:       reporting,
 		loop:              loop,
+		revocation:        revocation,
 	}, nil
 }
 
@@ -168,7 +171,8 @@ func (p *parts) components() []component {
 			warnAboutCertificates(ctx, p.access.certificates, p.opts.Logger)
 		}},
 	}
-	return slices.Concat(components, p.seriesComponents, p.losses.components(), p.joinComponents, p.optionalComponents())
+	return slices.Concat(components, p.seriesComponents, p.losses.components(), p.joinComponents,
+		p.revocation.components(), p.optionalComponents())
 }
 
 // optionalComponents lists the components of the features that the options enable.

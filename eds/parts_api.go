@@ -58,7 +58,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		Events:              p.eventHub.Subscribe,
 		History:             p.stateHistory.List,
 		TimeSeries:          p.series,
-		Keys:                keyring{p.pool},
+		Keys:                p.revocation.newKeyring(),
 		JoinServer:          p.joinHandler,
 		CertReports:         p.access.edgeCerts,
 		OnLimitReached:      p.access.countRefusal,
@@ -99,9 +99,11 @@ func (p *parts) httpPorts(apiHandler http.Handler) []httpPort {
 	limited := func(lis net.Listener) net.Listener {
 		return p.access.limitListener(p.fdBudget.Listener(lis), p.opts.Access, middleware.RefusedHTTPConnections)
 	}
+	tunnelServer := newTunnelServer(p.opts, p.access, p.agents, apiHandler, p.consulAgent, p.catcher)
+	tunnelServer.ConnState = p.revocation.trackTunnel
 	ports := []httpPort{
 		{"http server", srv, limited(p.resources.http)},
-		{"tunnels", newTunnelServer(p.opts, p.access, p.agents, apiHandler, p.consulAgent, p.catcher), p.pool.Tunnels()},
+		{"tunnels", tunnelServer, p.pool.Tunnels()},
 	}
 	if p.resources.consul != nil {
 		ports = append(ports, httpPort{

@@ -157,14 +157,14 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 	}
 	otherServers := peers.New(peers.Options{
 		Self:     base.self.ID,
-		Members:  pool.Members,
+		Members:  withoutRevokedServers(pool.Members, base.verifier),
 		Ask:      pool.Ask,
 		Snapshot: base.feed.Snapshot,
 		API:      selfAddrs.HTTP,
 		XDS:      selfAddrs.XDS,
 	})
 	topics := antientropy.NewMux(pool.Share)
-	joinHandler, joinComponents := openJoinHandler(base.opts, base.verifier, selfAddrs, otherServers, topics)
+	joinHandler, joinComponents := openJoinHandler(base, selfAddrs, otherServers, topics)
 	return &clusterParts{
 		pool:           pool,
 		otherServers:   otherServers,

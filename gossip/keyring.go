@@ -295,6 +295,7 @@ func (p *Pool) KeyFileProblem() string {
 
 // applyKeyQuery performs q on this member's keys.
 func (p *Pool) applyKeyQuery(q KeyQuery) KeyAnswer {
+	p.reloadKeys() // Saving the result would otherwise drop a key that has just been added to the file.
 	p.keyMu.Lock()
 	defer p.keyMu.Unlock()
 	a := KeyAnswer{Member: p.id}
@@ -319,7 +320,10 @@ func (p *Pool) applyKeyQuery(q KeyQuery) KeyAnswer {
 // AskKeys asks every live member of the pool, including this one, to perform q on its gossip keys. It returns the
 // answers that arrived before ctx was done, sorted by member ID. Members that did not answer are absent from the
 // result.
-func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
+func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer { return p.AskKeysExcept(ctx, q, nil) }
+
+// AskKeysExcept is like [Pool.AskKeys], but neither asks nor waits for the other members whose IDs are in skip.
+func (p *Pool) AskKeysExcept(ctx context.Context, q KeyQuery, skip map[uuid.UUID]bool) []KeyAnswer {
 	q.nonce = uuid.New()
 	answers := make(chan KeyAnswer, p.members.MaxMembers)
 	p.keyAnswersMu.Lock()
@@ -334,7 +338,7 @@ func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
 		p.keyAnswersMu.Unlock()
 	}()
 	got := map[uuid.UUID]KeyAnswer{p.id: p.applyKeyQuery(q)}
-	waiting := p.sendKeyQueries(ctx, q)
+	waiting := p.sendKeyQueries(ctx, q, skip)
 	for len(waiting) > 0 {
 		select {
 		case a := <-answers:
@@ -356,9 +360,9 @@ func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
 	return all
 }
 
-// sendKeyQueries sends q to all other live members, with limited concurrency, and returns the set of members that are
-// expected to answer.
-func (p *Pool) sendKeyQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]bool {
+// sendKeyQueries sends q to all other live members except those in skip, with limited concurrency, and returns the set
+// of members that are expected to answer.
+func (p *Pool) sendKeyQueries(ctx context.Context, q KeyQuery, skip map[uuid.UUID]bool) map[uuid.UUID]bool {
 	waiting := make(map[uuid.UUID]bool)
 	slots := make(chan struct{}, 64)
 	p.announceMu.Lock() // shutdown acquires this lock before it waits for p.wg.
@@ -367,7 +371,7 @@ func (p *Pool) sendKeyQueries(ctx context.Context, q KeyQuery) map[uuid.UUID]boo
 		return waiting
 	}
 	for _, m := range p.members.list() {
-		if m.Liveness != fleet.Alive || m.ID == p.id {
+		if m.Liveness != fleet.Alive || m.ID == p.id || skip[m.ID] {
 			continue
 		}
 		waiting[m.ID] = true

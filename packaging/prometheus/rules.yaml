@@ -100,6 +100,13 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} differs from that of another EDS server'
           runbook: docs/alerts.md#rollcallclockoffset
+      - alert: RollcallMachineCertificateExpiring
+        expr: 'max by (job) (rollcall_machine_certificates_expiring) > 0'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A machine that is in use is not renewing its certificate'
+          runbook: docs/alerts.md#rollcallmachinecertificateexpiring
       - alert: RollcallPanic
         expr: 'increase(rollcall_panics_total[10m]) > 0 or rollcall_panics_total > 0 unless rollcall_panics_total offset 10m'
         for: 0m

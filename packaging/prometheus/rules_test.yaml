@@ -158,3 +158,13 @@ tests:
         exp_alerts:
           - exp_labels: {instance: a, where: http, severity: critical}
             exp_annotations: {summary: 'A panic in http at a', runbook: 'docs/alerts.md#rollcallpanic'}
+  - interval: 1m
+    input_series:
+      - {series: 'rollcall_machine_certificates_expiring{instance="a",job="rollcall"}', values: '1x30'}
+      - {series: 'rollcall_machine_certificates_expiring{instance="b",job="rollcall"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: RollcallMachineCertificateExpiring
+        exp_alerts:
+          - exp_labels: {job: rollcall, severity: warning}
+            exp_annotations: {summary: 'A machine that is in use is not renewing its certificate', runbook: 'docs/alerts.md#rollcallmachinecertificateexpiring'}

@@ -12,8 +12,13 @@ func Machines(w io.Writer, now time.Time, machines []client.Machine) error {
 	t := newTable("NAME", "ROLE", "ADDRESS", "JOINED", "INVITATION", "CERTIFICATE ENDS", "KEY")
 	for _, m := range machines {
 		until := m.Until.In(now.Location()).Format(time.DateOnly)
-		if m.Revoked != nil {
+		switch {
+		case m.Revoked != nil:
 			until = "revoked by " + m.RevokedBy
+		case !m.Left.IsZero():
+			until = "left on " + m.Left.In(now.Location()).Format(time.DateOnly)
+		case m.Until.Before(now):
+			until = "expired on " + until
 		}
 		t.addRow(m.Name, m.Role, m.Address, m.Joined.In(now.Location()).Format(time.DateTime),
 			m.Invitation, until, m.Key[:min(8, len(m.Key))])

@@ -26,7 +26,7 @@ func TestClientStructsKeepTheirFormatInResponses(t *testing.T) {
 		client.CertificateReport{}, client.CertificateProblem{}, client.Plan{}, client.PlanStep{}, client.Applied{},
 		client.StateChange{}, client.Exposure{}, client.SlowClient{}, client.Load{}, client.ServiceLoad{},
 		client.LocalityLoad{}, client.ClientLoad{}, client.Machine{}, client.Invite{}, client.Invitation{},
-		client.Revocation{}, client.Service{}, client.Last{}, client.Refused{}, client.Guard{}, client.Guards{},
+		client.Revocation{}, client.Aftermath{}, client.Service{}, client.Last{}, client.Refused{}, client.Guard{}, client.Guards{},
 		client.Host{}, client.HostOverride{}, client.Acked{}, client.Registered{}, client.Registration{},
 		client.Deregistration{}, client.ListedHost{}, client.Tags{}, client.Member{}, client.Follower{},
 		client.Received{}, client.Followed{}, client.NACK{}, client.Keys{}, client.KeyHolder{}, client.Key{},

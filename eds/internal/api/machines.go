@@ -40,8 +40,11 @@ func viewMachine(m joinserver.Machine) client.Machine {
 		Address:    m.Address.String(),
 		Invitation: m.Invitation,
 		Joined:     m.JoinedAt,
-		Until:      m.CertExpiry,
+		Until:      m.UsableUntil(),
 		RevokedBy:  m.RevokedBy,
+		Left:       m.LeftAt,
+
+		KnowsGossipKey: m.AwaitsRotation(),
 	}
 	if !m.RevokedAt.IsZero() {
 		v.Revoked = &m.RevokedAt
@@ -49,10 +52,11 @@ func viewMachine(m joinserver.Machine) client.Machine {
 	return v
 }
 
-func (a *apiHandler) listMachines(w http.ResponseWriter, _ *http.Request) error {
-	list := []client.Machine{}
+func (a *apiHandler) listMachines(w http.ResponseWriter, r *http.Request) error {
+	a.JoinServer.RecordContacts()
+	list, view := []client.Machine{}, viewMachineFor(r)
 	for _, m := range a.JoinServer.Store.Machines() {
-		list = append(list, viewMachine(m))
+		list = append(list, view(m))
 	}
 	return writeJSON(w, http.StatusOK, map[string]any{"machines": list})
 }
@@ -128,6 +132,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		return err
 	}
 	name := mux.Vars(r)["machine"]
+	a.JoinServer.RecordContacts()
 	found := a.JoinServer.Store.Find(name)
 	switch {
 	case len(found) == 0:
@@ -140,6 +145,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		return problemf(http.StatusConflict, "%d machines are called %s: specify one by its key: %s",
 			len(found), name, strings.Join(keys, ", "))
 	}
+	a.JoinServer.Spare(sender.Conn(r))
 	m, err := a.JoinServer.Revoke(found[0].Key, actor)
 	if err != nil {
 		return err
@@ -153,7 +159,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 	}); err != nil {
 		return fmt.Errorf("the machine is revoked but the audit could not be written: %w", err)
 	}
-	v := client.Revocation{Machine: viewMachine(m)}
+	v := client.Revocation{Machine: viewMachineFor(r)(m), Aftermath: a.describeAftermath(m)}
 	if m.Rotation != nil {
 		v.Key = m.Rotation.Fingerprint
 	}

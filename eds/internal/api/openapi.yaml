@@ -1777,9 +1777,9 @@ paths:
       operationId: revokeMachine
       summary: Revoke a machine's certificate and close its connections
       description: >-
-        If the machine had the gossip keys, a new key is generated, and the other members receive it within a minute.
-        You must then switch to the new key and remove the old keys. `rollcall machines revoke` performs all of these
-        steps.
+        The endpoints that the machine registered over HTTP or through its agent are removed. If it had the gossip keys,
+        a new key is generated, and the other members receive it within a minute. The EDS servers then switch to the new
+        key and remove the old keys. Until they have, `GET /machines` shows `knows_gossip_key` for the machine.
       responses:
         "200":
           description: The revoked machine and the new gossip key.
@@ -1792,6 +1792,23 @@ paths:
                 properties:
                   machine: { $ref: "#/components/schemas/Machine" }
                   key: { type: string, description: The fingerprint of the new gossip key. }
+                  aftermath:
+                    type: object
+                    description: What the revocation leaves in place.
+                    additionalProperties: false
+                    properties:
+                      overrides:
+                        type: array
+                        description: The active overrides that the machine has made.
+                        items: { $ref: "#/components/schemas/Override" }
+                      invited:
+                        type: array
+                        description: The machines that it has invited.
+                        items: { $ref: "#/components/schemas/Machine" }
+                      namesakes:
+                        type: array
+                        description: Newer machines with the same host name.
+                        items: { $ref: "#/components/schemas/Machine" }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
@@ -2513,9 +2530,12 @@ components:
         ip_address: { type: string, description: The IP address from which the machine last connected. }
         invitation: { type: string, description: "The ID of the invitation that the machine used, and who created it." }
         joined: { type: string, format: date-time }
-        until: { type: string, format: date-time, description: When the machine's certificate expires unless it is renewed. }
+        until: { type: string, format: date-time, description: When the certificate that the machine last presented expires. }
         revoked: { type: string, format: date-time }
         revoked_by: { type: string }
+        left: { type: string, format: date-time, description: When the machine ran `rollcall leave`. }
+        knows_gossip_key: { type: boolean, description: "The machine is revoked, but its gossip key has not been removed yet." }
+        you: { type: boolean, description: The request was made with this machine's certificate. }
 
     Keys:
       type: object
@@ -2808,7 +2828,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, restored, disk, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, unready]
+          enum: [unsettled, isolated, restored, disk, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }

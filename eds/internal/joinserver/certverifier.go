@@ -6,6 +6,8 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // connRegistry tracks each machine's open connections, so that revoking a machine can close them whatever their
@@ -14,6 +16,8 @@ type connRegistry struct {
 	mu sync.Mutex
 	// Connections by machine key ID, which is a hash of the machine's public key.
 	byKey map[string]map[*trackedConn]bool
+	// The certificates that were presented since the last call of RecordContacts, by key ID.
+	presented map[string]Machine
 }
 
 // CertVerifier secures the server's ports. It authenticates machines by their client certificates, and rejects and
@@ -23,6 +27,8 @@ type CertVerifier struct {
 	Store     *Store
 	Restore   *RestoreMonitor // It may be nil.
 	conns     connRegistry
+	retired   atomic.Bool // See IsRetired.
+	recordMu  sync.Mutex  // Makes RecordContacts wait for a concurrent call.
 }
 
 // Listener wraps lis so that a machine's connections are closed when it is revoked. The TLS layer must wrap the result
@@ -52,13 +58,16 @@ type trackedConn struct {
 	// Guarded by registry.mu.
 	key    string // The machine's key ID.
 	closed bool
+	// What the certificate says about the machine. It is zero for an EDS server's own certificate.
+	certified  Machine
+	spareUntil time.Time // See CertVerifier.Spare.
 }
 
 // NetConn returns the underlying connection, like the method of tls.Conn.
 func (c *trackedConn) NetConn() net.Conn { return c.Conn }
 
 // register records that c belongs to the machine with the given key ID.
-func (c *trackedConn) register(key string) {
+func (c *trackedConn) register(key string, certified Machine) {
 	c.registry.mu.Lock()
 	defer c.registry.mu.Unlock()
 	if c.closed { // The connection was closed during the handshake.
@@ -70,7 +79,7 @@ func (c *trackedConn) register(key string) {
 	if c.registry.byKey[key] == nil {
 		c.registry.byKey[key] = make(map[*trackedConn]bool)
 	}
-	c.key = key
+	c.key, c.certified = key, certified
 	c.registry.byKey[key][c] = true
 }
 
@@ -93,33 +102,70 @@ func (c *trackedConn) CloseWrite() error {
 	return nil
 }
 
-// Run closes the connections of machines as they are revoked, until ctx is done.
+const (
+	connSweepInterval = 250 * time.Millisecond
+	maxSpareTime      = 1500 * time.Millisecond
+)
+
+// Run closes the connections of machines as they are revoked, and records which certificates are in use, until ctx is
+// done.
 func (v *CertVerifier) Run(ctx context.Context) {
-	for {
+	sweep, hourly := time.NewTicker(connSweepInterval), time.NewTicker(time.Hour)
+	defer sweep.Stop()
+	defer hourly.Stop()
+	for spared := false; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-v.Store.Revoked():
-			v.conns.closeRevoked(v.Store.IsRevoked)
+			spared = v.closeRejected()
+		case <-sweep.C:
+			if spared || v.IsRetired() {
+				spared = v.closeRejected()
+			}
+			v.RecordContacts()
+		case <-hourly.C:
+			v.conns.noteOpenConnections()
 		}
 	}
 }
 
-// closeRevoked closes the connections of every machine for which isRevoked returns true.
-func (a *connRegistry) closeRevoked(isRevoked func(key string) bool) {
-	a.mu.Lock()
+// Spare keeps a connection open for a moment if its machine is revoked, so that a machine which revokes itself gets the
+// response. Later calls do not extend that time.
+func (v *CertVerifier) Spare(conn net.Conn) {
+	if secured, ok := conn.(*tls.Conn); ok {
+		conn = secured.NetConn()
+	}
+	v.conns.mu.Lock()
+	defer v.conns.mu.Unlock()
+	if c, ok := conn.(*trackedConn); ok && c.spareUntil.IsZero() {
+		c.spareUntil = time.Now().Add(maxSpareTime)
+	}
+}
+
+// closeRejected closes the connections of revoked machines, or all connections if this server has retired. It reports
+// whether it has spared any.
+func (v *CertVerifier) closeRejected() (spared bool) {
+	now := time.Now()
+	v.conns.mu.Lock()
 	var closing []*trackedConn
-	for key, list := range a.byKey {
-		if isRevoked(key) {
-			for c := range list {
+	for key, list := range v.conns.byKey {
+		if !v.IsRetired() && !v.Store.IsRevoked(key) {
+			continue
+		}
+		for c := range list {
+			if now.Before(c.spareUntil) {
+				spared = true
+			} else {
 				closing = append(closing, c)
 			}
 		}
 	}
-	a.mu.Unlock()
+	v.conns.mu.Unlock()
 	for _, c := range closing {
 		_ = c.Conn.Close() // The connection's owner will call Close too, which unregisters it.
 	}
+	return spared
 }
 
 var errRevoked = errors.New("this machine was revoked: run `rollcall leave` to remove its credentials")
@@ -129,6 +175,9 @@ var errRevoked = errors.New("this machine was revoked: run `rollcall leave` to r
 func (v *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: protos,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+			if v.IsRetired() {
+				return nil, errRevokedServer
+			}
 			cert, peers, err := v.Authority.certificate()
 			if err != nil {
 				return nil, err
@@ -148,14 +197,16 @@ func (v *CertVerifier) TLS(auth tls.ClientAuthType, protos ...string) *tls.Confi
 					if err != nil {
 						return err
 					}
+					certified := describeCertificate(&state, key, hello.Conn.RemoteAddr())
 					if c, ok := hello.Conn.(*trackedConn); ok {
 						// Register before the check, so that a concurrent revocation finds the connection.
-						c.register(key)
+						c.register(key, certified)
 					}
 					if v.Store.IsRevoked(key) {
 						return errRevoked
 					}
 					v.Restore.recordConnection(key)
+					v.conns.notePresented(certified)
 					return nil
 				},
 			}, nil

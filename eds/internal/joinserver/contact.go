@@ -70,13 +70,24 @@ func (h *Handler) respondToLeave(w http.ResponseWriter, m Machine) error {
 func (s *Store) recordContact(now time.Time, certified Machine, edit func(*Machine)) (Machine, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	m, changed, err := s.withContact(now, certified, edit)
+	if !changed {
+		return m, err
+	}
+	s.commitObservation(now, m)
+	return s.machines.Get(m.Key), nil
+}
+
+// withContact returns the record that recordContact is to store, and whether it differs from the current one. The
+// caller must hold mu.
+func (s *Store) withContact(now time.Time, certified Machine, edit func(*Machine)) (m Machine, changed bool, err error) {
 	prev, known := s.machines.Lookup(certified.Key)
-	m := prev
+	m = prev
 	switch {
 	case prev.IsRevoked():
-		return prev, nil
+		return prev, false, nil
 	case !known && s.machines.Len() >= maxMachines:
-		return certified, fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
+		return certified, false, fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	case !known:
 		m = certified
 		m.AdoptedAt = now
@@ -94,11 +105,7 @@ func (s *Store) recordContact(now time.Time, certified Machine, edit func(*Machi
 	if now.Sub(m.SeenAt) > seenResolution || s.lastJoinAt[m.Address].After(m.SeenAt) && now.Sub(m.SeenAt) > time.Second {
 		m.SeenAt = now
 	}
-	if known && m.hasSameContact(prev) {
-		return prev, nil
-	}
-	s.commitObservation(now, m)
-	return s.machines.Get(m.Key), nil
+	return m, !known || !m.hasSameContact(prev), nil
 }
 
 // hasSameContact reports whether m and o agree in every field that recordContact and recordRenewal may change.
@@ -110,10 +117,15 @@ func (m Machine) hasSameContact(o Machine) bool {
 
 // commitObservation is like commitLocal, but the change takes effect and is replicated even if it cannot be written. A
 // full disk, which the status report shows, must not keep machines from renewing. The caller must hold mu.
-func (s *Store) commitObservation(now time.Time, m Machine) {
-	m.Stamp = s.clock.Next(now)
-	if s.save(now, m) != nil {
-		s.put(m)
+func (s *Store) commitObservation(now time.Time, changed ...Machine) {
+	for i := range changed {
+		changed[i].Stamp = s.clock.Next(now)
 	}
-	s.outbox.Add(m)
+	unwritten := s.save(changed...) != nil
+	for _, m := range changed {
+		if unwritten {
+			s.put(m)
+		}
+		s.outbox.Add(m)
+	}
 }

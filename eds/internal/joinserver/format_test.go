@@ -9,6 +9,6 @@ import (
 // EDS servers store these records, and replicate machines and the CA to servers of other versions.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 	golden.Formats(t, "testdata/structs.golden", golden.JSON,
-		storedCA{}, secrets{}, Invitation{}, Use{}, Restore{}, Machine{}, Rotation{},
+		storedCA{}, secrets{}, Invitation{}, Use{}, Restore{}, Machine{}, Rotation{}, syncState{},
 	)
 }

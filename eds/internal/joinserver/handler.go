@@ -39,6 +39,10 @@ type Options struct {
 	EDSPublic         []string // The EDS servers' public keys, as lines of an --eds-pub file.
 	RememberedServers []string // API addresses of the EDS servers that were known before this server restarted.
 	Logger            *slog.Logger
+
+	// IsLossConfirmed reports whether an operator has confirmed that the revocations from before the given time are
+	// lost. See Handler.RevocationsLostSince.
+	IsLossConfirmed func(since time.Time) bool
 }
 
 // Keyring gives access to the pool's gossip keys.
@@ -46,6 +50,7 @@ type Keyring interface {
 	List() ([]Key, error) // Returns the keys, primary first.
 	Replace(keys ...string) error
 	New() (Key, error) // Generates a key without adding it.
+	Fingerprint(text string) string
 }
 
 // Key is a gossip key and its fingerprint.
@@ -57,13 +62,16 @@ type Handler struct {
 	Options
 	rejectionLogRate *ratelimit.Table // Rate-limits the log lines about rejected requests.
 	keysMu           sync.Mutex       // Serialises changes to Keys.
+	firstSync        chan struct{}    // Closed once Run has tried to reach the other servers.
 	clones           cloneDetector
 }
 
 // NewHandler returns a Handler. Call Run to start its background work.
 func NewHandler(o Options) *Handler {
 	// Each address may cause one log line per second, in bursts of five.
-	return &Handler{Options: o, rejectionLogRate: ratelimit.New(1, 5)}
+	h := &Handler{Options: o, rejectionLogRate: ratelimit.New(1, 5)}
+	h.prepareFirstSync()
+	return h
 }
 
 const (

@@ -62,6 +62,8 @@ func (r *fakeKeyring) New() (Key, error) {
 	return Key{"of " + text, text}, nil
 }
 
+func (r *fakeKeyring) Fingerprint(text string) string { return "of " + text }
+
 func (r *fakeKeyring) Replace(keys ...string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,8 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
@@ -19,112 +22,121 @@ import (
 const (
 	// How often to check for a gossip key that this server lacks. It is also the initial backoff.
 	keySyncInterval     = time.Second
-	maxFetchBackoff     = time.Minute
 	peerRequestTimeout  = 5 * time.Second // Timeout of one request to another server.
-	maxPeerResponseSize = 16 << 20        // In bytes. It allows for a list of maxMachines machines.
+	maxPeerResponseSize = 32 << 20        // In bytes. It allows for a list of maxMachines machines.
 
-	// lostPeerInterval is how often to query a server that is missing from gossip. If this server is the one that was
-	// cut off, the pool may have rotated its key in the meantime.
-	lostPeerInterval = 15 * time.Second
+	// firstSyncTimeout limits the sync at startup, for which renewals wait.
+	firstSyncTimeout = 1500 * time.Millisecond
+	// peerSyncInterval is how often to query the other servers if nothing is known to be missing. This server may have
+	// been cut off from gossip while the pool rotated its key, and nothing else would tell it.
+	peerSyncInterval = 15 * time.Second
 	maxKnownPeers    = 16
 )
 
-// Run fetches the gossip keys that other EDS servers have rotated in, and performs hourly maintenance, until ctx is
-// done.
+// Run keeps this server's gossip keys, CAs and revocations in step with the other servers', and performs hourly
+// maintenance, until ctx is done.
 func (h *Handler) Run(ctx context.Context) {
 	maintenanceTicker, syncTicker := time.NewTicker(time.Hour), time.NewTicker(keySyncInterval)
 	defer maintenanceTicker.Stop()
 	defer syncTicker.Stop()
-	h.maintain(ctx)
-	for syncer := (keySyncer{Handler: h, knownAPIs: slices.Clone(h.RememberedServers)}); ; {
+	syncer := keySyncer{Handler: h, knownAPIs: slices.Clone(h.RememberedServers)}
+	if !h.hasTriedSync() {
+		firstCtx, cancel := context.WithTimeout(ctx, firstSyncTimeout)
+		syncer.sync(firstCtx, time.Now())
+		cancel()
+		syncer.syncedAt = time.Time{} // The short timeout may have been too short.
+		close(h.firstSync)
+	}
+	h.maintain()
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-maintenanceTicker.C:
-			h.maintain(ctx)
+			h.maintain()
 		case now := <-syncTicker.C:
 			syncer.sync(ctx, now)
 		}
 	}
 }
 
-// maintain renews the CA, purges expired machines and syncs with every other EDS server.
-func (h *Handler) maintain(ctx context.Context) {
+// maintain renews the CA and purges expired machines.
+func (h *Handler) maintain() {
 	if err := errors.Join(h.Authority.Renew(time.Now()), h.Store.PurgeExpired(time.Now())); err != nil {
 		h.Logger.Error("cannot renew the fleet's CA or purge expired machines: check the disk of --data-dir", "err", err)
 	}
-	for _, s := range h.Servers()[1:] {
-		if err := h.syncFrom(ctx, s.HTTP); err != nil && ctx.Err() == nil {
-			h.Logger.Warn("cannot fetch keys from another EDS server", "server", s.HTTP, "err", err)
-		}
-	}
 }
 
-// keySyncer makes sure that this server has the gossip keys from the latest rotation. Revoking a machine causes a
-// rotation: the server that revokes it adds a new key, because the machine knows the old ones. Only the key's
-// fingerprint is replicated, so the other servers fetch the key itself over HTTPS. Only Run uses a keySyncer.
+// keySyncer fetches the gossip keys from the other servers. Only a key's fingerprint is replicated by gossip, which a
+// revoked machine can still read, so the key itself is fetched over HTTPS. Only Run uses a keySyncer.
 type keySyncer struct {
 	*Handler
-	knownAPIs         []string  // API addresses of the EDS servers seen so far. The next one to query comes first.
-	lostPeerQueriedAt time.Time // When a server that is missing from gossip was last queried.
-
-	retryAt time.Time     // When to retry fetching a missing key.
-	backoff time.Duration // The current retry delay.
+	knownAPIs []string      // API addresses of the EDS servers seen so far, oldest first.
+	syncedAt  time.Time     // When the other servers were last queried.
+	backoff   time.Duration // The delay between queries while something is known to be missing.
 }
 
-// sync fetches the keys if a rotation is newer than those that this server has. Otherwise it occasionally queries one
-// server that is missing from gossip (see lostPeerInterval).
+// sync queries all other servers if that is due.
 func (f *keySyncer) sync(ctx context.Context, now time.Time) {
-	inGossip := make(map[string]bool)
-	for _, s := range f.Servers() {
-		// Remember each new server, but keep only the newest maxKnownPeers.
-		if inGossip[s.HTTP] = true; !slices.Contains(f.knownAPIs, s.HTTP) {
-			f.knownAPIs = append(f.knownAPIs, s.HTTP)[max(0, len(f.knownAPIs)+1-maxKnownPeers):]
-		}
+	if f.isSupplanted() {
+		f.retire()
 	}
-	if version, newest := f.Store.KeysVersion(); newest != nil && newest.Version > version {
-		f.fetch(ctx, now, newest)
-		return
+	f.keysMu.Lock()
+	_, _ = f.observeKeys() // The gossip pool reports a key file that cannot be read.
+	f.keysMu.Unlock()
+	for _, s := range f.Servers()[1:] {
+		f.remember(s.HTTP)
 	}
-	f.backoff = 0
-	lost := slices.IndexFunc(f.knownAPIs, func(api string) bool { return !inGossip[api] })
-	if lost < 0 || now.Sub(f.lostPeerQueriedAt) < lostPeerInterval {
-		return
+	version, newest := f.Store.KeysVersion()
+	lacksKey := newest != nil && newest.Version > version
+	if lacksKey {
+		f.remember(newest.API)
 	}
-	api := f.knownAPIs[lost]
-	f.lostPeerQueriedAt, f.knownAPIs = now, append(slices.Delete(f.knownAPIs, lost, lost+1), api)
-	if err := f.syncFrom(ctx, api); err != nil {
-		f.Logger.Debug("cannot reach an EDS server that is missing from gossip", "server", api, "err", err)
+	interval := peerSyncInterval
+	if lacksKey || !f.Store.RecoveringSince().IsZero() {
+		interval = f.backoff
+	} else {
+		f.backoff = 0
+	}
+	if now.Sub(f.syncedAt) >= interval {
+		f.syncedAt, f.backoff = now, backoff.Next(f.backoff, keySyncInterval, peerSyncInterval)
+		f.syncFromAll(ctx)
 	}
 }
 
-// fetch obtains the keys of rotation r from the server that performed it, or else from any other. It retries with
-// exponential backoff.
-func (f *keySyncer) fetch(ctx context.Context, now time.Time, r *Rotation) {
-	if now.Before(f.retryAt) {
-		return
+// remember adds a server to knownAPIs, keeping only the newest maxKnownPeers, and makes a query due if it is new.
+func (f *keySyncer) remember(api string) {
+	if api != "" && !slices.Contains(f.knownAPIs, api) {
+		f.knownAPIs = append(f.knownAPIs, api)[max(0, len(f.knownAPIs)+1-maxKnownPeers):]
+		f.syncedAt = time.Time{}
 	}
-	// The key may be here already, with only its version not recorded.
-	list, err := f.Keys.List()
-	if err == nil && hasKey(list, r.Fingerprint) {
-		err = f.Store.SetKeysVersion(r.Version)
-	}
-	errs := []error{err}
-	for _, api := range append([]string{r.API}, f.knownAPIs...) {
-		if version, _ := f.Store.KeysVersion(); version >= r.Version {
-			return
+}
+
+func (f *keySyncer) syncFromAll(ctx context.Context) {
+	self := f.Servers()[0].HTTP
+	var wg sync.WaitGroup
+	var accepted, rejected atomic.Bool
+	for _, api := range f.knownAPIs {
+		if api == self || f.isRevokedServer(api) {
+			continue
 		}
-		if api != f.Servers()[0].HTTP {
-			errs = append(errs, f.syncFrom(ctx, api))
-		}
+		wg.Go(func() {
+			switch err := f.syncFrom(ctx, api); {
+			case err == nil:
+				accepted.Store(true)
+			case errors.Is(err, errRevokedServer):
+				rejected.Store(true)
+			default:
+				f.Logger.Debug("cannot fetch keys from another EDS server", "server", api, "err", err)
+			}
+		})
 	}
-	f.backoff = backoff.Next(f.backoff, keySyncInterval, maxFetchBackoff)
-	if f.backoff == maxFetchBackoff && ctx.Err() == nil {
-		f.Logger.Warn("a machine was revoked, but the replacement gossip key cannot be fetched from any EDS server",
-			"key", r.Fingerprint, "err", errors.Join(errs...),
-			"do", "revoke it again: rollcall machines revoke")
+	wg.Wait()
+	if rejected.Load() {
+		f.retire()
+	} else if accepted.Load() && !f.isRevokedServer(self) {
+		f.retired.Store(false) // The machine has joined again.
 	}
-	f.retryAt = now.Add(f.backoff)
 }
 
 // syncFrom copies the gossip keys, CAs and revocations from another EDS server.
@@ -143,20 +155,19 @@ func (h *Handler) syncFrom(ctx context.Context, api string) error {
 		if err != nil {
 			return err
 		}
-		// The revocations take effect even if they cannot be written.
-		if _, err := h.Store.Merge(revoked); err != nil {
-			h.Logger.Warn("the database cannot be written", "err", err)
-		}
+		_, err = h.Store.Merge(revoked)
+		h.warnIfUnwritten(err) // The revocations take effect even if they cannot be written.
 	}
-	h.keysMu.Lock()
-	defer h.keysMu.Unlock()
-	if version, _ := h.Store.KeysVersion(); response.Keys.Version <= version {
+	if h.isRevokedServer(api) {
 		return nil
 	}
-	if err := h.Keys.Replace(response.Keys.Keys...); err != nil {
-		return err
+	if err := h.adoptKeys(response.Keys.Keys, response.Keys.Version); err != nil {
+		h.Logger.Warn("cannot adopt the gossip keys of another EDS server", "server", api, "err", err)
 	}
-	return h.Store.SetKeysVersion(response.Keys.Version)
+	if !response.Recovering {
+		h.warnIfUnwritten(h.Store.endRecovery())
+	}
+	return nil
 }
 
 // queryPeer sends a renewal request to another EDS server, authenticated with this server's certificate.
@@ -167,8 +178,14 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerRequestTimeout)
 	defer cancel()
+	// The connection may come from another address than the one by which the fleet knows this server.
+	ip, _, _ := net.SplitHostPort(h.Servers()[0].Gossip)
+	body, err := json.Marshal(joinclient.Request{Addresses: []string{ip}})
+	if err != nil {
+		return response, err
+	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost,
-		"https://"+api+joinclient.RenewPath, bytes.NewReader([]byte("{}")))
+		"https://"+api+joinclient.RenewPath, bytes.NewReader(body))
 	if err != nil {
 		return response, err
 	}
@@ -186,6 +203,9 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponseSize))
+	if resp.StatusCode == http.StatusForbidden && bytes.Contains(b, []byte(errRevokedServer.Error())) {
+		return response, errRevokedServer
+	}
 	if resp.StatusCode != http.StatusOK {
 		return response, errors.Join(fmt.Errorf("it responded with %s: %.200s", resp.Status, b), err)
 	}

@@ -90,20 +90,6 @@ func TestRevokingAgainMakesUpForAKeyThatWasLost(t *testing.T) {
 	}
 }
 
-func TestRevocationIsUnfinishedUntilItsKeyIsUsed(t *testing.T) {
-	s := serve(t, databasetest.New(t), 1, nil)
-	if s.IsRotationPending() {
-		t.Error("before any revocation")
-	}
-	if s.revokeNewMachine(); !s.IsRotationPending() {
-		t.Error("not while the old key is the first one")
-	}
-	list, _ := s.Keys.List()
-	if err := s.Keys.Replace(list[len(list)-1].Text); err != nil || s.IsRotationPending() {
-		t.Errorf("still with the new key alone: %v", err)
-	}
-}
-
 func TestEachRotationIsLaterThanTheOneBefore(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	other := serve(t, databasetest.New(t), 2, s.Authority.Export())
@@ -155,7 +141,11 @@ func TestServerThatWasOffGivesTheNewKeyToNoRevokedMachine(t *testing.T) {
 func TestMachineThatIsRevokedWhileItRenewsGetsNoKey(t *testing.T) {
 	s := serve(t, databasetest.New(t), 1, nil)
 	m, key := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
-	s.keyring.asked = func() { s.revokes(key) }
+	s.keyring.asked = func() { // The revocation comes from another server, because one made here waits for the keys.
+		if _, err := s.Store.Revoke(key, "alice", nil); err != nil {
+			t.Error(err)
+		}
+	}
 	if a, refusal := m.ask(s, joinclient.RenewPath, joinclient.Request{}); refusal == "" {
 		t.Errorf("it gets %+v", a.Keys)
 	}

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
@@ -71,6 +72,69 @@ type Rotation struct {
 	Automatic  bool      `json:"Automatic,omitempty"`
 	FinishedAt time.Time `json:"Finished,omitzero"`
 }
+
+// supersedes reports whether r is a later rotation than o, or a later stage of the same one. Both may be nil.
+func (r *Rotation) supersedes(o *Rotation) bool {
+	switch {
+	case r == nil || o == nil:
+		return r != nil
+	case r.Version != o.Version:
+		return r.Version > o.Version
+	case r.Fingerprint != o.Fingerprint: // Two servers created a key in the same millisecond.
+		return r.Fingerprint > o.Fingerprint
+	default:
+		return r.Automatic && !o.Automatic || !r.FinishedAt.IsZero() && o.FinishedAt.IsZero()
+	}
+}
+
+// inherit adds to m the facts that an older version of its record has and that no later write may undo. It reports
+// whether there were any, which means that m was written by a server that did not have the older version.
+func (m *Machine) inherit(older Machine) (changed bool) {
+	if older.IsRevoked() && !m.IsRevoked() {
+		m.RevokedAt, m.RevokedBy, changed = older.RevokedAt, older.RevokedBy, true
+	}
+	if older.Rotation.supersedes(m.Rotation) {
+		m.Rotation, changed = older.Rotation, true
+	}
+	if older.KeysVersion > m.KeysVersion {
+		m.KeysVersion, m.KeysFetchedAt, changed = older.KeysVersion, older.KeysFetchedAt, true
+	}
+	if older.Invitation != "" && m.Invitation == "" { // m was made from the machine's certificate.
+		m.Invitation, m.JoinedAt, m.AdoptedAt, changed = older.Invitation, older.JoinedAt, older.AdoptedAt, true
+	}
+	if older.InviterKey != "" && m.InviterKey == "" {
+		m.InviterKey, changed = older.InviterKey, true
+	}
+	if older.Addresses != nil && m.Addresses == nil {
+		m.Addresses, changed = older.Addresses, true
+	}
+	return changed
+}
+
+// isObsolete reports whether the record may be deleted. A machine whose certificate has expired still has the gossip
+// key, so it stays listed until it is revoked or has left, unless room is needed for new machines.
+func (m Machine) isObsolete(now time.Time, needsRoom bool) bool {
+	switch {
+	case now.Sub(m.CertExpiry) <= machineRetention || m.AwaitsRotation():
+		return false
+	case m.IsRevoked():
+		return now.Sub(m.RevokedAt) > machineRetention
+	default:
+		return !m.LeftAt.IsZero() || needsRoom
+	}
+}
+
+// WasInvitedBy reports whether m joined with an invitation that was created on the given machine.
+func (m Machine) WasInvitedBy(inviter Machine) bool {
+	if m.InviterKey != "" {
+		return m.InviterKey == inviter.Key
+	}
+	// Earlier releases recorded only the creator's name.
+	return m.JoinedAt.After(inviter.JoinedAt) && strings.HasSuffix(m.Invitation, " of "+inviter.Name)
+}
+
+// HostName returns the name that the machine asked for, without the suffix that made it unique.
+func (m Machine) HostName() string { return strings.TrimSuffix(m.Name, "-"+shortKey(m.Key)) }
 
 // keyID returns the identifier of an ECDSA public key, which is a truncated SHA-256 hash.
 func keyID(public any) (string, error) {

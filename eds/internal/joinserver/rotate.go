@@ -10,15 +10,19 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
+// maxKeys limits the key file, which gains a key with each revocation until a rotation completes. A member holds 16.
+const maxKeys = 8
+
 // Revoke makes all EDS servers reject a machine's certificate and close its connections. If the machine had the gossip
-// keys, Revoke also adds a new key, which other machines receive when they renew. An operator then makes that key
-// primary and removes the old ones. If a step fails, calling Revoke again completes it.
+// keys, Revoke also adds a new key, which other machines receive when they renew. A Rotator then makes that key primary
+// and removes the old ones.
 func (h *Handler) Revoke(key, by string) (Machine, error) {
 	h.keysMu.Lock()
 	defer h.keysMu.Unlock()
 	// Revoke first and record the rotation afterwards, so that the machine can never receive the new key.
 	m, err := h.Store.Revoke(key, by, nil)
-	if m.Role.HasGossipKeys() {
+	// If this server's own machine is revoked, another server creates the key, so that this one never sees it.
+	if m.Role.HasGossipKeys() && !m.isLockedOut() && !h.isSupplanted() {
 		rotation := m.Rotation
 		// Use the latest rotation, because a machine that was revoked since then knows this rotation's key.
 		if rotation != nil {
@@ -31,7 +35,7 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 				"%s is refused from now on, but still has the pool's key, "+
 					"because a new one cannot be written: fix that, and revoke it again: %v", m.Name, rotateErr)
 		}
-		if rotation != m.Rotation {
+		if m.Rotation == nil || *rotation != *m.Rotation {
 			m, err = h.Store.Revoke(key, by, rotation)
 		}
 	}
@@ -45,42 +49,137 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 	return m, nil
 }
 
-// rotate adds a new gossip key, unless r is not nil and its key is already present. The caller must hold keysMu.
+// rotate adds a new gossip key, unless r is not nil and its key is already present. It returns the rotation that the
+// servers are to complete. The caller must hold keysMu.
 func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
-	list, err := h.Keys.List()
-	if err != nil || r != nil && hasKey(list, r.Fingerprint) {
-		return r, err
-	}
-	key, err := h.Keys.New()
-	if err == nil {
-		err = h.Keys.Replace(keyTexts(append(list, key))...)
-	}
+	list, err := h.observeKeys()
 	if err != nil {
 		return nil, err
 	}
-	version, newest := h.Store.KeysVersion()
-	if newest != nil {
-		version = max(version, newest.Version)
+	if r != nil && hasKey(list, r.Fingerprint) && len(list) <= maxKeys {
+		automatic := *r
+		automatic.Automatic = true
+		return &automatic, nil
 	}
-	r = &Rotation{Fingerprint: key.Fingerprint, API: h.Servers()[0].HTTP, Version: max(time.Now().UnixMilli(), version+1)}
-	if err := h.Store.SetKeysVersion(r.Version); err != nil {
-		h.Logger.Warn("the database cannot be written", "err", err) // Run records the version later.
+	key, err := h.Keys.New()
+	if err != nil {
+		return nil, err
 	}
-	return r, nil
+	if list = append(list, key); len(list) > maxKeys {
+		// The first keys may be in use, and another server may be about to switch to one of the last. Those in between
+		// were superseded before anybody used them.
+		list = slices.Delete(list, maxKeys/2, len(list)-maxKeys/2)
+	}
+	version := max(time.Now().UnixMilli(), h.Store.highestKeysVersion()+1)
+	if err := h.replaceKeys(keyTexts(list), version); err != nil {
+		return nil, err
+	}
+	return &Rotation{Fingerprint: key.Fingerprint, API: h.Servers()[0].HTTP, Version: version, Automatic: true}, nil
 }
 
-// IsRotationPending reports whether this server has the key from the latest revocation but does not encrypt with it
-// yet. The Handler may be nil.
-func (h *Handler) IsRotationPending() bool {
-	if h == nil {
-		return false
+// machinesToLockOut returns the revoked machines whose rotation has not been completed.
+func (h *Handler) machinesToLockOut() []*Machine {
+	roster := h.Store.Roster()
+	machines := roster.awaitingRotation()
+	if _, r := h.Store.KeysVersion(); len(machines) > 0 || r == nil || r.Automatic {
+		return machines
+	} else if list, err := h.Keys.List(); err == nil && len(list) > 1 && hasKey(list[1:], r.Fingerprint) {
+		// An earlier release started the rotation, and its key is not primary yet.
+		return roster.revokedBy(r)
 	}
+	return nil
+}
+
+// revokedBy returns the machines whose records refer to the given rotation.
+func (r *Roster) revokedBy(rotation *Rotation) (machines []*Machine) {
+	for _, m := range r.revoked {
+		if m.Rotation != nil && m.Rotation.Fingerprint == rotation.Fingerprint {
+			machines = append(machines, m)
+		}
+	}
+	return machines
+}
+
+// takeOverManualRotation hands a rotation that an earlier release started to the servers, once the operator's command
+// has had time to complete it.
+func (h *Handler) takeOverManualRotation(now time.Time) {
 	_, r := h.Store.KeysVersion()
-	if r == nil {
+	if r == nil || r.Automatic || now.Sub(time.UnixMilli(r.Version)) < manualRotationTime {
+		return
+	}
+	automatic := *r
+	automatic.Automatic = true
+	h.Store.setRotation(h.machinesToLockOut(), &automatic)
+}
+
+// needsNewKey reports whether the newest rotation cannot lock out the revoked machines, because one of them knows its
+// key or because this server does not have that key.
+func (h *Handler) needsNewKey() bool {
+	h.keysMu.Lock()
+	defer h.keysMu.Unlock()
+	roster := h.Store.Roster()
+	_, target := h.Store.KeysVersion()
+	if roster.isKeyExposed(target) || h.isFromRevokedServer(target) {
+		return true
+	}
+	if len(roster.awaitingRotation()) == 0 {
 		return false
 	}
 	list, err := h.Keys.List()
-	return err == nil && len(list) > 1 && hasKey(list[1:], r.Fingerprint)
+	return err != nil || !hasKey(list, target.Fingerprint) || len(list) > maxKeys
+}
+
+// isFromRevokedServer reports whether another server created the key of r, and has been revoked. r may be nil.
+func (h *Handler) isFromRevokedServer(r *Rotation) bool {
+	return r != nil && h.isRevokedServer(r.API) && !h.isRevokedServer(h.Servers()[0].HTTP)
+}
+
+// restartRotation adds a new key, and makes it the target for all machines that are waiting to be locked out.
+func (h *Handler) restartRotation() error {
+	h.keysMu.Lock()
+	defer h.keysMu.Unlock()
+	roster := h.Store.Roster()
+	machines := roster.awaitingRotation()
+	if _, target := h.Store.KeysVersion(); h.isFromRevokedServer(target) {
+		machines = append(machines, roster.revokedBy(target)...)
+	}
+	if len(machines) == 0 {
+		return nil
+	}
+	rotation, err := h.rotate(nil)
+	if err != nil {
+		return err
+	}
+	h.Store.setRotation(machines, rotation)
+	h.Logger.Info("gossip key rotation restarted with a new key", "key", rotation.Fingerprint)
+	return nil
+}
+
+// currentRotation returns the rotation to complete, the machines that it locks out, and the fingerprints of this
+// server's other keys. It returns no machines if there is nothing that this server can do now.
+func (h *Handler) currentRotation() (target *Rotation, machines []*Machine, oldKeys []string) {
+	h.keysMu.Lock() // A concurrent revocation's key must not be taken for an old one.
+	defer h.keysMu.Unlock()
+	roster := h.Store.Roster()
+	_, target = h.Store.KeysVersion()
+	if machines = roster.awaitingRotation(); len(machines) == 0 || roster.isKeyExposed(target) {
+		return nil, nil, nil
+	}
+	list, err := h.observeKeys()
+	if err != nil || !hasKey(list, target.Fingerprint) {
+		return nil, nil, nil
+	}
+	// Machines that earlier releases revoked are locked out by this rotation too, if they were not already.
+	machines = slices.DeleteFunc(slices.Clone(roster.revoked), func(m *Machine) bool {
+		return !m.Role.HasGossipKeys() || m.isLockedOut()
+	})
+	return target, machines, slices.DeleteFunc(fingerprints(list), func(f string) bool { return f == target.Fingerprint })
+}
+
+// isCurrent reports whether target is still the newest rotation, and no revoked machine is known to have its key.
+func (h *Handler) isCurrent(target *Rotation) bool {
+	_, newest := h.Store.KeysVersion()
+	return newest.Fingerprint == target.Fingerprint && !h.Store.Roster().isKeyExposed(newest)
 }
 
 func hasKey(keys []Key, fingerprint string) bool {
@@ -94,15 +193,36 @@ func keyTexts(keys []Key) (texts []string) {
 	return texts
 }
 
-func (h *Handler) activeServers() []joinclient.Server { return h.Servers() }
-
-func (h *Handler) keysFor(context.Context, requester) (*joinclient.Keys, error) {
-	return h.currentKeys()
+func fingerprints(keys []Key) (list []string) {
+	for _, key := range keys {
+		list = append(list, key.Fingerprint)
+	}
+	return list
 }
 
-// currentKeys returns the gossip keys and their version, for a response to a machine.
-func (h *Handler) currentKeys() (*joinclient.Keys, error) {
-	version, _ := h.Store.KeysVersion() // Read the version first. Keys that are newer than the version are harmless.
-	list, err := h.Keys.List()
-	return &joinclient.Keys{Version: version, Keys: keyTexts(list)}, err
+// keysFor returns the gossip keys and their version for a response, and records that the requester has them.
+func (h *Handler) keysFor(ctx context.Context, req requester) (*joinclient.Keys, error) {
+	if !req.isServer { // Two servers that start together must not wait for each other.
+		if err := h.awaitSync(ctx, req.Machine); err != nil {
+			return nil, err
+		}
+	}
+	h.keysMu.Lock()
+	defer h.keysMu.Unlock()
+	recipients := []*Machine{&req.Machine}
+	if req.isServer {
+		var err error
+		if recipients, err = h.machinesOfServer(req.Machine); err != nil {
+			return nil, err
+		}
+	}
+	list, err := h.observeKeys()
+	if err != nil {
+		return nil, err
+	}
+	version, _ := h.Store.KeysVersion()
+	for _, m := range recipients {
+		h.Store.recordKeysSent(m.Key, version)
+	}
+	return &joinclient.Keys{Version: version, Keys: keyTexts(list)}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -19,11 +20,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// Limits of a Store. A machine's record is kept for machineRetention after its certificate expires.
+// Limits of a Store. A machine's record is kept for at least machineRetention after its certificate expires.
 const (
 	maxMachines      = 20_000
 	maxInvitations   = 1000 // Counts only unexpired invitations.
 	machineRetention = 30 * day
+
+	// Above purgeAbove machines, the records of those that expired long ago are deleted. Other servers' copies of them
+	// are ignored from a lower number, so that anti-entropy does not bring them straight back.
+	purgeAbove  = maxMachines * 9 / 10
+	ignoreAbove = maxMachines / 2
 )
 
 // Store persists the fleet's machines, which are replicated between all EDS servers, and the invitations that this
@@ -34,7 +40,10 @@ type Store struct {
 	revoked latest.Signal
 	// Key IDs of revoked machines. Every TLS handshake reads this, so it does not use mu, which is held during disk
 	// writes.
-	revokedKeys sync.Map
+	revokedKeys       sync.Map
+	hasRevocations    atomic.Bool
+	hasRevokedServers atomic.Bool
+	roster            atomic.Pointer[Roster] // Nil if the machines have changed since it was built.
 
 	mu          sync.Mutex // Guards the fields below.
 	clock       replica.Clock
@@ -44,8 +53,8 @@ type Store struct {
 	rotation    *Rotation             // The latest rotation by any server, or nil.
 	keysVersion int64                 // Rotation.Version of the gossip keys that this server has.
 	// When a machine last joined from each address. See Store.recordContact.
-	lastJoinAt      map[netip.Addr]time.Time
-	recoveringSince time.Time
+	lastJoinAt map[netip.Addr]time.Time
+	sync       syncState
 }
 
 var (
@@ -58,7 +67,9 @@ const keysVersionKey = "since"
 
 // BucketNames returns the names of the database buckets that this package uses.
 func BucketNames() []string {
-	return []string{secretsTable.Bucket, machineTable.Bucket, invitationTable.Bucket, keysVersionTable.Bucket}
+	return []string{
+		syncStateTable.Bucket, secretsTable.Bucket, machineTable.Bucket, invitationTable.Bucket, keysVersionTable.Bucket,
+	}
 }
 
 // NewStore loads a Store from db. It skips records that cannot be read, and calls unreadable for each.
@@ -85,6 +96,7 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 		}, skip)
 		return cmp.Or(err,
 			invitationTable.Read(tx, func(key string, i Invitation) error { s.invitations[key] = i; return nil }, skip),
+			syncStateTable.Read(tx, func(_ string, state syncState) error { s.sync = state; return nil }, skip),
 			keysVersionTable.Read(tx, func(_ string, version int64) error { s.keysVersion = version; return nil }, skip))
 	})
 	if err != nil {
@@ -99,62 +111,88 @@ const Unreadable = "machine"
 // put updates the in-memory state for m. The caller must hold mu or have exclusive access.
 func (s *Store) put(m Machine) {
 	s.machines.Put(m.Key, m)
+	s.roster.Store(nil)
 	s.clock.Observe(m.Stamp)
 	if m.JoinedAt.After(s.lastJoinAt[m.Address]) {
 		s.lastJoinAt[m.Address] = m.JoinedAt
 	}
-	if m.Rotation != nil && (s.rotation == nil || m.Rotation.Version > s.rotation.Version) {
+	if m.Rotation.supersedes(s.rotation) {
 		s.rotation = m.Rotation
 	}
 	if !m.RevokedAt.IsZero() {
 		s.revokedKeys.Store(m.Key, true)
+		s.hasRevocations.Store(true)
+		if m.Role == EDS {
+			s.hasRevokedServers.Store(true)
+		}
 		s.revoked.Set()
 	}
 }
 
-// save writes the changed machines, and purges those whose certificates expired more than machineRetention ago. If the
-// write fails, revocations still take effect in memory, and the error wraps replica.ErrUnwritten. The caller must hold
-// mu.
-func (s *Store) save(now time.Time, changed ...Machine) error {
-	put, expired := make(map[string]Machine, len(changed)), []string(nil)
+// save writes the changed machines. If the write fails, revocations still take effect in memory, and the error wraps
+// replica.ErrUnwritten. The caller must hold mu.
+func (s *Store) save(changed ...Machine) error {
+	if len(changed) == 0 {
+		return nil
+	}
+	put := make(map[string]Machine, len(changed))
 	for _, m := range changed {
 		put[m.Key] = m
 	}
-	for key, m := range s.machines.All() {
-		if now.Sub(m.CertExpiry) > machineRetention && put[key].Key == "" {
-			expired = append(expired, key)
-		}
-	}
-	if len(put)+len(expired) == 0 {
-		return nil
-	}
-	err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, expired) })
+	err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, nil) })
 	if err != nil {
-		expired, err = nil, fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
-	}
-	for _, key := range expired {
-		s.machines.Delete(key)
-		s.revokedKeys.Delete(key)
+		err = fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
 	}
 	for _, m := range changed {
-		if err == nil || !m.RevokedAt.IsZero() {
+		if err == nil || m.IsRevoked() {
 			s.put(m)
 		}
 	}
 	return err
 }
 
-// PurgeExpired deletes the machines whose certificates expired more than machineRetention ago.
+// PurgeExpired deletes the records that are no longer needed. See Machine.isObsolete.
 func (s *Store) PurgeExpired(now time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.save(now)
+	var obsolete []string
+	for key, m := range s.machines.All() {
+		if m.isObsolete(now, s.machines.Len() > purgeAbove) {
+			obsolete = append(obsolete, key)
+		}
+	}
+	maps.DeleteFunc(s.lastJoinAt, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) > seenResolution })
+	if len(obsolete) == 0 {
+		return nil
+	}
+	if err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, nil, obsolete) }); err != nil {
+		return fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
+	}
+	for _, key := range obsolete {
+		s.machines.Delete(key)
+		s.revokedKeys.Delete(key)
+	}
+	s.roster.Store(nil)
+	return nil
+}
+
+// Roster returns an index of the machines as they are now.
+func (s *Store) Roster() *Roster {
+	if r := s.roster.Load(); r != nil {
+		return r
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.roster.Load() == nil {
+		s.roster.Store(newRoster(slices.Collect(s.machines.Values())))
+	}
+	return s.roster.Load()
 }
 
 // commitLocal stamps and saves a change made at this server, and queues it for replication. The caller must hold mu.
 func (s *Store) commitLocal(now time.Time, m Machine) error {
 	m.Stamp = s.clock.Next(now)
-	err := s.save(now, m)
+	err := s.save(m)
 	if err != nil && m.RevokedAt.IsZero() {
 		return err
 	}
@@ -273,6 +311,9 @@ func (s *Store) IsRevoked(key string) bool {
 	return revoked
 }
 
+// HasRevocations reports whether any machine has been revoked. It never blocks.
+func (s *Store) HasRevocations() bool { return s.hasRevocations.Load() }
+
 // Revoked returns a channel that receives a value after a machine is revoked at any server.
 func (s *Store) Revoked() <-chan struct{} { return s.revoked }
 
@@ -299,8 +340,8 @@ func (s *Store) Records(include func(bucket byte) bool) []Machine {
 // later.
 func (s *Store) Restamp() {}
 
-// Merge applies machines from other servers, using last-writer-wins for each key. The exception is that a revoked
-// machine stays revoked, regardless of concurrent changes at other servers.
+// Merge applies machines from other servers, using last-writer-wins for each key. The exceptions are listed in
+// Machine.inherit. Above all, a revoked machine stays revoked, regardless of concurrent changes at other servers.
 func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	now := time.Now()
 	s.mu.Lock()
@@ -312,39 +353,29 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 			prev, known = s.machines.Lookup(m.Key)
 		}
 		s.clock.Observe(m.Stamp)
-		later := !known || m.Stamp.Compare(prev.Stamp) > 0
-		switch {
-		case now.Sub(m.CertExpiry) > machineRetention, !known && s.machines.Len()+len(winners) >= maxMachines:
-			// The record is due to be purged, or there is no room for it.
-		case known && later && m.RevokedAt.IsZero() && !prev.RevokedAt.IsZero():
-			// Their version is newer, but only ours is revoked.
-			resolved = append(resolved, s.mergeRevocation(prev, m, now))
-			winners[m.Key] = resolved[len(resolved)-1]
-		case known && !later && !m.RevokedAt.IsZero() && prev.RevokedAt.IsZero():
-			// Our version is newer, but only theirs is revoked.
-			resolved = append(resolved, s.mergeRevocation(m, prev, now))
-			winners[m.Key] = resolved[len(resolved)-1]
-		case later:
+		if !known {
+			if count := s.machines.Len() + len(winners); count < maxMachines && !m.isObsolete(now, count > ignoreAbove) {
+				winners[m.Key] = m
+			}
+			continue
+		}
+		newer, older, isTheirs := prev, m, m.Stamp.Compare(prev.Stamp) > 0
+		if isTheirs {
+			newer, older = m, prev
+		}
+		if newer.inherit(older) {
+			newer.Stamp = s.clock.Next(now)
+			winners[m.Key], resolved = newer, append(resolved, newer)
+		} else if isTheirs {
 			winners[m.Key] = m
 		}
 	}
-	if len(winners) == 0 {
-		return nil, nil
-	}
 	changed = slices.Collect(maps.Values(winners))
-	err = s.save(now, changed...)
+	err = s.save(changed...)
 	for _, m := range resolved {
 		s.outbox.Add(m)
 	}
 	return changed, err
-}
-
-// mergeRevocation returns m with the revocation copied from revoked, and a new stamp. It resolves a change to m that
-// was made by a server that did not know of the revocation yet.
-func (s *Store) mergeRevocation(revoked, m Machine, now time.Time) Machine {
-	m.RevokedAt, m.RevokedBy, m.Rotation, m.Stamp = revoked.RevokedAt,
-		revoked.RevokedBy, revoked.Rotation, s.clock.Next(now)
-	return m
 }
 
 // OutboxReady returns a channel that receives a value after a machine is changed at this server.
@@ -355,12 +386,4 @@ func (s *Store) DrainOutbox() []Machine {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.outbox.Drain()
-}
-
-// RecoveringSince returns when this server started without its database, or zero if it has synced with another server
-// since then.
-func (s *Store) RecoveringSince() time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.recoveringSince
 }

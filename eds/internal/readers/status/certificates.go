@@ -60,17 +60,6 @@ func (s *statusBuilder) checkCAExpiry(ca CARotation) {
 	}
 }
 
-// checkRevocation adds a note if a machine was revoked but the gossip key has not been rotated yet.
-func (s *statusBuilder) checkRevocation(unfinished bool) {
-	if unfinished {
-		s.addNote(1, KindRevoking, client.Finding{
-			Text: "a revoked machine still has the gossip key, so its endpoints can still get traffic; " +
-				"revoke it again",
-			Command: "rollcall machines",
-		})
-	}
-}
-
 // formatDays formats a duration like roundDuration, but in whole days from 48 hours up.
 func formatDays(d time.Duration) string {
 	if d < 48*time.Hour {

@@ -62,7 +62,7 @@ func findAll(in Input) statusBuilder {
 	s.checkCertificates(in, KindCertExpiring)
 	s.checkCAExpiry(in.CA)
 	s.checkRestore(in.Restore)
-	s.checkRevocation(in.KeyRotationPending)
+	s.checkJoinedMachines(in.Now, in.JoinedMachines)
 	s.checkOverdueRenewals(in.Snapshot)
 	s.checkUnready(in.Now, in.Unready)
 	s.checkAgents(in)

@@ -126,7 +126,6 @@ func TestFindings(t *testing.T) {
 		{"and less than that", Input{Snapshot: settled(), Certificates: []Certificate{{"--xds-cert", "eds.pem", now.Add(-55 * time.Minute), now.Add(5 * time.Minute)}}}, "expiring: the --xds-cert certificate expires in 5m0s", ""},
 		{"one that lives for a year, and two weeks", Input{Snapshot: settled(), Certificates: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14)}}}, "", ""},
 		{"and a moment less", Input{Snapshot: settled(), Certificates: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14).Add(-time.Second)}}}, "expiring: the --http-cert certificate expires in 13 days", ""},
-		{"a revoked machine with the key", Input{Snapshot: settled(), KeyRotationPending: true}, "", "revoking: a revoked machine still has the gossip key, so its endpoints can still get traffic; revoke it again"},
 		{"a CA that has a successor", Input{Snapshot: settled(), CA: CARotation{now.AddDate(1, 0, 0), now.AddDate(0, 3, 0)}}, "", "ca_ends: expires on 2027-01-02, and a new CA starts signing on 2026-04-02"},
 		{"a certificate of an Envoy", Input{Snapshot: settled(), EdgeCertProblems: []certreports.Problem{{Envoy: certreports.Envoy{From: netip.IPv6Loopback(), Node: "edge"}, CertificateProblem: client.CertificateProblem{Name: "a.crt", Text: "it\nended"}}}}, "https: Envoy edge at ::1: a.crt: it ended", ""},
 		{"a full disk", Input{Snapshot: settled(), DiskWriteFailed: true}, "disk: the last write to this server's disk failed", ""},

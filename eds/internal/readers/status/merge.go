@@ -289,6 +289,7 @@ var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 var perServerKinds = []Kind{
 	KindRestored,
 	KindUnsettled, KindIsolated, KindDisk, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
+	KindRevocationsLost,
 }
 
 // add merges one server's findings into the set, rewording texts that only make sense from that server's point of view.

@@ -20,6 +20,7 @@ var kindOrder = []Kind{
 	KindEngineLost, KindClonedMachine,
 	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
+	KindRevocationsLost, KindRotationHeld, KindMachineExpiring,
 	KindRestored, KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
 }
 

@@ -42,11 +42,10 @@ type Input struct {
 	Files           []reload.Problem // Changed files that could not be reloaded.
 	DNS             dns.Gaps         // Services and records that DNS omits.
 	// The certificates that this server's ports present.
-	Certificates []Certificate
-	CA           CARotation // The pending rotation of the fleet's built-in CA.
-	// Whether a machine was revoked, but the gossip key that it knows has not been replaced yet.
-	KeyRotationPending bool
-	Restore            *Restore // Nil unless a restore of this server is unconfirmed.
+	Certificates   []Certificate
+	CA             CARotation // The pending rotation of the fleet's built-in CA.
+	JoinedMachines JoinedMachines
+	Restore        *Restore // Nil unless a restore of this server is unconfirmed.
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
 	// The machine keys that are in use on several machines at once.
@@ -155,6 +154,10 @@ const (
 	KindEngineLost  Kind = "no_engine"    // An agent has lost its container engine.
 	KindUnconfirmed Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
 	KindDrainMissed Kind = "drain_missed" // A drained machine is back in service under another name.
+
+	KindRotationHeld    Kind = "rotation_held"    // A revoked machine has had the gossip key for minutes.
+	KindRevocationsLost Kind = "revocations_lost" // This server has lost its database and cannot reach another server.
+	KindMachineExpiring Kind = "machine_expiring" // The certificate of a machine in use expires soon or has expired.
 )
 
 // Kinds of notes, which are informational.

@@ -21,6 +21,7 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindDrained:           {"drains leave services without endpoints", "rollcall overrides"},
 	KindRampStopped:       {"ramps were rolled back or paused", "rollcall services"},
 	KindClientCutOff:      {"Envoys are cut off", "rollcall clients --all"},
+	KindMachineExpiring:   {"machines in use have a certificate that expires soon or has expired", "rollcall machines"},
 	KindClientNACK:        {"Envoys rejected an update", "rollcall clients"},
 	KindClientBehind:      {"Envoys have not acknowledged an update", "rollcall clients"},
 	KindClientDenied:      {"Envoys ask for services that they are not allowed to read", "rollcall clients"},

@@ -1,0 +1,171 @@
+package joinserver
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/rollcall-fleet/rollcall/internal/database"
+)
+
+// This file keeps the version of this server's gossip keys in step with its key file, which operators and the gossip
+// pool change too. A server or a machine adopts only a list with a version at least as high as its own, so the version
+// has to rise whenever a key is removed.
+
+const maxRemovedKeys = 64
+
+// syncState is what this server stores about its own position relative to the other servers. It is not replicated.
+type syncState struct {
+	Keys    []string `json:"keys"`              // The fingerprints in the key file when it was last read.
+	Removed []string `json:"removed,omitempty"` // The fingerprints that have left the file, oldest first.
+	// When this server started without its database, unless it has synced with another server since.
+	RecoveringSince time.Time `json:"recovering_since,omitzero"`
+}
+
+// syncStateTable has a single record, under syncStateKey.
+var syncStateTable = database.Table[syncState]{Bucket: "machine_sync"}
+
+const syncStateKey = "state"
+
+// observeKeys returns the keys in the key file, after raising the version by one for each key that has left it. Adding
+// one, rather than taking the time, gives the same version on every server that sees the same removal. The caller must
+// hold keysMu.
+func (h *Handler) observeKeys() ([]Key, error) {
+	list, err := h.Keys.List()
+	if err == nil {
+		h.warnIfUnwritten(h.Store.recordKeys(fingerprints(list), 0))
+	}
+	return list, err
+}
+
+// replaceKeys writes the key file and records its version. The caller must hold keysMu.
+func (h *Handler) replaceKeys(texts []string, version int64) error {
+	if err := h.Keys.Replace(texts...); err != nil {
+		return err
+	}
+	h.warnIfUnwritten(h.Store.recordKeys(fingerprints(h.parseKeys(texts)), version))
+	return nil
+}
+
+func (h *Handler) parseKeys(texts []string) (keys []Key) {
+	for _, text := range texts {
+		keys = append(keys, Key{Fingerprint: h.Keys.Fingerprint(text), Text: text})
+	}
+	return keys
+}
+
+// warnIfUnwritten logs the failure to write a change that has taken effect in memory.
+func (h *Handler) warnIfUnwritten(err error) {
+	if err != nil {
+		h.Logger.Warn("the database cannot be written", "err", err)
+	}
+}
+
+// adoptKeys replaces this server's keys with another server's, if those have a higher version.
+func (h *Handler) adoptKeys(texts []string, version int64) error {
+	h.keysMu.Lock()
+	defer h.keysMu.Unlock()
+	own, _ := h.observeKeys() // A file that cannot be read is replaced too.
+	if current, _ := h.Store.KeysVersion(); version <= current {
+		return nil
+	}
+	theirs := h.parseKeys(texts)
+	keys := slices.DeleteFunc(slices.Clone(theirs), func(k Key) bool { return h.Store.WasKeyRemoved(k.Fingerprint) })
+	if len(keys) < len(theirs) {
+		// The other server added a key without knowing of a removal. Raising the version makes it adopt the result.
+		version++
+		if len(own) > 0 && h.Store.WasKeyRemoved(theirs[0].Fingerprint) {
+			keys = slices.Insert(slices.DeleteFunc(keys, func(k Key) bool { return k == own[0] }), 0, own[0])
+		}
+	}
+	if err := h.replaceKeys(keyTexts(keys), version); err != nil {
+		return err
+	}
+	h.Logger.Info("adopted the gossip keys of another EDS server", "keys", fingerprints(keys))
+	return nil
+}
+
+// recordKeys records the fingerprints in the key file. If version is zero, it raises the current version by the number
+// of keys that are gone. The change takes effect in memory even if the write fails.
+func (s *Store) recordKeys(current []string, version int64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if version <= s.keysVersion && slices.Equal(current, s.sync.Keys) {
+		return nil
+	}
+	isCurrent := func(fingerprint string) bool { return slices.Contains(current, fingerprint) }
+	gone := slices.DeleteFunc(slices.Clone(s.sync.Keys), isCurrent)
+	// A key that is back in this server's own file was put there by an operator.
+	removed := append(slices.DeleteFunc(s.sync.Removed, isCurrent), gone...)
+	s.sync.Keys, s.sync.Removed = current, removed[max(0, len(removed)-maxRemovedKeys):]
+	if version == 0 {
+		version = s.keysVersion + int64(len(gone))
+	}
+	s.keysVersion = max(s.keysVersion, version)
+	return s.saveSyncState()
+}
+
+// saveSyncState writes the sync state and the version of the keys. The caller must hold mu.
+func (s *Store) saveSyncState() error {
+	err := s.db.Update(func(tx *bbolt.Tx) error {
+		if err := keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil); err != nil {
+			return err
+		}
+		return syncStateTable.Write(tx, map[string]syncState{syncStateKey: s.sync}, nil)
+	})
+	if err != nil {
+		return fmt.Errorf("write the version of the gossip keys: %w", err)
+	}
+	return nil
+}
+
+// WasKeyRemoved reports whether this server used to have the gossip key with the given fingerprint.
+func (s *Store) WasKeyRemoved(fingerprint string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.sync.Removed, fingerprint)
+}
+
+// highestKeysVersion returns the highest version of the gossip keys that any server is known to have had.
+func (s *Store) highestKeysVersion() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	version := s.keysVersion
+	if s.rotation != nil {
+		version = max(version, s.rotation.Version)
+	}
+	for m := range s.machines.Values() {
+		version = max(version, m.KeysVersion)
+	}
+	return version
+}
+
+// recordKeysSent notes that a machine is being sent the given version of the gossip keys. Only its first copy of each
+// rotation's key is recorded.
+func (s *Store) recordKeysSent(key string, version int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, known := s.machines.Lookup(key)
+	if !known || m.IsRevoked() || s.rotation == nil || version < s.rotation.Version || m.KeysVersion >= s.rotation.Version {
+		return
+	}
+	now := time.Now().UTC()
+	m.KeysVersion, m.KeysFetchedAt = version, now
+	s.commitObservation(now, m)
+}
+
+// setRotation records r for each of the revoked machines, unless it has a later rotation.
+func (s *Store) setRotation(machines []*Machine, r *Rotation) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var changed []Machine
+	for _, revoked := range machines {
+		if m, known := s.machines.Lookup(revoked.Key); known && r.supersedes(m.Rotation) {
+			m.Rotation = r
+			changed = append(changed, m)
+		}
+	}
+	s.commitObservation(time.Now(), changed...)
+}

@@ -1,0 +1,93 @@
+package joinserver
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+)
+
+// A server that has other servers does not trust its own state after it starts. It may have been off while the gossip
+// key was rotated, so it tries to sync before it hands out any key. If it has lost its database, it has also lost the
+// revocations. It is then recovering, and renews only the machines that it has a record of, until a sync succeeds or an
+// operator confirms that none will.
+
+// prepareFirstSync makes renewals wait for Run's first sync, if this server has ever had peers.
+func (h *Handler) prepareFirstSync() {
+	h.firstSync = make(chan struct{})
+	self := h.Servers()[0].HTTP
+	if !slices.ContainsFunc(h.RememberedServers, func(api string) bool { return api != self }) {
+		close(h.firstSync)
+		return
+	}
+	h.warnIfUnwritten(h.Store.beginRecoveryIfNew(time.Now()))
+}
+
+func (h *Handler) hasTriedSync() bool {
+	select {
+	case <-h.firstSync:
+		return true
+	default:
+		return false
+	}
+}
+
+// awaitSync waits for the first attempt to sync, and returns an error if m may not have the gossip keys afterwards.
+func (h *Handler) awaitSync(ctx context.Context, m Machine) error {
+	select {
+	case <-h.firstSync:
+	case <-ctx.Done():
+		return problem.Errorf(http.StatusServiceUnavailable, "this EDS server has just started: try again")
+	}
+	if h.RevocationsLostSince().IsZero() || h.Store.machine(m.Key).AdoptedAt.IsZero() {
+		return nil
+	}
+	return problem.Errorf(http.StatusServiceUnavailable, "this EDS server has lost its database and cannot reach "+
+		"another EDS server, so it does not know whether this machine was revoked: see `rollcall status`")
+}
+
+// RevocationsLostSince returns when this server started without its database, if it has tried and failed to get the
+// revocations from another server and no operator has confirmed that. Otherwise it returns zero.
+func (h *Handler) RevocationsLostSince() time.Time {
+	since := h.Store.RecoveringSince()
+	if since.IsZero() || !h.hasTriedSync() {
+		return time.Time{}
+	}
+	if h.IsLossConfirmed != nil && h.IsLossConfirmed(since) {
+		h.warnIfUnwritten(h.Store.endRecovery())
+		return time.Time{}
+	}
+	return since
+}
+
+// RecoveringSince returns when this server started without its database, or zero if it has synced with another server
+// since then.
+func (s *Store) RecoveringSince() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sync.RecoveringSince
+}
+
+// beginRecoveryIfNew starts the recovery if nothing has ever been stored. The state is written, so that a restart does
+// not end it.
+func (s *Store) beginRecoveryIfNew(now time.Time) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.machines.Len() > 0 || len(s.sync.Keys) > 0 || !s.sync.RecoveringSince.IsZero() {
+		return nil
+	}
+	s.sync.RecoveringSince = now.UTC()
+	return s.saveSyncState()
+}
+
+func (s *Store) endRecovery() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sync.RecoveringSince.IsZero() {
+		return nil
+	}
+	s.sync.RecoveringSince = time.Time{}
+	return s.saveSyncState()
+}

@@ -1,0 +1,69 @@
+package joinserver
+
+import (
+	"errors"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+// This file handles EDS servers whose machine is revoked. The other servers neither give them keys nor take keys from
+// them, and leave them out of the list that machines get. The revoked server itself retires: it closes its connections
+// and accepts no new ones, so that Envoys, agents and renewals move to the other servers. None of this stops somebody
+// who has stolen the server, because it has the CA's key.
+
+// errRevokedServer is part of the protocol between servers, because queryPeer looks for its text in a response.
+var errRevokedServer = errors.New("the machine of this EDS server was revoked")
+
+// isRevokedServer reports whether the EDS server with the given ip:port runs on a revoked machine.
+func (h *Handler) isRevokedServer(address string) bool {
+	addr, err := netip.ParseAddrPort(address)
+	return err == nil && h.Store.IsRevokedServer(addr.Addr())
+}
+
+// IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. It is cheap, and does not wait for
+// the disk, unless the machine of an EDS server has been revoked.
+func (s *Store) IsRevokedServer(addr netip.Addr) bool {
+	return s.hasRevokedServers.Load() && s.Roster().IsRevokedServer(time.Now(), addr)
+}
+
+// activeServers returns this server, followed by the other reachable servers that are not revoked.
+func (h *Handler) activeServers() []joinclient.Server {
+	servers := h.Servers()
+	others := slices.DeleteFunc(slices.Clone(servers[1:]), func(s joinclient.Server) bool { return h.isRevokedServer(s.HTTP) })
+	return append(servers[:1:1], others...)
+}
+
+// isSupplanted reports whether this server's machine is revoked and another server can take over. A fleet's last server
+// keeps working, because nothing could be changed any more if it retired.
+func (h *Handler) isSupplanted() bool {
+	return h.isRevokedServer(h.Servers()[0].HTTP) && len(h.activeServers()) > 1
+}
+
+// machinesOfServer returns the machines that the EDS server which sent a request may be running on, or an error if it
+// runs on a revoked one.
+func (h *Handler) machinesOfServer(server Machine) (machines []*Machine, err error) {
+	now, roster := time.Now(), h.Store.Roster()
+	for _, addr := range append([]netip.Addr{server.Address}, server.Addresses...) {
+		revoked, others := roster.owners(now, addr, now, isServerMachine)
+		if len(revoked) > 0 && len(others) == 0 {
+			return nil, problem.Errorf(http.StatusForbidden, "%v", errRevokedServer)
+		}
+		machines = append(machines, others...)
+	}
+	return machines, nil
+}
+
+func (h *Handler) retire() {
+	if !h.retired.Swap(true) {
+		h.Logger.Error("this EDS server no longer accepts connections, because its machine was revoked: " +
+			"stop it, run rollcall leave, and join with a new invitation")
+	}
+}
+
+// IsRetired reports whether this server has stopped accepting connections because its machine was revoked.
+func (v *CertVerifier) IsRetired() bool { return v.retired.Load() }

@@ -1,0 +1,211 @@
+package joinserver
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+const (
+	// A machine that is in use renews at least once a minute. If it misses this long after another machine has joined
+	// from its address, the other machine has replaced it.
+	replacedAfter = 2 * time.Minute
+	// How long the members of a machine may take to load a key after the machine has fetched it.
+	keyReloadGrace = 10 * time.Second
+	// How long the command of an earlier release takes at most to complete a rotation.
+	manualRotationTime = 3 * time.Minute
+)
+
+// Roster is an immutable index of the machines, which says whose a member or a registration is. Neither carries a
+// machine's key, so the Roster goes by names and addresses. Those are reused and shared, so it attributes something to
+// a revoked machine only if no other machine could be its owner.
+type Roster struct {
+	byAddress map[netip.Addr][]*Machine
+	byName    map[string][]*Machine
+	revoked   []*Machine
+}
+
+func newRoster(machines []Machine) *Roster {
+	r := &Roster{byAddress: make(map[netip.Addr][]*Machine), byName: make(map[string][]*Machine)}
+	for i := range machines {
+		m := &machines[i]
+		r.byName[m.Name] = append(r.byName[m.Name], m)
+		r.byAddress[m.Address] = append(r.byAddress[m.Address], m)
+		for _, addr := range m.Addresses {
+			if addr != m.Address {
+				r.byAddress[addr] = append(r.byAddress[addr], m)
+			}
+		}
+		if m.IsRevoked() {
+			r.revoked = append(r.revoked, m)
+		}
+	}
+	return r
+}
+
+// Revocations returns the number of revoked machines.
+func (r *Roster) Revocations() int { return len(r.revoked) }
+
+// IsRotating reports whether a revoked machine may still know a gossip key that the pool accepts.
+func (r *Roster) IsRotating() bool { return slices.ContainsFunc(r.revoked, (*Machine).AwaitsRotation) }
+
+func anyMachine(*Machine) bool        { return true }
+func isGossipMachine(m *Machine) bool { return m.Role.HasGossipKeys() }
+func isServerMachine(m *Machine) bool { return m.Role == joinclient.EDS }
+
+// owners returns the machines that could have started a process at addr at the given time, among those for which
+// include returns true. A machine that has left is an owner only if it is revoked, because its credentials are gone
+// unless somebody has copied them.
+func (r *Roster) owners(now time.Time, addr netip.Addr, started time.Time, include func(*Machine) bool) (revoked, others []*Machine) {
+	all := r.byAddress[addr.Unmap()]
+	for _, m := range all {
+		switch {
+		case !include(m):
+		case slices.ContainsFunc(all, func(next *Machine) bool {
+			return include(next) && started.After(next.JoinedAt) && m.isReplacedBy(now, next)
+		}):
+		case m.IsRevoked():
+			revoked = append(revoked, m)
+		case m.LeftAt.IsZero():
+			others = append(others, m)
+		}
+	}
+	return revoked, others
+}
+
+// isReplacedBy reports whether next has taken over the address of m, as opposed to sharing it.
+func (m Machine) isReplacedBy(now time.Time, next *Machine) bool {
+	if next.Address != m.Address || !next.JoinedAt.After(m.JoinedAt) {
+		return false
+	}
+	if !m.LeftAt.IsZero() {
+		return true
+	}
+	if m.IsRevoked() { // Its silence since then proves nothing.
+		now = m.RevokedAt
+	}
+	return m.lastSeen().Before(next.JoinedAt) && now.Sub(next.JoinedAt) > replacedAfter
+}
+
+// lastSeen returns SeenAt. If no server has recorded that, the machine may be in use until its certificate expires.
+func (m Machine) lastSeen() time.Time {
+	if m.SeenAt.IsZero() {
+		return m.CertExpiry
+	}
+	return m.SeenAt
+}
+
+// isLockedOut reports whether the servers have removed every gossip key that a revoked machine knows.
+func (m Machine) isLockedOut() bool {
+	return m.Rotation != nil && !m.Rotation.FinishedAt.IsZero() && m.KeysVersion < m.Rotation.Version
+}
+
+// AwaitsRotation reports whether m is revoked but may still know a gossip key that the pool accepts.
+func (m Machine) AwaitsRotation() bool {
+	if !m.IsRevoked() || !m.Role.HasGossipKeys() || m.isLockedOut() {
+		return false
+	}
+	return m.Rotation == nil || m.Rotation.Automatic || m.KeysVersion >= m.Rotation.Version
+}
+
+// couldGossipAt reports whether a revoked machine still had access to the gossip pool at the given time.
+func (m Machine) couldGossipAt(t time.Time) bool {
+	switch {
+	case m.AwaitsRotation():
+		return true
+	case m.isLockedOut():
+		return t.Before(m.Rotation.FinishedAt)
+	default:
+		return t.Before(m.RevokedAt.Add(manualRotationTime))
+	}
+}
+
+// hasLoaded reports whether the members of m have had time to load the key of rotation r.
+func (m Machine) hasLoaded(now time.Time, r *Rotation) bool {
+	return m.KeysVersion >= r.Version && now.Sub(m.KeysFetchedAt) >= keyReloadGrace
+}
+
+// memberOwners is like owners for a member of the gossip pool. It omits revoked machines that are already locked out.
+func (r *Roster) memberOwners(now time.Time, member *fleet.Member) (revoked, others []*Machine) {
+	include := isGossipMachine
+	if member.Role == fleet.RoleEDS {
+		include = isServerMachine
+	}
+	revoked, others = r.owners(now, member.Gossip.Addr(), member.Started, include)
+	return slices.DeleteFunc(revoked, (*Machine).isLockedOut), others
+}
+
+// IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. A server's own certificate does not
+// say which machine it is on.
+func (r *Roster) IsRevokedServer(now time.Time, addr netip.Addr) bool {
+	revoked, others := r.owners(now, addr, now, isServerMachine)
+	return len(revoked) > 0 && len(others) == 0
+}
+
+// IsRevokedAgent reports whether an agent at addr runs on a revoked machine that still has the gossip key.
+func (r *Roster) IsRevokedAgent(now time.Time, addr netip.Addr) bool {
+	revoked, others := r.owners(now, addr, now, isGossipMachine)
+	return len(others) == 0 && slices.ContainsFunc(revoked, (*Machine).AwaitsRotation)
+}
+
+// Registration is what a Roster needs to know about a registered endpoint.
+type Registration struct {
+	// The name in the registrar's certificate or token, or its IP address if the request came through an agent.
+	By       string
+	ByToken  bool // A token with that name exists.
+	Endpoint netip.Addr
+	Started  time.Time // When the endpoint was first registered.
+	// The application has stopped renewing the registration, and no agent watches it.
+	Abandoned bool
+}
+
+// IsFromRevoked reports whether a revoked machine made a registration.
+func (r *Roster) IsFromRevoked(now time.Time, reg Registration) bool {
+	namesakes := r.byName[reg.By]
+	if addr, err := netip.ParseAddr(reg.By); err == nil {
+		// A machine whose host name is unusable is named after its address, so the name may be a certificate's too.
+		if fromAgent := r.cameThroughRevokedAgent(now, addr, reg); fromAgent || len(namesakes) == 0 {
+			return fromAgent
+		}
+	}
+	if !reg.ByToken && slices.ContainsFunc(namesakes, func(m *Machine) bool {
+		return m.IsRevoked() && !slices.ContainsFunc(namesakes, func(other *Machine) bool {
+			return !other.IsRevoked() && other.couldHaveMade(reg, m)
+		})
+	}) {
+		return true
+	}
+	if !reg.ByToken && len(namesakes) > 0 {
+		return false
+	}
+	// A token, which may have been removed since, does not identify a machine, so go by the endpoint's address. A later
+	// registration is from whoever has a valid token at that address now.
+	revoked, others := r.owners(now, reg.Endpoint, reg.Started, anyMachine)
+	return len(others) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool {
+		return reg.Started.Before(m.RevokedAt) && reg.Started.Before(m.lastSeen().Add(seenResolution))
+	})
+}
+
+// cameThroughRevokedAgent reports whether the agent at addr, which forwarded a registration, was a revoked machine's.
+func (r *Roster) cameThroughRevokedAgent(now time.Time, addr netip.Addr, reg Registration) bool {
+	revoked, others := r.owners(now, addr, reg.Started, isGossipMachine)
+	return slices.ContainsFunc(revoked, func(m *Machine) bool {
+		// At a shared address, the revoked machine's registrations are the ones whose renewals stop with the old key.
+		return m.couldGossipAt(reg.Started) && (len(others) == 0 || m.isLockedOut() && reg.Abandoned)
+	})
+}
+
+// couldHaveMade reports whether m could be the registrar of reg, rather than the revoked machine with the same name.
+func (m Machine) couldHaveMade(reg Registration, revoked *Machine) bool {
+	switch {
+	case m.CertExpiry.Before(revoked.JoinedAt):
+		return false
+	case reg.Started.After(m.JoinedAt):
+		return true
+	default: // An application that outlived the old certificate may be renewing with the new one.
+		return m.JoinedAt.Before(revoked.RevokedAt) && !reg.Abandoned
+	}
+}

@@ -1,0 +1,128 @@
+package joinserver
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// This file decides, without any I/O, whether a gossip key rotation may go ahead.
+
+// recentlyDead is how long a member that has dropped out of the pool holds up a rotation, because it may only be paused.
+const recentlyDead = 15 * time.Second
+
+// Holdup is a member that a rotation is waiting for.
+type Holdup struct {
+	Member   uuid.UUID
+	Address  netip.Addr
+	Machines []string // The machines at that address that are not revoked.
+	Answered bool     // It has reported its keys. Otherwise it is unreachable.
+}
+
+// poolKeys holds the fingerprints that each member has reported, primary first.
+type poolKeys map[uuid.UUID][]string
+
+// revokedMembers returns the members that can only belong to revoked machines, apart from self.
+func (r *Roster) revokedMembers(now time.Time, members []*fleet.Member, self uuid.UUID) map[uuid.UUID]bool {
+	ids := make(map[uuid.UUID]bool)
+	for _, m := range members {
+		if revoked, others := r.memberOwners(now, m); len(revoked) > 0 && len(others) == 0 && m.ID != self {
+			ids[m.ID] = true
+		}
+	}
+	return ids
+}
+
+// planSwitch returns the members that switching to the key of target would lock out although they may not belong to a
+// revoked machine. It also returns the members that do belong to one, and which the rotation therefore leaves behind.
+func (r *Roster) planSwitch(
+	now time.Time,
+	target *Rotation,
+	members []*fleet.Member,
+	keys poolKeys,
+	self uuid.UUID,
+) (holdups []Holdup, leftBehind map[uuid.UUID]bool) {
+	leftBehind = r.revokedMembers(now, members, self)
+	var longDead []Holdup
+	aliveAt, deadAt := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
+	for _, m := range members {
+		if leftBehind[m.ID] || m.Liveness == fleet.Left {
+			continue
+		}
+		revoked, others := r.memberOwners(now, m)
+		othersHaveKey := len(others) > 0 &&
+			!slices.ContainsFunc(others, func(o *Machine) bool { return !o.hasLoaded(now, target) })
+		reported, answered := keys[m.ID]
+		holdup := Holdup{Member: m.ID, Address: m.Gossip.Addr(), Machines: machineNames(others), Answered: answered}
+		if m.Liveness == fleet.Alive {
+			aliveAt[holdup.Address] = true
+		}
+		switch {
+		case slices.Contains(reported, target.Fingerprint):
+		case answered && len(revoked) > 0 && othersHaveKey && m.Role != fleet.RoleEDS:
+			// It shares its address with a revoked machine, and would have the key by now if it belonged to another one.
+			leftBehind[m.ID] = true
+		case m.Liveness == fleet.Alive:
+			holdups = append(holdups, holdup)
+		case othersHaveKey: // If it returns, it finds the key in its machine's directory.
+		case now.Sub(m.Since) < recentlyDead:
+			holdups = append(holdups, holdup)
+		default:
+			longDead, deadAt[holdup.Address] = append(longDead, holdup), true
+		}
+	}
+	for addr := range aliveAt {
+		delete(deadAt, addr)
+	}
+	// If most machines look dead, this server may be the one that is cut off, and it would lock out all of them.
+	if len(deadAt) > len(aliveAt) {
+		holdups = append(holdups, longDead...)
+	}
+	return holdups, leftBehind
+}
+
+// liveMembersWhere returns the live members, except those in skip, that did not answer or whose keys are unfinished.
+func liveMembersWhere(
+	members []*fleet.Member,
+	skip map[uuid.UUID]bool,
+	keys poolKeys,
+	unfinished func(fingerprints []string) bool,
+) (holdups []Holdup) {
+	for _, m := range members {
+		reported, answered := keys[m.ID]
+		if m.Liveness == fleet.Alive && !skip[m.ID] && (len(reported) == 0 || unfinished(reported)) {
+			holdups = append(holdups, Holdup{Member: m.ID, Address: m.Gossip.Addr(), Answered: answered})
+		}
+	}
+	return holdups
+}
+
+func machineNames(machines []*Machine) (names []string) {
+	for _, m := range machines {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// awaitingRotation returns the revoked machines that may still know a gossip key that the pool accepts.
+func (r *Roster) awaitingRotation() (machines []*Machine) {
+	for _, m := range r.revoked {
+		if m.AwaitsRotation() {
+			machines = append(machines, m)
+		}
+	}
+	return machines
+}
+
+// isKeyExposed reports whether a revoked machine may know the key of target, which may be nil. That happens if the
+// machine fetched the key from a server that had not heard of the revocation yet.
+func (r *Roster) isKeyExposed(target *Rotation) bool {
+	return slices.ContainsFunc(r.awaitingRotation(), func(m *Machine) bool {
+		return m.Rotation == nil || m.KeysVersion >= target.Version
+	})
+}

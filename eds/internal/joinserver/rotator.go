@@ -1,0 +1,186 @@
+package joinserver
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
+)
+
+const (
+	rotationInterval = time.Second
+	// Each attempt queries every member, so a rotation that has been held up for manualRotationTime is tried less often.
+	heldRotationInterval = 10 * time.Second
+	// How long to leave it to the server that revoked a machine to create the new key, and to deliver it.
+	newKeyPatience = 10 * time.Second
+)
+
+// Pool is the gossip pool as a Rotator sees it. The three queries go to all live members except those in skip, and
+// return the fingerprints that each member has afterwards, primary first.
+type Pool interface {
+	Members() []*fleet.Member
+	Settled() bool // Whether this server has discovered the pool since it started.
+	ListKeys(ctx context.Context, skip map[uuid.UUID]bool) map[uuid.UUID][]string
+	UseKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string
+	RemoveKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string
+}
+
+// Rotator completes the gossip key rotations that revocations start. It waits until all members except those of
+// revoked machines have the newest key, makes them encrypt with it, and removes the other keys.
+//
+// Every EDS server runs a Rotator. There is no leader, because each attempt starts from the replicated machine records
+// and the members' own answers, and repeating a step changes nothing.
+type Rotator struct {
+	Handler *Handler
+	Pool    Pool
+
+	needsKeySince time.Time // Since when there has been no usable key to switch to. Only Run uses it.
+	lastAttempt   atomic.Pointer[attempt]
+}
+
+// attempt is the outcome of trying to complete a rotation.
+type attempt struct {
+	fingerprint string
+	holdups     []Holdup
+	leftBehind  map[uuid.UUID]bool
+}
+
+// RotationStatus describes a rotation that is in progress.
+type RotationStatus struct {
+	Revoked     []string  // The machines that it is to lock out. Empty if no rotation is in progress.
+	Since       time.Time // When the first of them was revoked.
+	Fingerprint string    // The new key, or "" if there is none yet.
+	Holdups     []Holdup
+}
+
+// Status returns the state of the current rotation.
+func (r *Rotator) Status() (s RotationStatus) {
+	machines := r.Handler.machinesToLockOut()
+	if len(machines) == 0 {
+		return s
+	}
+	s.Revoked = machineNames(machines)
+	s.Since = slices.MinFunc(machines, func(a, b *Machine) int { return a.RevokedAt.Compare(b.RevokedAt) }).RevokedAt
+	if _, target := r.Handler.Store.KeysVersion(); target != nil {
+		s.Fingerprint = target.Fingerprint
+	}
+	if last := r.lastAttempt.Load(); last != nil && last.fingerprint == s.Fingerprint {
+		s.Holdups = last.holdups
+	}
+	return s
+}
+
+// LeftBehind returns the members that the current rotation attributes to revoked machines. The caller must not modify
+// the map.
+func (r *Rotator) LeftBehind() map[uuid.UUID]bool {
+	if last := r.lastAttempt.Load(); last != nil {
+		return last.leftBehind
+	}
+	return nil
+}
+
+// HasJustRemoved reports whether a rotation that is in progress or has just finished has removed a key.
+func (r *Rotator) HasJustRemoved(fingerprint string) bool {
+	_, target := r.Handler.Store.KeysVersion()
+	return target != nil && target.Automatic && r.Handler.Store.WasKeyRemoved(fingerprint) &&
+		(target.FinishedAt.IsZero() || time.Since(target.FinishedAt) < manualRotationTime)
+}
+
+// Run completes rotations until ctx is done.
+func (r *Rotator) Run(ctx context.Context) {
+	for delay := rotationInterval; backoff.Sleep(ctx, delay) == nil; {
+		r.advance(ctx)
+		delay = rotationInterval
+		if s := r.Status(); len(s.Holdups) > 0 && time.Since(s.Since) > manualRotationTime {
+			delay = heldRotationInterval
+		}
+	}
+}
+
+// advance takes the current rotation as far as it can go.
+func (r *Rotator) advance(ctx context.Context) {
+	h := r.Handler
+	if h.IsRetired() || !r.Pool.Settled() {
+		return
+	}
+	h.takeOverManualRotation(time.Now())
+	if h.needsNewKey() {
+		r.createKeyIfOverdue()
+		return
+	}
+	r.needsKeySince = time.Time{}
+	target, machines, oldKeys := h.currentRotation()
+	if len(machines) == 0 {
+		r.lastAttempt.Store(nil)
+		return
+	}
+	result := r.switchKeys(ctx, target, oldKeys)
+	r.lastAttempt.Store(&result)
+	if len(result.holdups) > 0 || ctx.Err() != nil || !h.isCurrent(target) {
+		return
+	}
+	finished := *target
+	finished.Automatic, finished.FinishedAt = true, time.Now().UTC()
+	h.Store.setRotation(machines, &finished)
+	h.Logger.Info("gossip key rotation finished", "key", target.Fingerprint, "locked_out", machineNames(machines))
+}
+
+func (r *Rotator) createKeyIfOverdue() {
+	if r.needsKeySince.IsZero() {
+		r.needsKeySince = time.Now()
+	}
+	if time.Since(r.needsKeySince) < newKeyPatience {
+		return
+	}
+	r.needsKeySince = time.Time{}
+	if err := r.Handler.restartRotation(); err != nil {
+		r.Handler.Logger.Error("cannot create a new gossip key, so a revoked machine still has the current one", "err", err)
+	}
+}
+
+// switchKeys makes the key of target the only one, unless members hold that up. oldKeys are this server's other keys.
+func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []string) attempt {
+	h, self := r.Handler, r.Handler.Store.Server()
+	roster, members := h.Store.Roster(), r.Pool.Members()
+	result := attempt{fingerprint: target.Fingerprint}
+	keys := poolKeys(r.Pool.ListKeys(ctx, roster.revokedMembers(time.Now(), members, self)))
+	members = r.Pool.Members()
+	result.holdups, result.leftBehind = roster.planSwitch(time.Now(), target, members, keys, self)
+	if own := keys[self]; len(own) > 0 && own[0] == target.Fingerprint {
+		// Another server or an operator has made the switch, so the members that have dropped out are already cut off.
+		result.holdups = liveMembersWhere(members, result.leftBehind, keys, func(reported []string) bool {
+			return !slices.Contains(reported, target.Fingerprint)
+		})
+	}
+	if len(result.holdups) > 0 || !h.isCurrent(target) {
+		return result
+	}
+	usesOtherKey := func(reported []string) bool { return reported[0] != target.Fingerprint }
+	if len(liveMembersWhere(members, result.leftBehind, keys, usesOtherKey)) > 0 {
+		keys = r.Pool.UseKey(ctx, target.Fingerprint, result.leftBehind)
+		result.holdups = liveMembersWhere(r.Pool.Members(), result.leftBehind, keys, usesOtherKey)
+	}
+	// An interrupted attempt may have removed a key here but not from every member.
+	for _, reported := range keys {
+		for _, fingerprint := range reported {
+			if h.Store.WasKeyRemoved(fingerprint) && !slices.Contains(oldKeys, fingerprint) {
+				oldKeys = append(oldKeys, fingerprint)
+			}
+		}
+	}
+	for _, old := range oldKeys {
+		if len(result.holdups) > 0 || !h.isCurrent(target) {
+			break
+		}
+		keys = r.Pool.RemoveKey(ctx, old, result.leftBehind)
+		result.holdups = liveMembersWhere(r.Pool.Members(), result.leftBehind, keys, func(reported []string) bool {
+			return slices.Contains(reported, old)
+		})
+	}
+	return result
+}

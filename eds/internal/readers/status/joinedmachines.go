@@ -1,0 +1,133 @@
+package status
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// rotationOverdueAfter is how long a key rotation may take before it is a problem. Machines renew once a minute.
+const rotationOverdueAfter = 3 * time.Minute
+
+// JoinedMachines describes the machines that have joined by invitation.
+type JoinedMachines struct {
+	Rotation KeyRotation
+	Expiring []ExpiringMachine
+	// When this server started without its database, if it has failed to get the revocations from another server.
+	RevocationsLostSince time.Time
+}
+
+// KeyRotation is the replacement of a gossip key that revoked machines know.
+type KeyRotation struct {
+	Revoked []string  // The machines' names. Empty if no rotation is in progress.
+	Since   time.Time // When the first of them was revoked.
+	Key     string    // The fingerprint of the new key.
+	Holdups []RotationHoldup
+}
+
+// RotationHoldup is a member that a KeyRotation is waiting for.
+type RotationHoldup struct {
+	Member   uuid.UUID
+	Address  netip.Addr
+	Machines []string // The machines at that address that are not revoked.
+	Answered bool     // It has reported its keys. Otherwise it is unreachable.
+}
+
+// ExpiringMachine is a machine that is in use although its certificate expires soon or has expired.
+type ExpiringMachine struct {
+	Name    string
+	Address netip.Addr
+	Expires time.Time
+	Unsaved bool // A server has issued a newer certificate, which the machine does not use.
+}
+
+func (s *statusBuilder) checkJoinedMachines(now time.Time, machines JoinedMachines) {
+	s.checkKeyRotation(now, machines.Rotation)
+	for _, m := range machines.Expiring {
+		s.addProblem(KindMachineExpiring, describeExpiringMachine(now, m))
+	}
+	if since := machines.RevocationsLostSince; !since.IsZero() {
+		s.addProblem(KindRevocationsLost, dismissible(KindRevocationsLost, client.Finding{
+			Since: since,
+			Text: "this server started with an empty database and cannot reach another EDS server, so revocations may " +
+				"have been lost; it does not renew machines that it does not know until another server answers, or " +
+				"until you have revoked those machines again and confirmed this",
+			Command: "rollcall machines",
+			Then:    "rollcall confirm " + string(KindRevocationsLost),
+		}))
+	}
+}
+
+// checkKeyRotation adds a note while a revoked machine still has the gossip key, and a problem if that lasts too long.
+func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
+	if len(r.Revoked) == 0 {
+		return
+	}
+	f := client.Finding{
+		Since: r.Since,
+		Text: fmt.Sprintf("the gossip key is being replaced to lock out %s, whose upstreams can get traffic until then",
+			joinFirstFew(r.Revoked)),
+		Command: "rollcall keys list",
+	}
+	if len(r.Holdups) > 0 {
+		var members []string
+		for _, h := range r.Holdups {
+			members = append(members, h.String())
+		}
+		f.Text += "; waiting for " + joinFirstFew(members)
+	}
+	if now.Sub(r.Since) < rotationOverdueAfter {
+		s.addNote(1, KindRevoking, f)
+		return
+	}
+	if len(r.Holdups) > 0 {
+		f.Text += "; run rollcall join on their machines, or continue without those members"
+		f.Then = "rollcall keys use " + r.Key + " --yes --without " + r.Holdups[0].Member.String()
+		for _, h := range r.Holdups[1:min(len(r.Holdups), maxListedPerCause)] {
+			f.Then += "," + h.Member.String()
+		}
+	}
+	s.addProblem(KindRotationHeld, f)
+}
+
+// String describes the member and why the rotation waits for it.
+func (h RotationHoldup) String() string {
+	owner, reason := "not a joined machine", "does not answer"
+	if len(h.Machines) > 0 {
+		owner = "machine " + strings.Join(h.Machines[:min(len(h.Machines), maxListedPerKind)], " or ")
+	}
+	if h.Answered {
+		reason = "lacks the new key"
+	}
+	return fmt.Sprintf("member %s at %s (%s), which %s", h.Member, h.Address, sanitize.Clean(owner), reason)
+}
+
+// joinFirstFew lists up to maxListedPerKind items, and counts the rest.
+func joinFirstFew(items []string) string {
+	if len(items) <= maxListedPerKind {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListedPerKind], ", "), len(items)-maxListedPerKind)
+}
+
+func describeExpiringMachine(now time.Time, m ExpiringMachine) client.Finding {
+	left := m.Expires.Sub(now)
+	state := "expires in " + formatDays(left.Abs()) + " and is not being renewed; run rollcall join there to see why"
+	switch {
+	case left <= 0:
+		state = "expired " + formatDays(left.Abs()) + " ago; join it again with a new invitation, or revoke it"
+	case m.Unsaved:
+		state = "expires in " + formatDays(left) + ", and it has not saved the new one; check its disk and its directory"
+	}
+	return client.Finding{
+		Name:    m.Name,
+		Text:    fmt.Sprintf("the certificate of machine %s (%s) %s", sanitize.Name(m.Name), m.Address, state),
+		Command: "rollcall machines",
+	}
+}

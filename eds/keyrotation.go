@@ -1,0 +1,135 @@
+package eds
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/api"
+	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/gossip"
+)
+
+// rotationPool implements joinserver.Pool.
+type rotationPool struct {
+	*gossip.Pool
+	feed   *decide.Feed
+	audit  func(override.AuditEvent) error
+	logger *slog.Logger
+}
+
+// Settled implements joinserver.Pool.
+func (p rotationPool) Settled() bool { return p.feed.Snapshot().Settled }
+
+// ListKeys implements joinserver.Pool.
+func (p rotationPool) ListKeys(ctx context.Context, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+	return p.query(ctx, gossip.KeyQuery{Op: gossip.ListKeys}, skip)
+}
+
+// UseKey implements joinserver.Pool.
+func (p rotationPool) UseKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+	return p.change(ctx, gossip.UseKey, override.KeyUsed, fingerprint, skip)
+}
+
+// RemoveKey implements joinserver.Pool.
+func (p rotationPool) RemoveKey(ctx context.Context, fingerprint string, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+	return p.change(ctx, gossip.RemoveKey, override.KeyRemoved, fingerprint, skip)
+}
+
+func (p rotationPool) change(
+	ctx context.Context,
+	op gossip.KeyOp,
+	action override.Action,
+	fingerprint string,
+	skip map[uuid.UUID]bool,
+) map[uuid.UUID][]string {
+	f, err := gossip.ParseFingerprint(fingerprint)
+	if err != nil {
+		p.logger.Error("cannot rotate the gossip key", "err", err)
+		return nil
+	}
+	if err := p.audit(override.AuditEvent{Action: action, Key: fingerprint, Actor: override.SystemActor}); err != nil {
+		p.logger.Warn("the audit log cannot be written", "err", err)
+	}
+	return p.query(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}, skip)
+}
+
+func (p rotationPool) query(ctx context.Context, q gossip.KeyQuery, skip map[uuid.UUID]bool) map[uuid.UUID][]string {
+	ctx, cancel := context.WithTimeout(ctx, keyQueryTimeout)
+	defer cancel()
+	keys := make(map[uuid.UUID][]string)
+	for _, answer := range p.AskKeysExcept(ctx, q, skip) {
+		list := make([]string, len(answer.Keys))
+		for i, f := range answer.Keys {
+			list[i] = f.String()
+		}
+		keys[answer.Member] = list
+	}
+	return keys
+}
+
+// newKeyring returns the keyring behind `rollcall keys`.
+func (r *revocationParts) newKeyring() api.Keyring {
+	if r.rotator == nil {
+		return keyring{r.cluster.pool}
+	}
+	return rotatingKeyring{keyring: keyring{r.cluster.pool}, gossip: r.cluster.pool, rotator: r.rotator}
+}
+
+// rotatingKeyring is the keyring of a fleet whose servers rotate keys too. An operator uses it to push through a
+// rotation that is held up, and commands of earlier releases use it to perform the same steps as the servers.
+type rotatingKeyring struct {
+	keyring
+	gossip  *gossip.Pool
+	rotator *joinserver.Rotator
+}
+
+// forChanges returns a keyring that ignores the members of revoked machines, which can never have the new key.
+func (k rotatingKeyring) forChanges() keyring {
+	return keyring{poolWithout{k.gossip, k.rotator.LeftBehind()}}
+}
+
+// Use implements api.Keyring.
+func (k rotatingKeyring) Use(ctx context.Context, fingerprint string, excluded []string) (string, client.Keys, error) {
+	return k.forChanges().Use(ctx, fingerprint, excluded)
+}
+
+// Remove implements api.Keyring. It succeeds if a revocation's rotation has just removed the key.
+func (k rotatingKeyring) Remove(ctx context.Context, fingerprint string, excluded []string) (string, client.Keys, error) {
+	changed, keys, err := k.forChanges().Remove(ctx, fingerprint, excluded)
+	if _, unknown := errors.AsType[api.KeyNotFoundError](err); unknown && k.rotator.HasJustRemoved(fingerprint) {
+		return fingerprint, keys, nil
+	}
+	return changed, keys, err
+}
+
+// poolWithout is a keyringPool in which some members count as dead.
+type poolWithout struct {
+	pool *gossip.Pool
+	skip map[uuid.UUID]bool
+}
+
+// AskKeys implements keyringPool.
+func (p poolWithout) AskKeys(ctx context.Context, q gossip.KeyQuery) []gossip.KeyAnswer {
+	return p.pool.AskKeysExcept(ctx, q, p.skip)
+}
+
+// Members implements keyringPool.
+func (p poolWithout) Members() []*fleet.Member {
+	members := slices.Clone(p.pool.Members())
+	for i, m := range members {
+		if p.skip[m.ID] {
+			dead := *m
+			dead.Liveness = fleet.Dead
+			members[i] = &dead
+		}
+	}
+	return members
+}
