@@ -201,7 +201,7 @@ func TestLongRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
 	cut := func(disconnect bool) { must(t, 0, f.network.Cut(t.Context(), f.index[fleetMachine], disconnect)) }
 
 	f.agent.Kill()
-	f.awaitOutput("status", "lost contact with the agent", "1 endpoint still responds")
+	f.awaitOutput("status", "problem: the agent on machine web-1", "has not responded")
 	cut(true)
 	awaitLog(t, f.server, "machine is unreachable and has no connected agent")
 	f.sh("docker rm --force shop; docker run -d --name cart -p 9001:8080 --label rollcall.service=cart my/shop:2")

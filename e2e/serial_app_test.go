@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -111,9 +112,10 @@ func TestAProgramOrItsWrapperThatIsKilledIsOutAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		kill  func(wrapper *localfleet.Process, program int) error
-		cause string // gossip would give another one, seconds later
+		cause string // A regular expression. Gossip would give another cause, seconds later.
 	}{
-		"program": {func(_ *localfleet.Process, program int) error { return syscall.Kill(program, syscall.SIGKILL) }, "it reports that it is unhealthy"},
+		// The exit code travels separately from the health, so it may arrive before or after the removal.
+		"program": {func(_ *localfleet.Process, program int) error { return syscall.Kill(program, syscall.SIGKILL) }, "it reports that it is unhealthy|exited with code 137"},
 		"wrapper": {func(wrapper *localfleet.Process, _ int) error { wrapper.Kill(); return nil }, "its ports refuse connections"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +135,13 @@ func TestAProgramOrItsWrapperThatIsKilledIsOutAtOnce(t *testing.T) {
 				return nil
 			})
 			t.Logf("out after %v", time.Since(killed).Round(time.Millisecond))
-			h.awaitLogLine(eds, "endpoint removed", tt.cause)
+			removal := regexp.MustCompile("endpoint removed.*(" + tt.cause + ")")
+			h.eventually("the removal is logged with its cause", func(context.Context) error {
+				if !removal.MatchString(eds.Log()) {
+					return fmt.Errorf("no line matches %s", removal)
+				}
+				return nil
+			})
 		})
 	}
 }

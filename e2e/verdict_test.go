@@ -91,14 +91,19 @@ func (w *paged) verdict(servers []int, code int, parts []string, page string) {
 
 // begins waits until rollcall status at the i-th server ends with code, and has these parts in its first line.
 func (w *paged) begins(ctx context.Context, i, code int, parts []string) error {
+	return awaitFirstLineOf(ctx, code, parts, binary, "status", "--server", w.at[i].HTTP)
+}
+
+// awaitFirstLineOf repeats a command until it exits with code, and has these parts in its first line.
+func awaitFirstLineOf(ctx context.Context, code int, parts []string, program string, args ...string) error {
 	return localfleet.Eventually(ctx, func(ctx context.Context) error {
-		cmd := exec.CommandContext(ctx, binary, "status", "--server", w.at[i].HTTP)
+		cmd := exec.CommandContext(ctx, program, args...)
 		out, err := cmd.CombinedOutput()
 		first, _, _ := strings.Cut(string(out), "\n")
 		if cmd.ProcessState.ExitCode() == code && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(first, part) }) {
 			return nil
 		}
 		time.Sleep(100 * time.Millisecond) // The poll is slow because each attempt starts a process.
-		return fmt.Errorf("status at EDS server %d: want exit code %d and %q, got %v:\n%s", i, code, parts, err, out)
+		return fmt.Errorf("%s: want exit code %d and %q, got %v:\n%s", args, code, parts, err, out)
 	})
 }

@@ -167,12 +167,13 @@ func (p *parts) components() []component {
 		}},
 		{name: "restore", run: p.monitorRestore},
 		{name: "files", run: p.reloader.Run},
+		{name: "disk space", run: p.db.WatchSpace},
 		{name: "certificates", run: func(ctx context.Context) {
 			warnAboutCertificates(ctx, p.access.certificates, p.opts.Logger)
 		}},
 	}
 	return slices.Concat(components, p.seriesComponents, p.losses.components(), p.joinComponents,
-		p.revocation.components(), p.optionalComponents())
+		p.revocation.components(), p.presence.components(), p.optionalComponents())
 }
 
 // optionalComponents lists the components of the features that the options enable.

@@ -13,6 +13,7 @@ import (
 // statusParts produces the status report, and sends notifications about its problems.
 type statusParts struct {
 	losses              *lossTracker
+	presence            agentPresence
 	statusInput         func(now time.Time) status.Input
 	notifier            *notify.Notifier // Nil unless notifications are configured.
 	notificationMetrics metric.Counts
@@ -28,6 +29,10 @@ func openStatus(
 	revocation *revocationParts,
 ) (*statusParts, error) {
 	losses, err := openLossTracker(base.opts, base.db, base.unreadableRecords.Add)
+	if err != nil {
+		return nil, err
+	}
+	presence, err := openAgentPresence(base, cluster, evidence, registrars.agents)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +52,7 @@ func openStatus(
 			Overrides:        active,
 			Envoys:           ledger.Envoys(evidence.clients.Clients()),
 			Servers:          cluster.otherServers.Servers(),
-			DiskWriteFailed:  base.db.Failing(),
+			DiskError:        base.db.Failure(),
 			DNS:              readers.dnsServer.Gaps(),
 			Certificates:     base.access.certificates(),
 			ZoneScope:        base.zoneScope,
@@ -59,6 +64,7 @@ func openStatus(
 			Ramps:            stores.overrides.Ramps(),
 			Unready:          registrars.apps.Unready(),
 			Agents:           registrars.agents.Reports(),
+			LostAgents:       presence.Lost(),
 			RenamedMachines:  registrars.renames.current(),
 			Files:            reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
 			CA:               base.access.caSuccession(now),
@@ -99,6 +105,7 @@ func openStatus(
 	}
 	return &statusParts{
 		losses:              losses,
+		presence:            presence,
 		statusInput:         statusInput,
 		notifier:            notifier,
 		notificationMetrics: notificationMetrics,

@@ -92,6 +92,9 @@ func (m Member) encode() ([]byte, error) {
 	} else if m.Endpoint.Health == Draining {
 		w.Health = Draining
 	}
+	if m.Role == RoleAgent && CheckTags(m.Endpoint.Tags) == nil { // An agent starts even if its name is no valid tag.
+		w.Tags = m.Endpoint.Tags
+	}
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
 	enc.SetEscapeHTML(false)
@@ -192,6 +195,9 @@ func (w wireMember) toMember() (Member, error) {
 		}
 	} else {
 		m.Endpoint.Health = w.Health
+	}
+	if m.Role == RoleAgent && len(w.Tags) > 0 && CheckTags(w.Tags) == nil {
+		m.Endpoint.Tags = w.Tags
 	}
 	return m, m.validate()
 }

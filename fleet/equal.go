@@ -18,5 +18,6 @@ func (m *Member) Equal(o *Member) bool {
 		m.Liveness == o.Liveness && m.Role == o.Role && m.Version == o.Version && m.Gossip == o.Gossip &&
 		m.Service == o.Service && m.Signature == o.Signature && m.Unknown == o.Unknown &&
 		m.Quarantine == o.Quarantine && m.Probe == o.Probe && m.Registered == o.Registered &&
-		m.Protocol == o.Protocol && slices.Equal(m.Routes, o.Routes) && m.Endpoint.Equal(&o.Endpoint)
+		m.Protocol == o.Protocol && slices.Equal(m.Routes, o.Routes) && m.Endpoint.Equal(&o.Endpoint) &&
+		m.Crashes.Equal(o.Crashes)
 }

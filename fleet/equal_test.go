@@ -52,6 +52,8 @@ func another(t *testing.T, path string, v reflect.Value) reflect.Value {
 		return reflect.ValueOf(time.Second)
 	case []fleet.Route:
 		return reflect.ValueOf([]fleet.Route{{Host: "a", Prefix: "/"}})
+	case *fleet.Crashes:
+		return reflect.ValueOf(&fleet.Crashes{ExitCode: 1})
 	case map[string]string:
 		return reflect.ValueOf(map[string]string{"a": "c"})
 	}

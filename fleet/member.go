@@ -88,8 +88,8 @@ type Member struct {
 	// because the signature covers those fields.
 	Unknown string `json:"Unknown"`
 
-	// These fields are set only for RoleUpstream. The exception is Endpoint.Health, which is Draining for a member of
-	// any role that is about to leave.
+	// These fields are set only for RoleUpstream, with two exceptions. Endpoint.Health is Draining for a member of any
+	// role that is about to leave, and the Endpoint.Tags of an agent may give the name of its machine.
 	Service  string   `json:"Service"`
 	Endpoint Endpoint `json:"Endpoint"`
 	Probe    Probe    `json:"Probe"`
@@ -107,6 +107,10 @@ type Member struct {
 	// Registered is set for an endpoint that was registered over HTTP. Such an endpoint is not really a member of the
 	// pool, so its Gossip address is invalid.
 	Registered Registered `json:"Registered,omitzero"`
+
+	// Crashes is what the member has reported about recent crashes of its application, or nil. Only EDS servers receive
+	// it, and it must not be modified.
+	Crashes *Crashes `json:"Crashes,omitempty"`
 }
 
 // Registered describes who registered an endpoint over HTTP, and what has been observed about it since.

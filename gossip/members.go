@@ -67,6 +67,8 @@ type memberRecord struct {
 	// nil.
 	gossiped   *fleet.Member
 	aheadSince time.Time
+
+	crashesAt time.Time // When the member last reported Member.Crashes.
 }
 
 // directUpdateTTL is how long a direct update stays in effect without confirmation by gossip. Confirmation takes less
@@ -165,6 +167,7 @@ func (ms *memberTable) store(name string, m fleet.Member) bool {
 		m.Liveness = fleet.Left
 	}
 	if old != nil {
+		m.Crashes, rec.crashesAt = old.Crashes, old.crashesAt // They are not part of the metadata.
 		if old.Liveness != fleet.Alive && m.Liveness != fleet.Alive {
 			m.Since = old.Since // The departure was known before gossip reported it.
 		}
@@ -229,7 +232,7 @@ func (ms *memberTable) applyDirectUpdate(update fleet.Member) {
 		update.Revision <= old.Revision || update.Role != old.Role {
 		return
 	}
-	update.Gossip, update.Liveness, update.Since = old.Gossip, fleet.Alive, time.Now()
+	update.Gossip, update.Liveness, update.Since, update.Crashes = old.Gossip, fleet.Alive, time.Now(), old.Crashes
 	if old.gossiped == nil { // Further updates, which may also be forged, do not extend directUpdateTTL.
 		old.gossiped, old.aheadSince = old.Member, update.Since
 	}
@@ -248,7 +251,7 @@ func (ms *memberTable) applyFinalUpdate(update fleet.Member) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	if old := ms.byName[update.ID.String()]; !ms.closed && old != nil && old.Liveness == fleet.Dead {
-		update.Gossip, update.Liveness, update.Since = old.Gossip, fleet.Left, time.Now()
+		update.Gossip, update.Liveness, update.Since, update.Crashes = old.Gossip, fleet.Left, time.Now(), old.Crashes
 		old.Member = &update
 		ms.roster.markChanged(update.ID.String(), update.ID)
 		ms.changed.Set()
@@ -279,6 +282,7 @@ func (ms *memberTable) sweep(now time.Time) {
 			announced.Since, r.gossiped = now, nil
 			ms.replace(r, announced)
 		}
+		ms.expireCrashes(r, now)
 		age := now.Sub(r.Since)
 		if r.Liveness == fleet.Alive || age < ms.retention {
 			continue

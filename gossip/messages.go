@@ -158,6 +158,7 @@ func (p *Pool) newHandlers() map[message.Kind]messageHandler {
 	return map[message.Kind]messageHandler{
 		message.DirectUpdate: {forAny: p.onDirectUpdate},
 		message.StillAlive:   {forAny: p.onStillAlive},
+		message.Crashes:      {forAny: p.onCrashes},
 		message.Challenge: {
 			forSelf: noError(func(m message.Message) { p.answerChallenge(m, message.ChallengeReply) }),
 		},

@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime/debug"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/bbolt"
 
@@ -42,7 +43,7 @@ type DB struct {
 	pause   writePause
 	broken  atomic.Bool
 	faulted atomic.Bool // Set once a page could not be read, so that this is logged only once.
-	failing atomic.Bool // Whether the last write failed.
+	health  health
 }
 
 // View runs fn in a read transaction.
@@ -53,13 +54,15 @@ func (d *DB) View(fn func(*bbolt.Tx) error) error {
 // Update runs fn in a write transaction, which is rolled back if fn fails or panics.
 func (d *DB) Update(fn func(*bbolt.Tx) error) error {
 	d.pause.wait()
-	err := d.update(fn)
-	d.failing.Store(err != nil)
+	var began time.Time
+	err := d.update(func(tx *bbolt.Tx) error {
+		began = time.Now()
+		d.health.beginWrite(began)
+		return fn(tx)
+	})
+	d.health.endWrite(began, err)
 	return err
 }
-
-// Failing reports whether the last write failed.
-func (d *DB) Failing() bool { return d.failing.Load() }
 
 func (d *DB) update(fn func(*bbolt.Tx) error) error {
 	if d.broken.Load() {

@@ -241,9 +241,9 @@ func TestDatabaseFailsUntilAWriteSucceeds(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []error{nil, errors.New("no space left"), nil} {
-		if err := db.Update(func(*bbolt.Tx) error { return want }); !errors.Is(err, want) || db.Failing() != (want != nil) {
-			t.Errorf("after a write with the error %v it is failing: %v", want, db.Failing())
+	for _, want := range []error{nil, errors.New("input/output error"), nil} {
+		if err := db.Update(func(*bbolt.Tx) error { return want }); !errors.Is(err, want) || !errors.Is(db.Failure(), want) {
+			t.Errorf("after a write with the error %v it is failing: %v", want, db.Failure())
 		}
 	}
 	if err := db.Close(); err != nil {

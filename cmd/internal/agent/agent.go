@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 // shutdownTimeout limits each step of shutting down: closing an HTTP server and leaving the gossip pool.
@@ -54,6 +55,8 @@ func Run(ctx context.Context, o Options) error {
 		Role:    fleet.RoleAgent,
 		Started: time.Now(),
 		Version: fleet.FormatVersion,
+		// Every EDS server needs the name to report a dead agent, not only the one that it was connected to.
+		Endpoint: fleet.Endpoint{Tags: map[string]string{agentproto.TagMachine: o.Name}},
 	}
 	o.Pool.Logger = o.Logger
 	control, err := listenControl(o.ControlSocket, o.EngineSocket, o.Logger)

@@ -36,6 +36,7 @@ type attempt struct {
 	health      healthTracker
 	lastResult  error     // Result of the latest health check.
 	firstPassed time.Time // When a check first passed, or zero if none has.
+	timedOut    bool      // Whether the start timed out.
 	startHung   bool      // Whether the start timed out and the program should be restarted.
 	fatalErr    error     // If set, the reason why the program was stopped and will not be restarted.
 
@@ -44,6 +45,8 @@ type attempt struct {
 	startDrain            func()        // Starts the drain in the background.
 	drained               chan struct{} // Closed when the drain has finished.
 	stopChecks            func()        // Cancels the health checks and the drain.
+
+	recovered <-chan time.Time // Fires when a restarted program has been healthy for long enough. May be nil.
 }
 
 // run supervises the program until it exits. Cancelling ctx starts a graceful shutdown.
@@ -88,6 +91,10 @@ func (a *attempt) run(ctx context.Context) exitStatus {
 			a.startTimedOut()
 		case err := <-a.failed():
 			a.fail(err)
+		case <-a.repeatCrashes:
+			a.reportCrashes()
+		case <-a.recovered:
+			a.reportRecovery()
 		case <-a.watchdog:
 			a.opts.Manager.Notify(systemd.Alive)
 		case <-a.drained:
@@ -138,6 +145,13 @@ func (a *attempt) observe(ctx context.Context, result error) {
 	if a.firstPassed.IsZero() {
 		a.firstPassed = time.Now()
 		a.startTimer.Stop()
+		if a.repeatCrashes != nil {
+			a.recovered = time.After(a.crashes.recoveryTime())
+		}
+		if a.crashes.NeverHealthy {
+			a.crashes.NeverHealthy = false
+			a.reportCrashes()
+		}
 	}
 	if err := a.update(ctx, a.health.health, result); err != nil {
 		a.fail(err)
@@ -145,11 +159,12 @@ func (a *attempt) observe(ctx context.Context, result error) {
 }
 
 // startTimedOut stops a program whose health check has not passed in time. The program is only restarted if an earlier
-// attempt was healthy, which the existing registration proves.
+// attempt was healthy.
 func (a *attempt) startTimedOut() {
 	err := fmt.Errorf("the health check has not passed within %s of the program's start: %w",
 		a.opts.StartTimeout, a.lastResult)
-	if a.opts.RestartOnFailure && a.member != nil {
+	a.timedOut = true
+	if a.opts.RestartOnFailure && a.wasHealthy {
 		a.opts.Logger.Warn("program did not become healthy in time: restarting it", "err", err)
 		a.startHung = true
 	} else {

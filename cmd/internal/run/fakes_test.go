@@ -24,6 +24,8 @@ type scenario struct {
 	cancel   time.Duration
 	failed   time.Duration // of the registration
 	taken    []span        // when another process answers at the address
+
+	onCrashes func(at time.Duration, c *fleet.Crashes) // Receives each report of crashes. May be nil.
 }
 
 // programBehavior is what a program does in one attempt. Further attempts repeat the last behavior.
@@ -141,6 +143,13 @@ func (r fakeRegistration) SetHealth(health fleet.Health) error {
 	return nil
 }
 
+func (r fakeRegistration) ReportCrashes(c *fleet.Crashes) error {
+	if r.onCrashes != nil {
+		r.onCrashes(time.Since(r.began), c)
+	}
+	return nil
+}
+
 func (r fakeRegistration) Drain(ctx context.Context) error {
 	r.note("drain")
 	select {
@@ -152,8 +161,13 @@ func (r fakeRegistration) Drain(ctx context.Context) error {
 	}
 }
 
+func (fakeRegistration) Joined() <-chan struct{} {
+	joined := make(chan struct{})
+	close(joined)
+	return joined
+}
+
 func (fakeRegistration) EDSServers() int         { return 0 }
-func (fakeRegistration) Joined() <-chan struct{} { return nil }
 func (fakeRegistration) Ready() <-chan struct{}  { return nil }
 func (fakeRegistration) Status() upstream.Status { return upstream.Status{} }
 

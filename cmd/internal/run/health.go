@@ -207,6 +207,9 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 		err = e.explainRefusal(ctx, err)
 	case !time.Now().Before(end): // The connection can time out just before ctx does.
 		err = fmt.Errorf("%w within %s: %w", errCheckTimeout, e.HealthTimeout, err)
+	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.EHOSTDOWN):
+		// The kernel gives up on a dead machine every few seconds, so its checks alternate between this and a timeout.
+		err = fmt.Errorf("%w: %w", errCheckTimeout, err)
 	}
 	took = time.Since(began)
 	onResult(err)
@@ -218,7 +221,8 @@ func (e *Endpoint) checkOnce(ctx context.Context, onResult func(error)) (took ti
 	return took, err
 }
 
-// errCheckTimeout is wrapped by the result of a check that timed out.
+// errCheckTimeout is wrapped by the result of a check that got no answer, because it timed out or the machine is
+// unreachable.
 var errCheckTimeout = errors.New("no result")
 
 // healthTracker derives an endpoint's health from its check results. The zero value has no health yet, and gets one
@@ -236,7 +240,8 @@ func (t *healthTracker) observe(err error) bool {
 	case err == nil:
 		t.health, t.failures = fleet.Healthy, 0
 	case t.failures < unhealthyThreshold || t.health == "": // Too few failures, or no check has passed yet.
-	case errors.Is(err, errCheckTimeout):
+	// A timeout is weaker evidence than the failure before it, and a check that alternates between the two must not flap.
+	case errors.Is(err, errCheckTimeout) && t.health != fleet.Unhealthy:
 		t.health = fleet.Hanging
 	default:
 		t.health = fleet.Unhealthy

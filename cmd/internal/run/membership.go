@@ -13,6 +13,7 @@ import (
 // registration is the part of [upstream.Registration] that this package uses.
 type registration interface {
 	SetHealth(fleet.Health) error
+	ReportCrashes(*fleet.Crashes) error
 	Drain(context.Context) error
 	Failed() <-chan error
 	Joined() <-chan struct{}
@@ -26,9 +27,10 @@ type registration interface {
 // call its methods, except for checkingServers and drain.
 type membership struct {
 	endpoint *Endpoint
-	register func(context.Context) (registration, error)
+	register func(context.Context, fleet.Health) (registration, error)
 
-	member registration // Nil until the endpoint is registered.
+	member     registration // Nil until the endpoint is registered.
+	wasHealthy bool         // Whether a health check has ever passed.
 	// The same registration as member, for use by other goroutines.
 	registered    atomic.Pointer[registration]
 	latest        chan fleet.Health // Holds the newest health that has not been announced yet. Its capacity is one.
@@ -41,6 +43,7 @@ type membership struct {
 func (m *membership) update(ctx context.Context, health fleet.Health, checkErr error) error {
 	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name, "address", m.endpoint.Address)
 	if health == fleet.Healthy {
+		m.wasHealthy = true
 		log.Info("healthy")
 	} else {
 		log.Warn(string(health), "err", checkErr)
@@ -49,7 +52,13 @@ func (m *membership) update(ctx context.Context, health fleet.Health, checkErr e
 		m.publish(health)
 		return nil
 	}
-	member, err := m.register(ctx)
+	return m.join(ctx, health)
+}
+
+// join registers the endpoint with the given health. The service manager gets no report before the endpoint has been
+// announced as healthy, because the first report may say that the service is ready.
+func (m *membership) join(ctx context.Context, initial fleet.Health) error {
+	member, err := m.register(ctx, initial)
 	if err != nil {
 		return err
 	}
@@ -57,11 +66,20 @@ func (m *membership) update(ctx context.Context, health fleet.Health, checkErr e
 	m.registered.Store(&member)
 	reportCtx, stopReporting := context.WithCancel(context.WithoutCancel(ctx))
 	m.stopReporting = stopReporting
-	m.publishing.Go(func() { m.endpoint.Manager.reportStatus(reportCtx, member) })
+	startReporting := sync.OnceFunc(func() {
+		m.publishing.Go(func() { m.endpoint.Manager.reportStatus(reportCtx, member) })
+	})
+	if initial == fleet.Healthy {
+		startReporting()
+	}
 	m.publishing.Go(func() {
 		for health := range m.latest {
-			if err := m.member.SetHealth(health); err != nil && !errors.Is(err, upstream.ErrClosed) {
-				log.Warn("could not announce the health", "err", err)
+			if err := member.SetHealth(health); err != nil && !errors.Is(err, upstream.ErrClosed) {
+				m.endpoint.Logger.Warn("could not announce the health",
+					"service", m.endpoint.Service.Name, "address", m.endpoint.Address, "err", err)
+			}
+			if health == fleet.Healthy {
+				startReporting()
 			}
 		}
 	})
@@ -103,7 +121,7 @@ func (m *membership) failed() <-chan error {
 // drain blocks until no Envoy sends requests, the drain fails, or ctx is done. Any goroutine may call it after the last
 // update.
 func (m *membership) drain(ctx context.Context) {
-	if m.member == nil {
+	if m.member == nil || !m.wasHealthy {
 		return
 	}
 	log := m.endpoint.Logger.With("service", m.endpoint.Service.Name)

@@ -215,8 +215,12 @@ func (e *Endpoint) setProbeChecks() {
 	}
 }
 
-func (e *Endpoint) register(ctx context.Context) (registration, error) {
-	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, e.options()...)
+func (e *Endpoint) register(ctx context.Context, health fleet.Health) (registration, error) {
+	opts := e.options()
+	if health != fleet.Healthy {
+		opts = append(opts, upstream.WithUnhealthy())
+	}
+	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service, opts...)
 	if err != nil {
 		return nil, err // Returning reg would produce a non-nil interface that holds a nil pointer.
 	}

@@ -45,6 +45,9 @@ type supervisor struct {
 	stopSignals int                  // Number of SIGTERM and SIGINT signals received.
 	watchdog    <-chan time.Time     // Ticks when systemd's watchdog needs a ping. Nil without a watchdog.
 	backoff     restartBackoff
+
+	crashes       crashHistory
+	repeatCrashes <-chan time.Time // Fires when the report of crashes is due again. Nil while none are reported.
 }
 
 func (s *supervisor) run(ctx context.Context) (code int, err error) {
@@ -61,6 +64,7 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 	for {
 		p, err := s.start()
 		if err != nil {
+			s.recordCrash(ctx, new(attempt), exitStatus{code: startErrorCode(err)}, true)
 			return startErrorCode(err), err
 		}
 		s.opts.Logger.Info("program started", "program", s.opts.Program[0], "pid", p.pid())
@@ -75,10 +79,14 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 		if daemonized {
 			current.fatalErr = current.daemonizedError()
 		}
+		restart := current.shouldRestart(ctx, status)
+		if restart || current.hasFailed(ctx, status) {
+			s.recordCrash(ctx, current, status, !restart)
+		}
 		if current.fatalErr != nil {
 			return exitFailed, current.fatalErr
 		}
-		if !current.shouldRestart(ctx, status) {
+		if !restart {
 			return status.code, nil
 		}
 		if err := s.awaitRestart(ctx, current.healthyFor()); err != nil {
@@ -87,6 +95,8 @@ func (s *supervisor) run(ctx context.Context) (code int, err error) {
 		if s.isStopping(ctx) {
 			return status.code, nil
 		}
+		s.crashes.Restarts++
+		s.reportCrashes()
 	}
 }
 
@@ -150,6 +160,8 @@ func (s *supervisor) sleep(ctx context.Context, d time.Duration) error {
 		case <-ctx.Done():
 		case err := <-s.failed():
 			return err
+		case <-s.repeatCrashes:
+			s.reportCrashes()
 		case <-s.watchdog:
 			s.opts.Manager.Notify(systemd.Alive)
 		case sig := <-s.opts.Signals:

@@ -50,8 +50,8 @@ func runScenario(t *testing.T, s scenario) (journal []string, code int, err erro
 			StopTimeout: DefaultStopTimeout,
 		}
 		defer o.Manager.Close()
-		register := func(context.Context) (registration, error) {
-			w.note("register")
+		register := func(_ context.Context, health fleet.Health) (registration, error) {
+			w.note("register%s", map[fleet.Health]string{fleet.Unhealthy: " unhealthy"}[health])
 			return fakeRegistration{simulation: w}, s.register
 		}
 		v := &supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}
@@ -78,7 +78,7 @@ func logsOf(t *testing.T, life programBehavior) map[string]string {
 			defer o.Manager.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			register := func(context.Context) (registration, error) { return fakeRegistration{simulation: w}, nil }
+			register := func(context.Context, fleet.Health) (registration, error) { return fakeRegistration{simulation: w}, nil }
 			var err error
 			if name == "run" {
 				_, err = (&supervisor{opts: o, start: w.start, checkAddressFree: w.free, membership: membership{endpoint: &o.Endpoint, register: register}}).run(ctx)

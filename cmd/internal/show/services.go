@@ -243,7 +243,8 @@ func hostNote(now time.Time, h client.Host) string {
 		return Override(now, o)
 	case o != nil && o.State == "":
 		return reason + "; " + Override(now, o)
-	case status == statusUp && h.State == "healthy" && o == nil && h.Source == "gossip":
+	case status == statusUp && h.State == "healthy" && o == nil && h.Source == "gossip" &&
+		!strings.Contains(h.Cause, causeRestarted):
 		return ""
 	default:
 		return reason

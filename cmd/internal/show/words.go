@@ -39,6 +39,8 @@ var operatorCausePrefixes = []string{"drained", "excluded", causeNotInList}
 
 const causeNotInList = "not in the list" // The endpoint is not in the service's pinned list.
 
+const causeRestarted = "has restarted it" // The endpoint's application has crashed recently.
+
 // An endpoint is shown as failing if at least this share of its requests fail, and its request rate is high enough that
 // a single error does not matter.
 const (

@@ -24,7 +24,7 @@ var commandGroups = []commandGroup{
 	{"Run:", []string{"demo", "eds", "join", "upstream", "run", "agent", "envoy"}},
 	{
 		"Inspect the fleet:",
-		[]string{"services", "members", "clients", "guards", "dismiss", "overrides", "audit", "routes", "ping", "console"},
+		[]string{"services", "members", "clients", "guards", "dismiss", "retire", "overrides", "audit", "routes", "ping", "console"},
 	},
 	{"Override which endpoints are served:", []string{"exclude", "force", "pin", "merge", "unpin"}},
 	{"Set how requests reach a service:", []string{"route", "near", "warmup", "aperture", "lb-policy", "protocol"}},

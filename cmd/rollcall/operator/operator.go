@@ -16,7 +16,7 @@ import (
 func Commands() []*cobra.Command {
 	return slices.Concat(
 		[]*cobra.Command{
-			newStatus(), newDismiss(), newWhy(), newServices(), newHosts(), newClients(), newMembers(), newWatch(),
+			newStatus(), newDismiss(), newRetire(), newWhy(), newServices(), newHosts(), newClients(), newMembers(), newWatch(),
 			newDrain(), newExclude(), newForce(), newUndrain(), newWeight(), newSplit(), newRamp(), newUndo(),
 			newPin(), newMerge(), newUnpin(), newRoutes(), newRoute(),
 		},

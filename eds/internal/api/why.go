@@ -67,6 +67,9 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 			Source:   registry.Gossip,
 			State:    departedState(m),
 		}
+		if m.Crashes.IsFinal() {
+			gone.State, gone.Crashes = registry.StateDead, m.Crashes
+		}
 		v.State, v.Cause, v.Rules = gone.State, registry.Service{}.Cause(gone), registry.Service{}.Rules(gone)
 	}
 	if m != nil {
@@ -78,6 +81,9 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	v.Probe = a.probeResult(r.Context(), probe.Key{ID: id, Addr: v.Host})
 	if v.Probe != nil && v.Probe.Verdict == string(probe.Good) && m != nil && m.Probe.Kind == fleet.ProbeNone {
 		v.Probe.Detail = "its process responds and reports its own health"
+	}
+	if v.Probe != nil && v.Probe.Verdict == string(probe.Failing) && m != nil && m.Crashes != nil {
+		v.Probe.Detail = "rollcall run responds, and reports that the application is down"
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	ackStatus := acks.statusAt(v.Host)

@@ -56,12 +56,16 @@ func (l *Loop) nextForgetTime() (next time.Time) {
 	return next
 }
 
-// markDead returns copies of the members that are marked as dead since the given time.
+// markDead returns copies of the members that are marked as dead since the given time. Like gossip, it marks a member
+// that had announced a drain as having left instead.
 func markDead(members []*fleet.Member, since time.Time) []*fleet.Member {
 	dead := make([]*fleet.Member, len(members))
 	for i, m := range members {
 		m := *m
 		m.Liveness, m.Since = fleet.Dead, since
+		if m.Endpoint.Health == fleet.Draining {
+			m.Liveness = fleet.Left
+		}
 		dead[i] = &m
 	}
 	return dead

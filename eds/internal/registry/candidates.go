@@ -209,6 +209,7 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 		Served:   true,
 		Since:    p.since,
 		Started:  m.Started,
+		Crashes:  crashesOf(m),
 		basis:    p.basis,
 	}
 	return &candidate{

@@ -92,8 +92,8 @@ func (s Service) ownsAddress(ep *Endpoint) bool {
 
 const registerAgainHint = "its registration has expired: the application must register again"
 
-// describeState describes what was observed about ep.
-func (ep *Endpoint) describeState() string {
+// describeEvidence describes the observation from which the state of ep follows.
+func (ep *Endpoint) describeEvidence() string {
 	if ep.basis == basisUnconfirmed && (ep.State == StateDead || ep.State == StateSilent) {
 		return "its machine was unreachable, and no agent has confirmed what runs at its port since"
 	}

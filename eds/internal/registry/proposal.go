@@ -111,7 +111,7 @@ func basisOfReport(m *fleet.Member) stateBasis {
 // proposalForMember combines a member's own report, its gossip state and its probe results. A member is lost if gossip
 // has declared it dead.
 //
-// A request to leave takes precedence over everything else. A probe response that carries the member's UUID takes
+// A crash or a request to leave takes precedence over the rest. A probe response that carries the member's UUID takes
 // precedence over gossip, because a member that gossip cannot reach may still be serving. The same goes for an
 // application that outlives the member that registered it, such as "rollcall run" or an agent.
 func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
@@ -125,6 +125,8 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	// Watched means that an agent watches it, Refused that it is known to be gone, and Vanished that the agent's machine
 	// is unreachable.
 	switch {
+	case m.Crashes.IsFinal(): // The member leaves normally, but only because its application has crashed.
+		p.state, p.reason, p.since, p.hidden = StateDead, reasonProven, m.Since, m.Liveness != fleet.Alive
 	case m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining:
 		p.state, p.reason, p.since, p.hidden = StateDraining, reasonGraceful, m.Since, m.Liveness != fleet.Alive
 		if m.Liveness == fleet.Left {

@@ -124,6 +124,8 @@ type Endpoint struct {
 	Since   time.Time // When State began, by this server's clock.
 	Started time.Time // When the member's process started. Zero for a manual endpoint.
 
+	Crashes *fleet.Crashes // The recent crashes of an application that "rollcall run" supervises, or nil.
+
 	// Override is the operator's override for this endpoint, or nil. It is already applied to Weight and the tags, but
 	// does not affect State. If the service has a Split, Weight is further scaled to give the endpoint's group its
 	// share.

@@ -31,7 +31,7 @@ var (
 // are the kinds that ordinary members need to send.
 func (k Kind) IsServerOnly() bool {
 	switch k {
-	case DirectUpdate, StillAlive, Challenge, ChallengeReply, KeyAnswer, LinkAccept, RelayAck, Leave, LeaveAnswer:
+	case DirectUpdate, StillAlive, Crashes, Challenge, ChallengeReply, KeyAnswer, LinkAccept, RelayAck, Leave, LeaveAnswer:
 		return false
 	default:
 		return true

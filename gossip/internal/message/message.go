@@ -39,6 +39,8 @@ const (
 	// StillAlive tells whichever member is at the receiving address that the sender is alive. The body is the sender's
 	// gossip address.
 	StillAlive Kind = 5
+	// Crashes tells an EDS server about the crashes of the sender's application. The body is a fleet.Crashes in JSON.
+	Crashes Kind = 6
 
 	// Challenge asks a member to echo the body, a nonce, to the sender immediately.
 	Challenge Kind = 0x40
@@ -70,7 +72,7 @@ const (
 
 // Known reports whether this version understands the kind.
 func (k Kind) Known() bool {
-	return k >= Missing && k <= StillAlive || k >= Challenge && k <= LeaveAnswer
+	return k >= Missing && k <= Crashes || k >= Challenge && k <= LeaveAnswer
 }
 
 // isBulk reports whether messages of this kind may be as large as MaxShareSize.

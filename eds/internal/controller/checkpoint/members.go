@@ -200,6 +200,7 @@ func (m *Members) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			m.flush(snap)
 			return
 		case n := <-m.newBatches:
 			m.saveNew(n)
@@ -217,6 +218,18 @@ func (m *Members) Run(ctx context.Context) {
 			snap = nil
 		}
 		throttle = time.After(saveInterval)
+	}
+}
+
+// flush writes the latest Snapshot at shutdown. Otherwise a member that has just left would be missed after the restart,
+// and reported as dead. pending is the Snapshot that Run has received but not written, or nil.
+func (m *Members) flush(pending *registry.Snapshot) {
+	select {
+	case pending = <-m.latest:
+	default:
+	}
+	if pending != nil && pending.Settled && !pending.Isolated {
+		m.replace(m.membersToSave(pending))
 	}
 }
 

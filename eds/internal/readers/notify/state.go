@@ -78,6 +78,8 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindMachineDown:       {"RollcallMachineDown", "warning", time.Minute},
 	status.KindUnconfirmed:       {"RollcallMachineUnconfirmed", "warning", 2 * time.Minute},
 	status.KindDrainMissed:       {"RollcallDrainedMachineRenamed", "warning", time.Minute},
+	status.KindAgentLost:         {"RollcallAgentDown", "warning", time.Minute},
+	status.KindCrashLoop:         {"RollcallCrashLoop", "warning", time.Minute},
 	status.KindEngineLost:        {"RollcallAgentLostEngine", "warning", time.Minute},
 	status.KindVersionDown:       {"RollcallVersionDown", "critical", time.Minute},
 	status.KindPinned:            {"RollcallPinnedEndpointsDown", "critical", time.Minute},

@@ -206,6 +206,22 @@ func (c *cause) key() string {
 	return findingKey(string(c.kind), c.service, c.name)
 }
 
+// subject returns how texts refer to c.
+func (c *cause) subject() string {
+	subject := string(c.kind) + " " + sanitize.Clean(c.name)
+	if c.region != "" {
+		subject = "region " + sanitize.Clean(c.region)
+	}
+	if c.kind == KindVersionDown {
+		subject = c.service + ": " + subject
+	}
+	if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(
+		c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
+		subject += ", on machine " + sanitize.Clean(machine.String())
+	}
+	return subject
+}
+
 // reportSharedCauses adds a finding for each cause. The finding is a problem if it causes another problem, or if it is
 // recent and the lost endpoints have not been replaced. Otherwise it is only a note.
 func (s *statusBuilder) reportSharedCauses(in Input) {
@@ -223,24 +239,19 @@ func (s *statusBuilder) reportSharedCauses(in Input) {
 			Since:   since,
 			Command: "rollcall hosts",
 		}
-		subject := string(c.kind) + " " + sanitize.Clean(c.name)
-		if c.region != "" {
-			subject = "region " + sanitize.Clean(c.region)
-		}
 		if c.kind == KindVersionDown {
-			subject, f.Command = c.service+": "+subject, f.Command+" "+shellQuote(c.service)
-		}
-		if machine := machineOf("", c.endpoints[0].Endpoint); c.kind == KindZoneDown && !slices.ContainsFunc(
-			c.endpoints, func(d downEndpoint) bool { return machineOf("", d.Endpoint) != machine }) {
-			subject += ", on machine " + sanitize.Clean(machine.String())
+			f.Command += " " + shellQuote(c.service)
 		}
 		f.Text = fmt.Sprintf("%s: all %d endpoints have been down for %s",
-			subject, len(c.endpoints), roundDuration(in.Now.Sub(since)))
+			c.subject(), len(c.endpoints), roundDuration(in.Now.Sub(since)))
 		if len(c.services) > 1 {
 			f.Text += fmt.Sprintf("; affected services: %s", strings.Join(sanitize.ShortList(c.services), ", "))
 		}
 		if c.region != "" && c.isUnreachable() {
 			f.Text += "; the region may be cut off from this server"
+		}
+		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && o.Alive && c.kind != KindVersionDown {
+			f.Text = o.describe(in.Now.Sub(since), []string{in.GossipAddr}, nil)
 		}
 		missing := func(name string) bool { return in.Losses.isStillMissing(name, since) }
 		if causesProblem[c.key()] || in.Now.Sub(since) < lossProblemPeriod && slices.ContainsFunc(c.services, missing) {

@@ -15,3 +15,13 @@ func (s *statusBuilder) checkFiles(changed []reload.Problem) {
 		})
 	}
 }
+
+// checkDisk reports why this server cannot write to its data directory.
+func (s *statusBuilder) checkDisk(err error) {
+	if err != nil {
+		s.addProblem(KindDisk, client.Finding{
+			Text: "cannot write to the disk that holds --data-dir, so changes may be rejected or lost on restart: " +
+				sanitize.Clean(err.Error()),
+		})
+	}
+}

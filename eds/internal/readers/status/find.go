@@ -70,6 +70,9 @@ func findAll(in Input) statusBuilder {
 	s.checkDNSGaps(in.DNS)
 	s.checkOverrides(in)
 	s.reportSharedCauses(in)
+	s.checkCrashLoops(in.Snapshot)
+	s.checkLostAgents(in)
+	s.dropRetiredServices(in)
 	s.Problems, s.Notes = withoutDismissed(s.Problems, in.Dismissed), withoutDismissed(s.Notes, in.Dismissed)
 	all := problemList[client.Finding]{s.Problems, func(f *client.Finding) *client.Finding { return f }}
 	if all.list = all.sortByCause(); !in.ListAll {
@@ -95,12 +98,7 @@ func (s *statusBuilder) checkSelf(in Input) {
 			client.Finding{Text: "this server cannot reach any endpoint and may be cut off from the network; " +
 				"it is keeping all endpoints in service"})
 	}
-	if in.DiskWriteFailed {
-		s.addProblem(KindDisk, client.Finding{
-			Text: "the last write to this server's disk failed, so changes may be rejected or lost on restart; " +
-				"check the log and the disk that holds --data-dir",
-		})
-	}
+	s.checkDisk(in.DiskError)
 	s.checkFiles(in.Files)
 	s.checkCertificates(in, KindCertExpired)
 	if in.NotifyError != "" {
@@ -125,7 +123,7 @@ func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
 // checkEmptyServices counts services and endpoints, and reports services with no endpoint in service. Such a service is
 // a problem if a client depends on it, and a note otherwise.
 func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subscriberCount) {
-	needed, unused := 0, 0
+	unused := 0
 	for _, svc := range in.Snapshot.Services {
 		served, known := svc.Count()
 		s.Services.Known++
@@ -134,38 +132,33 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		if served > 0 {
 			continue
 		}
-		text, command := describeEmptyService(in.Now, svc, known), "rollcall hosts "+shellQuote(svc.Name)
+		if s.Services.Empty++; isRetired(&svc, in.Dismissed) {
+			continue
+		}
+		f := retirable(&svc, client.Finding{
+			Service: svc.Name,
+			Text:    describeEmptyService(in.Now, svc, known),
+			Command: "rollcall hosts " + shellQuote(svc.Name),
+			Since:   svc.OutSince,
+		})
 		switch n := subscribers[svc.Name]; {
 		case n.total == 0:
-			unused++
-			s.addNote(unused, KindUnused, client.Finding{
-				Service: svc.Name,
-				Text:    text + "; no Envoy of this server asks for it",
-				Command: command,
-				Since:   svc.OutSince,
-			})
+			f.Text += "; no Envoy of this server asks for it"
 		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
 		// services.
-		case n.byName == 0 && svc.IsRetired() && !isRouteTarget(in.Overrides, svc.Name):
-			unused++
-			s.addNote(unused, KindUnused, client.Finding{
-				Service: svc.Name,
-				Text:    text + "; no Envoy of this server asks for it by name",
-				Command: command,
-				Since:   svc.OutSince,
-			})
+		case n.byName == 0 && hasShutDown(&svc) && !isRouteTarget(in.Overrides, svc.Name):
+			f.Text += "; no Envoy of this server asks for it by name"
 		default:
-			needed++
-			s.addProblem(KindEmpty, client.Finding{
-				Service: svc.Name,
-				Text:    fmt.Sprintf("%s; %s it", text, plural.Phrase(n.total, "Envoy asks for", "Envoys ask for")),
-				Command: command,
-				Since:   svc.OutSince,
-				Because: s.causes.keyForService(svc.Name),
-			})
+			f.Text += fmt.Sprintf("; %s it", plural.Phrase(n.total, "Envoy asks for", "Envoys ask for"))
+			f.Because = s.causes.keyForService(svc.Name)
+			s.addProblem(KindEmpty, f)
+			continue
 		}
+		if !in.ListAll { // An operator can retire only a service that is listed.
+			unused++
+		}
+		s.addNote(unused, KindUnused, f)
 	}
-	s.Services.Empty = needed + unused
 }
 
 // checkGuards reports services whose guard is active. The guard keeps unresponsive endpoints in service when so many
@@ -210,6 +203,8 @@ func describeEmptyService(now time.Time, svc registry.Service, known int) string
 	switch svc.Last.State {
 	case registry.StateLeft:
 		return text + fmt.Sprintf("; the last endpoint, %s, shut down %s ago", svc.Last.Addr, since)
+	case registry.StateDraining:
+		return text + fmt.Sprintf("; the last endpoint, %s, began to shut down %s ago", svc.Last.Addr, since)
 	case registry.StateHealthy, registry.StateUnprobed:
 		// The endpoint works, so an operator must have taken it out.
 		return text + fmt.Sprintf("; the last endpoint, %s, has been out of service for %s: %s",

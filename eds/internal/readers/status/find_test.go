@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -128,7 +129,7 @@ func TestFindings(t *testing.T) {
 		{"and a moment less", Input{Snapshot: settled(), Certificates: []Certificate{{"--http-cert", "eds.pem", now.AddDate(-1, 0, 14), now.AddDate(0, 0, 14).Add(-time.Second)}}}, "expiring: the --http-cert certificate expires in 13 days", ""},
 		{"a CA that has a successor", Input{Snapshot: settled(), CA: CARotation{now.AddDate(1, 0, 0), now.AddDate(0, 3, 0)}}, "", "ca_ends: expires on 2027-01-02, and a new CA starts signing on 2026-04-02"},
 		{"a certificate of an Envoy", Input{Snapshot: settled(), EdgeCertProblems: []certreports.Problem{{Envoy: certreports.Envoy{From: netip.IPv6Loopback(), Node: "edge"}, CertificateProblem: client.CertificateProblem{Name: "a.crt", Text: "it\nended"}}}}, "https: Envoy edge at ::1: a.crt: it ended", ""},
-		{"a full disk", Input{Snapshot: settled(), DiskWriteFailed: true}, "disk: the last write to this server's disk failed", ""},
+		{"a full disk", Input{Snapshot: settled(), DiskError: syscall.ENOSPC}, "disk: cannot write to the disk that holds --data-dir", ""},
 		{"notifications that do not arrive", Input{Snapshot: settled(), NotifyError: "hooks.example.org: it answers 404"}, "unsent: notifications cannot be sent: hooks.example.org: it answers 404", ""},
 		{"a guard", Input{Snapshot: settled(guarded)}, "guard: web: the guard has kept 3 of 2 endpoints in service for 1m0s even though they do not respond", "lost: web: 10.0.0.2:80 has been down for 12s: its ports refuse connections"},
 		{"an endpoint that fails every request", Input{Snapshot: settled(serviceWithOutlier(registry.Outlier{}))}, "lying: web: all requests to 10.0.0.1:80 fail even though its health check passes", ""},

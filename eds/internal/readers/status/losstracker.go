@@ -87,7 +87,7 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 			if !known {
 				before = new(Loss)
 			}
-			if l, isMissing := before.update(now, known, workingEndpoints(was), current); isMissing {
+			if l, isMissing := before.update(now, known, before.lastWorking(was, current), current); isMissing {
 				if lost == nil {
 					lost = make(map[string]*Loss)
 				}
@@ -99,6 +99,27 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 	})
 	t.last, t.losses.ByService = snap, lost
 	return t.losses
+}
+
+// lastWorking returns the endpoints that were working before a change of the service, sorted by address. It includes
+// those that seemed to shut down and have now turned out to have crashed, because "rollcall run" sends the news of a
+// crash and of its own departure separately. was may be nil.
+func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
+	list := workingEndpoints(was)
+	if was == nil {
+		return list
+	}
+	for e := range current.Each() {
+		if !e.Crashes.IsFinal() || e.Crashes.NeverHealthy || slices.Contains(l.LostAddrs, e.Addr) {
+			continue
+		}
+		before := was.FindCurrent(e)
+		if before != nil && !before.Served && (before.State == registry.StateDraining || before.State == registry.StateLeft) {
+			list = append(list, before)
+			slices.SortFunc(list, func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) })
+		}
+	}
+	return list
 }
 
 // update returns the loss after a change of the service. It takes the endpoints that were working before the change,

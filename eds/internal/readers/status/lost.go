@@ -59,8 +59,8 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 	}
 	// Add the dead upstreams that their service no longer lists.
 	for _, m := range in.Snapshot.Members {
-		if m.Liveness != fleet.Dead || m.Role != fleet.RoleUpstream ||
-			m.Quarantine != "" || m.Endpoint.Health == fleet.Draining {
+		hasDied := m.Liveness == fleet.Dead && m.Endpoint.Health != fleet.Draining || m.Crashes.IsFinal()
+		if !hasDied || m.Role != fleet.RoleUpstream || m.Quarantine != "" {
 			continue
 		}
 		svc, ok := serving[m.Service]

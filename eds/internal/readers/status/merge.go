@@ -31,6 +31,8 @@ type Report struct {
 	SubscribedServices []string `json:"asked,omitempty"`
 	// Whether any of its clients subscribes to all services.
 	HasWildcard bool `json:"asked_all,omitempty"`
+	// What the server cannot reach. Nil if it does not say.
+	Reach *Reachability `json:"reach,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now             time.Time
@@ -47,6 +49,7 @@ func ReportOf(in Input) Report {
 		Status:          found.Status,
 		GossipAddr:      in.GossipAddr,
 		Traffic:         requestsByService(in),
+		Reach:           found.reachability(in.Snapshot),
 		now:             in.Now,
 		maxFailureRatio: in.MaxFailureRatio,
 		causes:          found.causes,
@@ -105,6 +108,8 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	}
 	failing := mergeClientStats(&v, reports, local)
 	problems, notes := mergeFindings(reports, local.now)
+	nameBlockedServers(problems.list, reports, local.now, local.Server.ID)
+	nameBlockedServers(notes.list, reports, local.now, local.Server.ID)
 	// These cover one server's clients only, so the fleet-wide results replace them.
 	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool { return s.Kind == string(KindFailing) })
 	problems.list = append(problems.list, failing...)

@@ -13,11 +13,11 @@ import (
 // services, single endpoints, clients, and finally EDS servers.
 var kindOrder = []Kind{
 	KindIsolated, KindUnconfirmed, KindDrainMissed,
-	KindZoneDown, KindMachineDown, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
+	KindZoneDown, KindMachineDown, KindCrashLoop, KindVersionDown, KindPinned, KindDrained, KindRampStopped, KindSplit,
 	KindRegistrationRejected, KindServiceReplaced,
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindFailsRequests, KindStalled, KindPartition,
-	KindEngineLost, KindClonedMachine,
+	KindAgentLost, KindEngineLost, KindClonedMachine,
 	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
 	KindRevocationsLost, KindRotationHeld, KindMachineExpiring,
@@ -145,11 +145,14 @@ func (p problemList[T]) rootCauses() []int {
 			}
 		}
 	}
-	// Follow each chain of direct causes to its root.
+	// Follow each chain of direct causes to its root. Servers that disagree about cause and effect can form a cycle,
+	// which is cut where the chain has become longer than the list.
 	for i := range causeOf {
-		for causeOf[i] != causeOf[causeOf[i]] {
-			causeOf[i] = causeOf[causeOf[i]]
+		root := i
+		for steps := 0; causeOf[root] != root && steps < len(causeOf); steps++ {
+			root = causeOf[root]
 		}
+		causeOf[root], causeOf[i] = root, root
 	}
 	return causeOf
 }

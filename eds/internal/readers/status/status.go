@@ -37,10 +37,10 @@ type Input struct {
 	Envoys    []ledger.Envoy
 	Servers   []Server
 	ZoneScope zoneaware.Scope // The default scope of zone-aware routing.
-	// Whether the last write to the data directory failed.
-	DiskWriteFailed bool
-	Files           []reload.Problem // Changed files that could not be reloaded.
-	DNS             dns.Gaps         // Services and records that DNS omits.
+	// Why the data directory cannot be written, or nil.
+	DiskError error
+	Files     []reload.Problem // Changed files that could not be reloaded.
+	DNS       dns.Gaps         // Services and records that DNS omits.
 	// The certificates that this server's ports present.
 	Certificates   []Certificate
 	CA             CARotation // The pending rotation of the fleet's built-in CA.
@@ -69,6 +69,7 @@ type Input struct {
 
 	Agents          []AgentReport    // The reports of the agents that are connected to this server.
 	RenamedMachines []RenamedMachine // See RenameTracker.
+	LostAgents      []LostAgent      // See AgentTracker.
 	// The findings that operators have dismissed. See dismissible.
 	Dismissed dismissal.Set
 	// ListAll lists every problem instead of summarizing long lists.
@@ -151,6 +152,8 @@ const (
 	// EDS servers were started with different flags. It is only a note at first, to allow for a rolling change.
 	KindFlagsDiffer Kind = "flags"
 
+	KindCrashLoop   Kind = "crash_loop"   // An application keeps crashing, and "rollcall run" keeps restarting it.
+	KindAgentLost   Kind = "no_agent"     // An agent has died, hangs, or cannot connect to any EDS server.
 	KindEngineLost  Kind = "no_engine"    // An agent has lost its container engine.
 	KindUnconfirmed Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
 	KindDrainMissed Kind = "drain_missed" // A drained machine is back in service under another name.

@@ -16,6 +16,8 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindMachineDown:       {"machines have all their endpoints down", "rollcall hosts"},
 	KindUnconfirmed:       {"machines are back without their agent", "rollcall members"},
 	KindDrainMissed:       {"drained machines are back in service under another name", "rollcall overrides"},
+	KindAgentLost:         {"machines have lost their agent", "rollcall members"},
+	KindCrashLoop:         {"applications are in a crash loop", "rollcall hosts"},
 	KindEngineLost:        {"agents have lost their container engine", ""},
 	KindVersionDown:       {"versions have all their endpoints down", "rollcall hosts"},
 	KindDrained:           {"drains leave services without endpoints", "rollcall overrides"},

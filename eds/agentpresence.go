@@ -1,0 +1,53 @@
+package eds
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
+)
+
+// agentPresence finds the machines that have lost their agent, for the status report, and remembers them across a
+// restart.
+type agentPresence struct {
+	*agentserver.PresenceWatcher
+	store *checkpoint.Map[status.AgentRecord]
+}
+
+func openAgentPresence(
+	base *baseParts,
+	cluster *clusterParts,
+	evidence *evidenceParts,
+	agents *agentserver.Server,
+) (agentPresence, error) {
+	store := checkpoint.NewAgents(base.db, base.unreadableRecords.Add, base.opts.Logger)
+	saved, err := store.Load()
+	if err != nil {
+		return agentPresence{}, err
+	}
+	return agentPresence{agentserver.NewPresenceWatcher(agentserver.PresenceOptions{
+		Saved:     saved,
+		Save:      store.Update,
+		Members:   cluster.pool.Members,
+		Snapshot:  base.feed.Snapshot,
+		Connected: agents.ConnectedIDs,
+		Peers:     cluster.otherServers.Alive,
+		Ask:       cluster.pool.Ask,
+		MachineAnswers: func(ctx context.Context, ports []netip.AddrPort) bool {
+			return evidence.reach.isMachineUp(ctx, uuid.Nil, ports, evidence.prober.Evidence)
+		},
+		Dismissed: base.dismissals.Current,
+		Logger:    base.opts.Logger,
+	}), store}, nil
+}
+
+func (p agentPresence) components() []component {
+	return []component{
+		{name: "agents on disk", run: p.store.Run},
+		{name: "lost agents", run: p.Run, onPeerQuery: p.Answer},
+	}
+}

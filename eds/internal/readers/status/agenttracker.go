@@ -1,0 +1,264 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+const (
+	// agentGracePeriod is how long an agent may be missing before it is lost, unless gossip declares it dead sooner.
+	agentGracePeriod = 30 * time.Second
+	// machineGonePeriod is how long a lost agent is reported if its whole machine is gone.
+	machineGonePeriod = 10 * time.Minute
+	// successorLead is how long before an agent is missed its successor can appear. A service manager restarts an agent
+	// faster than gossip notices its death.
+	successorLead    = time.Minute
+	maxTrackedAgents = 10_000
+)
+
+// AgentRecord is what an EDS server remembers about one agent process. Gossip forgets a dead member after an hour, and
+// when the server restarts, but a machine without its agent remains a problem.
+type AgentRecord struct {
+	Machine   string         `json:"Machine,omitempty"` // The machine's name. Empty if the agent has not given one.
+	Gossip    netip.AddrPort `json:"Gossip"`
+	Started   time.Time      `json:"Started"`   // By the agent's clock. The other times are by this server's.
+	FirstSeen time.Time      `json:"FirstSeen"` // When this server first saw the agent in the gossip pool.
+	// Since when no EDS server is known to be connected to the agent. Zero while one is.
+	MissingSince time.Time `json:"MissingSince,omitzero"`
+	Lost         bool      `json:"Lost,omitempty"`     // The agent has been missing for long enough to be reported.
+	GoneSince    time.Time `json:"GoneSince,omitzero"` // Since when nothing on its machine responds. Zero if something does.
+}
+
+// name returns the name by which findings refer to the agent's machine.
+func (r AgentRecord) name() string {
+	return sanitize.Clean(cmp.Or(r.Machine, r.Gossip.Addr().String()))
+}
+
+// follows reports whether r may be the agent that was started in place of the missing agent old. A machine can also
+// have several agents side by side, one for each container engine.
+func (r AgentRecord) follows(old AgentRecord) bool {
+	return cmp.Or(r.FirstSeen.Compare(old.FirstSeen), r.Started.Compare(old.Started)) > 0 &&
+		r.FirstSeen.After(old.MissingSince.Add(-successorLead))
+}
+
+// machineKeys returns the keys by which agents are grouped by machine. A machine can come back with another name or
+// with another address.
+func (r AgentRecord) machineKeys() []machineID {
+	if r.Machine == "" {
+		return []machineID{{ip: r.Gossip.Addr()}}
+	}
+	return []machineID{{ip: r.Gossip.Addr()}, {name: r.Machine}}
+}
+
+// AgentEvidence is one observation of the fleet's agents. Its maps are keyed by the agents' member IDs.
+type AgentEvidence struct {
+	Now time.Time
+	// The members of the gossip pool. Unlike the Snapshot's, they include none that are only remembered from before a
+	// restart.
+	Members  []*fleet.Member
+	Snapshot *registry.Snapshot
+
+	Connected map[string]bool // The agents that are connected to this or another EDS server.
+	// The agents that another EDS server has seen shut down cleanly, and those that another server also misses.
+	LeftElsewhere, MissingElsewhere map[string]bool
+	// Whether any of the other EDS servers has answered, and whether all have. Those of earlier releases never do.
+	AnyPeerAnswered, AllPeersAnswered bool
+
+	MachineAnswers map[string]bool // For the agents from AgentTracker.Missing, whether their machine responds.
+	Dismissed      dismissal.Set
+}
+
+// LostAgent is an agent that has died, hangs or cannot connect to any EDS server, and that has no successor.
+type LostAgent struct {
+	Machine     string // The machine's name, or else its IP address. It is safe to display.
+	IP          netip.Addr
+	Since       time.Time
+	Running     bool // Gossip finds the agent alive, so only its connection is missing.
+	MachineGone bool // Nothing on its machine responds.
+}
+
+// AgentTracker finds the agents that have disappeared without shutting down. It has no clock of its own, and is not
+// safe for concurrent use.
+type AgentTracker struct {
+	records       map[string]AgentRecord // Keyed by member ID. The map is replaced, never modified.
+	observedAt    time.Time              // The time of the previous observation.
+	reliableSince time.Time              // Since when this server has had a complete view of the fleet.
+}
+
+// NewAgentTracker returns an AgentTracker that starts from the records saved before a restart, which may be nil.
+func NewAgentTracker(saved map[string]AgentRecord) *AgentTracker {
+	return &AgentTracker{records: saved}
+}
+
+// Records returns the state to save for a restart. The caller must not modify it.
+func (t *AgentTracker) Records() map[string]AgentRecord { return t.records }
+
+// Missing returns the gossip addresses of the agents that are not known to be connected, by member ID.
+func (t *AgentTracker) Missing() map[string]netip.AddrPort {
+	missing := make(map[string]netip.AddrPort)
+	for id, r := range t.records {
+		if !r.MissingSince.IsZero() {
+			missing[id] = r.Gossip
+		}
+	}
+	return missing
+}
+
+// Observe updates the records and returns the lost agents, sorted by machine.
+func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
+	// A server that is starting, was paused or is cut off draws no new conclusions.
+	reliable := in.Snapshot.Ready() && !in.Snapshot.Isolated
+	if !reliable || t.reliableSince.IsZero() {
+		t.reliableSince = in.Now
+	}
+	members := make(map[string]*fleet.Member)
+	for _, m := range in.Members {
+		if m.Role == fleet.RoleAgent && m.Quarantine == "" {
+			members[m.ID.String()] = m
+		}
+	}
+	t.addNew(in.Now, members)
+	left := make(map[string]bool)
+	for id, r := range t.records {
+		m := members[id]
+		switch alive := m != nil && m.Liveness == fleet.Alive; {
+		case in.LeftElsewhere[id] || m != nil && m.Endpoint.Health == fleet.Draining:
+			left[id] = true
+		case in.Connected[id] || alive && !in.AllPeersAnswered:
+			r.MissingSince, r.Lost, r.GoneSince = time.Time{}, false, time.Time{}
+		case r.MissingSince.IsZero():
+			r.MissingSince = in.Now
+		}
+		t.records[id] = r
+	}
+	t.dropSucceeded(left)
+	maps.DeleteFunc(t.records, func(id string, _ AgentRecord) bool { return left[id] })
+	if reliable && len(t.Missing()) > 0 {
+		t.judgeMissing(in, members)
+	}
+	t.observedAt = in.Now
+	return t.lostAgents(members)
+}
+
+// addNew copies the records, and adds the agents that have appeared. One that has died or left since the previous
+// observation is added too, because it may not have lived long enough to be seen alive.
+func (t *AgentTracker) addNew(now time.Time, members map[string]*fleet.Member) {
+	records := make(map[string]AgentRecord, len(t.records))
+	maps.Copy(records, t.records)
+	for id, m := range members {
+		_, known := records[id]
+		if !known && len(records) < maxTrackedAgents && (m.Liveness == fleet.Alive || !m.Since.Before(t.observedAt)) {
+			records[id] = AgentRecord{
+				Machine:   m.Endpoint.Tags[agentproto.TagMachine],
+				Gossip:    m.Gossip,
+				Started:   m.Started,
+				FirstSeen: now,
+			}
+		}
+	}
+	t.records = records
+}
+
+// dropSucceeded forgets the missing agents in whose place another has started. If that agent is lost too, it takes over
+// the start time, so that an agent in a crash loop is one continuous problem.
+func (t *AgentTracker) dropSucceeded(left map[string]bool) {
+	missing := t.Missing()
+	if len(missing) == 0 {
+		return
+	}
+	byMachine := make(map[machineID][]string)
+	for id, r := range t.records {
+		for _, key := range r.machineKeys() {
+			byMachine[key] = append(byMachine[key], id)
+		}
+	}
+	for id := range missing {
+		old := t.records[id]
+		for _, key := range old.machineKeys() {
+			for _, nextID := range byMachine[key] {
+				switch next, exists := t.records[nextID]; {
+				case !exists || !next.follows(old):
+				case left[nextID] || next.MissingSince.IsZero():
+					delete(t.records, id)
+				case next.Lost && key.ip.IsValid(): // Machines that merely share a name are each reported.
+					next.MissingSince = slices.MinFunc([]time.Time{old.MissingSince, next.MissingSince}, time.Time.Compare)
+					t.records[nextID] = next
+					delete(t.records, id)
+				}
+			}
+		}
+	}
+}
+
+// judgeMissing decides which of the missing agents are lost, and forgets those that need no further attention.
+func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.Member) {
+	working, names := surveyMachines(in.Snapshot)
+	for id := range t.Missing() {
+		r, m := t.records[id], members[id]
+		alive := m != nil && m.Liveness == fleet.Alive
+		answers, probed := in.MachineAnswers[id]
+		switch {
+		case alive || answers || working[r.Gossip.Addr()]:
+			r.GoneSince = time.Time{}
+		case probed && r.GoneSince.IsZero():
+			r.GoneSince = in.Now
+		}
+		overdue := min(in.Now.Sub(r.MissingSince), in.Now.Sub(t.reliableSince)) >= agentGracePeriod
+		// The agent went away while this server was not running, and the other servers have seen nothing wrong.
+		isExplained := !r.Lost && overdue && m == nil && in.AnyPeerAnswered && !in.MissingElsewhere[id]
+		if !r.Lost && probed && (overdue || m != nil && m.Liveness == fleet.Dead) {
+			r.Lost, r.Machine = true, cmp.Or(r.Machine, names[r.Gossip.Addr().String()])
+		}
+		t.records[id] = r
+		isDismissed := r.Lost && !alive && in.Dismissed.Covers(string(KindAgentLost), "", r.name(), r.MissingSince)
+		if isExplained || isDismissed || !r.GoneSince.IsZero() && in.Now.Sub(r.GoneSince) >= machineGonePeriod {
+			delete(t.records, id)
+		}
+	}
+}
+
+// surveyMachines returns the addresses that have a healthy endpoint, and the machine names in the endpoints' tags by the
+// address of their agent. The tags are the only source of the name of an agent of an earlier release.
+func surveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names map[string]string) {
+	working, names = make(map[netip.Addr]bool), make(map[string]string)
+	for _, svc := range snap.Services {
+		for _, e := range svc.Endpoints {
+			if e.State == registry.StateHealthy {
+				working[e.Addr.Addr()] = true
+			}
+		}
+	}
+	for _, m := range snap.Members {
+		if m.Registered.Watched {
+			names[m.Registered.By] = m.Endpoint.Tags[agentproto.TagMachine]
+		}
+	}
+	return working, names
+}
+
+func (t *AgentTracker) lostAgents(members map[string]*fleet.Member) (lost []LostAgent) {
+	for id, r := range t.records {
+		if r.Lost {
+			lost = append(lost, LostAgent{
+				Machine:     r.name(),
+				IP:          r.Gossip.Addr(),
+				Since:       r.MissingSince,
+				Running:     members[id] != nil && members[id].Liveness == fleet.Alive,
+				MachineGone: !r.GoneSince.IsZero(),
+			})
+		}
+	}
+	slices.SortFunc(lost, func(a, b LostAgent) int {
+		return cmp.Or(cmp.Compare(a.Machine, b.Machine), a.IP.Compare(b.IP), b.Since.Compare(a.Since))
+	})
+	return slices.CompactFunc(lost, func(a, b LostAgent) bool { return a.Machine == b.Machine && a.IP == b.IP })
+}

@@ -1,0 +1,66 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+)
+
+// crashLoopRestarts is the number of restarts in a row that make a crash loop. Fewer are common at startup, for example
+// while a database is not ready yet.
+const crashLoopRestarts = 3
+
+func isInCrashLoop(e *registry.Endpoint) bool {
+	return e.Crashes != nil && !e.Crashes.Final && e.Crashes.Restarts >= crashLoopRestarts
+}
+
+// checkCrashLoops reports the applications that "rollcall run" keeps restarting, also during the moments in which they
+// are healthy. If they are all that is down in their service, they are the cause of that service's other findings.
+func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
+	causeByService := make(map[string]string)
+	for i := range snap.Services {
+		svc := &snap.Services[i]
+		for _, e := range svc.Endpoints {
+			if !isInCrashLoop(e) || isExcludedByOperator(svc, e) {
+				continue
+			}
+			served, known := svc.Count()
+			s.addProblem(KindCrashLoop, client.Finding{
+				Service: svc.Name,
+				Name:    e.Addr.String(),
+				Since:   e.Crashes.Since,
+				Text: fmt.Sprintf("%s: %s is in a crash loop: %s; %d of %s in service",
+					svc.Name, e.Addr, registry.DescribeCrashes(e.Crashes), served, plural.Count(known, "endpoint")),
+				Command: fmt.Sprintf("rollcall why %s %s", shellQuote(svc.Name), e.Addr),
+			})
+			if causeByService[svc.Name] == "" {
+				causeByService[svc.Name] = findingKey(string(KindCrashLoop), svc.Name, e.Addr.String())
+			}
+		}
+	}
+	for service, cause := range causeByService {
+		down := s.causes.downByService[service]
+		if len(down) > 0 && !slices.ContainsFunc(down, func(d downEndpoint) bool { return !isInCrashLoop(d.Endpoint) }) {
+			s.attribute(cause, func(f *client.Finding) bool { return f.Service == service && isAboutLostEndpoints(f) })
+		}
+	}
+}
+
+// isAboutLostEndpoints reports whether f is a consequence of endpoints of its service being down.
+func isAboutLostEndpoints(f *client.Finding) bool {
+	return slices.Contains([]Kind{KindEmpty, KindUnused, KindPartialLoss, KindEndpointLost, KindVersionDown}, Kind(f.Kind))
+}
+
+// attribute makes the finding with the given key the cause of the problems and notes that match.
+func (s *statusBuilder) attribute(cause string, matches func(*client.Finding) bool) {
+	for _, list := range [][]client.Finding{s.Problems, s.Notes} {
+		for i := range list {
+			if matches(&list[i]) {
+				list[i].Because = cause
+			}
+		}
+	}
+}

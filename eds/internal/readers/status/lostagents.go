@@ -1,0 +1,86 @@
+package status
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// agentEffectLead is how long before an agent is missed the effects of its failure can begin.
+const agentEffectLead = 30 * time.Second
+
+// checkLostAgents reports the machines whose agent has failed. If the whole machine has failed, the agent is one of the
+// effects. Otherwise the agent is the cause of what has happened to the machine's registrations since.
+func (s *statusBuilder) checkLostAgents(in Input) {
+	for _, a := range in.LostAgents {
+		f := dismissible(KindAgentLost, client.Finding{
+			Name:    a.Machine,
+			Since:   a.Since,
+			Text:    a.describe(in.Now),
+			Command: "rollcall members",
+		})
+		if a.MachineGone {
+			f.Because = s.causes.keyForMachineAt(netip.AddrPortFrom(a.IP, 0).String())
+		} else {
+			// This finding, if there is one, says in more detail what the missing agent means after an outage.
+			f.Because = findingKey(string(KindUnconfirmed), "", a.Machine)
+			if !in.Dismissed.Covers(string(KindAgentLost), "", a.Machine, a.Since) {
+				s.attributeToAgent(in.Snapshot, a)
+			}
+		}
+		s.addProblem(KindAgentLost, f)
+	}
+}
+
+func (a LostAgent) describe(now time.Time) string {
+	machine, age := a.Machine, roundDuration(now.Sub(a.Since))
+	if machine != a.IP.String() {
+		machine += " (" + a.IP.String() + ")"
+	}
+	switch {
+	case a.Running:
+		return fmt.Sprintf("the agent on machine %s is running, but has not been connected to any EDS server for %s, so "+
+			"nothing new can register through it; check its log, and allow TCP to the EDS servers' gossip port",
+			machine, age)
+	case a.MachineGone:
+		return fmt.Sprintf("the agent on machine %s has not responded for %s, and nothing else on that machine responds",
+			machine, age)
+	default:
+		return fmt.Sprintf("the agent on machine %s has not responded for %s, so nothing new can register through it; "+
+			"restart rollcall agent there", machine, age)
+	}
+}
+
+// attributeToAgent makes a lost agent the cause of the findings that concern only what it had registered or relayed.
+// Without the agent, those registrations are not renewed, and an application that restarts is not registered again.
+func (s *statusBuilder) attributeToAgent(snap *registry.Snapshot, a LostAgent) {
+	isEffect := func(d downEndpoint) bool {
+		m, known := snap.Member(d.ID)
+		return known && m.Registered.By != "" && d.Addr.Addr() == a.IP && d.Since.After(a.Since.Add(-agentEffectLead))
+	}
+	areEffects := func(list []downEndpoint) bool {
+		return len(list) > 0 && !slices.ContainsFunc(list, func(d downEndpoint) bool { return !isEffect(d) })
+	}
+	outages := make(map[string]bool)
+	for _, c := range s.causes.found {
+		outages[c.key()] = areEffects(c.endpoints)
+	}
+	s.attribute(findingKey(string(KindAgentLost), "", a.Machine), func(f *client.Finding) bool {
+		down := s.causes.downByService[f.Service]
+		switch Kind(f.Kind) {
+		case KindRenewalOverdue:
+			addr, _ := netip.ParseAddrPort(f.Name) // The name is an endpoint's address or a machine's name.
+			return f.Name == a.Machine || addr.Addr() == a.IP
+		case KindEndpointLost:
+			return slices.ContainsFunc(down, func(d downEndpoint) bool { return isEffect(d) && d.Addr.String() == f.Name })
+		case KindZoneDown, KindMachineDown, KindVersionDown:
+			return outages[keyOf(f)]
+		default:
+			return isAboutLostEndpoints(f) && areEffects(down)
+		}
+	})
+}

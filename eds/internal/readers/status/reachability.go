@@ -1,0 +1,166 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+const (
+	// detectionSpread is how much later than the first EDS server the others may notice that a machine has failed.
+	detectionSpread = 3 * time.Second
+	maxUnreached    = 1000 // Limits each list in a Reachability.
+)
+
+// Reachability says which machines one EDS server cannot reach. Comparing it between servers tells a broken link from
+// a machine that is down.
+type Reachability struct {
+	// The machines with an endpoint that does not answer this server, and without one that does.
+	Unreached []netip.Addr `json:"unreached,omitempty"`
+	Outages   []Outage     `json:"outages,omitempty"`
+}
+
+// Outage describes a finding that is only about endpoints that do not answer, so that the network may be at fault.
+type Outage struct {
+	Key       string       `json:"key"`               // The finding's key, as in client.Finding.Because.
+	Subject   string       `json:"subject,omitempty"` // Such as "machine web-1". Empty for a service's guard.
+	Machines  []netip.Addr `json:"machines"`
+	Endpoints int          `json:"endpoints"`
+	Services  []string     `json:"services,omitempty"`
+	// Whether their processes have answered over another path, so that the network is certainly at fault.
+	Alive bool `json:"alive,omitempty"`
+}
+
+func doesNotAnswer(d downEndpoint) bool {
+	return d.State == registry.StateSilent || d.State == registry.StateContradicted
+}
+
+// newOutage returns the Outage for a finding about the endpoints, or false if any of them has failed in another way.
+func newOutage(key, subject string, endpoints []downEndpoint) (Outage, bool) {
+	o := Outage{Key: key, Subject: subject, Endpoints: len(endpoints), Alive: true}
+	machines, services := make(map[netip.Addr]bool), make(map[string]bool)
+	for _, d := range endpoints {
+		if !doesNotAnswer(d) {
+			return Outage{}, false
+		}
+		machines[d.Addr.Addr()], services[d.service] = true, true
+		o.Alive = o.Alive && d.State == registry.StateContradicted
+	}
+	o.Machines = slices.SortedFunc(maps.Keys(machines), netip.Addr.Compare)
+	o.Services = sanitize.ShortList(slices.Sorted(maps.Keys(services)))
+	return o, len(endpoints) > 0
+}
+
+// reachability returns what this server cannot reach, or nil if that is too much to list.
+func (s *statusBuilder) reachability(snap *registry.Snapshot) *Reachability {
+	r, unreached := new(Reachability), make(map[netip.Addr]bool)
+	for _, list := range s.causes.downByService {
+		for _, d := range list {
+			if doesNotAnswer(d) {
+				unreached[d.Addr.Addr()] = true
+			}
+		}
+	}
+	if len(unreached) == 0 {
+		return r
+	}
+	working, _ := surveyMachines(snap)
+	maps.DeleteFunc(unreached, func(ip netip.Addr, _ bool) bool { return working[ip] })
+	r.Unreached = slices.SortedFunc(maps.Keys(unreached), netip.Addr.Compare)
+	for _, c := range s.causes.found {
+		if o, ok := newOutage(c.key(), c.subject(), c.endpoints); ok && c.kind != KindVersionDown {
+			r.Outages = append(r.Outages, o)
+		}
+	}
+	// A machine with a single endpoint is not a shared cause, and appears only as the guard of that endpoint's service.
+	for _, svc := range snap.Services {
+		held := slices.DeleteFunc(slices.Clone(s.causes.downByService[svc.Name]), func(d downEndpoint) bool { return !d.Held })
+		if o, ok := newOutage(findingKey(string(KindGuarded), svc.Name, ""), "", held); ok {
+			r.Outages = append(r.Outages, o)
+		}
+	}
+	if len(r.Unreached) > maxUnreached || len(r.Outages) > maxUnreached {
+		return nil
+	}
+	return r
+}
+
+// describe says that the servers in blocked cannot reach the subject, and that those in reaching can.
+func (o Outage) describe(age time.Duration, blocked, reaching []string) string {
+	text := fmt.Sprintf("%s cannot reach %s (%s, for %s)",
+		serverList(blocked), o.Subject, plural.Count(o.Endpoints, "endpoint"), roundDuration(age))
+	if len(reaching) > 0 {
+		text += ", but " + serverList(reaching) + " can"
+	} else {
+		text += ", but the processes there are alive"
+	}
+	if text += ": check the network and the firewalls in between"; len(o.Services) > 1 {
+		text += "; affected services: " + strings.Join(o.Services, ", ")
+	}
+	return text
+}
+
+func serverList(addresses []string) string {
+	list := strings.Join(sanitize.ShortList(slices.Sorted(slices.Values(addresses))), ", ")
+	if len(addresses) == 1 {
+		return "EDS server " + list
+	}
+	return "EDS servers " + list
+}
+
+// nameBlockedServers rewrites the findings about endpoints that only some EDS servers cannot reach. Each server's own
+// text says that the endpoints are down, which the others know to be false.
+func nameBlockedServers(findings []client.Seen, reports []Report, now time.Time, localID string) {
+	for i := range findings {
+		f := &findings[i]
+		outage, blocked, reaching := compareReach(f, reports)
+		if !outage.Alive && now.Sub(f.Since) < detectionSpread {
+			reaching = nil
+		}
+		switch {
+		case len(blocked) == 0, len(reaching) == 0 && (!outage.Alive || outage.Subject == ""):
+			continue
+		case outage.Subject == "":
+			f.Text += fmt.Sprintf(" to %s, but %s can reach them", serverList(blocked), serverList(reaching))
+		default:
+			f.Text = sanitize.Clean(outage.describe(now.Sub(f.Since), blocked, reaching))
+		}
+		if !slices.Contains(f.SeenBy, localID) {
+			f.Command = strings.Replace(f.Command, "rollcall hosts", "rollcall hosts --at "+f.SeenBy[0], 1)
+		}
+	}
+}
+
+// compareReach returns the outage behind a finding, if any, with the gossip addresses of the servers that report it and
+// of those that reach all of its machines. A server of an earlier release does not say what it reaches.
+func compareReach(f *client.Seen, reports []Report) (outage Outage, blocked, reaching []string) {
+	key := keyOf(&f.Finding)
+	for _, r := range reports {
+		if !slices.Contains(f.SeenBy, r.Server.ID) {
+			continue
+		}
+		if blocked = append(blocked, r.GossipAddr); r.Reach != nil {
+			if i := slices.IndexFunc(r.Reach.Outages, func(o Outage) bool { return o.Key == key }); i >= 0 {
+				outage = r.Reach.Outages[i]
+			}
+		}
+	}
+	if outage.Key == "" {
+		return outage, nil, nil
+	}
+	for _, r := range reports {
+		if r.Reach != nil && r.Settled && !r.Isolated && !slices.Contains(f.SeenBy, r.Server.ID) &&
+			!slices.ContainsFunc(outage.Machines, func(ip netip.Addr) bool { return slices.Contains(r.Reach.Unreached, ip) }) {
+			reaching = append(reaching, r.GossipAddr)
+		}
+	}
+	return outage, blocked, reaching
+}

@@ -1,0 +1,55 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+)
+
+// hasShutDown reports whether all endpoints of a service have shut down normally or are doing so. An endpoint that was
+// deregistered over HTTP can stay draining for minutes, because nobody has to wait for its drain.
+func hasShutDown(svc *registry.Service) bool {
+	isLeaving := func(e *registry.Endpoint) bool {
+		return !e.Served && (e.State == registry.StateDraining || e.State == registry.StateLeft)
+	}
+	return svc.Last != nil && isLeaving(svc.Last) &&
+		!slices.ContainsFunc(svc.Endpoints, func(e *registry.Endpoint) bool { return !isLeaving(e) })
+}
+
+// retirable marks a finding about a service without endpoints as one that `rollcall retire` dismisses. The command is
+// suggested only after a normal shutdown, because after a crash it would hide an outage.
+func retirable(svc *registry.Service, f client.Finding) client.Finding {
+	f.Dismiss = client.Subject{Kind: string(KindEmpty), Service: svc.Name}
+	if hasShutDown(svc) {
+		f.Then = "rollcall retire " + shellQuote(svc.Name)
+	}
+	return f
+}
+
+// isRetired reports whether an operator has retired a service since its last endpoint went out of service.
+func isRetired(svc *registry.Service, dismissed dismissal.Set) bool {
+	covers := func(since time.Time) bool { return dismissed.Covers(string(KindEmpty), svc.Name, "", since) }
+	if served, _ := svc.Count(); served > 0 {
+		return false
+	}
+	// OutSince moves when a drain completes, which must not bring the finding back.
+	return covers(svc.OutSince) || hasShutDown(svc) && covers(svc.Last.Started)
+}
+
+// dropRetiredServices removes the findings about the missing endpoints of retired services.
+func (s *statusBuilder) dropRetiredServices(in Input) {
+	if len(in.Dismissed) == 0 {
+		return
+	}
+	isObsolete := func(f client.Finding) bool {
+		if !isAboutLostEndpoints(&f) {
+			return false
+		}
+		svc, known := in.Snapshot.Find(f.Service)
+		return known && isRetired(&svc, in.Dismissed)
+	}
+	s.Problems, s.Notes = slices.DeleteFunc(s.Problems, isObsolete), slices.DeleteFunc(s.Notes, isObsolete)
+}

@@ -1,0 +1,32 @@
+package fleet
+
+import "time"
+
+// Crashes describes the recent crashes of an application that a member supervises, as "rollcall run" does. It is not
+// part of the member's metadata, which may have no room for it. The member sends it directly to the EDS servers.
+type Crashes struct {
+	// The exit code of the latest crash, or 128 plus the signal's number if a signal killed the application.
+	ExitCode int       `json:"ExitCode"`
+	Restarts int       `json:"Restarts"` // How often the application has been restarted since the first crash.
+	Since    time.Time `json:"Since"`    // When the first of these crashes happened, by the member's clock.
+
+	// StartTimedOut is true if the supervisor stopped the application because it did not become healthy in time.
+	StartTimedOut bool `json:"StartTimedOut,omitempty"`
+	// NeverHealthy is true if the application has not passed a single health check.
+	NeverHealthy bool `json:"NeverHealthy,omitempty"`
+	// Final is true if the application will not be restarted. The member then leaves the pool, but its endpoint counts
+	// as dead rather than as shut down.
+	Final bool `json:"Final,omitempty"`
+}
+
+// Equal reports whether c and o, either of which may be nil, describe the same crashes.
+func (c *Crashes) Equal(o *Crashes) bool {
+	if c == nil || o == nil {
+		return c == o
+	}
+	return c.ExitCode == o.ExitCode && c.Restarts == o.Restarts && c.Since.Equal(o.Since) &&
+		c.StartTimedOut == o.StartTimedOut && c.NeverHealthy == o.NeverHealthy && c.Final == o.Final
+}
+
+// IsFinal reports whether the application has crashed and will not be restarted. c may be nil.
+func (c *Crashes) IsFinal() bool { return c != nil && c.Final }

@@ -1,0 +1,84 @@
+package gossip
+
+import (
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
+)
+
+// crashReportTTL is how long a report of crashes stays in effect unless it is repeated or final. The message that
+// withdraws it may be lost.
+const crashReportTTL = 30 * time.Second
+
+// ReportCrashes tells the EDS servers about the crashes of the application that this member supervises, which they show
+// in [fleet.Member.Crashes]. Nil withdraws the report. It does not wait for delivery.
+//
+// A report expires after 30 seconds unless it is final, so repeat it every few seconds. That also reaches EDS servers
+// that have started since. Servers of earlier releases ignore it.
+func (p *Pool) ReportCrashes(c *fleet.Crashes) error {
+	body, err := json.Marshal(c)
+	if err != nil {
+		return fmt.Errorf("report crashes: %w", err)
+	}
+	report := message.Message{Kind: message.Crashes, Member: p.id, Sender: p.id, Body: body}
+	for _, server := range p.otherServers() {
+		if !p.inBackground(func() {
+			if err := p.send(server, report); err != nil {
+				p.log.Debug("could not report crashes to an EDS server", "server", server.ID, "reason", err)
+			}
+		}) {
+			return ErrClosed
+		}
+	}
+	return nil
+}
+
+// onCrashes stores a member's report about its own application.
+func (p *Pool) onCrashes(m message.Message) error {
+	if m.Member != m.Sender {
+		return fmt.Errorf("%s reported the crashes of another member, %s", m.Sender, m.Member)
+	}
+	var c *fleet.Crashes
+	if err := json.Unmarshal(m.Body, &c); err != nil {
+		return fmt.Errorf("decode the crashes that %s reported: %w", m.Sender, err)
+	}
+	if c != nil {
+		// A time that cannot be encoded again would make every response that contains it fail.
+		c.Since = c.Since.UTC()
+		if _, err := c.Since.MarshalJSON(); err != nil || c.Restarts < 0 {
+			return fmt.Errorf("%s reported crashes with an invalid time or number of restarts", m.Sender)
+		}
+	}
+	p.members.setCrashes(m.Member, c, time.Now())
+	return nil
+}
+
+// setCrashes replaces an upstream's report. It also applies to a member that has left, because the final report and
+// the departure travel separately. Nothing replaces a final report, which may overtake an earlier one.
+func (ms *memberTable) setCrashes(id uuid.UUID, c *fleet.Crashes, now time.Time) {
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	r := ms.byName[id.String()]
+	if ms.closed || r == nil || r.Role != fleet.RoleUpstream || r.Crashes.IsFinal() {
+		return
+	}
+	if r.crashesAt = now; !r.Crashes.Equal(c) {
+		m := *r.Member
+		m.Crashes = c
+		ms.replace(r, m)
+	}
+}
+
+// expireCrashes removes a report that has not been repeated in time. The caller must hold mu.
+func (ms *memberTable) expireCrashes(r *memberRecord, now time.Time) {
+	if r.Crashes != nil && !r.Crashes.Final && now.Sub(r.crashesAt) >= crashReportTTL {
+		m := *r.Member
+		m.Crashes = nil
+		ms.replace(r, m)
+	}
+}
