@@ -26,9 +26,10 @@ type LocalityLoad struct {
 
 // ClientLoad is the traffic that one xDS client reports.
 type ClientLoad struct {
-	Node   string `json:"node"`
-	Region string `json:"region,omitempty"`
-	AZ     string `json:"az,omitempty"`
+	Node    string `json:"node"`
+	Machine string `json:"machine,omitempty"` // See Follower.Machine.
+	Region  string `json:"region,omitempty"`
+	AZ      string `json:"az,omitempty"`
 
 	Load
 }

@@ -133,6 +133,9 @@ type HostOverride struct {
 type Acked struct {
 	Have int `json:"have"`
 	Of   int `json:"of"`
+	// Unconfirmed counts the cut-off Envoys and unreachable EDS servers that Of does not cover. While it is not zero, a
+	// host that is out of service may still get requests.
+	Unconfirmed int `json:"unconfirmed,omitzero"`
 }
 
 // Registered says who registered an endpoint over HTTP, and when the registration was last renewed.
@@ -162,6 +165,8 @@ type Registration struct {
 type Deregistration struct {
 	Acked  bool   `json:"acked"`            // No client has a request in flight to it or will send another.
 	Behind string `json:"behind,omitempty"` // Describes the clients that may still use it.
+	// Warning describes the cut-off Envoys and unreachable EDS servers that were not waited for.
+	Warning string `json:"warning,omitempty"`
 }
 
 // ListedHost is an entry in a manual list of hosts. See Client.Pin and Client.Merge.
@@ -216,6 +221,18 @@ type Follower struct {
 	NACK      *NACK      `json:"last_nack,omitempty"`
 
 	CertExpired time.Time `json:"certificate_expired,omitzero"`
+
+	Machine string `json:"machine,omitempty"` // The name under which its machine joined the fleet, or its host name.
+	Server  string `json:"server,omitempty"`  // The gossip address of its EDS server. Set only with FollowerQuery.All.
+}
+
+// FollowerList is the response to GET /clients.
+type FollowerList struct {
+	Clients []Follower `json:"clients"`
+	// Without FollowerQuery.All: the number of clients of the other EDS servers, regardless of the query.
+	Elsewhere int `json:"elsewhere,omitzero"`
+	// With FollowerQuery.All: the gossip addresses of the EDS servers whose clients are missing from the list.
+	Unreachable []string `json:"unreachable,omitempty"`
 }
 
 // Received is an xDS client's progress with one resource type: clusters, listeners or routes.

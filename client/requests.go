@@ -127,6 +127,7 @@ func (c *Client) Members(ctx context.Context) (Answer[[]Member], error) {
 type FollowerQuery struct {
 	Node    string // The client's node id.
 	Service string // A service that the client subscribes to.
+	All     bool   // List the clients of all EDS servers, not only those of the responding one.
 }
 
 // Clients returns the xDS clients of the responding server.
@@ -137,6 +138,9 @@ func (c *Client) Clients(ctx context.Context, q FollowerQuery) (Answer[[]Followe
 	}
 	if q.Service != "" {
 		query.Set("service", q.Service)
+	}
+	if q.All {
+		query.Set("all", "true")
 	}
 	return get[[]Follower](ctx, c, "/clients", query, "clients")
 }

@@ -122,6 +122,8 @@ type Holders struct {
 	Have  int      `json:"have"`
 	Of    int      `json:"of"`    // The number of clients that subscribe to the service.
 	Nodes []string `json:"nodes"` // Up to 100 sorted ids of the clients that receive the endpoint.
+	// Labels is like Nodes, but adds the machine where it is known, as in "envoy on web-3".
+	Labels []string `json:"labels,omitempty"`
 }
 
 // Probe is the result of the server's own health checks of an endpoint.
@@ -146,6 +148,10 @@ type Behind struct {
 	Have   int      `json:"have"`
 	Of     int      `json:"of"`
 	Behind []string `json:"behind"` // Up to 10 node ids of the clients that have not.
+	// Labels is like Behind, but adds the machine where it is known, as in "envoy on web-3".
+	Labels []string `json:"labels,omitempty"`
+	// Unconfirmed describes the cut-off Envoys and unreachable EDS servers that Of does not cover.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
 }
 
 // Rule is one step in the decision about an endpoint.

@@ -50,6 +50,8 @@ type Waited struct {
 	// Behind lists the node ids of the clients that have not acknowledged the change, and the EDS servers that could
 	// not confirm it, with the reason.
 	Behind []string `json:"behind,omitempty"`
+	// ConnectedOnly reports that some clients are missing, so that Acked covers only those that are connected.
+	ConnectedOnly bool `json:"connected_only,omitzero"`
 }
 
 // Done is the result of a write that returns no data.

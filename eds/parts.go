@@ -61,7 +61,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	controllers := newControllers(base, cluster, stores, evidence)
 	acks := newAcks(base, readers)
 	registrars := newRegistration(base, cluster, stores, evidence, acks)
-	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
+	waiters := newWaiters(base, cluster, stores, readers, acks, registrars, evidence.fleetClients)
 	revocation := newRevocation(base, cluster, stores)
 	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars, revocation)
 	if err != nil {
@@ -172,7 +172,8 @@ func (p *parts) components() []component {
 			warnAboutCertificates(ctx, p.access.certificates, p.opts.Logger)
 		}},
 	}
-	return slices.Concat(components, p.seriesComponents, p.losses.components(), p.joinComponents,
+	return slices.Concat(components, p.fleetClients.components,
+		p.seriesComponents, p.losses.components(), p.joinComponents,
 		p.revocation.components(), p.presence.components(), p.optionalComponents())
 }
 

@@ -53,8 +53,13 @@ func newWaiters(
 	readers *readerParts,
 	acks *ackParts,
 	registrars *registrationParts,
+	clients *fleetClients,
 ) *waiterParts {
 	sendReceipt := func(m *fleet.Member, r fleet.Receipt) error {
+		// A missing Envoy must not delay the stop, because it may be gone for good.
+		if r.State == fleet.ReceiptGone {
+			r.Warning = clients.Gaps(m.Service).Warning()
+		}
 		if m.Registered != (fleet.Registered{}) {
 			registrars.apps.RecordReceipt(m, r)
 			return nil
@@ -72,10 +77,12 @@ func newWaiters(
 		Acked:       acks.ackedForOperators,
 	})
 	ackWaiter := await.New(await.Options{
-		Self:    base.self.ID,
-		Local:   localAcks,
-		Members: cluster.pool.Members,
-		Ask:     cluster.pool.Ask,
+		Self:        base.self.ID,
+		Local:       localAcks,
+		Members:     cluster.pool.Members,
+		Ask:         cluster.pool.Ask,
+		Missing:     func(service string) []string { return clients.Gaps(service).Phrases(true) },
+		IsDismissed: clients.IsDismissed,
 	})
 	return &waiterParts{
 		ackTimes:  ackTimes,

@@ -51,6 +51,8 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		Clients:             p.clients.Clients,
 		ServiceAcks:         p.discovery.ServiceAcks,
 		RouteAcks:           p.discovery.RouteAckStatus,
+		ClusterAcks:         p.discovery.ClusterAckStatus,
+		FleetClients:        p.fleetClients,
 		WaitForAcks:         p.ackWaiter.Wait,
 		PreviewAssignment:   p.discovery.Preview,
 		Probe:               p.prober.Lookup,

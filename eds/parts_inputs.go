@@ -94,13 +94,14 @@ type evidenceParts struct {
 	// These are signalled when a gossip key is removed.
 	keyRemovedForMembers, keyRemovedForAgents latest.Signal
 
-	admission   *admit.Admission
-	reach       reachChecker
-	probeTimes  metric.Durations
-	prober      *probe.Prober
-	clients     *ledger.Ledger
-	loadReports *loadstats.Table
-	outliers    *outlier.Detector
+	admission    *admit.Admission
+	reach        reachChecker
+	probeTimes   metric.Durations
+	prober       *probe.Prober
+	clients      *ledger.Ledger
+	fleetClients *fleetClients
+	loadReports  *loadstats.Table
+	outliers     *outlier.Detector
 }
 
 func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*evidenceParts, error) {
@@ -141,6 +142,10 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		OnProbe:             probeTimes.Add,
 	})
 	clients, loadReports := ledger.New(base.opts.Access.Clients, base.opts.Access.Names), loadstats.New(time.Now())
+	fleetClients, err := openFleetClients(base, cluster, clients)
+	if err != nil {
+		return nil, err
+	}
 	outliers := outlier.New(outlier.Options{
 		Reports:       loadReports.Evidence,
 		Snapshot:      base.feed.Snapshot,
@@ -162,6 +167,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		probeTimes:           probeTimes,
 		prober:               prober,
 		clients:              clients,
+		fleetClients:         fleetClients,
 		loadReports:          loadReports,
 		outliers:             outliers,
 	}, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	bootstrapv3 "github.com/envoyproxy/go-control-plane/envoy/config/bootstrap/v3"
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
@@ -99,8 +100,12 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 //   - listen and listener, with Dynamic, give the address and the settings of the listener that the servers supply.
 //   - public, with Dynamic and HTTPS, asks for only those routes that outside callers may use.
 //   - endpoint_metadata, with LeanEndpoints, lists the endpoint metadata that it uses.
+//   - hostname, with HostName, tells operators where this Envoy runs.
 func (b *builder) nodeMetadata() *structpb.Struct {
 	fields := map[string]any{"panic_threshold": 0}
+	if b.HostName != "" {
+		fields[envoyconfig.NodeHostName] = strings.ToValidUTF8(b.HostName, "?")
+	}
 	switch {
 	case b.Dynamic && b.HTTPS != nil:
 		fields[envoyconfig.NodePublic] = true

@@ -67,6 +67,7 @@ type Options struct {
 	Dynamic bool
 
 	NodeID      string // Identifies this Envoy to the EDS servers. It should be unique.
+	HostName    string // The name of this Envoy's machine, which EDS servers show alongside NodeID. It may be empty.
 	NodeCluster string
 
 	// Region and Zone are where this Envoy runs, and must match the names that upstreams use. EDS servers can then give

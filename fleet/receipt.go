@@ -3,6 +3,7 @@ package fleet
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 
 	"github.com/google/uuid"
 )
@@ -40,7 +41,15 @@ type Receipt struct {
 	//   - ReceiptGone: the [Machines] of clients that may still have requests in flight but do not report them. The
 	//     member can check their connections to the endpoint instead.
 	Behind string
+
+	// Warning describes clients that may still send requests but were not waited for, such as an Envoy that is cut off.
+	// It is set only for ReceiptGone, and may be truncated or left out.
+	Warning string
 }
+
+// warningSeparator precedes Receipt.Warning in the details. Members that run older versions read the warning as further
+// entries of [Machines], which match no machine.
+const warningSeparator = "    "
 
 // hasProgramCount reports whether the encoded receipt includes the Programs field. Members that run older versions
 // parse those bytes as part of the Behind field, which they ignore in these states.
@@ -48,6 +57,10 @@ func (r Receipt) hasProgramCount() bool { return r.State == ReceiptServing || r.
 
 // EncodeReceipt returns the wire form of r. It omits r.Server.
 func EncodeReceipt(r Receipt) []byte {
+	// Older members recognize the set of all machines only if nothing follows it.
+	if r.State == ReceiptGone && r.Warning != "" && r.Behind != anyMachine {
+		r.Behind += warningSeparator + r.Warning
+	}
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, receiptHeaderSize+len(r.Behind)), r.Revision)
 	b = append(b, byte(r.State))
 	b = binary.BigEndian.AppendUint32(b, uint32(max(r.Clients, 0)))
@@ -78,6 +91,10 @@ func DecodeReceipt(b []byte) (Receipt, error) {
 		r.Programs, b = int(binary.BigEndian.Uint32(b)), b[4:]
 	}
 	r.Behind = string(b)
+	if machines, warning, _ := strings.Cut(r.Behind, warningSeparator); r.State == ReceiptGone && warning != "" &&
+		machines != anyMachine {
+		r.Behind, r.Warning = machines, warning
+	}
 	if r.State < ReceiptPending || r.State > ReceiptDenied {
 		return Receipt{}, fmt.Errorf("receipt has the unknown state %d", r.State)
 	}

@@ -241,7 +241,7 @@ func (p *Pool) onMissing(m message.Message) {
 // readReceipt decodes a receipt from the network, and sanitises its text for display.
 func readReceipt(m message.Message) (fleet.Receipt, error) {
 	r, err := fleet.DecodeReceipt(m.Body)
-	r.Server, r.Behind = m.Sender, sanitize.Clean(r.Behind)
+	r.Server, r.Behind, r.Warning = m.Sender, sanitize.Clean(r.Behind), sanitize.Clean(r.Warning)
 	return r, err
 }
 

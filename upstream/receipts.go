@@ -251,6 +251,11 @@ func (r *Registration) onReceipt(receipt fleet.Receipt) {
 		r.onDenied(receipt)
 		return
 	}
+	// The warning is logged before the receipt is recorded, because the process may exit right after that.
+	if receipt.Warning != "" && r.warnings.Allow("missing", time.Now()) {
+		r.opts.log.Warn("stopping without the confirmation of every Envoy",
+			"service", r.Member().Service, "reason", receipt.Warning)
+	}
 	r.ledger.trim(r.pool.Load().Members())
 	r.ledger.record(receipt)
 	if receipt.State != fleet.ReceiptServing {

@@ -109,6 +109,8 @@ have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 	}
 	r.flags.add(c.Flags())
 	r.flags.opts.LeanEndpoints = true // Users cannot extend this bootstrap, so nothing else can need the metadata.
+	// "envoy bootstrap" leaves this out, because its output may be copied to other machines.
+	r.flags.opts.HostName, _ = os.Hostname() // The name is only displayed, so it may be missing.
 	c.Flags().BoolVar(&r.insecure, "insecure", false,
 		"let other machines reach Envoy's admin interface, which has no authentication")
 	c.Flags().StringVar(&r.envoyPath, "envoy", "", "path to the Envoy binary")

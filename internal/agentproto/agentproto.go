@@ -112,6 +112,9 @@ type Reply struct {
 	// UnconfirmedClients is set together with Drained. It lists clients that may have unreported requests in flight.
 	// The agent can check, because their connections are visible on its machine.
 	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
+	// Warning is set together with Drained. It describes missing clients, such as a cut-off Envoy, that were not waited
+	// for.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Writer writes JSON lines. It is safe for concurrent use.

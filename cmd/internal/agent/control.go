@@ -43,6 +43,8 @@ type Progress struct {
 	// Done marks the last line: the container may be stopped. If Blockers is not empty, the drain timed out.
 	Done      bool `json:"done,omitempty"`
 	Cancelled bool `json:"undone,omitempty"` // Marks the last line: another request cancelled the drain.
+	// On the Done line: descriptions of missing clients, such as a cut-off Envoy, that were not waited for.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // controlHandler serves the control socket, through which `rollcall stop` drains a container before it stops it. To
@@ -169,7 +171,7 @@ func (c controlHandler) streamProgress(
 			_ = out.write(Progress{Cancelled: true})
 			return false
 		case len(blockers) == 0, now.After(deadline):
-			return out.write(Progress{Blockers: blockers, Done: true}) == nil
+			return out.write(Progress{Blockers: blockers, Done: true, Warnings: c.table.drainWarnings(d)}) == nil
 		case now.Sub(began) > progressDelay && !slices.Equal(blockers, reported):
 			if reported = blockers; out.write(Progress{Blockers: blockers}) != nil {
 				return false

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -145,6 +146,19 @@ func (t *endpointTable) drainingEndpoints(d *containerDrain) (list []drainingEnd
 		return list[i].Member.Endpoint.Addr.Compare(list[j].Member.Endpoint.Addr) < 0
 	})
 	return list, t.drains[d.instance] != nil
+}
+
+// drainWarnings returns the EDS server's warnings about the endpoints of d, sorted and without duplicates.
+func (t *endpointTable) drainWarnings(d *containerDrain) (warnings []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, ep := range t.endpoints {
+		if ep.Instance == d.instance && ep.drainStatus.Warning != "" {
+			warnings = append(warnings, ep.drainStatus.Warning)
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
 }
 
 // blockers describes what the drain is still waiting for, with one phrase for each reason. The result is empty once no

@@ -120,7 +120,20 @@ func livenessLabel(liveness string, late bool) string {
 
 // Clients writes a row for each xDS client.
 func Clients(w io.Writer, now time.Time, clients []client.Follower) error {
-	t := newTable("NODE", "TRANSPORT", "STREAMS", "PEER", "CONNECTED", "SEEN", "SERVICES", "BEHIND", "REFUSED")
+	// These columns follow PEER, and appear only if some client has a value for them.
+	hasMachines := slices.ContainsFunc(clients, func(c client.Follower) bool { return c.Machine != "" })
+	hasServers := slices.ContainsFunc(clients, func(c client.Follower) bool { return c.Server != "" })
+	location := func(machine, server string) (cells []string) {
+		if hasMachines {
+			cells = append(cells, machine)
+		}
+		if hasServers {
+			cells = append(cells, server)
+		}
+		return cells
+	}
+	t := newTable(slices.Concat([]string{"NODE", "TRANSPORT", "STREAMS", "PEER"}, location("MACHINE", "SERVER"),
+		[]string{"CONNECTED", "SEEN", "SERVICES", "BEHIND", "REFUSED"})...)
 	for _, c := range clients {
 		var names, behind []string
 		denied := make(map[string][]string) // Service names by the reason for denying them.
@@ -148,8 +161,8 @@ func Clients(w io.Writer, now time.Time, clients []client.Follower) error {
 		for _, reason := range slices.Sorted(maps.Keys(denied)) {
 			refused = strings.TrimPrefix(refused+"; no endpoints of "+strings.Join(denied[reason], ",")+": "+reason, "; ")
 		}
-		t.addRow(c.Node, c.Transport, fmt.Sprint(c.Streams), c.Peer, age(now, c.Connected),
-			age(now, c.Seen), strings.Join(names, ","), strings.Join(behind, ","), refused)
+		t.addRow(slices.Concat([]string{c.Node, c.Transport, fmt.Sprint(c.Streams), c.Peer}, location(c.Machine, c.Server),
+			[]string{age(now, c.Connected), age(now, c.Seen), strings.Join(names, ","), strings.Join(behind, ","), refused})...)
 	}
 	_, err := t.WriteTo(w)
 	return err

@@ -47,12 +47,15 @@ func Why(w io.Writer, now time.Time, why client.Why) error {
 	}
 	behind := ""
 	if len(why.Clients.Behind) > 0 {
-		behind = ", behind: " + strings.Join(why.Clients.Behind, ", ")
+		behind = ", behind: " + strings.Join(labelsOr(why.Clients.Labels, why.Clients.Behind), ", ")
 	}
 	if why.Clients.Of == 0 {
 		row("Envoys", "none subscribes to the service")
 	} else {
 		row("Envoys", fmt.Sprintf("%d of %d have acknowledged this%s", why.Clients.Have, why.Clients.Of, behind))
+	}
+	for _, gap := range why.Clients.Unconfirmed {
+		row("", gap)
 	}
 	if h := why.Holders; h != nil {
 		row("aperture", describeHolders(*h))
@@ -61,6 +64,9 @@ func Why(w io.Writer, now time.Time, why client.Why) error {
 		row("requests", describeLoad(*why.Load))
 	}
 	for _, l := range why.Loads {
+		if l.Machine != "" {
+			l.Node += " on " + l.Machine
+		}
 		row("", fmt.Sprintf("%s: %s", l.Node, describeLoad(l.Load)))
 	}
 	for i, r := range why.Rules {
@@ -76,6 +82,7 @@ func Why(w io.Writer, now time.Time, why client.Why) error {
 // describeHolders lists the clients whose subset of the service (their aperture) includes an endpoint.
 func describeHolders(h client.Holders) string {
 	const maxListed = 10
+	h.Nodes = labelsOr(h.Labels, h.Nodes)
 	text := fmt.Sprintf("in the subsets of %d of %d Envoys", h.Have, h.Of)
 	if len(h.Nodes) > 0 {
 		text += ": " + strings.Join(h.Nodes[:min(len(h.Nodes), maxListed)], ", ")
@@ -113,4 +120,13 @@ func describeRegistration(now time.Time, r client.Registered) string {
 	default:
 		return text + ", renewed " + age(now, r.Renewed) + " ago"
 	}
+}
+
+// labelsOr returns the clients' labels, which include their machines, or their node IDs if the EDS server is too old to
+// send labels.
+func labelsOr(labels, nodes []string) []string {
+	if len(labels) == 0 {
+		return nodes
+	}
+	return labels
 }

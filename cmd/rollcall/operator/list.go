@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 func newServices() *cobra.Command {
@@ -45,15 +46,34 @@ func newClients() *cobra.Command {
 		query client.FollowerQuery
 	)
 	c := newListCommand(&flags, "clients", "List the Envoys connected to an EDS server and which are behind",
-		"  rollcall clients\n  rollcall clients --service myservice --server 10.0.0.5:8080",
+		"  rollcall clients\n  rollcall clients --all\n  rollcall clients --service myservice --server 10.0.0.5:8080",
 		func(ctx context.Context, c *client.Client) (json.RawMessage, tableFunc, error) {
 			resp, err := c.Clients(ctx, query)
-			return resp.JSON, func(w io.Writer, now time.Time) error { return show.Clients(w, now, resp.Value) }, err
+			return resp.JSON, func(w io.Writer, now time.Time) error {
+				var list client.FollowerList
+				if err := json.Unmarshal(resp.JSON, &list); err != nil {
+					return fmt.Errorf("read the response: %w", err)
+				}
+				defer warnOfUnlistedClients(list, flags.warn)
+				return show.Clients(w, now, list.Clients)
+			}, err
 		})
 	flags.addAtFlag(c)
+	c.Flags().BoolVar(&query.All, "all", false, "list the Envoys of all EDS servers")
 	c.Flags().StringVar(&query.Node, "node", "", "show only Envoys with this node id")
 	c.Flags().StringVar(&query.Service, "service", "", "show only Envoys that subscribe to this service")
 	return c
+}
+
+// warnOfUnlistedClients says so if a list does not cover the whole fleet.
+func warnOfUnlistedClients(list client.FollowerList, warn func(text string)) {
+	if list.Elsewhere > 0 {
+		warn(plural.Phrase(list.Elsewhere, "client is", "clients are") +
+			" connected to other EDS servers: add --all to list the whole fleet's")
+	}
+	for _, server := range list.Unreachable {
+		warn("EDS server " + client.Printable(server) + " did not send its clients, so they are not listed")
+	}
 }
 
 // tableFunc prints a response as a table.

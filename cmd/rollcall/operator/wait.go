@@ -83,8 +83,11 @@ func (f *overrideFlags) finishWait(ctx context.Context, out io.Writer) error {
 			"acknowledged it within %v: %s", f.effectiveWait(), client.Printable(behind))}
 	}
 	text := "acknowledged by every Envoy"
-	if f.waitResult.By == 0 {
+	switch {
+	case f.waitResult.By == 0:
 		text = "nothing to wait for: no connected Envoy is affected"
+	case f.waitResult.ConnectedOnly:
+		text = "acknowledged by every connected Envoy"
 	}
 	if err := f.printDone(out, text); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
@@ -16,13 +17,14 @@ type fleetAcks struct {
 	load   loadstats.Loads
 	local  ledger.ServiceAcks
 	remote []peers.ServiceAcks
+	gaps   missing.Gaps // The clients that no server can answer for.
 }
 
 // collectAcks queries the other EDS servers, and combines their ACK state for each service with this server's.
 func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[string]fleetAcks {
 	all, peerAcks := make(map[string]fleetAcks, len(services)), a.Peers.Acks(ctx, services, nil)
 	for _, name := range services {
-		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name)}
+		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name), gaps: a.gaps(name)}
 		for _, peerState := range peerAcks {
 			if s, ok := peerState.Services[name]; ok {
 				acks.remote, acks.load = append(acks.remote,
@@ -32,6 +34,14 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 		all[name] = acks
 	}
 	return all
+}
+
+// gaps returns the missing clients of a service, or of the routes if the name is empty.
+func (a *apiHandler) gaps(service string) missing.Gaps {
+	if a.FleetClients == nil {
+		return missing.Gaps{}
+	}
+	return a.FleetClients.Gaps(service)
 }
 
 // clientCount returns the number of clients that subscribe to the service.

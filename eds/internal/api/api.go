@@ -87,7 +87,7 @@ type ConsulAPI interface {
 	Clients() []ledger.Client // The clients that read from the Consul API.
 }
 
-// Options holds the handlers' dependencies. All fields are required except Consul, JoinServer and SinceLastTCPAck.
+// Options holds the handlers' dependencies. All fields are required unless their comment says otherwise.
 type Options struct {
 	Registry  Registry
 	Overrides Overrides
@@ -105,6 +105,10 @@ type Options struct {
 	Clients     func() []ledger.Client // Clients lists the connected xDS clients.
 	Consul      ConsulAPI              // Nil if the Consul API is disabled.
 	ServiceAcks func(service string) ledger.ServiceAcks
+	// FleetClients knows about the clients of other servers, and about missing ones. It may be nil.
+	FleetClients FleetClients
+	// ClusterAcks returns which clients have acknowledged the cluster of a service. It may be nil.
+	ClusterAcks func(service string) ledger.AckStatus
 	// The clients' load reports.
 	Loads *loadstats.Table
 	// RouteAcks returns which clients have acknowledged a route.

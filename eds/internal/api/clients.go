@@ -1,17 +1,39 @@
 package api
 
 import (
+	"cmp"
+	"context"
 	"net/http"
+	"net/netip"
+	"net/url"
 	"slices"
+	"strconv"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
+// FleetClients knows about the xDS clients of all EDS servers.
+type FleetClients interface {
+	// Gaps returns the clients of a service, or of the routes if the name is empty, that no server can answer for.
+	Gaps(service string) missing.Gaps
+	// ClientsElsewhere returns the number of clients of the other servers.
+	ClientsElsewhere() int
+	// ListElsewhere returns the other servers' clients that match the query, and the gossip addresses of the servers
+	// that did not answer.
+	ListElsewhere(ctx context.Context, query url.Values) (list []client.Follower, unreachable []string, err error)
+	// HostName returns the name of the machine of one of this server's clients, or "".
+	HostName(node string, machine netip.Addr) string
+	// GossipAddr returns this server's gossip address.
+	GossipAddr() string
+}
+
 func viewClient(c ledger.Envoy) client.Follower {
 	v := client.Follower{
 		Node:        sanitize.Name(c.Node),
+		Machine:     c.Host,
 		Region:      sanitize.Clean(c.Locality.Region),
 		Zone:        sanitize.Clean(c.Locality.Zone),
 		Transport:   c.Transport,
@@ -50,9 +72,13 @@ func viewClient(c ledger.Envoy) client.Follower {
 // listClients handles GET /clients. It merges the streams of each Envoy into one entry, and includes clients of the
 // Consul API.
 func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
-	query, err := readQuery(r, "node", "service")
+	query, err := readQuery(r, "node", "service", "all")
 	if err != nil {
 		return err
+	}
+	all, err := strconv.ParseBool(cmp.Or(query.Get("all"), strconv.FormatBool(query.Has("all"))))
+	if err != nil {
+		return problemf(http.StatusBadRequest, "all is %.60q: want true or false", query.Get("all"))
 	}
 	clients := a.Clients()
 	if a.Consul != nil {
@@ -67,5 +93,32 @@ func (a *apiHandler) listClients(w http.ResponseWriter, r *http.Request) error {
 		}
 		views = append(views, viewClient(e))
 	}
-	return writeJSON(w, http.StatusOK, map[string]any{"clients": views})
+	list := client.FollowerList{Clients: views}
+	switch {
+	case a.FleetClients == nil:
+	case all:
+		query.Del("all")
+		if err := a.addClientsElsewhere(r.Context(), &list, query); err != nil {
+			return err
+		}
+	default:
+		list.Elsewhere = a.FleetClients.ClientsElsewhere()
+	}
+	return writeJSON(w, http.StatusOK, list)
+}
+
+// addClientsElsewhere extends a list of this server's clients to the whole fleet.
+func (a *apiHandler) addClientsElsewhere(ctx context.Context, list *client.FollowerList, query url.Values) error {
+	others, unreachable, err := a.FleetClients.ListElsewhere(ctx, query)
+	if err != nil {
+		return problemf(http.StatusServiceUnavailable, "%v", err)
+	}
+	for i := range list.Clients {
+		list.Clients[i].Server = a.FleetClients.GossipAddr()
+	}
+	list.Clients, list.Unreachable = append(list.Clients, others...), unreachable
+	slices.SortStableFunc(list.Clients, func(a, b client.Follower) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Machine, b.Machine), cmp.Compare(a.Server, b.Server))
+	})
+	return nil
 }

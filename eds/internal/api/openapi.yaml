@@ -1898,6 +1898,10 @@ paths:
           in: query
           description: Return only clients that subscribe to this service.
           schema: { type: string }
+        - name: all
+          in: query
+          description: List the clients of all EDS servers, not only those of this one.
+          schema: { type: boolean }
       responses:
         "200":
           description: The clients.
@@ -1911,11 +1915,23 @@ paths:
                   clients:
                     type: array
                     items: { $ref: "#/components/schemas/Client" }
+                  elsewhere:
+                    type: integer
+                    description: Without `all`, the number of clients of the other EDS servers. Absent if it is zero.
+                  unreachable:
+                    type: array
+                    description: With `all`, the gossip addresses of the EDS servers whose clients are missing from the list.
+                    items: { type: string }
         "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "421": { $ref: "#/components/responses/Misdirected" }
         "429": { $ref: "#/components/responses/TooManyRequests" }
+        "503":
+          description: With `all`, too many requests to other EDS servers are in progress.
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
 
   /clients/certificates:
     put:
@@ -2484,6 +2500,7 @@ components:
       properties:
         acked: { type: boolean, description: True if no client has a request in flight to the endpoint. }
         behind: { type: string, description: The clients that may still have requests in flight. }
+        warning: { type: string, description: The cut-off Envoys and unreachable EDS servers that were not waited for. }
     Invite:
       type: object
       additionalProperties: false
@@ -2727,10 +2744,16 @@ components:
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
+        connected_only: { $ref: "#/components/schemas/ConnectedOnly" }
 
     AllAcked:
       type: boolean
       description: Whether every client of every EDS server has acknowledged the change. Present only with `wait`.
+    ConnectedOnly:
+      type: boolean
+      description: >-
+        Present if a client is cut off, or an EDS server with Envoys is unreachable. If `acked` is true nevertheless, it
+        covers only the clients that are connected.
     AckedBy:
       type: integer
       minimum: 0
@@ -2757,6 +2780,7 @@ components:
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
+        connected_only: { $ref: "#/components/schemas/ConnectedOnly" }
 
     Preview:
       type: object
@@ -3091,6 +3115,14 @@ components:
               type: array
               description: The node IDs of up to 10 clients that have not acknowledged the state.
               items: { type: string }
+            labels:
+              type: array
+              description: Like `behind`, with each client's machine if it is known, as in `envoy on web-3`.
+              items: { type: string }
+            unconfirmed:
+              type: array
+              description: The cut-off Envoys and unreachable EDS servers that `of` does not cover.
+              items: { type: string }
         holders:
           type: object
           additionalProperties: false
@@ -3103,6 +3135,10 @@ components:
             nodes:
               type: array
               description: The node IDs of up to 100 of these clients.
+              items: { type: string }
+            labels:
+              type: array
+              description: Like `nodes`, with each client's machine if it is known.
               items: { type: string }
         load: { $ref: "#/components/schemas/Load" }
         loads:
@@ -3117,6 +3153,7 @@ components:
                 required: [node]
                 properties:
                   node: { type: string }
+                  machine: { $ref: "#/components/schemas/Client/properties/machine" }
                   region: { type: string }
                   az: { type: string }
         rules:
@@ -3142,6 +3179,7 @@ components:
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
+        connected_only: { $ref: "#/components/schemas/ConnectedOnly" }
         warnings:
           type: array
           description: >-
@@ -3248,6 +3286,11 @@ components:
             The number of the service's xDS clients, across all EDS servers, that have acknowledged the host's current
             weight and tags, or its removal.
           properties:
+            unconfirmed:
+              type: integer
+              description: >-
+                The number of cut-off Envoys and unreachable EDS servers that `of` does not cover. While it is present,
+                a host that is out of service may still get requests.
             have: { type: integer, minimum: 0 }
             of: { type: integer, minimum: 0 }
         load: { $ref: "#/components/schemas/Load" }
@@ -3385,6 +3428,7 @@ components:
         of: { type: integer, minimum: 0, description: The total number of matching addresses. }
         acked: { $ref: "#/components/schemas/AllAcked" }
         behind: { $ref: "#/components/schemas/Behind" }
+        connected_only: { $ref: "#/components/schemas/ConnectedOnly" }
 
     SelectionPreview:
       type: object
@@ -3524,6 +3568,7 @@ components:
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
+        connected_only: { $ref: "#/components/schemas/ConnectedOnly" }
 
     RoutePreview:
       type: object
@@ -3686,6 +3731,7 @@ components:
         acked: { $ref: "#/components/schemas/AllAcked" }
         acked_by: { $ref: "#/components/schemas/AckedBy" }
         behind: { $ref: "#/components/schemas/Behind" }
+        connected_only: { $ref: "#/components/schemas/ConnectedOnly" }
     AppliedPreview:
       type: object
       additionalProperties: false
@@ -3908,6 +3954,8 @@ components:
       required: [node, transport, streams, peer, connected, seen, services]
       properties:
         node: { type: string, description: The client's node ID. Empty if it sent none. }
+        machine: { type: string, description: "The name under which the client's machine joined the fleet, or else the host name that the client reports." }
+        server: { type: string, description: The gossip address of the client's EDS server. Present only with `all`. }
         region: { type: string, description: The region that the client reports. }
         zone: { type: string }
         transport: { $ref: "#/components/schemas/Transport" }

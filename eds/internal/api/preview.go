@@ -204,6 +204,10 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 	p.Served.After, p.Total = next.Count()
 	p.Version, p.Clients = a.PreviewAssignment(next)
 	p.SettingsChange = settingsOf(&was).Diff(settingsOf(&next))
+	// These settings are part of the service's cluster, which changes even if its endpoints do not.
+	if a.ClusterAcks != nil && (p.Protocol != nil || p.Policy != nil || p.Near != nil) {
+		p.Clients = max(p.Clients, a.ClusterAcks(next.Name).Total)
+	}
 	if was.Split == nil || next.Split == nil ||
 		was.Split.Override.Stamp != next.Split.Override.Stamp || next.Dropped() > was.Dropped() {
 		p.Split = viewSplit(next.Split)

@@ -224,7 +224,11 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := extendDeadline(w, r, time.Now().Add(wait))
 	defer cancel()
 	drainStatus := a.Lifecycle.WaitDrained(ctx, endpoint)
-	return writeJSON(w, http.StatusOK, client.Deregistration{Acked: drainStatus.Drained, Behind: drainStatus.Behind})
+	return writeJSON(w, http.StatusOK, client.Deregistration{
+		Acked:   drainStatus.Drained,
+		Behind:  drainStatus.Behind,
+		Warning: drainStatus.Warning,
+	})
 }
 
 // readRegistration decodes the request body, which may be empty.

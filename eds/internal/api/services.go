@@ -89,7 +89,7 @@ func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fle
 		Since:     h.Since,
 		Started:   h.Started,
 		Cause:     s.Cause(h),
-		Acked:     client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total},
+		Acked:     client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total, Unconfirmed: len(acks.gaps.Blocking)},
 
 		Registered: a.registeredBy(probe.Key{ID: h.ID, Addr: h.Addr}),
 	}

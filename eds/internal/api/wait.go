@@ -135,6 +135,7 @@ func (a *apiHandler) waitForAll(r *http.Request, deadline time.Time, questions [
 			mu.Lock()
 			defer mu.Unlock()
 			v.Acked, v.By = v.Acked && acked, max(v.By, clients)
+			v.ConnectedOnly = v.ConnectedOnly || a.gaps(q.Service).Any
 			for _, client := range behind {
 				if !slices.Contains(v.Behind, client) {
 					v.Behind = append(v.Behind, client)

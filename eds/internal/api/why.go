@@ -88,19 +88,27 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	ackStatus := acks.statusAt(v.Host)
 	v.Clients = client.Behind{
-		Have:   ackStatus.NumAcked,
-		Of:     ackStatus.Total,
-		Behind: append([]string{}, ackStatus.Behind...),
+		Have:        ackStatus.NumAcked,
+		Of:          ackStatus.Total,
+		Behind:      append([]string{}, ackStatus.Behind...),
+		Labels:      ackStatus.BehindLabels,
+		Unconfirmed: acks.gaps.Phrases(false),
 	}
 	// If each client receives only a subset of the endpoints, report which clients have this one.
 	if s.ApertureSize(len(s.Endpoints), a.Aperture) > 0 {
 		holders := acks.local.Holders(v.Host).Merge(a.Peers.Holders(r.Context(), v.Service, v.Host))
 		v.Holders = &client.Holders{Have: holders.Count, Of: holders.Total, Nodes: append([]string{}, holders.Nodes...)}
+		v.Holders.Labels = holders.Labels
 	}
 	if acks.load.Clients > 0 {
 		v.Load = new(viewLoad(acks.load.At(v.Host)))
 	}
-	v.Loads = viewClientLoads(a.Loads.ClientLoads(v.Service, v.Host))
+	loads := a.Loads.ClientLoads(v.Service, v.Host)
+	if v.Loads = viewClientLoads(loads); a.FleetClients != nil {
+		for i := range v.Loads {
+			v.Loads[i].Machine = a.FleetClients.HostName(loads[i].Node, loads[i].Machine)
+		}
+	}
 	return writeJSON(w, http.StatusOK, v)
 }
 

@@ -136,6 +136,7 @@ func (t *Table) Traffic(now time.Time) map[string]Traffic {
 // ClientLoad is one client's traffic to an endpoint.
 type ClientLoad struct {
 	Node     string
+	Machine  netip.Addr // See fleet.Party.
 	Locality fleet.Locality
 	Load
 }
@@ -152,7 +153,7 @@ func (t *Table) ClientLoads(name string, addr netip.AddrPort) []ClientLoad {
 	parts := make([]ClientLoad, 0, len(stats.byClient))
 	for c, perClient := range stats.byClient {
 		parts = append(parts,
-			ClientLoad{c.Node, c.Locality, perClient.recent.rate(c.services[name].covered, 1, perClient.active)})
+			ClientLoad{c.Node, c.machine.addr, c.Locality, perClient.recent.rate(c.services[name].covered, 1, perClient.active)})
 	}
 	slices.SortFunc(parts, func(a, b ClientLoad) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Active, a.Active), cmp.Compare(a.Node, b.Node))

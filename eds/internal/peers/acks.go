@@ -37,6 +37,8 @@ type Ack struct {
 	// The number of clients that are expected to acknowledge.
 	Total  int      `json:"of"`
 	Behind []string `json:"behind,omitempty"` // Node IDs of some clients that have not acknowledged.
+	// Like Behind, with the name of each client's machine. Earlier releases do not send it.
+	Labels []string `json:"labels,omitempty"`
 
 	Load loadstats.Load `json:"load,omitzero"`
 }
@@ -47,6 +49,7 @@ func ackOf(st ledger.AckStatus) Ack {
 		Acked:     st.NumAcked,
 		Total:     st.Total,
 		Behind:    st.Behind,
+		Labels:    st.BehindLabels,
 	}
 }
 
@@ -57,7 +60,10 @@ func (a Ack) Add(local ledger.AckStatus) ledger.AckStatus {
 	if local.Total += a.Total; a.InService == local.InService {
 		local.NumAcked += a.Acked
 	}
-	return local.WithBehind(a.Behind)
+	if len(a.Labels) == 0 {
+		a.Labels = a.Behind
+	}
+	return local.WithBehind(a.Behind).WithBehindLabels(a.Labels)
 }
 
 // Loads iterates over the reported load of each endpoint.

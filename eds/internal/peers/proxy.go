@@ -35,6 +35,7 @@ import (
 //   - "holders": which of its clients have been sent an endpoint
 //   - "reaches": whether it can connect to an endpoint
 //   - "gone": whether its clients have stopped using a draining endpoint
+//   - "polls": which versions some REST clients have reported to it
 //   - "api": a proxied request to its HTTP API
 type request struct {
 	Type   string    `json:"peer"`
@@ -47,6 +48,7 @@ type request struct {
 
 	Services []string `json:"services,omitempty"` // For "acks". A "holders" request has one service and sets Addr.
 	Routes   []string `json:"routes,omitempty"`   // For "acks", as HOST[/PREFIX].
+	Pollers  []string `json:"pollers,omitempty"`  // For "polls": the IDs of REST clients.
 
 	ID   uuid.UUID      `json:"id,omitzero"`   // For "reaches", "healthy_for" and "gone": the registered process.
 	Addr netip.AddrPort `json:"addr,omitzero"` // The endpoint's address.

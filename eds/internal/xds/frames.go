@@ -53,9 +53,9 @@ func (creds meteredCredentials) ServerHandshake(raw net.Conn) (net.Conn, credent
 		creds.failures.Add(raw.RemoteAddr().String(), err.Error())
 		return nil, nil, err
 	}
-	// Two more wrappers use the same hook. prefaceConn reports clients that do not speak HTTP/2, and pingingConn keeps
-	// a busy Envoy from timing out.
-	pinging := &pingingConn{Conn: &prefaceConn{Conn: conn, failures: creds.failures}}
+	// Three more wrappers use the same hook. livenessConn tells a timeout from a close, prefaceConn reports clients that
+	// do not speak HTTP/2, and pingingConn keeps a busy Envoy from timing out.
+	pinging := &pingingConn{Conn: &prefaceConn{Conn: newLivenessConn(conn), failures: creds.failures}}
 	metered := newMeteredConn(pinging, creds.budget, creds.onRefused)
 	metered.onPingAck = pinging.onPingAck
 	return metered, info, nil

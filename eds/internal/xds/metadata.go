@@ -8,6 +8,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 const (
@@ -40,7 +42,7 @@ func readMetadata(b []byte, mergeInto *structpb.Struct) (*structpb.Struct, error
 	return ours, nil
 }
 
-// pollMetadata decodes the endpoint_metadata setting from a REST client's node metadata. It ignores everything else,
+// pollMetadata decodes the settings endpoint_metadata and hostname from a REST client's node metadata. It ignores everything else,
 // however malformed, because that is not meant for rollcall.
 type pollMetadata struct{ *structpb.Struct }
 
@@ -49,14 +51,25 @@ func (m *pollMetadata) UnmarshalJSON(b []byte) error {
 	var read struct {
 		Rollcall struct {
 			Uses json.RawMessage `json:"endpoint_metadata"`
+			Host json.RawMessage `json:"hostname"`
 		} `json:"rollcall"`
 	}
-	uses := new(structpb.Value)
-	if json.Unmarshal(b, &read) != nil || len(read.Rollcall.Uses) > maxMetadataBytes ||
-		protojson.Unmarshal(read.Rollcall.Uses, uses) != nil {
+	if json.Unmarshal(b, &read) != nil {
 		return nil
 	}
-	ours := structpb.NewStructValue(&structpb.Struct{Fields: map[string]*structpb.Value{settingEndpointMetadata: uses}})
+	fields := make(map[string]*structpb.Value)
+	for key, raw := range map[string]json.RawMessage{
+		settingEndpointMetadata:  read.Rollcall.Uses,
+		envoyconfig.NodeHostName: read.Rollcall.Host,
+	} {
+		if value := new(structpb.Value); len(raw) <= maxMetadataBytes && protojson.Unmarshal(raw, value) == nil {
+			fields[key] = value
+		}
+	}
+	if len(fields) == 0 {
+		return nil
+	}
+	ours := structpb.NewStructValue(&structpb.Struct{Fields: fields})
 	m.Struct = &structpb.Struct{Fields: map[string]*structpb.Value{metadataKey: ours}}
 	return nil
 }

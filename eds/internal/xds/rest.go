@@ -25,6 +25,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -132,6 +133,10 @@ func (s *Server) handlePoll(
 	}
 	c.Acks.Subscribe(q.names)
 	s.ledger.SetLocality(c, q.variant.Zone.Locality)
+	s.ledger.SetHostName(c, nodeSetting(req.GetNode(), envoyconfig.NodeHostName).GetStringValue())
+	s.ledger.RecordPolledVersion(c, q.version, func(version string) {
+		s.acknowledgeFromPeer(c, pollQuery{q.names, version, q.variant})
+	})
 	current, ready = s.pollResponse(c, q)
 	s.recordPoll(c, req, current)
 	if ready && q.version == current.Version && s.longPoll(ctx, c, q, maxWait) {

@@ -23,6 +23,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/resources"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -175,7 +176,10 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	case !s.endpointsRequested && nodeSetting(node, settingEndpointMetadata) != nil:
 		s.watcher.Filter = s.server.metadataFilters.forNode(node)
 	}
-	deleteNodeSettings(node, settingPanicThreshold, settingEndpointMetadata)
+	if !s.identified {
+		s.server.ledger.SetHostName(s.client, nodeSetting(node, envoyconfig.NodeHostName).GetStringValue())
+	}
+	deleteNodeSettings(node, settingPanicThreshold, settingEndpointMetadata, envoyconfig.NodeHostName)
 	if !s.identified {
 		s.identified = true
 		s.server.startupStreams.add(s)

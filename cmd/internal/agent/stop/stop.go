@@ -37,7 +37,7 @@ type Options struct {
 	// Seconds that the container has to exit before it is killed. Negative means no limit, and nil uses the container's
 	// setting.
 	StopTimeout *int
-	OnProgress  func(say string) // Receives messages about what the command is waiting for.
+	OnProgress  func(say string) // Receives messages about what the command is waiting for, and warnings.
 	// BeforeStop is called between the drain and the stop. If it returns an error, the container goes back into service.
 	// It may be nil.
 	BeforeStop func(ctx context.Context) error
@@ -152,6 +152,9 @@ func (o Options) drain(
 	case !last.Done:
 		return agentSocket, nil, fmt.Errorf("it is still running: the agent did not finish the drain: %w",
 			cmp.Or(err, io.ErrUnexpectedEOF))
+	}
+	for _, warning := range last.Warnings {
+		o.OnProgress("warning: " + warning)
 	}
 	return agentSocket, last.Blockers, nil
 }

@@ -97,6 +97,8 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 	}{
 		{"served", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Result{WasRunning: true, WasServed: true}, ""},
+		{"while an Envoy is cut off", nil, cannedResponses{inspect: runs, drain: `200 {"done":true,"warnings":["edge is cut off"]}`, end: "204"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells warning: edge is cut off", end}, stop.Result{WasRunning: true, WasServed: true}, ""},
 		{"with a time to end", &five, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: "304"},
 			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true}, ""},
 		{"not served", nil, cannedResponses{inspect: runs, drain: "404", end: "204"},

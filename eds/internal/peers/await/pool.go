@@ -36,6 +36,11 @@ type Options struct {
 	Local   *Local
 	Members func() []*fleet.Member
 	Ask     func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	// Missing describes the clients of a service, or of the routes if the name is empty, that no server can answer for.
+	// It may be nil.
+	Missing func(service string) []string
+	// IsDismissed reports whether an operator has said not to wait for an unreachable server. It may be nil.
+	IsDismissed func(server uuid.UUID) bool
 }
 
 // Pool waits for acknowledgements from the clients of all EDS servers. It is safe for concurrent use.
@@ -132,6 +137,9 @@ func (p *Pool) askAll(
 	}
 	local := p.Local.Ask(ctx, q)
 	wg.Wait()
+	if p.Missing != nil {
+		blockers = append(blockers, p.Missing(q.Service)...)
+	}
 	all := Answer{Acked: local.Acked && len(blockers) == 0, AckedClients: local.AckedClients, Behind: local.Behind}
 	if local.Reason != "" {
 		blockers = append(blockers, "this EDS server: "+local.Reason)
@@ -152,6 +160,7 @@ func (p *Pool) servers(now time.Time) (servers []*fleet.Member, departed []strin
 	for _, m := range p.Members() {
 		switch {
 		case m.Role != fleet.RoleEDS || m.Quarantine != "" || m.ID == p.Self:
+		case p.IsDismissed != nil && p.IsDismissed(m.ID):
 		case m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining:
 			servers = append(servers, m)
 		case now.Before(m.Since.Add(reconnectGracePeriod)):

@@ -48,7 +48,7 @@ func (s *statusBuilder) checkClients(in Input) {
 				Command: "rollcall clients",
 				Since:   e.NACK.At,
 			})
-		case !since.IsZero() && in.Now.Sub(since) > ackTimeout:
+		case !since.IsZero() && in.Now.Sub(since) > ackTimeoutOf(e):
 			because := cmp.Or(s.causes.keyForMachineAt(e.Peer), s.causes.keyForRegion(e.Locality.Region))
 			behind = append(behind, laggingClient{clientName(e), because, since})
 		}
@@ -64,6 +64,17 @@ func (s *statusBuilder) checkClients(in Input) {
 			Since:   l.since,
 		})
 	}
+}
+
+// defaultPollGap is the longest time between two polls with the default refresh delay, to which Envoy adds jitter.
+const defaultPollGap = 2 * time.Second
+
+// ackTimeoutOf returns how long a client may take to acknowledge an update. A REST client does so in its next poll.
+func ackTimeoutOf(e ledger.Envoy) time.Duration {
+	if ledger.IsREST(e.Transport) {
+		return ackTimeout + max(e.PollInterval, defaultPollGap)
+	}
+	return ackTimeout
 }
 
 // checkDeniedClients reports clients that subscribe to services that they are not allowed to read.

@@ -35,25 +35,27 @@ type Report struct {
 	Reach *Reachability `json:"reach,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
-	now             time.Time
-	maxFailureRatio float64  // Copied from Input.MaxFailureRatio.
-	served          []string // Services that have an endpoint in service.
-	causes          causeIndex
-	dismissed       dismissal.Set
+	now              time.Time
+	maxFailureRatio  float64  // Copied from Input.MaxFailureRatio.
+	served           []string // Services that have an endpoint in service.
+	causes           causeIndex
+	dismissed        dismissal.Set
+	dismissedServers []string // The result of findDismissedServers.
 }
 
 // ReportOf returns the report that this server sends to its peers.
 func ReportOf(in Input) Report {
 	found := findAll(in)
 	r := Report{
-		Status:          found.Status,
-		GossipAddr:      in.GossipAddr,
-		Traffic:         requestsByService(in),
-		Reach:           found.reachability(in.Snapshot),
-		now:             in.Now,
-		maxFailureRatio: in.MaxFailureRatio,
-		causes:          found.causes,
-		dismissed:       in.Dismissed,
+		Status:           found.Status,
+		GossipAddr:       in.GossipAddr,
+		Traffic:          requestsByService(in),
+		Reach:            found.reachability(in.Snapshot),
+		now:              in.Now,
+		maxFailureRatio:  in.MaxFailureRatio,
+		causes:           found.causes,
+		dismissed:        in.Dismissed,
+		dismissedServers: findDismissedServers(in),
 	}
 	for _, t := range in.Traffic {
 		r.Requests += t.Rate
@@ -116,6 +118,10 @@ func MergeReports(reports []Report, unreachable []client.Server) client.Verdict 
 	for _, s := range unreachable {
 		problems.addUnreachable(s, local.Server.ID)
 	}
+	// Neither the findings just added nor those of earlier releases have a start time to compare with a dismissal.
+	problems.list = slices.DeleteFunc(problems.list, func(s client.Seen) bool {
+		return s.Kind == string(KindServerUnreachable) && slices.Contains(local.dismissedServers, s.Name)
+	})
 	for _, name := range findUnrequestedServices(local.served, reports) {
 		notes.list = append(notes.list, client.Seen{
 			Finding: client.Finding{
@@ -318,7 +324,8 @@ func (set *findingSet) add(r Report, found []client.Finding) {
 		}); i >= 0 {
 			known := &set.list[i]
 			because := cmp.Or(known.Because, f.Because) // One server may identify the cause before another does.
-			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) {
+			if known.SeenBy = append(known.SeenBy, r.Server.ID); !f.Since.IsZero() && f.Since.Before(known.Since) ||
+				f.Dismiss.Kind != "" && known.Dismiss.Kind == "" {
 				known.Finding = f // Keep the earliest time. The other server may have started later.
 			}
 			known.Because = because

@@ -25,13 +25,18 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 		})
 		switch {
 		case !peer.Reached:
-			s.addProblem(KindServerUnreachable, client.Finding{
+			f := client.Finding{
 				Name:    peer.Address,
 				Because: cmp.Or(s.causes.keyForMachineAt(peer.Address), s.causes.keyForRegionLostWith(snap, peer)),
 				Text: fmt.Sprintf("EDS server %s does not respond: it is down, cut off from the network, "+
 					"or running an older version", peer.Address),
 				Command: "rollcall members",
-			})
+				Since:   peer.LastContact,
+			}
+			if !f.Since.IsZero() {
+				f = dismissible(KindServerUnreachable, f)
+			}
+			s.addProblem(KindServerUnreachable, f)
 		case !peer.Agrees:
 			text := fmt.Sprintf("EDS server %s sends its Envoys different endpoints than this server does", peer.Address)
 			// Registered.By is only set for endpoints that registered over HTTP, which an older release does not serve.
@@ -51,4 +56,15 @@ func (s *statusBuilder) checkServers(snap *registry.Snapshot, servers []Server) 
 			})
 		}
 	}
+}
+
+// findDismissedServers returns the gossip addresses of the unreachable servers whose outage an operator has dismissed.
+func findDismissedServers(in Input) (addresses []string) {
+	for _, peer := range in.Servers {
+		if !peer.Reached && !peer.LastContact.IsZero() &&
+			in.Dismissed.Covers(string(KindServerUnreachable), "", peer.Address, peer.LastContact) {
+			addresses = append(addresses, peer.Address)
+		}
+	}
+	return addresses
 }

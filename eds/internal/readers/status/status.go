@@ -72,6 +72,8 @@ type Input struct {
 	LostAgents      []LostAgent      // See AgentTracker.
 	// The findings that operators have dismissed. See dismissible.
 	Dismissed dismissal.Set
+	CutOff    []ledger.Vanished // The clients that timed out and are not connected to any server.
+	Flags     []ServerFlags     // The flags of this server, followed by those of the others.
 	// ListAll lists every problem instead of summarizing long lists.
 	ListAll bool
 }
@@ -85,6 +87,8 @@ type Server struct {
 	Agrees   bool          // Whether it serves the same endpoints as this server.
 	IsLegacy bool          // Whether it runs a release that predates HTTP registration.
 	Offset   time.Duration // How far its clock is ahead of this server's.
+	// When it last responded. It is set only while the server is unreachable.
+	LastContact time.Time
 }
 
 // Certificate describes a TLS certificate that one of this server's ports presents.

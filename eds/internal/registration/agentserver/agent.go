@@ -296,6 +296,7 @@ func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Ent
 			Drained:            drain.Drained,
 			WaitingFor:         drain.Behind,
 			UnconfirmedClients: drain.UnconfirmedClients,
+			Warning:            drain.Warning,
 		}
 		if !reflect.DeepEqual(msg, last) {
 			a.reply(msg)

@@ -77,6 +77,8 @@ type DrainStatus struct {
 	Behind  string `json:"behind,omitempty"` // Describes what the drain is still waiting for.
 	// Clients whose load reports cannot rule out requests in flight. Only set if Drained is.
 	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
+	// Describes the missing clients that were not waited for. Every server knows of them, so it is not sent.
+	Warning string `json:"-"`
 }
 
 // UnobservedGracePeriod is how long requests to a draining endpoint get to finish when neither load reports nor open
@@ -125,15 +127,16 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 		t.mu.Unlock()
 		switch {
 		case known && m.Liveness == fleet.Left:
-			return DrainStatus{Drained: true}
+			return DrainStatus{Drained: true, Warning: r.Warning}
 		case r.State == fleet.ReceiptGone && r.Behind != "":
 			// In a final receipt, Behind lists the machines of the clients whose load reports are inconclusive.
 			return DrainStatus{
 				Drained:            true,
 				UnconfirmedClients: []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}},
+				Warning:            r.Warning,
 			}
 		case r.State == fleet.ReceiptGone:
-			return DrainStatus{Drained: true}
+			return DrainStatus{Drained: true, Warning: r.Warning}
 		}
 		select {
 		case <-next:
@@ -173,7 +176,7 @@ func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStat
 		}
 		if waitingFor == "" {
 			t.Store.MarkLeft(endpoint)
-			return DrainStatus{Drained: true}
+			return DrainStatus{Drained: true, Warning: drain.Warning}
 		}
 		select {
 		case <-time.After(drainPollInterval):
@@ -196,7 +199,7 @@ func (t *Tracker) WaitReportedDrained(ctx context.Context, endpoint probe.Key) D
 			unsure := slices.Concat(local.UnconfirmedClients, remote.UnconfirmedClients)
 			// Servers respond in any order.
 			slices.SortFunc(unsure, func(a, b openconns.Clients) int { return a.Server.Compare(b.Server) })
-			return DrainStatus{Drained: true, UnconfirmedClients: unsure}
+			return DrainStatus{Drained: true, UnconfirmedClients: unsure, Warning: local.Warning}
 		case ctx.Err() != nil && local.Drained:
 			return remote
 		case ctx.Err() != nil:

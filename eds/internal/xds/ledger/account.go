@@ -24,10 +24,13 @@ type Account struct {
 	Barred atomic.Bool
 	// Redirected is true if this server closed the stream to make the client use another server.
 	Redirected  atomic.Bool
-	connectedAt time.Time // Immutable.
+	connectedAt time.Time  // Immutable.
+	addr        netip.Addr // The client's IP address, as returned by AddrOf. Immutable.
 
 	// The remaining fields are guarded by Ledger.mu.
 	node           string
+	host           string                        // The name of the client's machine, or "".
+	poll           *pollState                    // Nil for a stream.
 	localityHandle unique.Handle[fleet.Locality] // Zero if the client has not reported its locality.
 	peer           string
 	lastSeen       time.Time
@@ -35,8 +38,14 @@ type Account struct {
 	longPolls      int           // Number of long polls in progress.
 	identified     bool          // True once the client has sent a request, which makes node known.
 	brokeAt        time.Time     // When the stream broke. Zero while it is open.
-	hasNACKed      bool          // True if the client has ever sent a NACK.
 	certExpiredAt  time.Time     // When the client's certificate expired.
+}
+
+// pollState holds what the other EDS servers need to know about a REST client. See sharedpolls.go.
+type pollState struct {
+	id          string
+	version     string // The version that the client reported in its latest poll.
+	acknowledge func(version string)
 }
 
 func (l *Ledger) newAccount(transport string, machine netip.Addr, peer string, now time.Time) *Account {
@@ -44,6 +53,7 @@ func (l *Ledger) newAccount(transport string, machine netip.Addr, peer string, n
 		Acks:        Acks{maxNames: l.maxNames, removals: &l.removals, changes: l.changes},
 		Transport:   transport,
 		machine:     machine,
+		addr:        AddrOf(peer, l.selfAddr),
 		peer:        peer,
 		connectedAt: now,
 		lastSeen:    now,

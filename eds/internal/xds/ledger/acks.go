@@ -38,7 +38,9 @@ type Acks struct {
 	unacked unacked
 	pending []Response // Responses that await an ACK or NACK, oldest first.
 	nack    *NACK
-	types   []TypeProgress // Progress with clusters, listeners and routes, once the client subscribes to them.
+	// True from a NACK of endpoints until the client has acknowledged everything that it was sent.
+	rejecting bool
+	types     []TypeProgress // Progress with clusters, listeners and routes, once the client subscribes to them.
 
 	// The subset of endpoints that the client has, by name. Only services with an aperture have an entry.
 	parts            map[string]*partState
@@ -189,6 +191,7 @@ func (a *Acks) Nack(nonce, detail string, at time.Time) (Response, bool) {
 	resp, ok := a.removePending(nonce)
 	if ok {
 		a.nack = &NACK{Version: resp.Version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
+		a.rejecting = true
 	}
 	return resp, ok
 }
@@ -200,6 +203,7 @@ func (a *Acks) NackVersion(version, detail string, at time.Time) (isNew bool) {
 	defer a.mu.Unlock()
 	before := a.nack
 	a.nack = &NACK{Version: version, Detail: sanitize.Clean(sanitize.Clip(detail, MaxDetail)), At: at}
+	a.rejecting = len(a.unacked) > 0
 	return before == nil || before.Version != a.nack.Version || before.Detail != a.nack.Detail
 }
 
@@ -265,6 +269,14 @@ func (a *Acks) lastNACK() *NACK {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.nack
+}
+
+// isRejecting reports whether the client is stuck on older content because of a NACK.
+func (a *Acks) isRejecting() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.rejecting && len(a.unacked) > 0 ||
+		slices.ContainsFunc(a.types, func(t TypeProgress) bool { return len(t.Refused) > 0 })
 }
 
 // snapshot returns the client's progress with each service (sorted by name), its progress with the other resource
@@ -386,6 +398,7 @@ func (a *Acks) accept(resp Response) (isNew bool) {
 			a.unacked.set(ent, sent)
 		}
 	}
+	a.rejecting = a.rejecting && len(a.unacked) > 0
 	return isNew
 }
 

@@ -138,6 +138,8 @@ type AckStatus struct {
 	NumAcked int
 	Total    int      // Total counts the clients that subscribe to the service, or to routes.
 	Behind   []string // Behind lists the node IDs of up to ten clients that have not acknowledged the change, sorted.
+	// BehindLabels is like Behind, but has a Label for each client.
+	BehindLabels []string
 
 	Proxyless ProxylessClients // Proxyless describes the proxyless gRPC clients of the service.
 }
@@ -170,15 +172,15 @@ type ServiceAcks struct {
 
 // clientProgress records the push up to which one client has acknowledged a service.
 type clientProgress struct {
-	seq       uint64
-	node      string
-	proxyless *Account // Nil for an Envoy.
-	parts     *partState
+	seq        uint64
+	node, host string
+	proxyless  *Account // Nil for an Envoy.
+	parts      *partState
 }
 
 // progressAt returns the clientProgress of c for an acknowledged push. The caller must hold Ledger.mu.
 func (c *Account) progressAt(seq uint64, p *partState) clientProgress {
-	progress := clientProgress{seq: seq, node: c.node, parts: p}
+	progress := clientProgress{seq: seq, node: c.node, host: c.host, parts: p}
 	if c.Proxyless.Load() {
 		progress.proxyless = c
 	}
@@ -266,20 +268,29 @@ func (s ServiceAcks) StatusAt(addr netip.AddrPort) AckStatus {
 	for _, c := range s.acked[:behind] {
 		if c.parts.isUnaffected(addr, seq) {
 			status.NumAcked++
-		} else if len(status.Behind) < maxBehind {
-			status.Behind = append(status.Behind, c.node)
+		} else {
+			status.addBehind(c.node, c.host)
 		}
 	}
 	if p.InService {
 		s.addUnrouted(&status, addr, seq)
 	} else if s.otherReaders != nil {
 		othersAcked, othersBehind := s.otherReaders(addr)
-		status.NumAcked, status.Total, status.Behind = status.NumAcked+othersAcked, status.Total+othersAcked+
-			len(othersBehind), append(status.Behind,
-			othersBehind[:min(len(othersBehind), maxBehind-len(status.Behind))]...)
+		status.NumAcked += othersAcked
+		status.Total += othersAcked + len(othersBehind)
+		for _, name := range othersBehind {
+			status.addBehind(name, "")
+		}
 	}
 	slices.Sort(status.Behind)
+	slices.Sort(status.BehindLabels)
 	return status
+}
+
+func (s *AckStatus) addBehind(node, host string) {
+	if len(s.Behind) < maxBehind {
+		s.Behind, s.BehindLabels = append(s.Behind, node), append(s.BehindLabels, Label(node, host))
+	}
 }
 
 // Each iterates over the AckStatus of every pushed endpoint that has not been forgotten.
@@ -297,6 +308,13 @@ func (s ServiceAcks) Each() iter.Seq2[netip.AddrPort, AckStatus] {
 func (s AckStatus) WithBehind(nodes []string) AckStatus {
 	s.Behind = slices.Concat(s.Behind, nodes[:min(len(nodes), maxBehind-len(s.Behind))])
 	slices.Sort(s.Behind)
+	return s
+}
+
+// WithBehindLabels returns a copy of s with the given labels added to BehindLabels.
+func (s AckStatus) WithBehindLabels(labels []string) AckStatus {
+	s.BehindLabels = slices.Concat(s.BehindLabels, labels[:min(len(labels), maxBehind-len(s.BehindLabels))])
+	slices.Sort(s.BehindLabels)
 	return s
 }
 
@@ -341,9 +359,7 @@ func (s ServiceAcks) addUnrouted(status *AckStatus, addr netip.AddrPort, seq uin
 		default: // The client is already counted as behind.
 			continue
 		}
-		if len(status.Behind) < maxBehind {
-			status.Behind = append(status.Behind, c.node)
-		}
+		status.addBehind(c.node, c.host)
 	}
 }
 

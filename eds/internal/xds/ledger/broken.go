@@ -26,6 +26,7 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Identity, las
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.streams, c)
+	delete(l.nacked, c)
 	if l.streamsByAddress[c.machine]--; l.streamsByAddress[c.machine] <= 0 {
 		delete(l.streamsByAddress, c.machine)
 	}

@@ -28,6 +28,7 @@ const (
 // stream for each EDS cluster.
 type Client struct {
 	Node      string         // Node is the node ID that the client sent, or "".
+	Host      string         // Host is the name of the client's machine, or "".
 	Locality  fleet.Locality // Locality is where the client says that it runs.
 	Transport string         // Transport is one of the Transport constants.
 	Peer      string         // Peer is the ip:port of the stream or of the latest poll.
@@ -38,6 +39,9 @@ type Client struct {
 	All   bool
 	Kinds []TypeProgress // Kinds holds the client's progress with clusters, listeners and routes.
 	NACK  *NACK          // NACK is the latest NACK on this stream, or nil.
+
+	// PollInterval is a generous estimate of the time between two polls. It is zero for a stream.
+	PollInterval time.Duration
 
 	// CertExpired is when the client's certificate expired. It is zero if the certificate is valid or absent.
 	CertExpired time.Time

@@ -58,6 +58,7 @@ func (e *Envoy) merge(c Client) {
 		e.NACK = c.NACK
 	}
 	e.All = e.All && c.All
+	e.PollInterval = max(e.PollInterval, c.PollInterval)
 	e.Streams, e.Refusing = e.Streams+1, e.Refusing || refusing
 	e.Services, e.Kinds = append(e.Services, c.Services...), append(e.Kinds, c.Kinds...)
 	if c.Connected.Before(e.Connected) {

@@ -33,12 +33,15 @@ const (
 
 // Ledger is the table of all xDS clients. It is safe for concurrent use.
 type Ledger struct {
-	maxClients int
-	maxNames   int // Maximum number of names tracked per client.
+	maxClients  int
+	maxNames    int                     // Maximum number of names tracked per client.
+	selfAddr    netip.Addr              // See SetMachines.
+	machineName func(netip.Addr) string // See SetMachines. It may be nil.
 
 	mu               sync.Mutex
 	streams          map[*Account]struct{}
 	pollers          map[Poller]*Account
+	pollersByID      map[string]*Account
 	streamsByAddress map[netip.Addr]int       // Number of streams from each address.
 	pollUsage        map[netip.Addr]pollUsage // What the REST clients at each address use.
 	longPolls        map[netip.Addr]int       // Number of long polls in progress from each address.
@@ -46,7 +49,13 @@ type Ledger struct {
 
 	processes map[process]int // Number of identified clients of each process.
 
-	count Count
+	nacked   map[*Account]struct{}   // The clients that have ever sent a NACK.
+	arrivals map[ClientKey]time.Time // When each client last opened a stream or polled.
+	vanished map[ClientKey]Vanished  // The next result of TakeVanished.
+
+	count          Count // Without NACKing, which is computed on demand.
+	census         Census
+	censusRevision uint64 // The revision at which census was taken.
 
 	revision uint64 // Incremented whenever a client connects, disconnects or sends a NACK.
 
@@ -64,7 +73,7 @@ type Ledger struct {
 // Count holds the number of clients.
 type Count struct {
 	Transports map[string]int // Transports has the number of clients per transport.
-	NACKing    int            // NACKing is the number of clients that have sent a NACK.
+	NACKing    int            // NACKing is the number of clients that still reject an update.
 	Expired    int            // Expired is the number of clients whose certificate has expired.
 }
 
@@ -75,6 +84,10 @@ func New(maxClients, maxNames int) *Ledger {
 		maxNames:         maxNames,
 		streams:          make(map[*Account]struct{}),
 		pollers:          make(map[Poller]*Account),
+		pollersByID:      make(map[string]*Account),
+		nacked:           make(map[*Account]struct{}),
+		arrivals:         make(map[ClientKey]time.Time),
+		vanished:         make(map[ClientKey]Vanished),
 		streamsByAddress: make(map[netip.Addr]int),
 		pollUsage:        make(map[netip.Addr]pollUsage),
 		longPolls:        make(map[netip.Addr]int),
@@ -91,16 +104,19 @@ func (l *Ledger) Count() Count {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sweep(time.Now())
-	return Count{Transports: maps.Clone(l.count.Transports), NACKing: l.count.NACKing, Expired: l.count.Expired}
+	count := Count{Transports: maps.Clone(l.count.Transports), Expired: l.count.Expired}
+	for c := range l.nacked {
+		if c.Acks.isRejecting() {
+			count.NACKing++
+		}
+	}
+	return count
 }
 
 // adjustCount adds a client to the counters if n is 1, and removes it if n is -1. The caller must hold mu.
 func (l *Ledger) adjustCount(c *Account, n int) {
 	l.revision++
 	l.count.Transports[c.Transport] += n
-	if c.hasNACKed {
-		l.count.NACKing += n
-	}
 	if !c.certExpiredAt.IsZero() {
 		l.count.Expired += n
 	}
@@ -141,10 +157,8 @@ func (c *Account) identity() Identity { return Identity{c.node, c.Transport, c.p
 func (l *Ledger) RecordRequest(c *Account, node string, isNACK bool, now time.Time) (who Identity, first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if isNACK && !c.hasNACKed {
-		l.adjustCount(c, -1)
-		c.hasNACKed = true
-		l.adjustCount(c, 1)
+	if isNACK && (c.poll == nil || l.pollersByID[c.poll.id] == c) { // A REST client may have just expired.
+		l.nacked[c] = struct{}{}
 	}
 	if isNACK || node != "" && c.node == "" {
 		l.revision++
@@ -155,6 +169,9 @@ func (l *Ledger) RecordRequest(c *Account, node string, isNACK bool, now time.Ti
 		c.identified, c.node = true, sanitize.Shorten(node, MaxNode)
 		l.processes[c.process()]++
 		first = l.processes[c.process()] == 1
+		l.recordArrival(c, now)
+	} else if c.isPoller() {
+		l.recordArrival(c, now)
 	}
 	return c.identity(), first
 }
@@ -265,7 +282,7 @@ func (l *Ledger) hasRoom(now time.Time) bool {
 func (l *Ledger) sweep(now time.Time) {
 	for key, c := range l.pollers {
 		if c.hasStoppedPolling(now) {
-			l.removePoller(key, c)
+			l.removePoller(key, c, now)
 		}
 	}
 }

@@ -62,14 +62,16 @@ func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 	l.sweep(now)
 	add := func(c *Account) {
 		list = append(list, Client{
-			Node:        c.node,
-			Locality:    c.locality(),
-			Transport:   c.Transport,
-			Peer:        c.peer,
-			Connected:   c.connectedAt,
-			Seen:        c.lastSeen,
-			All:         c.AllClusters.Load(),
-			CertExpired: c.certExpiredAt,
+			Node:         c.node,
+			Host:         c.host,
+			PollInterval: c.pollInterval,
+			Locality:     c.locality(),
+			Transport:    c.Transport,
+			Peer:         c.peer,
+			Connected:    c.connectedAt,
+			Seen:         c.lastSeen,
+			All:          c.AllClusters.Load(),
+			CertExpired:  c.certExpiredAt,
 		})
 		acked = append(acked, &c.Acks)
 	}

@@ -135,6 +135,8 @@ type Holders struct {
 	Total int `json:"of"` // Total is the number of clients of the service.
 	// Nodes lists the first maxHolders node IDs of the clients that have the endpoint, sorted.
 	Nodes []string `json:"nodes,omitempty"`
+	// Labels is like Nodes, but has a Label for each client. Earlier releases do not send it.
+	Labels []string `json:"labels,omitempty"`
 }
 
 // maxHolders is the maximum number of nodes that Holders lists.
@@ -146,6 +148,7 @@ func (s ServiceAcks) Holders(addr netip.AddrPort) Holders {
 	for _, c := range s.acked {
 		if s.byAddr[addr].InService && !c.parts.excludes(addr) {
 			h.Count, h.Nodes = h.Count+1, append(h.Nodes, c.node)
+			h.Labels = append(h.Labels, Label(c.node, c.host))
 		}
 	}
 	return h.Merge(Holders{})
@@ -153,7 +156,13 @@ func (s ServiceAcks) Holders(addr netip.AddrPort) Holders {
 
 // Merge returns h combined with the result from another EDS server.
 func (h Holders) Merge(o Holders) Holders {
-	nodes := slices.Concat(h.Nodes, o.Nodes)
-	slices.Sort(nodes)
-	return Holders{h.Count + o.Count, h.Total + o.Total, nodes[:min(len(nodes), maxHolders)]}
+	if len(o.Labels) == 0 {
+		o.Labels = o.Nodes
+	}
+	first := func(a, b []string) []string {
+		all := slices.Concat(a, b)
+		slices.Sort(all)
+		return all[:min(len(all), maxHolders)]
+	}
+	return Holders{h.Count + o.Count, h.Total + o.Total, first(h.Nodes, o.Nodes), first(h.Labels, o.Labels)}
 }

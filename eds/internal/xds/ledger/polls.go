@@ -71,21 +71,28 @@ func (l *Ledger) Poll(key Poller, peer string, now time.Time) (*Account, bool) {
 		return c, true
 	}
 	if c != nil {
-		l.removePoller(key, c)
+		l.removePoller(key, c, now)
 	}
 	if !l.hasRoom(now) || !l.hasRoomForPoller(key, now) {
 		return nil, false
 	}
 	c = l.newAccount(key.transport, key.machine(), peer, now)
-	l.pollers[key] = c
+	c.poll = &pollState{id: key.id()}
+	l.pollers[key], l.pollersByID[c.poll.id] = c, c
 	l.adjustPollUsage(key, 1)
 	l.adjustCount(c, 1)
 	return c, true
 }
 
-// removePoller removes a REST client. The caller must hold mu.
-func (l *Ledger) removePoller(key Poller, c *Account) {
+// removePoller removes a REST client that has stopped polling. The caller must hold mu.
+func (l *Ledger) removePoller(key Poller, c *Account, now time.Time) {
+	// A client that never reported a version, such as curl, does not route requests.
+	if c.poll.version != "" && !c.Barred.Load() {
+		l.recordVanished(c, c.lastSeen, now)
+	}
 	delete(l.pollers, key)
+	delete(l.pollersByID, c.poll.id)
+	delete(l.nacked, c)
 	l.adjustPollUsage(key, -1)
 	l.adjustCount(c, -1)
 	l.leaveProcess(c)

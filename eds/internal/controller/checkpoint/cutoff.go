@@ -1,0 +1,17 @@
+package checkpoint
+
+import (
+	"log/slog"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+)
+
+// UnreadableClient is the kind that is reported for a cut-off client whose record cannot be decoded.
+const UnreadableClient = "client"
+
+// NewCutOffClients returns a Map for the xDS clients that timed out and have not reconnected, so that a restart does not
+// make them look fine.
+func NewCutOffClients(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[*ledger.Vanished] {
+	return newMap(db, database.Table[*ledger.Vanished]{Bucket: "cut-off"}, UnreadableClient, unreadable, logger)
+}

@@ -1,0 +1,73 @@
+package missing
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// listBackoff is the delay after a server could not send its list of clients, which is expensive if it is too long.
+const listBackoff = 30 * time.Second
+
+// askEarlierRelease builds the response of a server that predates the exchange from its list of clients. Without it,
+// every Envoy that moves to such a server during an upgrade would seem to be missing.
+func (t *Tracker) askEarlierRelease(ctx context.Context, m *fleet.Member, request message) *message {
+	began := time.Now()
+	t.mu.Lock()
+	s := t.servers[m.ID]
+	isDue := s != nil && !began.Before(s.nextList)
+	t.mu.Unlock()
+	if !isDue {
+		return nil
+	}
+	list, err := t.opts.ListClients(ctx, m)
+	if err != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		s.nextList = began.Add(listBackoff)
+		return nil
+	}
+	clients := clientList{list, m.Gossip.Addr()}
+	response := &message{Now: began, Census: clients.CensusSince(time.Time{})}
+	response.answerFrom(clients, request)
+	return response
+}
+
+// clientList is the roster of a server, derived from its response to GET /clients. That response does not tell gRPC
+// applications from Envoys.
+type clientList struct {
+	clients []client.Follower
+	server  netip.Addr
+}
+
+func arrivedAfter(c client.Follower, t time.Time) bool {
+	return c.Connected.After(t) || ledger.IsREST(c.Transport) && c.Seen.After(t)
+}
+
+func (l clientList) CensusSince(since time.Time) ledger.Census {
+	envoys, pollers := make(map[string]bool), make(map[ledger.ClientKey]bool)
+	for _, c := range l.clients {
+		switch {
+		case c.Transport == ledger.TransportConsul || !arrivedAfter(c, since):
+		case ledger.IsREST(c.Transport):
+			pollers[ledger.ClientKey{Node: c.Node, Addr: ledger.AddrOf(c.Peer, l.server)}] = true
+		default:
+			envoys[c.Peer] = true
+		}
+	}
+	return ledger.Census{Envoys: len(envoys), Pollers: len(pollers)}
+}
+
+func (l clientList) HasReturned(v ledger.Vanished) bool {
+	node := sanitize.Name(v.Node)
+	return slices.ContainsFunc(l.clients, func(c client.Follower) bool {
+		return c.Node == node && ledger.IsREST(c.Transport) == (v.Kind == ledger.KindPoller) &&
+			ledger.AddrOf(c.Peer, l.server) == v.Addr && arrivedAfter(c, v.Heard)
+	})
+}

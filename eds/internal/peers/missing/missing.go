@@ -1,0 +1,280 @@
+// Package missing keeps track of the xDS clients that no EDS server can vouch for. Acknowledgements cover only the
+// clients that are connected, but a client keeps routing with its last configuration in two cases:
+//   - Its connection timed out, and it has not reconnected to any server. It is then called cut off.
+//   - Its EDS server is unreachable, and it has not moved to another one.
+//
+// The servers exchange one message for both purposes (see exchange.go). Every server adopts the others' cut-off
+// clients, so that they are not forgotten with the server that noticed them, and so that waits, drains and the status
+// need no further query. There are no tombstones: each server drops a client when any server reports that it has
+// returned, and the ledgers remember arrivals for as long as a record can live.
+//
+// The message also carries each server's flags, because it is the only one that servers exchange regularly for the sake
+// of their clients.
+package missing
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+const (
+	tickInterval = 250 * time.Millisecond
+	idleInterval = 5 * time.Second // Time between exchanges while nothing changes and nothing is missing.
+	busyInterval = time.Second     // Time between exchanges while a missing client blocks waits.
+	// How long a timeout stays out of the status if some server does not say whether the client has moved there.
+	confirmTimeout = 5 * time.Second
+	retention      = status.MissingProblemPeriod + status.MissingNotePeriod
+)
+
+// Options holds the dependencies of a Tracker. All fields are required except Restored.
+type Options struct {
+	Self    uuid.UUID
+	Members func() []*fleet.Member
+	Ask     peerquery.AskFunc
+	// ListClients fetches the clients of a server that predates this package.
+	ListClients func(ctx context.Context, server *fleet.Member) ([]client.Follower, error)
+	Ledger      *ledger.Ledger
+	Flags       map[string]string // This server's flags that affect what clients receive.
+	Dismissed   func() dismissal.Set
+	// Save stores the cut-off clients without blocking, and Restored holds what it stored before a restart.
+	Save     func(map[string]*ledger.Vanished)
+	Restored map[string]*ledger.Vanished
+	Logger   *slog.Logger
+}
+
+// Tracker knows which clients are missing from the whole fleet. It is safe for concurrent use, except that only one
+// goroutine may call Run.
+type Tracker struct {
+	opts Options
+
+	mu      sync.Mutex // Guards the fields below.
+	cutOff  map[ledger.ClientKey]*cutOffClient
+	servers map[uuid.UUID]*server
+	unsaved bool // Whether cutOff has changed since it was last saved.
+}
+
+type cutOffClient struct {
+	ledger.Vanished
+	learned time.Time // When this server learned of it.
+	// Whether the other servers have been asked about it. Until then it has probably just moved to one of them.
+	confirmed bool
+}
+
+// server is what is known about another EDS server.
+type server struct {
+	address netip.AddrPort // Its gossip address.
+	started time.Time
+	// When census was taken, or when the server was discovered if it has never answered.
+	lastContact time.Time
+	takenAt     time.Time // When census was taken, by the server's own clock.
+	census      ledger.Census
+	flags       map[string]string // Nil for a release that does not report them.
+	answered    bool              // Whether it answered the latest exchange.
+	// The clients that have connected to other servers since lastContact. It never decreases, because a client that
+	// has moved is accounted for even if it is stopped later.
+	moved ledger.Census
+	// For a release that predates this package: when its list of clients may be fetched again.
+	nextList time.Time
+}
+
+// missingEnvoys returns how many of the server's Envoys are unaccounted for if it is unreachable. gRPC applications do
+// not count, because they do not fail over.
+func (s *server) missingEnvoys() int {
+	return max(0, s.census.Envoys-s.moved.Envoys) + max(0, s.census.Pollers-s.moved.Pollers)
+}
+
+// New returns a Tracker. It learns nothing until Run is called.
+func New(opts Options) *Tracker {
+	t := &Tracker{opts: opts, cutOff: make(map[ledger.ClientKey]*cutOffClient), servers: make(map[uuid.UUID]*server)}
+	for _, v := range opts.Restored {
+		if v != nil {
+			t.adopt(*v, time.Now())
+		}
+	}
+	t.unsaved = len(opts.Restored) > 0
+	return t
+}
+
+// Run exchanges messages with the other servers until ctx is done.
+func (t *Tracker) Run(ctx context.Context) {
+	tick := time.NewTicker(tickInterval)
+	defer tick.Stop()
+	var (
+		lastExchange, lastPrune time.Time
+		sent                    ledger.Census
+	)
+	for {
+		now := time.Now()
+		alive, interval := t.refresh(now)
+		// The others must know this server's census before it fails, so a change is sent at once.
+		if census := t.opts.Ledger.Census(); census != sent || now.Sub(lastExchange) >= interval {
+			lastExchange, sent = now, census
+			t.exchange(ctx, alive)
+		}
+		t.save()
+		if now.Sub(lastPrune) >= time.Minute {
+			lastPrune = now
+			t.opts.Ledger.ForgetArrivals(now.Add(-retention))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// refresh applies what this server has observed itself. It returns the servers to exchange messages with, and how often
+// to do so.
+func (t *Tracker) refresh(now time.Time) (alive []*fleet.Member, interval time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, v := range t.opts.Ledger.TakeVanished(now) {
+		t.adopt(v, now)
+	}
+	interval = idleInterval
+	for key, c := range t.cutOff {
+		switch {
+		case now.Sub(c.Since) >= retention:
+			delete(t.cutOff, key)
+			t.unsaved = true
+		case t.opts.Ledger.HasReturned(c.Vanished):
+			t.markReturned(c.Vanished)
+		case !c.confirmed:
+			interval = 0
+		case status.IsCutOffProblem(c.Vanished, now):
+			interval = min(interval, busyInterval)
+		}
+	}
+	alive, discovered := t.refreshServers(now)
+	for _, s := range t.servers {
+		if !s.answered && now.Sub(s.lastContact) < status.MissingProblemPeriod {
+			interval = min(interval, busyInterval)
+		}
+	}
+	if discovered {
+		interval = 0
+	}
+	return alive, interval
+}
+
+// refreshServers updates t.servers from the members, and returns the other servers that are alive.
+func (t *Tracker) refreshServers(now time.Time) (alive []*fleet.Member, discovered bool) {
+	listed, newest := make(map[uuid.UUID]*fleet.Member), make(map[netip.AddrPort]time.Time)
+	for _, m := range t.opts.Members() {
+		if m.Role != fleet.RoleEDS || m.Quarantine != "" {
+			continue
+		}
+		listed[m.ID] = m
+		if m.Started.After(newest[m.Gossip]) {
+			newest[m.Gossip] = m.Started
+		}
+	}
+	// A server that was restarted at the same address is reachable, whatever became of its previous process.
+	isReplaced := func(address netip.AddrPort, started time.Time) bool { return newest[address].After(started) }
+	for id, m := range listed {
+		if id == t.opts.Self || hasShutDown(m) || isReplaced(m.Gossip, m.Started) {
+			delete(t.servers, id)
+			continue
+		}
+		if t.servers[id] == nil {
+			t.servers[id], discovered = &server{address: m.Gossip, started: m.Started, lastContact: now}, true
+		}
+		if m.Liveness == fleet.Alive {
+			alive = append(alive, m)
+		} else {
+			t.servers[id].answered = false
+		}
+	}
+	// Gossip may forget a dead server sooner than its Envoys stop mattering.
+	maps.DeleteFunc(t.servers, func(id uuid.UUID, s *server) bool {
+		return listed[id] == nil &&
+			(s.missingEnvoys() == 0 || now.Sub(s.lastContact) >= retention || isReplaced(s.address, s.started))
+	})
+	return alive, discovered
+}
+
+func hasShutDown(m *fleet.Member) bool {
+	return m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining
+}
+
+// adopt adds a client that has vanished here or at another server, unless it has returned here. The caller must hold
+// mu.
+func (t *Tracker) adopt(v ledger.Vanished, now time.Time) {
+	if now.Sub(v.Since).Abs() >= retention || t.opts.Ledger.HasReturned(v) {
+		return
+	}
+	// Without their monotonic readings, the times compare in the same way on every server.
+	v.Heard, v.Since = v.Heard.UTC(), v.Since.UTC()
+	known := t.cutOff[v.ClientKey]
+	if known != nil && !v.Since.After(known.Since) {
+		return
+	}
+	if known != nil {
+		known.Vanished, t.unsaved = known.Merge(v), true
+		return
+	}
+	if len(t.cutOff) >= ledger.MaxVanished {
+		least := slices.MinFunc(slices.Collect(maps.Values(t.cutOff)), func(a, b *cutOffClient) int {
+			return compareImportance(a.Vanished, b.Vanished)
+		})
+		if compareImportance(v, least.Vanished) <= 0 {
+			return
+		}
+		delete(t.cutOff, least.ClientKey)
+	}
+	t.cutOff[v.ClientKey], t.unsaved = &cutOffClient{Vanished: v.Merge(ledger.Vanished{}), learned: now}, true
+}
+
+// compareImportance ranks Envoys above other clients, which are cheap to fake and only cause notes, and newer records
+// above older ones.
+func compareImportance(a, b ledger.Vanished) int {
+	switch isEnvoy := a.Kind == ledger.KindEnvoy; {
+	case isEnvoy == (b.Kind == ledger.KindEnvoy):
+		return a.Since.Compare(b.Since)
+	case isEnvoy:
+		return 1
+	}
+	return -1
+}
+
+// markReturned drops the record of a client that is connected again, unless it has timed out once more since v. The
+// caller must hold mu.
+func (t *Tracker) markReturned(v ledger.Vanished) {
+	c := t.cutOff[v.ClientKey]
+	if c == nil || c.Heard.After(v.Heard) {
+		return
+	}
+	delete(t.cutOff, v.ClientKey)
+	if t.unsaved = true; c.confirmed {
+		t.opts.Logger.Info("client that was cut off has reconnected", "node", v.Node, "address", v.Addr)
+	}
+}
+
+func (t *Tracker) save() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.unsaved {
+		return
+	}
+	all := make(map[string]*ledger.Vanished, len(t.cutOff))
+	for key, c := range t.cutOff {
+		all[string(key.Kind)+" "+key.Name()] = new(c.Vanished)
+	}
+	t.unsaved = false
+	t.opts.Save(all)
+}

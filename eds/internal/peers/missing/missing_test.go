@@ -1,0 +1,382 @@
+package missing_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// settleTime is longer than any exchange and confirmation takes.
+const settleTime = 7 * time.Second
+
+// testFleet is a set of EDS servers with real ledgers and trackers, in virtual time.
+type testFleet struct {
+	t *testing.T
+
+	mu        sync.Mutex
+	servers   []*testServer
+	dismissed dismissal.Set
+	nextPort  int
+}
+
+type testServer struct {
+	*missing.Tracker
+	fleet  *testFleet
+	ledger *ledger.Ledger
+	stop   func()
+
+	// The remaining fields are guarded by testFleet.mu.
+	member    fleet.Member
+	forgotten bool
+	isOld     bool // Whether it answers like a release that predates the exchange.
+	saved     map[string]*ledger.Vanished
+}
+
+func inFleet(t *testing.T, test func(t *testing.T, f *testFleet, a, b *testServer)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &testFleet{t: t}
+		a, b := f.start(1, nil), f.start(2, nil)
+		time.Sleep(settleTime)
+		test(t, f, a, b)
+	})
+}
+
+// start starts a server at the address 10.0.0.host.
+func (f *testFleet) start(host byte, restored map[string]*ledger.Vanished) *testServer {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := &testServer{fleet: f, ledger: ledger.New(1000, 1000), member: fleet.Member{
+		ID: uuid.UUID{byte(len(f.servers) + 1)}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Started: time.Now(),
+		Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, host}), 7946),
+	}}
+	s.ledger.SetMachines(s.member.Gossip.Addr(), nil)
+	s.Tracker = missing.New(missing.Options{
+		Self: s.member.ID, Members: f.members, Ask: f.ask, ListClients: f.listClients, Ledger: s.ledger,
+		Flags: map[string]string{"--near": fmt.Sprint(host)}, Restored: restored, Logger: slog.New(slog.DiscardHandler),
+		Dismissed: func() dismissal.Set {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return f.dismissed
+		},
+		Save: func(all map[string]*ledger.Vanished) { s.change(func() { s.saved = all }) },
+	})
+	f.servers = append(f.servers, s)
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { s.Run(ctx) })
+	s.stop = func() { cancel(); running.Wait() }
+	f.t.Cleanup(s.stop)
+	return s
+}
+
+func (s *testServer) change(edit func()) {
+	s.fleet.mu.Lock()
+	defer s.fleet.mu.Unlock()
+	edit()
+}
+
+func (s *testServer) exit(liveness fleet.Liveness) {
+	s.stop()
+	s.change(func() { s.member.Liveness = liveness })
+}
+
+func (f *testFleet) members() (list []*fleet.Member) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, s := range f.servers {
+		if !s.forgotten {
+			list = append(list, new(s.member))
+		}
+	}
+	return list
+}
+
+func (f *testFleet) ask(ctx context.Context, m *fleet.Member, request []byte) ([]byte, error) {
+	f.mu.Lock()
+	s := f.servers[m.ID[0]-1]
+	isAlive, isOld := s.member.Liveness == fleet.Alive, s.isOld
+	f.mu.Unlock()
+	switch {
+	case !isAlive:
+		return nil, errors.New("connection refused")
+	case isOld:
+		return []byte(`{"acked":true}`), nil
+	}
+	response, _ := s.Answer(ctx, request)
+	return response, nil
+}
+
+func (f *testFleet) listClients(_ context.Context, m *fleet.Member) (list []client.Follower, err error) {
+	f.mu.Lock()
+	s := f.servers[m.ID[0]-1]
+	f.mu.Unlock()
+	for _, c := range s.ledger.Clients() {
+		list = append(list, client.Follower{Node: c.Node, Transport: c.Transport, Peer: c.Peer, Connected: c.Connected, Seen: c.Seen})
+	}
+	return list, nil
+}
+
+func (f *testFleet) dismiss(subject client.Subject) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.dismissed = append(slices.Clone(f.dismissed), dismissal.Dismissal{Kind: subject.Kind, Name: subject.Name, Through: time.Now()})
+}
+
+// connect opens a stream that subscribes to the service "web".
+func (s *testServer) connect(node, ip string) *ledger.Account {
+	time.Sleep(time.Millisecond)
+	var peer string
+	s.change(func() {
+		s.fleet.nextPort++
+		peer = fmt.Sprintf("%s:%d", ip, s.fleet.nextPort)
+	})
+	c, _ := s.ledger.Open(ledger.TransportADS, peer, time.Now())
+	c.Proxyless.Store(strings.HasPrefix(node, "app"))
+	s.ledger.RecordRequest(c, node, false, time.Now())
+	c.Acks.Subscribe([]string{"web"})
+	return c
+}
+
+// timeOut lets a stream fall silent, calls meanwhile, and then closes the stream as the keepalive does.
+func (s *testServer) timeOut(c *ledger.Account, meanwhile func()) {
+	heard := time.Now()
+	if meanwhile != nil {
+		meanwhile()
+	}
+	time.Sleep(15 * time.Second)
+	s.ledger.RecordTimeout(c, heard, time.Now())
+	s.ledger.Close(c, true, time.Now())
+}
+
+func (s *testServer) poll(node, ip string) {
+	c, _ := s.ledger.Poll(ledger.PollerOf(ledger.TransportREST, node, ip+":1", []string{"web"}), ip+":1", time.Now())
+	s.ledger.RecordRequest(c, node, false, time.Now())
+	s.ledger.RecordPolledVersion(c, "v1", func(string) {})
+	c.Acks.Subscribe([]string{"web"})
+}
+
+// expectGaps waits for the servers to settle, and checks what a wait for the service "web" is told on each.
+func expectGaps(t *testing.T, blocking string, isAnyMissing bool, servers ...*testServer) {
+	t.Helper()
+	time.Sleep(settleTime)
+	for i, s := range servers {
+		gaps := s.Gaps("web")
+		if got := strings.Join(gaps.Phrases(false), "; "); got != blocking || gaps.Any != isAnyMissing {
+			t.Errorf("server %d reports %q and Any = %v, want %q and %v", i, got, gaps.Any, blocking, isAnyMissing)
+		}
+	}
+}
+
+const edgeIsCutOff = "Envoy edge at 10.0.1.1 is cut off"
+
+func TestCutOffEnvoyBlocksWaitsOnAllServersForTenMinutes(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		expectGaps(t, edgeIsCutOff, true, a, b)
+		if len(b.CutOff()) != 1 || b.Gaps("shop").Any || b.Gaps("").Any {
+			t.Errorf("the other server lists %v, or applies it to what the Envoy did not subscribe to", b.CutOff())
+		}
+		time.Sleep(status.MissingProblemPeriod - 3*settleTime)
+		expectGaps(t, edgeIsCutOff, true, a, b)
+		time.Sleep(settleTime)
+		expectGaps(t, "", true, a, b)
+		time.Sleep(status.MissingNotePeriod)
+		expectGaps(t, "", false, a, b)
+	})
+}
+
+func TestOnlyTheSameClientEndsACutOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, meanwhile, after func(a, b *testServer)
+		want                     string
+	}{
+		"it moves to another server":       {meanwhile: func(_, b *testServer) { b.connect("edge", "10.0.1.1") }},
+		"it returns to the same server":    {after: func(a, _ *testServer) { a.connect("edge", "10.0.1.1") }},
+		"it returns to another server":     {after: func(_, b *testServer) { b.connect("edge", "10.0.1.1") }},
+		"it moves and is then stopped":     {meanwhile: func(_, b *testServer) { b.ledger.Close(b.connect("edge", "10.0.1.1"), true, time.Now()) }},
+		"another node ID connects":         {after: func(_, b *testServer) { b.connect("other", "10.0.1.1") }, want: edgeIsCutOff},
+		"another address connects":         {after: func(_, b *testServer) { b.connect("edge", "10.0.1.2") }, want: edgeIsCutOff},
+		"a namesake was already connected": {before: func(_, b *testServer) { b.connect("edge", "10.0.1.1") }, want: edgeIsCutOff},
+		"it moves to an earlier release": {meanwhile: func(_, b *testServer) {
+			b.stop()
+			b.change(func() { b.isOld = true })
+			b.connect("edge", "10.0.1.1")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+				run := func(step func(a, b *testServer)) {
+					if step != nil {
+						step(a, b)
+					}
+				}
+				run(c.before)
+				a.timeOut(a.connect("edge", "10.0.1.1"), func() { run(c.meanwhile) })
+				for range 700 {
+					time.Sleep(10 * time.Millisecond)
+					if c.meanwhile != nil && len(a.CutOff())+len(b.CutOff()) > 0 {
+						t.Fatal("the status briefly reports an Envoy that had already moved")
+					}
+				}
+				run(c.after)
+				expectGaps(t, c.want, c.want != "", a, b)
+			})
+		})
+	}
+}
+
+func TestEnvoyOnAServersMachineIsRecognizedByTheOtherServers(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("edge", "127.0.0.1"), func() { b.connect("edge", "127.0.0.1") })
+		expectGaps(t, "Envoy edge at 10.0.0.1 is cut off", true, a, b)
+		b.connect("edge", "10.0.0.1")
+		expectGaps(t, "", false, a, b)
+	})
+}
+
+func TestApplicationsAndRESTClientsAreListedButDoNotBlock(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("app", "10.0.1.1"), nil)
+		a.poll("stopped", "10.0.1.2")
+		a.poll("moved", "10.0.1.3")
+		for range 70 {
+			time.Sleep(time.Second)
+			b.poll("moved", "10.0.1.3")
+		}
+		expectGaps(t, "", true, a, b)
+		if list := b.CutOff(); len(list) != 2 || list[0].Kind != ledger.KindGRPC || list[1].Name() != "stopped@10.0.1.2" {
+			t.Errorf("the cut-off clients are %+v", list)
+		}
+	})
+}
+
+func TestCutOffEnvoyOutlivesTheServerThatNoticedIt(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		time.Sleep(settleTime)
+		a.exit(fleet.Left)
+		expectGaps(t, edgeIsCutOff, true, b)
+		b.exit(fleet.Left)
+		expectGaps(t, edgeIsCutOff, true, f.start(2, b.saved))
+	})
+}
+
+func TestDismissalEndsOneCutOff(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		time.Sleep(settleTime)
+		f.dismiss(b.Gaps("web").Blocking[0].Dismiss)
+		expectGaps(t, "", true, a, b)
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		expectGaps(t, edgeIsCutOff, true, a, b)
+	})
+}
+
+func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
+	const two = "EDS server 10.0.0.2:7946 is unreachable, and 2 Envoys that used it have not connected to another server"
+	const one = "EDS server 10.0.0.2:7946 is unreachable, and 1 Envoy that used it has not connected to another server"
+	for name, c := range map[string]struct {
+		isOld, isClean bool
+		then           func(f *testFleet, a, b *testServer)
+		want           string
+		isAnyMissing   bool
+	}{
+		"nothing else happens":       {want: two, isAnyMissing: true},
+		"it runs an earlier release": {isOld: true, want: two, isAnyMissing: true},
+		"it shut down cleanly":       {isClean: true},
+		"one Envoy moves":            {then: func(_ *testFleet, a, _ *testServer) { a.connect("x", "10.0.1.1") }, want: one, isAnyMissing: true},
+		"an application connects":    {then: func(_ *testFleet, a, _ *testServer) { a.connect("app", "10.0.1.1") }, want: two, isAnyMissing: true},
+		"both move, to two servers": {then: func(f *testFleet, a, _ *testServer) {
+			a.connect("x", "10.0.1.1")
+			f.start(3, nil).connect("y", "10.0.1.2")
+		}},
+		"both move and are stopped later": {then: func(_ *testFleet, a, _ *testServer) {
+			moved := []*ledger.Account{a.connect("x", "10.0.1.1"), a.connect("y", "10.0.1.2")}
+			time.Sleep(settleTime)
+			for _, c := range moved {
+				a.ledger.Close(c, true, time.Now())
+			}
+		}},
+		"it is restarted":   {then: func(f *testFleet, _, _ *testServer) { f.start(2, nil) }},
+		"gossip forgets it": {then: func(_ *testFleet, _, b *testServer) { b.change(func() { b.forgotten = true }) }, want: two, isAnyMissing: true},
+		"ten minutes pass":  {then: func(*testFleet, *testServer, *testServer) { time.Sleep(status.MissingProblemPeriod) }, isAnyMissing: true},
+		"it gets dismissed": {then: func(f *testFleet, a, _ *testServer) { f.dismiss(a.Gaps("web").Blocking[0].Dismiss) }, isAnyMissing: true},
+		"it responds again": {then: func(_ *testFleet, _, b *testServer) { b.change(func() { b.member.Liveness = fleet.Alive }) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+				if c.isOld {
+					b.stop()
+					b.change(func() { b.isOld = true })
+				}
+				a.connect("stays", "10.0.1.9")
+				b.connect("x", "10.0.1.1")
+				b.connect("y", "10.0.1.2")
+				if !c.isOld { // An earlier release lists gRPC applications like Envoys.
+					b.connect("app", "10.0.1.3")
+				}
+				if time.Sleep(time.Second); c.isOld {
+					time.Sleep(settleTime)
+				}
+				if c.isClean {
+					b.exit(fleet.Left)
+				} else {
+					b.exit(fleet.Dead)
+				}
+				if time.Sleep(time.Second); c.then != nil {
+					c.then(f, a, b)
+				}
+				expectGaps(t, c.want, c.isAnyMissing, a)
+				// An operator must be able to dismiss whatever blocks a wait.
+				if b.forgotten && len(a.WithOutages(nil)) != 1 {
+					t.Errorf("the status lists the servers %+v", a.WithOutages(nil))
+				}
+			})
+		})
+	}
+}
+
+func TestServerWithoutEnvoysBlocksNothing(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		b.ledger.Close(b.connect("stopped", "10.0.1.1"), true, time.Now())
+		b.connect("app", "10.0.1.3")
+		time.Sleep(time.Second)
+		if n, flags := a.ClientsElsewhere(), a.Flags(); n != 1 || len(flags) != 1 || flags[0].Values["--near"] != "2" {
+			t.Errorf("the other server has %d clients and the flags %v", n, flags)
+		}
+		b.exit(fleet.Dead)
+		expectGaps(t, "", false, a)
+	})
+}
+
+func TestNotesCannotCrowdOutACutOffEnvoy(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		for i := range 2 * ledger.MaxVanished {
+			c := a.connect(fmt.Sprint("app", i), "10.0.1.2")
+			a.ledger.RecordTimeout(c, time.Now(), time.Now())
+			a.ledger.Close(c, false, time.Now())
+		}
+		expectGaps(t, edgeIsCutOff, true, a, b)
+		if n := len(a.CutOff()); n != ledger.MaxVanished {
+			t.Errorf("%d clients are remembered, want %d", n, ledger.MaxVanished)
+		}
+	})
+}

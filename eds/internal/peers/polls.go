@@ -1,0 +1,50 @@
+package peers
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+)
+
+const (
+	pollSyncInterval = 200 * time.Millisecond
+	maxSyncedPollers = 5000 // Per request. The ledger picks them at random, so none is starved.
+)
+
+// PollSync lets a REST client's poll to one EDS server acknowledge a change for all of them.
+type PollSync struct {
+	Peers  *Peers
+	Ledger *ledger.Ledger
+}
+
+// Run asks the other servers about the REST clients that seem to be behind, until ctx is done.
+func (s PollSync) Run(ctx context.Context) {
+	tick := time.NewTicker(pollSyncInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		ids := s.Ledger.LaggingPollers(maxSyncedPollers)
+		if len(ids) == 0 {
+			continue
+		}
+		asked := time.Now()
+		for _, reports := range queryPeers[map[string]ledger.PollReport](ctx, s.Peers, request{Type: "polls", Pollers: ids}) {
+			s.Ledger.ApplyPollReports(reports, asked)
+		}
+	}
+}
+
+// Answer handles the request of another server's Run. Its second result is false for any other request.
+func (s PollSync) Answer(_ context.Context, b []byte) ([]byte, bool) {
+	var q request
+	if json.Unmarshal(b, &q) != nil || q.Type != "polls" {
+		return nil, false
+	}
+	return encode(s.Ledger.PollReports(q.Pollers, time.Now())), true
+}

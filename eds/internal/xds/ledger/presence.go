@@ -1,0 +1,269 @@
+package ledger
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// This file records when clients arrive and when they vanish. The ledger only knows this server's part of the story.
+// Package missing combines it with the other servers', because a client that vanishes here has usually moved there.
+
+// Limits on the records of arrivals and vanished clients.
+const (
+	MaxVanished = 500 // MaxVanished limits the vanished clients that are remembered.
+	// A vanished client with more subscriptions than this counts as subscribed to all services.
+	maxVanishedServices = 1000
+	maxArrivals         = 100_000
+	maxHostName         = 253
+)
+
+// ClientKind tells apart the clients whose silence means different things.
+type ClientKind string
+
+// The kinds of clients.
+const (
+	KindEnvoy  ClientKind = "envoy" // An Envoy with gRPC streams.
+	KindGRPC   ClientKind = "grpc"  // A proxyless gRPC application.
+	KindPoller ClientKind = "rest"  // A REST client. It has no connection, so a clean stop looks like a failure.
+)
+
+// ClientKey identifies a client across connections and across EDS servers.
+type ClientKey struct {
+	Node string     `json:"node"`
+	Addr netip.Addr `json:"addr"`
+	Kind ClientKind `json:"kind"`
+}
+
+// Name returns the name by which operators refer to the client, such as edge-2@10.0.0.7.
+func (k ClientKey) Name() string { return sanitize.Name(k.Node) + "@" + k.Addr.String() }
+
+// Vanished is a client that stopped responding without closing its connection. It may still be routing requests with
+// the last configuration that it received.
+type Vanished struct {
+	ClientKey
+	Host  string    `json:"host,omitempty"` // The name of its machine, if known.
+	Heard time.Time `json:"heard"`          // When it last sent anything. A later arrival means that it is back.
+	Since time.Time `json:"since"`          // When the EDS server gave up on it.
+
+	Services []string `json:"services,omitempty"` // Its subscriptions, sorted. Empty if All is set.
+	All      bool     `json:"all,omitempty"`      // Whether it may have subscribed to any service.
+	Routes   bool     `json:"routes,omitempty"`   // Whether it subscribed to routes.
+}
+
+// Uses reports whether the client subscribed to a service.
+func (v Vanished) Uses(service string) bool {
+	_, found := slices.BinarySearch(v.Services, service)
+	return found || v.All
+}
+
+// Describe returns a phrase such as "Envoy edge-2 on web-3 (10.0.0.7)".
+func (v Vanished) Describe() string {
+	what := "Envoy "
+	switch v.Kind {
+	case KindGRPC:
+		what = "gRPC application "
+	case KindPoller:
+		what = "REST client "
+	}
+	if v.Host == "" {
+		return what + sanitize.Name(v.Node) + " at " + v.Addr.String()
+	}
+	return what + Label(sanitize.Name(v.Node), sanitize.Name(v.Host)) + " (" + v.Addr.String() + ")"
+}
+
+// Merge combines two records with the same key, such as those of two streams of one Envoy.
+func (v Vanished) Merge(other Vanished) Vanished {
+	if other.Heard.After(v.Heard) {
+		v.Heard = other.Heard
+	}
+	if other.Since.After(v.Since) {
+		v.Since, v.Host = other.Since, other.Host
+	}
+	v.Services = slices.Concat(v.Services, other.Services)
+	slices.Sort(v.Services)
+	v.Services = slices.Compact(v.Services)
+	v.Routes = v.Routes || other.Routes
+	if v.All = v.All || other.All || len(v.Services) > maxVanishedServices; v.All {
+		v.Services = nil
+	}
+	return v
+}
+
+// Label names a client for people. Node IDs are often all the same, so it adds the client's machine if that is known.
+func Label(node, host string) string {
+	if host == "" {
+		return node
+	}
+	return node + " on " + host
+}
+
+// SetMachines tells the ledger this server's own address, and how to find the name of the machine at an address. nameOf
+// returns "" for an unknown machine. SetMachines must be called before any client connects.
+func (l *Ledger) SetMachines(self netip.Addr, nameOf func(netip.Addr) string) {
+	l.selfAddr, l.machineName = self, nameOf
+}
+
+// AddrOf returns the IP address of a client of the EDS server at the given address. A client on the server's own
+// machine connects over loopback, but other servers know it by the machine's address.
+func AddrOf(peer string, server netip.Addr) netip.Addr {
+	parsed, _ := netip.ParseAddrPort(peer) // Only tests have peers without an address.
+	addr := parsed.Addr().Unmap().WithZone("")
+	if addr.IsLoopback() && server.IsValid() && !server.IsLoopback() {
+		return server
+	}
+	return addr
+}
+
+// SetHostName records the name of a client's machine. It prefers the name under which the machine joined the fleet to
+// the host name that the client reports, which may be empty.
+func (l *Ledger) SetHostName(c *Account, reported string) {
+	name := ""
+	if l.machineName != nil {
+		name = l.machineName(c.addr)
+	}
+	if name == "" {
+		name = sanitize.Clean(sanitize.Clip(reported, maxHostName))
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c.host = name
+}
+
+// HostName returns the name of the machine of a connected client, or "".
+func (l *Ledger) HostName(node string, machine netip.Addr) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for c := range l.streams {
+		if c.node == node && c.machine == machine {
+			return c.host
+		}
+	}
+	return ""
+}
+
+// key returns the ClientKey of c. The caller must hold Ledger.mu.
+func (c *Account) key() ClientKey {
+	switch {
+	case c.isPoller():
+		return ClientKey{c.node, c.addr, KindPoller}
+	case c.Proxyless.Load():
+		return ClientKey{c.node, c.addr, KindGRPC}
+	}
+	return ClientKey{c.node, c.addr, KindEnvoy}
+}
+
+func (c *Account) isPoller() bool { return IsREST(c.Transport) }
+
+// IsREST reports whether clients with this transport poll instead of keeping a stream open.
+func IsREST(transport string) bool { return transport == TransportREST || transport == TransportRESTv2 }
+
+// recordArrival records that c has opened a stream or has polled. The caller must hold mu.
+func (l *Ledger) recordArrival(c *Account, now time.Time) {
+	key := c.key()
+	if _, known := l.arrivals[key]; !known && len(l.arrivals) >= maxArrivals {
+		for victim := range l.arrivals { // Any entry will do, and the newest matters most.
+			delete(l.arrivals, victim)
+			break
+		}
+	}
+	l.arrivals[key] = now
+}
+
+// HasReturned reports whether a client with the key of v has opened a stream or polled since v was last heard from,
+// even if it has left again. A client that was already connected is a different process with the same node ID.
+func (l *Ledger) HasReturned(v Vanished) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.arrivals[v.ClientKey].After(v.Heard)
+}
+
+// ForgetArrivals forgets the arrivals that happened before a time.
+func (l *Ledger) ForgetArrivals(before time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.arrivals, func(_ ClientKey, at time.Time) bool { return at.Before(before) })
+}
+
+// RecordTimeout records that the connection of a stream timed out, and when it was last heard from.
+func (l *Ledger) RecordTimeout(c *Account, heard, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.recordVanished(c, heard, now)
+}
+
+// recordVanished adds c to the result of TakeVanished. The caller must hold mu.
+func (l *Ledger) recordVanished(c *Account, heard, now time.Time) {
+	key := c.key()
+	earlier, known := l.vanished[key]
+	if !c.identified || !known && len(l.vanished) >= MaxVanished {
+		return
+	}
+	services, types, _ := c.Acks.snapshot()
+	v := Vanished{ClientKey: key, Host: c.host, Heard: heard, Since: now, All: c.AllClusters.Load()}
+	v.Routes = slices.ContainsFunc(types, func(t TypeProgress) bool { return t.Name == "routes" })
+	for _, s := range services {
+		v.Services = append(v.Services, s.Name)
+	}
+	l.vanished[key] = v.Merge(earlier)
+}
+
+// TakeVanished returns the clients that have vanished since the last call, and forgets them.
+func (l *Ledger) TakeVanished(now time.Time) []Vanished {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sweep(now)
+	list := slices.Collect(maps.Values(l.vanished))
+	clear(l.vanished)
+	return list
+}
+
+// Census counts client processes by kind.
+type Census struct {
+	Envoys  int `json:"envoys,omitempty"`
+	GRPC    int `json:"grpc,omitempty"`
+	Pollers int `json:"rest,omitempty"`
+}
+
+// Total returns the number of clients of all kinds.
+func (c Census) Total() int { return c.Envoys + c.GRPC + c.Pollers }
+
+// Census counts the current clients. It is cheap unless a client has come or gone since the last call.
+func (l *Ledger) Census() Census {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.censusRevision != l.revision {
+		l.census, l.censusRevision = l.countSince(time.Time{}), l.revision
+	}
+	return l.census
+}
+
+// CensusSince counts the current clients that have opened a stream or polled after a time.
+func (l *Ledger) CensusSince(since time.Time) Census {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.countSince(since)
+}
+
+func (l *Ledger) countSince(since time.Time) Census {
+	// All streams of a process share one connection, whereas a REST client uses many.
+	envoys, applications, pollers := make(map[string]bool), make(map[string]bool), make(map[ClientKey]bool)
+	for c := range l.ackingClients(time.Now()) {
+		switch key := c.key(); {
+		case !c.identified:
+		case key.Kind == KindPoller:
+			if c.lastSeen.After(since) {
+				pollers[key] = true
+			}
+		case !c.connectedAt.After(since):
+		case key.Kind == KindGRPC:
+			applications[c.peer] = true
+		default:
+			envoys[c.peer] = true
+		}
+	}
+	return Census{Envoys: len(envoys), GRPC: len(applications), Pollers: len(pollers)}
+}

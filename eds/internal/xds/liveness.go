@@ -1,0 +1,92 @@
+package xds
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"google.golang.org/grpc/peer"
+)
+
+// maxHealthySilence is longer than a working client is ever silent, because it answers a keepalive ping after
+// keepaliveInterval. It is shorter than the silence after which gRPC closes the connection.
+const maxHealthySilence = keepaliveInterval + keepaliveTimeout/2
+
+// livenessConn records why a connection ended. gRPC reports a client that exited and a client that timed out in the
+// same way, but only the second may still be routing requests.
+type livenessConn struct {
+	net.Conn
+	heard        atomic.Int64 // Unix time in nanoseconds at which the client last sent data.
+	closedByPeer atomic.Bool
+	unreachable  atomic.Bool // Whether the kernel gave up on the client before the keepalive did.
+}
+
+func newLivenessConn(conn net.Conn) *livenessConn {
+	c := &livenessConn{Conn: conn}
+	c.heard.Store(time.Now().UnixNano())
+	return c
+}
+
+// Read implements net.Conn.
+func (c *livenessConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.heard.Store(time.Now().UnixNano())
+	}
+	c.recordError(err)
+	return n, err
+}
+
+// Write implements net.Conn.
+func (c *livenessConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.recordError(err)
+	return n, err
+}
+
+func (c *livenessConn) recordError(err error) {
+	switch {
+	case err == nil:
+	case errors.Is(err, syscall.ETIMEDOUT), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		c.unreachable.Store(true)
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET),
+		errors.Is(err, syscall.EPIPE):
+		c.closedByPeer.Store(true)
+	}
+}
+
+// timedOut reports whether the client has stopped responding without closing the connection, and when it was last heard
+// from.
+func (c *livenessConn) timedOut(now time.Time) (heard time.Time, ok bool) {
+	heard = time.Unix(0, c.heard.Load())
+	return heard, c.unreachable.Load() || !c.closedByPeer.Load() && now.Sub(heard) > maxHealthySilence
+}
+
+// LocalAddr implements net.Conn. The address carries the connection, because gRPC gives a stream's handler access to
+// the connection's addresses but not to the connection itself.
+func (c *livenessConn) LocalAddr() net.Addr { return livenessAddr{c.Conn.LocalAddr(), c} }
+
+type livenessAddr struct {
+	net.Addr
+	conn *livenessConn
+}
+
+// recordIfTimedOut tells the ledger if a stream has ended because its connection timed out.
+func (s *Server) recordIfTimedOut(ctx context.Context, st *stream) {
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return
+	}
+	addr, ok := p.LocalAddr.(livenessAddr)
+	if !ok {
+		return
+	}
+	now := time.Now()
+	if heard, timedOut := addr.conn.timedOut(now); timedOut {
+		s.ledger.RecordTimeout(st.client, heard, now)
+	}
+}
