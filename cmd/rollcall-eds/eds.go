@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -201,7 +202,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	// Without a CA the server starts a new fleet, which must not reuse another fleet's keys.
 	if err == nil && opts.Machines.Authority != nil {
 		opts.Machines.Keys, err = machine.GossipKeys()
-		opts.Machines.Known = machine.KnownServers(opts.Gossip.Addr())
+		opts.Machines.Known = machine.KnownServers(cmp.Or(opts.Machines.PublicIP, opts.Gossip.Addr()))
 	}
 	if err != nil {
 		return fmt.Errorf("read this machine's fleet credentials: %w", err)
