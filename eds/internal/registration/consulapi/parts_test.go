@@ -49,7 +49,12 @@ func (r *fixture) expire() {
 func TestExpiryAtAServerThatMissedAPassDoesNotFailTheCheck(t *testing.T) {
 	withPartition(t, withTTL, func(a, b *fixture, heal func()) {
 		b.put(one, "check/pass/"+webCheck, "")
-		a.expire()
+		for range 12 {
+			sleep(time.Second)
+			b.put(one, "check/pass/"+webCheck, "")
+			a.expireTTLs(a.opts.LocalAddr, time.Now())
+		}
+		a.wantStatus(webCheck, critical)
 		heal()
 		a.wantStatus(webCheck, passing)
 		b.serves(webAddr, 1)
@@ -113,7 +118,7 @@ func TestResultOfAnHTTPCheckSurvivesARequestAtAnotherServer(t *testing.T) {
 		sleep(5 * time.Second)
 		a.cutOff.Store(true) // Neither server can find the result again.
 		b.cutOff.Store(true)
-		b.put(one, "service/maintenance/web?enable=false", "")
+		b.put(one, "service/maintenance/web?enable=true", "")
 		heal()
 		b.wantStatus(webCheck, critical)
 	})
