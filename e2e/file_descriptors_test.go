@@ -45,6 +45,7 @@ func TestProbesLeaveFileDescriptorsToThePorts(t *testing.T) {
 	time.Sleep(500 * time.Millisecond)    // The pause makes many probes fall due at once.
 	must(t, 0, p.Signal(syscall.SIGCONT))
 	h.awaitLogLine(p, "level=WARN", "some endpoints are not probed", "limit=80")
+	awaitFinding(t, h.API, "descriptors", "", true)
 
 	// The server must keep answering for three probe intervals.
 	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {

@@ -175,6 +175,22 @@ func TestServiceWhoseLastEndpointDeregistersIsANoteOrCanBeRetired(t *testing.T) 
 	p.awaitAllIsWell()
 }
 
+func TestServiceThatIsAskedForByNameIsReportedAfterItIsForgotten(t *testing.T) {
+	t.Parallel()
+	p := watchedPair{newServerPair(t, "--forget", "1s")}
+	p.awaitPeers()
+	u := p.upstream()
+	p.envoy(envoy.GRPC)
+	p.awaitUpstreams(u)
+	must(t, 0, u.Stop(testContext(t, waitTimeout)))
+	forgotten := []string{p.Service + ": no endpoint in service for ", "Envoys ask for it", "rollcall retire " + p.Service}
+	p.awaitFirstLine(5, forgotten...)
+	p.restart(0, syscall.SIGTERM)
+	p.awaitFirstLine(5, forgotten...)
+	p.rollcall("retire", p.Service)
+	p.awaitAllIsWell()
+}
+
 func TestStatusSaysThatTheDiskIsFullUntilThereIsRoom(t *testing.T) {
 	t.Parallel()
 	prereq.Root(t, "mount a small file system")

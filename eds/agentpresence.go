@@ -3,10 +3,12 @@ package eds
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 )
@@ -41,6 +43,7 @@ func openAgentPresence(
 			return evidence.reach.isMachineUp(ctx, uuid.Nil, ports, evidence.prober.Evidence)
 		},
 		Dismissed: base.dismissals.Current,
+		RevokedAt: func() map[netip.Addr]time.Time { return revocationTimes(base.verifier) },
 		Logger:    base.opts.Logger,
 	}), store}, nil
 }
@@ -50,4 +53,19 @@ func (p agentPresence) components() []component {
 		{name: "agents on disk", run: p.store.Run},
 		{name: "lost agents", run: p.Run, onPeerQuery: p.Answer},
 	}
+}
+
+// revocationTimes returns when the machine at each address was last revoked. verifier may be nil.
+func revocationTimes(verifier *joinserver.CertVerifier) map[netip.Addr]time.Time {
+	if verifier == nil || !verifier.Store.HasRevocations() {
+		return nil
+	}
+	times := make(map[netip.Addr]time.Time)
+	for _, m := range verifier.Store.Machines() {
+		// The further addresses that a machine reports about itself are not trusted to silence a problem.
+		if m.RevokedAt.After(times[m.Address]) {
+			times[m.Address] = m.RevokedAt
+		}
+	}
+	return times
 }

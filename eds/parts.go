@@ -174,7 +174,7 @@ func (p *parts) components() []component {
 	}
 	return slices.Concat(components, p.fleetClients.components,
 		p.seriesComponents, p.losses.components(), p.joinComponents,
-		p.revocation.components(), p.presence.components(), p.optionalComponents())
+		p.revocation.components(), p.presence.components(), p.emptyServices.components(), p.optionalComponents())
 }
 
 // optionalComponents lists the components of the features that the options enable.

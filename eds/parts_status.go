@@ -14,6 +14,7 @@ import (
 type statusParts struct {
 	losses              *lossTracker
 	presence            agentPresence
+	emptyServices       *emptyServiceTracker
 	statusInput         func(now time.Time) status.Input
 	notifier            *notify.Notifier // Nil unless notifications are configured.
 	notificationMetrics metric.Counts
@@ -33,6 +34,10 @@ func openStatus(
 		return nil, err
 	}
 	presence, err := openAgentPresence(base, cluster, evidence, registrars.agents)
+	if err != nil {
+		return nil, err
+	}
+	emptyServices, err := openEmptyServiceTracker(base)
 	if err != nil {
 		return nil, err
 	}
@@ -66,6 +71,8 @@ func openStatus(
 			Ramps:            stores.overrides.Ramps(),
 			Unready:          registrars.apps.Unready(),
 			Agents:           registrars.agents.Reports(),
+			EmptyServices:    *emptyServices.current.Load(),
+			CheckSkippedAt:   base.fdBudget.LastRefused(),
 			LostAgents:       presence.Lost(),
 			RenamedMachines:  registrars.renames.current(),
 			Files:            reloadProblems(base.reloader, cluster.pool, base.opts.KeyFile),
@@ -108,6 +115,7 @@ func openStatus(
 	return &statusParts{
 		losses:              losses,
 		presence:            presence,
+		emptyServices:       emptyServices,
 		statusInput:         statusInput,
 		notifier:            notifier,
 		notificationMetrics: notificationMetrics,

@@ -2,8 +2,10 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,7 +36,8 @@ traffic. If the service gets an endpoint again, it is no longer retired.`,
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			service, err := c.Service(ctx, args[0])
-			if err != nil {
+			// A service that the server has forgotten is still reported if it is asked for by name.
+			if p, ok := errors.AsType[*client.Problem](err); err != nil && (!ok || p.Status != http.StatusNotFound) {
 				return err
 			}
 			if n := service.Value.Served; n > 0 {

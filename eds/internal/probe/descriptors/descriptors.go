@@ -44,6 +44,8 @@ type Budget struct {
 	optional atomic.Int64
 	refused  atomic.Int64 // Number of probe connections that were denied.
 
+	lastRefused atomic.Pointer[time.Time] // Nil until a probe connection is denied.
+
 	mu     sync.Mutex
 	warned map[string]time.Time // When each message was last logged.
 }
@@ -76,6 +78,14 @@ func (b *Budget) Used() int { return int(b.used.Load()) }
 // Refused returns how many probe connections have been denied since the start.
 func (b *Budget) Refused() int { return int(b.refused.Load()) }
 
+// LastRefused returns when a probe connection was last denied, or the zero time.
+func (b *Budget) LastRefused() time.Time {
+	if at := b.lastRefused.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
+}
+
 // Dial opens a connection for a probe. When the budget is used up, it fails with EMFILE, which the prober does not hold
 // against the endpoint.
 func (b *Budget) Dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -97,6 +107,7 @@ func (b *Budget) Acquire() (release func(), err error) {
 	if b.used.Add(1) > int64(b.maxProbes) {
 		b.used.Add(-1)
 		b.refused.Add(1)
+		b.lastRefused.Store(new(time.Now()))
 		b.warn("probes have used up their share of file descriptors: some endpoints are not probed and "+
 			"keep their state; "+
 			"raise the limit of open files (ulimit -n, LimitNOFILE)",

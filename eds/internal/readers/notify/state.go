@@ -79,6 +79,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindUnconfirmed:       {"RollcallMachineUnconfirmed", "warning", 2 * time.Minute},
 	status.KindDrainMissed:       {"RollcallDrainedMachineRenamed", "warning", time.Minute},
 	status.KindAgentLost:         {"RollcallAgentDown", "warning", time.Minute},
+	status.KindChecksSkipped:     {"RollcallChecksSkipped", "warning", time.Minute},
 	status.KindCrashLoop:         {"RollcallCrashLoop", "warning", time.Minute},
 	status.KindEngineLost:        {"RollcallAgentLostEngine", "warning", time.Minute},
 	status.KindVersionDown:       {"RollcallVersionDown", "critical", time.Minute},
@@ -118,7 +119,7 @@ func conditionsOf(s client.Status, server string) (conditions []Condition) {
 		subject := p.Name
 		switch kind {
 		// These concern the reporting server itself, so each server gets its own alert.
-		case status.KindUnsettled, status.KindIsolated, status.KindRestored, status.KindDisk:
+		case status.KindUnsettled, status.KindIsolated, status.KindRestored, status.KindDisk, status.KindChecksSkipped:
 			subject = server
 		case status.KindServerDisagrees, status.KindClockSkew:
 			subject = ""

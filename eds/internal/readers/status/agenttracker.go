@@ -75,6 +75,8 @@ type AgentEvidence struct {
 
 	MachineAnswers map[string]bool // For the agents from AgentTracker.Missing, whether their machine responds.
 	Dismissed      dismissal.Set
+	// When the machine at an address was last revoked. Its agent is expected to disappear.
+	RevokedAt map[netip.Addr]time.Time
 }
 
 // LostAgent is an agent that has died, hangs or cannot connect to any EDS server, and that has no successor.
@@ -131,7 +133,8 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 	for id, r := range t.records {
 		m := members[id]
 		switch alive := m != nil && m.Liveness == fleet.Alive; {
-		case in.LeftElsewhere[id] || m != nil && m.Endpoint.Health == fleet.Draining:
+		case in.LeftElsewhere[id] || m != nil && m.Endpoint.Health == fleet.Draining,
+			!in.Connected[id] && r.Started.Before(in.RevokedAt[r.Gossip.Addr()]):
 			left[id] = true
 		case in.Connected[id] || alive && !in.AllPeersAnswered:
 			r.MissingSince, r.Lost, r.GoneSince = time.Time{}, false, time.Time{}

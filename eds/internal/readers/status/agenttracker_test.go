@@ -95,6 +95,13 @@ func TestLostAgentsAreTracked(t *testing.T) {
 			agent.Liveness = fleet.Dead
 			f.expectAfter(time.Minute)
 		},
+		"the agent of a revoked machine is not reported, but a later one at its address is": func(f *agentFleet, agent *fleet.Member) {
+			f.in.RevokedAt = map[netip.Addr]time.Time{agent.Gossip.Addr(): f.in.Now}
+			f.kill(agent)
+			f.expectAfter(time.Minute)
+			f.kill(f.start("web-2", "10.0.0.7"))
+			f.expectAfter(round, "web-2")
+		},
 		"a hung agent recovers": func(f *agentFleet, agent *fleet.Member) {
 			f.kill(agent)
 			f.expectAfter(time.Minute, "web-1")

@@ -54,6 +54,8 @@ func findAll(in Input) statusBuilder {
 	s.checkDNSCollisions(in.DNS.Conflicts)
 	s.checkLostEndpoints(in)
 	s.listUnknownServices(in.Snapshot, subscribers, refusals)
+	s.checkForgottenServices(in, subscribers)
+	s.checkUnreadableMembers(in)
 	s.checkClients(in)
 	s.checkCutOffClients(in)
 	s.checkDeniedClients(in.Envoys)
@@ -101,6 +103,7 @@ func (s *statusBuilder) checkSelf(in Input) {
 				"it is keeping all endpoints in service"})
 	}
 	s.checkDisk(in.DiskError)
+	s.checkSkippedChecks(in)
 	s.checkFiles(in.Files)
 	s.checkCertificates(in, KindCertExpired)
 	if in.NotifyError != "" {

@@ -8,5 +8,5 @@ import (
 
 // EDS servers store losses on disk and send reports to servers of other versions.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, Loss{}, Report{}, AgentRecord{}, Reachability{}, Outage{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, Loss{}, Report{}, AgentRecord{}, Reachability{}, Outage{}, EmptyService{})
 }

@@ -79,12 +79,17 @@ func (p *pool) updateMember(i int, change func(*fleet.Member)) {
 	p.members[i] = &m
 }
 
+// advance lets time pass, and then takes a Snapshot.
+func (p *pool) advance(d time.Duration) {
+	p.in.Now = p.in.Now.Add(d)
+	p.in.Snapshot, _ = p.registry.Decide(registry.Input{Now: p.in.Now, Settled: true, Members: p.members, Overrides: p.overrides, Evidence: p.evidence, Reports: p.reports})
+	p.in.Losses = p.memory.Observe(p.in.Now, p.in.Snapshot)
+}
+
 // expectProblem expects the first problem after a while: its kind, a colon, and parts of what it says; "" for none.
 func (p *pool) expectProblem(after time.Duration, want string, parts ...string) client.Status {
 	p.Helper()
-	p.in.Now = p.in.Now.Add(after)
-	p.in.Snapshot, _ = p.registry.Decide(registry.Input{Now: p.in.Now, Settled: true, Members: p.members, Overrides: p.overrides, Evidence: p.evidence, Reports: p.reports})
-	p.in.Losses = p.memory.Observe(p.in.Now, p.in.Snapshot)
+	p.advance(after)
 	s := Evaluate(p.in)
 	var first client.Finding
 	if len(s.Problems) > 0 {

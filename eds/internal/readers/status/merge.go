@@ -299,7 +299,7 @@ var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
 // servers can have the same problem independently.
 var perServerKinds = []Kind{
 	KindRestored,
-	KindUnsettled, KindIsolated, KindDisk, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
+	KindUnsettled, KindIsolated, KindDisk, KindChecksSkipped, KindFile, KindCertExpired, KindCertExpiring, KindNotifyFailed,
 	KindRevocationsLost,
 }
 

@@ -21,7 +21,7 @@ var kindOrder = []Kind{
 	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
 	KindRevocationsLost, KindRotationHeld, KindMachineExpiring,
-	KindRestored, KindDisk, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
+	KindRestored, KindDisk, KindChecksSkipped, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,
 }
 
 // rankOf returns the position of a kind in kindOrder. Unknown kinds, which come from newer releases, sort last.

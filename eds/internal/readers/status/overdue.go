@@ -2,6 +2,8 @@ package status
 
 import (
 	"fmt"
+	"net/netip"
+	"slices"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -44,15 +46,28 @@ func (s *statusBuilder) checkOverdueRenewals(snap *registry.Snapshot) {
 		})
 	}
 	for i, m := range direct {
+		advice := "check that the application still updates its Consul TTL check or sends PUT /register, whichever it uses"
+		if i < maxListedPerKind && hasAgentShutDown(snap, m.Endpoint.Addr.Addr()) {
+			advice = "the agent on its machine has shut down, so start it again if the application registers through it"
+		}
 		s.addNote(1+len(machines)+i, KindRenewalOverdue, client.Finding{
 			Service: m.Service,
 			Name:    m.Endpoint.Addr.String(),
-			Text: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration; "+
-				"check that the application still updates its Consul TTL check or sends PUT /register, whichever it "+
-				"uses", m.Service, m.Endpoint.Addr),
+			Text: fmt.Sprintf("%s %s still responds, but has stopped renewing its registration; %s",
+				m.Service, m.Endpoint.Addr, advice),
 			Command: whyCommand(m),
 		})
 	}
+}
+
+// hasAgentShutDown reports whether an agent at the address has left, and no other runs there.
+func hasAgentShutDown(snap *registry.Snapshot, machine netip.Addr) bool {
+	hasAgent := func(liveness fleet.Liveness) bool {
+		return slices.ContainsFunc(snap.Members, func(m *fleet.Member) bool {
+			return m.Role == fleet.RoleAgent && m.Gossip.Addr() == machine && m.Liveness == liveness
+		})
+	}
+	return hasAgent(fleet.Left) && !hasAgent(fleet.Alive)
 }
 
 func whyCommand(m *fleet.Member) string {

@@ -31,12 +31,16 @@ func retirable(svc *registry.Service, f client.Finding) client.Finding {
 
 // isRetired reports whether an operator has retired a service since its last endpoint went out of service.
 func isRetired(svc *registry.Service, dismissed dismissal.Set) bool {
-	covers := func(since time.Time) bool { return dismissed.Covers(string(KindEmpty), svc.Name, "", since) }
-	if served, _ := svc.Count(); served > 0 {
-		return false
+	return !isServing(svc) && dismissed.Covers(string(KindEmpty), svc.Name, "", retirableSince(svc))
+}
+
+// retirableSince returns from when on retiring an empty service applies to its current outage. After a normal shutdown
+// that is the start of its last process, because OutSince moves when a drain completes.
+func retirableSince(svc *registry.Service) time.Time {
+	if hasShutDown(svc) && !svc.Last.Started.IsZero() && svc.Last.Started.Before(svc.OutSince) {
+		return svc.Last.Started
 	}
-	// OutSince moves when a drain completes, which must not bring the finding back.
-	return covers(svc.OutSince) || hasShutDown(svc) && covers(svc.Last.Started)
+	return svc.OutSince
 }
 
 // dropRetiredServices removes the findings about the missing endpoints of retired services.

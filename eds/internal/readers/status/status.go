@@ -69,6 +69,8 @@ type Input struct {
 
 	Agents          []AgentReport    // The reports of the agents that are connected to this server.
 	RenamedMachines []RenamedMachine // See RenameTracker.
+	EmptyServices   EmptyServices    // Includes the services that the Snapshot has forgotten.
+	CheckSkippedAt  time.Time        // When a health check was last skipped for lack of file descriptors.
 	LostAgents      []LostAgent      // See AgentTracker.
 	// The findings that operators have dismissed. See dismissible.
 	Dismissed dismissal.Set
@@ -156,11 +158,12 @@ const (
 	// EDS servers were started with different flags. It is only a note at first, to allow for a rolling change.
 	KindFlagsDiffer Kind = "flags"
 
-	KindCrashLoop   Kind = "crash_loop"   // An application keeps crashing, and "rollcall run" keeps restarting it.
-	KindAgentLost   Kind = "no_agent"     // An agent has died, hangs, or cannot connect to any EDS server.
-	KindEngineLost  Kind = "no_engine"    // An agent has lost its container engine.
-	KindUnconfirmed Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
-	KindDrainMissed Kind = "drain_missed" // A drained machine is back in service under another name.
+	KindChecksSkipped Kind = "descriptors"  // This server has too few file descriptors for its health checks.
+	KindCrashLoop     Kind = "crash_loop"   // An application keeps crashing, and "rollcall run" keeps restarting it.
+	KindAgentLost     Kind = "no_agent"     // An agent has died, hangs, or cannot connect to any EDS server.
+	KindEngineLost    Kind = "no_engine"    // An agent has lost its container engine.
+	KindUnconfirmed   Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
+	KindDrainMissed   Kind = "drain_missed" // A drained machine is back in service under another name.
 
 	KindRotationHeld    Kind = "rotation_held"    // A revoked machine has had the gossip key for minutes.
 	KindRevocationsLost Kind = "revocations_lost" // This server has lost its database and cannot reach another server.

@@ -53,6 +53,7 @@ type PresenceOptions struct {
 	// Reports whether any of the ports accepts or refuses a connection.
 	MachineAnswers func(ctx context.Context, ports []netip.AddrPort) bool
 	Dismissed      func() dismissal.Set
+	RevokedAt      func() map[netip.Addr]time.Time // Returns when the machines at these addresses were revoked.
 	Logger         *slog.Logger
 }
 
@@ -122,7 +123,7 @@ func (w *PresenceWatcher) gather(ctx context.Context) status.AgentEvidence {
 		}
 	}
 	in.AnyPeerAnswered, in.AllPeersAnswered = answered > 0, answered == len(peers)
-	in.Now = time.Now()
+	in.Now, in.RevokedAt = time.Now(), w.RevokedAt()
 	in.Members, in.Snapshot, in.Dismissed = w.Members(), w.Snapshot(), w.Dismissed()
 	return in
 }

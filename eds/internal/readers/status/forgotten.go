@@ -1,0 +1,95 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
+)
+
+// maxEmptyServices limits EmptyServices. The service that has been empty for longest is dropped first.
+const maxEmptyServices = 1000
+
+// EmptyServices remembers, by name, the services that have had endpoints and now have none in service. A Snapshot
+// drops such a service after an hour, although its callers still get errors. The map is never modified.
+type EmptyServices map[string]EmptyService
+
+// EmptyService says since when a service has had no endpoint in service.
+type EmptyService struct {
+	Since time.Time `json:"Since"`
+	// The service is retired if an operator has said so at this time or later. See retirableSince.
+	RetirableSince time.Time `json:"RetirableSince"`
+}
+
+// Observe returns the empty services after a change from one Snapshot to the next. Both must be ready, except that the
+// first Snapshot after a start is compared with an empty one.
+func (old EmptyServices) Observe(now time.Time, was, current *registry.Snapshot) EmptyServices {
+	next, isCopy := old, false
+	set := func(name string, e EmptyService) { // The zero value removes the service.
+		if prev := next[name]; prev.Since.Equal(e.Since) && prev.RetirableSince.Equal(e.RetirableSince) {
+			return
+		}
+		if !isCopy {
+			next, isCopy = make(EmptyServices, len(old)+1), true
+			maps.Copy(next, old)
+		}
+		if next[name] = e; e.Since.IsZero() {
+			delete(next, name)
+		}
+	}
+	registry.ForEachChange(was.Services, current.Services, func(before, svc *registry.Service) {
+		switch {
+		case isServing(svc):
+			set(svc.Name, EmptyService{})
+		case svc != nil && svc.Last != nil:
+			set(svc.Name, EmptyService{Since: svc.OutSince, RetirableSince: retirableSince(svc)})
+		case isServing(before): // Its endpoints have disappeared at once, as when an operator removes their list.
+			set(before.Name, EmptyService{Since: now, RetirableSince: now})
+		}
+	})
+	if excess := len(next) - maxEmptyServices; excess > 0 {
+		oldestFirst := slices.SortedFunc(maps.Keys(next), func(a, b string) int { return next[a].Since.Compare(next[b].Since) })
+		for _, name := range oldestFirst[:excess] {
+			set(name, EmptyService{})
+		}
+	}
+	return next
+}
+
+// isServing reports whether svc, which may be nil, has an endpoint in service.
+func isServing(svc *registry.Service) bool {
+	return svc != nil && slices.ContainsFunc(svc.Endpoints, func(e *registry.Endpoint) bool { return e.Served })
+}
+
+// checkForgottenServices reports the services that the Snapshot no longer lists, but that a client or a route still
+// asks for by name.
+func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]subscriberCount) {
+	for _, name := range slices.Sorted(maps.Keys(in.EmptyServices)) {
+		if _, known := in.Snapshot.Find(name); known {
+			continue
+		}
+		// The list is for names that have never had a member.
+		s.AskedOnly = slices.DeleteFunc(s.AskedOnly, func(asked string) bool { return asked == name })
+		e, clients := in.EmptyServices[name], subscribers[name].byName
+		if clients == 0 && (len(in.Envoys) == 0 || !isRouteTarget(in.Overrides, name)) ||
+			in.Dismissed.Covers(string(KindEmpty), name, "", e.RetirableSince) {
+			continue
+		}
+		askedBy := "a route leads to it"
+		if clients > 0 {
+			askedBy = plural.Phrase(clients, "Envoy asks for", "Envoys ask for") + " it"
+		}
+		s.addProblem(KindEmpty, client.Finding{
+			Service: name,
+			Since:   e.Since,
+			Text:    fmt.Sprintf("%s: no endpoint in service for %s; %s", name, roundDuration(in.Now.Sub(e.Since)), askedBy),
+			Command: "rollcall history " + shellQuote(name),
+			Then:    "rollcall retire " + shellQuote(name),
+			Dismiss: client.Subject{Kind: string(KindEmpty), Service: name},
+		})
+	}
+}
