@@ -86,10 +86,10 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	server := j.startFirstServer(first, "rollcall eds --ip "+first)
 	j.script(web, j.script(first, "rollcall invite")+" --name web-1")
 	j.script(edge, j.script(first, "rollcall invite --role envoy")+" --name edge-1")
-	j.startOn(web, "rollcall upstream -p 8081")
+	j.runBackupPageCommand(first, "rollcall backup")
+	j.startOn(web, "rollcall upstream -p 8081") // The restored server will not remember it.
 	envoy := j.startOn(edge, "rollcall envoy run --dynamic")
 	j.awaitEnvoyResponse(envoy, edge)
-	j.runBackupPageCommand(first, "rollcall backup")
 	server.Kill()
 
 	j.runBackupPageCommand(replacement, "rollcall restore")
