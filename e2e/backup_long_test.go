@@ -87,7 +87,7 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	j.script(web, j.script(first, "rollcall invite")+" --name web-1")
 	j.script(edge, j.script(first, "rollcall invite --role envoy")+" --name edge-1")
 	j.runBackupPageCommand(first, "rollcall backup")
-	j.startOn(web, "rollcall upstream -p 8081") // The restored server will not remember it.
+	upstream := j.startOn(web, "rollcall upstream -p 8081") // The restored server will not remember it.
 	envoy := j.startOn(edge, "rollcall envoy run --dynamic")
 	j.awaitEnvoyResponse(envoy, edge)
 	server.Kill()
@@ -102,6 +102,8 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	j.awaitEnvoyResponse(envoy, edge)
 
 	j.runBackupPageCommand(web, "rollcall join")
+	upstream.Kill()
+	j.startOn(web, "rollcall upstream -p 8081")
 	j.awaitServedAt(replacement, web)
 	j.script(replacement, "rollcall route set shop.example.org myservice --wait")
 	j.awaitOutput(replacement, "! rollcall status", "edge-1")
