@@ -37,6 +37,12 @@
 //   - TestRevokedMachineStaysOutWhateverElseChanges and TestRevokedMachineIsOutAlthoughTheDiskIsFull in
 //     eds/internal/joinserver
 //
+// A revoked machine loses its endpoints and the gossip key, and no other machine does. A server that was off, has lost
+// its database or is revoked itself does not undo that:
+//   - TestRevokedMachinesAreOutAndNobodyElse and TestRevokedServerThatKeepsRunningIsLeftBehind
+//   - TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey
+//   - TestEveryCertificateIsListedWithTheExpiryThatItPresents
+//
 // Only root and the server's user on an EDS server's machine can obtain the CA's key. Operators cannot, and neither can
 // the packaged Envoy and applications on that machine:
 //   - TestOnlyAnEDSServersOwnUserObtainsTheCAKey

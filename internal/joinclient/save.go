@@ -105,6 +105,8 @@ func (u update) apply(previous Settings, book addressBook, keysVersion int64) (S
 		switch {
 		case api == oldAlias.Server.HTTP, api == oldAlias.Target && book.Alias != oldAlias:
 			return true
+		case slices.ContainsFunc(u.RevokedServers, func(revoked netip.Addr) bool { return isAt(api, revoked) }):
+			return true
 		case u.Role == EDS: // It keeps its peers, because its own server may not have found them yet.
 			return isAt(api, oldAddress) && (u.isNewServer || address != oldAddress)
 		default:

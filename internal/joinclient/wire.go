@@ -24,6 +24,7 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"errors"
+	"net/netip"
 	"strings"
 	"time"
 )
@@ -122,6 +123,8 @@ type Response struct {
 	Revoked []byte `json:"revoked,omitempty"`
 	// For another EDS server: this server has lost its database, so Revoked may be incomplete.
 	Recovering bool `json:"recovering,omitempty"`
+	// The IP addresses of the EDS servers whose machines are revoked. A machine removes them from its list.
+	RevokedServers []netip.Addr `json:"revoked_servers,omitempty"`
 	// All known EDS servers, starting with the one to contact first.
 	Servers []Server  `json:"servers"`
 	Now     time.Time `json:"now"` // The time on the server's clock.

@@ -104,7 +104,8 @@ func (c *trackedConn) CloseWrite() error {
 
 const (
 	connSweepInterval = 250 * time.Millisecond
-	maxSpareTime      = 1500 * time.Millisecond
+	maxSpareTime      = 30 * time.Second // Limit on the time that a revocation may take to be written.
+	responseTime      = time.Second      // Time for sending the response afterwards.
 )
 
 // Run closes the connections of machines as they are revoked, and records which certificates are in use, until ctx is
@@ -130,16 +131,23 @@ func (v *CertVerifier) Run(ctx context.Context) {
 	}
 }
 
-// Spare keeps a connection open for a moment if its machine is revoked, so that a machine which revokes itself gets the
-// response. Later calls do not extend that time.
-func (v *CertVerifier) Spare(conn net.Conn) {
+// Spare keeps a connection open until shortly after done is called, even if its machine is revoked, so that a machine
+// which revokes itself gets the response. Only the first call for a connection has any effect.
+func (v *CertVerifier) Spare(conn net.Conn) (done func()) {
 	if secured, ok := conn.(*tls.Conn); ok {
 		conn = secured.NetConn()
 	}
 	v.conns.mu.Lock()
 	defer v.conns.mu.Unlock()
-	if c, ok := conn.(*trackedConn); ok && c.spareUntil.IsZero() {
-		c.spareUntil = time.Now().Add(maxSpareTime)
+	c, ok := conn.(*trackedConn)
+	if !ok || !c.spareUntil.IsZero() {
+		return func() {}
+	}
+	c.spareUntil = time.Now().Add(maxSpareTime)
+	return func() {
+		v.conns.mu.Lock()
+		defer v.conns.mu.Unlock()
+		c.spareUntil = time.Now().Add(responseTime)
 	}
 }
 

@@ -33,10 +33,10 @@ func parseAddresses(texts []string) (addresses []netip.Addr) {
 }
 
 // recordRenewal updates the record of a machine that has sent a renewal request, and returns it. certified describes
-// the machine according to its certificate and its connection.
+// the machine according to its certificate and its connection. It fails if the machine may not renew here yet.
 func (h *Handler) recordRenewal(certified Machine, request joinclient.Request) (Machine, error) {
 	now := time.Now().UTC()
-	return h.Store.recordContact(now, certified, func(m *Machine) {
+	m, err := h.Store.recordContact(now, certified, func(m *Machine) {
 		m.Role, m.Address = certified.Role, certified.Address // The role in the signed certificate is authoritative.
 		if addresses := parseAddresses(request.Addresses); addresses != nil {
 			m.Addresses = addresses
@@ -47,6 +47,10 @@ func (h *Handler) recordRenewal(certified Machine, request joinclient.Request) (
 			m.LeftAt = now
 		}
 	})
+	if err == nil && !request.Leaving && !m.AdoptedAt.IsZero() {
+		err = h.checkRevocationsKnown()
+	}
+	return m, err
 }
 
 // respondToLeave confirms that a machine is recorded as having left.

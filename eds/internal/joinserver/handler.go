@@ -311,9 +311,9 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 			return withStatusIfFull(err)
 		}
 	}
-	response.CA = string(h.Authority.PEM())
+	response.CA, response.RevokedServers = string(h.Authority.PEM()), h.Store.revokedServers()
 	if m.Role.HasGossipKeys() {
-		if response.Keys, err = h.keysFor(r.Context(), req); err != nil {
+		if response.Keys, err = h.keysFor(req); err != nil {
 			return err
 		}
 	}

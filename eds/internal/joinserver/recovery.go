@@ -1,7 +1,6 @@
 package joinserver
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"time"
@@ -34,15 +33,20 @@ func (h *Handler) hasTriedSync() bool {
 	}
 }
 
-// awaitSync waits for the first attempt to sync, and returns an error if m may not have the gossip keys afterwards.
-func (h *Handler) awaitSync(ctx context.Context, m Machine) error {
+// awaitFirstSync waits until Run has tried to reach the other servers.
+func (h *Handler) awaitFirstSync() error {
 	select {
 	case <-h.firstSync:
-	case <-ctx.Done():
+		return nil
+	case <-time.After(peerRequestTimeout):
 		return problem.Errorf(http.StatusServiceUnavailable, "this EDS server has just started: try again")
 	}
-	if h.RevocationsLostSince().IsZero() || h.Store.machine(m.Key).AdoptedAt.IsZero() {
-		return nil
+}
+
+// checkRevocationsKnown returns an error if a machine that this server knows only by its certificate may be revoked.
+func (h *Handler) checkRevocationsKnown() error {
+	if err := h.awaitFirstSync(); err != nil || h.RevocationsLostSince().IsZero() {
+		return err
 	}
 	return problem.Errorf(http.StatusServiceUnavailable, "this EDS server has lost its database and cannot reach "+
 		"another EDS server, so it does not know whether this machine was revoked: see `rollcall status`")

@@ -54,6 +54,7 @@ func TestServerWithoutItsDatabaseRenewsNoUnknownMachineUntilItHasSynced(t *testi
 	s := serve(t, databasetest.New(t), 1, nil)
 	good, _ := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
 	lost, key := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
+	desk, _ := s.joins(s.invite(Invitation{Role: joinclient.Operator}))
 	s.revokes(key)
 	db := databasetest.New(t)
 	serve(t, db, 2, s.Authority.Export()).remember(s)
@@ -61,7 +62,7 @@ func TestServerWithoutItsDatabaseRenewsNoUnknownMachineUntilItHasSynced(t *testi
 	alsoEmpty.remember(s)
 	empty.syncWith(alsoEmpty)
 
-	for _, m := range []*machine{good, lost, lost} {
+	for _, m := range []*machine{good, desk, lost, lost} {
 		if _, refusal := m.ask(empty, joinclient.RenewPath, joinclient.Request{}); !strings.Contains(refusal, "lost its database") {
 			t.Errorf("before the sync, the answer is %q", refusal)
 		}

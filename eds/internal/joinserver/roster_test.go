@@ -96,9 +96,9 @@ func TestDeadMembersHoldUpARotationOnlyIfTheyMayBeAlive(t *testing.T) {
 		deadFor      time.Duration
 		wantHoldups  int
 	}{
-		"one has just dropped out":       {1, time.Second, 1},
-		"one is off":                     {1, time.Minute, 0},
-		"this server may be the cut off": {2, time.Minute, 2},
+		"one has just dropped out":   {1, time.Second, 1},
+		"one is off":                 {1, time.Minute, 0},
+		"this server may be cut off": {2, time.Minute, 2},
 	} {
 		self := memberAt(otherAddr, day)
 		members := []*fleet.Member{self}
@@ -111,6 +111,15 @@ func TestDeadMembersHoldUpARotationOnlyIfTheyMayBeAlive(t *testing.T) {
 		if len(holdups) != tt.wantHoldups {
 			t.Errorf("%s: holdups are %v, want %d", name, holdups, tt.wantHoldups)
 		}
+	}
+}
+
+func TestMemberThatWasLockedOutDoesNotHoldUpTheNextRotation(t *testing.T) {
+	dead := memberAt(sharedAddr, 2*time.Hour)
+	dead.Liveness, dead.Since = fleet.Dead, ago(time.Second)
+	roster := newRoster([]Machine{machineAt("a", day, lockedOutAnHourAgo)})
+	if holdups, _ := roster.planSwitch(rosterNow, newRotation, []*fleet.Member{dead}, nil, uuid.Nil); len(holdups) > 0 {
+		t.Errorf("the holdups are %v", holdups)
 	}
 }
 

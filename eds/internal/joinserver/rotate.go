@@ -1,7 +1,6 @@
 package joinserver
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"time"
@@ -201,9 +200,9 @@ func fingerprints(keys []Key) (list []string) {
 }
 
 // keysFor returns the gossip keys and their version for a response, and records that the requester has them.
-func (h *Handler) keysFor(ctx context.Context, req requester) (*joinclient.Keys, error) {
+func (h *Handler) keysFor(req requester) (*joinclient.Keys, error) {
 	if !req.isServer { // Two servers that start together must not wait for each other.
-		if err := h.awaitSync(ctx, req.Machine); err != nil {
+		if err := h.awaitFirstSync(); err != nil {
 			return nil, err
 		}
 	}

@@ -69,6 +69,7 @@ func (r *Roster) planSwitch(
 		case m.Liveness == fleet.Alive:
 			holdups = append(holdups, holdup)
 		case othersHaveKey: // If it returns, it finds the key in its machine's directory.
+		case len(others) == 0 && r.hadRevokedOwner(now, m): // An earlier rotation has locked it out.
 		case now.Sub(m.Since) < recentlyDead:
 			holdups = append(holdups, holdup)
 		default:
@@ -83,6 +84,11 @@ func (r *Roster) planSwitch(
 		holdups = append(holdups, longDead...)
 	}
 	return holdups, leftBehind
+}
+
+func (r *Roster) hadRevokedOwner(now time.Time, member *fleet.Member) bool {
+	revoked, _ := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
+	return len(revoked) > 0
 }
 
 // liveMembersWhere returns the live members, except those in skip, that did not answer or whose keys are unfinished.

@@ -76,7 +76,7 @@ func (p *fakePool) RemoveKey(ctx context.Context, fingerprint string, skip map[u
 // sendKeys gives a machine's member the keys that a renewal would.
 func (s *server) sendKeys(machineKey string, ring *fakeKeyring) {
 	s.Helper()
-	keys, err := s.keysFor(s.Context(), requester{Machine: s.Store.machine(machineKey)})
+	keys, err := s.keysFor(requester{Machine: s.Store.machine(machineKey)})
 	if err != nil {
 		s.Fatal(err)
 	}
