@@ -53,7 +53,7 @@ func TestLoadIsTheSumOfWhatClientsReport(t *testing.T) {
 		t.Errorf("the totals are %+v", n)
 	}
 	parts := table.ClientLoads("web", hostA)
-	if len(parts) != 2 || parts[0] != (ClientLoad{"b", fleet.Locality{}, Load{30, 0, 4}}) || parts[1] != (ClientLoad{"a", zone, Load{10, 2, 1}}) {
+	if len(parts) != 2 || parts[0] != (ClientLoad{"b", machineOf("b"), fleet.Locality{}, Load{30, 0, 4}}) || parts[1] != (ClientLoad{"a", machineOf("a"), zone, Load{10, 2, 1}}) {
 		t.Errorf("the parts are %+v", parts)
 	}
 }
