@@ -40,6 +40,13 @@ func (h *Handler) observeKeys() ([]Key, error) {
 	return list, err
 }
 
+// noticeKeyChanges records any change that the gossip pool or an operator has made to the key file.
+func (h *Handler) noticeKeyChanges() {
+	h.keysMu.Lock()
+	defer h.keysMu.Unlock()
+	_, _ = h.observeKeys() // The gossip pool reports a key file that cannot be read.
+}
+
 // replaceKeys writes the key file and records its version. The caller must hold keysMu.
 func (h *Handler) replaceKeys(texts []string, version int64) error {
 	if err := h.Keys.Replace(texts...); err != nil {

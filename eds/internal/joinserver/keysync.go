@@ -81,9 +81,7 @@ func (f *keySyncer) sync(ctx context.Context, now time.Time) {
 	if f.isSupplanted() {
 		f.retire()
 	}
-	f.keysMu.Lock()
-	_, _ = f.observeKeys() // The gossip pool reports a key file that cannot be read.
-	f.keysMu.Unlock()
+	f.noticeKeyChanges()
 	for _, s := range f.Servers()[1:] {
 		f.remember(s.HTTP)
 	}

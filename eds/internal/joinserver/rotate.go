@@ -80,9 +80,11 @@ func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
 func (h *Handler) machinesToLockOut() []*Machine {
 	roster := h.Store.Roster()
 	machines := roster.awaitingRotation()
-	if _, r := h.Store.KeysVersion(); len(machines) > 0 || r == nil || r.Automatic {
+	_, r := h.Store.KeysVersion()
+	if len(machines) > 0 || r == nil || r.Automatic {
 		return machines
-	} else if list, err := h.Keys.List(); err == nil && len(list) > 1 && hasKey(list[1:], r.Fingerprint) {
+	}
+	if list, err := h.Keys.List(); err == nil && len(list) > 1 && hasKey(list[1:], r.Fingerprint) {
 		// An earlier release started the rotation, and its key is not primary yet.
 		return roster.revokedBy(r)
 	}

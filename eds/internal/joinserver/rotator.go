@@ -86,6 +86,7 @@ func (r *Rotator) LeftBehind() map[uuid.UUID]bool {
 
 // HasJustRemoved reports whether a rotation that is in progress or has just finished has removed a key.
 func (r *Rotator) HasJustRemoved(fingerprint string) bool {
+	r.Handler.noticeKeyChanges()
 	_, target := r.Handler.Store.KeysVersion()
 	return target != nil && target.Automatic && r.Handler.Store.WasKeyRemoved(fingerprint) &&
 		(target.FinishedAt.IsZero() || time.Since(target.FinishedAt) < manualRotationTime)
