@@ -148,6 +148,9 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	case reported == fleet.Hanging:
 		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging,
 			reasonHanging, m.Since, lost, basisOfReport(m), false
+		if e.Verdict == probe.Silent && !e.Since.IsZero() && e.Since.Before(m.Since) {
+			p.since = e.Since // This server noticed the same fault before the member did.
+		}
 	case p.reason != reasonNone:
 		// The probes have found a fault, so their proposal is kept.
 	case m.Registered.Unconfirmed: // Whatever answers may be another container, so the endpoint remains silent.

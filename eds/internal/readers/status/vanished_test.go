@@ -258,3 +258,13 @@ func TestVerdictNamesTheServerThatCannotReachAMachine(t *testing.T) {
 		})
 	}
 }
+
+func TestEndpointIsDownSinceTheFirstCheckerNoticed(t *testing.T) {
+	p := newPool(t)
+	p.setVerdict("web", probe.Silent, 1)
+	p.expectProblem(2*time.Second, "part")
+	p.crash(webMembers[0], fleet.Hanging, nil)
+	if s := p.expectProblem(time.Second, "part"); !strings.Contains(s.Notes[0].Text, "has been down for 3s") {
+		t.Errorf("the notes are %+v", s.Notes)
+	}
+}
