@@ -54,8 +54,8 @@ func TestOpenPageFollowsTheVerdict(t *testing.T) {
 	c.set("verdict", well)
 	c.until("says(document.querySelector('[role=status].unseen')) === 'All is well again'")
 
+	c.server.Listener.Close() // This comes first, so that the page cannot reconnect.
 	c.server.CloseClientConnections()
-	c.server.Listener.Close()
 	c.shows("This page shows data from")
 	c.until("document.querySelector('.truth a').href === 'http://10.0.0.2:8080/'")
 	c.until("document.title.startsWith('? no connection') && !document.querySelector('h1.good')")

@@ -127,8 +127,8 @@ func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
 	c.set("edsservice/shop", shopService(drained))
 	c.shows("✓ Safe to stop")
 
+	c.server.Listener.Close() // This comes first, so that the page cannot reconnect.
 	c.server.CloseClientConnections()
-	c.server.Listener.Close()
 	c.until("says(document.body).includes('This page is out of date') && !says(document.body).includes('Safe to stop')")
 }
 
