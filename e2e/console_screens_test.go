@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"net/url"
+	"os"
 	"strconv"
 	"testing"
 
@@ -45,7 +46,7 @@ func marked(t *testing.T) (c console, screens []screen) {
 		{"#/services/nosuch", "This service has no endpoints or overrides"},
 		{"#/routes", markup + " (operator)"},
 		{"#/places", "zone " + markup},
-		{"#/envoys", markup},
+		{"#/envoys", markup + " on " + mustFunc(os.Hostname())(t) + " ✓ all"},
 		{"#/envoys/" + "%3Cimg%20src%3Dx%20onerror%3Dalert(1)%3E", "✓ acknowledged"},
 		{"#/pool?keys=1", "Gossip is not encrypted"},
 		{"#/overrides", markup},

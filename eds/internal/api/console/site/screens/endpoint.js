@@ -50,7 +50,7 @@ function witnesses(app, why) {
     registered
       ? card('Registration', ['Registered by', registered.by], ['Renewed', registered.renewed ? `${age(app.now, registered.renewed)} ago` : registered.late ? undefined : 'through another EDS server'], ['Overdue', registered.late ? 'yes' : 'no'])
       : card('Gossip', ['Process', gossip.liveness], ['Since', gossip.since && age(app.now, gossip.since)], ['Address', gossip.address]),
-    card('Envoys', ['Acknowledged', `${clients.have ?? 0} of ${clients.of ?? 0}`], ['Waiting for', (clients.behind ?? []).join(', ')],
-      ['Unreachable', clients.unconfirmed?.join('. ')], ['In the subset of', holders && `${holders.have} of ${count(holders.of, 'Envoy')}`], ['Including', holders?.nodes.slice(0, 10).join(', ')]),
+    card('Envoys', ['Acknowledged', `${clients.have ?? 0} of ${clients.of ?? 0}`], ['Waiting for', (clients.labels ?? clients.behind ?? []).join(', ')],
+      ['Unreachable', clients.unconfirmed?.join('. ')], ['In the subset of', holders && `${holders.have} of ${count(holders.of, 'Envoy')}`], ['Including', (holders?.labels ?? holders?.nodes)?.slice(0, 10).join(', ')]),
     why.loads && card('Requests', ...why.loads.map((l) => [clientName(l), loadOf(l)])))
 }
