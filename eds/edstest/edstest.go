@@ -22,6 +22,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/api"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
@@ -76,6 +77,10 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
+	dismissals, err := dismissal.Open(db, uuid.UUID{1}, func(string) {}, logger)
+	if err != nil {
+		t.Fatal(err)
+	}
 	s := &Server{loop: &fakeLoop{store: store, registrations: registrations, hub: hub, stateHistory: stateHistory}}
 	s.loop.members.Store(&members)
 	s.clients.Store(1)
@@ -85,6 +90,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 	handler := api.New(api.Options{
 		Registry:           s.loop,
 		Overrides:          store,
+		Dismiss:            dismissals.Add,
 		Registrations:      registrations,
 		Discovery:          discovery,
 		Loads:              reports,
@@ -113,6 +119,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 				Version:        "test",
 				Snapshot:       s.loop.Snapshot(),
 				Overrides:      active,
+				Dismissed:      dismissals.Current(),
 				Envoys:         ledger.Envoys(clients.Clients()),
 				FailingClients: reports.FailingClients,
 			}
