@@ -79,23 +79,33 @@ func TestInvitationsAreListedAndCancelledAtAnyServer(t *testing.T) {
 	j.startOn(second, "rollcall eds")
 	j.awaitOutput(second, "rollcall machines --server "+second, "eds-2")
 
-	var invitation client.Invitation
-	must(t, 0, json.Unmarshal([]byte(j.script(second, "rollcall invite --uses 20 -o json --server "+second)), &invitation))
-	join := "rollcall join " + invitation.Server + " " + invitation.Token
+	const idOnPage = "3f2a9c"
+	invite := func(server string) (id, join, cancel string) {
+		var i client.Invitation
+		must(t, 0, json.Unmarshal([]byte(j.script(server, "rollcall invite --uses 20 -o json --server "+server)), &i))
+		cancel = strings.Replace(commandsStarting(t, securityPage, "rollcall invitations cancel")[0], idOnPage, i.ID, 1)
+		return i.ID, "rollcall join " + i.Server + " " + i.Token, cancel
+	}
+	id, join, cancel := invite(second)
 	j.script(web1, join+" --name web-1")
-	list := printed(t, securityPage, "rollcall invitations").ignoring(`\b[0-9a-f]{6}\b`)
+	list := printed(t, securityPage, "rollcall invitations")
+	list.text = strings.Replace(list.text, idOnPage, id, 1)
 	j.awaitPrinted(first, list)
 
-	cancel := commandsStarting(t, securityPage, "rollcall invitations cancel")[0]
-	cancel = strings.Replace(cancel, "3f2a9c", invitation.ID, 1)
-	j.awaitOutput(first, cancel+" 2>&1", "stay in the fleet unless you revoke them: web-1")
+	// The first server forwards the request. A response can be lost if a server stalls, so the test waits for the effect.
+	j.awaitOutput(first, cancel+" || true; rollcall invitations --server "+second, "there are no open invitations")
 	if out := j.script(web2, "! "+join+" 2>&1"); !strings.Contains(out, "the invitation was cancelled by") {
 		t.Errorf("joining with the cancelled invitation printed %q", out)
 	}
-	j.awaitOutput(first, "rollcall invitations", "there are no open invitations")
 	j.awaitOutput(first, "! "+cancel+" 2>&1", "no open invitation has the id")
 	j.awaitOutput(second, "rollcall audit --server "+second, "invitation cancelled")
-	j.script(web1, "rollcall join")
+
+	_, join, cancel = invite(first)
+	j.script(web2, join+" --name web-2")
+	if out := j.script(first, cancel+" --server "+first+" 2>&1"); !strings.Contains(out, "unless you revoke them: web-2") {
+		t.Errorf("cancelling a used invitation printed %q", out)
+	}
+	j.script(web2, "rollcall join")
 }
 
 // addSuccessorCA adds a CA that starts signing at the given time to the directory of an EDS server's machine.
