@@ -46,7 +46,7 @@ type Service struct {
 	Refused  *Refused  `json:"refused,omitempty"`  // Nil if no member was rejected.
 	Override *Override `json:"override,omitempty"` // The manual list, without its hosts.
 	Warnings []string  `json:"warnings,omitempty"` // Warnings about the list that Pin or Merge stored.
-	Protocol string    `json:"protocol,omitempty"` // Either h2, or empty for HTTP/1.1.
+	Protocol string    `json:"protocol,omitempty"` // Either h2 or https, or empty for HTTP/1.1.
 	Policy   string    `json:"lb_policy,omitempty"`
 	// Which hosts clients prefer, as set by an operator: those in their own zone or region, or off.
 	Near     string    `json:"near,omitempty"`

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Override is an operator's instruction that takes precedence over what rollcall observes. It applies to one host, to
@@ -20,11 +22,13 @@ type Override struct {
 	Weight  uint32         `json:"load_balancing_weight,omitzero"` // Zero if not set.
 	Tags    map[string]any `json:"tags,omitempty"`
 
-	Protocol string `json:"protocol,omitempty"` // A service setting, like the next four: http1 or h2.
+	Protocol string `json:"protocol,omitempty"` // A service setting, like the next four: http1, h2 or https.
 	Policy   string `json:"lb_policy,omitempty"`
 	Near     string `json:"near,omitempty"`     // Which hosts clients prefer: zone, region or off.
 	Warmup   string `json:"warmup,omitempty"`   // How long a new host takes to reach its full weight, such as 1m0s.
 	Aperture string `json:"aperture,omitempty"` // How many of the service's hosts each client receives, or off.
+
+	fleet.HTTPSettings // The other service settings.
 
 	Split    *Split   `json:"split,omitempty"`    // Set for the split of a service.
 	Selector Selector `json:"selector,omitempty"` // Selects hosts across all services, instead of Service and Host.
@@ -82,6 +86,7 @@ type Changed struct {
 	Route    string            `json:"route"`
 	Services map[string]uint32 `json:"services"`
 	Split    *Split            `json:"split"`
+	fleet.HTTPSettings
 
 	// These are set for a member.
 	Role       string `json:"role"`
@@ -134,6 +139,8 @@ type Preview struct {
 	Near     *BeforeAfter[string] `json:"near,omitempty"`
 	Warmup   *BeforeAfter[string] `json:"warmup,omitempty"`
 	Aperture *BeforeAfter[string] `json:"aperture,omitempty"`
+	// The changes to the effective HTTP settings, by the setting's name in JSON.
+	HTTPSettings map[string]BeforeAfter[string] `json:"http_settings,omitempty"`
 
 	// Split is the outcome of a new split, or of an existing split in which more requests would fail.
 	Split *Shared `json:"split,omitempty"`

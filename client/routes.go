@@ -29,6 +29,10 @@ type Route struct {
 
 	// NotOnHTTPS says why HTTPS listeners do not serve the route, and how to allow it. It is empty if they do.
 	NotOnHTTPS string `json:"not_on_https,omitempty"`
+
+	fleet.HTTPSettings // The settings that apply to all requests of the route.
+	// SettingsNote says how the settings apply if the route is split between services that differ.
+	SettingsNote string `json:"settings_note,omitempty"`
 }
 
 // String returns HOST[/PREFIX].

@@ -2,6 +2,7 @@ package eds
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -268,6 +269,11 @@ func (r reachChecker) checkOnce(ctx context.Context, m fleet.Member) error {
 	if end, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(end) // This cannot fail on an open connection.
 	}
+	if m.Protocol == fleet.ProtocolHTTPS {
+		if conn, err = healthcheck.StartTLS(ctx, conn); err != nil {
+			return fmt.Errorf("%s did not complete a TLS handshake, which the protocol https requires", addr)
+		}
+	}
 	return checkHTTPHealth(conn, addr, m.Probe.Path)
 }
 
@@ -279,12 +285,16 @@ func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
 		return fmt.Errorf("cannot send a request to %s", addr)
 	}
 	safePath, _, _ := strings.Cut(path, "?")
+	scheme := "http"
+	if _, isTLS := conn.(*tls.Conn); isTLS {
+		scheme = "https"
+	}
 	if err != nil {
-		return fmt.Errorf("GET http://%s%s did not respond in time", addr, safePath)
+		return fmt.Errorf("GET %s://%s%s did not respond in time", scheme, addr, safePath)
 	}
 	defer healthcheck.DrainBody(resp)
 	if !healthcheck.Healthy(resp) {
-		return fmt.Errorf("GET http://%s%s answers %s",
+		return fmt.Errorf("GET %s://%s%s answers %s", scheme,
 			addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
 	}
 	return nil

@@ -98,7 +98,7 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 //   - panic_threshold 0 promises that its clusters never use an unhealthy endpoint. A service's last endpoint can then
 //     remain listed as unhealthy until its requests finish, so that Envoy keeps reporting them.
 //   - listen and listener, with Dynamic, give the address and the settings of the listener that the servers supply.
-//   - public, with Dynamic and HTTPS, asks for only those routes that outside callers may use.
+//   - public, with HTTPS, says that the callers are outsiders, and so asks for only the routes that they may use.
 //   - endpoint_metadata, with LeanEndpoints, lists the endpoint metadata that it uses.
 //   - hostname, with HostName, tells operators where this Envoy runs.
 func (b *builder) nodeMetadata() *structpb.Struct {
@@ -107,7 +107,7 @@ func (b *builder) nodeMetadata() *structpb.Struct {
 		fields[envoyconfig.NodeHostName] = strings.ToValidUTF8(b.HostName, "?")
 	}
 	switch {
-	case b.Dynamic && b.HTTPS != nil:
+	case b.HTTPS != nil:
 		fields[envoyconfig.NodePublic] = true
 	case b.Dynamic:
 		fields[envoyconfig.NodeListen] = []any{b.Options.Listener.String()}

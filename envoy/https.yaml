@@ -204,6 +204,10 @@ static_resources:
                     header:
                       key: x-real-ip
                       value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
+          # Routes turn this filter on for services that have sticky sessions.
+          - name: envoy.filters.http.stateful_session
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.stateful_session.v3.StatefulSession
           - name: envoy.filters.http.router
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -410,6 +414,10 @@ static_resources:
                     header:
                       key: x-real-ip
                       value: '%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%'
+          # Routes turn this filter on for services that have sticky sessions.
+          - name: envoy.filters.http.stateful_session
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.filters.http.stateful_session.v3.StatefulSession
           - name: envoy.filters.http.router
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.router.v3.Router

@@ -20,7 +20,7 @@ const MaxMeta = 512
 // tolerates unknown fields within this one.
 const FormatVersion = 1
 
-// wireMember is the encoded form of a Member. It is a JSON object with one-letter keys, which saves space but stays
+// wireMember is the encoded form of a Member. It is a JSON object with short keys, which saves space but stays
 // readable in a packet capture. docs/internals/wire.md lists the size of each field. Add new fields at the end, before
 // the signature, and do not choose a key that differs from another only in case (see Member.Unknown).
 type wireMember struct {
@@ -43,7 +43,8 @@ type wireMember struct {
 	Timeout  int64             `json:"d,omitempty"` // In milliseconds. Defaults to the EDS server's setting.
 	Routes   []string          `json:"u,omitempty"`
 	Protocol string            `json:"b,omitempty"` // Defaults to HTTP/1.1.
-	Signed   string            `json:"x,omitempty"` // See Sign. This must be the last field.
+	wireSettings
+	Signed string `json:"x,omitempty"` // See Sign. This must be the last field.
 }
 
 // maxYear is the last year that RFC 3339, and therefore a time in JSON, can represent.
@@ -85,7 +86,7 @@ func (m Member) encode() ([]byte, error) {
 		w.Probe = omitDefault(m.Probe.Kind, ProbeHTTP)
 		w.Path = omitDefault(m.Probe.Path, DefaultHealthPath)
 		w.Interval, w.Timeout = m.Probe.Interval.Milliseconds(), m.Probe.Timeout.Milliseconds()
-		w.Protocol = m.Protocol
+		w.Protocol, w.wireSettings = m.Protocol, wireSettings(m.Settings)
 		for _, r := range m.Routes {
 			w.Routes = append(w.Routes, r.String())
 		}
@@ -189,7 +190,7 @@ func (w wireMember) toMember() (Member, error) {
 		if m.Probe.Kind == ProbeHTTP {
 			m.Probe.Path = orDefault(w.Path, DefaultHealthPath)
 		}
-		m.Protocol = w.Protocol
+		m.Protocol, m.Settings = w.Protocol, HTTPSettings(w.wireSettings)
 		if m.Routes, err = parseRoutes(w.Routes); err != nil {
 			return m, err
 		}
@@ -221,7 +222,7 @@ func (m Member) validate() error {
 		return fmt.Errorf("role %q: want upstream, eds or agent", m.Role)
 	}
 	return errors.Join(CheckService(m.Service), m.Endpoint.Check(),
-		m.Probe.validate(), checkRoutes(m.Routes), CheckProtocol(m.Protocol))
+		m.Probe.validate(), checkRoutes(m.Routes), CheckProtocol(m.Protocol), m.Settings.Check())
 }
 
 // MinInterval is the shortest allowed health check interval. MaxCheck is the longest allowed interval or timeout.

@@ -19,5 +19,5 @@ func (m *Member) Equal(o *Member) bool {
 		m.Service == o.Service && m.Signature == o.Signature && m.Unknown == o.Unknown &&
 		m.Quarantine == o.Quarantine && m.Probe == o.Probe && m.Registered == o.Registered &&
 		m.Protocol == o.Protocol && slices.Equal(m.Routes, o.Routes) && m.Endpoint.Equal(&o.Endpoint) &&
-		m.Crashes.Equal(o.Crashes)
+		m.Settings == o.Settings && m.Crashes.Equal(o.Crashes)
 }

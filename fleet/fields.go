@@ -12,9 +12,10 @@ import (
 // knownFields lists the JSON keys of wireMember.
 var knownFields = func() []string {
 	var names []string
-	for f := range reflect.TypeFor[wireMember]().Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		names = append(names, name)
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[wireMember]()) {
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !f.Anonymous {
+			names = append(names, name)
+		}
 	}
 	return names
 }()

@@ -95,7 +95,9 @@ type Member struct {
 	Probe    Probe    `json:"Probe"`
 	// Routes in addition to the service's own name. The slice must not be modified.
 	Routes   []Route `json:"Routes,omitempty"`
-	Protocol string  `json:"Protocol,omitempty"` // The endpoint's protocol: "" for HTTP/1.1, or ProtocolH2.
+	Protocol string  `json:"Protocol,omitempty"` // The endpoint's protocol: "" for HTTP/1.1, ProtocolH2 or ProtocolHTTPS.
+	// How the endpoint wants Envoy to proxy the requests for its service.
+	Settings HTTPSettings `json:"Settings,omitzero"`
 
 	// These fields are set by the observer, never by the member itself.
 	Gossip   netip.AddrPort `json:"Gossip"` // The member's gossip address.

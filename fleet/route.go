@@ -87,12 +87,25 @@ func isAlphanumeric(r rune) bool {
 // ProtocolH2 is HTTP/2 with prior knowledge, meaning without an upgrade, even on connections without TLS.
 const ProtocolH2 = "h2"
 
-// CheckProtocol returns an error unless p is a valid endpoint protocol: [ProtocolH2], or "" for HTTP/1.1.
+// ProtocolHTTPS is HTTP/1.1 over TLS. The endpoint's certificate is not verified.
+const ProtocolHTTPS = "https"
+
+// CheckProtocol returns an error unless p is a valid endpoint protocol: [ProtocolH2], [ProtocolHTTPS], or "" for
+// HTTP/1.1.
 func CheckProtocol(p string) error {
-	if p != "" && p != ProtocolH2 {
-		return fmt.Errorf("protocol %.20q: want h2, or none for HTTP/1.1", p)
+	if p != "" && p != ProtocolH2 && p != ProtocolHTTPS {
+		return fmt.Errorf("protocol %.20q: want h2, https, or none for HTTP/1.1", p)
 	}
 	return nil
+}
+
+// ParseProtocol converts the name of a protocol as users write it, in which HTTP/1.1 is "http1", to its announced form.
+func ParseProtocol(name string) (string, error) {
+	protocol := omitDefault(strings.ToLower(name), "http1")
+	if err := CheckProtocol(protocol); err != nil {
+		return "", err
+	}
+	return protocol, nil
 }
 
 // checkRoutes returns an error if there are too many routes, or if one is invalid, duplicated or not in canonical form.

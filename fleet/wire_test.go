@@ -29,8 +29,14 @@ var longestFields = map[string]wireMember{
 	"o": {OnBehalf: true},
 	"i": {Interval: MaxCheck.Milliseconds()},
 	"d": {Timeout: MaxCheck.Milliseconds()},
-	"b": {Protocol: ProtocolH2},
+	"b": {Protocol: ProtocolHTTPS},
 	"x": {Signed: strings.Repeat("A", signatureFieldSize-len(`,"x":""`))},
+
+	"sp": {wireSettings: wireSettings{StripPrefix: "true"}},
+	"in": {wireSettings: wireSettings{Internal: "true"}},
+	"st": {wireSettings: wireSettings{Sticky: "true"}},
+	"rt": {wireSettings: wireSettings{RequestTimeout: (maxRequestTimeout - time.Millisecond).String()}},
+	"ro": {wireSettings: wireSettings{RetryOn: "500" + strings.Repeat(",500", maxRetryStatuses-1)}},
 }
 
 func TestBudgetTableIsWhatTheCodeDoes(t *testing.T) {

@@ -30,6 +30,7 @@ type options struct {
 	unhealthy   bool                        // Start as unhealthy.
 	routes      []string
 	protocol    string
+	settings    fleet.HTTPSettings
 
 	seeds           []string
 	gossipAddr      netip.AddrPort // If invalid, the listener's IP address is used with port 0.
@@ -157,9 +158,12 @@ func WithRoute(routes ...string) Option {
 	return func(o *options) { o.routes = append(o.routes, routes...) }
 }
 
-// WithProtocol sets the protocol that Envoy uses to reach the endpoint: [fleet.ProtocolH2], or "" for HTTP/1.1. The
-// default is HTTP/1.1, unless the listener speaks only HTTP/2, as gRPC servers do. All endpoints of a service must use
-// the same protocol.
+// WithProtocol sets the protocol that Envoy uses to reach the endpoint: [fleet.ProtocolH2], [fleet.ProtocolHTTPS], or
+// "" for HTTP/1.1. The default is HTTP/1.1, unless the listener speaks only HTTP/2, as gRPC servers do. All endpoints of
+// a service must use the same protocol.
+//
+// With ProtocolHTTPS, pass a listener from tls.NewListener to [Register], or a server with a TLSConfig to
+// [ListenAndServe].
 func WithProtocol(protocol string) Option {
 	return func(o *options) { o.protocol = protocol }
 }

@@ -76,6 +76,9 @@ func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
 	defer cancel()
 	// Dialing an unspecified IP address connects to this machine.
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.ln.Addr().String())
+	if err == nil && r.opts.protocol == fleet.ProtocolHTTPS {
+		conn, err = healthcheck.StartTLS(ctx, conn)
+	}
 	if err != nil {
 		return err
 	}

@@ -2,12 +2,14 @@ package upstream
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
@@ -18,10 +20,17 @@ func ListenAndServe(ctx context.Context, srv *http.Server, svc Service, opts ...
 	if addr == "" {
 		addr = ":http"
 	}
+	usesTLS := newOptions(opts).protocol == fleet.ProtocolHTTPS
+	if usesTLS && srv.TLSConfig == nil {
+		return errors.New("the protocol is https, but the server has no certificate: set its TLSConfig")
+	}
 	var lc net.ListenConfig
 	ln, err := lc.Listen(ctx, "tcp", addr)
 	if err != nil {
 		return err
+	}
+	if usesTLS {
+		ln = tls.NewListener(ln, srv.TLSConfig)
 	}
 	r, err := Register(ctx, ln, svc, opts...)
 	if err != nil {

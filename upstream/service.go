@@ -39,6 +39,10 @@ func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 	if err != nil {
 		return fleet.Member{}, err
 	}
+	settings, err := parseSettings(opts.settings)
+	if err != nil {
+		return fleet.Member{}, err
+	}
 	id := opts.id
 	if id == uuid.Nil {
 		id = uuid.New()
@@ -60,6 +64,7 @@ func newMember(ln net.Addr, svc Service, opts options) (fleet.Member, error) {
 		Probe:    opts.probe,
 		Routes:   routes,
 		Protocol: opts.protocol,
+		Settings: settings,
 	}
 	return m, opts.checkMember(m)
 }

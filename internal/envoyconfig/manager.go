@@ -79,6 +79,9 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	}
 
 	// Each of these steps puts its filter in front, so requests pass the filters in the opposite order.
+	if l.Routes == nil {
+		b.allowStickySessions(manager)
+	}
 	b.handleForwardingHeaders(manager, l, fromTrustedProxy)
 	b.selectByHeader(manager, l.Subsets)
 	if l.GRPCWeb {

@@ -222,7 +222,7 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 		ep.health = fleet.Healthy
 		return ep
 	}
-	check, err := run.ParseHealth(e.Health, checkAddr)
+	check, err := run.ParseHealthOver(e.Member.Protocol, e.Health, checkAddr)
 	if err != nil { // This should not happen, because the labels have been validated.
 		t.opts.Logger.Warn("container is not checked", "container", e.Container, "err", err)
 		ep.health = fleet.Healthy

@@ -5,6 +5,7 @@ package hello
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -30,6 +31,7 @@ type Options struct {
 	Listen  netip.AddrPort    // Port 0 picks a free port.
 	Pool    []upstream.Option // Gossip options such as seeds and keys.
 	Logger  *slog.Logger      // If nil, nothing is logged.
+	TLS     bool              // Serve HTTPS with a self-signed certificate.
 
 	// Ready is called on Run's goroutine with the server's address and ID once it is registered. It may be nil.
 	Ready func(addr netip.AddrPort, id uuid.UUID)
@@ -45,6 +47,13 @@ func Run(ctx context.Context, opts Options) error {
 	ln, err := lc.Listen(ctx, "tcp", opts.Listen.String())
 	if err != nil {
 		return opterr.ListenError(opterr.Name("Listen"), opts.Listen, err)
+	}
+	if opts.TLS {
+		config, err := selfSignedTLS()
+		if err != nil {
+			return errors.Join(err, ln.Close())
+		}
+		ln = tls.NewListener(ln, config)
 	}
 	reg, err := upstream.Register(ctx, ln, opts.Service,
 		append(slices.Clone(opts.Pool), upstream.WithLogger(opts.Logger))...)

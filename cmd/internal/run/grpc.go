@@ -3,6 +3,7 @@ package run
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -24,14 +25,15 @@ var servingStatusNames = []string{"UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_
 // checkGRPC returns a check that queries grpc.health.v1 for the whole server. The call is a five-byte HTTP/2 request
 // written by hand, because the gRPC library would add 4 MB to every rollcall run process. Like checkHTTP, it uses a new
 // connection each time.
-func checkGRPC(addr netip.AddrPort) func(context.Context) error {
+func checkGRPC(addr netip.AddrPort, baseURL string, config *tls.Config) func(context.Context) error {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
-	client := &http.Client{Transport: &http.Transport{Protocols: protocols, DisableKeepAlives: true}}
+	protocols.SetHTTP2(true)
+	client := &http.Client{Transport: &http.Transport{Protocols: protocols, DisableKeepAlives: true, TLSClientConfig: config}}
 	return func(ctx context.Context) error {
 		const emptyRequest = "\x00\x00\x00\x00\x00" // Uncompressed, with a length of 0.
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost,
-			"http://"+addr.String()+healthMethod, bytes.NewReader([]byte(emptyRequest)))
+			baseURL+healthMethod, bytes.NewReader([]byte(emptyRequest)))
 		if err != nil {
 			return err
 		}

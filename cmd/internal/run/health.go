@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -41,7 +42,15 @@ type Health struct {
 //	exec:COMMAND   the shell command exits with code 0
 //
 // With Register, EDS servers also run path and tcp checks themselves. With Run they do not. Redirects are not followed.
-func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
+func ParseHealth(s string, addr netip.AddrPort) (Health, error) { return ParseHealthOver("", s, addr) }
+
+// ParseHealthOver is like ParseHealth for an endpoint with the given protocol. If that is fleet.ProtocolHTTPS, path and
+// gRPC checks use TLS, and no check verifies the certificate.
+func ParseHealthOver(protocol, s string, addr netip.AddrPort) (Health, error) {
+	base, config := "http://"+addr.String(), (*tls.Config)(nil)
+	if protocol == fleet.ProtocolHTTPS {
+		base, config = "https://"+addr.String(), healthcheck.EndpointTLS()
+	}
 	noProbe := fleet.Probe{Kind: fleet.ProbeNone}
 	keyword, command, hasColon := strings.Cut(s, ":")
 	isExec := hasColon && strings.EqualFold(keyword, "exec")
@@ -49,7 +58,7 @@ func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 	case strings.EqualFold(s, "tcp"):
 		return Health{Check: withoutBody(checkTCP(addr)), Probe: fleet.Probe{Kind: fleet.ProbeTCP}}, nil
 	case strings.EqualFold(s, "grpc"):
-		return Health{Check: withoutBody(checkGRPC(addr)), Probe: noProbe}, nil
+		return Health{Check: withoutBody(checkGRPC(addr, base, config)), Probe: noProbe}, nil
 	case isExec && strings.TrimSpace(command) == "":
 		return Health{}, errors.New(`health check "exec:" names no command: want exec:COMMAND`)
 	case isExec:
@@ -60,14 +69,14 @@ func ParseHealth(s string, addr netip.AddrPort) (Health, error) {
 		}, nil
 	case strings.HasPrefix(s, "/"):
 		return Health{
-			Check: checkHTTP("http://" + addr.String() + s),
+			Check: checkHTTP(base+s, config),
 			Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: s},
 		}, nil
 	}
 	if u, err := url.Parse(s); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return Health{}, fmt.Errorf("health check %q: want /path, a URL, tcp, grpc or exec:COMMAND", s)
 	}
-	return Health{Check: checkHTTP(s), Probe: noProbe}, nil
+	return Health{Check: checkHTTP(s, config), Probe: noProbe}, nil
 }
 
 func (h Health) probeOption() upstream.Option {
@@ -84,9 +93,9 @@ func withoutBody(check func(context.Context) error) func(context.Context) (func(
 
 // checkHTTP returns a check that requests url. It uses a new connection each time, because an open connection does not
 // prove that the program accepts new ones.
-func checkHTTP(url string) func(context.Context) (func(), error) {
+func checkHTTP(url string, config *tls.Config) func(context.Context) (func(), error) {
 	client := &http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true},
+		Transport:     &http.Transport{DisableKeepAlives: true, TLSClientConfig: config},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return func(ctx context.Context) (func(), error) {

@@ -31,9 +31,17 @@ func Routes(w io.Writer, now time.Time, r client.Routes) error {
 		if route.NotOnHTTPS != "" {
 			notes = append(notes, "not served over HTTPS, because "+route.NotOnHTTPS)
 		}
+		if route.SettingsNote != "" {
+			notes = append(notes, route.SettingsNote)
+		}
+		if len(notes) > 0 {
+			t.setColour(yellow)
+		}
+		if settings := describeHTTPSettings(route.HTTPSettings); len(settings) > 0 {
+			notes = slices.Insert(notes, 0, strings.Join(settings, ", "))
+		}
 		if len(notes) > 0 {
 			t.setNote(strings.Join(notes, "; "))
-			t.setColour(yellow)
 		}
 		delete(conflicts, route.String())
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // describeSettings returns a phrase for each service setting in o.
@@ -21,18 +22,24 @@ func describeSettings(o client.Override) []string {
 	if o.Aperture != "" {
 		text = append(text, "aperture "+o.Aperture)
 	}
-	return nonEmpty(text)
+	return nonEmpty(append(text, describeHTTPSettings(o.HTTPSettings)...))
 }
 
 // writeSettingChanges writes a line for each service setting that the previewed change affects.
 func writeSettingChanges(w io.Writer, p client.Preview) error {
-	return errors.Join(
+	err := errors.Join(
 		writeSettingChange(w, "protocol", p.Protocol),
 		writeSettingChange(w, "lb_policy", p.Policy),
 		writeSettingChange(w, "near", p.Near),
 		writeSettingChange(w, "warmup", p.Warmup),
 		writeSettingChange(w, "aperture", p.Aperture),
 	)
+	for _, setting := range fleet.AllHTTPSettings() {
+		if change, changes := p.HTTPSettings[setting.Name]; changes {
+			err = errors.Join(err, writeSettingChange(w, setting.Name, &change))
+		}
+	}
+	return err
 }
 
 // writeSettingChange writes the new and the current value of a setting. It writes nothing if change is nil.
@@ -61,5 +68,7 @@ func overrideFromEvent(c client.Changed) client.Override {
 		Actor:    c.Actor,
 		Reason:   c.Reason,
 		Until:    c.Until,
+
+		HTTPSettings: c.HTTPSettings,
 	}
 }

@@ -27,7 +27,7 @@ var commandGroups = []commandGroup{
 		[]string{"services", "members", "clients", "guards", "dismiss", "retire", "overrides", "audit", "routes", "ping", "console"},
 	},
 	{"Override which endpoints are served:", []string{"exclude", "force", "pin", "merge", "unpin"}},
-	{"Set how requests reach a service:", []string{"route", "near", "warmup", "aperture", "lb-policy", "protocol"}},
+	{"Set how requests reach a service:", []string{"set", "route", "near", "warmup", "aperture", "lb-policy", "protocol"}},
 	{"Keep overrides in a file:", []string{"apply", "diff", "export", "import"}},
 	{"Back up an EDS server:", []string{"backup", "restore"}},
 	{

@@ -15,6 +15,7 @@ import (
 type registrationFlags struct {
 	service      upstream.Service
 	routes       routeFlags
+	settings     settingFlags
 	drainTimeout time.Duration
 	pool         PoolFlags
 	trust        trustFlags
@@ -29,6 +30,7 @@ type registrationFlags struct {
 func (r *registrationFlags) add(fs *pflag.FlagSet, service string) {
 	addServiceFlags(fs, &r.service, service)
 	r.routes.add(fs)
+	r.settings = addSettingFlags(fs)
 	fs.DurationVar(&r.drainTimeout, "drain-timeout", upstream.DefaultDrainTimeout,
 		"maximum time to wait for all Envoys to stop sending requests")
 	r.pool.Add(fs, "", []string{"127.0.0.1:7946"})
@@ -56,6 +58,10 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 	if err != nil {
 		return nil, err
 	}
+	settings, err := r.settings.parse()
+	if err != nil {
+		return nil, err
+	}
 	trust, err := r.trust.options(r.service.Name, r.pool.KeyFile)
 	if err != nil {
 		return nil, err
@@ -64,7 +70,7 @@ func (r *registrationFlags) options(logger *slog.Logger) ([]upstream.Option, err
 		upstream.WithFleet(r.pool.Fleet), upstream.WithSeeds(r.pool.Join...), upstream.WithKeys(keys...),
 		upstream.WithGossipAdvertise(r.pool.Advertised()), upstream.WithProfile(r.pool.Profile),
 		upstream.WithDrainTimeout(r.drainTimeout),
-		upstream.WithRoute(r.routes.routes...), upstream.WithProtocol(protocol),
+		upstream.WithRoute(r.routes.routes...), upstream.WithProtocol(protocol), upstream.WithHTTPSettings(settings),
 	}, trust...), nil
 }
 

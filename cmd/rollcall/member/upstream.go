@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/hello"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
 	"github.com/rollcall-fleet/rollcall/upstream"
@@ -73,6 +74,7 @@ first, so no request is lost.`,
 				Listen:  bind,
 				Logger:  logger,
 				Pool:    pool,
+				TLS:     flags.routes.protocol == fleet.ProtocolHTTPS,
 			}), helloFlagByOption)
 		},
 	}

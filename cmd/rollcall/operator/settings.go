@@ -13,24 +13,31 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // auto is the argument that revokes a setting.
 const auto = "auto"
 
 // settingNames are the field names of a service's settings in the API and in override files.
-var settingNames = []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
+var settingNames = func() []string {
+	names := []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
+	for _, setting := range fleet.AllHTTPSettings() {
+		names = append(names, setting.Name)
+	}
+	return names
+}()
 
-// settingCommands returns one command for each service setting.
+// settingCommands returns rollcall set, and the commands that each change a single setting.
 func settingCommands() []*cobra.Command {
-	return []*cobra.Command{newProtocol(), newPolicy(), newNear(), newWarmup(), newAperture()}
+	return []*cobra.Command{newSet(), newProtocol(), newPolicy(), newNear(), newWarmup(), newAperture()}
 }
 
 func newProtocol() *cobra.Command {
-	return newSetting("protocol", []string{"h2", "http1", auto}, "Set the protocol that Envoys use for a service",
-		`Makes Envoys with --dynamic use HTTP/2 without TLS (h2) or HTTP/1.1 (http1) for
-all endpoints of a service, whichever protocol the endpoints registered with.
-Use "auto" to go back to the registered protocol.`,
+	return newSetting("protocol", []string{"h2", "http1", "https", auto}, "Set the protocol that Envoys use for a service",
+		`Makes Envoys with --dynamic use HTTP/2 without TLS (h2), HTTP/1.1 (http1) or
+HTTP/1.1 over TLS (https) for all endpoints of a service, whichever protocol the
+endpoints registered with. Use "auto" to go back to the registered protocol.`,
 		"  rollcall protocol payments h2\n  rollcall protocol payments auto")
 }
 

@@ -200,6 +200,7 @@ func newRouter(opts Options) *mux.Router {
 	on(http.MethodPatch, "/edsservice/"+serviceVar, a.patchService)
 	on(http.MethodDelete, "/edsservice/"+serviceVar, a.deleteList)
 	on(http.MethodPatch, "/hosts", a.patchSelected)
+	get("/settings/{service:[^/]*}", a.getSettings)
 	get("/routes", a.listRoutes)
 	on(http.MethodPut, "/routes/{host:.*}", a.setRoute)
 	on(http.MethodDelete, "/routes/{host:.*}", a.deleteRoute)

@@ -158,6 +158,30 @@ paths:
         "421": { $ref: "#/components/responses/Misdirected" }
         "429": { $ref: "#/components/responses/TooManyRequests" }
         "500": { $ref: "#/components/responses/Failed" }
+  /settings/{service}:
+    parameters:
+      - $ref: "#/components/parameters/service"
+    get:
+      tags: [services]
+      operationId: getSettings
+      summary: List the effective settings of a service
+      description: >-
+        Returns the value of each setting, and whether it comes from an operator, the endpoints, a flag of this EDS
+        server or the default. To override a setting, use `PATCH /edsservice/{service}`.
+      responses:
+        "200":
+          description: The settings.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/ServiceSettings" }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "503": { $ref: "#/components/responses/NotSettled" }
+
   /why/{service}/{host}:
     parameters:
       - $ref: "#/components/parameters/service"
@@ -2463,7 +2487,12 @@ components:
         canary: { type: boolean }
         tags: { type: object, additionalProperties: { type: string } }
         routes: { type: array, items: { type: string }, description: "The hosts and paths that the service claims, such as shop.example.org/api." }
-        protocol: { type: string, enum: [h2], description: The protocol that the application speaks. The default is HTTP/1.1. }
+        protocol: { type: string, enum: [h2, https], description: The protocol that the application speaks. The default is HTTP/1.1. }
+        strip_prefix: { $ref: "#/components/schemas/SettingInput" }
+        internal: { $ref: "#/components/schemas/SettingInput" }
+        sticky: { $ref: "#/components/schemas/SettingInput" }
+        request_timeout: { $ref: "#/components/schemas/SettingInput" }
+        retry_on: { $ref: "#/components/schemas/SettingInput" }
         instance: { type: string, maxLength: 200, description: Any string that changes each time the application starts. It prevents a delayed renewal from undoing a deregistration. Several instances of one service may share an address. }
     Registered:
       type: object
@@ -2659,11 +2688,16 @@ components:
           type: string
           enum: [drain, exclude, force]
         load_balancing_weight: { type: integer, minimum: 1, maximum: 65535 }
-        protocol: { type: string, enum: [http1, h2] }
+        protocol: { type: string, enum: [http1, h2, https] }
         lb_policy: { type: string }
         near: { type: string, enum: [zone, region, "off"] }
         warmup: { type: string, example: 1m0s }
         aperture: { type: string, example: "1000" }
+        strip_prefix: { $ref: "#/components/schemas/SettingValue" }
+        internal: { $ref: "#/components/schemas/SettingValue" }
+        sticky: { $ref: "#/components/schemas/SettingValue" }
+        request_timeout: { $ref: "#/components/schemas/SettingValue" }
+        retry_on: { $ref: "#/components/schemas/SettingValue" }
         route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services: { $ref: "#/components/schemas/Shares" }
         split: { $ref: "#/components/schemas/Split" }
@@ -2816,6 +2850,10 @@ components:
         near: *setting
         warmup: *setting
         aperture: *setting
+        http_settings:
+          type: object
+          description: The effective HTTP settings that would change, by name. An empty value means the default.
+          additionalProperties: *setting
         split: { $ref: "#/components/schemas/SplitState" }
         hosts:
           type: array
@@ -2852,7 +2890,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
+          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, exposed, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }
@@ -3214,7 +3252,7 @@ components:
             members: { type: integer, minimum: 1 }
             reason: { type: string, description: The reason why one of these members was rejected. }
         override: { $ref: "#/components/schemas/Override" }
-        protocol: { type: string, enum: [h2], description: The protocol that the hosts speak. Absent for HTTP/1.1. }
+        protocol: { type: string, enum: [h2, https], description: The protocol that the hosts speak. Absent for HTTP/1.1. }
         lb_policy: { type: string, description: The value that an operator set for this service. }
         near: { type: string, enum: [zone, region, "off"], description: The value that an operator set for this service. }
         settings: { $ref: "#/components/schemas/Override" }
@@ -3370,6 +3408,39 @@ components:
           nullable: true
           allOf: [{ $ref: "#/components/schemas/Reason" }]
 
+    SettingValue:
+      type: string
+      description: >-
+        The value of an HTTP setting. `strip_prefix`, `internal` and `sticky` are `true` or `false`. `request_timeout` is
+        a duration from 1ms to 24h, or `off`. `retry_on` lists up to 10 status codes from 400 to 599, as in `502,503`, or
+        is `off`.
+
+    SettingInput:
+      nullable: true
+      description: The value of an HTTP setting, as in SettingValue, or as a boolean, a number or a list of status codes.
+      anyOf: [{ type: string }, { type: boolean }, { type: integer }, { type: array, items: {} }]
+
+    ServiceSettings:
+      type: object
+      additionalProperties: false
+      required: [service, settings]
+      properties:
+        service: { type: string }
+        override: { $ref: "#/components/schemas/Override" }
+        settings:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, value, source]
+            properties:
+              name: { type: string, example: request_timeout }
+              value: { type: string, description: The effective value. }
+              source: { type: string, enum: [operator, endpoints, server, default] }
+              declared: { type: string, description: The value that the endpoints have chosen. Absent if none declares the setting. }
+              agree: { type: integer, description: The number of endpoints that declare this value. }
+              of: { type: integer, description: The number of endpoints that took part in the choice. }
+
     SettingsPatch:
       type: object
       additionalProperties: false
@@ -3377,9 +3448,10 @@ components:
         protocol:
           type: string
           nullable: true
-          enum: [http1, h2, null]
+          enum: [http1, h2, https, null]
           description: >-
-            The protocol to use for all hosts, regardless of what their members announce. `h2` is HTTP/2 without TLS.
+            The protocol to use for all hosts, regardless of what their members announce. `h2` is HTTP/2 without TLS,
+            and `https` is HTTP/1.1 over TLS.
         lb_policy:
           type: string
           nullable: true
@@ -3402,6 +3474,11 @@ components:
             The number of hosts that each xDS client receives (at least 3), or `off` for all hosts. Overrides
             `--aperture`.
           example: "1000"
+        strip_prefix: { $ref: "#/components/schemas/SettingInput" }
+        internal: { $ref: "#/components/schemas/SettingInput" }
+        sticky: { $ref: "#/components/schemas/SettingInput" }
+        request_timeout: { $ref: "#/components/schemas/SettingInput" }
+        retry_on: { $ref: "#/components/schemas/SettingInput" }
         expires_in:
           nullable: true
           allOf: [{ $ref: "#/components/schemas/Duration" }]
@@ -3553,6 +3630,14 @@ components:
         not_on_https:
           type: string
           description: Why HTTPS listeners do not serve the route, and how to allow it. Absent if they serve it.
+        strip_prefix: { $ref: "#/components/schemas/SettingValue" }
+        internal: { $ref: "#/components/schemas/SettingValue" }
+        sticky: { $ref: "#/components/schemas/SettingValue" }
+        request_timeout: { $ref: "#/components/schemas/SettingValue" }
+        retry_on: { $ref: "#/components/schemas/SettingValue" }
+        settings_note:
+          type: string
+          description: How the HTTP settings apply, if the route is split between services whose settings differ.
         since: { type: string, format: date-time }
         override: { $ref: "#/components/schemas/Override" }
         clients:
@@ -3620,11 +3705,16 @@ components:
         tags:
           type: object
           additionalProperties: true
-        protocol: { type: string, enum: [http1, h2] }
+        protocol: { type: string, enum: [http1, h2, https] }
         lb_policy: { type: string }
         near: { type: string, enum: [zone, region, "off"] }
         warmup: { type: string, example: 1m0s }
         aperture: { type: string, example: "1000" }
+        strip_prefix: { $ref: "#/components/schemas/SettingValue" }
+        internal: { $ref: "#/components/schemas/SettingValue" }
+        sticky: { $ref: "#/components/schemas/SettingValue" }
+        request_timeout: { $ref: "#/components/schemas/SettingValue" }
+        retry_on: { $ref: "#/components/schemas/SettingValue" }
         route: { type: string, description: "The route, written as HOST[/PREFIX]." }
         services: { $ref: "#/components/schemas/Shares" }
         split: { $ref: "#/components/schemas/Split" }
@@ -3657,11 +3747,16 @@ components:
       nullable: true
       additionalProperties: false
       properties:
-        protocol: { type: string, enum: [http1, h2] }
+        protocol: { type: string, enum: [http1, h2, https] }
         lb_policy: { type: string }
         near: { type: string, enum: [zone, region, "off"] }
         warmup: { type: string, example: 60s }
         aperture: { anyOf: [{ type: string }, { type: integer }], example: "1000" }
+        strip_prefix: { $ref: "#/components/schemas/SettingInput" }
+        internal: { $ref: "#/components/schemas/SettingInput" }
+        sticky: { $ref: "#/components/schemas/SettingInput" }
+        request_timeout: { $ref: "#/components/schemas/SettingInput" }
+        retry_on: { $ref: "#/components/schemas/SettingInput" }
         reason: { type: string, description: The reason for the service's settings. }
         until: { type: string, format: date-time, description: When the override expires. An override that has already expired is skipped. }
         split:

@@ -164,6 +164,9 @@ func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) er
 	if string(bytes.TrimSpace(v)) == `""` {
 		return fmt.Errorf("%s is empty: want null to revoke it", name)
 	}
+	if setting, isHTTP := fleet.FindHTTPSetting(name); isHTTP {
+		return patchHTTPSetting(&s.HTTPSettings, setting, v)
+	}
 	if name != "warmup" { // That is a duration, and the other settings are keywords or numbers.
 		v = lowerKeyword(v)
 	}

@@ -51,6 +51,8 @@ type registerRequest struct {
 	Routes   []string          `json:"routes"`
 	Protocol string            `json:"protocol"`
 	Instance string            `json:"instance"`
+
+	settings fleet.HTTPSettings // See takeHTTPSettings.
 }
 
 // parseRegistration validates PUT /register, and reports whether the sender wants the response to stay open.
@@ -237,9 +239,14 @@ func readRegistration(r *http.Request) (v registerRequest, err error) {
 	if err != nil || len(strings.TrimSpace(string(body))) == 0 {
 		return v, err
 	}
+	declared, body, err := takeHTTPSettings(body)
+	if err != nil {
+		return v, problemf(http.StatusBadRequest, "%v", err)
+	}
 	if err := json.Unmarshal(body, &v, json.RejectUnknownMembers(true)); err != nil {
 		return v, problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
+	v.settings = declared
 	return v, nil
 }
 
@@ -308,6 +315,7 @@ func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Memb
 		Service: service,
 		// The flags call the default protocol "http1", but the metadata uses "".
 		Protocol: strings.TrimPrefix(strings.ToLower(b.Protocol), "http1"),
+		Settings: b.settings,
 		Endpoint: fleet.Endpoint{
 			Addr:     addr,
 			Weight:   fleet.DefaultWeight,

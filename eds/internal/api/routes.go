@@ -47,7 +47,9 @@ func viewRoute(r route.Rule, ackStatus ledger.AckStatus) client.Route {
 		Since:   r.Since,
 		Clients: client.Acked{Have: ackStatus.NumAcked, Of: ackStatus.Total},
 
-		NotOnHTTPS: r.PublicRejection,
+		NotOnHTTPS:   r.PublicRejection,
+		HTTPSettings: r.Settings,
+		SettingsNote: r.SettingsNote,
 	}
 	if len(r.To) == 1 {
 		v.Service = r.To[0].Service

@@ -147,7 +147,7 @@ func TestSettingsOfAServiceAreSetAndRevoked(t *testing.T) {
 		t.Errorf("in the end it is %s", got.body)
 	}
 	for body, want := range map[string]string{
-		`{"protocol":"h3"}`:       "want http1 or h2",
+		`{"protocol":"h3"}`:       "want http1, h2 or https",
 		`{"protocol":""}`:         "want null",
 		`{"lb_policy":"fastest"}`: "round_robin",
 		`{"state":"drain"}`:       "service as a whole",

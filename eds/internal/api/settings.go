@@ -1,12 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // patchService changes an operator's settings for a whole service, such as its protocol and load balancing policy.
@@ -53,8 +53,6 @@ func (a *apiHandler) writeService(w http.ResponseWriter, r *http.Request, name s
 // an operator.
 func settingsOf(s *registry.Service) override.ServiceSettings {
 	settings := s.ServiceSettings
-	if settings.Protocol = override.HTTP1; s.Protocol == fleet.ProtocolH2 {
-		settings.Protocol = override.HTTP2
-	}
+	settings.Protocol = cmp.Or(s.Protocol, override.HTTP1)
 	return settings
 }

@@ -50,6 +50,9 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 			v.Rules = append(v.Rules, client.Rule{Rule: "near", Result: spread})
 		}
 		v.Rules = append(v.Rules, s.BalancingRules(&ref.endpoint, a.DefaultPolicy, a.Near)...)
+		if m != nil {
+			v.Rules = append(v.Rules, s.SettingRules(m.Settings)...)
+		}
 	// Neither the service nor the member list knows it.
 	case m == nil:
 		return problemf(http.StatusNotFound, "no endpoint of service %q is known as %s%s",

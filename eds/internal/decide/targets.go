@@ -184,6 +184,7 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 		Key:      probe.KeyOf(m),
 		Kind:     m.Probe.Kind,
 		Path:     m.Probe.Path,
+		TLS:      m.Protocol == fleet.ProtocolHTTPS,
 		Port:     m.Probe.Port,
 		Gossip:   m.Gossip,
 		Interval: m.Probe.Interval,
@@ -213,6 +214,12 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 // manualTargets returns the targets for manual endpoints, sorted by address. An address that is listed for several
 // services is probed once.
 func manualTargets(overrides []override.Override, turn healthcheck.Turn) (targets []*probe.Target) {
+	usesTLS := make(map[string]bool)
+	for i := range overrides {
+		if overrides[i].Protocol == override.HTTPS {
+			usesTLS[overrides[i].Service] = true
+		}
+	}
 	for i := range overrides {
 		for _, e := range overrides[i].Endpoints {
 			if e.Probe {
@@ -220,6 +227,7 @@ func manualTargets(overrides []override.Override, turn healthcheck.Turn) (target
 					Key:        probe.Key{Addr: e.Addr},
 					Kind:       fleet.ProbeHTTP,
 					Path:       fleet.DefaultHealthPath,
+					TLS:        usesTLS[overrides[i].Service],
 					ThirdParty: true,
 					Turn:       turn,
 				})

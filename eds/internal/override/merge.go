@@ -111,7 +111,7 @@ func (o Override) Length() int {
 func Encode(list []Override) ([]byte, error) {
 	sent := make([]Override, len(list))
 	for i, o := range list {
-		sent[i] = o.withPortableReason()
+		sent[i] = o.withPortableReason().withSettingsMarker()
 	}
 	return json.Marshal(sent)
 }
@@ -142,6 +142,6 @@ func decode(b []byte) (o Override, err error) {
 	if o.Stamp.Wall <= 0 {
 		return o, errors.New("it has no stamp")
 	}
-	o = o.withExactReason()
+	o = o.withExactReason().withoutSettingsMarker()
 	return o, o.Check()
 }

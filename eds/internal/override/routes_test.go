@@ -48,7 +48,7 @@ func TestRoutesAndSettingsAreChecked(t *testing.T) {
 		"h2":                {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP2}}, ""},
 		"both settings":     {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: HTTP1, Policy: "ring_hash"}}, ""},
 		"no setting":        {Override{Key: settings}, "nothing is set"},
-		"another protocol":  {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: "h3"}}, `protocol is "h3": want http1 or h2`},
+		"another protocol":  {Override{Key: settings, ServiceSettings: ServiceSettings{Protocol: "h3"}}, `protocol is "h3": want http1, h2 or https`},
 		"another policy":    {Override{Key: settings, ServiceSettings: ServiceSettings{Policy: "best"}}, `lb_policy is "best"`},
 		"a split":           {Override{Key: Key{Service: "web", Endpoint: SplitKey}, Split: halves}, ""},
 		"an empty split":    {Override{Key: Key{Service: "web", Endpoint: SplitKey}}, "want shares"},

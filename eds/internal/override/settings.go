@@ -11,19 +11,22 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 )
 
 // ServiceSettings are the settings that an operator can apply to a whole service. A zero field is not set.
 //
-// To add a setting, extend each type and most functions in this file. TestEachSettingIsKnownEverywhere reports the ones
+// An HTTP setting needs only its definition in package fleet, its effect, and entries in openapi.yaml.
+//
+// To add another kind of setting, extend each type and most functions in this file. TestEachSettingIsKnownEverywhere reports the ones
 // that you missed. Outside the server, a setting also needs:
 //   - a field in three types in client/override.go
 //   - its text in cmd/internal/show/settings.go and in the console's words.js
-//   - a command in cmd/rollcall/operator/settings.go, listed in cli/help.go
+//   - a name in cmd/rollcall/operator/settings.go, and a flag in set.go
 //   - an entry in openapi.yaml
 type ServiceSettings struct {
-	Protocol string `json:"Protocol,omitempty"` // HTTP1 or HTTP2.
+	Protocol string `json:"Protocol,omitempty"` // HTTP1, HTTP2 or HTTPS.
 	Policy   string `json:"Policy,omitempty"`   // The load balancing policy, one of policies.
 	// Near turns on zone-aware routing, in which clients prefer endpoints in their own zone or region.
 	Near zoneaware.Scope `json:"Near,omitempty"`
@@ -31,6 +34,8 @@ type ServiceSettings struct {
 	Warmup time.Duration `json:"Warmup,omitempty"`
 	// Aperture gives each client a subset of the endpoints, with at least this many. ApertureOff gives it all of them.
 	Aperture int `json:"Aperture,omitempty"`
+
+	fleet.HTTPSettings
 }
 
 // ApertureOff is the Aperture value that gives every client all endpoints.
@@ -42,12 +47,10 @@ const (
 	MaxAperture = 1_000_000
 )
 
-// ApertureSize returns the minimum number of endpoints that each client receives, or 0 if it receives all of them. The
-// server's default does not apply to hashing policies, because those send a key to the same endpoint only if all
-// clients have the same endpoints.
+// ApertureSize returns the minimum number of endpoints that each client receives, or 0 if it receives all of them.
 func (s ServiceSettings) ApertureSize(endpoints, serverDefault int) int {
 	size := s.Aperture
-	if size == 0 && !IsHashingPolicy(s.Policy) {
+	if size == 0 && s.AllowsDefaultAperture() {
 		size = serverDefault
 	}
 	if size == ApertureOff || size >= endpoints {
@@ -56,13 +59,26 @@ func (s ServiceSettings) ApertureSize(endpoints, serverDefault int) int {
 	return size
 }
 
+// AllowsDefaultAperture reports whether the server's default aperture applies. Hashing policies and sticky sessions send
+// a caller to the same endpoint only if all clients have the same endpoints.
+func (s ServiceSettings) AllowsDefaultAperture() bool {
+	return !IsHashingPolicy(s.Policy) && !s.IsSticky()
+}
+
 // SettingNames are the names of the settings in the API, in declarative override files and in logs.
-var SettingNames = []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
+var SettingNames = func() []string {
+	names := []string{"protocol", "lb_policy", "near", "warmup", "aperture"}
+	for _, setting := range fleet.AllHTTPSettings() {
+		names = append(names, setting.Name)
+	}
+	return names
+}()
 
 // The protocols that an operator can set for a service.
 const (
 	HTTP1 = "http1"
 	HTTP2 = "h2"
+	HTTPS = "https"
 )
 
 // MaxWarmup limits ServiceSettings.Warmup.
@@ -75,6 +91,7 @@ type SettingsJSON struct {
 	Near     string       `json:"near,omitempty"`
 	Warmup   string       `json:"warmup,omitempty"` // A duration such as "1m0s".
 	Aperture apertureJSON `json:"aperture,omitempty"`
+	fleet.HTTPSettings
 }
 
 // apertureJSON is encoded as a string, like all settings, but can also be decoded from a number.
@@ -100,11 +117,13 @@ type SettingsChange struct {
 	Near     *client.BeforeAfter[string] `json:"near,omitempty"`
 	Warmup   *client.BeforeAfter[string] `json:"warmup,omitempty"`
 	Aperture *client.BeforeAfter[string] `json:"aperture,omitempty"`
+
+	HTTPSettings map[string]client.BeforeAfter[string] `json:"http_settings,omitempty"` // By name.
 }
 
 // JSON converts s to its API form.
 func (s ServiceSettings) JSON() SettingsJSON {
-	j := SettingsJSON{Protocol: s.Protocol, Policy: s.Policy, Near: string(s.Near)}
+	j := SettingsJSON{Protocol: s.Protocol, Policy: s.Policy, Near: string(s.Near), HTTPSettings: s.HTTPSettings}
 	if s.Warmup != 0 {
 		j.Warmup = s.Warmup.String()
 	}
@@ -121,6 +140,7 @@ func (s ServiceSettings) JSON() SettingsJSON {
 // Settings parses j. The ranges of the values are validated later, by Override.Check.
 func (j SettingsJSON) Settings() (ServiceSettings, error) {
 	s := ServiceSettings{Protocol: j.Protocol, Policy: j.Policy, Near: zoneaware.Scope(j.Near)}
+	s.HTTPSettings = j.HTTPSettings
 	if j.Warmup != "" {
 		var err error
 		if s.Warmup, err = userinput.Duration(j.Warmup); err != nil || s.Warmup <= 0 {
@@ -143,18 +163,28 @@ func (s ServiceSettings) CopyTo(out *client.Override) {
 	j := s.JSON()
 	out.Protocol, out.Policy, out.Near, out.Warmup, out.Aperture = j.Protocol,
 		j.Policy, j.Near, j.Warmup, string(j.Aperture)
+	out.HTTPSettings = s.HTTPSettings
 }
 
 // Diff returns the settings that differ between s and to.
 func (s ServiceSettings) Diff(to ServiceSettings) SettingsChange {
 	before, after := s.JSON(), to.JSON()
-	return SettingsChange{
+	change := SettingsChange{
 		Protocol: changed(before.Protocol, after.Protocol),
 		Policy:   changed(before.Policy, after.Policy),
 		Near:     changed(before.Near, after.Near),
 		Warmup:   changed(before.Warmup, after.Warmup),
 		Aperture: changed(string(before.Aperture), string(after.Aperture)),
 	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		if values := changed(setting.Get(s.HTTPSettings), setting.Get(to.HTTPSettings)); values != nil {
+			if change.HTTPSettings == nil {
+				change.HTTPSettings = make(map[string]client.BeforeAfter[string])
+			}
+			change.HTTPSettings[setting.Name] = *values
+		}
+	}
+	return change
 }
 
 // Describe lists the settings that are set, for display.
@@ -169,6 +199,11 @@ func (s ServiceSettings) Describe() string {
 	if s.Aperture != 0 {
 		parts = append(parts, "aperture "+string(s.JSON().Aperture))
 	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		if value := setting.Get(s.HTTPSettings); value != "" {
+			parts = append(parts, strings.TrimSuffix(setting.Flag()+" "+value, " true"))
+		}
+	}
 	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
 }
 
@@ -181,9 +216,15 @@ func changed[T comparable](before, after T) *client.BeforeAfter[T] {
 
 // Attr returns the settings as log attributes.
 func (s ServiceSettings) Attr() slog.Attr {
-	return slog.GroupAttrs("", optionalAttr("protocol", s.Protocol), optionalAttr("lb_policy", s.Policy),
+	attrs := []slog.Attr{
+		optionalAttr("protocol", s.Protocol), optionalAttr("lb_policy", s.Policy),
 		optionalAttr("near", s.Near), optionalAttr("warmup", s.Warmup),
-		optionalAttr("aperture", string(s.JSON().Aperture)))
+		optionalAttr("aperture", string(s.JSON().Aperture)),
+	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		attrs = append(attrs, optionalAttr(setting.Name, setting.Get(s.HTTPSettings)))
+	}
+	return slog.GroupAttrs("", attrs...)
 }
 
 // optionalAttr returns a log attribute, or an empty one, which handlers skip, if value is zero.
@@ -198,8 +239,8 @@ func (s ServiceSettings) check() error {
 	switch {
 	case s == ServiceSettings{}:
 		return fmt.Errorf("nothing is set: want %s", joinSettingNames("or"))
-	case s.Protocol != "" && s.Protocol != HTTP1 && s.Protocol != HTTP2:
-		return fmt.Errorf("protocol is %.100q: want %s or %s", s.Protocol, HTTP1, HTTP2)
+	case s.Protocol != "" && s.Protocol != HTTP1 && s.Protocol != HTTP2 && s.Protocol != HTTPS:
+		return fmt.Errorf("protocol is %.100q: want %s, %s or %s", s.Protocol, HTTP1, HTTP2, HTTPS)
 	case s.Policy != "" && !slices.Contains(policies, s.Policy):
 		return fmt.Errorf("lb_policy is %.100q: want one of %s", s.Policy, strings.Join(policies, ", "))
 	case s.Warmup < 0 || s.Warmup > 0 && s.Warmup < time.Second || s.Warmup > MaxWarmup:
@@ -209,7 +250,28 @@ func (s ServiceSettings) check() error {
 	case s.Near != "" && !slices.Contains(zoneaware.Scopes(), string(s.Near)):
 		return fmt.Errorf("near is %.100q: want one of %s", s.Near, strings.Join(zoneaware.Scopes(), ", "))
 	}
-	return nil
+	return s.HTTPSettings.Check()
+}
+
+// modeHTTPSettings marks an override that has HTTP settings while it is sent to another server. A release that does not
+// know those settings rejects the mode. It would otherwise store the override without them under the same stamp, and so
+// never receive them, even after an upgrade.
+const modeHTTPSettings Mode = "http-settings"
+
+// withSettingsMarker returns o as it is sent to another server.
+func (o Override) withSettingsMarker() Override {
+	if o.HTTPSettings != (fleet.HTTPSettings{}) {
+		o.Mode = modeHTTPSettings
+	}
+	return o
+}
+
+// withoutSettingsMarker reverses withSettingsMarker.
+func (o Override) withoutSettingsMarker() Override {
+	if o.Mode == modeHTTPSettings {
+		o.Mode = ""
+	}
+	return o
 }
 
 // joinSettingNames lists the names of all settings, with conjunction before the last one.

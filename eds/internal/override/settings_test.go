@@ -3,6 +3,7 @@ package override
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,12 +13,13 @@ import (
 // A setting that one of the types and functions of settings.go lacks would be lost on its way to an operator.
 func TestEachSettingIsKnownEverywhere(t *testing.T) {
 	all := reflect.TypeFor[ServiceSettings]()
-	if len(SettingNames) != all.NumField() {
-		t.Fatalf("%d settings have the names %q", all.NumField(), SettingNames)
+	fields := slices.DeleteFunc(reflect.VisibleFields(all), func(f reflect.StructField) bool { return f.Anonymous })
+	if len(SettingNames) != len(fields) {
+		t.Fatalf("%d settings have the names %q", len(fields), SettingNames)
 	}
 	for i, name := range SettingNames {
 		var s ServiceSettings
-		switch field := reflect.ValueOf(&s).Elem().Field(i); field.Kind() {
+		switch field := reflect.ValueOf(&s).Elem().FieldByIndex(fields[i].Index); field.Kind() {
 		case reflect.String:
 			field.SetString("some")
 		case reflect.Int:
@@ -37,6 +39,9 @@ func TestEachSettingIsKnownEverywhere(t *testing.T) {
 			var fields map[string]any
 			if err := json.Unmarshal(b, &fields); err != nil {
 				t.Fatal(err)
+			}
+			if nested, ok := fields["http_settings"].(map[string]any); ok && len(fields) == 1 {
+				fields = nested
 			}
 			if fields[name] == nil || len(fields) != 1 || err != nil {
 				t.Errorf("%s: %s has %s, %v", name, what, b, err)

@@ -105,6 +105,7 @@ type peerState struct {
 	XDS     string `json:"xds,omitempty"` // The address of its xDS port, or empty for the same reason.
 
 	SupportsRegistration bool `json:"registers,omitempty"` // False for releases that predate HTTP registration.
+	SupportsInternal     bool `json:"internal,omitempty"`  // False for releases that predate internal services.
 }
 
 // APIs returns the sorted HTTP API addresses of the other servers that are reachable.
@@ -263,6 +264,7 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
 	case err == nil:
 		other.polled, other.Reached, other.Agrees, other.settled = true, true, other.mismatches < maxMismatches, s.Settled
 		other.API, other.xds, other.IsLegacy = s.API, s.XDS, !s.SupportsRegistration
+		other.IgnoresInternal = !s.SupportsInternal
 		// Assume that the other server read its clock halfway through the round trip.
 		other.theirClock, other.sampledAt = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
 		other.Offset = minClockOffset(other.offset(other.sampledAt), received.Sub(sent)/2)

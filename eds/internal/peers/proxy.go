@@ -168,6 +168,7 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 				API:                  p.API,
 				XDS:                  p.XDS,
 				SupportsRegistration: true,
+				SupportsInternal:     true,
 			}), true
 		case "ages":
 			return encode(statesOf(p.Snapshot())), true

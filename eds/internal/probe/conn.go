@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
 const (
@@ -57,6 +59,12 @@ func (l *loop) dial(w *watcher, mode checkMode) *probeConn {
 			return
 		}
 		conn, err := l.opts.Dial(ctx, "tcp", w.target.checkAddr().String())
+		if err == nil && w.target.TLS && mode != modeTCPConnect {
+			if conn, err = healthcheck.StartTLS(ctx, conn); err != nil && ctx.Err() == nil {
+				l.send(event{watcher: w, source: pc, kind: eventBroken}) // The port is open, but does not speak TLS.
+				return
+			}
+		}
 		if err != nil {
 			l.send(event{watcher: w, source: pc, kind: classifyDialError(err)})
 		} else if !l.send(event{

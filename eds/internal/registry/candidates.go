@@ -29,9 +29,10 @@ type candidate struct {
 	ownOverride *mergedOverride // The merged overrides that target this candidate directly, or nil.
 	// The overrides that apply. A manual endpoint may take those of the member at its address.
 	appliedOverride *mergedOverride
-	routes          []fleet.Route  // Routes that the member claims. Nil if they would exceed maxRouteClaims.
-	protocol        string         // The protocol that the member announces.
-	evidence        probe.Evidence // The probe results from which proposal was computed.
+	routes          []fleet.Route       // Routes that the member claims. Nil if they would exceed maxRouteClaims.
+	protocol        string              // The protocol that the member announces.
+	settings        *fleet.HTTPSettings // The settings that the member declares. Nil if there are none.
+	evidence        probe.Evidence      // The probe results from which proposal was computed.
 	proposal        proposal
 	recoveredAt     time.Time // When client requests to the endpoint began to succeed again. Zero if they never failed.
 
@@ -212,6 +213,10 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 		Crashes:  crashesOf(m),
 		basis:    p.basis,
 	}
+	var settings *fleet.HTTPSettings
+	if m.Settings != (fleet.HTTPSettings{}) {
+		settings = &m.Settings
+	}
 	return &candidate{
 		key:              key,
 		alive:            m.Liveness == fleet.Alive,
@@ -220,6 +225,7 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 		base:             base,
 		routes:           m.Routes,
 		protocol:         m.Protocol,
+		settings:         settings,
 		onBehalf:         m.Probe.OnBehalf,
 		reportsUnhealthy: m.Endpoint.Health != fleet.Healthy,
 	}

@@ -18,13 +18,17 @@ import (
 // holder. Resolving is done for the whole fleet, so it should be rare. The claims are therefore reference-counted, and
 // a member that claims the same routes as the rest of its service causes no work.
 type routeCounts struct {
-	numAlive   int // Number of live members.
-	numHealthy int // Number of live members that report themselves healthy.
-	numH2      int // Number of healthy members that use HTTP/2.
+	numAlive     int // Number of live members.
+	numHealthy   int // Number of live members that report themselves healthy.
+	numH2        int // Number of healthy members that use HTTP/2.
+	numHTTPS     int // Number of healthy members that use HTTPS.
+	numDeclaring int // Number of members that declare HTTP settings, whether or not they are alive.
 	// The number of members that claim each route.
 	claims       map[fleet.Route]claimants
 	changed      bool // The result of claimedRoutes may have changed since the last call to resolveRoutes.
 	wasAvailable bool // In the last call to resolveRoutes, the service had a live member or an endpoint in service.
+
+	lastSettings fleet.HTTPSettings // The effective settings in the last call to resolveRoutes.
 }
 
 // claimants counts the members that claim a route.
@@ -53,9 +57,15 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 	}
 	counts.numAlive += aliveDelta
 	if !cand.reportsUnhealthy {
-		if counts.numHealthy += aliveDelta; cand.protocol == fleet.ProtocolH2 {
+		switch counts.numHealthy += aliveDelta; cand.protocol {
+		case fleet.ProtocolH2:
 			counts.numH2 += aliveDelta
+		case fleet.ProtocolHTTPS:
+			counts.numHTTPS += aliveDelta
 		}
+	}
+	if cand.settings != nil {
+		counts.numDeclaring += delta
 	}
 	if delta > 0 && len(counts.claims)+len(cand.routes) > maxRouteClaims {
 		cand.routes = nil
@@ -84,13 +94,15 @@ func (counts *routeCounts) claimedRoutes() []fleet.Route {
 	})
 }
 
-// protocol returns the protocol of the service's healthy members: fleet.ProtocolH2, or "" for HTTP/1.1. They agree,
+// protocol returns the protocol of the service's healthy members, which is "" for HTTP/1.1. They agree,
 // because package admit rejects a member whose protocol differs from the rest of its service. If no member is healthy,
 // it returns the protocol of the member that started last.
 func (svc *serviceCandidates) protocol() string {
 	switch {
 	case svc.routeCounts.numH2 > 0:
 		return fleet.ProtocolH2
+	case svc.routeCounts.numHTTPS > 0:
+		return fleet.ProtocolHTTPS
 	case svc.routeCounts.numHealthy > 0:
 		return ""
 	}
@@ -110,7 +122,9 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 		r.index.routesStale || in.RoutePermissions != r.routePermissions
 	for _, svc := range r.index.sorted {
 		available := svc.routeCounts.numAlive > 0 || svc.serving
-		stale = stale || svc.routeCounts.changed || available != svc.routeCounts.wasAvailable
+		stale = stale || svc.routeCounts.changed || available != svc.routeCounts.wasAvailable ||
+			svc.result.HTTPSettings != svc.routeCounts.lastSettings
+		svc.routeCounts.lastSettings = svc.result.HTTPSettings
 		svc.routeCounts.changed, svc.routeCounts.wasAvailable = false, available
 	}
 	if !stale {
@@ -120,9 +134,10 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	services := make([]route.Service, len(r.index.sorted))
 	for i, svc := range r.index.sorted {
 		services[i] = route.Service{
-			Name:   svc.name,
-			Alive:  svc.routeCounts.wasAvailable,
-			Routes: svc.routeCounts.claimedRoutes(),
+			Name:     svc.name,
+			Alive:    svc.routeCounts.wasAvailable,
+			Routes:   svc.routeCounts.claimedRoutes(),
+			Settings: svc.result.HTTPSettings,
 		}
 	}
 	previous := r.last.Routes

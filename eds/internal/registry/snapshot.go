@@ -64,7 +64,7 @@ type Service struct {
 	Mode override.Mode
 	// The override in which an operator listed endpoints by hand, without its Endpoints. Nil if Mode is override.Auto.
 	List     *override.Override
-	Protocol string             // The endpoints' protocol: "" for HTTP/1.1, or fleet.ProtocolH2.
+	Protocol string             // The endpoints' protocol: "" for HTTP/1.1, or as in fleet.Member.
 	Settings *override.Override // The override that holds the service's settings. May be nil.
 	Split    *Split             // The traffic split that an operator has set. May be nil.
 	// Sorted by address. If several share an address, its owner, which alone can be served, comes first.
@@ -76,8 +76,10 @@ type Service struct {
 	Guarded []netip.AddrPort
 
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
-	// the effective one.
+	// the effective one. Its HTTPSettings are the effective ones, and are empty where the default applies.
 	override.ServiceSettings
+	// What the endpoints have chosen, for each HTTP setting that one of them declares.
+	Declarations []Declaration
 
 	// Last is the endpoint that was the last to leave service, and OutSince is when it did. They are only set while no
 	// endpoint is served. Last may be missing from Endpoints if its process has left.
@@ -98,8 +100,8 @@ func (s *Service) applySettings(o *override.Override) {
 	switch o.Protocol {
 	case override.HTTP1:
 		s.Protocol = ""
-	case override.HTTP2:
-		s.Protocol = fleet.ProtocolH2
+	case override.HTTP2, override.HTTPS:
+		s.Protocol = o.Protocol
 	}
 }
 

@@ -47,10 +47,27 @@ func (s *Server) RouteAckStatus(r fleet.Route) ledger.AckStatus {
 	return s.configAckStatus(r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState { return c.virtualHosts })
 }
 
-// ClusterAckStatus is like RouteAckStatus, for the cluster of a service.
+// ClusterAckStatus is like RouteAckStatus, for everything that holds the settings of a service: its cluster, and the
+// virtual hosts that route to it.
 func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
-	return s.configAckStatus(service, s.feed.hasNewestCluster(service), func(c *clientGroup) typeState {
-		return c.clusters
+	tableIsCurrent := s.feed.hasNewestCluster(service) && s.feed.hasNewestRoutes()
+	return s.configAckStatus(service, tableIsCurrent, func(c *clientGroup) typeState {
+		state := c.clusters
+		if c.hasOutdatedRouteTo(service) {
+			state.has = routing.Set{} // The client is behind, whichever cluster it has.
+		}
+		return state
+	})
+}
+
+// hasOutdatedRouteTo reports whether the clients still use an earlier version of a virtual host that routes to the
+// service, or one that has been removed.
+func (g *clientGroup) hasOutdatedRouteTo(service string) bool {
+	routesToService := func(host *routing.Resource) bool { return host != nil && slices.Contains(host.Clusters, service) }
+	outdated, _ := g.virtualHosts.has.Diff(g.virtualHosts.want)
+	return slices.ContainsFunc(outdated, func(host *routing.Resource) bool {
+		// A host from before the client connected has no content here, so the newer version is checked too.
+		return routesToService(host) || routesToService(g.virtualHosts.want.Find(host.Name))
 	})
 }
 

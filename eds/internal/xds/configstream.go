@@ -121,12 +121,20 @@ func (s *stream) watchConfig(
 		if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {
 			s.config.setPublic()
 		}
+		s.client.UnknownCallers.Store(slices.Contains(sel.names, routing.RoutesName) && !statesItsCallers(node))
 	}
 	storePrepared := s.config.prepare(sel, s.server.feed.latestTable())
 	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(config *configSubscription) {
 		storePrepared(config)
 		applyRequest(config)
 	}, send), nil
+}
+
+// statesItsCallers reports whether a node's metadata says if its callers are outsiders. The listeners that EDS servers
+// supply are plain HTTP, so asking for them says that they are not.
+func statesItsCallers(node *corev3.Node) bool {
+	_, isStated := nodeSetting(node, envoyconfig.NodePublic).AsInterface().(bool)
+	return isStated || nodeSetting(node, envoyconfig.NodeListen) != nil
 }
 
 // warnUnknownRoutes logs each newly subscribed route configuration name that does not exist.

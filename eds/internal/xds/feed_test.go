@@ -279,6 +279,29 @@ func TestHoldersOfAClusterAreCounted(t *testing.T) {
 	})
 }
 
+func TestChangedSettingIsAcknowledgedOnlyWithItsRoutes(t *testing.T) {
+	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
+		updates(s, "a")
+		e := open()
+		e.answer(t, routing.ClusterURL, false)
+		e.answer(t, routing.RoutesURL, false)
+		snap := settled(service("a", hostA))
+		snap.Routes = route.Resolve(route.Input{Services: []route.Service{
+			{Name: "a", Alive: true, Settings: fleet.HTTPSettings{Sticky: "true"}},
+		}})
+		s.Update(snap)
+		synctest.Wait()
+		if s.ClusterAckStatus("a").Acked() {
+			t.Error("the setting counts as acknowledged before the client has the new routes")
+		}
+		e.answer(t, routing.RoutesURL, false)
+		synctest.Wait()
+		if !s.ClusterAckStatus("a").Acked() {
+			t.Error("the client is behind although it has the new routes")
+		}
+	})
+}
+
 func TestClientWithoutTheRouteIsBehind(t *testing.T) {
 	withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
 		updates(s, "a")

@@ -166,6 +166,9 @@ func (s *stream) identifyNode(node *corev3.Node) (id string, err error) {
 	s.isGRPCJava = s.isGRPCJava || agent == userAgentJava
 	s.isGRPC = s.isGRPC || s.isGRPCJava || agent == userAgentGRPC
 	s.client.Proxyless.Store(s.isGRPC)
+	if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {
+		s.client.Public.Store(true)
+	}
 	if !s.endpointsRequested && hasPanicDisabled(node) {
 		s.watcher.NoPanic = true
 		s.client.NoPanic.Store(true)

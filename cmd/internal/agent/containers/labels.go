@@ -25,9 +25,13 @@ import (
 const labelPrefix = "rollcall."
 
 // labelFields lists the fields that labels can set for a service.
-var labelFields = []string{
-	"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol", "tag.NAME",
-}
+var labelFields = func() []string {
+	fields := []string{"service", "port", "health", "network", "weight", "zone", "region", "canary", "route", "protocol"}
+	for _, setting := range fleet.AllHTTPSettings() {
+		fields = append(fields, setting.Flag())
+	}
+	return append(fields, "tag.NAME")
+}()
 
 // composeServiceLabels are the labels in which Compose stores its own name for a service.
 var composeServiceLabels = []string{ComposeServiceLabel, "io.podman.compose.service"}
@@ -217,7 +221,7 @@ func (spec *serviceSpec) set(field, value string) (err error) {
 		spec.Endpoint.Tags[name] = value
 		return nil
 	}
-	if field == "canary" || field == "protocol" || field == "health" && !strings.HasPrefix(value, "/") {
+	if field == "canary" || field == "health" && !strings.HasPrefix(value, "/") {
 		value = strings.ToLower(value) // These values are keywords.
 	}
 	switch field {
@@ -252,10 +256,11 @@ func (spec *serviceSpec) set(field, value string) (err error) {
 			spec.Routes = append(spec.Routes, route)
 		}
 	case "protocol":
-		// The flags call the default protocol http1, but it is announced as "".
-		spec.Protocol = strings.TrimPrefix(value, "http1")
-		err = fleet.CheckProtocol(spec.Protocol)
+		spec.Protocol, err = fleet.ParseProtocol(value)
 	default:
+		if setting, known := fleet.FindHTTPSetting(field); known {
+			return setting.Declare(&spec.Settings, value)
+		}
 		err = errUnknownField
 	}
 	return err

@@ -96,8 +96,8 @@ type gate struct {
 	proofRevision uint64
 	result        Result
 
-	slotsUsed map[string]int // Number of endpoint slots in use, by service.
-	numH2     int            // Number of members that use HTTP/2.
+	slotsUsed   map[string]int // Number of endpoint slots in use, by service.
+	numNotHTTP1 int            // Number of members that use a protocol other than HTTP/1.1.
 }
 
 // newGate returns a gate with no members.
@@ -121,7 +121,7 @@ type Result struct {
 	NewRefusals    []Refusal
 	Refused        map[Cause]int // Number of currently rejected members, by cause.
 
-	numH2 int // Number of members that use HTTP/2.
+	numNotHTTP1 int // Number of members that use a protocol other than HTTP/1.1.
 
 	// The remaining fields are set by Admission, not by the gate.
 	Rights *route.Permissions // Which routes each service may claim.
@@ -155,7 +155,7 @@ func (g *gate) Admit(members []*fleet.Member) Result {
 	for _, e := range g.entries {
 		if !e.seen {
 			g.releaseSlot(e)
-			g.setH2(e, false)
+			g.setNotHTTP1(e, false)
 			delete(g.byID, e.member.ID)
 			proveChanged = proveChanged || e.needsProof
 		}
@@ -187,7 +187,7 @@ func (g *gate) buildResult(proveChanged bool) {
 		ToProve:        g.result.ToProve,
 		ToProveChanged: proveChanged,
 		Refused:        make(map[Cause]int),
-		numH2:          g.numH2,
+		numNotHTTP1:    g.numNotHTTP1,
 	}
 	if proveChanged {
 		r.ToProve = nil

@@ -19,7 +19,7 @@ type entry struct {
 	index  int32         // The member's position in the last list.
 	seen   bool          // The running Admit has found the member in its list.
 
-	h2           bool // The member uses HTTP/2.
+	notHTTP1     bool // The member uses a protocol other than HTTP/1.1.
 	needsProof   bool // The member needs an address proof.
 	unchallenged bool // No challenge of the member has completed yet.
 
@@ -43,7 +43,7 @@ type verdict struct {
 
 // evaluate recomputes the verdict on m. It reports whether the set of members to challenge has changed.
 func (g *gate) evaluate(e *entry, m *fleet.Member) bool {
-	g.setH2(e, m.Protocol == fleet.ProtocolH2)
+	g.setNotHTTP1(e, m.Protocol != "")
 	neededProof := e.needsProof
 	proveChanged := e.member == nil || e.member.Gossip != m.Gossip
 	e.needsProof, e.unchallenged = false, false
@@ -151,15 +151,15 @@ func (g *gate) checkSignature(e *entry, m *fleet.Member, keys []ed25519.PublicKe
 	return e.signed
 }
 
-// setH2 records whether e uses HTTP/2, and updates the count.
-func (g *gate) setH2(e *entry, h2 bool) {
+// setNotHTTP1 records whether e uses a protocol other than HTTP/1.1, and updates the count.
+func (g *gate) setNotHTTP1(e *entry, notHTTP1 bool) {
 	switch {
-	case h2 && !e.h2:
-		g.numH2++
-	case !h2 && e.h2:
-		g.numH2--
+	case notHTTP1 && !e.notHTTP1:
+		g.numNotHTTP1++
+	case !notHTTP1 && e.notHTTP1:
+		g.numNotHTTP1--
 	}
-	e.h2 = h2
+	e.notHTTP1 = notHTTP1
 }
 
 // sameMetadata reports whether two versions of a member announce the same metadata.
@@ -169,7 +169,7 @@ func sameMetadata(a, b *fleet.Member) bool {
 		a.Service == b.Service && a.Probe == b.Probe && x.Addr == y.Addr &&
 		x.Weight == y.Weight && x.Locality == y.Locality &&
 		x.Canary == y.Canary && x.Health == y.Health && maps.Equal(x.Tags, y.Tags) &&
-		a.Protocol == b.Protocol && slices.Equal(a.Routes, b.Routes)
+		a.Protocol == b.Protocol && a.Settings == b.Settings && slices.Equal(a.Routes, b.Routes)
 }
 
 // assignSlots applies the limits on services and endpoints to the members that passed all other checks. A member keeps

@@ -22,12 +22,12 @@ type Observations struct {
 	Evidence    map[probe.Key]probe.Evidence
 }
 
-// ResolveProtocols rejects the members whose protocol (HTTP/1.1 or HTTP/2) differs from their service's, because Envoy
+// ResolveProtocols rejects the members whose protocol differs from their service's, because Envoy
 // uses one protocol for all endpoints of a cluster. It replaces each of them with a copy whose Quarantine field gives
 // the reason.
 //
 // If an operator has set the service's protocol, no member is rejected. Otherwise the service keeps its protocol until
-// none of its endpoints answers and an endpoint with the other protocol does, so a newcomer never displaces endpoints
+// none of its endpoints answers and an endpoint with another protocol does, so a newcomer never displaces endpoints
 // that work. If this server does not know which protocol came first, the majority wins, and then the member that
 // started first.
 func ResolveProtocols(members []*fleet.Member, overrides []override.Override, observed Observations) []*fleet.Member {
@@ -37,7 +37,7 @@ func ResolveProtocols(members []*fleet.Member, overrides []override.Override, ob
 // protocolResolver runs ResolveProtocols for successive results, and caches what it can between them.
 type protocolResolver struct {
 	members  []*fleet.Member    // The list from which mixed was computed.
-	mixed    map[string]bool    // The services whose members use both protocols.
+	mixed    map[string]bool    // The services whose members use several protocols.
 	reported map[uuid.UUID]bool // The members that have already been reported as rejected.
 }
 
@@ -45,7 +45,7 @@ type protocolResolver struct {
 // in r.Proposed.
 func (p *protocolResolver) apply(r *Result, overrides []override.Override, observed Observations) {
 	switch r.Proposed = r.Members; {
-	case r.numH2 == 0: // Without HTTP/2 members there is no conflict, so skip the scan.
+	case r.numNotHTTP1 == 0: // If all members use HTTP/1.1, there is no conflict, so skip the scan.
 		p.members, p.mixed = nil, nil
 	case !slicediff.Same(r.Proposed, p.members):
 		p.members, p.mixed = r.Proposed, mixedServices(r.Proposed)
@@ -136,15 +136,10 @@ func startedBefore(a, b *fleet.Member) bool {
 }
 
 // protocols lists the protocols that a service can use, by the names that operators see.
-var protocols = [2]string{override.HTTP1, override.HTTP2}
+var protocols = [...]string{override.HTTP1, override.HTTP2, override.HTTPS}
 
-// protocolIndex returns the index of m's protocol in protocols.
-func protocolIndex(m *fleet.Member) int {
-	if m.Protocol == fleet.ProtocolH2 {
-		return 1
-	}
-	return 0
-}
+// protocolIndex returns the index in protocols of a protocol as members announce it.
+func protocolIndex(protocol string) int { return max(slices.Index(protocols[:], protocol), 0) }
 
 // mayServe reports whether the endpoint of m may be served, now or later.
 func mayServe(m *fleet.Member) bool {
@@ -154,38 +149,33 @@ func mayServe(m *fleet.Member) bool {
 
 // mixedServices returns the services whose members do not all use the same protocol.
 func mixedServices(members []*fleet.Member) map[string]bool {
-	var services map[string]bool // For each service with an HTTP/2 member, whether it also has an HTTP/1.1 member.
+	seen := make(map[string]string) // For each service that uses a protocol other than HTTP/1.1, one such protocol.
 	for _, m := range members {
-		if m.Protocol == fleet.ProtocolH2 && mayServe(m) {
-			if services == nil {
-				services = make(map[string]bool)
-			}
-			services[m.Service] = false
+		if m.Protocol != "" && mayServe(m) {
+			seen[m.Service] = m.Protocol
 		}
 	}
-	if services == nil {
+	if len(seen) == 0 {
 		return nil
 	}
+	mixed := make(map[string]bool)
 	for _, m := range members {
-		if m.Protocol != fleet.ProtocolH2 && mayServe(m) {
-			if _, hasH2 := services[m.Service]; hasH2 {
-				services[m.Service] = true
-			}
+		if protocol, known := seen[m.Service]; known && protocol != m.Protocol && mayServe(m) {
+			mixed[m.Service] = true
 		}
 	}
-	maps.DeleteFunc(services, func(_ string, mixed bool) bool { return !mixed })
-	return services
+	return mixed
 }
 
-// resolveProtocols implements ResolveProtocols for the mixed services, which have members with both protocols. It sorts
-// each one's members into two groups by protocol, and rejects the members of the group that loses.
+// resolveProtocols implements ResolveProtocols for the mixed services, which have members with several protocols. It
+// groups each one's members by protocol, and rejects the members of the groups that lose.
 func resolveProtocols(
 	members []*fleet.Member,
 	mixed map[string]bool,
 	overrides []override.Override,
 	observed Observations,
 ) []*fleet.Member {
-	groups := make(map[string]*[2]protocolGroup, len(mixed))
+	groups := make(map[string]*[len(protocols)]protocolGroup, len(mixed))
 	endpoints := make(map[uuid.UUID]*registry.Endpoint)
 	for service := range mixed {
 		if hasProtocolOverride(overrides, service) {
@@ -193,10 +183,8 @@ func resolveProtocols(
 		}
 		s, known := observed.Snapshot.Find(service)
 		known = known && observed.Snapshot.Settled
-		groups[service] = &[2]protocolGroup{
-			{incumbent: known && s.Protocol == ""},
-			{incumbent: known && s.Protocol == fleet.ProtocolH2},
-		}
+		groups[service] = new([len(protocols)]protocolGroup)
+		groups[service][protocolIndex(s.Protocol)].incumbent = known
 		for _, e := range s.Endpoints {
 			endpoints[e.ID] = e
 		}
@@ -206,7 +194,7 @@ func resolveProtocols(
 	}
 	for _, m := range members {
 		if byProtocol := groups[m.Service]; byProtocol != nil && m.Role == fleet.RoleUpstream && m.Quarantine == "" {
-			own := &byProtocol[protocolIndex(m)]
+			own := &byProtocol[protocolIndex(m.Protocol)]
 			own.incumbent = own.incumbent || !observed.Snapshot.Settled && observed.PriorStates[m.ID].Served
 			own.add(m, observed.rank(m, endpoints[m.ID]))
 		}
@@ -217,12 +205,18 @@ func resolveProtocols(
 		if byProtocol == nil || !mayServe(m) {
 			continue
 		}
-		// The index is 0 or 1, so 1-own is the other protocol.
-		if own := protocolIndex(m); byProtocol[1-own].beats(&byProtocol[own]) {
+		own := protocolIndex(m.Protocol)
+		best := own
+		for other := range byProtocol {
+			if byProtocol[other].beats(&byProtocol[best]) {
+				best = other
+			}
+		}
+		if best != own {
 			refused := *m
 			refused.Quarantine = fmt.Sprintf("it uses %s, but its service uses %s: "+
 				"change its --protocol, or set the service's protocol with rollcall protocol",
-				protocols[own], protocols[1-own])
+				protocols[own], protocols[best])
 			resolved[i] = &refused
 		}
 	}

@@ -17,6 +17,8 @@ type Service struct {
 	Name   string
 	Alive  bool          // The service is alive: it has members, or an endpoint in service.
 	Routes []fleet.Route // Further routes that its members claim, sorted and unique.
+
+	Settings fleet.HTTPSettings // The effective settings, without those that have their default.
 }
 
 // Input is everything that Resolve depends on.
@@ -59,6 +61,7 @@ func Resolve(in Input) *Table {
 	}
 	t := in.resolve(claims)
 	t.Public = public
+	t.applySettings(in.Services)
 	if reflect.DeepEqual(t, in.Previous) {
 		return in.Previous
 	}

@@ -52,6 +52,12 @@ type Rule struct {
 	Override *override.Override // Nil unless Source is Operator.
 	// PublicRejection says why outside callers cannot use the route. It is empty if they can.
 	PublicRejection string
+
+	// Settings holds the HTTP settings that apply to all requests of the route. It is only internal or sticky if all of
+	// the route's services are.
+	Settings     fleet.HTTPSettings
+	Sticky       []string // The services in To that have sticky sessions.
+	SettingsNote string   // Explains how the settings apply if the services in To differ.
 }
 
 // OperatorRule converts a route override to a Rule.
@@ -97,8 +103,8 @@ type Table struct {
 	Conflicts []Conflict // Sorted by route and then by service.
 	Holders   []Holder   // The holders of contested routes only, sorted by route.
 
-	// Public is the table for outside callers, in which the claims that have a PublicRejection were never made. Only its
-	// Rules are set, without Since. It is nil if there are no such claims.
+	// Public is the table for outside callers, in which the claims that have a PublicRejection were never made, and
+	// which has no internal services. Only its Rules are set, without Since. It is nil if it would be the same.
 	Public *Table
 
 	// The holder of every claimed route, even where an operator's rule replaces the claim.

@@ -64,6 +64,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindClientNACK:        {"RollcallEnvoyRefuses", "critical", time.Minute},
 	status.KindClientDenied:      {"RollcallEnvoyDenied", "warning", 2 * time.Minute},
 	status.KindClonedMachine:     {"RollcallMachineCloned", "warning", time.Minute},
+	status.KindExposed:           {"RollcallInternalServiceExposed", "critical", time.Minute},
 	status.KindEdgeCert:          {"RollcallEnvoyCertificate", "warning", time.Minute},
 	status.KindServerUnreachable: {"RollcallServerSilent", "warning", time.Minute},
 	status.KindServerDisagrees:   {"RollcallServersDisagree", "warning", 30 * time.Second},

@@ -59,6 +59,7 @@ func findAll(in Input) statusBuilder {
 	s.checkClients(in)
 	s.checkCutOffClients(in)
 	s.checkDeniedClients(in.Envoys)
+	s.checkExposure(in)
 	s.checkEdgeCertificates(in.EdgeCertProblems)
 	s.checkClones(in.Clones)
 	s.checkServers(in.Snapshot, in.Servers)

@@ -91,6 +91,8 @@ type Server struct {
 	Offset   time.Duration // How far its clock is ahead of this server's.
 	// When it last responded. It is set only while the server is unreachable.
 	LastContact time.Time
+
+	IgnoresInternal bool // Whether it runs a release that sends the routes of internal services to every Envoy.
 }
 
 // Certificate describes a TLS certificate that one of this server's ports presents.
@@ -148,6 +150,9 @@ const (
 	KindRampStopped Kind = "ramp"    // A ramp was rolled back or paused automatically.
 	KindPartialLoss Kind = "part"    // A service lost at least a third of its endpoints at once.
 	KindFailing     Kind = "failing" // A service has a high error rate.
+
+	// An EDS server or an Envoy may let outside callers reach an internal service.
+	KindExposed Kind = "exposed"
 
 	// A request to register was rejected. It is only a note if the service has an endpoint in service.
 	KindRegistrationRejected Kind = "rejected"

@@ -28,6 +28,7 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindClientBehind:      {"Envoys have not acknowledged an update", "rollcall clients"},
 	KindClientDenied:      {"Envoys ask for services that they are not allowed to read", "rollcall clients"},
 	KindClonedMachine:     {"machines share their key with a copy", "rollcall machines"},
+	KindExposed:           {"Envoys or EDS servers may expose internal services", "rollcall clients"},
 	KindEdgeCert:          {"certificate problems are listed in the Envoy logs", ""},
 	KindFailsRequests:     {"endpoints fail all requests even though their health checks pass", "rollcall hosts"},
 	KindStalled:           {"endpoints finish no requests even though their health checks pass", "rollcall hosts"},

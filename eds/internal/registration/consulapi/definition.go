@@ -16,6 +16,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
 )
 
@@ -168,6 +169,9 @@ func (d *serviceDefinition) toRecord() (r record, err error) {
 	case firstUnsupported(d.Other) != "":
 		return r, invalid("Validation failed: %.60q is not supported: register the service without it",
 			firstUnsupported(d.Other))
+	}
+	if _, err := applyMetaSettings(new(fleet.Member), d.Meta); err != nil {
+		return r, invalid("Invalid Service Meta: %v", err)
 	}
 	r.Checks, err = d.checks()
 	return r, err

@@ -195,6 +195,10 @@ func (r *record) toMember(addr netip.AddrPort) fleet.Member {
 		m.Endpoint.Weight = uint32(min(max(s.Weights.Warning, 1), fleet.MaxWeight))
 	}
 	tags := tagsOf(s)
+	settingKeys, _ := applyMetaSettings(&m, s.Meta) // toRecord has rejected invalid values.
+	for _, key := range settingKeys {
+		delete(tags, key)
+	}
 	canary, hasCanaryTag := tags["canary"]
 	m.Endpoint.Canary, m.Endpoint.Locality = hasCanaryTag &&
 		canary != "false", fleet.Locality{Region: tags["region"], Zone: tags["az"]}

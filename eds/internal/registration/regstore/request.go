@@ -169,6 +169,7 @@ func (e *entry) hasSameMetadata(m fleet.Member) bool {
 	next := *e.member
 	next.Endpoint, next.Probe, next.Routes, next.Protocol, next.Signature = m.Endpoint,
 		m.Probe, m.Routes, m.Protocol, m.Signature
+	next.Settings = m.Settings
 	// The encoded metadata omits these fields.
 	next.Endpoint.Tags, next.Probe.Port = e.member.Endpoint.Tags, e.member.Probe.Port
 	return next.Equal(e.member)

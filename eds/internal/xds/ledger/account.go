@@ -17,6 +17,8 @@ type Account struct {
 	Acks        Acks
 	AllClusters atomic.Bool // AllClusters is true if the client subscribes to the clusters of all services.
 	Proxyless   atomic.Bool // Proxyless is true for a proxyless gRPC application.
+	// Public and UnknownCallers are described in Client.
+	Public, UnknownCallers atomic.Bool
 	// NoPanic is true if the client's clusters have Envoy's panic threshold disabled, and so never use unhealthy
 	// endpoints.
 	NoPanic atomic.Bool

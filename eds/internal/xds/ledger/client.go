@@ -43,6 +43,10 @@ type Client struct {
 	// PollInterval is a generous estimate of the time between two polls. It is zero for a stream.
 	PollInterval time.Duration
 
+	// Public is true if the client says that its callers are outsiders. UnknownCallers is true if it subscribes to the
+	// routes without saying whether they are, as the HTTPS Envoys of older releases do.
+	Public, UnknownCallers bool
+
 	// CertExpired is when the client's certificate expired. It is zero if the certificate is valid or absent.
 	CertExpired time.Time
 }

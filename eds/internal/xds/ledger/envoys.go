@@ -59,6 +59,7 @@ func (e *Envoy) merge(c Client) {
 	}
 	e.All = e.All && c.All
 	e.PollInterval = max(e.PollInterval, c.PollInterval)
+	e.Public, e.UnknownCallers = e.Public || c.Public, e.UnknownCallers || c.UnknownCallers
 	e.Streams, e.Refusing = e.Streams+1, e.Refusing || refusing
 	e.Services, e.Kinds = append(e.Services, c.Services...), append(e.Kinds, c.Kinds...)
 	if c.Connected.Before(e.Connected) {

@@ -72,6 +72,9 @@ func (l *Ledger) listClients(now time.Time) (list []Client, acked []*Acks) {
 			Seen:         c.lastSeen,
 			All:          c.AllClusters.Load(),
 			CertExpired:  c.certExpiredAt,
+
+			Public:         c.Public.Load(),
+			UnknownCallers: c.UnknownCallers.Load(),
 		})
 		acked = append(acked, &c.Acks)
 	}

@@ -8,6 +8,7 @@ import (
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -44,6 +45,8 @@ type settings struct {
 	name, protocol, policy string
 	// The scope, such as the zone, within which clients prefer endpoints. Empty means the server's default.
 	near zoneaware.Scope
+	// Whether a route to the service has a timeout, or retries on status codes. See markRouteSettings.
+	hasTimeout, retriesOnStatus bool
 }
 
 func settingsOf(s *registry.Service) settings {
@@ -100,13 +103,27 @@ func (bld *builder) buildService(s settings) *service {
 	if !bld.options.proxyless {
 		bld.ConfigureConnections(cluster, s.protocol == fleet.ProtocolH2)
 	}
+	if s.protocol == fleet.ProtocolHTTPS {
+		bld.UseTLS(cluster)
+	}
+	if s.retriesOnStatus {
+		envoyconfig.LimitRetries(cluster)
+	}
 	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
 		// The guard may keep dead endpoints at the highest priority, so Envoy must be able to fail over by itself.
 		envoyconfig.EjectUnreachableEndpoints(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, bld.options.Subsets)
-	bld.setPolicy(cluster, cmp.Or(s.policy, bld.options.Policy))
+	policy := cmp.Or(s.policy, bld.options.Policy)
+	if s.hasTimeout {
+		// Envoy counts a timeout as a connection failure, so one slow path would eject healthy endpoints. A full scan
+		// cannot do without ejection, because it would send every retry to the endpoint that refuses connections.
+		if cluster.OutlierDetection = nil; policy == override.PolicyFullScan {
+			policy = override.PolicyAdaptive
+		}
+	}
+	bld.setPolicy(cluster, policy)
 	if b := bld.encode(cluster); b != nil {
 		built.cluster = newResource(ClusterURL, s.name, versionOf(1, b), b)
 	}

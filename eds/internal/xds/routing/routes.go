@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
@@ -45,7 +46,9 @@ func (bld *builder) buildHosts(reusable []*virtualHost, rules []route.Rule) []*v
 }
 
 // sameRouting reports whether two rules produce the same Envoy routes.
-func sameRouting(a, b route.Rule) bool { return a.Route == b.Route && slices.Equal(a.To, b.To) }
+func sameRouting(a, b route.Rule) bool {
+	return a.Route == b.Route && slices.Equal(a.To, b.To) && a.Settings == b.Settings && slices.Equal(a.Sticky, b.Sticky)
+}
 
 // buildHost builds a virtual host. Envoy accepts or rejects all virtual hosts together, so any rule that it would
 // reject is omitted.
@@ -91,15 +94,27 @@ func (bld *builder) validateRule(r route.Rule) error {
 	return nil
 }
 
-// routesOf returns the two routes for a rule: one for safe HTTP methods and one for all other methods.
+// routesOf returns the Envoy routes for a rule.
 func (bld *builder) routesOf(r route.Rule) []*routev3.Route {
-	routes := bld.Routes("") // The cluster name is left empty, because setTargets sets it.
+	routes := append(bld.returningCallerRoutes(r), bld.routesByMethod(r)...)
+	if r.Settings.StripsPrefix() && r.Prefix != "/" {
+		return stripPrefix(routes, r.Prefix)
+	}
+	return routes
+}
+
+// routesByMethod returns a route for each group of HTTP methods that has its own retry policy.
+func (bld *builder) routesByMethod(r route.Rule) []*routev3.Route {
+	// The cluster name is left empty, because setTargets sets it.
+	routes := bld.RoutesRetryingOn("", r.Settings.RetryStatuses())
 	for _, envoyRoute := range routes {
 		if r.Prefix != "/" {
 			envoyRoute.Match.PathSpecifier = &routev3.RouteMatch_PathSeparatedPrefix{PathSeparatedPrefix: r.Prefix}
 		}
 		action := envoyRoute.GetRoute()
 		setTargets(action, r.To)
+		bld.makeSticky(envoyRoute, r.Sticky)
+		action.Timeout = durationpb.New(r.Settings.Timeout())
 		action.RetryPolicy.HostSelectionRetryMaxAttempts = retryHostAttempts
 		action.HashPolicy = []*routev3.RouteAction_HashPolicy{{PolicySpecifier: &routev3.RouteAction_HashPolicy_ConnectionProperties_{
 			// Only ring_hash and maglev use this.

@@ -82,6 +82,7 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 		rules = snap.Routes.Rules
 	}
 	all := withRouteTargets(next.listed, rules)
+	markRouteSettings(all, snap.Routes)
 	next.fetchTimeout = fetchTimeout(len(all), t.fetchTimeout)
 	bld := builder{options: t.options, fetchTimeout: next.fetchTimeout}
 	next.services, next.hosts = bld.buildServices(t.services, all), bld.buildHosts(t.hosts, rules)

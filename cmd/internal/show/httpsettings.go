@@ -1,0 +1,46 @@
+package show
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// Settings writes a row for each setting of a service, with its value and where that comes from.
+func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
+	t := newTable("SETTING", "VALUE", "FROM")
+	for _, setting := range s.Settings {
+		source := setting.Source
+		switch {
+		case source == client.SourceOperator && s.Override != nil:
+			source = strings.TrimSpace("operator " + s.Override.Actor)
+			if !s.Override.Until.IsZero() {
+				source += ", " + describeExpiry(now, *s.Override)
+			}
+			if setting.Declared != "" && setting.Declared != setting.Value {
+				source += " (the endpoints declare " + setting.Declared + ")"
+			}
+		case source == client.SourceEndpoints && setting.Of > 0:
+			source = fmt.Sprintf("%d of %d endpoints", setting.Agree, setting.Of)
+		case source == client.SourceServer:
+			source = "EDS server"
+		}
+		t.addRow(strings.ReplaceAll(setting.Name, "_", "-"), setting.Value, source)
+	}
+	_, err := t.WriteTo(w)
+	return err
+}
+
+// describeHTTPSettings returns a phrase for each setting that is set, such as "sticky" or "request-timeout 2m0s".
+func describeHTTPSettings(s fleet.HTTPSettings) (phrases []string) {
+	for _, setting := range fleet.AllHTTPSettings() {
+		if value := setting.Get(s); value != "" {
+			phrases = append(phrases, strings.TrimSuffix(setting.Flag()+" "+value, " true"))
+		}
+	}
+	return phrases
+}

@@ -1,0 +1,124 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
+	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// newSet returns the command that shows and overrides all settings of a service.
+func newSet() *cobra.Command {
+	var flags overrideFlags
+	given := make(map[string]string) // The settings on the command line, by their names in the API.
+	c := &cobra.Command{
+		Use:   "set SERVICE",
+		Short: "Show or override the settings of a service",
+		Long: `Without a setting, shows the value of each one and where it comes from.
+
+Otherwise overrides what the service's endpoints declare, and leaves the other
+settings as they are. The value "auto" removes an override, as in --sticky=auto
+or --retry-on auto. All overridden settings of a service share one expiry.
+
+The settings are taken only from the command line, never from ROLLCALL_
+variables or the --config file.`,
+		Example: `  rollcall set reports
+  rollcall set reports --request-timeout 2m --retry-on 502,503
+  rollcall set admin --internal --wait`,
+		// This runs before the environment is read. Variables such as ROLLCALL_NEAR configure other commands on the same
+		// machine, and must not turn a query into a write.
+		Args: func(c *cobra.Command, args []string) error {
+			for _, name := range settingNames {
+				if f := c.Flags().Lookup(settingFlag(name)); f.Changed {
+					given[name] = f.Value.String()
+				}
+			}
+			return cli.NArgs(1, 1)(c, args)
+		},
+		ValidArgsFunction: flags.completeWith(func(ctx context.Context, c *client.Client, args []string) []string {
+			if len(args) > 0 {
+				return nil
+			}
+			return serviceNames(ctx, c)
+		}),
+		RunE: flags.withClient(func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
+			if len(given) == 0 {
+				return flags.showSettings(ctx, c, out, args[0])
+			}
+			change, err := settingsChange(given)
+			if err != nil {
+				return cli.Usage(err)
+			}
+			return flags.changeSetting(ctx, c, out, args[0], change)
+		}),
+	}
+	addSetFlags(c)
+	flags.addWriteFlags(c, true /* withForFlag */, "skip the confirmation at a terminal")
+	flags.waitFlags.add(c)
+	flags.addAheadFlag(c)
+	return c
+}
+
+func settingFlag(name string) string { return strings.ReplaceAll(name, "_", "-") }
+
+// addSetFlags defines a flag for each setting. They are all strings, because each also accepts "auto".
+func addSetFlags(c *cobra.Command) {
+	fs := c.Flags()
+	for _, setting := range fleet.AllHTTPSettings() {
+		fs.String(setting.Flag(), "", setting.Help)
+		if setting.Kind == fleet.SettingSwitch {
+			fs.Lookup(setting.Flag()).NoOptDefVal = "true"
+		}
+	}
+	fs.String("protocol", "", "protocol that Envoy uses to connect to the endpoints: http1, h2 or https")
+	fs.String("lb-policy", "", "load balancing policy (see rollcall lb-policy --help)")
+	fs.String("near", "", "prefer endpoints in the client's own zone or region, or off")
+	fs.String("warmup", "", "time over which a new endpoint reaches its full weight")
+	fs.String("aperture", "", "number of endpoints that each client receives, or off")
+}
+
+// settingsChange converts the values of the flags to a patch. The EDS server validates those that are not HTTP settings.
+func settingsChange(given map[string]string) (client.Change, error) {
+	change := make(client.Change, len(given))
+	for _, name := range settingNames {
+		text, isGiven := given[name]
+		setting, isHTTP := fleet.FindHTTPSetting(name)
+		switch {
+		case !isGiven:
+		case strings.EqualFold(text, auto):
+			change[name] = nil
+		case isHTTP:
+			value, err := setting.Parse(text)
+			if err != nil {
+				return nil, fmt.Errorf("--%s: %w; auto removes the override", setting.Flag(), err)
+			}
+			change[name] = value
+		default:
+			change[name] = text
+		}
+	}
+	return change, nil
+}
+
+func (f *overrideFlags) showSettings(ctx context.Context, c *client.Client, out io.Writer, service string) error {
+	if f.terms.For != "" || f.dryRun {
+		return cli.Usage(errors.New("no setting is given: add one, such as --request-timeout 2m"))
+	}
+	if err := requireService(ctx, c, service); err != nil {
+		return err
+	}
+	resp, err := c.Settings(ctx, service)
+	if err != nil {
+		return err
+	}
+	return f.print(out, resp.JSON, func(w io.Writer, now time.Time) error { return show.Settings(w, now, resp.Value) })
+}

@@ -1,0 +1,446 @@
+package e2e
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+const routingPage = "docs/routing.md"
+
+// settingsApp is an application that responds with its address and the request as it received it.
+type settingsApp struct {
+	addr     string
+	requests atomic.Int64 // The requests for /busy, /broken and /slow.
+	isBusy   atomic.Bool  // Whether /busy responds with 503.
+	release  chan struct{}
+	server   *httptest.Server
+}
+
+func newSettingsApp(t *testing.T, start func(http.Handler) *httptest.Server) *settingsApp {
+	app := &settingsApp{release: make(chan struct{})}
+	app.server = start(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch path := r.URL.Path; {
+		case path == "/slow":
+			app.requests.Add(1)
+			select {
+			case <-app.release:
+			case <-r.Context().Done():
+			}
+		case path == "/broken", path == "/busy" && app.isBusy.Load():
+			app.requests.Add(1)
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		w.Header().Set("X-App", fmt.Sprint(r.Context().Value(http.LocalAddrContextKey)))
+		_, _ = io.WriteString(w, strings.TrimSpace(r.RequestURI+" "+r.Header.Get("X-Forwarded-Prefix")))
+	}))
+	t.Cleanup(func() { app.server.CloseClientConnections(); app.server.Close() })
+	app.addr = app.server.Listener.Addr().String()
+	return app
+}
+
+// registerApps starts n applications, and registers each with the given body for as long as the test runs.
+func (h *harness) registerApps(service string, n int, body string) (apps []*settingsApp) {
+	h.t.Helper()
+	for range n {
+		app := newSettingsApp(h.t, httptest.NewServer)
+		h.send(http.StatusOK, http.MethodPut, "/register/"+service+"/"+app.addr, body)
+		apps = append(apps, app)
+	}
+	return apps
+}
+
+// proxy sends a request through Envoy's plain listener. The headers alternate between names and values.
+func (h *harness) proxy(ctx context.Context, method, host, path string, headers ...string) (proxiedResponse, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+h.Addresses.Listener+path, http.NoBody)
+	if err != nil {
+		return proxiedResponse{}, err
+	}
+	req.Host, req.Close = host, true
+	for pair := range slices.Chunk(headers, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	return readProxiedResponse(http.DefaultClient.Do(req))
+}
+
+func (h *harness) mustProxy(method, host, path string, headers ...string) proxiedResponse {
+	h.t.Helper()
+	return mustFunc(h.proxy(testContext(h.t, waitTimeout), method, host, path, headers...))(h.t)
+}
+
+// awaitProxied waits until a GET request through Envoy has the given result. An empty body matches any.
+func (h *harness) awaitProxied(host, path string, status int, body string) {
+	h.t.Helper()
+	h.eventually(fmt.Sprintf("%s%s responds with %d", host, path, status), func(ctx context.Context) error {
+		got, err := h.proxy(ctx, http.MethodGet, host, path)
+		if err == nil && (got.StatusCode != status || body != "" && got.body != body) {
+			err = fmt.Errorf("status %d, body %q", got.StatusCode, got.body)
+		}
+		return err
+	})
+}
+
+func (h *harness) awaitHealthyCount(cluster string, want int) {
+	h.t.Helper()
+	h.eventually(fmt.Sprintf("Envoy has %d endpoints of %s", want, cluster), func(ctx context.Context) error {
+		addrs, err := h.Admin.HealthyAddrs(ctx, cluster)
+		if err == nil && len(addrs) != want {
+			err = fmt.Errorf("it has %v", addrs)
+		}
+		return err
+	})
+}
+
+// awaitWords runs a command against the EDS server until its output contains want, and returns that output.
+func (h *harness) awaitWords(want string, args ...string) (out string) {
+	h.t.Helper()
+	h.eventually(fmt.Sprintf("rollcall %q prints %q", args, want), func(context.Context) error {
+		_, out = rollcall(h.t, append(args, "--server", "http://"+h.Addresses.HTTP)...)
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+			return fmt.Errorf("it prints:\n%s", out)
+		}
+		return nil
+	})
+	return out
+}
+
+// awaitExposure waits until the status has a problem about an exposed service that contains text. If text is empty, it
+// waits until there is no such problem.
+func (h *harness) awaitExposure(api *localfleet.API, text string) {
+	h.t.Helper()
+	h.eventually(fmt.Sprintf("the status reports the exposure %q", text), func(ctx context.Context) error {
+		var status client.Status
+		err := api.Get(ctx, "/status", &status)
+		if err == nil && (text != "") != slices.ContainsFunc(status.Problems, func(f client.Finding) bool {
+			return f.Kind == "exposed" && strings.Contains(f.Text, text)
+		}) {
+			err = fmt.Errorf("the problems are %+v", status.Problems)
+		}
+		return err
+	})
+}
+
+func TestRoutingPageCommandsAreCovered(t *testing.T) {
+	t.Parallel()
+	const set, apps = "TestSettingsAreDeclaredAndOverridden", "TestClientsOfFlaskAndSocketIOWorkWithTheirSettings"
+	assertCommandsCovered(t, routingPage, commandsOf(t, routingPage), map[string]string{
+		"rollcall set reports --request-timeout 2m --retry-on 502,503": set,
+		"rollcall set reports": set,
+		"rollcall set reports --request-timeout auto --sticky=false": set,
+		"rollcall set reports --request-timeout 30s":                 set,
+		"rollcall set reports --retry-on 502,503":                    set,
+		"rollcall set admin --internal --wait":                       "TestInternalServiceIsNotServedOverHTTPS",
+
+		"rollcall run --service docs --port 9000 --route example.org/docs --strip-prefix -- flask run --port 9000": apps,
+		"rollcall run --service chat --port 3000 --sticky -- node server.js 3000":                                  apps,
+
+		"rollcall register --service vault --address 127.0.0.1:8200 --protocol https --health /healthz": "TestEndpointsThatSpeakOnlyHTTPSAreCheckedAndServed",
+	})
+}
+
+// startFromPage starts the command of the routing page that begins with prefix, as a member of the test's fleet.
+func (h *harness) startFromPage(prefix string, replace *strings.Replacer, dir string, env ...string) {
+	h.t.Helper()
+	args := strings.Fields(replace.Replace(commandsStarting(h.t, routingPage, prefix)[0]))
+	process := mustFunc(localfleet.Start(localfleet.Command{
+		Name: args[1], Path: binary, Args: args[1:], Dir: dir, LogFile: filepath.Join(h.t.TempDir(), "log"),
+		Env: slices.Concat(env, []string{"ROLLCALL_JOIN=" + h.Addresses.Gossip, "ROLLCALL_FLEET=" + h.Pool}),
+	}))(h.t)
+	h.t.Cleanup(func() {
+		killGroup(process)
+		if h.t.Failed() {
+			h.t.Log(process.Log())
+		}
+	})
+}
+
+func TestSettingsAreDeclaredAndOverridden(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--consul")
+	h.upstream("--service", "reports", "--sticky", "--request-timeout", "30s")
+	h.awaitWords("sticky true 1 of 1 endpoints", "set", "reports")
+	commands := commandsStarting(t, routingPage, "rollcall set reports --")
+	h.rollcall(append(strings.Fields(commands[0])[1:], "--actor", "ann")...)
+	printed(t, routingPage, "rollcall set reports").check(t, h.awaitWords("2m0s", "set", "reports"))
+	h.awaitWords("sticky, request-timeout 2m0s, retry-on 502,503", "routes")
+	for _, command := range commands[1:] {
+		h.rollcall(append(strings.Fields(command)[1:], "--actor", "ann")...)
+	}
+	h.awaitWords("sticky false operator ann (the endpoints declare true)", "set", "reports")
+
+	// Neither an invalid value nor another command's variable changes anything.
+	h.awaitWords(`--retry-on: "200" is not valid`, "set", "reports", "--sticky", "--retry-on", "200")
+	h.send(http.StatusBadRequest, http.MethodPatch, "/edsservice/reports", `{"sticky":true,"request_timeout":5}`)
+	query := exec.CommandContext(testContext(t, waitTimeout), binary, "set", "reports", "--server", "http://"+h.Addresses.HTTP)
+	query.Env = append(os.Environ(), "ROLLCALL_STICKY=true", "ROLLCALL_NEAR=zone")
+	if out := strings.Join(strings.Fields(string(mustFunc(query.Output())(t))), " "); !strings.Contains(out, "sticky false") ||
+		!strings.Contains(out, "near off default") {
+		t.Errorf("with variables set, the output is %s", out)
+	}
+
+	app := newSettingsApp(t, httptest.NewServer)
+	_, port, _ := strings.Cut(app.addr, ":")
+	consul := `{"Name":"legacy","Port":` + port + `,"Meta":{"rollcall-owner":"ann",%s}}`
+	h.send(http.StatusBadRequest, http.MethodPut, "/v1/agent/service/register", fmt.Sprintf(consul, `"rollcall-internl":"true"`))
+	h.send(http.StatusBadRequest, http.MethodPut, "/v1/agent/service/register", fmt.Sprintf(consul, `"rollcall-sticky":"maybe"`))
+	h.send(http.StatusOK, http.MethodPut, "/v1/agent/service/register", fmt.Sprintf(consul, `"rollcall-internal":"true"`))
+	h.awaitWords("internal true 1 of 1 endpoints", "set", "legacy")
+	if _, body := h.send(http.StatusOK, http.MethodGet, "/edsservice/legacy", ""); !strings.Contains(body, "rollcall-owner") ||
+		strings.Contains(body, "rollcall-internal") {
+		t.Errorf("only the key that is no setting should be a tag: %s", body)
+	}
+
+	// A renewal can change a setting, and the endpoints then disagree.
+	apps := h.registerApps("web", 3, `{"retry_on":[503]}`)
+	h.send(http.StatusBadRequest, http.MethodPut, "/register/web/"+apps[0].addr, `{"retry_on":[200]}`)
+	h.send(http.StatusOK, http.MethodPut, "/register/web/"+apps[0].addr, `{"retry_on":"502"}`)
+	h.awaitWords("the service uses 503, which 2 of 3 endpoints declare; this endpoint declares 502", "why", "web", apps[0].addr)
+
+	file := filepath.Join(t.TempDir(), "state.yaml")
+	must(t, 0, os.WriteFile(file, []byte("services:\n  web: {strip_prefix: true, retry_on: [429, 503], request_timeout: off}\n"), 0o600))
+	h.rollcall("apply", "-f", file, "--yes")
+	h.awaitWords("retry-on 429,503 operator", "set", "web")
+	h.awaitWords(`strip_prefix: "true"`, "export")
+}
+
+func TestPrefixIsStrippedOnlyFromRoutesThatHaveOne(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.dynamicEnvoy(envoy.DeltaADS)
+	long := "/" + strings.Repeat("a.b+", 40)
+	h.registerApps("docs", 1, `{"strip_prefix":true,"routes":["example.org/docs","example.org`+long+`"]}`)
+	for path, want := range map[string]string{
+		"/docs": "/ /docs", "/docs/": "/ /docs", "/docs?q=1": "/?q=1 /docs", "/docs/a/b?q=1": "/a/b?q=1 /docs", long + "/x": "/x " + long,
+	} {
+		h.awaitProxied("example.org", path, http.StatusOK, want)
+	}
+	h.awaitProxied("docs", "/docs/x", http.StatusOK, "/docs/x")
+	h.awaitProxied("example.org", "/docsx", http.StatusNotFound, "")
+	if got := h.mustProxy(http.MethodPost, "example.org", "/docs/x", "X-Forwarded-Prefix", "/forged"); got.body != "/x /docs" {
+		t.Errorf("with a forged prefix, the application received %q", got.body)
+	}
+	h.rollcall("set", "docs", "--strip-prefix=false", "--wait")
+	h.awaitProxied("example.org", "/docs/x", http.StatusOK, "/docs/x")
+}
+
+func TestRequestTimeoutCutsNoEarlierRequestAndEjectsNoEndpoint(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--near", "zone") // This turns on Envoy's outlier detection.
+	h.dynamicEnvoy(envoy.DeltaADS)
+	apps := h.registerApps("reports", 2, "")
+	h.awaitHealthyCount("reports", 2)
+	h.awaitProxied("reports", "/", http.StatusOK, "")
+	expect := func(group *sync.WaitGroup, status int) {
+		group.Go(func() {
+			if got, err := h.proxy(t.Context(), http.MethodGet, "reports", "/slow"); err != nil || got.StatusCode != status {
+				t.Errorf("want status %d, got %+v, %v", status, got.Response, err)
+			}
+		})
+	}
+	var earlier, burst sync.WaitGroup
+	expect(&earlier, http.StatusOK)
+	h.eventually("the request is in flight", func(context.Context) error {
+		if apps[0].requests.Load()+apps[1].requests.Load() == 0 {
+			return errors.New("it has not arrived")
+		}
+		return nil
+	})
+	h.rollcall("set", "reports", "--request-timeout", "300ms", "--retry-on", "503", "--sticky", "--wait")
+	h.awaitProxied("reports", "/slow", http.StatusGatewayTimeout, "")
+	for range 20 {
+		expect(&burst, http.StatusGatewayTimeout)
+	}
+	burst.Wait()
+	clusters := mustFunc(localfleet.NewAPI(h.Addresses.Admin).Expect(testContext(t, waitTimeout), http.StatusOK, http.MethodGet, "/clusters", ""))(t)
+	if strings.Contains(clusters, "failed_outlier_check") {
+		t.Errorf("Envoy has ejected an endpoint:\n%s", clusters)
+	}
+	close(apps[0].release)
+	close(apps[1].release)
+	earlier.Wait()
+}
+
+func TestOnlyIdempotentRequestsAreRetriedOnStatus(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--lb-policy", "round_robin")
+	apps := h.registerApps("reports", 2, `{"retry_on":[502,503]}`)
+	apps[0].isBusy.Store(true)
+	h.dynamicEnvoy(envoy.DeltaADS)
+	h.awaitHealthyCount("reports", 2)
+	h.awaitProxied("reports", "/", http.StatusOK, "")
+	for _, method := range slices.Repeat([]string{http.MethodGet, http.MethodPut, http.MethodDelete}, 6) {
+		if got := h.mustProxy(method, "reports", "/busy"); got.StatusCode != http.StatusOK {
+			t.Errorf("%s: status %d, although one endpoint is not busy", method, got.StatusCode)
+		}
+	}
+	attempts := func() int64 { return apps[0].requests.Swap(0) + apps[1].requests.Swap(0) }
+	attempts()
+	for method, want := range map[string]int64{http.MethodPost: 1, http.MethodPatch: 1, http.MethodPut: 4} {
+		if got, n := h.mustProxy(method, "reports", "/broken"), attempts(); got.StatusCode != http.StatusServiceUnavailable || n != want {
+			t.Errorf("%s: status %d after %d attempts, want 503 after %d", method, got.StatusCode, n, want)
+		}
+	}
+	var dump json.RawMessage
+	must(t, 0, localfleet.NewAPI(h.Addresses.Admin).Get(testContext(t, waitTimeout), "/config_dump?resource=dynamic_active_clusters", &dump))
+	if !strings.Contains(string(dump), "retry_budget") {
+		t.Errorf("the cluster has no retry budget: %s", dump)
+	}
+}
+
+func TestCookieKeepsACallerOnAServingEndpoint(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.registerApps("chat", 3, `{"sticky":true}`)
+	other := h.registerApps("other", 1, "")[0]
+	h.rollcall("route", "set", "split.example", "chat=1", "other=1")
+	h.dynamicEnvoy(envoy.DeltaADS)
+	h.awaitHealthyCount("chat", 3)
+	h.awaitProxied("split.example", "/", http.StatusOK, "")
+	visit := func(host, cookie string) (app, newCookie string) {
+		got := h.mustProxy(http.MethodGet, host, "/", "Cookie", cookie)
+		if got.StatusCode != http.StatusOK {
+			t.Fatalf("status %d with the cookie %q", got.StatusCode, cookie)
+		}
+		newCookie, _, _ = strings.Cut(got.Header.Get("Set-Cookie"), ";")
+		return got.Header.Get("X-App"), newCookie
+	}
+	stays := func(cookie, want string) {
+		t.Helper()
+		for _, host := range slices.Repeat([]string{"chat", "split.example"}, 15) {
+			if got, _ := visit(host, "a=b; "+cookie); got != want {
+				t.Fatalf("through %s, the caller moved from %s to %s", host, want, got)
+			}
+		}
+	}
+	first, cookie := visit("chat", "")
+	h.registerApps("chat", 1, `{"sticky":true}`)
+	h.awaitHealthyCount("chat", 4)
+	stays(cookie, first)
+	h.eventually("the split route sets a cookie", func(context.Context) error {
+		if app, set := visit("split.example", ""); app == other.addr || set == "" {
+			return fmt.Errorf("%s set the cookie %q", app, set)
+		}
+		return nil
+	})
+
+	name, value, _ := strings.Cut(cookie, "=")
+	if decoded, _ := base64.StdEncoding.DecodeString(strings.Trim(value, `"`)); !strings.Contains(string(decoded), first) {
+		t.Errorf("the manual says that the cookie reveals the address, but it holds %q", decoded)
+	}
+	if got, _ := visit("chat", name+"="+base64.StdEncoding.EncodeToString([]byte(other.addr))); got == other.addr {
+		t.Error("a cookie selected an endpoint of another service")
+	}
+	h.rollcall("drain", "chat", first)
+	h.awaitHealthyCount("chat", 3)
+	h.eventually("the caller leaves the drained endpoint", func(context.Context) error {
+		if got, _ := visit("chat", cookie); got == first {
+			return errors.New("it is still there")
+		}
+		return nil
+	})
+	second, cookie := visit("chat", cookie)
+	stays(cookie, second)
+}
+
+func TestEndpointsThatSpeakOnlyHTTPSAreCheckedAndServed(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds()
+	h.dynamicEnvoy(envoy.DeltaADS)
+	vault := newSettingsApp(t, httptest.NewTLSServer)
+	h.startFromPage("rollcall register", strings.NewReplacer("127.0.0.1:8200", vault.addr), t.TempDir())
+	h.awaitProxied("vault", "/x", http.StatusOK, "/x")
+
+	mustFunc(h.StartUpstream(mustFunc(localfleet.FreePort())(t), "--service", "sample", "--protocol", "https"))(t)
+	h.awaitProxied("sample", "/", http.StatusOK, "")
+
+	// Only the EDS server checks an endpoint that registers over HTTP, so its verdict shows that it reads the status.
+	app := newSettingsApp(t, httptest.NewTLSServer)
+	h.send(http.StatusOK, http.MethodPut, "/register/web/"+app.addr, `{"protocol":"https","health":"/busy","interval":"100ms"}`)
+	h.awaitProxied("web", "/x", http.StatusOK, "/x")
+	h.awaitWords("its last health check passed", "why", "web", app.addr)
+	app.isBusy.Store(true)
+	h.awaitWords("it reports that it cannot serve", "why", "web", app.addr)
+
+	plain := newSettingsApp(t, httptest.NewServer)
+	h.send(http.StatusOK, http.MethodPut, "/register/vault/"+plain.addr, "")
+	h.awaitWords("it uses http1, but its service uses https", "why", "vault", plain.addr)
+}
+
+func TestInternalServiceIsNotServedOverHTTPS(t *testing.T) {
+	t.Parallel()
+	f := newFrontProxy(t, httpsListener)
+	f.register("admin")
+	f.rollcall("route", "set", "admin.example.test", "admin")
+	f.awaitHost("admin.example.test")
+	f.rollcall(strings.Fields(commandsStarting(t, routingPage, "rollcall set admin")[0])[1:]...)
+	f.awaitHostStatus("admin.example.test", http.StatusNotFound)
+	f.awaitHost(appHost)
+	f.awaitExposure(f.API, "")
+
+	// The listener of the manual serves the internal service unless it is public. It is reported if it says nothing.
+	for _, tt := range []struct {
+		metadata, problem string
+		status            int
+	}{
+		{"public: true, ", "", http.StatusNotFound},
+		{"public: false, ", "", http.StatusOK},
+		{"", "Envoy edge-1 may expose internal services (admin)", http.StatusOK},
+	} {
+		own := newHarness(t)
+		port := func(addr string) string { return addr[strings.LastIndexByte(addr, ':')+1:] }
+		bootstrap := filepath.Join(t.TempDir(), "envoy.yaml")
+		must(t, 0, os.WriteFile(bootstrap, []byte(strings.NewReplacer("public: true, ", tt.metadata,
+			"9901", port(own.Addresses.Admin), "10000", port(own.Addresses.Listener), "18000", port(f.Addresses.XDS),
+		).Replace(codeBlockWith(t, routingPage, "yaml", "local_ratelimit"))), 0o600))
+		own.envoyWithBootstrap(bootstrap)
+		own.awaitProxied("admin", "/", tt.status, "")
+		f.awaitExposure(f.API, tt.problem)
+	}
+
+	static := newHarness(t)
+	static.Service, static.Addresses.XDS = "admin", f.Addresses.XDS
+	static.envoy(envoy.DeltaADS, "--tls-dir", f.live())
+	f.awaitExposure(f.API, "remove them from its --service flag")
+}
+
+// The previous release must accept members that declare settings, be reported for ignoring them, and receive an
+// operator's settings in full once it has been upgraded.
+func TestSettingsSurviveAServerOfThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	f := newMixedFleet(t, binary)
+	f.startServer(1, mustFunc(previousRelease())(t))
+	f.Binary = binary
+	u := f.upstream("--internal", "--retry-on", "503")
+	f.startEnvoys(mixedEndpoint{Upstream: u})
+	f.awaitExposure(f.api[0], "EDS server "+f.at[1].Gossip+" may expose internal services")
+
+	f.call(f.api[0], http.MethodPatch, "/edsservice/"+f.Service, `{"lb_policy":"random","sticky":true}`)
+	f.awaitLogLine(f.eds[1], "override 0 of another server")
+	must(t, 0, f.eds[1].Stop(testContext(t, waitTimeout)))
+	f.startServer(1, binary)
+	f.sameOverrides(1)
+	f.awaitExposure(f.api[0], "")
+}

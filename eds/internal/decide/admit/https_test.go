@@ -1,0 +1,22 @@
+package admit
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestHTTPSEndpointIsRefusedUntilThoseWithOtherProtocolsHaveLeft(t *testing.T) {
+	for _, tt := range []struct {
+		others, spoke string
+		wantRefused   []int
+	}{{"s", "", []int{2}}, {"2s", "2", []int{2}}, {"l", "", nil}} {
+		members := []*fleet.Member{speaker(1, tt.others), speaker(2, "a")}
+		members[1].Protocol = fleet.ProtocolHTTPS
+		got := refusedOf(ResolveProtocols(members, nil, seenOf(members, []string{tt.others, "a"}, tt.spoke)))
+		if !slices.Equal(got, tt.wantRefused) {
+			t.Errorf("next to %q, the refused members are %v, want %v", tt.others, got, tt.wantRefused)
+		}
+	}
+}

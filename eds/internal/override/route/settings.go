@@ -1,0 +1,107 @@
+package route
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// settingsByService holds the HTTP settings of the services that have any.
+type settingsByService map[string]fleet.HTTPSettings
+
+// applySettings gives the rules of t the HTTP settings of their services, and keeps internal services out of the table
+// for outside callers.
+func (t *Table) applySettings(services []Service) {
+	settings, anyInternal := make(settingsByService), false
+	for _, s := range services {
+		if s.Settings != (fleet.HTTPSettings{}) {
+			settings[s.Name], anyInternal = s.Settings, anyInternal || s.Settings.IsInternal()
+		}
+	}
+	if len(settings) == 0 {
+		return
+	}
+	if anyInternal && t.Public == nil {
+		t.Public = &Table{Rules: slices.Clone(t.Rules)}
+	}
+	if t.Public != nil {
+		t.Public.Rules = settings.publicRules(t.Public.Rules)
+	}
+	for i := range t.Rules {
+		r := &t.Rules[i]
+		settings.applyTo(r)
+		if !slices.ContainsFunc(r.To, func(to Target) bool { return !settings.isInternal(to) }) {
+			r.Settings.Internal, r.PublicRejection = settings[r.To[0].Service].Internal, ""
+		}
+	}
+}
+
+func (settings settingsByService) isInternal(to Target) bool {
+	return settings[to.Service].IsInternal()
+}
+
+// publicRules returns rules without their internal services. The remaining services of a split route share all of its
+// requests.
+func (settings settingsByService) publicRules(rules []Rule) (public []Rule) {
+	for _, r := range rules {
+		if r.To = slices.DeleteFunc(slices.Clone(r.To), settings.isInternal); len(r.To) > 0 {
+			r = Rule{Route: r.Route, To: r.To, Source: r.Source, Override: r.Override}
+			settings.applyTo(&r)
+			public = append(public, r)
+		}
+	}
+	return public
+}
+
+// applyTo sets the fields of r that derive from its services' settings. Envoy strips a prefix, times out and retries
+// for a whole route, so a split route takes those settings from the service that gets most of its requests.
+func (settings settingsByService) applyTo(r *Rule) {
+	largest := r.To[0]
+	for _, to := range r.To {
+		if to.Weight > largest.Weight {
+			largest = to
+		}
+	}
+	r.Settings = routeWide(settings[largest.Service])
+	var notes []string
+	for _, to := range r.To {
+		own := settings[to.Service]
+		if own.IsSticky() {
+			r.Sticky = append(r.Sticky, to.Service)
+		}
+		if names := differences(routeWide(own), r.Settings); len(names) > 0 {
+			notes = append(notes, fmt.Sprintf("%s gets the %s of %s, which has the largest weight",
+				to.Service, strings.Join(names, ", "), largest.Service))
+		}
+		if own.IsInternal() && len(r.To) > 1 {
+			notes = append(notes, to.Service+" is internal and gets no requests over HTTPS")
+		}
+	}
+	if len(r.Sticky) == len(r.To) {
+		r.Settings.Sticky = settings[largest.Service].Sticky
+	} else if len(r.Sticky) > 0 {
+		notes = append(notes, "sticky only for "+strings.Join(r.Sticky, ", "))
+	}
+	r.SettingsNote = strings.Join(notes, "; ")
+}
+
+// routeWide returns the settings that Envoy cannot apply to each service of a route separately.
+func routeWide(s fleet.HTTPSettings) fleet.HTTPSettings {
+	s.Internal, s.Sticky = "", ""
+	return s
+}
+
+// differences returns the names of the settings that differ between a and b.
+func differences(a, b fleet.HTTPSettings) (names []string) {
+	if a == b {
+		return nil
+	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		if setting.Get(a) != setting.Get(b) {
+			names = append(names, setting.Flag())
+		}
+	}
+	return names
+}

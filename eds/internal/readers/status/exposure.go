@@ -1,0 +1,58 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
+)
+
+// checkExposure reports the EDS servers and Envoys through which outside callers may reach an internal service.
+func (s *statusBuilder) checkExposure(in Input) {
+	var internal []string
+	for i := range in.Snapshot.Services {
+		if svc := &in.Snapshot.Services[i]; svc.IsInternal() {
+			internal = append(internal, svc.Name)
+		}
+	}
+	if len(internal) == 0 {
+		return
+	}
+	report := func(name string, services []string, reason string) {
+		s.addProblem(KindExposed, client.Finding{
+			Name: name,
+			Text: fmt.Sprintf("%s may expose internal services (%s): %s",
+				name, sanitize.Clean(strings.Join(sanitize.ShortList(services), ", ")), reason),
+		})
+	}
+	for _, peer := range in.Servers {
+		if peer.IgnoresInternal {
+			report("EDS server "+peer.Address, internal,
+				"it runs an older release, which sends their routes to HTTPS listeners; upgrade it")
+		}
+	}
+	for _, e := range in.Envoys {
+		if e.UnknownCallers {
+			report(clientName(e), internal, "it receives all routes, and does not say who its callers are; restart it "+
+				"with this release, or set rollcall.public to true or false in the node metadata of your own bootstrap")
+		} else if listed := listedServices(e, internal); e.Public && len(listed) > 0 {
+			report(clientName(e), listed, "it serves HTTPS with routes of its own; remove them from its --service flag")
+		}
+	}
+}
+
+// listedServices returns those of the sorted services that an Envoy subscribes to without taking routes from rollcall.
+func listedServices(e ledger.Envoy, services []string) (listed []string) {
+	if e.All || slices.ContainsFunc(e.Kinds, func(k ledger.TypeProgress) bool { return k.Name == "routes" }) {
+		return nil
+	}
+	for _, subscribed := range e.Services {
+		if _, found := slices.BinarySearch(services, subscribed.Name); found {
+			listed = append(listed, subscribed.Name)
+		}
+	}
+	return listed
+}

@@ -1,0 +1,148 @@
+package registry
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// Declaration is the value that a service's endpoints have chosen for one HTTP setting.
+type Declaration struct {
+	Setting   string // The setting's name.
+	Value     string // Empty if the default was chosen.
+	Agree, Of int    // How many endpoints declare Value, and how many took part.
+}
+
+// support counts the endpoints that declare the same thing.
+type support struct {
+	count       int
+	latestStart time.Time
+}
+
+func (s support) plus(other support) support {
+	if other.latestStart.After(s.latestStart) {
+		s.latestStart = other.latestStart
+	}
+	return support{s.count + other.count, s.latestStart}
+}
+
+// declaredSettings returns the settings that the member of c declares.
+func (c *candidate) declaredSettings() fleet.HTTPSettings {
+	if c.settings == nil {
+		return fleet.HTTPSettings{}
+	}
+	return *c.settings
+}
+
+// tally groups the members' endpoints by what they declare. It uses the first filter that matches any endpoint, and all
+// endpoints if none does, so that a service keeps its settings during an outage.
+func (svc *serviceCandidates) tally(filters ...func(*rankedCandidate) bool) map[fleet.HTTPSettings]support {
+	groups := make(map[fleet.HTTPSettings]support)
+	for _, include := range append(filters, func(*rankedCandidate) bool { return true }) {
+		for i := range svc.ranked {
+			if c := &svc.ranked[i]; c.base.Source == Gossip && !c.superseded && include(c) {
+				groups[c.declaredSettings()] = groups[c.declaredSettings()].plus(support{1, c.base.Started})
+			}
+		}
+		if len(groups) > 0 {
+			break
+		}
+	}
+	return groups
+}
+
+// declarations returns the result for each setting that an endpoint declares. The vote uses what members announce and
+// not this server's probes, so that all servers agree. An endpoint that is served without a live member also counts for
+// "internal", because it must not be exposed. The candidates must have been evaluated.
+func (svc *serviceCandidates) declarations() (list []Declaration) {
+	if svc.routeCounts.numDeclaring == 0 {
+		return nil
+	}
+	voters := svc.tally(
+		func(c *rankedCandidate) bool { return c.alive && !c.reportsUnhealthy },
+		func(c *rankedCandidate) bool { return c.alive })
+	for _, setting := range fleet.AllHTTPSettings() {
+		groups, anyWins := voters, setting.Name == "internal"
+		if anyWins {
+			groups = svc.tally(func(c *rankedCandidate) bool { return c.alive || c.served })
+		}
+		if d := elect(setting, groups, anyWins); d.Value != "" || d.Agree < d.Of {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// elect returns the value that most endpoints declare. In a tie, the endpoint that started last decides. If anyWins is
+// set, a single endpoint that declares the setting is enough.
+func elect(setting fleet.HTTPSetting, groups map[fleet.HTTPSettings]support, anyWins bool) Declaration {
+	d, byValue := Declaration{Setting: setting.Name}, make(map[string]support)
+	for settings, group := range groups {
+		value := setting.Get(settings)
+		if value == setting.Default() {
+			value = ""
+		}
+		byValue[value], d.Of = byValue[value].plus(group), d.Of+group.count
+	}
+	if anyWins && len(byValue) > 1 {
+		delete(byValue, "")
+	}
+	var best support
+	for value, s := range byValue {
+		if cmp.Or(s.count-best.count, s.latestStart.Compare(best.latestStart), cmp.Compare(value, d.Value)) > 0 {
+			best, d.Value, d.Agree = s, value, s.count
+		}
+	}
+	return d
+}
+
+// applyDeclarations makes s.HTTPSettings the effective settings: the operator's where there are any, and otherwise the
+// endpoints'. A setting that has its default is left empty.
+func (s *Service) applyDeclarations(list []Declaration) {
+	if s.Declarations = list; list == nil && s.HTTPSettings == (fleet.HTTPSettings{}) {
+		return
+	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		value := cmp.Or(setting.Get(s.HTTPSettings), s.Declaration(setting).Value)
+		if value == setting.Default() {
+			value = ""
+		}
+		setting.Set(&s.HTTPSettings, value)
+	}
+}
+
+// Declaration returns what the endpoints have chosen for a setting, or the zero value if none of them declares it.
+func (s *Service) Declaration(setting fleet.HTTPSetting) Declaration {
+	if i := slices.IndexFunc(s.Declarations, func(d Declaration) bool { return d.Setting == setting.Name }); i >= 0 {
+		return s.Declarations[i]
+	}
+	return Declaration{}
+}
+
+// SettingRules explains each HTTP setting on which the endpoints disagree, or that an operator has overruled. own holds
+// the settings of the endpoint in question.
+func (s *Service) SettingRules(own fleet.HTTPSettings) (rules []client.Rule) {
+	for _, setting := range fleet.AllHTTPSettings() {
+		d, effective := s.Declaration(setting), setting.Effective(s.HTTPSettings)
+		if d.Agree == d.Of && setting.Effective(own) == effective {
+			continue
+		}
+		reason := fmt.Sprintf("%d of %d endpoints declare", d.Agree, d.Of)
+		switch {
+		case s.Settings != nil && setting.Get(s.Settings.HTTPSettings) != "":
+			reason = "an operator has set"
+		case d.Of == 0:
+			reason = "the other endpoints declare"
+		}
+		rules = append(rules, client.Rule{
+			Rule: setting.Flag(),
+			Result: fmt.Sprintf("the service uses %s, which %s; this endpoint declares %s",
+				effective, reason, setting.Effective(own)),
+		})
+	}
+	return rules
+}

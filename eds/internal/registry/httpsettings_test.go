@@ -1,0 +1,93 @@
+package registry
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// declaring returns a member that declares settings. A member with a higher number has started later.
+func declaring(n byte, service string, settings fleet.HTTPSettings) *fleet.Member {
+	m := claimant(n, service)
+	m.Settings, m.Started = settings, epoch.Add(time.Duration(n)*time.Second)
+	return m
+}
+
+func TestEndpointsChooseTheSettingsOfTheirService(t *testing.T) {
+	none, internal := fleet.HTTPSettings{}, fleet.HTTPSettings{Internal: "true"}
+	short, long := fleet.HTTPSettings{RequestTimeout: "1s"}, fleet.HTTPSettings{RequestTimeout: "9s"}
+	web := func(n byte, s fleet.HTTPSettings) *fleet.Member { return declaring(n, "web", s) }
+	r := New(Options{}) // One registry sees all cases in turn, so the result must not depend on what came before.
+	for _, tt := range []struct {
+		name    string
+		members []*fleet.Member
+		want    fleet.HTTPSettings
+	}{
+		{"the majority wins", []*fleet.Member{web(1, short), web(2, short), web(3, long)}, short},
+		{"the newest endpoint breaks a tie", []*fleet.Member{web(1, short), web(3, long)}, long},
+		{"declaring nothing is a vote", []*fleet.Member{web(1, none), web(2, none), web(3, long)}, none},
+		{"dead members have no vote", []*fleet.Member{web(1, short), lost(*web(2, long)), lost(*web(3, long))}, short},
+		{"an outage keeps the settings", []*fleet.Member{lost(*web(2, long)), lost(*web(3, long))}, long},
+		{"one endpoint makes it internal", []*fleet.Member{web(1, internal), web(2, none), web(3, none)}, internal},
+		{"the last such endpoint is gone", []*fleet.Member{web(2, none), web(3, none)}, none},
+	} {
+		snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: tt.members})
+		if got := snap.Services[0].HTTPSettings; got != tt.want || snap.Routes.Rules[0].Settings != tt.want {
+			t.Errorf("%s: the service has %+v and its route %+v", tt.name, got, snap.Routes.Rules[0].Settings)
+		}
+		if hidden := snap.Routes.Public != nil && len(snap.Routes.Public.Rules) == 0; hidden != tt.want.IsInternal() {
+			t.Errorf("%s: the public table is %+v", tt.name, snap.Routes.Public)
+		}
+	}
+}
+
+func TestOperatorOverridesSingleSettingsAndWhyExplainsThem(t *testing.T) {
+	declared := fleet.HTTPSettings{Sticky: "true", StripPrefix: "true"}
+	set := made(1, override.Override{Key: override.Key{Service: "web", Endpoint: override.SettingsKey}})
+	set.StripPrefix = "false"
+	snap, _ := New(Options{}).Decide(Input{
+		Now: epoch, Settled: true, Overrides: []override.Override{set},
+		Members: []*fleet.Member{declaring(1, "web", declared), declaring(2, "web", declared), claimant(3, "web")},
+	})
+	s := snap.Services[0]
+	if s.HTTPSettings != (fleet.HTTPSettings{Sticky: "true"}) || s.ApertureSize(100, 10) != 0 {
+		t.Errorf("the settings are %+v, and the aperture is %d", s.HTTPSettings, s.ApertureSize(100, 10))
+	}
+	var got []string
+	for _, rule := range s.SettingRules(declared) {
+		got = append(got, rule.Rule+": "+rule.Result)
+	}
+	want := []string{
+		"strip-prefix: the service uses false, which an operator has set; this endpoint declares true",
+		"sticky: the service uses true, which 2 of 3 endpoints declare; this endpoint declares true",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSplitRouteUsesTheSettingsOfItsLargestService(t *testing.T) {
+	split := made(1, override.Override{
+		Key: override.Key{Route: "a.example"},
+		To:  []override.Target{{Service: "next", Weight: 5}, {Service: "shop", Weight: 95}},
+	})
+	snap, _ := New(Options{}).Decide(Input{
+		Now: epoch, Settled: true, Overrides: []override.Override{split},
+		Members: []*fleet.Member{
+			declaring(1, "shop", fleet.HTTPSettings{RequestTimeout: "1s", Internal: "true"}),
+			declaring(2, "next", fleet.HTTPSettings{RetryOn: "503"}),
+		},
+	})
+	all, public := snap.Routes.Rules[0], snap.Routes.Public.Rules[0]
+	if all.Settings != (fleet.HTTPSettings{RequestTimeout: "1s"}) ||
+		!strings.Contains(all.SettingsNote, "next gets the request-timeout, retry-on of shop") {
+		t.Errorf("the route is %+v", all)
+	}
+	if len(public.To) != 1 || public.To[0].Service != "next" || public.Settings != (fleet.HTTPSettings{RetryOn: "503"}) {
+		t.Errorf("the route for outside callers is %+v", public)
+	}
+}

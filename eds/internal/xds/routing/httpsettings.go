@@ -1,0 +1,82 @@
+package routing
+
+import (
+	"slices"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
+)
+
+// stripPrefix returns routes that remove prefix from the path. Each route is needed twice, because a single rewrite
+// would turn /docs/x into //x, or /docs into an empty path. A regular expression could do both, but Envoy rejects long
+// ones.
+func stripPrefix(routes []*routev3.Route, prefix string) []*routev3.Route {
+	var below []*routev3.Route
+	for _, exact := range routes {
+		exact.GetRoute().PrefixRewrite = "/"
+		exact.RequestHeadersToAdd = []*corev3.HeaderValueOption{{
+			Header:       &corev3.HeaderValue{Key: "x-forwarded-prefix", Value: prefix},
+			AppendAction: corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD,
+		}}
+		withSlash := proto.CloneOf(exact)
+		withSlash.Match.PathSpecifier = &routev3.RouteMatch_Prefix{Prefix: prefix + "/"}
+		below = append(below, withSlash)
+	}
+	return append(below, routes...)
+}
+
+// returningCallerRoutes returns the routes that send a caller back to the sticky service whose cookie it has. Without
+// them, a split route would choose the service anew for each request.
+func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route) {
+	if len(r.To) == 1 {
+		return nil
+	}
+	for _, service := range r.Sticky {
+		hasCookie := envoyconfig.HeaderMatcher("cookie", &matcherv3.StringMatcher{
+			MatchPattern: &matcherv3.StringMatcher_Contains{Contains: envoyconfig.SessionCookie(service) + "="},
+		})
+		r.To = []route.Target{{Service: service, Weight: 1}}
+		for _, envoyRoute := range bld.routesByMethod(r) {
+			envoyRoute.Match.Headers = append(envoyRoute.Match.Headers, hasCookie)
+			routes = append(routes, envoyRoute)
+		}
+	}
+	return routes
+}
+
+// makeSticky turns on sticky sessions for those services of an Envoy route that are listed.
+func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
+	action := envoyRoute.GetRoute()
+	if slices.Contains(services, action.GetCluster()) {
+		envoyRoute.TypedPerFilterConfig = bld.StickySession(action.GetCluster())
+	}
+	for _, share := range action.GetWeightedClusters().GetClusters() {
+		if slices.Contains(services, share.GetName()) {
+			share.TypedPerFilterConfig = bld.StickySession(share.GetName())
+		}
+	}
+}
+
+// markRouteSettings records in services, which is sorted by name, what the routes to them require of their clusters.
+// That cannot be read from a service's own settings, because a split route applies those of one service to all.
+func markRouteSettings(services []settings, table *route.Table) {
+	if table == nil {
+		return
+	}
+	for i := range table.Rules {
+		r := &table.Rules[i]
+		for _, target := range r.To {
+			if pos, known := slices.BinarySearchFunc(services, target.Service, settings.compare); known {
+				s := &services[pos]
+				s.hasTimeout = s.hasTimeout || r.Settings.RequestTimeout != ""
+				s.retriesOnStatus = s.retriesOnStatus || r.Settings.RetryOn != ""
+			}
+		}
+	}
+	markRouteSettings(services, table.Public)
+}

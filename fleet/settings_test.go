@@ -1,0 +1,74 @@
+package fleet_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func TestSettingValuesAreValidatedAndMadeCanonical(t *testing.T) {
+	for name, cases := range map[string]map[string]string{ // An empty result means an error.
+		"sticky":          {"TRUE": "true", "false": "false", "off": "false", "yes please": "", "": ""},
+		"request-timeout": {"2m": "2m0s", "Off": "off", "30": "", "0s": "", "-1s": "", "25h": "", "true": ""},
+		"retry_on":        {"503, 502,503": "502,503", "off": "off", "200": "", "600": "", "502,": "", "5xx": ""},
+	} {
+		setting, _ := fleet.FindHTTPSetting(name)
+		for text, want := range cases {
+			if got, err := setting.Parse(text); got != want || (err != nil) != (want == "") {
+				t.Errorf("%s %q: got %q, %v; want %q", name, text, got, err, want)
+			}
+		}
+	}
+}
+
+func TestEverySettingHasAFieldAndARowInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../docs/routing.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fields := reflect.TypeFor[fleet.HTTPSettings]().NumField(); fields != len(fleet.AllHTTPSettings()) {
+		t.Errorf("there are %d fields for %d definitions", fields, len(fleet.AllHTTPSettings()))
+	}
+	for _, setting := range fleet.AllHTTPSettings() {
+		var s fleet.HTTPSettings
+		setting.Set(&s, "x")
+		if b, err := json.Marshal(s); err != nil || string(b) != fmt.Sprintf(`{%q:"x"}`, setting.Name) {
+			t.Errorf("%s is encoded as %s, %v", setting.Name, b, err)
+		}
+		row := fmt.Sprintf("| `--%s` | `%s` | `%s` | %s%s |",
+			setting.Flag(), setting.Name, setting.Default(), strings.ToUpper(setting.Help[:1]), setting.Help[1:])
+		if !strings.Contains(string(page), row) {
+			t.Errorf("docs/routing.md lacks this row:\n%s", row)
+		}
+	}
+}
+
+func TestOnlyDeclaredSettingsAreInTheMetadata(t *testing.T) {
+	m := fleet.Member{
+		Role: fleet.RoleUpstream, Started: time.Unix(1, 0), Service: "web", Probe: fleet.Probe{Kind: fleet.ProbeTCP},
+		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Weight: 1, Health: fleet.Healthy},
+	}
+	for name, text := range map[string]string{"sticky": "true", "internal": "false", "retry-on": "503,502"} {
+		setting, _ := fleet.FindHTTPSetting(name)
+		if err := setting.Declare(&m.Settings, text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, err := fleet.Encode(m)
+	if err != nil || !strings.HasSuffix(string(b), `"p":"tcp","st":"true","ro":"502,503"}`) {
+		t.Fatalf("the metadata is %s, %v", b, err)
+	}
+	if got, err := fleet.Decode(b); err != nil || got.Settings != m.Settings || got.Unknown != "" {
+		t.Errorf("decoded %+v, %v", got, err)
+	}
+	if _, err := fleet.Decode([]byte(strings.Replace(string(b), "502", "200", 1))); err == nil {
+		t.Error("metadata with an invalid status code was accepted")
+	}
+}

@@ -1,0 +1,93 @@
+package envoyconfig
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	sessionv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/stateful_session/v3"
+	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	cookiev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/stateful_session/cookie/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	httptypev3 "github.com/envoyproxy/go-control-plane/envoy/type/http/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+const sessionFilter = "envoy.filters.http.stateful_session"
+
+// allowStickySessions adds the filter that StickySession configures. It does nothing for other routes. It is there even
+// if no service is sticky, because adding it later would make Envoy drain the listener's connections.
+func (b *Builder) allowStickySessions(manager *hcmv3.HttpConnectionManager) {
+	b.prependFilter(manager, sessionFilter, &sessionv3.StatefulSession{})
+}
+
+// SessionCookie returns the name of a service's cookie. Each service has its own, because several can share a host. It
+// is a hash, because a service's name may contain characters that a cookie's may not.
+func SessionCookie(service string) string {
+	sum := sha256.Sum256([]byte(service))
+	return "rollcall-" + hex.EncodeToString(sum[:4])
+}
+
+// StickySession returns the filter settings with which a route keeps each caller on one endpoint of a service. Envoy
+// ignores a cookie unless its address is that of a healthy endpoint in the route's cluster.
+func (b *Builder) StickySession(service string) map[string]*anypb.Any {
+	cookie := &cookiev3.CookieBasedSessionState{Cookie: &httptypev3.Cookie{Name: SessionCookie(service), Path: "/"}}
+	return map[string]*anypb.Any{sessionFilter: b.Any(&sessionv3.StatefulSessionPerRoute{
+		Override: &sessionv3.StatefulSessionPerRoute_StatefulSession{StatefulSession: &sessionv3.StatefulSession{
+			SessionState: &corev3.TypedExtensionConfig{
+				Name:        "envoy.http.stateful_session.cookie",
+				TypedConfig: b.Any(cookie),
+			},
+		}},
+	})}
+}
+
+// RoutesRetryingOn is like Routes, but also retries idempotent requests whose response has one of the given statuses.
+func (b *Builder) RoutesRetryingOn(cluster string, statuses []uint32) []*routev3.Route {
+	routes := b.Routes(cluster)
+	if len(statuses) == 0 {
+		return routes
+	}
+	safe, idempotent, others := routes[0], b.Routes(cluster)[1], routes[1]
+	idempotent.Match.Headers = []*routev3.HeaderMatcher{HeaderMatcher(":method", RegexMatcher("PUT|DELETE"))}
+	for _, route := range []*routev3.Route{safe, idempotent} {
+		policy := route.GetRoute().GetRetryPolicy()
+		policy.RetryOn, policy.RetriableStatusCodes = policy.GetRetryOn()+",retriable-status-codes", statuses
+	}
+	return []*routev3.Route{safe, idempotent, others}
+}
+
+// The retry budget. The minimum lets a quiet service retry at all.
+const (
+	retryBudgetPercent = 20
+	minRetryBudget     = 10
+)
+
+// LimitRetries limits a cluster's concurrent retries to a share of its active requests. An overloaded service often
+// responds with the very statuses that are retried, and would otherwise get every request four times.
+func LimitRetries(c *clusterv3.Cluster) {
+	limits := c.GetCircuitBreakers().GetThresholds()[0]
+	limits.MaxRetries, limits.RetryBudget = nil, &clusterv3.CircuitBreakers_Thresholds_RetryBudget{
+		BudgetPercent:       &typev3.Percent{Value: retryBudgetPercent},
+		MinRetryConcurrency: wrapperspb.UInt32(minRetryBudget),
+	}
+}
+
+// UseTLS makes Envoy connect to a cluster's endpoints with TLS. It does not verify their certificates, because endpoints
+// are known only by their addresses.
+func (b *Builder) UseTLS(c *clusterv3.Cluster) {
+	c.TransportSocket = &corev3.TransportSocket{
+		Name: "envoy.transport_sockets.tls",
+		ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: b.Any(&tlsv3.UpstreamTlsContext{
+			CommonTlsContext: &tlsv3.CommonTlsContext{
+				// As a client, Envoy offers only TLS 1.2 by default.
+				TlsParams:     &tlsv3.TlsParameters{TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
+				AlpnProtocols: []string{"http/1.1"},
+			},
+		})},
+	}
+}
