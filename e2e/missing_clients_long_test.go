@@ -18,9 +18,9 @@ func TestLongHungEnvoyIsAProblemUntilItIsDismissedOrReturns(t *testing.T) {
 	release := mustFunc(previousRelease())(t)
 	t.Parallel()
 	p := newServerPair(t)
-	drained, stopped, _ := p.upstream(), p.upstream(), p.upstream()
+	drained, stopped, _ := p.upstream(), p.upstream("--drain-timeout", "40s"), p.upstream()
 	p.Binary = release
-	stoppedOld := p.upstream()
+	stoppedOld := p.upstream("--drain-timeout", "40s")
 	p.Binary = binary
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(app.Close)
@@ -71,4 +71,25 @@ func TestLongHungEnvoyIsAProblemUntilItIsDismissedOrReturns(t *testing.T) {
 		p.awaitCommandAt(i, 0, p.drainCommand(drained), "acknowledged by every Envoy")
 	}
 	p.awaitVerdictAt("all is well", 0, 1)
+}
+
+func TestLongStopWarnsOfAnEnvoyThatIsCutOffFromTheNetwork(t *testing.T) {
+	t.Parallel()
+	s := newShops(t, "")
+	stopped, stays := s.machines[0].runs(containerLine), s.machines[1].runs(containerLine)
+	s.awaitContainers(stopped, stays)
+	const proxy = "10.0.0.9"
+	must(t, 0, s.network.Cut(t.Context(), s.index[proxy], true))
+	for _, server := range s.servers {
+		awaitLog(t, server, "client stopped responding and has not reconnected")
+	}
+	// sh fails the test unless the exit code is 0.
+	if out := stopped.sh("rollcall stop --drain-timeout 40s " + stopped.id); !strings.Contains(out, "warning: requests may still arrive: Envoy envoy on ") {
+		t.Errorf("rollcall stop prints:\n%s", out)
+	}
+	must(t, 0, s.network.Cut(t.Context(), s.index[proxy], false))
+	s.awaitContainers(stays)
+	for _, server := range s.servers {
+		awaitLog(t, server, "client that was cut off has reconnected")
+	}
 }

@@ -9,11 +9,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// listBackoff is the delay after a server could not send its list of clients, which is expensive if it is too long.
-const listBackoff = 30 * time.Second
+// maxListBackoff limits the delay after a server could not send its list of clients. Retries back off exponentially,
+// because a list that is too long to send is expensive to build.
+const maxListBackoff = 30 * time.Second
 
 // askEarlierRelease builds the response of a server that predates the exchange from its list of clients. Without it,
 // every Envoy that moves to such a server during an upgrade would seem to be missing.
@@ -27,12 +29,14 @@ func (t *Tracker) askEarlierRelease(ctx context.Context, m *fleet.Member, reques
 		return nil
 	}
 	list, err := t.opts.ListClients(ctx, m)
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if err != nil {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		s.nextList = began.Add(listBackoff)
+		s.listBackoff = backoff.Next(s.listBackoff, busyInterval, maxListBackoff)
+		s.nextList = began.Add(s.listBackoff)
 		return nil
 	}
+	s.listBackoff = 0
 	clients := clientList{list, m.Gossip.Addr()}
 	response := &message{Now: began, Census: clients.CensusSince(time.Time{})}
 	response.answerFrom(clients, request)

@@ -88,7 +88,8 @@ type server struct {
 	// has moved is accounted for even if it is stopped later.
 	moved ledger.Census
 	// For a release that predates this package: when its list of clients may be fetched again.
-	nextList time.Time
+	nextList    time.Time
+	listBackoff time.Duration
 }
 
 // missingEnvoys returns how many of the server's Envoys are unaccounted for if it is unreachable. gRPC applications do
