@@ -5,8 +5,9 @@
 //
 // The servers exchange one message for both purposes (see exchange.go). Every server adopts the others' cut-off
 // clients, so that they are not forgotten with the server that noticed them, and so that waits, drains and the status
-// need no further query. There are no tombstones: each server drops a client when any server reports that it has
-// returned, and the ledgers remember arrivals for as long as a record can live.
+// need no further query. Each server drops a client when any server reports that it has returned, and the ledgers
+// remember arrivals for as long as a record can live. A server also remembers what it has dropped, because a third
+// server that has yet to ask would hand the record back.
 //
 // The message also carries each server's flags, because it is the only one that servers exchange regularly for the sake
 // of their clients.
@@ -38,6 +39,7 @@ const (
 	// How long a timeout stays out of the status if some server does not say whether the client has moved there.
 	confirmTimeout = 5 * time.Second
 	retention      = status.MissingProblemPeriod + status.MissingNotePeriod
+	maxReturned    = 10 * ledger.MaxVanished // Limits Tracker.returned.
 )
 
 // Options holds the dependencies of a Tracker. All fields are required except Restored.
@@ -65,6 +67,8 @@ type Tracker struct {
 	cutOff  map[ledger.ClientKey]*cutOffClient
 	servers map[uuid.UUID]*server
 	unsaved bool // Whether cutOff has changed since it was last saved.
+	// The records that were dropped from cutOff because their client has returned.
+	returned map[ledger.ClientKey]returnedClient
 }
 
 type cutOffClient struct {
@@ -73,6 +77,9 @@ type cutOffClient struct {
 	// Whether the other servers have been asked about it. Until then it has probably just moved to one of them.
 	confirmed bool
 }
+
+// returnedClient holds the times of a dropped record. See ledger.Vanished.
+type returnedClient struct{ heard, since time.Time }
 
 // server is what is known about another EDS server.
 type server struct {
@@ -100,7 +107,12 @@ func (s *server) missingEnvoys() int {
 
 // New returns a Tracker. It learns nothing until Run is called.
 func New(opts Options) *Tracker {
-	t := &Tracker{opts: opts, cutOff: make(map[ledger.ClientKey]*cutOffClient), servers: make(map[uuid.UUID]*server)}
+	t := &Tracker{
+		opts:     opts,
+		cutOff:   make(map[ledger.ClientKey]*cutOffClient),
+		servers:  make(map[uuid.UUID]*server),
+		returned: make(map[ledger.ClientKey]returnedClient),
+	}
 	for _, v := range opts.Restored {
 		if v != nil {
 			t.adopt(*v, time.Now())
@@ -129,7 +141,7 @@ func (t *Tracker) Run(ctx context.Context) {
 		t.save()
 		if now.Sub(lastPrune) >= time.Minute {
 			lastPrune = now
-			t.opts.Ledger.ForgetArrivals(now.Add(-retention))
+			t.forgetReturns(now.Add(-retention))
 		}
 		select {
 		case <-ctx.Done():
@@ -137,6 +149,14 @@ func (t *Tracker) Run(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
+}
+
+// forgetReturns forgets the evidence against the records from before a time, which have expired on all servers.
+func (t *Tracker) forgetReturns(before time.Time) {
+	t.opts.Ledger.ForgetArrivals(before)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.returned, func(_ ledger.ClientKey, r returnedClient) bool { return r.since.Before(before) })
 }
 
 // refresh applies what this server has observed itself. It returns the servers to exchange messages with, and how often
@@ -213,10 +233,13 @@ func hasShutDown(m *fleet.Member) bool {
 	return m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining
 }
 
-// adopt adds a client that has vanished here or at another server, unless it has returned here. The caller must hold
-// mu.
+// adopt adds a client that has vanished here or at another server, unless it is known to have returned. The caller
+// must hold mu.
 func (t *Tracker) adopt(v ledger.Vanished, now time.Time) {
 	if now.Sub(v.Since).Abs() >= retention || t.opts.Ledger.HasReturned(v) {
+		return
+	}
+	if r, dropped := t.returned[v.ClientKey]; dropped && !v.Heard.After(r.heard) {
 		return
 	}
 	// Without their monotonic readings, the times compare in the same way on every server.
@@ -261,6 +284,10 @@ func (t *Tracker) markReturned(v ledger.Vanished) {
 		return
 	}
 	delete(t.cutOff, v.ClientKey)
+	if len(t.returned) >= maxReturned { // The other servers drop a record within seconds, so few entries still matter.
+		clear(t.returned)
+	}
+	t.returned[v.ClientKey] = returnedClient{heard: c.Heard, since: c.Since}
 	if t.unsaved = true; c.confirmed {
 		t.opts.Logger.Info("client that was cut off has reconnected", "node", v.Node, "address", v.Addr)
 	}

@@ -47,6 +47,8 @@ type testServer struct {
 	forgotten bool
 	isOld     bool // Whether it answers like a release that predates the exchange.
 	saved     map[string]*ledger.Vanished
+	// How many of the next requests for its list of clients fail.
+	listFailures int
 }
 
 func inFleet(t *testing.T, test func(t *testing.T, f *testFleet, a, b *testServer)) {
@@ -126,7 +128,12 @@ func (f *testFleet) ask(ctx context.Context, m *fleet.Member, request []byte) ([
 func (f *testFleet) listClients(_ context.Context, m *fleet.Member) (list []client.Follower, err error) {
 	f.mu.Lock()
 	s := f.servers[m.ID[0]-1]
+	fails := s.listFailures > 0
+	s.listFailures--
 	f.mu.Unlock()
+	if fails {
+		return nil, context.DeadlineExceeded
+	}
 	for _, c := range s.ledger.Clients() {
 		list = append(list, client.Follower{Node: c.Node, Transport: c.Transport, Peer: c.Peer, Connected: c.Connected, Seen: c.Seen})
 	}
@@ -240,6 +247,35 @@ func TestOnlyTheSameClientEndsACutOff(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The third server learns of the timeout, but has not seen the Envoy return. The servers tick at different times, so each
+// could hand the record back to one that has just dropped it.
+func TestEnvoyThatHasMovedIsForgottenByThreeServers(t *testing.T) {
+	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+		time.Sleep(100 * time.Millisecond)
+		c := f.start(3, nil)
+		time.Sleep(settleTime)
+		a.timeOut(a.connect("edge", "10.0.1.1"), func() { b.connect("edge", "10.0.1.1") })
+		expectGaps(t, "", false, a, b, c)
+
+		a.timeOut(a.connect("edge", "10.0.1.1"), nil)
+		expectGaps(t, edgeIsCutOff, true, a, b, c)
+		b.connect("edge", "10.0.1.1")
+		expectGaps(t, "", false, a, b, c)
+	})
+}
+
+func TestEarlierReleaseIsAskedAgainSoonAfterOneFailure(t *testing.T) {
+	inFleet(t, func(t *testing.T, _ *testFleet, a, b *testServer) {
+		b.stop()
+		b.change(func() { b.isOld, b.listFailures = true, 1 })
+		b.connect("edge", "10.0.1.1")
+		time.Sleep(2 * settleTime)
+		if n := a.ClientsElsewhere(); n != 1 {
+			t.Errorf("the other server is said to have %d clients, want 1", n)
+		}
+	})
 }
 
 func TestEnvoyOnAServersMachineIsRecognizedByTheOtherServers(t *testing.T) {
