@@ -32,7 +32,7 @@ const (
 	watchdogIdleTicks = 3
 
 	// watchdogMaxBusyTicks limits a check in a process that is never idle, such as an application under constant load.
-	watchdogMaxBusyTicks = 300
+	watchdogMaxBusyTicks = 120
 )
 
 func newWatchdog(check func()) watchdog {
@@ -113,7 +113,7 @@ func (p *Pool) startWatchdog(w watchdog) {
 }
 
 // Failed returns a channel that receives [ErrWedged] once, about ten seconds after memberlist deadlocks. In a process
-// that is never idle it takes five minutes, because a lack of CPU time looks the same until then.
+// that is never idle it takes two minutes, because a lack of CPU time looks the same until then.
 func (p *Pool) Failed() <-chan error { return p.failed }
 
 // unlessWedged runs f and returns its result. If the watchdog detects a deadlock first, it abandons f and returns

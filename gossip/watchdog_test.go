@@ -62,9 +62,9 @@ func TestWatchdogWaitsLongerInABusyProcess(t *testing.T) {
 		busy, hangs time.Duration
 		want        time.Duration // When the watchdog fires, or zero for never.
 	}{
-		"starved":                    {busy: 4 * time.Minute, hangs: 4 * time.Minute},
+		"starved":                    {busy: 110 * time.Second, hangs: 110 * time.Second},
 		"deadlocked while starved":   {busy: time.Minute, hangs: time.Hour, want: 62 * time.Second},
-		"deadlocked and always busy": {busy: time.Hour, hangs: time.Hour, want: 301 * time.Second},
+		"deadlocked and always busy": {busy: time.Hour, hangs: time.Hour, want: 121 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

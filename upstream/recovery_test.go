@@ -178,7 +178,7 @@ func TestServeEndsWhenMemberlistHasDeadlocked(t *testing.T) {
 		if !errors.Is(err, gossip.ErrWedged) {
 			t.Errorf("Serve = %v, want gossip.ErrWedged", err)
 		}
-	case <-time.After(6 * time.Minute): // The watchdog waits longer while other tests keep this process busy.
+	case <-time.After(3 * time.Minute): // The watchdog waits up to two minutes while other tests keep this process busy.
 		t.Fatal("Serve has not returned")
 	}
 	if conn, err := net.Dial("tcp", ln.Addr().String()); err == nil {
