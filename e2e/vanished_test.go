@@ -209,10 +209,16 @@ func TestStatusSaysThatTheDiskIsFullUntilThereIsRoom(t *testing.T) {
 	p.awaitAllIsWell()
 
 	filler := fmt.Sprintf("/proc/%d/root%s/filler", p.eds[1].PID(), disk)
-	if err := os.WriteFile(filler, make([]byte, 8<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("filling the disk: %v", err)
+	file := mustFunc(os.Create(filler))(t)
+	fill := func() {
+		if _, err := file.Write(make([]byte, 8<<20)); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("filling the disk: %v", err)
+		}
 	}
+	fill()
 	p.awaitFirstLine(5, "problem: EDS server "+p.at[1].Gossip, "no space left on device")
+	fill() // The server's trial write may have held some of the space the first time.
+	must(t, 0, file.Close())
 	// A few writes fit now, but the disk is still as good as full.
 	must(t, 0, os.Truncate(filler, mustFunc(os.Stat(filler))(t).Size()-512<<10))
 	if code, out := rollcall(t, "weight", p.Service, localfleet.LoopbackAddr(u.Port), "2", "--for", "2h", "--server", p.at[1].HTTP); code != 0 {

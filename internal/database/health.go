@@ -96,7 +96,9 @@ func (d *DB) WatchSpace(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if d.health.isFull() || isLowOnSpace(dir) {
+		// A trial write takes the remaining space from the database for a moment, so it is not repeated while the file
+		// system agrees that the disk is full.
+		if d.health.isFull() != isLowOnSpace(dir) {
 			d.recordSpace(tryToUseSpace(dir))
 		}
 	}
