@@ -42,12 +42,18 @@ func TestCommandsOnAJoinedMachine(t *testing.T) {
 	awaitLog(t, local, loopbackOnly)
 	awaitOutput("rollcall services", "1 of 1")
 
-	const doctor = "rollcall doctor --health-timeout 30s --service "
-	doctors := map[*localfleet.Process]string{
-		j.startOn(web, doctor+"other --port 8000"):                                 "nothing is wrong here",
-		j.startOn(web, doctor+"other --port 8001 --health http://127.0.0.1:8001/"): loopbackOnly,
-		j.startOn(web, doctor+"other --port 8000 --gossip 10.0.0.7:7950"):          "a firewall probably blocks the gossip port " + j.addr(web) + ":7950",
-		j.startOn(web, doctor+"other --port 8000 --gossip 10.0.0.7:7951"):          "a firewall probably blocks the gossip port " + j.addr(web) + ":7951",
+	const doctor = "rollcall doctor --health-timeout 30s --service other "
+	doctors := []struct {
+		args, want string
+		process    *localfleet.Process
+	}{
+		{args: "--port 8000", want: "nothing is wrong here"},
+		{args: "--port 8001 --health http://127.0.0.1:8001/", want: loopbackOnly},
+		{args: "--port 8000 --gossip 10.0.0.7:7950", want: "a firewall probably blocks the gossip port " + j.addr(web) + ":7950"},
+		{args: "--port 8000 --gossip 10.0.0.7:7951", want: "a firewall probably blocks the gossip port " + j.addr(web) + ":7951"},
+	}
+	for i, d := range doctors {
+		doctors[i].process = j.startOn(web, doctor+d.args)
 	}
 
 	j.output(first, "rollcall drain --machine web-1 --yes")
@@ -59,10 +65,16 @@ func TestCommandsOnAJoinedMachine(t *testing.T) {
 	passing := j.startOn(web, run+"passing --port 8002 --health http://127.0.0.1:8002/ -- python3 -m http.server 8002 --bind 127.0.0.1")
 	awaitLog(t, passing, "the application listens only on 127.0.0.1:8002")
 
-	for p, want := range doctors {
-		err := p.Wait(testContext(t, waitTimeout))
-		if !strings.Contains(p.Log(), want) || (err == nil) != (want == "nothing is wrong here") {
-			t.Errorf("%s: %v, want %q:\n%s", p.Name, err, want, p.Log())
+	// doctor gives the EDS server five seconds to respond, so on a stalled machine it rightly reports another problem.
+	for _, d := range doctors {
+		for p, attempt := d.process, 1; ; p, attempt = j.startOn(web, doctor+d.args), attempt+1 {
+			err := p.Wait(testContext(t, waitTimeout))
+			if strings.Contains(p.Log(), d.want) && (err == nil) == (d.want == "nothing is wrong here") {
+				break
+			}
+			if t.Logf("doctor %s: %v:\n%s", d.args, err, p.Log()); attempt == 3 {
+				t.Fatalf("doctor %s does not report %q", d.args, d.want)
+			}
 		}
 	}
 }

@@ -67,6 +67,8 @@ func TestWaitNamesAnUnreachableServerWhoseEnvoyIsMissing(t *testing.T) {
 	p := newServerPair(t)
 	drained, _ := p.upstream(), p.upstream()
 	mustFunc(p.StartDynamicEnvoy(string(envoy.DeltaADS), "--node-id", "edge-1"))(t)
+	// An Envoy that connects after the other server's last report would count as having moved from there.
+	p.awaitCommandAt(0, 0, "clients", "edge-1")
 	p.namedEnvoyAt(1, "edge-2")
 	host := mustFunc(os.Hostname())(t)
 	p.awaitCommandAt(0, 0, "clients", "edge-1", host, "1 client is connected to other EDS servers: add --all")
