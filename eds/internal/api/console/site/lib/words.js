@@ -152,11 +152,16 @@ const selectorOf = (selector) => Object.keys(selector).sort().map((name) => `${n
 // ofProcess reports whether an override is for a process, by its id: it ends with that.
 export const ofProcess = (o) => /^[0-9a-f]{8}-/.test(o.host ?? '')
 
+// httpSettingsOf lists the HTTP settings of an override or a route, such as 'sticky' and 'request-timeout 2m0s'.
+export const httpSettingsOf = (o) => ['strip_prefix', 'internal', 'sticky', 'request_timeout', 'retry_on']
+  .filter((name) => o[name]).map((name) => name.replace('_', '-') + (o[name] === 'true' ? '' : ' ' + o[name]))
+
 // overrideOf says what an override does.
 export function overrideOf(o) {
   const parts = []
   if (o.mode) parts.push(o.hosts ? `${o.mode} ${count(o.hosts.length, 'endpoint')}` : o.mode) // events do not have them
   parts.push(...[o.state, o.protocol && 'protocol ' + o.protocol, o.lb_policy && 'load balancing ' + o.lb_policy, o.near && 'near ' + o.near, o.warmup && 'warm-up ' + o.warmup, o.aperture && 'aperture ' + o.aperture].filter(Boolean))
+  parts.push(...httpSettingsOf(o))
   if (o.services) parts.push('routed to ' + targetsOf(o.services))
   if (o.split) parts.push(splitOf(o.split))
   if (o.load_balancing_weight) parts.push(`weight ${o.load_balancing_weight}`)

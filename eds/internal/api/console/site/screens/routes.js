@@ -3,7 +3,7 @@
 import { get } from '../lib/api.js'
 import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
-import { age, moment, sharesOf } from '../lib/words.js'
+import { age, httpSettingsOf, moment, sharesOf } from '../lib/words.js'
 import { may } from './actions.js'
 import { commandOf } from './commands.js'
 import { end } from './overrides.js'
@@ -28,6 +28,7 @@ export function routes(app) {
         ['Host', (r) => r.host], ['Path', (r) => r.prefix],
         ['Service', (r) => servicesOf(r).map((name, i) => [i > 0 && ', ', h('span', { class: 'phrase' }, h('a', { href: link(['services', name]), 'data-row': i === 0 }, name), r.services && ` (weight ${r.services[name]})`)]), 'text'],
         ['Source', (r) => (r.override?.actor ? `${r.override.actor} (operator)` : claims[r.source]), 'text'],
+        ['Settings', (r) => [httpSettingsOf(r).join(', '), r.settings_note].filter(Boolean).join('; '), 'text long'],
         ['Acknowledged', (r) => acked({ acked: r.clients }), 'wide'],
         ['Expires', (r) => r.override?.until && h('span', { title: moment(r.override.until) }, 'in ' + age(app.now, r.override.until))],
         ['Reason', (r) => r.override?.reason, 'text long'],

@@ -11,6 +11,7 @@ import { unservedContainers } from './containers.js'
 import { lanes } from './history.js'
 import { end } from './overrides.js'
 import { bar, found, troubleOf } from './services.js'
+import { editSettings } from './settings.js'
 import { editSplit, rampActions, rampOf } from './split.js'
 import { table } from './table.js'
 import { topology } from './topology.js'
@@ -29,7 +30,8 @@ export function service(app) {
   return [
     h('p', { class: 'crumbs' }, h('a', { href: link(['services']) }, 'Services'), ' /'),
     h('div', { class: 'title' }, h('h1', {}, name), bar(s), h('span', {}, `${t.served} of ${t.of} in service`),
-      may(app) && h('span', { class: 'buttons' }, listActions(app, s), h('button', { onclick: () => editSplit(app, name) }, 'Split traffic'))),
+      may(app) && h('span', { class: 'buttons' }, listActions(app, s), h('button', { onclick: () => editSplit(app, name) }, 'Split traffic'),
+        h('button', { onclick: () => editSettings(app, name) }, 'Settings'))),
     troubleOf(app, s) && h('p', { class: 'banner held' }, troubleOf(app, s)),
     [s.override, s.settings, s.split?.override].filter(Boolean).map((o) => h('p', { key: o.id, class: 'banner out' }, `Override${o.actor ? ` by ${o.actor}` : ''}: ${overrideOf(o)}`,
       o.reason && ` (${o.reason})`, o.until ? `. Expires in ${age(app.now, o.until)}.` : '. No expiry.', ' ', may(app) && h('button', { onclick: () => end(app, o) }, 'Revoke'))),

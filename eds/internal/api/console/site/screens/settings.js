@@ -1,0 +1,78 @@
+// The dialog that shows a service's effective settings, and lets an operator override them.
+
+import { get, servicePath } from '../lib/api.js'
+import { h } from '../lib/dom.js'
+import { age } from '../lib/words.js'
+import { commandOf } from './commands.js'
+import { opened, plan } from './plan.js'
+
+/** @typedef {{ name: string, value: string, source: string, declared?: string, agree?: number, of?: number }} Setting */
+/**
+ * @typedef {object} Form
+ * @property {Setting[]} settings
+ * @property {Record<string, string>} before - the operator's override when the dialog opened
+ * @property {Record<string, string>} values - the text of each field; an empty one means no override
+ * @property {string} [seen] - the service's ETag, with which a concurrent change is detected
+ * @property {string} [end]
+ * @property {string} [reason]
+ */
+
+/** @param {string} name */
+const flagOf = (name) => name.replaceAll('_', '-')
+
+/** hintOf says what applies while a field is empty. @param {Setting} setting */
+function hintOf({ value, source, declared, agree, of }) {
+  if (declared) return `${declared} (${agree} of ${of} endpoints)`
+  return source === 'operator' ? 'Not overridden' : `${value} (${source === 'server' ? 'EDS server' : source})`
+}
+
+/** changesOf returns the settings that were edited, with null for an override that was removed. @param {Form} form */
+const changesOf = ({ settings, before, values }) => settings
+  .map(({ name }) => ({ name, value: values[name].trim() || null }))
+  .filter(({ name, value }) => value !== (before[name] ?? null))
+
+/**
+ * editSettings opens the dialog. The EDS server supplies the list of settings and validates their values.
+ * @param {object} app
+ * @param {string} service
+ */
+export async function editSettings(app, service) {
+  const title = `Settings of ${service}`
+  /** @type {Form} */
+  const form = { settings: [], before: {}, values: {} }
+  const open = await opened(app, title, form, async () => {
+    form.seen = (await get(servicePath(service))).tag
+    const { value } = await get('settings/' + encodeURIComponent(service))
+    form.settings = value.settings
+    form.before = value.override ?? {}
+    form.values = Object.fromEntries(form.settings.map(({ name }) => [name, form.before[name] ?? '']))
+  })
+  if (!open) return
+  // All settings of a service share one expiry, so editing one of them must not give the others a new one by default.
+  const { until, reason = '' } = form.before
+  Object.assign(form, { end: until ?? '', reason })
+  const keepsExpiry = () => form.end === (until ?? '')
+  plan(app, {
+    title,
+    does: () => 'Save',
+    end: until ? [until, `${age(Date.now(), until)} (unchanged)`] : undefined,
+    fields: (_, set) => [
+      h('p', {}, 'A value overrides what the endpoints declare. Empty a field to remove its override.'),
+      form.settings.map((setting) => h('label', { key: setting.name }, flagOf(setting.name), h('input', {
+        value: form.values[setting.name],
+        placeholder: hintOf(setting),
+        oninput: (/** @type {{ target: HTMLInputElement }} */ e) => set({ values: { ...form.values, [setting.name]: e.target.value } }),
+      }))),
+    ],
+    writes: () => {
+      const changes = Object.fromEntries(changesOf(form).map(({ name, value }) => [name, value]))
+      if (Object.keys(changes).length === 0 && (keepsExpiry() || !form.before.id)) return []
+      const body = { ...changes, ...(!keepsExpiry() && { expires_in: form.end || null }), ...(form.reason && { reason: form.reason }) }
+      return [{ method: 'PATCH', path: servicePath(service), body, match: form.seen }]
+    },
+    command: () => {
+      const flags = changesOf(form).map(({ name, value }) => `--${flagOf(name)}=${value ?? 'auto'}`)
+      return commandOf({ ...form, end: form.end || 'forever' }, ['set', service, ...flags], !keepsExpiry())
+    },
+  }, form)
+}
