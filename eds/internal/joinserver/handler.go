@@ -324,9 +324,7 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 	}
 	if req.isServer {
 		response.Recovering = !h.Store.RecoveringSince().IsZero()
-		if response.Revoked, err = Encode(slices.DeleteFunc(h.Store.Machines(), func(m Machine) bool {
-			return m.RevokedAt.IsZero()
-		})); err != nil {
+		if response.Revoked, err = Encode(h.Store.Roster().revokedWithNeighbours()); err != nil {
 			return err
 		}
 	}

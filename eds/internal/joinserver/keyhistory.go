@@ -149,13 +149,13 @@ func (s *Store) highestKeysVersion() int64 {
 	return version
 }
 
-// recordKeysSent notes that a machine is being sent the given version of the gossip keys. Only its first copy of each
-// rotation's key is recorded.
+// recordKeysSent notes that a machine is being sent the given version of the gossip keys. That includes versions that
+// no rotation has caused, such as that of a restore, because another server may know that the machine is revoked.
 func (s *Store) recordKeysSent(key string, version int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, known := s.machines.Lookup(key)
-	if !known || m.IsRevoked() || s.rotation == nil || version < s.rotation.Version || m.KeysVersion >= s.rotation.Version {
+	if !known || m.IsRevoked() || version <= m.KeysVersion {
 		return
 	}
 	now := time.Now().UTC()

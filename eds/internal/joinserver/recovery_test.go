@@ -1,6 +1,7 @@
 package joinserver
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -111,4 +112,59 @@ func TestLeavingIsRecordedAndRevokesNothing(t *testing.T) {
 	if refusal != "" || !slices.Equal(response.Keys.Keys, []string{"old"}) || !s.Store.machine(key).LeftAt.IsZero() {
 		t.Errorf("a copy of its files gets %+v %s, and the record is %+v", response, refusal, s.Store.machine(key))
 	}
+}
+
+func TestNewServerDoesNotMistakeMachinesForTheRevokedOnesThatTheyReplaced(t *testing.T) {
+	s := serve(t, databasetest.New(t), 1, nil)
+	now, serverAddr, webAddr := time.Now(), netip.MustParseAddrPort(s.at).Addr(), netip.MustParseAddr("10.0.0.8")
+	for _, m := range []Machine{
+		{Key: "old server", Name: "eds-1", Role: EDS, Address: serverAddr},
+		{Key: "new server", Name: "eds-2", Role: EDS, Address: serverAddr},
+		{Key: "old web", Name: "web", Role: joinclient.Upstream, Address: netip.MustParseAddr("10.0.0.7")},
+		{Key: "new web", Name: "web", Role: joinclient.Upstream, Address: webAddr},
+	} {
+		m.JoinedAt, m.CertExpiry = now, now.Add(day)
+		if _, err := s.Store.Upsert(m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.revokes("old server")
+	s.revokes("old web")
+
+	added := serve(t, databasetest.New(t), 2, s.Authority.Export())
+	added.syncWith(s)
+	added.wantKeys(s.keyring.keys...)
+	s.syncWith(added)
+	if s.IsRetired() {
+		t.Error("the first server has stopped accepting connections")
+	}
+	later := now.Add(time.Minute)
+	if added.Store.Roster().IsFromRevoked(later, Registration{By: "web", Endpoint: webAddr, Started: later}) {
+		t.Error("the new machine's endpoint is attributed to the revoked one")
+	}
+}
+
+func TestKeyThatARestoredServerGaveToARevokedMachineIsReplaced(t *testing.T) {
+	peer := serve(t, databasetest.New(t), 1, nil)
+	restored := serve(t, databasetest.New(t), 2, peer.Authority.Export())
+	restored.keyring.keys, restored.keyring.made = []string{"restored"}, 10
+	lost, key := peer.joins(peer.invite(Invitation{Role: joinclient.Upstream}))
+	restored.mergeFrom(peer)
+	peer.revokes(key)
+	rotator, _ := newRotator(peer)
+	rotator.advance(t.Context())
+	peer.wantKeys("new 1")
+
+	if err := restored.Store.stampKeys(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	if _, refusal := lost.ask(restored, joinclient.RenewPath, joinclient.Request{}); refusal != "" {
+		t.Fatal(refusal)
+	}
+	restored.syncWith(peer) // The peer has come back.
+	rotator, _ = newRotator(restored)
+	rotator.needsKeySince = time.Now().Add(-newKeyPatience)
+	rotator.advance(t.Context())
+	rotator.advance(t.Context())
+	restored.wantKeys("new 11")
 }

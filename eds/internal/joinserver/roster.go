@@ -52,6 +52,28 @@ func (r *Roster) Revocations() int { return len(r.revoked) }
 // IsRotating reports whether a revoked machine may still know a gossip key that the pool accepts.
 func (r *Roster) IsRotating() bool { return slices.ContainsFunc(r.revoked, (*Machine).AwaitsRotation) }
 
+// revokedWithNeighbours returns the revoked machines, and all others that share a name or an address with one of them. A
+// server that knew only the revoked ones would attribute the others' servers, members and registrations to them.
+func (r *Roster) revokedWithNeighbours() []Machine {
+	names, addresses := make(map[string]bool), make(map[netip.Addr]bool)
+	for _, m := range r.revoked {
+		names[m.Name], addresses[m.Address] = true, true
+		for _, addr := range m.Addresses {
+			addresses[addr] = true
+		}
+	}
+	list := []Machine{}
+	for name, namesakes := range r.byName {
+		for _, m := range namesakes {
+			if names[name] || addresses[m.Address] ||
+				slices.ContainsFunc(m.Addresses, func(addr netip.Addr) bool { return addresses[addr] }) {
+				list = append(list, *m)
+			}
+		}
+	}
+	return list
+}
+
 func anyMachine(*Machine) bool        { return true }
 func isGossipMachine(m *Machine) bool { return m.Role.HasGossipKeys() }
 func isServerMachine(m *Machine) bool { return m.Role == joinclient.EDS }
