@@ -49,6 +49,19 @@ func TestBackupPageCommandsAreCovered(t *testing.T) {
 	})
 }
 
+func TestRestoreIsRefusedWhileAnotherServerRuns(t *testing.T) {
+	t.Parallel()
+	const first, second = "10.0.0.5", "10.0.0.6"
+	j := joinHosts{newReadmeHosts(t, first, second)}
+	server := j.startFirstServer(first, "rollcall eds --ip "+first)
+	j.admit(binary, second, first, "second", "--role eds --yes --from "+second)
+	j.script(first, "rollcall backup fleet.tar.gz")
+	// The command restores if the server is too slow to answer, so the attempt may have to be repeated.
+	j.awaitOutput(second, "rollcall restore fleet.tar.gz 2>&1 || true", "the EDS server at "+first+":8080 is running")
+	j.stopServer(server)
+	j.requireOutput(second, "rollcall restore fleet.tar.gz", "Restored the backup")
+}
+
 func TestMachineThatIsAheadRevealsCopiedFiles(t *testing.T) {
 	t.Parallel()
 	const first, good, lost = "10.0.0.5", "10.0.0.7", "10.0.0.8"

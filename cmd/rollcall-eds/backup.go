@@ -109,6 +109,11 @@ a server that still runs, which loses nothing.`,
 			if err != nil {
 				return fmt.Errorf("%w: run this as root or as the EDS server's user", err)
 			}
+			// That server would adopt the restore's gossip key, and lose all of its members until they have renewed.
+			if other := cli.MachineDir(c).OtherRunningServer(c.Context()); other != "" {
+				return fmt.Errorf("the EDS server at %s is running and has the fleet's current data, so do not restore: "+
+					"start this server with an empty --data-dir to copy that data, or to restore anyway, stop it first", other)
+			}
 			restored, err := eds.Restore(archive, dataDir, authority)
 			if err != nil {
 				return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
@@ -86,4 +87,21 @@ func (d Dir) RunningServer(ctx context.Context) string {
 		}
 	}
 	return ""
+}
+
+// OtherRunningServer returns the API address of an EDS server of the fleet that is running on another machine, or "" if
+// none of the saved ones answers.
+func (d Dir) OtherRunningServer(ctx context.Context) string {
+	if !d.Joined() {
+		return ""
+	}
+	settings, _ := d.Settings() // A file that cannot be read provides no servers.
+	others := slices.DeleteFunc(d.KnownServers(settings.Address()), func(api string) bool {
+		return isAt(api, settings.Address())
+	})
+	answer, _ := firstReply(ctx, others, func(ctx context.Context, server string) (reply, error) {
+		_, err := d.Identify(ctx, server)
+		return reply{server: server}, err
+	})
+	return answer.server
 }
