@@ -208,3 +208,16 @@ func TestPackagedUsersCannotObtainTheCAKey(t *testing.T) {
 	h.sh("systemctl restart rollcall@web rollcall-envoy; " + awaitTraffic)
 	requireKeysHidden()
 }
+
+func TestUpgradeKeepsTheUserOfApplicationsOnAMachineWithoutAServer(t *testing.T) {
+	t.Parallel()
+	h := newHost(t, true)
+	h.write("/root/postinstall.sh", 0o755, mustFunc(os.ReadFile("../packaging/scripts/postinstall.sh"))(t))
+	h.write("/etc/rollcall/web.yaml", 0o600, []byte("service: web\n"))
+	h.write("/etc/systemd/system/rollcall@web.service.d/override.conf", 0o644,
+		[]byte("[Service]\nType=oneshot\nRestart=no\nExecStart=\nExecStart=cat /etc/rollcall/web.yaml\n"))
+	// An earlier release has left the machine directory, and only the user that it ran applications as can read the file.
+	h.sh("chown rollcall /etc/rollcall/web.yaml; install -d -m 2770 -g rollcall /etc/rollcall/machine")
+	h.sh("/root/postinstall.sh; systemctl start rollcall@web")
+	h.sh("rm /etc/systemd/system/rollcall@.service.d/00-previous-user.conf; /root/postinstall.sh; ! systemctl start rollcall@web")
+}

@@ -4,6 +4,26 @@ set -e
 for user in rollcall rollcall-envoy; do
 	getent passwd $user >/dev/null || useradd --system --user-group --no-create-home --home-dir /var/lib/$user --shell /usr/sbin/nologin $user
 done
+# Earlier releases, which had no directory "private", ran applications as the user rollcall, who may own their files.
+# They keep that user, unless it is also that of an EDS server on this machine.
+if [ -d /etc/rollcall/machine ] && [ ! -d /etc/rollcall/machine/private ] && [ -n "$(find /etc/rollcall -maxdepth 1 \
+	-name '*.yaml' ! -name eds.yaml ! -name agent.yaml ! -name envoy.yaml ! -name example.yaml)" ]; then
+	if [ -e /var/lib/rollcall ] || [ -e /etc/rollcall/machine/authority ]; then
+		cat <<END
+After their next restart, rollcall@ applications run as the user rollcall-app, so that they cannot read the EDS server's keys.
+They stay in the group rollcall. If the user rollcall owns any of their files, give that group access first.
+END
+	else
+		install -d -m 755 /etc/systemd/system/rollcall@.service.d
+		cat >/etc/systemd/system/rollcall@.service.d/00-previous-user.conf <<END
+# Written by the rollcall package, so that applications keep the user that they had before the upgrade.
+# An EDS server runs as the same user, so delete this file before you start one on this machine.
+[Service]
+User=
+InaccessiblePaths=-/var/lib/rollcall
+END
+	fi
+fi
 # What rollcall join writes, also before this package came: programs of the group follow the keys there.
 install -d -m 2770 -g rollcall /etc/rollcall/machine /etc/rollcall/machine/private
 find /etc/rollcall/machine -type f ! -name '*authority*' -exec chgrp rollcall {} + -exec chmod g+r {} +
