@@ -234,7 +234,9 @@ func TestRevokeSaysWhatItLeavesAndAsksBeforeRevokingItsOwnMachine(t *testing.T) 
 	j.requireOutput(first, "rollcall overrides", "left-behind")
 	j.awaitOutput(desk, "rollcall machines || echo refused", "refused")
 
-	j.script(edge, "rollcall leave")
+	// The command does not wait long for a server, so the copy allows another attempt.
+	j.script(edge, "cp -a $ROLLCALL_JOINED saved")
+	j.awaitWithout(edge, "cp -a saved/. $ROLLCALL_JOINED; rollcall leave 2>&1", "no EDS server could be told")
 	j.awaitOutput(first, "rollcall machines | grep ^edge", "left on ")
 
 	// The fleet's only server keeps working without its own machine.
