@@ -151,6 +151,10 @@ func TestRoutingPageCommandsAreCovered(t *testing.T) {
 		"rollcall run --service docs --port 9000 --route example.org/docs --strip-prefix -- flask run --port 9000": apps,
 		"rollcall run --service chat --port 3000 --sticky -- node server.js 3000":                                  apps,
 
+		"rollcall run --service cache --port 7001 -- redis-server --port 7001": "TestTCPListenerForwardsToServingRedisInstances",
+		"rollcall envoy run --dynamic --tcp 127.0.0.1:6379=cache":              "TestTCPListenerForwardsToServingRedisInstances",
+		"redis-cli -p 6379 ping": "TestTCPListenerForwardsToServingRedisInstances",
+
 		"rollcall register --service vault --address 127.0.0.1:8200 --protocol https --health /healthz": "TestEndpointsThatSpeakOnlyHTTPSAreCheckedAndServed",
 	})
 }

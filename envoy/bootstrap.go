@@ -80,6 +80,7 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 		boot.ClusterManager = &bootstrapv3.ClusterManager{LoadStatsConfig: loadReportConfig()}
 	}
 	b.addListeners(boot)
+	boot.StaticResources.Listeners = append(boot.StaticResources.Listeners, b.tcpListeners()...)
 	if b.HTTPS != nil && b.HTTPS.Redirect.IsValid() {
 		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, acmeCluster(b.HTTPS.Challenges))
 	}

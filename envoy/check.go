@@ -29,6 +29,7 @@ func (o Options) check() error {
 		fleet.CheckText("region", o.Region),
 		fleet.CheckText("zone", o.Zone),
 		o.checkListeners(),
+		o.checkTCP(),
 		o.checkTrustedProxies(),
 		o.checkDynamic(),
 		o.HTTPS.check(),

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 const (
@@ -16,8 +18,10 @@ const (
 	quietPolls = 2
 
 	// busyGauges matches the gauges that are above zero while Envoy has work left. A request stops counting as active
-	// once its response is in a buffer, from which a slow caller has yet to read it.
-	busyGauges = `^http\..*\.downstream_(rq_active|cx_tx_bytes_buffered)$|^http2\.pending_send_bytes$`
+	// once its response is in a buffer, from which a slow caller has yet to read it. Envoy cannot tell whether a
+	// connection to a TCP listener is in use, so each of them counts until it closes.
+	busyGauges = `^http\..*\.downstream_(rq_active|cx_tx_bytes_buffered)$|^http2\.pending_send_bytes$|` +
+		`^listener\.` + envoyconfig.TCPStatPrefix + `[0-9]+\.downstream_cx_active$`
 )
 
 // drain closes Envoy's listeners and waits for its requests to finish, until o.DrainTimeout has passed or o.SkipDrain

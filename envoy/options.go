@@ -91,6 +91,8 @@ type Options struct {
 	Listener netip.AddrPort // Address for requests. Port 0 picks a free port.
 	Admin    netip.AddrPort // Address of the admin interface. Port 0 picks a free port.
 
+	TCP []TCPListener // Further ports, each of which forwards connections to one service. They require Dynamic.
+
 	// ProxyProtocol makes Envoy take the caller's address from a load balancer's PROXY protocol header. Every
 	// connection must then start with that header, and anyone who can connect can claim any address.
 	ProxyProtocol bool

@@ -19,6 +19,7 @@ need prometheus-alertmanager prometheus-alertmanager
 need dig bind9-dnsutils
 need systemd-analyze systemd
 need curl curl
+need redis-server redis-server
 need podman podman
 need wg-quick wireguard-tools
 need wireguard-go wireguard-go

@@ -102,6 +102,7 @@ On SIGTERM or SIGINT, Envoy refuses new connections and exits once the requests 
 have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 		Example: `  rollcall envoy run
   rollcall envoy run --dynamic
+  rollcall envoy run --dynamic --tcp 127.0.0.1:6379=cache
   rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir /etc/letsencrypt/live
   rollcall envoy run --api rest --refresh-delay 100ms --listen 127.0.0.1:10001 --admin 127.0.0.1:9902`,
 		Args: cli.NoArgs,
@@ -240,7 +241,8 @@ func runGeneratedBootstrap(
 	case runCtx.Err() != nil: // The Ready callback stopped Envoy because a listener had not opened.
 		return errors.Join(context.Cause(runCtx), err)
 	case err != nil: // An address that is in use is a common reason for Envoy to fail.
-		return errors.Join(checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin), err)
+		return errors.Join(checkAddressFree("--listen", o.Listener), checkAddressFree("--admin", o.Admin),
+			checkTCPAddressesFree(o.TCP), err)
 	}
 	return nil
 }
@@ -273,6 +275,7 @@ func findEnvoy(path string) (string, error) {
 type bootstrapFlags struct {
 	api     string
 	subsets []string
+	tcp     []string
 	opts    envoy.Options
 	https   httpsFlags
 }
@@ -296,6 +299,8 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 			"stage+version to select on both")
 	cli.LocationVars(fs, &b.opts.Region, &b.opts.Zone, "this Envoy")
 	cli.ListenerVar(fs, &b.opts.Listener, "listen", envoy.DefaultListener, "address on which Envoy accepts requests")
+	fs.StringSliceVar(&b.tcp, "tcp", nil,
+		"forward TCP connections from an address to a service, such as 127.0.0.1:6379=cache (requires --dynamic)")
 	cli.AddrPortVar(fs, &b.opts.Admin, "admin", envoy.DefaultAdmin, "address of Envoy's admin interface")
 	fs.DurationVar(&b.opts.RefreshDelay, "refresh-delay", envoy.DefaultRefreshDelay, "polling interval for --api rest")
 	fs.DurationVar(&b.opts.ConnectTimeout, "connect-timeout", 0, fmt.Sprintf(
@@ -353,6 +358,9 @@ func (b *bootstrapFlags) bootstrap(fs *pflag.FlagSet) ([]byte, error) {
 	api, err := envoy.ParseAPI(b.api)
 	if err != nil {
 		return nil, cli.Usage(fmt.Errorf("--api: %w", err))
+	}
+	if b.opts.TCP, err = parseTCPListeners(b.tcp, b.opts.Dynamic); err != nil {
+		return nil, cli.Usage(err)
 	}
 	b.opts.API, b.opts.Subsets = api, parseSubsets(b.subsets)
 	b.watchMachineFiles(fs)

@@ -52,13 +52,7 @@ const handshakeTimeout = 10 * time.Second
 
 // Listener builds the listener that l describes.
 func (b *Builder) Listener(l Listener) *listenerv3.Listener {
-	ip := l.Address.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
-	listener := &listenerv3.Listener{
-		Name:          l.Name,
-		Address:       Socket(ip.String(), l.Address.Port()),
-		SocketOptions: callerKeepalive(),
-	}
-	listener.Address.GetSocketAddress().Ipv4Compat = l.DualStack && ip == netip.IPv6Unspecified()
+	listener := newListener(l.Name, l.Address, l.DualStack)
 	if l.ProxyProtocol {
 		b.addListenerFilter(listener, "envoy.filters.listener.proxy_protocol", &proxyprotocolv3.ProxyProtocol{})
 	}
@@ -70,6 +64,18 @@ func (b *Builder) Listener(l Listener) *listenerv3.Listener {
 	for _, site := range l.Sites {
 		b.addSite(listener, l, site)
 	}
+	return listener
+}
+
+// newListener returns a listener that has a socket, but no filters yet.
+func newListener(name string, addr netip.AddrPort, dualStack bool) *listenerv3.Listener {
+	ip := addr.Addr().Unmap() // Given an IPv4-mapped address, Envoy would listen on IPv6.
+	listener := &listenerv3.Listener{
+		Name:          name,
+		Address:       Socket(ip.String(), addr.Port()),
+		SocketOptions: callerKeepalive(),
+	}
+	listener.Address.GetSocketAddress().Ipv4Compat = dualStack && ip == netip.IPv6Unspecified()
 	return listener
 }
 

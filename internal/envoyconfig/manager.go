@@ -74,8 +74,10 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	if l.Public { // Leave the service's Server header unchanged, as if there were no proxy.
 		manager.ServerHeaderTransformation = hcmv3.HttpConnectionManager_PASS_THROUGH
 	}
-	if l.AccessLog {
-		manager.AccessLog = b.accessLog(l.EnvoyLogFormat)
+	if l.AccessLog && l.EnvoyLogFormat {
+		manager.AccessLog = b.accessLog("")
+	} else if l.AccessLog {
+		manager.AccessLog = b.accessLog(accessLogFormat)
 	}
 
 	// Each of these steps puts its filter in front, so requests pass the filters in the opposite order.
@@ -131,11 +133,12 @@ func acceptOrdinaryCallers(manager *hcmv3.HttpConnectionManager) {
 	manager.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{unsupportedUpgradeReply()}}
 }
 
-func (b *Builder) accessLog(envoyFormat bool) []*accesslogv3.AccessLog {
+// accessLog returns a log to standard output. An empty format selects Envoy's default.
+func (b *Builder) accessLog(format string) []*accesslogv3.AccessLog {
 	config := &streamv3.StdoutAccessLog{}
-	if !envoyFormat {
+	if format != "" {
 		config.AccessLogFormat = &streamv3.StdoutAccessLog_LogFormat{LogFormat: &corev3.SubstitutionFormatString{
-			Format: &corev3.SubstitutionFormatString_TextFormatSource{TextFormatSource: inlineString(accessLogFormat)},
+			Format: &corev3.SubstitutionFormatString_TextFormatSource{TextFormatSource: inlineString(format)},
 		}}
 	}
 	return []*accesslogv3.AccessLog{{

@@ -1,0 +1,52 @@
+package envoy
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+)
+
+func tcpTo(service string, addrs ...string) (listeners []TCPListener) {
+	for _, addr := range addrs {
+		listeners = append(listeners, TCPListener{Address: netip.MustParseAddrPort(addr), Service: service})
+	}
+	return listeners
+}
+
+func TestInvalidTCPListenersAreRejected(t *testing.T) {
+	for _, tt := range []struct {
+		listeners []TCPListener
+		want      string
+	}{
+		{[]TCPListener{{Service: "cache"}}, "want ip:port"},
+		{tcpTo("cache", "127.0.0.1:0"), "other than 0"},
+		{tcpTo("", "127.0.0.1:6379"), "service name is empty"},
+		{tcpTo("xds_cluster", "127.0.0.1:6379"), "reserved"},
+		{tcpTo("cache", DefaultListener), "overlaps"},
+		{tcpTo("cache", "0.0.0.0:9901"), "overlaps"},
+		{tcpTo("cache", "127.0.0.1:6379", "[::ffff:127.0.0.1]:6379"), "overlaps"},
+		{tcpTo("cache", "[::]:6379", "127.0.0.1:6379"), "overlaps"},
+	} {
+		if _, err := Bootstrap(Options{API: DeltaADS, Dynamic: true, TCP: tt.listeners}); err == nil || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%v: the error is %v, want %q", tt.listeners, err, tt.want)
+		}
+	}
+	if _, err := Bootstrap(Options{API: DeltaADS, TCP: tcpTo("cache", "127.0.0.1:6379")}); err == nil {
+		t.Error("a bootstrap that is not dynamic accepted a TCP listener")
+	}
+}
+
+func TestTCPListenersAreInEveryDynamicBootstrap(t *testing.T) {
+	https := &HTTPS{Certificates: []Certificate{{Chain: "chain.pem", Key: "key.pem"}}}
+	for name, o := range map[string]Options{
+		"plain":         {},
+		"HTTPS":         {HTTPS: https},
+		"watched HTTPS": {HTTPS: https, Followed: Followed{Listeners: "listeners.json"}},
+	} {
+		o.API, o.Dynamic, o.TCP = DeltaADS, true, tcpTo("cache", "0.0.0.0:6379", "[::1]:6379")
+		yaml, err := Bootstrap(o)
+		if err != nil || strings.Count(string(yaml), "cluster: cache\n") != 2 || strings.Count(string(yaml), " idle_timeout: 0s\n") != 2 {
+			t.Errorf("%s: want two listeners without an idle timeout, got %v:\n%s", name, err, yaml)
+		}
+	}
+}

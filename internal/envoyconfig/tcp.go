@@ -1,0 +1,52 @@
+package envoyconfig
+
+import (
+	"fmt"
+	"net/netip"
+
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+)
+
+// TCPStatPrefix begins the prefix of every TCP listener's statistics. The listener's port follows it.
+const TCPStatPrefix = "tcp_"
+
+// tcpConnectAttempts is how often Envoy tries to connect on behalf of one caller. Unlike an HTTP retry, an attempt does
+// not avoid the endpoints that have failed. Least request even favours them, because they have no connections: a dead
+// endpoint wins 7 of 8 choices against one that is in use. It wins 50 in a row about once in 800 connections.
+const tcpConnectAttempts = 50
+
+// tcpAccessLogFormat is written when a connection closes.
+const tcpAccessLogFormat = "%START_TIME(%F %T.%3f)% %DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT% TCP " +
+	"%DOWNSTREAM_LOCAL_ADDRESS% %BYTES_SENT%B %DURATION%ms %UPSTREAM_CLUSTER% %UPSTREAM_HOST% %RESPONSE_FLAGS%\n"
+
+// TCPListener builds a listener that forwards each connection to an endpoint of cluster. Of the settings, only
+// DualStack and AccessLog apply.
+func (b *Builder) TCPListener(addr netip.AddrPort, cluster string, settings ListenerSettings) *listenerv3.Listener {
+	statPrefix := fmt.Sprint(TCPStatPrefix, addr.Port())
+	proxy := &tcpproxyv3.TcpProxy{
+		StatPrefix:         statPrefix,
+		ClusterSpecifier:   &tcpproxyv3.TcpProxy_Cluster{Cluster: cluster},
+		MaxConnectAttempts: wrapperspb.UInt32(tcpConnectAttempts),
+		// Envoy's default of an hour would cut off connection pools and subscriptions. TCP keepalive on both sides closes
+		// the connections whose peer has vanished.
+		IdleTimeout: durationpb.New(0),
+		// Only ring_hash and maglev use this.
+		HashPolicy: []*typev3.HashPolicy{{
+			PolicySpecifier: &typev3.HashPolicy_SourceIp_{SourceIp: &typev3.HashPolicy_SourceIp{}},
+		}},
+	}
+	if settings.AccessLog {
+		proxy.AccessLog = b.accessLog(tcpAccessLogFormat)
+	}
+	listener := newListener("tcp "+addr.String(), addr, settings.DualStack)
+	listener.StatPrefix = statPrefix
+	listener.FilterChains = []*listenerv3.FilterChain{{Filters: []*listenerv3.Filter{{
+		Name:       "envoy.filters.network.tcp_proxy",
+		ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: b.Any(proxy)},
+	}}}}
+	return listener
+}
