@@ -44,7 +44,8 @@ type wireMember struct {
 	Routes   []string          `json:"u,omitempty"`
 	Protocol string            `json:"b,omitempty"` // Defaults to HTTP/1.1.
 	wireSettings
-	Signed string `json:"x,omitempty"` // See Sign. This must be the last field.
+	Wildcards []string `json:"uw,omitempty"` // The routes that are not in Routes. See setRoutes.
+	Signed    string   `json:"x,omitempty"`  // See Sign. This must be the last field.
 }
 
 // maxYear is the last year that RFC 3339, and therefore a time in JSON, can represent.
@@ -87,9 +88,7 @@ func (m Member) encode() ([]byte, error) {
 		w.Path = omitDefault(m.Probe.Path, DefaultHealthPath)
 		w.Interval, w.Timeout = m.Probe.Interval.Milliseconds(), m.Probe.Timeout.Milliseconds()
 		w.Protocol, w.wireSettings = m.Protocol, wireSettings(m.Settings)
-		for _, r := range m.Routes {
-			w.Routes = append(w.Routes, r.String())
-		}
+		w.setRoutes(m.Routes)
 	} else if m.Endpoint.Health == Draining {
 		w.Health = Draining
 	}
@@ -191,7 +190,7 @@ func (w wireMember) toMember() (Member, error) {
 			m.Probe.Path = orDefault(w.Path, DefaultHealthPath)
 		}
 		m.Protocol, m.Settings = w.Protocol, HTTPSettings(w.wireSettings)
-		if m.Routes, err = parseRoutes(w.Routes); err != nil {
+		if m.Routes, err = w.routes(); err != nil {
 			return m, err
 		}
 	} else {

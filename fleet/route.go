@@ -14,19 +14,20 @@ const (
 
 // Route is a host name and path prefix whose requests are sent to a service.
 type Route struct {
-	Host   string `json:"Host"`   // In lower case, without a port.
+	Host   string `json:"Host"`   // In lower case, without a port. It may be a wildcard: see ParseRoute.
 	Prefix string `json:"Prefix"` // Either "/" for all paths, or whole path segments such as "/api".
 }
 
-// ParseRoute parses a route of the form "HOST[/PREFIX]", such as "shop.example.org/api".
+// ParseRoute parses a route of the form "HOST[/PREFIX]", such as "shop.example.org/api". The host "*.example.org"
+// matches every name below example.org. The host "*" matches all names, and members cannot claim it.
 func ParseRoute(s string) (Route, error) {
 	if len(s) > MaxRoute {
 		return Route{}, fmt.Errorf("route is %d bytes long, at most %d are allowed", len(s), MaxRoute)
 	}
 	host, path, _ := strings.Cut(s, "/")
-	if !IsHostName(host) {
-		return Route{}, fmt.Errorf(
-			"route %q: %q is not a host name: want letters, digits, '-', '_' and single dots, and no port", s, host)
+	if !isRouteHost(host) {
+		return Route{}, fmt.Errorf("route %q: %q is not a host name: want letters, digits, '-', '_' and single dots, "+
+			"and no port; a wildcard looks like *.example.org", s, host)
 	}
 	prefix := strings.TrimSuffix(path, "/")
 	for segment := range strings.SplitSeq(prefix, "/") {
@@ -108,7 +109,8 @@ func ParseProtocol(name string) (string, error) {
 	return protocol, nil
 }
 
-// checkRoutes returns an error if there are too many routes, or if one is invalid, duplicated or not in canonical form.
+// checkRoutes returns an error if a member has too many routes, or if one is invalid, duplicated, a catch-all or not in
+// canonical form.
 func checkRoutes(routes []Route) error {
 	if len(routes) > MaxRoutes {
 		return fmt.Errorf("%d routes, at most %d are allowed", len(routes), MaxRoutes)
@@ -119,6 +121,8 @@ func checkRoutes(routes []Route) error {
 			return err
 		case parsed != r:
 			return fmt.Errorf("route %q is not in canonical form: want %q", r, parsed)
+		case r.Host == catchAllHost:
+			return fmt.Errorf("route %q matches every host, so only an operator can set it, with rollcall route set", r)
 		case slices.Contains(routes[:i], r):
 			return fmt.Errorf("route %q occurs twice", r)
 		}

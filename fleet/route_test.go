@@ -31,7 +31,7 @@ func TestRoutesThatNoRequestMatchesAreRefused(t *testing.T) {
 		"/api":                   "not a host name",
 		"shop:80":                "no port",
 		"[::1]":                  "not a host name",
-		"*.example.org":          "not a host name",
+		"a.*.example.org":        "not a host name",
 		"\u212a":                 "not a host name", // the Kelvin sign, a k in lower case
 		"a..b":                   "not a host name",
 		"shop//":                 `path "//"`,

@@ -64,6 +64,9 @@ func newRouteSet() *cobra.Command {
 below it. The longest matching prefix wins. With weights, several services share
 the requests: a=95 b=5 sends 5% to b.
 
+The host can be a wildcard such as '*.example.org', or '*' for all requests that
+match no other host. An exact host takes precedence over both.
+
 A route that an operator set earlier is replaced, but keeps its expiry and
 reason unless you pass --for or --reason. The command fails if another operator
 changes the route at the same time.`,

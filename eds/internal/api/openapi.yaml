@@ -960,7 +960,7 @@ paths:
       - name: host
         in: path
         required: true
-        description: A host name without a port. It is case-insensitive.
+        description: A host name without a port, a wildcard such as `*.example.org`, or `*` for all other hosts. It is case-insensitive.
         schema: { type: string, minLength: 1 }
         example: shop.example.org
     put:
