@@ -25,9 +25,13 @@ func ParseRoute(s string) (Route, error) {
 		return Route{}, fmt.Errorf("route is %d bytes long, at most %d are allowed", len(s), MaxRoute)
 	}
 	host, path, _ := strings.Cut(s, "/")
-	if !isRouteHost(host) {
-		return Route{}, fmt.Errorf("route %q: %q is not a host name: want letters, digits, '-', '_' and single dots, "+
-			"and no port; a wildcard looks like *.example.org", s, host)
+	switch {
+	case isRouteHost(host):
+	case strings.Contains(host, "*"):
+		return Route{}, fmt.Errorf("route %q: %q is not a host name or a wildcard such as *.example.org", s, host)
+	default:
+		return Route{}, fmt.Errorf(
+			"route %q: %q is not a host name: want letters, digits, '-', '_' and single dots, and no port", s, host)
 	}
 	prefix := strings.TrimSuffix(path, "/")
 	for segment := range strings.SplitSeq(prefix, "/") {
