@@ -320,7 +320,9 @@ func (p *Pool) applyKeyQuery(q KeyQuery) KeyAnswer {
 // AskKeys asks every live member of the pool, including this one, to perform q on its gossip keys. It returns the
 // answers that arrived before ctx was done, sorted by member ID. Members that did not answer are absent from the
 // result.
-func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer { return p.AskKeysExcept(ctx, q, nil) }
+func (p *Pool) AskKeys(ctx context.Context, q KeyQuery) []KeyAnswer {
+	return p.AskKeysExcept(ctx, q, nil)
+}
 
 // AskKeysExcept is like [Pool.AskKeys], but neither asks nor waits for the other members whose IDs are in skip.
 func (p *Pool) AskKeysExcept(ctx context.Context, q KeyQuery, skip map[uuid.UUID]bool) []KeyAnswer {
