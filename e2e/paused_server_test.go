@@ -37,6 +37,7 @@ func TestEDSServerThatStoodStillAnswersNothingFromBefore(t *testing.T) {
 	for i := range p.eds {
 		p.hasPorts(i, gone, stays)
 	}
+	p.ready(1) // A server that is still catching up from a stall does not restart its wait after another pause.
 	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
 	gone.Kill()
 	want := portsOf([]*localfleet.Upstream{stays, p.upstream()})
