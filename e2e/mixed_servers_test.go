@@ -87,6 +87,7 @@ func TestOverridesReplicateBetweenServersOfTwoVersions(t *testing.T) {
 		// Each server then changes an override that the other one made.
 		f.withoutFailedRequests(func() {
 			f.call(f.api[1], http.MethodPatch, hostA, `{"state":null,"tags":{"version":"2"}}`)
+			f.allServe(a, b) // Two overrides can reach the other server in either order.
 			f.call(f.api[1], http.MethodPatch, hostB, `{"state":"drain"}`)
 			f.sameOverrides(3)
 			f.allServe(a)

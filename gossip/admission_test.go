@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/memberlist"
@@ -67,6 +68,7 @@ func TestMembersWithTheSameKeysJoin(t *testing.T) {
 func startRawMemberlist(t *testing.T, p *Pool, name string, meta []byte) *memberlist.Memberlist {
 	t.Helper()
 	conf := memberlist.DefaultLocalConfig()
+	conf.TCPTimeout = time.Minute // The join is not retried, and the default of one second is short for a busy machine.
 	conf.Name, conf.Label, conf.BindAddr, conf.BindPort = name, DefaultFleet, "127.0.0.1", 0
 	conf.Delegate, conf.Logger = newDelegate(meta, func([]byte) {}, panics.Catcher{}), log.New(io.Discard, "", 0)
 	list, err := memberlist.Create(conf)
@@ -135,6 +137,7 @@ func TestAQuarantinedMemberThatMendsItsWaysIsBelieved(t *testing.T) {
 	}
 	d := newDelegate([]byte("garbage"), func([]byte) {}, panics.Catcher{})
 	conf := memberlist.DefaultLocalConfig()
+	conf.TCPTimeout = time.Minute
 	conf.Name, conf.Label, conf.BindAddr, conf.BindPort = m.ID.String(), DefaultFleet, "127.0.0.1", 0
 	conf.Delegate, conf.Logger = d, log.New(io.Discard, "", 0)
 	list, err := memberlist.Create(conf)
