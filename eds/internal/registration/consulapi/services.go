@@ -63,6 +63,7 @@ func (a *Agent) addService(r *http.Request, machine netip.Addr, d serviceDefinit
 	if err != nil {
 		return err
 	}
+	a.warnMisspelledSettings(rec.Service)
 	if displaced != "" && displaced != d.Name {
 		a.opts.Incidents.RecordReplacement(displaced, d.Name, addr)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 	"github.com/rollcall-fleet/rollcall/internal/util/spelling"
 )
 
@@ -18,8 +19,7 @@ const settingPrefix = "rollcall-"
 const maxTypos = 2
 
 // applyMetaSettings stores the settings from a service's Meta in m, and returns their keys. It applies the valid
-// settings even if the error reports others. A key that is no setting remains a tag, unless it looks like a misspelled
-// setting, because ignoring a misspelled rollcall-internal would expose the service.
+// settings even if the error reports others. A key that is no setting remains a tag.
 func applyMetaSettings(m *fleet.Member, meta map[string]string) (keys []string, err error) {
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		name, hasPrefix := strings.CutPrefix(strings.ToLower(key), settingPrefix)
@@ -31,9 +31,6 @@ func applyMetaSettings(m *fleet.Member, meta map[string]string) (keys []string, 
 			invalid = setting.Declare(&m.Settings, meta[key])
 		} else if name == "protocol" {
 			m.Protocol, invalid = fleet.ParseProtocol(meta[key])
-		} else if nearest := spelling.Nearest(name, settingNames()); nearest != "" &&
-			spelling.Distance(name, nearest) <= maxTypos {
-			invalid = fmt.Errorf("it is not a setting: did you mean %s%s?", settingPrefix, nearest)
 		} else {
 			continue
 		}
@@ -44,6 +41,23 @@ func applyMetaSettings(m *fleet.Member, meta map[string]string) (keys []string, 
 		keys = append(keys, key)
 	}
 	return keys, err
+}
+
+// warnMisspelledSettings logs the keys of a service's Meta that resemble a setting, because a misspelled
+// rollcall-internal leaves the service exposed. They are not rejected, because a key such as rollcall-interval may be
+// meant as a tag.
+func (a *Agent) warnMisspelledSettings(s service) {
+	names := settingNames()
+	for _, key := range slices.Sorted(maps.Keys(s.Meta)) {
+		name, hasPrefix := strings.CutPrefix(strings.ToLower(key), settingPrefix)
+		if _, known := fleet.FindHTTPSetting(name); !hasPrefix || known || slices.Contains(names, name) {
+			continue
+		}
+		if nearest := spelling.Nearest(name, names); nearest != "" && spelling.Distance(name, nearest) <= maxTypos {
+			a.throttledLogger.Warn("a Meta key resembles a setting, but is only a tag; correct it if you meant the setting",
+				"service", sanitize.Clip(s.Service, fleet.MaxServiceName), "key", key, "setting", settingPrefix+nearest)
+		}
+	}
 }
 
 func settingNames() []string {
