@@ -80,7 +80,9 @@ func (h *harness) startRedis() *redisInstance {
 	r := &redisInstance{addr: "127.0.0.1:" + port}
 	r.wrapper = mustFunc(localfleet.Start(localfleet.Command{
 		Name: "redis", Path: binary, Args: strings.Fields(strings.ReplaceAll(command, "7001", port) + " --bind 127.0.0.1")[1:],
-		Dir: dir, LogFile: filepath.Join(dir, "log"), Env: []string{"ROLLCALL_JOIN=" + h.Addresses.Gossip, "ROLLCALL_FLEET=" + h.Pool},
+		Dir: dir, LogFile: filepath.Join(dir, "log"),
+		// Redis 7.2 and later exit if the environment names a locale that is not installed.
+		Env: []string{"LC_ALL=C", "ROLLCALL_JOIN=" + h.Addresses.Gossip, "ROLLCALL_FLEET=" + h.Pool},
 	}))(t)
 	t.Cleanup(func() {
 		killGroup(r.wrapper)
