@@ -42,9 +42,9 @@ func (c *candidate) declaredSettings() fleet.HTTPSettings {
 // endpoints if none does, so that a service keeps its settings during an outage.
 func (svc *serviceCandidates) tally(filters ...func(*rankedCandidate) bool) map[fleet.HTTPSettings]support {
 	groups := make(map[fleet.HTTPSettings]support)
-	for _, include := range append(filters, func(*rankedCandidate) bool { return true }) {
+	for _, include := range append(filters, func(c *rankedCandidate) bool { return !c.superseded }) {
 		for i := range svc.ranked {
-			if c := &svc.ranked[i]; c.base.Source == Gossip && !c.superseded && include(c) {
+			if c := &svc.ranked[i]; c.base.Source == Gossip && include(c) {
 				groups[c.declaredSettings()] = groups[c.declaredSettings()].plus(support{1, c.base.Started})
 			}
 		}
@@ -56,15 +56,16 @@ func (svc *serviceCandidates) tally(filters ...func(*rankedCandidate) bool) map[
 }
 
 // declarations returns the result for each setting that an endpoint declares. The vote uses what members announce and
-// not this server's probes, so that all servers agree. An endpoint that is served without a live member also counts for
-// "internal", because it must not be exposed. The candidates must have been evaluated.
+// not this server's probes, so that all servers agree. Two more kinds of member count for "internal", because they must
+// not be exposed: one that is served although it is not alive, and a live one whose address another member has taken,
+// since it still claims its routes. The candidates must have been evaluated.
 func (svc *serviceCandidates) declarations() (list []Declaration) {
 	if svc.routeCounts.numDeclaring == 0 {
 		return nil
 	}
 	voters := svc.tally(
-		func(c *rankedCandidate) bool { return c.alive && !c.reportsUnhealthy },
-		func(c *rankedCandidate) bool { return c.alive })
+		func(c *rankedCandidate) bool { return c.alive && !c.superseded && !c.reportsUnhealthy },
+		func(c *rankedCandidate) bool { return c.alive && !c.superseded })
 	for _, setting := range fleet.AllHTTPSettings() {
 		groups, anyWins := voters, setting.Name == "internal"
 		if anyWins {

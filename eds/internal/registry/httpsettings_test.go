@@ -91,3 +91,17 @@ func TestSplitRouteUsesTheSettingsOfItsLargestService(t *testing.T) {
 		t.Errorf("the route for outside callers is %+v", public)
 	}
 }
+
+func TestSecondRegistrationOfAnAddressDoesNotExposeAnInternalService(t *testing.T) {
+	first, second := declaring(1, "admin", fleet.HTTPSettings{Internal: "true", Sticky: "true"}), declaring(2, "admin", fleet.HTTPSettings{})
+	second.Endpoint.Addr = first.Endpoint.Addr
+	r := New(Options{})
+	snap, _ := r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{first, second}})
+	if got := snap.Services[0].HTTPSettings; got != (fleet.HTTPSettings{Internal: "true"}) {
+		t.Errorf("while both are alive, the settings are %+v", got)
+	}
+	snap, _ = r.Decide(Input{Now: epoch, Settled: true, Members: []*fleet.Member{lost(*first), second}})
+	if got := snap.Services[0].HTTPSettings; got != (fleet.HTTPSettings{}) {
+		t.Errorf("after the first is lost, the settings are %+v", got)
+	}
+}
