@@ -68,6 +68,9 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 	if !o.HasEffect() && (p.changesServing() || prev.HasEffect()) {
 		return p.tombstone(o)
 	}
+	if err := p.checkInternalExpiry(o); err != nil {
+		return prev, err
+	}
 	if !prev.Stamp.IsZero() && hasSameEffect(o, prev) && o.Reason == prev.Reason &&
 		(!p.hasExpiry() || o.Until.Equal(prev.Until)) {
 		return prev, override.ErrUnchanged
@@ -76,6 +79,16 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 		o.Reason = ""
 	}
 	return o, o.Check()
+}
+
+// checkInternalExpiry rejects a patch whose result, o, would expose an internal service later without the operator
+// having asked for that. All settings of a service share one expiry, which may have been meant for another setting.
+func (p mergePatch) checkInternalExpiry(o override.Override) error {
+	if !o.IsInternal() || o.Until.IsZero() || p.hasExpiry() == (p["internal"] != nil) {
+		return nil
+	}
+	return errors.New("internal would expire with the service's other settings, and the service could become public: " +
+		"use --for forever, or give both --internal and --for to rollcall set if you want that")
 }
 
 // hasSameEffect reports whether two overrides have the same effect on an endpoint or a service.
