@@ -165,6 +165,7 @@ func (p *parts) components() []component {
 			metric.Counter("rollcall_probe_connections_refused_total",
 				"Probes that were skipped because their budget of file descriptors was used up.", p.fdBudget.Refused),
 		}},
+		incidentResolver(p.incidents),
 		{name: "restore", run: p.monitorRestore},
 		{name: "files", run: p.reloader.Run},
 		{name: "disk space", run: p.db.WatchSpace},

@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/trial"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -110,10 +111,7 @@ func parseEndpointAddr(address string, port uint16) (netip.AddrPort, error) {
 func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	health, healthErr := runHealthCheck(ctx, e)
 	listenErr := run.CheckListenAddress(ctx, e.Address)
-	// The report below includes everything that would be logged.
-	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler))
-	reg, err := upstream.RegisterEndpoint(ctx, e.Address, e.Service,
-		append(e.Pool, upstream.WithProbe(fleet.ProbeNone), upstream.WithUnhealthy(), quiet)...)
+	reg, err := registerTrial(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -138,6 +136,20 @@ func diagnose(ctx context.Context, out io.Writer, e run.Endpoint) (err error) {
 	_, err = fmt.Fprintf(out,
 		"nothing is wrong here; for the EDS server's view, run: rollcall why %s %s\n", s.Service, s.Address)
 	return err
+}
+
+// registerTrial registers e as unhealthy, and marks it as a trial so that it does not become part of its service.
+func registerTrial(ctx context.Context, e run.Endpoint) (*upstream.Registration, error) {
+	// The report includes everything that would be logged.
+	quiet := upstream.WithLogger(slog.New(slog.DiscardHandler))
+	opts := append(e.Pool, upstream.WithProbe(fleet.ProbeNone), upstream.WithUnhealthy(), quiet)
+	marked := e.Service
+	marked.Tags = trial.Mark(marked.Tags)
+	if reg, err := upstream.RegisterEndpoint(ctx, e.Address, marked, opts...); err == nil {
+		return reg, nil
+	}
+	// The mark may be what exceeds a limit of the metadata, and only the application's own errors should be reported.
+	return upstream.RegisterEndpoint(ctx, e.Address, e.Service, opts...)
 }
 
 // unprovenReason is part of the reason that an EDS server gives if its UDP challenges are not answered.

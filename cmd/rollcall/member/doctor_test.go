@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"net/netip"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/trial"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
@@ -87,6 +89,29 @@ func TestDoctorTakesTheAddressOfEitherCommand(t *testing.T) {
 		got, err := parseEndpointAddr(tt.address, tt.port)
 		if (err == nil) != (tt.want != "") || err == nil && got.String() != tt.want {
 			t.Errorf("%q and port %d are %s, %v, want %q", tt.address, tt.port, got, err, tt.want)
+		}
+	}
+}
+
+func TestDoctorMarksItsRegistrationAsATrialIfThereIsRoom(t *testing.T) {
+	for tags, want := range map[int]bool{0: true, 1: true, fleet.MaxTags: false} {
+		e := run.Endpoint{
+			Address: netip.MustParseAddrPort("127.0.0.1:9000"),
+			Service: upstream.Service{Name: "db", Tags: make(map[string]string)},
+			Pool:    []upstream.Option{upstream.WithGossip(netip.MustParseAddrPort("127.0.0.1:0"))},
+		}
+		for i := range tags {
+			e.Service.Tags[strconv.Itoa(i)] = "x"
+		}
+		reg, err := registerTrial(t.Context(), e)
+		if err != nil {
+			t.Fatalf("with %d tags: %v", tags, err)
+		}
+		if m := reg.Member(); trial.Is(&m) != want {
+			t.Errorf("with %d tags, the endpoint is %+v", tags, m.Endpoint)
+		}
+		if err := reg.Close(); err != nil {
+			t.Error(err)
 		}
 	}
 }

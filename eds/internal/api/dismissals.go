@@ -31,6 +31,10 @@ func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 	in := a.StatusInput(time.Now())
 	in.ListAll, d.Through = true, in.Now
 	d, found := status.Dismiss(append([]status.Report{status.ReportOf(in)}, others...), d)
+	if len(found) == 0 && d.Kind == string(status.KindEmpty) && d.Service != "" && d.Name == "" {
+		return problemf(http.StatusNotFound, "there is nothing to retire: `rollcall status` reports no service %.200q "+
+			"without endpoints; check the name with `rollcall services`", d.Service)
+	}
 	if len(found) == 0 {
 		return problemf(http.StatusNotFound, "no current finding that can be dismissed matches %.200q: "+
 			"`rollcall status` shows the command for each finding that can",
@@ -63,7 +67,8 @@ func readDismissal(w http.ResponseWriter, r *http.Request) (d dismissal.Dismissa
 	if err := json.Unmarshal(body, &req, json.RejectUnknownMembers(true)); err != nil {
 		return d, problemf(http.StatusBadRequest, "%v", describeJSONError(err))
 	}
-	d = dismissal.Dismissal{Kind: req.Kind, Service: req.Service, Name: req.Name, Actor: actor, Reason: req.Reason}
+	kind := strings.ToLower(req.Kind)
+	d = dismissal.Dismissal{Kind: kind, Service: req.Service, Name: req.Name, Actor: actor, Reason: req.Reason}
 	err = d.Check()
 	if strings.ContainsFunc(d.Reason, func(r rune) bool { return !sanitize.IsDisplayable(r) }) {
 		err = errors.New("reason has an unprintable character: leave it out")

@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/trial"
 )
 
 // getWhy handles GET /why/{service}/{host}. It explains why an endpoint is or is not in service, with the evidence from
@@ -126,7 +127,7 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
 		matches := m.Service == ref.key.Service &&
-			(addr.IsValid() && m.Endpoint.Addr == addr || id != uuid.Nil && m.ID == id)
+			(addr.IsValid() && m.Endpoint.Addr == addr && !trial.Is(m) || id != uuid.Nil && m.ID == id)
 		if matches && (last == nil || m.Since.After(last.Since)) {
 			last = m
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -91,6 +92,16 @@ func (in *Incidents) RecordSuccess(service string, machine netip.Addr) {
 	delete(in.rejected, incidentKey{machine, service})
 	delete(in.rejected, incidentKey{machine, ""})
 	delete(in.replaced, incidentKey{machine, service})
+}
+
+// ForgetResolved forgets the incidents of the services that have since been registered, at any EDS server. They must not
+// come back when that registration ends and later Snapshots no longer show it.
+func (in *Incidents) ForgetResolved(snap *registry.Snapshot) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.forgetOld(time.Now())
+	maps.DeleteFunc(in.rejected, func(_ incidentKey, r status.RejectedRegistration) bool { return r.IsResolved(snap) })
+	maps.DeleteFunc(in.replaced, func(_ incidentKey, r status.ReplacedService) bool { return r.IsResolved(snap) })
 }
 
 // RecordReplacement records that a running service has lost its address to another service.

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
 func TestRejectionIsLoggedOncePerMinuteAndKeptForTenMinutes(t *testing.T) {
@@ -41,5 +43,18 @@ func TestOneMachineCannotCrowdOutTheRejectionsOfOthers(t *testing.T) {
 	in.RecordRejection("shop", noisy.Next(), "Port is 0")
 	if rejected, _ := in.List(); len(rejected) != maxIncidentsPerMachine+1 || rejected[maxIncidentsPerMachine].Service != "shop" {
 		t.Errorf("the rejections are %+v", rejected)
+	}
+}
+
+func TestSuccessAtAnotherServerEndsAnIncidentForGood(t *testing.T) {
+	in, addr := NewIncidents(slog.New(slog.DiscardHandler)), netip.MustParseAddrPort("10.0.0.7:80")
+	in.RecordRejection("pay", addr.Addr(), "Port is 0")
+	in.RecordRejection("shop", addr.Addr(), "Port is 0")
+	in.RecordReplacement("pay", "admin", addr)
+	pay, shop := registrytest.Service("pay", "10.0.0.7:81"), registrytest.Service("shop", "10.0.0.7:82")
+	pay.Endpoints[0].Started, shop.Endpoints[0].Started = time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
+	in.ForgetResolved(registrytest.Settled(pay, shop))
+	if rejected, replaced := in.List(); len(rejected) != 1 || rejected[0].Service != "shop" || len(replaced) != 0 {
+		t.Errorf("the incidents are %+v and %+v, want only the rejection of shop", rejected, replaced)
 	}
 }

@@ -157,6 +157,11 @@ func (ep *Endpoint) describeEvidence() string {
 	}
 }
 
+// HasCriticalConsulCheck reports whether ep is unhealthy because a check of its Consul registration is critical.
+func (ep *Endpoint) HasCriticalConsulCheck() bool {
+	return ep.State == StateUnhealthy && ep.basis == basisConsulCheck
+}
+
 // IsDown reports whether ep should be serving but cannot, because it does not answer or is unhealthy.
 func (ep *Endpoint) IsDown() bool {
 	switch ep.State {

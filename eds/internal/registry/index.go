@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/trial"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
@@ -151,10 +152,10 @@ func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged 
 		c.usesFinalEvidence && in.evidenceOrFinal(m, c.key) == c.evidence)
 }
 
-// add creates a candidate for a member. It returns nil if the member is not an upstream, or is quarantined because its
-// registration was rejected.
+// add creates a candidate for a member. It returns nil if the member is not an upstream, is quarantined because its
+// registration was rejected, or is only a trial by "rollcall doctor".
 func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
-	if m.Role != fleet.RoleUpstream || m.Quarantine != "" {
+	if m.Role != fleet.RoleUpstream || m.Quarantine != "" || trial.Is(m) {
 		return nil
 	}
 	key := probe.KeyOf(m)

@@ -33,10 +33,11 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 		f := dismissible(KindClientCutOff, client.Finding{
 			Name:    v.Name(),
 			Since:   v.Since,
-			Command: "rollcall clients --all",
 			Because: s.causes.keyForMachineAt(netip.AddrPortFrom(v.Addr, 0).String()),
 			Text: fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server; "+
-				"if it is still running, it is using outdated endpoints", v.Describe(), roundDuration(in.Now.Sub(v.Heard))),
+				"if it is still running, it is using outdated endpoints: "+
+				"check its machine's network, and restart it if it hangs",
+				v.Describe(), roundDuration(in.Now.Sub(v.Heard))),
 		})
 		if IsCutOffProblem(v, in.Now) {
 			s.addProblem(KindClientCutOff, f)

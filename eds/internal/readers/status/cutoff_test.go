@@ -57,6 +57,10 @@ func TestCutOffClientIsAProblemAndThenANote(t *testing.T) {
 		if got != "" && (!strings.Contains(f.Text, "edge on web-3 (10.0.0.7)") || f.Then != "rollcall dismiss cut_off edge@10.0.0.7") {
 			t.Errorf("the finding is %+v", f)
 		}
+		// No command lists a client that is not connected.
+		if got != "" && (f.Command != "" || !strings.Contains(f.Text, "restart it if it hangs")) {
+			t.Errorf("the advice is %+v", f)
+		}
 	}
 }
 

@@ -129,7 +129,7 @@ func (s *statusBuilder) addNote(ordinal int, kind Kind, f client.Finding) {
 // checkEmptyServices counts services and endpoints, and reports services with no endpoint in service. Such a service is
 // a problem if a client depends on it, and a note otherwise.
 func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subscriberCount) {
-	unused := 0
+	unused, starting := 0, 0
 	for _, svc := range in.Snapshot.Services {
 		served, known := svc.Count()
 		s.Services.Known++
@@ -150,6 +150,11 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		switch n := subscribers[svc.Name]; {
 		case n.total == 0:
 			f.Text += "; no Envoy of this server asks for it"
+		case isStarting(in, &svc, n.byName > 0 || isRouteTarget(in.Overrides, svc.Name)):
+			starting++
+			f.Text = svc.Name + ": it has just registered, and gets no traffic until its Consul checks pass"
+			s.addNote(starting, KindUnready, f)
+			continue
 		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
 		// services.
 		case n.byName == 0 && hasShutDown(&svc) && !isRouteTarget(in.Overrides, svc.Name):

@@ -32,17 +32,18 @@ func (s *statusBuilder) checkRejectedRegistrations(in Input) {
 	notes := 0
 	for _, r := range in.RejectedRegistrations {
 		svc, _ := in.Snapshot.Find(r.Service)
-		if hasRegisteredSince(svc, r.Sender, r.Last) {
+		name := sanitize.Clean(r.Service)
+		if r.IsResolved(in.Snapshot) ||
+			in.Dismissed.Covers(string(KindRegistrationRejected), name, r.Sender.String(), r.Since) {
 			continue
 		}
-		name := sanitize.Clean(r.Service)
-		finding := client.Finding{
+		finding := dismissible(KindRegistrationRejected, client.Finding{
 			Service: name,
 			Name:    r.Sender.String(),
 			Since:   r.Since,
-			Text: fmt.Sprintf("%s: a registration from %s was rejected: %s",
+			Text: fmt.Sprintf("%s: a registration from %s was rejected: %s (correct the request on that machine)",
 				cmp.Or(name, "a service without a name"), r.Sender, sanitize.Clean(r.Reason)),
-		}
+		})
 		if served, _ := svc.Count(); served == 0 {
 			s.addProblem(KindRegistrationRejected, finding)
 			continue
@@ -50,6 +51,18 @@ func (s *statusBuilder) checkRejectedRegistrations(in Input) {
 		notes++
 		s.addNote(notes, KindRegistrationRejected, finding)
 	}
+}
+
+// IsResolved reports whether the sender has registered the service since the latest rejection.
+func (r RejectedRegistration) IsResolved(snap *registry.Snapshot) bool {
+	svc, _ := snap.Find(r.Service)
+	return hasRegisteredSince(svc, r.Sender, r.Last)
+}
+
+// IsResolved reports whether the service has since registered again on the same machine.
+func (r ReplacedService) IsResolved(snap *registry.Snapshot) bool {
+	svc, _ := snap.Find(r.Service)
+	return hasRegisteredSince(svc, r.Addr.Addr(), r.Since)
 }
 
 // hasRegisteredSince reports whether an endpoint on a machine was registered after the given time. That is how this
@@ -67,7 +80,7 @@ func hasRegisteredSince(svc registry.Service, machine netip.Addr, since time.Tim
 // again on the same machine.
 func (s *statusBuilder) checkReplacedServices(in Input) {
 	for _, r := range in.ReplacedServices {
-		if svc, _ := in.Snapshot.Find(r.Service); hasRegisteredSince(svc, r.Addr.Addr(), r.Since) {
+		if r.IsResolved(in.Snapshot) {
 			continue
 		}
 		s.addProblem(KindServiceReplaced, client.Finding{

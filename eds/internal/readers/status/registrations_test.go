@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry/registrytest"
 )
 
@@ -28,7 +29,7 @@ func TestRejectedRegistrationIsAProblemOnlyWithoutAnEndpoint(t *testing.T) {
 		}
 		return list
 	}
-	const rest = ": a registration from 10.0.0.7 was rejected: Port is 0"
+	const rest = ": a registration from 10.0.0.7 was rejected: Port is 0 (correct the request on that machine)"
 	got := Evaluate(in)
 	if !slices.Equal(texts(got.Problems), []string{"missing" + rest}) || !slices.Equal(texts(got.Notes), []string{"served" + rest}) {
 		t.Errorf("the problems are %q, and the notes are %q", texts(got.Problems), texts(got.Notes))
@@ -47,4 +48,21 @@ func TestReplacedServiceIsAProblemThatNamesBothServices(t *testing.T) {
 	if len(got) != 1 || !strings.HasPrefix(got[0].Text, "shop was still running at 10.0.0.7:80 when admin registered") {
 		t.Errorf("the problems are %+v", got)
 	}
+}
+
+func TestRejectedRegistrationCanBeDismissedUntilItHappensAnew(t *testing.T) {
+	p := newPool(t)
+	reject := func() {
+		p.in.RejectedRegistrations = []RejectedRegistration{
+			{Service: "pya", Sender: netip.MustParseAddr("10.0.0.7"), Reason: "Port is 0", Since: p.in.Now, Last: p.in.Now},
+		}
+		p.expectProblem(time.Second, "rejected", "rollcall dismiss rejected --service pya 10.0.0.7")
+	}
+	reject()
+	d, found := Dismiss([]Report{ReportOf(p.in)}, dismissal.Dismissal{Kind: "rejected", Service: "pya", Name: "10.0.0.7"})
+	p.in.Dismissed = dismissal.Set{d}
+	if p.expectProblem(time.Hour, ""); len(found) != 1 {
+		t.Errorf("dismissed %+v", found)
+	}
+	reject()
 }

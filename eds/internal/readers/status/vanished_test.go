@@ -7,10 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/trial"
 )
 
 // The members of web in a pool from newPool. Each shares its machine with a member of cart.
@@ -267,4 +270,70 @@ func TestEndpointIsDownSinceTheFirstCheckerNoticed(t *testing.T) {
 	if s := p.expectProblem(time.Second, "part"); !strings.Contains(s.Notes[0].Text, "has been down for 3s") {
 		t.Errorf("the notes are %+v", s.Notes)
 	}
+}
+
+// join adds a member that starts now, and returns its index.
+func (p *pool) join(service, addr string, change func(*fleet.Member)) int {
+	m := &fleet.Member{
+		ID: uuid.UUID{0xf0, byte(len(p.members))}, Role: fleet.RoleUpstream, Service: service,
+		Started: p.in.Now, Since: p.in.Now, Liveness: fleet.Alive, Probe: fleet.Probe{Kind: fleet.ProbeNone, OnBehalf: true},
+		Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort(addr), Weight: 1, Health: fleet.Unhealthy},
+	}
+	change(m)
+	p.members = append(slices.Clone(p.members), m)
+	return len(p.members) - 1
+}
+
+func TestDoctorDoesNotChangeTheStatus(t *testing.T) {
+	asTrial := func(m *fleet.Member) { m.Endpoint.Tags = trial.Mark(nil) }
+	p := newPool(t)
+	p.in.Envoys[0].All = true
+	p.shutDown(fleet.Left, webMembers[1:]...)
+	p.expectProblem(time.Second, "")
+	p.setVerdict("web", probe.Dead, 1)
+	p.updateMember(webMembers[0], func(m *fleet.Member) { m.Liveness = fleet.Dead })
+	const crash = "the last endpoint, 10.0.0.1:81, has been down"
+	p.expectProblem(time.Second, "empty", crash)
+	doctors := []int{p.join("web", "10.0.0.1:81", asTrial), p.join("web", "10.0.0.1:82", asTrial), p.join("wbe", "10.0.0.1:83", asTrial)}
+	p.expectProblem(time.Second, "empty", crash)
+	p.shutDown(fleet.Left, doctors...)
+	if s := p.expectProblem(time.Second, "empty", crash); s.Services.Known != 2 {
+		t.Errorf("%d services are known, want 2", s.Services.Known)
+	}
+
+	p.join("web", "10.0.0.1:84", func(m *fleet.Member) { asTrial(m); m.Endpoint.Health = fleet.Healthy })
+	p.expectProblem(time.Second, "")
+}
+
+func TestNewConsulServiceIsANoteUntilItsFirstPassIsOverdue(t *testing.T) {
+	viaConsul := func(m *fleet.Member) { m.Registered.By = "10.0.0.7" }
+	start := func() (*pool, int) {
+		p := newPool(t)
+		p.in.Envoys = append(p.in.Envoys, envoySubscribedTo("edge-2", "ttl"))
+		i := p.join("ttl", "10.0.0.7:80", viaConsul)
+		if s := p.expectProblem(time.Second, ""); len(s.Notes) != 1 || s.Notes[0].Kind != "unready" {
+			t.Errorf("the notes are %+v", s.Notes)
+		}
+		return p, i
+	}
+	t.Run("it never passes", func(*testing.T) {
+		p, _ := start()
+		p.expectProblem(28*time.Second, "")
+		p.expectProblem(time.Second, "empty", "its Consul check is critical")
+	})
+	t.Run("it passes and then fails", func(*testing.T) {
+		p, i := start()
+		p.crash(i, fleet.Healthy, nil)
+		p.expectProblem(time.Second, "")
+		p.crash(i, fleet.Unhealthy, nil)
+		p.expectProblem(time.Second, "empty")
+	})
+	t.Run("it follows a shutdown", func(t *testing.T) {
+		p := newPool(t)
+		p.shutDown(fleet.Left, webMembers...)
+		p.join("web", "10.0.0.7:80", viaConsul)
+		p.expectProblem(time.Second, "empty")
+		p.in.Envoys[0].All = true
+		p.expectProblem(time.Second, "")
+	})
 }
