@@ -43,7 +43,7 @@ func TestOpenPageFollowsTheVerdict(t *testing.T) {
 	t.Parallel()
 	answers := read(t, "incident.json")
 	verdict := answers["verdict"].(object)
-	well := maps(verdict, "problems", []any{})
+	well := withField(verdict, "problems", []any{})
 	answers["verdict"] = well
 	c := newCanned(t, answers)
 	c.open("")
@@ -66,7 +66,7 @@ func TestOpenPageNoticesThatItsServerIsSilent(t *testing.T) {
 	t.Parallel()
 	answers := read(t, "incident.json")
 	verdict := answers["verdict"].(object)
-	answers["verdict"] = maps(verdict, "problems", []any{})
+	answers["verdict"] = withField(verdict, "problems", []any{})
 	c := newCanned(t, answers)
 	c.open("")
 	c.shows("✓ All is well")
@@ -81,8 +81,8 @@ func TestOpenPageNoticesThatItsServerIsSilent(t *testing.T) {
 	c.until("!document.querySelector('.truth p')")
 }
 
-// maps returns o with another value.
-func maps(o object, name string, value any) object {
+// withField returns o with another value for one field.
+func withField(o object, name string, value any) object {
 	other := object{name: value}
 	for k, v := range o {
 		if k != name {

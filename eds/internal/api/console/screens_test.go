@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
@@ -33,9 +34,7 @@ func openShop(t *testing.T, screen string, more object, hosts ...object) *canned
 	answers := read(t, "incident.json")
 	answers["edsservice/shop"], answers["edsservice"] = shopService(hosts...), object{"shop": shopService(hosts...)}
 	answers["overrides"] = object{"overrides": []object{}}
-	for path, answer := range more {
-		answers[path] = answer
-	}
+	maps.Copy(answers, more)
 	c := newCanned(t, answers)
 	c.resize(1280)
 	c.open(screen)
@@ -105,10 +104,10 @@ func TestAuditShowsTheWholeReasonAndOperatorOnEveryScreenSize(t *testing.T) {
 
 func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
 	t.Parallel()
-	dead := func(ip string) object { return maps(maps(shopHost(ip, "1"), "served", false), "state", "dead") }
+	dead := func(ip string) object { return withField(withField(shopHost(ip, "1"), "served", false), "state", "dead") }
 	machines := object{"machines": []object{{"name": "web-1", "ip_address": "10.0.0.7"}, {"name": "web-2", "ip_address": "10.0.0.8"}}}
 	c := openShop(t, "#/places", object{"machines": machines},
-		dead("10.0.0.7"), dead("10.0.0.8"), maps(shopHost("10.0.0.8", "1"), "port", 81))
+		dead("10.0.0.7"), dead("10.0.0.8"), withField(shopHost("10.0.0.8", "1"), "port", 81))
 	c.shows("machine web-1 10.0.0.7 ✕ 0 of 1")
 	c.shows("machine web-2 10.0.0.8 ◐ 1 of 2")
 	c.until("getComputedStyle(document.querySelector('.count.bad')).color !== getComputedStyle(document.querySelector('.count.held')).color")
@@ -122,7 +121,7 @@ func TestEndpointIsNotCalledSafeToStopWhileAnEnvoyIsCutOff(t *testing.T) {
 	drained := drainedHost("10.0.0.7", "1")
 	why := object{"clients": object{"have": 1, "of": 1, "unconfirmed": []string{cutOff}}}
 	c := openShop(t, "#/services/shop/10.0.0.7:80", object{"why/shop/10.0.0.7:80": why},
-		maps(drained, "acked", object{"have": 1, "of": 1, "unconfirmed": 1}))
+		withField(drained, "acked", object{"have": 1, "of": 1, "unconfirmed": 1}))
 	c.shows("Not safe to stop: this endpoint may still receive requests. " + cutOff)
 	c.set("edsservice/shop", shopService(drained))
 	c.shows("✓ Safe to stop")
@@ -141,7 +140,7 @@ func TestDrainIsNotCalledCompleteWhileAnEnvoyIsCutOff(t *testing.T) {
 		"acked": false, "behind": []string{cutOff},
 	}
 	c := openShop(t, "#/services/shop", object{"edsservice/shop/hosts/10.0.0.7:80": answer},
-		maps(shopHost("10.0.0.7", "1"), "acked", object{"have": 2, "of": 2, "unconfirmed": 1}))
+		withField(shopHost("10.0.0.7", "1"), "acked", object{"have": 2, "of": 2, "unconfirmed": 1}))
 	c.until("click('10.0.0.7', 'Change')")
 	c.shows("will be in service")
 	c.until("click('', 'Drain')")
@@ -154,7 +153,7 @@ func TestFindingIsDismissedWithAReason(t *testing.T) {
 		"kind": "cut_off", "name": "edge-2", "text": "Envoy edge-2 is cut off",
 		"dismiss": object{"kind": "cut_off", "name": "edge-2"},
 	}
-	verdict := maps(read(t, "incident.json")["verdict"].(object), "problems", []object{finding})
+	verdict := withField(read(t, "incident.json")["verdict"].(object), "problems", []object{finding})
 	c := openShop(t, "", object{"verdict": verdict, "dismissals": object{}})
 	c.until("click('Envoy edge-2', 'Dismiss')")
 	c.until("fill('Reason', 'retired')")
