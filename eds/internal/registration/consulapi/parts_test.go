@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 )
 
 const withTTL = `{"Name":"web","Port":80,"Tags":["v1"],"Check":{"TTL":"10s","Status":"passing"}}`
@@ -121,5 +122,35 @@ func TestResultOfAnHTTPCheckSurvivesARequestAtAnotherServer(t *testing.T) {
 		b.put(one, "service/maintenance/web?enable=true", "")
 		heal()
 		b.wantStatus(webCheck, critical)
+	})
+}
+
+// The stale server misses both the deregistration and the new registration. It first meets the server that knows only
+// of the deregistration.
+func TestRequestAtAServerThatMissedAReregistrationIsKept(t *testing.T) {
+	withFixtures(t, 3, func(servers []*fixture) {
+		stale, deleted, current := servers[0], servers[1], servers[2]
+		exchange := func(a, b *fixture) {
+			for _, pair := range [][2]*fixture{{a, b}, {b, a}, {a, b}} {
+				if _, err := pair[1].store.Merge(pair[0].store.Records(func(byte) bool { return true })); err != nil {
+					a.Fatal(err)
+				}
+			}
+			sleep(time.Second)
+		}
+		stale.put(one, "service/register", withTTL)
+		exchange(stale, deleted)
+		exchange(stale, current)
+		addr := deleted.only().Endpoint.Addr
+		if _, _, err := deleted.store.End(regstore.Deregistration{Service: "web", Addr: addr}); err != nil {
+			deleted.Fatal(err)
+		}
+		exchange(deleted, current)
+		current.put(one, "service/register", withTTL)
+		sleep(time.Second)
+		stale.put(one, "check/warn/"+webCheck, "")
+		exchange(stale, deleted)
+		exchange(deleted, current)
+		current.wantStatus(webCheck, warning)
 	})
 }

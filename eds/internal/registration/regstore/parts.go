@@ -84,12 +84,17 @@ func (v version) sharesPartsWith(other version) bool {
 }
 
 // laterPartsOf returns the names of the parts that v should take over from the version that has lost against it.
+//
+// A server that has missed both a deregistration and the next registration applies requests for the new one to its copy
+// of the old one. A deregistered version therefore takes over parts too, and passes on those that were stated after the
+// winner claimed the address. Otherwise the result would depend on the order in which the servers meet.
 func (v version) laterPartsOf(loser version) (names []string) {
-	if !v.sharesPartsWith(loser) || v.State.isDeregistered() || loser.isDeleted() {
+	if !v.sharesPartsWith(loser) {
 		return nil
 	}
 	for name, part := range loser.Parts {
-		if part.compare(v.Parts[name]) > 0 {
+		belongsToOldRun := loser.isDeleted() && part.Stated.Compare(v.Claimed) <= 0
+		if part.compare(v.Parts[name]) > 0 && !belongsToOldRun {
 			names = append(names, name)
 		}
 	}
