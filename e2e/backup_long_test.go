@@ -86,8 +86,13 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	server := j.startFirstServer(first, "rollcall eds --ip "+first)
 	j.script(web, j.script(first, "rollcall invite")+" --name web-1")
 	j.script(edge, j.script(first, "rollcall invite --role envoy")+" --name edge-1")
+	upstream := j.startOn(web, "rollcall upstream -p 8081")
+	j.awaitServedAt(first, web)
+	j.stopServer(server) // This saves the members, so the backup is sure to have the upstream.
 	j.runBackupPageCommand(first, "rollcall backup")
-	upstream := j.startOn(web, "rollcall upstream -p 8081") // The restored server will not remember it.
+	upstream.Kill()
+	server = j.startOn(first, "rollcall eds")
+	upstream = j.startOn(web, "rollcall upstream -p 8081") // The restored server will remember only its predecessor.
 	envoy := j.startOn(edge, "rollcall envoy run --dynamic")
 	j.awaitEnvoyResponse(envoy, edge)
 	server.Kill()

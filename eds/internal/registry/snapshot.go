@@ -298,8 +298,8 @@ func (s Service) Localities() []zoneaware.Group {
 }
 
 // NumAccountedFor counts the endpoints that this server can account for: they are served, or it knows why they are not.
-// Silence is not a known reason. A pinned service returns math.MaxInt32, because the pin accounts for every endpoint
-// that may exist.
+// Silence is not a known reason, and neither is an unknown process at the endpoint's address. A pinned service returns
+// math.MaxInt32, because the pin accounts for every endpoint that may exist.
 func (s Service) NumAccountedFor() int {
 	if s.Mode == override.Pin {
 		return math.MaxInt32
@@ -312,7 +312,23 @@ func (s Service) NumAccountedFor() int {
 	}
 	var last netip.AddrPort // The last address that was counted.
 	for _, ep := range s.Endpoints {
-		if ep.Addr != last && (ep.Served || ep.Override != nil || ep.State != StateSilent) {
+		if ep.Addr != last && (ep.Served || ep.Override != nil || ep.State != StateSilent && ep.basis != basisReplaced) {
+			n, last = n+1, ep.Addr
+		}
+	}
+	return n
+}
+
+// NumRunning is like NumAccountedFor, but omits the endpoints whose process is gone or silent, even if they are served.
+func (s Service) NumRunning() int {
+	if s.Mode == override.Pin {
+		return math.MaxInt32
+	}
+	n := 0
+	var last netip.AddrPort // The last address that was counted.
+	for _, ep := range s.Endpoints {
+		isGone := ep.State == StateDead || ep.State == StateLeft || ep.State == StateRefusing || ep.State == StateSilent
+		if ep.Addr != last && !isGone {
 			n, last = n+1, ep.Addr
 		}
 	}

@@ -65,6 +65,7 @@ func TestKnownEndpointsAreThoseWithAClearState(t *testing.T) {
 		{"of one address", Service{Endpoints: []*Endpoint{at(1, StateHealthy, true), at(1, StateDead, false)}}, 1},
 		{"kept out by an operator", Service{Endpoints: []*Endpoint{drained}}, 1},
 		{"not shown any more", Service{Departed: []*Endpoint{{State: StateLeft}, {State: StateDead}, {State: StateDead, basis: basisReplaced}}, Endpoints: []*Endpoint{at(1, StateHealthy, true)}}, 3},
+		{"all replaced", Service{Endpoints: []*Endpoint{{Endpoint: at(1, StateDead, false).Endpoint, State: StateDead, basis: basisReplaced}}}, 0},
 		{"pinned", Service{Mode: override.Pin}, math.MaxInt32},
 	} {
 		if got := tt.s.NumAccountedFor(); got != tt.want {

@@ -64,3 +64,37 @@ func TestPollOfAClientWithMoreEndpointsIsRefusedUntilAsManyAreKnown(t *testing.T
 		}
 	})
 }
+
+func TestRestoredServerDoesNotCountTheDeadEndpointsOfItsBackup(t *testing.T) {
+	running, remembered := crowd(2, 1), crowd(2, 1)
+	running.Name, remembered.Name = "web", "web"
+	for i, ep := range remembered.Endpoints {
+		dead := *ep
+		dead.State, dead.Served = registry.StateDead, false
+		remembered.Endpoints[i] = &dead
+	}
+	version := assignment.New("web", assignment.WrapEndpoints(running.Endpoints), nil).Version()
+	for restored, want := range map[bool]int{false: http.StatusOK, true: http.StatusServiceUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			end := time.Now().Add(time.Minute)
+			s := newWithoutDepartures(Options{PriorsEnd: func() time.Time { return end }, Restored: restored})
+			defer s.close()
+			poll := func() int {
+				w := httptest.NewRecorder()
+				body := fmt.Sprintf(`{"version_info":%q,"node":{"id":"a"},"resource_names":["web"]}`, version)
+				s.ServeRESTv3(w, httptest.NewRequest(http.MethodPost, "/v3/discovery:endpoints", strings.NewReader(body)))
+				return w.Code
+			}
+			s.Update(settled(remembered))
+			if got := poll(); got != want {
+				t.Errorf("restored %t: status %d while all endpoints are dead, want %d", restored, got, want)
+			}
+			more := crowd(3, 1)
+			more.Name = "web"
+			s.Update(settled(more))
+			if got := poll(); got != http.StatusOK {
+				t.Errorf("restored %t: status %d after the endpoints have registered, want 200", restored, got)
+			}
+		})
+	}
+}

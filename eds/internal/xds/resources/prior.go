@@ -24,7 +24,8 @@ import (
 // the server starts, so even a false prior cannot have a longer effect.
 //
 // A prior is compared with the number of known endpoints, not of served endpoints. An endpoint that an operator
-// drained, that left, or that is proven dead is still known, so its removal is not delayed.
+// drained, that left, or that is proven dead is still known, so its removal is not delayed. A restored server is the
+// exception (see CountOnlyRunning).
 
 // reviewInterval is how often the priors of waiting clients are checked again.
 const reviewInterval = 50 * time.Millisecond
@@ -69,12 +70,14 @@ func (counts *endpointCounts) sumFor(w *Watcher) (sum int) {
 	return sum
 }
 
-// priorTracker tracks the clients whose priors have not been met yet. All fields except the first three are guarded by
+// priorTracker tracks the clients whose priors have not been met yet. All fields except the first four are guarded by
 // Cache.mu.
 type priorTracker struct {
 	deadline func() time.Time // Returns the time from which priors are ignored. Never nil.
 	expired  atomic.Bool      // True once that time has passed.
 	logger   *slog.Logger
+	// If true, endpoints that are gone do not help to meet a prior.
+	onlyRunning bool
 
 	known   *endpointCounts
 	waiting map[*Watcher]struct{} // Streams from which something is being withheld.
@@ -87,6 +90,11 @@ type priorTracker struct {
 // maxPollPriors limits how many polls are remembered for logging.
 const maxPollPriors = 1000
 
+// CountOnlyRunning makes the cache compare priors only with the endpoints that are running. A restored server remembers
+// the endpoints of its backup, which may have been replaced long ago, so their deaths do not explain why a client has
+// more. It must be called before the cache is used.
+func (c *Cache) CountOnlyRunning() { c.priors.onlyRunning = true }
+
 // recordEndpointCounts records how many endpoints the snapshot knows for each service. It does nothing once priors have
 // expired.
 func (c *Cache) recordEndpointCounts(snap *registry.Snapshot, now time.Time) {
@@ -95,7 +103,11 @@ func (c *Cache) recordEndpointCounts(snap *registry.Snapshot, now time.Time) {
 	}
 	services := make(map[string]int, len(snap.Services))
 	for _, service := range snap.Services {
-		services[service.Name] = service.NumAccountedFor()
+		if c.priors.onlyRunning {
+			services[service.Name] = service.NumRunning()
+		} else {
+			services[service.Name] = service.NumAccountedFor()
+		}
 	}
 	counts := newEndpointCounts(services)
 	c.mu.Lock()
