@@ -8,6 +8,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
@@ -22,13 +23,19 @@ type lossTracker struct {
 	store   *checkpoint.Map[*status.Loss]
 }
 
-func openLossTracker(opts Options, db database.Transactor, onUnreadable func(kind string)) (*lossTracker, error) {
+func openLossTracker(
+	opts Options,
+	db database.Transactor,
+	onUnreadable func(kind string),
+	isRevoked func(*fleet.Member) bool,
+) (*lossTracker, error) {
 	store := checkpoint.NewLosses(db, onUnreadable, opts.Logger)
 	prior, err := store.Load()
 	if err != nil {
 		return nil, err
 	}
 	l := &lossTracker{latest: latest.New[*registry.Snapshot](), tracker: status.NewLossTracker(prior), store: store}
+	l.tracker.IsRevoked = isRevoked
 	l.current.Store(new(status.Losses))
 	return l, nil
 }

@@ -103,6 +103,13 @@ func (r *revocationParts) endRegistrations(now time.Time, roster *joinserver.Ros
 	}
 }
 
+// isCutOff reports whether a revocation explains why the endpoint of m has gone out of service. A revoked machine's
+// registrations need no explanation, because they end as if the application had shut down.
+func (r *revocationParts) isCutOff(m *fleet.Member) bool {
+	return r.rotator != nil && m.Registered.By == "" && r.base.verifier.Store.HasRevocations() &&
+		r.base.verifier.Store.Roster().IsCutOff(time.Now(), m)
+}
+
 // trackTunnel is the ConnState hook of the server for agents' tunnels. A tunnel is authenticated by the gossip key,
 // which a revoked machine can use until the rotation has finished.
 func (r *revocationParts) trackTunnel(conn net.Conn, state http.ConnState) {

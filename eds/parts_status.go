@@ -29,7 +29,7 @@ func openStatus(
 	registrars *registrationParts,
 	revocation *revocationParts,
 ) (*statusParts, error) {
-	losses, err := openLossTracker(base.opts, base.db, base.unreadableRecords.Add)
+	losses, err := openLossTracker(base.opts, base.db, base.unreadableRecords.Add, revocation.isCutOff)
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,8 @@ import (
 )
 
 // trustClientsAfterRestore is how long a restored server holds back lists of endpoints that are shorter than those that
-// its clients have. Members cannot reach the server until their machine has fetched the new gossip key, which takes the
-// packaged timer up to 90 seconds.
-const trustClientsAfterRestore = 2 * time.Minute
+// its clients have.
+const trustClientsAfterRestore = joinserver.RejoinPeriod
 
 // restoreMonitor returns nil unless machines join by invitation.
 func (b *baseParts) restoreMonitor() *joinserver.RestoreMonitor {

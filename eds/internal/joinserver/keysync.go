@@ -163,6 +163,7 @@ func (h *Handler) syncFrom(ctx context.Context, api string) error {
 		h.Logger.Warn("cannot adopt the gossip keys of another EDS server", "server", api, "err", err)
 	}
 	if !response.Recovering {
+		h.Restore.recordPeerSync(response.Keys.Version)
 		h.warnIfUnwritten(h.Store.endRecovery())
 	}
 	return nil

@@ -40,6 +40,9 @@ const (
 	// aheadGracePeriod is how long a machine may have newer gossip keys than a server that has peers. It may have got
 	// them from a peer, with which this server syncs well within that time.
 	aheadGracePeriod = 45 * time.Second
+	// RejoinPeriod is how long members may be unable to reach a restored server, because their machine has yet to fetch
+	// its gossip key. That takes the packaged timer up to 90 seconds.
+	RejoinPeriod = 2 * time.Minute
 )
 
 // MarkRestored prepares a database from a backup, and reports whether it has a CA. If so, it records the restore, and
@@ -92,6 +95,9 @@ type RestoreMonitor struct {
 	current *Restore   // Nil unless a restore is unconfirmed. The value is immutable.
 	// By key ID, the machines that claim newer gossip keys. Since is the time of the first such claim.
 	ahead map[string]Restore
+	// The highest version of the gossip keys at any other EDS server that this one has synced with.
+	peerVersion int64
+	rejoinUntil time.Time // The end of RejoinPeriod, or zero if there was no restore.
 
 	saved *Restore // The value of current that is on disk. Only Run uses it.
 }
@@ -108,7 +114,9 @@ func OpenRestoreMonitor(store *Store, logger *slog.Logger) (*RestoreMonitor, err
 	if err != nil {
 		return nil, fmt.Errorf("read the record of a restore: %w", err)
 	}
-	m.saved = m.current
+	if m.saved = m.current; m.current != nil {
+		m.rejoinUntil = time.Now().Add(RejoinPeriod)
+	}
 	return m, nil
 }
 
@@ -134,6 +142,26 @@ func (m *RestoreMonitor) recordClaim(machine Machine, claimed int64, now time.Ti
 	}
 }
 
+// recordPeerSync notes that this server has the revocations of another one, whose gossip keys have the given version.
+func (m *RestoreMonitor) recordPeerSync(version int64) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.peerVersion = max(m.peerVersion, version)
+}
+
+// isRejoining reports whether members may still be missing from the gossip pool only because of a restore.
+func (m *RestoreMonitor) isRejoining(now time.Time) bool {
+	if m == nil {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return now.Before(m.rejoinUntil)
+}
+
 // Unconfirmed returns the restore that an operator has yet to confirm, or nil.
 func (m *RestoreMonitor) Unconfirmed() *Restore {
 	if m == nil {
@@ -149,7 +177,7 @@ func (m *RestoreMonitor) Unconfirmed() *Restore {
 func (m *RestoreMonitor) AdmittedNames(r *Restore, memberAddrs map[netip.Addr]bool) (names []string) {
 	for _, machine := range m.store.Machines() {
 		_, hasConnected := slices.BinarySearch(r.Admitted, machine.Key)
-		isMember := machine.Role.HasGossipKeys() && (memberAddrs[machine.Address] ||
+		isMember := machine.Role.HasGossipKeys() && machine.LeftAt.IsZero() && (memberAddrs[machine.Address] ||
 			slices.ContainsFunc(machine.Addresses, func(a netip.Addr) bool { return memberAddrs[a] }))
 		if machine.RevokedAt.IsZero() && (hasConnected || isMember) {
 			names = append(names, machine.Name)
@@ -195,6 +223,9 @@ func (m *RestoreMonitor) update(now time.Time, isConfirmed func(since time.Time)
 		current = m.withConnectedMachines(current)
 	}
 	m.mu.Lock()
+	if m.current == nil && current != nil {
+		m.rejoinUntil = now.Add(RejoinPeriod)
+	}
 	m.current = current
 	m.mu.Unlock()
 	return m.save(current)
@@ -204,14 +235,19 @@ func (m *RestoreMonitor) update(now time.Time, isConfirmed func(since time.Time)
 // another EDS server can no longer explain, or nil.
 func (m *RestoreMonitor) findLastingClaim(now time.Time) *Restore {
 	version, _ := m.store.KeysVersion()
+	isRecovering := !m.store.RecoveringSince().IsZero()
 	m.mu.Lock()
+	if !isRecovering {
+		// Only another server can explain a claim. A rotation here raises the version without recovering anything.
+		version = min(version, m.peerVersion)
+	}
 	maps.DeleteFunc(m.ahead, func(key string, r Restore) bool {
 		return r.ClaimedVersion <= version || m.store.IsRevoked(key)
 	})
 	claims := slices.Collect(maps.Values(m.ahead))
 	m.mu.Unlock()
 	// A server that has lost its database reports that by itself.
-	if len(claims) == 0 || !m.store.RecoveringSince().IsZero() {
+	if len(claims) == 0 || isRecovering {
 		return nil
 	}
 	oldest := slices.MinFunc(claims, func(a, b Restore) int { return a.Since.Compare(b.Since) })
@@ -235,7 +271,10 @@ func (s *Store) countEDSMachines() (n int) {
 func (m *RestoreMonitor) acceptRestoredKeys(r Restore, now time.Time) error {
 	version, _ := m.store.KeysVersion()
 	m.mu.Lock()
-	isBehind := len(m.ahead) > 0 || r.ClaimedVersion > version
+	isBehind := r.ClaimedVersion > version
+	for _, claim := range m.ahead {
+		isBehind = isBehind || claim.ClaimedVersion > version
+	}
 	clear(m.ahead)
 	m.mu.Unlock()
 	if !isBehind {

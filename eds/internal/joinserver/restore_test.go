@@ -77,10 +77,29 @@ func TestServerWithPeersHasTimeToCatchUpWithAMachine(t *testing.T) {
 			if err := m.store.SetKeysVersion(7); err != nil {
 				t.Fatal(err)
 			}
+			m.recordPeerSync(7)
 		}
 		if r := updateMonitor(t, m, now.Add(aheadGracePeriod), false); (r == nil) != catchesUp {
 			t.Errorf("the server has caught up: %t, and the restore is %+v", catchesUp, r)
 		}
+	}
+}
+
+func TestRevocationDuringTheGracePeriodDoesNotHideARestore(t *testing.T) {
+	m := openMonitor(t, databasetest.New(t), map[string]joinclient.Role{"eds-1": EDS, "eds-2": EDS, "web-1": joinclient.Upstream})
+	now := time.Now()
+	m.recordClaim(m.store.machine("web-1"), 7, now)
+	if err := m.store.SetKeysVersion(8); err != nil {
+		t.Fatal(err)
+	}
+	updateMonitor(t, m, now.Add(time.Second), false)
+	now = now.Add(aheadGracePeriod)
+	if r := updateMonitor(t, m, now, false); r == nil || r.RevealedBy != "web-1" || !m.isRejoining(now) {
+		t.Fatalf("the restore is %+v, want a recent one that web-1 revealed", r)
+	}
+	updateMonitor(t, m, now, true)
+	if r := updateMonitor(t, m, now.Add(day), false); r != nil {
+		t.Errorf("the restore is reported again after its confirmation: %+v", r)
 	}
 }
 
@@ -94,6 +113,10 @@ func TestRestoreListsTheMachinesThatWereLetIn(t *testing.T) {
 	}).store
 	addr := netip.MustParseAddr("10.0.0.7")
 	member := Machine{Key: "member", Name: "member", Role: joinclient.Upstream, Address: addr, CertExpiry: now.Add(day)}
+	if _, err := store.Upsert(member); err != nil {
+		t.Fatal(err)
+	}
+	member.Key, member.Name, member.LeftAt = "left", "left", now
 	if _, err := store.Upsert(member); err != nil {
 		t.Fatal(err)
 	}

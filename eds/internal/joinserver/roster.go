@@ -160,6 +160,14 @@ func (r *Roster) memberOwners(now time.Time, member *fleet.Member) (revoked, oth
 	return slices.DeleteFunc(revoked, (*Machine).isLockedOut), others
 }
 
+// IsCutOff reports whether a recent revocation explains why a member of the gossip pool has gone out of service. At an
+// address that another machine shares, it does so only if gossip has lost the member and it is no longer admitted.
+func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
+	revoked, others := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
+	return (len(others) == 0 || member.Liveness == fleet.Dead && member.Quarantine != "") &&
+		slices.ContainsFunc(revoked, func(m *Machine) bool { return m.couldGossipAt(now.Add(-manualRotationTime)) })
+}
+
 // IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. A server's own certificate does not
 // say which machine it is on.
 func (r *Roster) IsRevokedServer(now time.Time, addr netip.Addr) bool {

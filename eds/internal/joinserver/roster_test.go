@@ -205,3 +205,24 @@ func TestExpiredMachineStaysListedUntilItIsRevokedOrHasLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARecentRevocationOfItsMachineExplainsALostMember(t *testing.T) {
+	revoked, neighbour := machineAt("a", day, revokedNow), machineAt("b", 2*day)
+	for name, tt := range map[string]struct {
+		machines   []Machine
+		quarantine string
+		want       bool
+	}{
+		"revoked":                           {[]Machine{revoked}, "", true},
+		"not revoked":                       {[]Machine{neighbour}, "no key", false},
+		"revoked long ago":                  {[]Machine{machineAt("a", day, lockedOutAnHourAgo)}, "no key", false},
+		"crashed at a shared address":       {[]Machine{revoked, neighbour}, "", false},
+		"without a key at a shared address": {[]Machine{revoked, neighbour}, "no key", true},
+	} {
+		member := memberAt(sharedAddr, time.Hour)
+		member.Liveness, member.Quarantine = fleet.Dead, tt.quarantine
+		if got := newRoster(tt.machines).IsCutOff(rosterNow, member); got != tt.want {
+			t.Errorf("%s: cut off is %t, want %t", name, got, tt.want)
+		}
+	}
+}

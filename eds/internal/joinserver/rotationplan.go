@@ -1,6 +1,7 @@
 package joinserver
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // This file decides, without any I/O, whether a gossip key rotation may go ahead.
@@ -15,9 +17,9 @@ import (
 // recentlyDead is how long a member that has dropped out of the pool holds up a rotation, because it may only be paused.
 const recentlyDead = 15 * time.Second
 
-// Holdup is a member that a rotation is waiting for.
+// Holdup is a member or a machine that a rotation is waiting for.
 type Holdup struct {
-	Member   uuid.UUID
+	Member   uuid.UUID // Zero for a machine that has not loaded the key since a restore.
 	Address  netip.Addr
 	Machines []string // The machines at that address that are not revoked.
 	Answered bool     // It has reported its keys. Otherwise it is unreachable.
@@ -84,6 +86,20 @@ func (r *Roster) planSwitch(
 		holdups = append(holdups, longDead...)
 	}
 	return holdups, leftBehind
+}
+
+// machinesWithoutKey returns the upstream machines that may not have loaded the key of target. Soon after a restore,
+// their members can be in service although gossip cannot reach them, and removing a key would remove their endpoints.
+func (r *Roster) machinesWithoutKey(now time.Time, target *Rotation) (holdups []Holdup) {
+	for _, name := range slices.Sorted(maps.Keys(r.byName)) {
+		for _, m := range r.byName[name] {
+			if m.Role == joinclient.Upstream && !m.IsRevoked() && m.LeftAt.IsZero() && now.Before(m.CertExpiry) &&
+				!m.hasLoaded(now, target) {
+				holdups = append(holdups, Holdup{Address: m.Address, Machines: []string{name}})
+			}
+		}
+	}
+	return holdups
 }
 
 func (r *Roster) hadRevokedOwner(now time.Time, member *fleet.Member) bool {

@@ -157,6 +157,8 @@ func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []st
 		result.holdups = liveMembersWhere(members, result.leftBehind, keys, func(reported []string) bool {
 			return !slices.Contains(reported, target.Fingerprint)
 		})
+	} else if now := time.Now(); len(result.holdups) == 0 && h.Restore.isRejoining(now) {
+		result.holdups = roster.machinesWithoutKey(now, target)
 	}
 	if len(result.holdups) > 0 || !h.isCurrent(target) {
 		return result

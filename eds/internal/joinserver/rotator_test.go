@@ -193,3 +193,40 @@ func TestServerTakesOverOnlyTheUnfinishedRotationsOfAnEarlierRelease(t *testing.
 		s.wantKeys(tt.after...)
 	}
 }
+
+func TestRotationSoonAfterARestoreWaitsForMachinesThatGossipCannotReach(t *testing.T) {
+	for _, renews := range []bool{true, false} {
+		db := databasetest.New(t)
+		s := serve(t, db, 1, nil)
+		if _, err := MarkRestored(db, nil, time.Now(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		var err error
+		if s.Restore, err = OpenRestoreMonitor(s.Store, s.Logger); err != nil {
+			t.Fatal(err)
+		}
+		rotator, pool := newRotator(s)
+		good, ring := pool.addMachine(s, "good", 1)
+		good.Liveness = fleet.Dead
+		delete(pool.rings, good.ID)
+		pool.addMachine(s, "lost", 2)
+		s.revokes("lost")
+		rotator.advance(t.Context())
+		s.wantKeys("old", "new 1")
+		if holdups := rotator.Status().Holdups; len(holdups) != 1 || !slices.Equal(holdups[0].Machines, []string{"good"}) {
+			t.Fatalf("the holdups are %+v, want the machine good", holdups)
+		}
+		if renews {
+			s.sendKeys("good", ring)
+			m := s.Store.machine("good")
+			m.KeysFetchedAt = m.KeysFetchedAt.Add(-keyReloadGrace)
+			s.Store.mu.Lock()
+			s.Store.commitObservation(time.Now(), m)
+			s.Store.mu.Unlock()
+		} else {
+			s.Restore.rejoinUntil = s.Restore.rejoinUntil.Add(-RejoinPeriod)
+		}
+		rotator.advance(t.Context())
+		s.wantKeys("new 1")
+	}
+}

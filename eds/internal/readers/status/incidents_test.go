@@ -139,6 +139,15 @@ func TestServerKnowsAfterARestartWhatAServiceHasLost(t *testing.T) {
 	}
 }
 
+func TestEndpointOfARevokedMachineIsNotALoss(t *testing.T) {
+	for revoked, want := range map[bool]string{true: "", false: "part"} {
+		p := newPool(t)
+		p.memory.IsRevoked = func(*fleet.Member) bool { return revoked }
+		p.updateMember(0, func(m *fleet.Member) { m.Liveness, m.Quarantine = fleet.Dead, "it has no valid gossip key" })
+		p.expectProblem(time.Second, want)
+	}
+}
+
 func TestThirdOfAServiceDies(t *testing.T) {
 	p := newPool(t)
 	p.setVerdict("web", probe.Dead, 2)

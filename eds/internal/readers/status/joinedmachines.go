@@ -31,9 +31,9 @@ type KeyRotation struct {
 	Holdups []RotationHoldup
 }
 
-// RotationHoldup is a member that a KeyRotation is waiting for.
+// RotationHoldup is a member or a machine that a KeyRotation is waiting for. A KeyRotation never has both kinds.
 type RotationHoldup struct {
-	Member   uuid.UUID
+	Member   uuid.UUID // Zero for a machine that has not loaded the key since a restore.
 	Address  netip.Addr
 	Machines []string // The machines at that address that are not revoked.
 	Answered bool     // It has reported its keys. Otherwise it is unreachable.
@@ -86,7 +86,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 		s.addNote(1, KindRevoking, f)
 		return
 	}
-	if len(r.Holdups) > 0 {
+	if len(r.Holdups) > 0 && r.Holdups[0].Member != uuid.Nil {
 		f.Text += "; run rollcall join on their machines, or continue without those members"
 		f.Then = "rollcall keys use " + r.Key + " --yes --without " + r.Holdups[0].Member.String()
 		for _, h := range r.Holdups[1:min(len(r.Holdups), maxListedPerCause)] {
@@ -101,6 +101,9 @@ func (h RotationHoldup) String() string {
 	owner, reason := "not a joined machine", "does not answer"
 	if len(h.Machines) > 0 {
 		owner = "machine " + strings.Join(h.Machines[:min(len(h.Machines), maxListedPerKind)], " or ")
+	}
+	if h.Member == uuid.Nil {
+		return fmt.Sprintf("%s at %s, which has not loaded the new key since the restore", sanitize.Clean(owner), h.Address)
 	}
 	if h.Answered {
 		reason = "lacks the new key"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/slicediff"
 )
 
@@ -26,6 +27,9 @@ const (
 //
 // A LossTracker has no clock of its own, and is not safe for concurrent use.
 type LossTracker struct {
+	// IsRevoked reports whether a member was cut off because its machine is revoked, which is not a loss. It may be nil.
+	IsRevoked func(*fleet.Member) bool
+
 	last   *registry.Snapshot // The latest Snapshot that was ready and not isolated.
 	losses Losses
 }
@@ -77,6 +81,13 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 		t.last, t.losses.TrackedSince = new(registry.Snapshot), now
 		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
 	}
+	isRevoked := func(e *registry.Endpoint) bool {
+		m, known := snap.Member(e.ID)
+		if !known {
+			m, known = t.last.Member(e.ID)
+		}
+		return known && t.IsRevoked != nil && t.IsRevoked(m)
+	}
 	registry.ForEachChange(t.last.Services, snap.Services, func(was, current *registry.Service) {
 		switch {
 		case current == nil:
@@ -87,7 +98,7 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 			if !known {
 				before = new(Loss)
 			}
-			if l, isMissing := before.update(now, known, before.lastWorking(was, current), current); isMissing {
+			if l, isMissing := before.update(now, known, before.lastWorking(was, current), current, isRevoked); isMissing {
 				if lost == nil {
 					lost = make(map[string]*Loss)
 				}
@@ -126,7 +137,13 @@ func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
 // and the service after it. If hasLoss is false, the service had no loss so far and l is the zero value. Newly lost
 // endpoints are added to an existing loss if it is recent, and otherwise start a new one. The second result is false if
 // no endpoint is missing any more.
-func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint, current *registry.Service) (Loss, bool) {
+func (l Loss) update(
+	now time.Time,
+	hasLoss bool,
+	previous []*registry.Endpoint,
+	current *registry.Service,
+	isRevoked func(*registry.Endpoint) bool,
+) (Loss, bool) {
 	working := workingEndpoints(current)
 	var newlyRemoved []netip.AddrPort
 	isWorking := func(addr netip.AddrPort) bool { return findByAddr(working, addr) != nil }
@@ -148,7 +165,7 @@ func (l Loss) update(now time.Time, hasLoss bool, previous []*registry.Endpoint,
 		func(e, stillWorking *registry.Endpoint) {
 			switch {
 			case stillWorking != nil:
-			case wasRemovedOnPurpose(current, e):
+			case wasRemovedOnPurpose(current, e), isRevoked(e):
 				newlyRemoved = append(newlyRemoved, e.Addr)
 			default:
 				// The first endpoint that is lost in this update starts a new loss, unless there is a recent one. A
