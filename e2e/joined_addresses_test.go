@@ -103,6 +103,8 @@ func TestMachinesFollowNewAddresses(t *testing.T) {
 
 	// The server moves. Its own machine follows without any command, and keeps the fleet's name.
 	must(t, 0, server.Stop(testContext(t, waitTimeout)))
+	j.expectOutput(edge, "rollcall join", "rollcall join NEW_ADDRESS")
+	j.expectOutput(edge, "rollcall services", "rollcall join NEW_ADDRESS")
 	j.setAddress(first, "10.0.0.15")
 	awaitLog(t, j.startOn(first, addressesCommand(t, "rollcall eds --ip 10.0.0.15")), "now uses the server's new address")
 	j.awaitOutput(first, "rollcall hosts myservice", "10.0.0.17:8081")
@@ -193,6 +195,16 @@ socketserver.ThreadingTCPServer(("", 9000), http.server.SimpleHTTPRequestHandler
 }
 
 // A server that is the first of its fleet has no directory yet, and must reach itself at its private address.
+func TestFirstServerJoinsItsOwnMachineAtASecondAddress(t *testing.T) {
+	t.Parallel()
+	const first = "10.0.0.5"
+	j := newLiteralHosts(t, first)
+	j.script(first, "ip addr add 10.0.0.25/24 dev eth0")
+	j.startFirstServer(first, "rollcall eds --ip 10.0.0.25")
+	j.awaitOutput(first, "rollcall invite", "rollcall join 10.0.0.25 ")
+	j.awaitOutput(first, "rollcall join", "at 10.0.0.25,")
+}
+
 func TestFirstServerBehindNATJoinsWithoutHairpin(t *testing.T) {
 	t.Parallel()
 	const first = "10.0.0.5"

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/sys/gctune"
+	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 func newEDS() *cobra.Command {
@@ -210,7 +211,12 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	if !machine.Joined() {
 		// The running server calls this with an invitation for its own machine.
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
-			_, err := machine.Join(ctx, joinclient.Options{Server: server, Token: token, PublicIP: opts.Machines.PublicIP})
+			join := joinclient.Options{Server: server, Token: token, PublicIP: opts.Machines.PublicIP}
+			// The invitation is only for the server's address, and the kernel may prefer another as the source.
+			if addr, err := netip.ParseAddrPort(server); err == nil && localaddr.Has(addr.Addr()) {
+				join.Address = addr.Addr()
+			}
+			_, err := machine.Join(ctx, join)
 			if err == nil {
 				stop := machine.StartRenewing(opts.Logger)
 				<-ctx.Done()

@@ -146,6 +146,9 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 		}
 	}
 	answer, err := r.ask(ctx, r.candidates(settings, book), request)
+	if errors.Is(err, errNoResponse) && r.options.Server == "" {
+		err = fmt.Errorf("%w (%s)", err, MovedServerHint)
+	}
 	if err != nil {
 		return Report{}, err
 	}
@@ -224,6 +227,9 @@ func (r *renewer) send(ctx context.Context, server string, request Request) (ans
 	answer.Response, err = readResponse(server, resp)
 	return answer, err
 }
+
+// MovedServerHint is the advice for a machine whose saved EDS servers do not answer.
+const MovedServerHint = "if the server has moved, run `rollcall join NEW_ADDRESS`"
 
 // explainRenewalError says why a request to server got no response, and what to do.
 func explainRenewalError(server string, err error) error {

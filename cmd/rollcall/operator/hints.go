@@ -7,15 +7,22 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strings"
 	"syscall"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
+const serverHint = "set --server or ROLLCALL_SERVER to its address"
+
 // withHint appends advice to err, such as a flag that may help. sentCert reports whether a client certificate was sent
-// to the server.
-func withHint(err error, sentCert bool) error {
+// to the server, and isSaved whether the server's address comes from the machine directory.
+func withHint(err error, sentCert, isSaved bool) error {
 	if hint := hintFor(err, sentCert); hint != "" {
+		if isSaved && strings.HasSuffix(hint, serverHint) {
+			hint += "; " + joinclient.MovedServerHint
+		}
 		return fmt.Errorf("%w (%s)", err, hint)
 	}
 	return err
@@ -41,7 +48,6 @@ func hintFor(err error, sentCert bool) string {
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return "pass --server with a name that is in the certificate"
 	}
-	const serverHint = "set --server or ROLLCALL_SERVER to its address"
 	switch {
 	case errors.Is(err, client.ErrNotTheAPI):
 		return serverHint

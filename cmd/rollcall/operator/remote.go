@@ -245,5 +245,5 @@ func (r *remoteFlags) explain(cmd *cobra.Command, err error) error {
 		}
 		cli.WarnIfSystemDirIsUnreadable(cmd)
 	}
-	return withHint(err, r.certs.Cert != "")
+	return withHint(err, r.certs.Cert != "", r.usesSavedServers)
 }
