@@ -103,11 +103,14 @@ func (m *model) statePart(p *port, a *app, part, value string) {
 		if !known {
 			return false
 		}
-		before := s.record(p.addr).Stamp
+		before, claimed := s.record(p.addr).Stamp, s.record(p.addr).Claimed
 		_, _, err := s.registrations.Put(req)
 		if err == nil && p.app == a {
 			p.stated[part] = &statement{value: value, at: time.Now()}
 			p.stated[part].add(s, before, s.record(p.addr).Stamp, true)
+			// If another application has had the address since the server's copy was registered, that application's record
+			// may replace the copy before the copy meets the current one. docs/internals/deciding.md states this limit.
+			p.stated[part].lost = claimed.Wall < p.holderSince.UnixMilli()-1
 		}
 		s.registrations.WaitSaved(m.t.Context(), p.addr)
 		return err == nil || p.app == nil

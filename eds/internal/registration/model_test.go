@@ -49,7 +49,7 @@ func TestServersConvergeOnTheLastAcknowledgedWrite(t *testing.T) {
 			})
 		})
 	}
-	t.Logf("%d results were compared with the model, and %d were excused by a lost disk", checked, excused)
+	t.Logf("%d results were compared with the model, and %d were excused", checked, excused)
 	if checked < 4*excused {
 		t.Error("too few results were compared")
 	}
@@ -112,6 +112,9 @@ type port struct {
 	deleted  *app // A deregistered application, one of whose renewals may still be on its way.
 	// What the requests of a Consul application have last stated, by part. See model_consul_test.go.
 	stated map[string]*statement
+	// The service and Consul name of the latest registration, and since when all registrations have had them.
+	holder      string
+	holderSince time.Time
 }
 
 // target is an endpoint that operators override.
@@ -364,6 +367,9 @@ func (m *model) register(p *port, a *app, isNewProcess bool) bool {
 		}
 		p.add(s, before, s.record(p.addr).Stamp, isNewProcess)
 		p.app = a
+		if holder := a.service + "/" + a.name; holder != p.holder {
+			p.holder, p.holderSince = holder, time.Now()
+		}
 		s.registrations.WaitSaved(m.t.Context(), p.addr)
 		return true
 	})
