@@ -350,6 +350,19 @@ func TestCookieKeepsACallerOnAServingEndpoint(t *testing.T) {
 		}
 		return nil
 	})
+	var otherCookie string
+	h.eventually("the split route chooses the service that is not sticky", func(context.Context) error {
+		var app string
+		if app, otherCookie = visit("split.example", ""); app != other.addr {
+			return fmt.Errorf("it chose %s", app)
+		}
+		return nil
+	})
+	for range 20 {
+		if got, _ := visit("split.example", otherCookie); got != other.addr {
+			t.Fatalf("with the cookie %q, a caller of the service that is not sticky moved to %s", otherCookie, got)
+		}
+	}
 
 	name, value, _ := strings.Cut(cookie, "=")
 	decoded, _ := base64.StdEncoding.DecodeString(strings.Trim(value, `"`))

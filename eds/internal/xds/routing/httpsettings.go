@@ -30,13 +30,20 @@ func stripPrefix(routes []*routev3.Route, prefix string) []*routev3.Route {
 	return append(below, routes...)
 }
 
-// returningCallerRoutes returns the routes that send a caller back to the sticky service whose cookie it has. Without
-// them, a split route would choose the service anew for each request.
+// returningCallerRoutes returns the routes that send a caller back to the service whose cookie it has, if a split route
+// has a sticky service. Without them, the route would choose the service anew for each request. Sticky services come
+// first, so that a caller with several cookies keeps its session.
 func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route) {
-	if len(r.To) == 1 {
+	if len(r.To) == 1 || len(r.Sticky) == 0 {
 		return nil
 	}
-	for _, service := range r.Sticky {
+	services := slices.Clone(r.Sticky)
+	for _, target := range r.To {
+		if !slices.Contains(r.Sticky, target.Service) {
+			services = append(services, target.Service)
+		}
+	}
+	for _, service := range services {
 		hasCookie := envoyconfig.HeaderMatcher("cookie", &matcherv3.StringMatcher{
 			MatchPattern: &matcherv3.StringMatcher_Contains{Contains: envoyconfig.SessionCookie(service) + "="},
 		})
@@ -49,7 +56,9 @@ func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route
 	return routes
 }
 
-// makeSticky turns on sticky sessions for those services of an Envoy route that are listed.
+// makeSticky turns on sticky sessions for those services of an Envoy route that are listed. The other services of
+// a split then get a cookie that selects no endpoint. Without it, their callers would be assigned anew for each request
+// until all of them had ended up with a sticky service.
 func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
 	action := envoyRoute.GetRoute()
 	if slices.Contains(services, action.GetCluster()) {
@@ -58,6 +67,14 @@ func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
 	for _, share := range action.GetWeightedClusters().GetClusters() {
 		if slices.Contains(services, share.GetName()) {
 			share.TypedPerFilterConfig = bld.StickySession(share.GetName())
+		} else if len(services) > 0 {
+			share.ResponseHeadersToAdd = []*corev3.HeaderValueOption{{
+				Header: &corev3.HeaderValue{
+					Key:   "set-cookie",
+					Value: envoyconfig.SessionCookie(share.GetName()) + "=any; Path=/; HttpOnly",
+				},
+				AppendAction: corev3.HeaderValueOption_APPEND_IF_EXISTS_OR_ADD,
+			}}
 		}
 	}
 }
