@@ -24,6 +24,9 @@ func Settings(w io.Writer, now time.Time, s client.ServiceSettings) error {
 			if setting.Declared != "" && setting.Declared != setting.Value {
 				source += " (the endpoints declare " + setting.Declared + ")"
 			}
+			if setting.Name == "lb_policy" && s.Override.Policy != setting.Value {
+				source += " (replaces " + s.Override.Policy + " because of a request timeout)"
+			}
 		case source == client.SourceEndpoints && setting.Of > 0:
 			source = fmt.Sprintf("%d of %d endpoints", setting.Agree, setting.Of)
 		case source == client.SourceServer:

@@ -36,19 +36,21 @@ func writeSettingChanges(w io.Writer, p client.Preview) error {
 	)
 	for _, setting := range fleet.AllHTTPSettings() {
 		if change, changes := p.HTTPSettings[setting.Name]; changes {
+			// These are the effective values, so an empty one is the default whether or not an operator has set it.
+			change.Before, change.After = cmp.Or(change.Before, setting.Default()), cmp.Or(change.After, setting.Default())
 			err = errors.Join(err, writeSettingChange(w, setting.Name, &change))
 		}
 	}
 	return err
 }
 
-// writeSettingChange writes the new and the current value of a setting. It writes nothing if change is nil.
+// writeSettingChange writes the current and the new value of a setting. It writes nothing if change is nil.
 func writeSettingChange(w io.Writer, name string, change *client.BeforeAfter[string]) error {
 	if change == nil {
 		return nil
 	}
-	_, err := fmt.Fprintf(w, "%s: %s, now %s\n", name, client.Printable(cmp.Or(change.After, "default")),
-		client.Printable(cmp.Or(change.Before, "default")))
+	_, err := fmt.Fprintf(w, "%s: would change from %s to %s\n", name,
+		client.Printable(cmp.Or(change.Before, "default")), client.Printable(cmp.Or(change.After, "default")))
 	return err
 }
 

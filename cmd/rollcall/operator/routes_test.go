@@ -98,13 +98,13 @@ func TestBadRouteIsRefusedBeforeItIsSent(t *testing.T) {
 func TestAnOperatorSetsHowEnvoysReachAService(t *testing.T) {
 	r := newTestAPI(t)
 	r.runSteps(
-		step{"protocol web h2 --dry-run", 0, "protocol: h2, now http1\n"},
+		step{"protocol web h2 --dry-run", 0, "protocol: would change from http1 to h2\n"},
 		step{"protocol web h2 --reason gRPC", 0, "web: h2 by ann, until revoked: gRPC\n"},
 		step{"lb-policy web ring_hash --for 1h", 0, "web: h2 ring_hash by ann, 60m left: gRPC\n"},
 		step{"overrides web", 0, "web      settings  h2 ring_hash  ann"},
 		step{"protocol web auto", 0, "web: ring_hash by ann, 60m left: gRPC\n"},
 		step{"lb-policy web auto", 0, "web: no override of its settings\n"},
-		step{"warmup web 60s --dry-run", 0, "warmup: 1m0s, now default\n"},
+		step{"warmup web 60s --dry-run", 0, "warmup: would change from default to 1m0s\n"},
 		step{"warmup web 60s", 0, "web: warmup 1m0s by ann, until revoked\n"},
 		step{"warmup web soon", cli.ExitUsage, `warmup is "soon": want a duration`},
 		step{"warmup web auto", 0, "web: no override of its settings\n"},

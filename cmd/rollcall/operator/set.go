@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/show"
@@ -39,7 +40,7 @@ variables or the --config file.`,
 		Args: func(c *cobra.Command, args []string) error {
 			for _, name := range settingNames {
 				if f := c.Flags().Lookup(settingFlag(name)); f.Changed {
-					given[name] = f.Value.String()
+					given[name] = flagText(f)
 				}
 			}
 			return cli.NArgs(1, 1)(c, args)
@@ -70,10 +71,22 @@ variables or the --config file.`,
 
 func settingFlag(name string) string { return strings.ReplaceAll(name, "_", "-") }
 
-// addSetFlags defines a flag for each setting. They are all strings, because each also accepts "auto".
+// flagText returns the value of a flag. The items of a list are separated by commas.
+func flagText(f *pflag.Flag) string {
+	if list, isList := f.Value.(pflag.SliceValue); isList {
+		return strings.Join(list.GetSlice(), ",")
+	}
+	return f.Value.String()
+}
+
+// addSetFlags defines a flag for each setting. They all take text, because each also accepts "auto".
 func addSetFlags(c *cobra.Command) {
 	fs := c.Flags()
 	for _, setting := range fleet.AllHTTPSettings() {
+		if setting.Kind == fleet.SettingStatuses {
+			fs.StringSlice(setting.Flag(), nil, setting.Help)
+			continue
+		}
 		fs.String(setting.Flag(), "", setting.Help)
 		if setting.Kind == fleet.SettingSwitch {
 			fs.Lookup(setting.Flag()).NoOptDefVal = "true"

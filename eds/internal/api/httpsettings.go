@@ -121,9 +121,14 @@ func (a *apiHandler) effectiveClusterSettings(s *registry.Service) []client.Sett
 	if a.Aperture > 0 && s.AllowsDefaultAperture() {
 		serverAperture = strconv.Itoa(a.Aperture)
 	}
+	policy := choose("lb_policy", set.Policy, a.DefaultPolicy, client.SourceServer, override.PolicyRoundRobin)
+	// Package routing makes the same replacement when it builds the service's cluster.
+	if policy.Value == override.PolicyFullScan && a.Registry.Snapshot().Routes.HasTimeout(s.Name) {
+		policy.Value = override.PolicyAdaptive
+	}
 	return []client.Setting{
 		choose("protocol", set.Protocol, s.Protocol, client.SourceEndpoints, override.HTTP1),
-		choose("lb_policy", set.Policy, a.DefaultPolicy, client.SourceServer, override.PolicyRoundRobin),
+		policy,
 		choose("near", set.Near, string(a.Near), client.SourceServer, "off"),
 		choose("warmup", set.Warmup, "", "", "off"),
 		choose("aperture", string(set.Aperture), serverAperture, client.SourceServer, "off"),

@@ -204,8 +204,8 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 	p.Served.After, p.Total = next.Count()
 	p.Version, p.Clients = a.PreviewAssignment(next)
 	p.SettingsChange = settingsOf(&was).Diff(settingsOf(&next))
-	// These settings are part of the service's cluster, which changes even if its endpoints do not.
-	if a.ClusterAcks != nil && (p.Protocol != nil || p.Policy != nil || p.Near != nil) {
+	// These settings are part of the service's cluster or routes, which change even if its endpoints do not.
+	if a.ClusterAcks != nil && (p.Protocol != nil || p.Policy != nil || p.Near != nil || len(p.HTTPSettings) > 0) {
 		p.Clients = max(p.Clients, a.ClusterAcks(next.Name).Total)
 	}
 	if was.Split == nil || next.Split == nil ||

@@ -38,6 +38,17 @@ func (t *Table) applySettings(services []Service) {
 	}
 }
 
+// HasTimeout reports whether any route to a service has a request timeout, which in a split route may be that of another
+// service. t may be nil.
+func (t *Table) HasTimeout(service string) bool {
+	if t == nil {
+		return false
+	}
+	return slices.ContainsFunc(t.Rules, func(r Rule) bool {
+		return r.Settings.RequestTimeout != "" && slices.ContainsFunc(r.To, func(to Target) bool { return to.Service == service })
+	}) || t.Public.HasTimeout(service)
+}
+
 func (settings settingsByService) isInternal(to Target) bool {
 	return settings[to.Service].IsInternal()
 }
@@ -82,7 +93,7 @@ func (settings settingsByService) applyTo(r *Rule) {
 	if len(r.Sticky) == len(r.To) {
 		r.Settings.Sticky = settings[largest.Service].Sticky
 	} else if len(r.Sticky) > 0 {
-		notes = append(notes, "sticky only for "+strings.Join(r.Sticky, ", "))
+		notes = append(notes, "callers stay with their service, and with their endpoint only for "+strings.Join(r.Sticky, ", "))
 	}
 	r.SettingsNote = strings.Join(notes, "; ")
 }
