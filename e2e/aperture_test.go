@@ -6,8 +6,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -85,7 +85,8 @@ func TestEnvoyHasAPartOfAServiceWithAnAperture(t *testing.T) {
 			return err
 		})
 	}
-	if _, out := rollcall(t, "why", p.Service, localfleet.LoopbackAddr(had[0]), "--server", "http://"+p.Addresses.HTTP); !strings.Contains(out, "of 200 Envoys: envoy, further-") {
+	holders := regexp.MustCompile(`of 200 Envoys: envoy on \S+, further-`)
+	if _, out := rollcall(t, "why", p.Service, localfleet.LoopbackAddr(had[0]), "--server", "http://"+p.Addresses.HTTP); !holders.MatchString(out) {
 		t.Errorf("why says:\n%s", out)
 	}
 

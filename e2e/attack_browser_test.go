@@ -37,6 +37,10 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 	one := h.upstream()
 	h.awaitUpstreams(one)
 
+	// If Envoy starts slowly, rollcall envoy run diagnoses the server with a request that has no host.
+	const refusedHost = `rollcall_refused_total{reason="http_host"}`
+	before := mustFunc(h.metric(testContext(t, waitTimeout), refusedHost))(t)
+
 	load := h.load()
 	path, body := "/edsservice/"+h.Service, localfleet.HostList(9)
 	for _, c := range []struct {
@@ -61,7 +65,7 @@ func TestPagesOfOtherSitesChangeNothing(t *testing.T) {
 	if s := mustFunc(h.API.Service(testContext(t, waitTimeout), h.Service))(t); s.Mode != "auto" || len(s.Hosts) != 1 {
 		t.Errorf("the service is changed: %+v", s)
 	}
-	for _, line := range []string{`rollcall_refused_total{reason="http_cross_origin"} 4`, `rollcall_refused_total{reason="http_host"} 4`} {
+	for _, line := range []string{`rollcall_refused_total{reason="http_cross_origin"} 4`, fmt.Sprint(refusedHost, " ", before+4)} {
 		h.eventually("what was refused is counted", func(ctx context.Context) error {
 			metrics, err := h.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 			if err == nil && !strings.Contains(metrics, line+"\n") {

@@ -114,10 +114,7 @@ S(("127.0.0.1", int(sys.argv[1])), H).serve_forever()
 // The line on the page for operators stops such a program without losing a request.
 func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 	t.Parallel()
-	lines := codeBlocks(t, "docs/operations.md", "bash")
-	if len(lines) != 1 || !strings.Contains(lines[0], " --wait --linger ") {
-		t.Fatalf("the page has the scripts %q", lines)
-	}
+	documented := codeBlockWith(t, operationsPage, "bash", " --wait --linger ")
 	h := newHarness(t)
 	h.eds()
 	h.envoy(envoy.GRPC, "--no-retries")
@@ -143,7 +140,7 @@ func TestScriptStopsAProgramWithoutLosingARequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	line := strings.NewReplacer("myservice 10.0.0.7:8081", h.Service+" "+local(port),
-		"systemctl stop myservice", fmt.Sprintf("kill -9 %d", program.Process.Pid)).Replace(lines[0])
+		"systemctl stop myservice", fmt.Sprintf("kill -9 %d", program.Process.Pid)).Replace(documented)
 	script := exec.CommandContext(testContext(t, waitTimeout), "bash", "-c", line)
 	script.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "ROLLCALL_SERVER="+h.Addresses.HTTP)
 	if out, err := script.CombinedOutput(); err != nil {
