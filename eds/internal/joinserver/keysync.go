@@ -179,7 +179,7 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 	defer cancel()
 	// The connection may come from another address than the one by which the fleet knows this server.
 	ip, _, _ := net.SplitHostPort(h.Servers()[0].Gossip)
-	body, err := json.Marshal(joinclient.Request{Addresses: []string{ip}})
+	body, err := json.Marshal(joinclient.Request{Addresses: []string{ip}}) // #nosec G117 -- The field Secret is empty.
 	if err != nil {
 		return response, err
 	}

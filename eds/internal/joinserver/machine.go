@@ -54,7 +54,8 @@ func (m Machine) IsRevoked() bool { return !m.RevokedAt.IsZero() }
 
 // UsableUntil returns when the certificate that the machine is known to have expires.
 func (m Machine) UsableUntil() time.Time {
-	if m.PresentedExpiry.IsZero() {
+	// A certificate has only whole seconds, while CertExpiry may have a fraction.
+	if m.PresentedExpiry.IsZero() || m.PresentedExpiry.Equal(m.CertExpiry.Truncate(time.Second)) {
 		return m.CertExpiry
 	}
 	return m.PresentedExpiry
