@@ -104,7 +104,9 @@ func TestAuditShowsTheWholeReasonAndOperatorOnEveryScreenSize(t *testing.T) {
 
 func TestMachinesScreenUsesJoinedNamesAndMarksAMachineThatIsDown(t *testing.T) {
 	t.Parallel()
-	dead := func(ip string) object { return withField(withField(shopHost(ip, "1"), "served", false), "state", "dead") }
+	dead := func(ip string) object {
+		return withField(withField(shopHost(ip, "1"), "served", false), "state", "dead")
+	}
 	machines := object{"machines": []object{{"name": "web-1", "ip_address": "10.0.0.7"}, {"name": "web-2", "ip_address": "10.0.0.8"}}}
 	c := openShop(t, "#/places", object{"machines": machines},
 		dead("10.0.0.7"), dead("10.0.0.8"), withField(shopHost("10.0.0.8", "1"), "port", 81))
