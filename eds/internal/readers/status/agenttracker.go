@@ -94,11 +94,14 @@ type AgentTracker struct {
 	records       map[string]AgentRecord // Keyed by member ID. The map is replaced, never modified.
 	observedAt    time.Time              // The time of the previous observation.
 	reliableSince time.Time              // Since when this server has had a complete view of the fleet.
+	// The agents that have a successor but are still in the gossip pool. They must not be added again, because they would
+	// then seem newer than their successor.
+	succeeded map[string]bool
 }
 
 // NewAgentTracker returns an AgentTracker that starts from the records saved before a restart, which may be nil.
 func NewAgentTracker(saved map[string]AgentRecord) *AgentTracker {
-	return &AgentTracker{records: saved}
+	return &AgentTracker{records: saved, succeeded: make(map[string]bool)}
 }
 
 // Records returns the state to save for a restart. The caller must not modify it.
@@ -128,6 +131,7 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 			members[m.ID.String()] = m
 		}
 	}
+	maps.DeleteFunc(t.succeeded, func(id string, _ bool) bool { return members[id] == nil || in.Connected[id] })
 	t.addNew(in.Now, members)
 	left := make(map[string]bool)
 	for id, r := range t.records {
@@ -159,6 +163,7 @@ func (t *AgentTracker) addNew(now time.Time, members map[string]*fleet.Member) {
 	maps.Copy(records, t.records)
 	for id, m := range members {
 		_, known := records[id]
+		known = known || t.succeeded[id]
 		if !known && len(records) < maxTrackedAgents && (m.Liveness == fleet.Alive || !m.Since.Before(t.observedAt)) {
 			records[id] = AgentRecord{
 				Machine:   m.Endpoint.Tags[agentproto.TagMachine],
@@ -192,10 +197,12 @@ func (t *AgentTracker) dropSucceeded(left map[string]bool) {
 				case !exists || !next.follows(old):
 				case left[nextID] || next.MissingSince.IsZero():
 					delete(t.records, id)
+					t.succeeded[id] = true
 				case next.Lost && key.ip.IsValid(): // Machines that merely share a name are each reported.
 					next.MissingSince = slices.MinFunc([]time.Time{old.MissingSince, next.MissingSince}, time.Time.Compare)
 					t.records[nextID] = next
 					delete(t.records, id)
+					t.succeeded[id] = true
 				}
 			}
 		}

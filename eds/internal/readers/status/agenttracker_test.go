@@ -127,6 +127,13 @@ func TestLostAgentsAreTracked(t *testing.T) {
 			f.kill(agent)
 			f.expectAfter(time.Minute)
 		},
+		"an agent that gossip declares dead after its successor has connected is not reported": func(f *agentFleet, agent *fleet.Member) {
+			f.in.Connected[agent.ID.String()] = false
+			f.start("web-1", "10.0.0.7")
+			f.expectAfter(round)
+			f.kill(agent)
+			f.expectAfter(time.Minute)
+		},
 		"the agent of another engine is no successor": func(f *agentFleet, agent *fleet.Member) {
 			f.start("web-1", "10.0.0.7")
 			f.expectAfter(time.Hour)
