@@ -27,6 +27,8 @@ systemd-run --quiet rollcall upstream -p 0 --service web --az eu-1b; systemd-run
 			line += " & until curl -s localhost:9090/api/v1/rules | grep -q RollcallNoServer; do kill -0 $!; sleep 0.1; done; kill $!"
 		case strings.HasPrefix(line, "rollcall guards release"): // here there is nothing to release
 			line += " 2>&1 | grep 'no guard is active'"
+		case line == "rollcall machines": // This fleet has certificates from another CA, so no machine can join it.
+			line += " 2>&1 | grep 'has no CA of its own'"
 		case strings.HasPrefix(line, "rollcall drain --zone"): // at a terminal it asks
 			line += " --yes"
 		case strings.HasPrefix(line, "rollcall unpin"):
