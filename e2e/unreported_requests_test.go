@@ -80,12 +80,21 @@ func endsAfterItsCalls(h *harness, built *callers.Programs, language string) {
 	_, port, _ := strings.Cut(addr, ":")
 	p := h.command(dir, "run", "--service", "payments", "--port", port, "--health", "tcp", "--drain-timeout", "1m",
 		"--join", h.Addresses.Gossip, "--fleet", h.Pool, "--", built.Backend, addr, filepath.Join(dir, "finish"))
-	other := h.backend()
-	ip, otherPort, _ := strings.Cut(other, ":")
-	h.request(201, "POST", "/edsservice/payments", fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s}]}`, ip, otherPort))
+	h.eventually("the server is in service", func(ctx context.Context) error {
+		s, err := h.API.Service(ctx, "payments")
+		if err == nil && (len(s.Hosts) != 1 || !s.Hosts[0].Served) {
+			err = fmt.Errorf("the endpoints are %+v", s.Hosts)
+		}
+		return err
+	})
 	c := h.caller(h.callerOptions(built.Callers[language]))
 	c.ask(10)
 	awaitLog(h.t, p, "asked")
+
+	// The other server is added only now, because it could otherwise answer all calls before the first is connected.
+	other := h.backend()
+	ip, otherPort, _ := strings.Cut(other, ":")
+	h.request(201, "POST", "/edsservice/payments?wait=acked", fmt.Sprintf(`{"hosts":[{"ip_address":%q,"port":%s}]}`, ip, otherPort))
 	must(h.t, 0, p.Signal(syscall.SIGTERM))
 	awaitLog(h.t, p, "draining")
 	select {
