@@ -149,10 +149,10 @@ var _ pflag.Value = secondsFlag{}
 // stopAll stops the containers in parallel and prints the outcome for each.
 func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io.Writer) error {
 	var (
-		mu        sync.Mutex // Guards failed, undrained, services and the two writers.
+		mu        sync.Mutex // Guards failed, undrained, stopped and the two writers.
 		failed    []error
 		undrained []string // One message per container that was stopped before its drain finished.
-		services  []string // The services of the containers that were stopped.
+		stopped   []stop.Result
 		working   sync.WaitGroup
 		slots     = make(chan struct{}, maxConcurrentStops)
 	)
@@ -174,7 +174,7 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 				return
 			}
 			fmt.Fprintf(out, "%s: %s\n", name, describeStop(s))
-			services = append(services, s.Services...)
+			stopped = append(stopped, s)
 			if len(s.PendingClients) > 0 {
 				undrained = append(undrained, fmt.Sprintf(
 					"%s: stopped, although clients may still have had requests in flight after %v: %s",
@@ -183,7 +183,7 @@ func stopAll(ctx context.Context, o stop.Options, names []string, out, errOut io
 		})
 	}
 	working.Wait()
-	emptied, _ := stop.EmptiedServices(ctx, o, services) // The containers have stopped, with or without this warning.
+	emptied, _ := stop.EmptiedServices(ctx, o, stopped) // The containers have stopped, with or without this warning.
 	for _, service := range emptied {
 		fmt.Fprintf(errOut, "rollcall: warning: %s now has no container in service on this machine\n", client.Printable(service))
 	}

@@ -8,8 +8,14 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 )
 
-// EmptiedServices returns those of the services that have no container in service on this machine, in sorted order.
-func EmptiedServices(ctx context.Context, o Options, services []string) ([]string, error) {
+// EmptiedServices returns the services of the stopped containers that have no other container in service on this
+// machine, in sorted order.
+func EmptiedServices(ctx context.Context, o Options, stopped []Result) ([]string, error) {
+	var services []string
+	isStopped := make(map[string]bool) // The engine's list can still show a container as running just after it has stopped.
+	for _, r := range stopped {
+		services, isStopped[r.ID] = append(services, r.Services...), true
+	}
 	if len(services) == 0 {
 		return nil, nil
 	}
@@ -21,7 +27,7 @@ func EmptiedServices(ctx context.Context, o Options, services []string) ([]strin
 	for _, c := range all {
 		own := containers.ServicesOf(c.Labels)
 		isOwn := func(service string) bool { return slices.Contains(own, service) }
-		if c.Active && slices.ContainsFunc(emptied, isOwn) && o.mayBeInService(ctx, c.ID) {
+		if c.Active && !isStopped[c.ID] && slices.ContainsFunc(emptied, isOwn) && o.mayBeInService(ctx, c.ID) {
 			emptied = slices.DeleteFunc(emptied, isOwn)
 		}
 	}

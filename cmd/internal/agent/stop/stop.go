@@ -47,6 +47,7 @@ type Options struct {
 type Result struct {
 	WasRunning     bool
 	WasServed      bool          // Whether the container had registered endpoints.
+	ID             string        // The container's ID, if WasServed.
 	Services       []string      // The services in its labels, if WasServed.
 	DrainTime      time.Duration // Time until no client had a request in flight.
 	TotalTime      time.Duration // Time for the drain and the stop together.
@@ -92,7 +93,7 @@ func Container(ctx context.Context, o Options, name string) (result Result, err 
 		return result, err
 	}
 	if result.WasServed {
-		result.Services = containers.ServicesOf(c.Labels)
+		result.ID, result.Services = c.ID, containers.ServicesOf(c.Labels)
 	}
 	result.DrainTime = time.Since(began)
 	if o.BeforeStop != nil {

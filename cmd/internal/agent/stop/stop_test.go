@@ -96,17 +96,17 @@ func TestContainerIsStoppedOnceItIsDrained(t *testing.T) {
 		err   string
 	}{
 		{"served", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"]}` + "\n" + `{"done":true}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Result{WasRunning: true, WasServed: true}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells waiting: shop: envoy-1", end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
 		{"while an Envoy is cut off", nil, cannedResponses{inspect: runs, drain: `200 {"done":true,"warnings":["edge is cut off"]}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", "tells warning: edge is cut off", end}, stop.Result{WasRunning: true, WasServed: true}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", "tells warning: edge is cut off", end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
 		{"with a time to end", &five, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: "304"},
-			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true}, ""},
+			[]string{inspect, drain + "?ends=5s&wait=1s", end + "?t=5"}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, ""},
 		{"not served", nil, cannedResponses{inspect: runs, drain: "404", end: "204"},
 			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true}, ""},
 		{"with a request that does not end", nil, cannedResponses{inspect: runs, drain: `200 {"behind":["shop: envoy-1"],"done":true}`, end: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true, WasServed: true, PendingClients: []string{"shop: envoy-1"}}, ""},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b", PendingClients: []string{"shop: envoy-1"}}, ""},
 		{"that the engine does not stop", nil, cannedResponses{inspect: runs, drain: `200 {"done":true}`, end: `500 {"message":"it hangs"}`, undrain: "204"},
-			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Result{WasRunning: true, WasServed: true}, "the container engine could not stop it: it hangs"},
+			[]string{inspect, drain + "?ends=20s&wait=1s", end, undrain}, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, "the container engine could not stop it: it hangs"},
 		{"whose agent ends", nil, cannedResponses{inspect: runs, drain: "200"},
 			[]string{inspect, drain + "?ends=20s&wait=1s"}, stop.Result{WasRunning: true, WasServed: true}, "it is still running"},
 		{"that is drained by another command", nil, cannedResponses{inspect: runs, drain: `200 {"undone":true}`},
@@ -140,8 +140,8 @@ func TestAgentThatKnowsTheContainerIsFound(t *testing.T) {
 		want          stop.Result
 		err           error
 	}{
-		{"404", knows, stop.Result{WasRunning: true, WasServed: true}, nil},
-		{refuses, knows, stop.Result{WasRunning: true, WasServed: true}, nil},
+		{"404", knows, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, nil},
+		{refuses, knows, stop.Result{WasRunning: true, WasServed: true, ID: "feb06a10c71b"}, nil},
 		{"404", "404", stop.Result{WasRunning: true}, nil},
 		{refuses, "404", stop.Result{WasRunning: true}, stop.ErrLeftRunning},
 		{"404", refuses, stop.Result{WasRunning: true}, stop.ErrLeftRunning},
