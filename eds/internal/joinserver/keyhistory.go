@@ -149,8 +149,9 @@ func (s *Store) highestKeysVersion() int64 {
 	return version
 }
 
-// recordKeysSent notes that a machine is being sent the given version of the gossip keys. That includes versions that
-// no rotation has caused, such as that of a restore, because another server may know that the machine is revoked.
+// recordKeysSent notes that a machine is being sent the given version of the gossip keys. It records every version,
+// including the one that a restore creates. If this server later learns that the machine was revoked, the record shows
+// that the keys must be rotated again.
 func (s *Store) recordKeysSent(key string, version int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

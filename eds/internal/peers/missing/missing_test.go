@@ -161,7 +161,8 @@ func (s *testServer) connect(node, ip string) *ledger.Account {
 	return c
 }
 
-// timeOut lets a stream fall silent, calls meanwhile, and then closes the stream as the keepalive does.
+// timeOut simulates a stream that stops responding and is closed by the keepalive. If the function meanwhile is not nil,
+// it runs before the stream is closed.
 func (s *testServer) timeOut(c *ledger.Account, meanwhile func()) {
 	heard := time.Now()
 	if meanwhile != nil {
