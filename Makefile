@@ -2,7 +2,7 @@
 # the other targets.
 
 .PHONY: demo release test test-all check test-long test-clients compat build envoy setup lint bench bench-against \
-	bench-peers bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots
+	bench-peers bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots soak
 
 demo: build envoy
 	bin/rollcall demo $(ARGS)
@@ -115,6 +115,11 @@ bench-agents: build
 bench-dns:
 	scripts/setup.sh dns
 	go run ./eds/internal/bench/dns
+
+# Applies random faults to a fleet of real processes for half an hour, and checks that it recovers from each. Needs root,
+# ip and nft. To repeat a run, pass for example ARGS="-seed 7 -duration 10m".
+soak: build envoy
+	ROLLCALL_E2E_BIN=$(abspath $(BIN)) scripts/as-built.sh go run ./e2e/soak $(ARGS)
 
 # Regenerates the console's screenshots from a real fleet, which runs for half an hour to fill the charts.
 screenshots: setup envoy

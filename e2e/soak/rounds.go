@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"time"
+)
+
+// soak sets up a fleet, plays rounds until the time is over, and prints the results.
+func soak(ctx context.Context, o options, dir string) (err error) {
+	lab, err := newLab(ctx, dir)
+	if err != nil {
+		return err
+	}
+	f := &fleet{lab: lab, model: newModel(), instances: make(map[string]target)}
+	defer func() {
+		if err != nil && ctx.Err() == nil {
+			err = errors.Join(err, f.saveState(ctx))
+		}
+		err = errors.Join(err, lab.close())
+	}()
+	if err := f.setUp(ctx); err != nil {
+		return fmt.Errorf("set up the fleet: %w", err)
+	}
+	if err := f.awaitRecovery(ctx); err != nil {
+		return fmt.Errorf("before the first fault: %w", err)
+	}
+	results, err := f.playRounds(ctx, o)
+	printLosses(os.Stdout, results)
+	var samples []usage
+	for _, r := range results {
+		samples = append(samples, r.usage)
+	}
+	trends := measureTrends(samples)
+	printTrends(os.Stdout, trends)
+	return errors.Join(err, checkFlat(trends))
+}
+
+// result describes a round that has passed.
+type result struct {
+	faults   []fault
+	requests outcome
+	recovery time.Duration // From the end of the last fault until the fleet matched the model, with any replacement.
+	usage    usage         // The survivor's, after the round.
+}
+
+// playRounds returns the results of the rounds that have passed, and stops at the first that fails.
+func (f *fleet) playRounds(ctx context.Context, o options) ([]result, error) {
+	var results []result
+	schedule := newSchedule(o.seed, o.kinds)
+	for end := time.Now().Add(o.duration); time.Now().Before(end); {
+		faults, number := schedule.next(f.model), len(results)+1
+		if len(faults) == 0 {
+			return results, errors.New("none of the faults that -faults selects is possible now: select more")
+		}
+		fmt.Printf("%s round %d: %v\n", time.Now().Format(time.TimeOnly), number, faults)
+		r, err := f.playRound(ctx, faults)
+		if err == nil {
+			r.usage, err = f.sampleUsage(ctx, number)
+		}
+		if err != nil {
+			return results, fmt.Errorf("round %d, %v: %w", number, faults, err)
+		}
+		fmt.Printf("    recovered in %s, lost %d of %d requests; %s has %s\n",
+			r.recovery.Round(time.Second), r.requests.lost, r.requests.sent, survivor, r.usage)
+		results = append(results, r)
+	}
+	return results, nil
+}
+
+// playRound applies faults under load, ends them, and waits until the fleet has recovered.
+func (f *fleet) playRound(ctx context.Context, faults []fault) (result, error) {
+	r := result{faults: faults}
+	permitted := f.model.served()
+	load := startLoad(ctx, f.lab)
+	err := f.applyFaults(ctx, faults, permitted)
+	if err == nil {
+		healed := time.Now()
+		err = f.recoverAndReplace(ctx)
+		r.recovery = time.Since(healed)
+	}
+	r.requests = load.stop()
+	if err != nil {
+		return r, err
+	}
+	maps.Copy(permitted, f.model.served())
+	return r, f.checkAnswers(r.requests, permitted)
+}
+
+// applyFaults begins the faults one after the other, and ends them in the same order. It adds the endpoints that may be
+// served in between to permitted.
+func (f *fleet) applyFaults(ctx context.Context, faults []fault, permitted map[target]uint32) error {
+	var heals []healFunc
+	for _, x := range faults {
+		heal, err := f.inject(ctx, x)
+		if err != nil {
+			return fmt.Errorf("%s: %w", x.kind, err)
+		}
+		heals = append(heals, heal)
+		f.model.apply(x)
+		maps.Copy(permitted, f.model.served())
+		if err := sleep(ctx, x.hold); err != nil {
+			return err
+		}
+	}
+	for i, heal := range heals {
+		if i > 0 { // What the first fault has disturbed starts to recover while the second is still active.
+			if err := sleep(ctx, faults[i].hold/2); err != nil {
+				return err
+			}
+		}
+		if err := heal(); err != nil {
+			return fmt.Errorf("end %s: %w", faults[i].kind, err)
+		}
+	}
+	return nil
+}
+
+// recoverAndReplace waits until the fleet matches the model. If machines were revoked or have lost their disk, it then
+// replaces them and waits again. A revoked machine keeps running until then, so only the revocation can remove it.
+func (f *fleet) recoverAndReplace(ctx context.Context) error {
+	if err := f.awaitRecovery(ctx); err != nil || len(f.model.absent) == 0 {
+		return err
+	}
+	for _, m := range slices.Sorted(maps.Keys(f.model.absent)) {
+		if err := f.replace(ctx, m); err != nil {
+			return fmt.Errorf("replace %s: %w", m, err)
+		}
+	}
+	return f.awaitRecovery(ctx)
+}
+
+// checkAnswers returns an error if a request has reached an endpoint that should not have been served at any time in
+// the round, for example because a server briefly forgot a drain.
+func (f *fleet) checkAnswers(requests outcome, permitted map[target]uint32) error {
+	var errs []error
+	for id, count := range requests.answeredBy {
+		if t := f.instances[id]; permitted[t] == 0 {
+			errs = append(errs, fmt.Errorf("%s should have had no traffic, but answered %d requests", t, count))
+		}
+	}
+	if len(requests.answeredBy) == 0 {
+		errs = append(errs, errors.New("no request was answered"))
+	}
+	return errors.Join(errs...)
+}
