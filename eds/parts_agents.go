@@ -3,21 +3,15 @@ package eds
 import (
 	"context"
 	"net/netip"
-	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
-	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
-	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
 // fleetAcks returns a function that reports which clients, of all EDS servers, have acknowledged an endpoint.
@@ -83,36 +77,4 @@ func agentAnswers(ctx context.Context, pool *gossip.Pool, machine string, runnin
 		cancel()
 	}
 	return <-vouched || pinged
-}
-
-// renameCheckInterval limits how often renameTracker goes through all members while a machine is drained.
-const renameCheckInterval = 100 * time.Millisecond
-
-// renameTracker feeds Snapshots to a status.RenameTracker, for the status report.
-type renameTracker struct {
-	overrides *override.Store
-	latest    latest.Value[*registry.Snapshot]
-	renamed   atomic.Pointer[[]status.RenamedMachine]
-}
-
-func newRenameTracker(overrides *override.Store) *renameTracker {
-	r := &renameTracker{overrides: overrides, latest: latest.New[*registry.Snapshot]()}
-	r.renamed.Store(new([]status.RenamedMachine))
-	return r
-}
-
-func (r *renameTracker) current() []status.RenamedMachine { return *r.renamed.Load() }
-
-func (r *renameTracker) run(ctx context.Context) {
-	var tracker status.RenameTracker
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case snap := <-r.latest:
-			active, _ := r.overrides.Active()
-			r.renamed.Store(new(tracker.Observe(snap, active)))
-		}
-		_ = backoff.Sleep(ctx, renameCheckInterval) // The select above notices if ctx is done.
-	}
 }

@@ -1,0 +1,81 @@
+package eds
+
+import (
+	"context"
+	"net/netip"
+	"net/url"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
+	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+)
+
+// fleetClients combines what this server knows about its xDS clients with what the other EDS servers know about theirs.
+type fleetClients struct {
+	*missing.Tracker
+	ownFlags   status.ServerFlags
+	local      *ledger.Ledger
+	others     *peers.Peers
+	components []component
+}
+
+func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Ledger) (*fleetClients, error) {
+	store := checkpoint.NewCutOffClients(base.db, base.unreadableRecords.Add, base.opts.Logger)
+	restored, err := store.Load()
+	if err != nil {
+		return nil, err
+	}
+	address := cluster.pool.Self().Gossip
+	var nameOf func(netip.Addr) string
+	if cluster.joinHandler != nil {
+		nameOf = (&machineNames{list: cluster.joinHandler.Store.Machines}).lookup
+	}
+	clients.SetMachines(address.Addr(), nameOf)
+	flags := status.ServerFlags{Address: address.String(), Started: base.self.Started, Values: base.opts.sharedFlags()}
+	tracker := missing.New(missing.Options{
+		Self:        base.self.ID,
+		Members:     cluster.pool.Members,
+		Ask:         cluster.pool.Ask,
+		ListClients: cluster.otherServers.ListClients,
+		Ledger:      clients,
+		Flags:       flags.Values,
+		Dismissed:   base.dismissals.Current,
+		Save:        store.Update,
+		Restored:    restored,
+		Logger:      base.opts.Logger,
+	})
+	polls := peers.PollSync{Peers: cluster.otherServers, Ledger: clients}
+	components := []component{
+		{name: "missing clients on disk", run: store.Run},
+		{name: "missing clients", run: tracker.Run, onPeerQuery: tracker.Answer},
+		{name: "shared polls", run: polls.Run, onPeerQuery: polls.Answer},
+	}
+	return &fleetClients{
+		Tracker:    tracker,
+		ownFlags:   flags,
+		local:      clients,
+		others:     cluster.otherServers,
+		components: components,
+	}, nil
+}
+
+// ListElsewhere implements api.FleetClients.
+func (c *fleetClients) ListElsewhere(ctx context.Context, query url.Values) ([]client.Follower, []string, error) {
+	return c.others.Clients(ctx, query)
+}
+
+// HostName implements api.FleetClients.
+func (c *fleetClients) HostName(node string, machine netip.Addr) string {
+	return c.local.HostName(node, machine)
+}
+
+// GossipAddr implements api.FleetClients.
+func (c *fleetClients) GossipAddr() string { return c.ownFlags.Address }
+
+// allFlags returns the flags of all EDS servers, starting with this one.
+func (c *fleetClients) allFlags() []status.ServerFlags {
+	return append([]status.ServerFlags{c.ownFlags}, c.Flags()...)
+}
