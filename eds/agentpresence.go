@@ -62,7 +62,8 @@ func revocationTimes(verifier *joinserver.CertVerifier) map[netip.Addr]time.Time
 	}
 	times := make(map[netip.Addr]time.Time)
 	for _, m := range verifier.Store.Machines() {
-		// The further addresses that a machine reports about itself are not trusted to silence a problem.
+		// Machine.Addresses is ignored, because a machine reports those itself and could use them to hide the loss of
+		// another machine's agent.
 		if m.RevokedAt.After(times[m.Address]) {
 			times[m.Address] = m.RevokedAt
 		}

@@ -5,10 +5,11 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
-// saveAuthorityInterval is how often Machines.SaveAuthority is called. The secrets change only when the CA gets a
-// successor, which signs nothing for months.
+// saveAuthorityInterval is how often Machines.SaveAuthority is called. It can be long, because the secrets change only
+// when a successor to the CA is created, and the successor signs nothing for months.
 const saveAuthorityInterval = time.Hour
 
 // keepAuthoritySaved passes the CA's secrets to Machines.SaveAuthority, at once and then regularly until ctx is done.
@@ -19,12 +20,10 @@ func keepAuthoritySaved(ctx context.Context, opts Options, authority *joinserver
 	for {
 		if err := opts.Machines.SaveAuthority(authority.Export()); err != nil {
 			opts.Logger.Warn("cannot update or protect this machine's copy of the CA's key", "err", err,
-				"do", "give the file to the server's user, with mode 0600")
+				"do", "make the server's user the owner of the file, and set its mode to 0600")
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, saveAuthorityInterval) != nil {
 			return
-		case <-time.After(saveAuthorityInterval):
 		}
 	}
 }

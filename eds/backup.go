@@ -19,7 +19,7 @@ func Backup(ctx context.Context, w io.Writer, dataDir string) error {
 type Restored struct {
 	MadeAt  time.Time // When the backup was made.
 	HasCA   bool      // Whether machines join this fleet by invitation.
-	HasKeys bool      // Whether the server kept its gossip keys in DataDir, and not in a file of the user's.
+	HasKeys bool      // Whether the server kept its gossip keys in DataDir, rather than in Options.KeyFile.
 	MovedTo string    // The directory with the files that were replaced, or "" if there were none.
 }
 
@@ -27,8 +27,8 @@ type Restored struct {
 // machines join the fleet by invitation, Restore also issues a new gossip key and cancels all invitations, and the
 // server reports a problem until an operator confirms the restore.
 //
-// authority is the Machines.Authority with which the server will start, or nil. Restore fails if that belongs to
-// another fleet.
+// authority is the Machines.Authority with which the server will start, or nil. Restore fails if authority and the
+// archive belong to different fleets.
 func Restore(archive io.Reader, dataDir string, authority []byte) (Restored, error) {
 	key, err := gossip.NewKey()
 	if err != nil {

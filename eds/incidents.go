@@ -8,7 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
-// incidentResolver returns the component that forgets the incidents whose sender has succeeded at another EDS server.
+// incidentResolver returns the component that clears an incident once its service has registered successfully, which
+// may happen at another EDS server.
 func incidentResolver(incidents *registration.Incidents) component {
 	snapshots := latest.New[*registry.Snapshot]()
 	return component{name: "registration incidents", onSnapshot: snapshots.Put, run: func(ctx context.Context) {

@@ -56,7 +56,7 @@ func (p rotationPool) change(
 		return nil
 	}
 	if err := p.audit(override.AuditEvent{Action: action, Key: fingerprint, Actor: override.SystemActor}); err != nil {
-		p.logger.Warn("the audit log cannot be written", "err", err)
+		p.logger.Warn("cannot write to the audit log: check the disk of --data-dir", "err", err)
 	}
 	return p.query(ctx, gossip.KeyQuery{Op: op, Fingerprint: f}, skip)
 }
@@ -83,8 +83,9 @@ func (r *revocationParts) newKeyring() api.Keyring {
 	return rotatingKeyring{keyring: keyring{r.cluster.pool}, gossip: r.cluster.pool, rotator: r.rotator}
 }
 
-// rotatingKeyring is the keyring of a fleet whose servers rotate keys too. An operator uses it to push through a
-// rotation that is held up, and commands of earlier releases use it to perform the same steps as the servers.
+// rotatingKeyring is the keyring of a fleet in which the EDS servers rotate the key after a revocation. An operator
+// uses it to force a rotation that is blocked. The `rollcall revoke` of earlier releases uses it to perform the same
+// steps as the servers.
 type rotatingKeyring struct {
 	keyring
 	gossip  *gossip.Pool

@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	// Registrations are checked this often while a revocation is recent or its key rotation is in progress, because they
-	// may still arrive from a server that has not heard of it. Each check goes through all of them.
+	// Registrations are checked this often while a revocation is recent or its key rotation is in progress, because a
+	// server that has not received the revocation may still replicate the machine's registrations. Each check scans all
+	// registrations.
 	revocationSweepInterval = 250 * time.Millisecond
 	recentRevocation        = time.Minute
 	idleSweepInterval       = 30 * time.Second
 )
 
-// revocationParts removes what a revoked machine has in the fleet: its registered endpoints, its agent's tunnels and
-// its gossip key. Its connections to the TLS ports are closed by joinserver.CertVerifier.
+// revocationParts locks a revoked machine out of the fleet. It removes the machine's registered endpoints, closes its
+// agent's tunnels and rotates the gossip key. Its connections to the TLS ports are closed by joinserver.CertVerifier.
 type revocationParts struct {
 	base    *baseParts
 	cluster *clusterParts

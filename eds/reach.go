@@ -82,8 +82,8 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, e
 // isRegisteredAlive reports whether the application of a registered endpoint is alive although its port refuses
 // connections from this server. The refusal may come from a firewall, unless the endpoint is on this machine. The
 // application counts as alive if another EDS server reaches it or, if no other server has tried, if it still keeps its
-// registration request open. The store is told the result, because a refusal that the other servers could not be asked
-// about must not end the registration for them.
+// registration request open. The other servers' answer is recorded in the store, so that a refusal which they have not
+// confirmed ends the registration only at this server.
 func isRegisteredAlive(
 	ctx context.Context,
 	endpoint probe.Key,
@@ -101,14 +101,14 @@ func isRegisteredAlive(
 	return opinion == regstore.Reached || opinion != regstore.NotReached && requestIsOpen
 }
 
-// maxTimeoutQuestions limits the questions about endpoints that time out. Those of a lost machine all do so at once,
-// and another server handles only 256 concurrent requests of all kinds.
-const maxTimeoutQuestions = 64
+// maxTimeoutQueries limits the concurrent queries to other servers about endpoints that time out. All endpoints of a
+// lost machine time out at once, and another server handles only 256 concurrent requests of all kinds.
+const maxTimeoutQueries = 64
 
 // reachedByPeer returns a function that reports whether another EDS server can connect to a registered endpoint. An
 // open registration request is no evidence here, because it stays open when its machine loses power.
 func reachedByPeer(otherServers *peers.Peers) func(context.Context, probe.Target) bool {
-	slots := semaphore.NewWeighted(maxTimeoutQuestions)
+	slots := semaphore.NewWeighted(maxTimeoutQueries)
 	return func(ctx context.Context, t probe.Target) bool {
 		if slots.Acquire(ctx, 1) != nil {
 			return false

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/cmpx"
 )
 
-// trustClientsAfterRestore is how long a restored server holds back lists of endpoints that are shorter than those that
-// its clients have.
+// trustClientsAfterRestore is how long a restored server withholds a service's endpoints from a client that already has
+// more of them.
 const trustClientsAfterRestore = joinserver.RejoinPeriod
 
 // restoreMonitor returns nil unless machines join by invitation.

@@ -17,7 +17,7 @@ type fleetAcks struct {
 	load   loadstats.Loads
 	local  ledger.ServiceAcks
 	remote []peers.ServiceAcks
-	gaps   missing.Gaps // The clients that no server can answer for.
+	gaps   missing.Gaps // The clients whose acknowledgements are unknown, because no server can reach them.
 }
 
 // collectAcks queries the other EDS servers, and combines their ACK state for each service with this server's.

@@ -17,7 +17,8 @@ import (
 
 // FleetClients knows about the xDS clients of all EDS servers.
 type FleetClients interface {
-	// Gaps returns the clients of a service, or of the routes if the name is empty, that no server can answer for.
+	// Gaps returns the clients of a service that no server can reach. An empty name selects the clients that subscribe
+	// to routes.
 	Gaps(service string) missing.Gaps
 	// ClientsElsewhere returns the number of clients of the other servers.
 	ClientsElsewhere() int

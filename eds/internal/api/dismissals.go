@@ -18,7 +18,7 @@ import (
 )
 
 // dismiss handles POST /dismissals. It accepts only findings that some EDS server reports now, so that a mistyped name
-// is an error rather than a dismissal of nothing.
+// is an error instead of being silently ignored.
 func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 	d, err := readDismissal(w, r)
 	if err != nil {
@@ -37,7 +37,7 @@ func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 	}
 	if len(found) == 0 {
 		return problemf(http.StatusNotFound, "no current finding that can be dismissed matches %.200q: "+
-			"`rollcall status` shows the command for each finding that can",
+			"`rollcall status` shows the exact command for each finding that you can dismiss",
 			strings.Join(strings.Fields(d.Kind+" "+d.Service+" "+d.Name), " "))
 	}
 	if err := a.Dismiss(d); err != nil {
@@ -46,7 +46,7 @@ func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 	a.Logger.Info("finding dismissed by an operator",
 		"kind", d.Kind, "service", d.Service, "name", d.Name, "actor", d.Actor, "remote", r.RemoteAddr)
 	if err := a.Overrides.RecordEvent(DismissalEvent(d)); err != nil {
-		return fmt.Errorf("the finding was dismissed but the audit could not be written: %w", err)
+		return fmt.Errorf("the finding was dismissed but the audit log could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusOK, map[string]any{"dismissed": found})
 }

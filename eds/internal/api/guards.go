@@ -59,7 +59,7 @@ func (a *apiHandler) releaseGuard(w http.ResponseWriter, r *http.Request) error 
 		Service: name,
 		Actor:   actor,
 	}); err != nil {
-		return fmt.Errorf("the guard was released but the audit could not be written: %w", err)
+		return fmt.Errorf("the guard was released but the audit log could not be written: %w", err)
 	}
 	w.WriteHeader(http.StatusNoContent)
 	return nil

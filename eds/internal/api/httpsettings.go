@@ -69,7 +69,7 @@ func takeHTTPSettings(body []byte) (declared fleet.HTTPSettings, rest []byte, er
 	return declared, rest, err
 }
 
-// getSettings handles GET /settings/{service}. It lists the value of each setting, and where that comes from.
+// getSettings handles GET /settings/{service}. It lists the value of each setting, and its source.
 func (a *apiHandler) getSettings(w http.ResponseWriter, r *http.Request) error {
 	if _, err := readQuery(r); err != nil {
 		return err
@@ -106,7 +106,7 @@ func effectiveHTTPSettings(s *registry.Service) (list []client.Setting) {
 
 // effectiveClusterSettings returns the settings that are not HTTP settings.
 func (a *apiHandler) effectiveClusterSettings(s *registry.Service) []client.Setting {
-	// choose prefers the operator's value, then one from the given source, and then the default.
+	// choose prefers the operator's value, then the value from otherSource, and then the default.
 	choose := func(name, operator, other, otherSource, byDefault string) client.Setting {
 		switch {
 		case operator != "":

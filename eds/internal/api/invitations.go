@@ -22,7 +22,7 @@ import (
 )
 
 // requireAuthorityProof returns an error unless the caller has shown that it can read the CA's key. An invitation with
-// the role eds gives that key away, so no certificate or token is enough to create one.
+// the role eds hands out that key, so a certificate or a token is not enough to create such an invitation.
 func (a *apiHandler) requireAuthorityProof(r *http.Request, invite client.Invite) error {
 	invite.Authority = string(a.JoinServer.Authority.Export())
 	want, err := invite.AuthorityProof()
@@ -30,7 +30,7 @@ func (a *apiHandler) requireAuthorityProof(r *http.Request, invite client.Invite
 		return err
 	}
 	if subtle.ConstantTimeCompare([]byte(r.Header.Get(client.AuthorityProofHeader)), []byte(want)) != 1 {
-		return problemf(http.StatusForbidden, "an invitation with the role eds gives away the key of the fleet's CA: "+
+		return problemf(http.StatusForbidden, "an invitation with the role eds grants access to the key of the fleet's CA: "+
 			"run `rollcall invite` of this release on an EDS server's machine, as root or as the server's user")
 	}
 	return nil
@@ -87,7 +87,7 @@ func (a *apiHandler) cancelInvitation(w http.ResponseWriter, r *http.Request) er
 	a.Logger.Info("invitation cancelled by an operator", "invitation", id, "actor", actor, "remote", r.RemoteAddr)
 	event := override.AuditEvent{Action: override.InvitationCancelled, Key: id, Actor: actor}
 	if err := a.Overrides.RecordEvent(event); err != nil {
-		return fmt.Errorf("the invitation is cancelled but the audit could not be written: %w", err)
+		return fmt.Errorf("the invitation was cancelled but the audit log could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusOK, a.viewInvitation(invitation))
 }
@@ -107,8 +107,8 @@ func (a *apiHandler) cancelInvitationAtPeers(w http.ResponseWriter, r *http.Requ
 }
 
 // askPeersAboutInvitations repeats a request at the other EDS servers, because each stores only its own invitations. It
-// returns their successful responses, and the gossip addresses of those that failed with anything but a 404. It does
-// nothing if r has the parameter local=true, as the repeated requests do.
+// returns their successful responses, and the gossip addresses of those that failed with anything but a 404. The
+// repeated requests have the parameter local=true, and are not repeated again.
 func askPeersAboutInvitations[T any](a *apiHandler, r *http.Request, method, path string) (answers []T, failed []string) {
 	if r.URL.Query().Get("local") == "true" {
 		return nil, nil

@@ -105,7 +105,7 @@ func (a *apiHandler) changeKeys(
 		a.Logger.Info("gossip keys changed by an operator",
 			"action", action, "fingerprint", changed, "without", without, "actor", actor, "remote", r.RemoteAddr)
 		if err := a.Overrides.RecordEvent(override.AuditEvent{Action: action, Key: changed, Actor: actor}); err != nil {
-			return keys, fmt.Errorf("the keys were changed but the audit could not be written: %w", err)
+			return keys, fmt.Errorf("the keys were changed but the audit log could not be written: %w", err)
 		}
 		return keys, nil
 	})(w, r)

@@ -114,7 +114,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		Key:    invitation.ID,
 		Actor:  actor,
 	}); err != nil {
-		return fmt.Errorf("the invitation was made but the audit could not be written: %w", err)
+		return fmt.Errorf("the invitation was made but the audit log could not be written: %w", err)
 	}
 	return writeJSON(w, http.StatusCreated, client.Invitation{
 		ID:     invitation.ID,
@@ -157,7 +157,7 @@ func (a *apiHandler) revokeMachine(w http.ResponseWriter, r *http.Request) error
 		Key:    m.Name,
 		Actor:  actor,
 	}); err != nil {
-		return fmt.Errorf("the machine is revoked but the audit could not be written: %w", err)
+		return fmt.Errorf("the machine is revoked but the audit log could not be written: %w", err)
 	}
 	v := client.Revocation{Machine: viewMachineFor(r)(m), Aftermath: a.describeAftermath(m)}
 	if m.Rotation != nil {

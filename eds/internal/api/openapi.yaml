@@ -753,7 +753,7 @@ paths:
       description: >-
         Clients stop sending new requests to the endpoint. With `wait=acked`, the response is delayed until no client
         has a request in flight to the endpoint, so the application can then exit safely. If the body has an
-        `instance` and another instance goes on serving the address, the request succeeds at once and the endpoint
+        `instance` and another instance keeps serving the address, the request succeeds at once and the endpoint
         stays in service.
       parameters:
         - $ref: "#/components/parameters/wait"
@@ -764,7 +764,7 @@ paths:
             schema:
               type: object
               properties:
-                instance: { type: string, maxLength: 200, description: "The instance that is exiting. Without it, the request ends the registration for all instances." }
+                instance: { type: string, maxLength: 200, description: "The instance that is exiting. If it is omitted, the request deregisters all instances." }
             example: { instance: 7f3a9c }
       responses:
         "200":
@@ -1818,7 +1818,7 @@ paths:
                   key: { type: string, description: The fingerprint of the new gossip key. }
                   aftermath:
                     type: object
-                    description: What the revocation leaves in place.
+                    description: Overrides and machines that are related to the revoked machine. The revocation does not remove them.
                     additionalProperties: false
                     properties:
                       overrides:
@@ -1827,7 +1827,7 @@ paths:
                         items: { $ref: "#/components/schemas/Override" }
                       invited:
                         type: array
-                        description: The machines that it has invited.
+                        description: The machines that joined with its invitations.
                         items: { $ref: "#/components/schemas/Machine" }
                       namesakes:
                         type: array
@@ -2529,7 +2529,7 @@ components:
       properties:
         acked: { type: boolean, description: True if no client has a request in flight to the endpoint. }
         behind: { type: string, description: The clients that may still have requests in flight. }
-        warning: { type: string, description: The cut-off Envoys and unreachable EDS servers that were not waited for. }
+        warning: { type: string, description: Lists the cut-off Envoys and unreachable EDS servers that the request did not wait for. }
     Invite:
       type: object
       additionalProperties: false
@@ -2580,8 +2580,8 @@ components:
         revoked: { type: string, format: date-time }
         revoked_by: { type: string }
         left: { type: string, format: date-time, description: When the machine ran `rollcall leave`. }
-        knows_gossip_key: { type: boolean, description: "The machine is revoked, but its gossip key has not been removed yet." }
-        you: { type: boolean, description: The request was made with this machine's certificate. }
+        knows_gossip_key: { type: boolean, description: "True if the machine is revoked, but still knows a gossip key that the pool accepts." }
+        you: { type: boolean, description: True if the request was made with this machine's certificate. }
 
     Keys:
       type: object
@@ -2786,8 +2786,8 @@ components:
     ConnectedOnly:
       type: boolean
       description: >-
-        Present if a client is cut off, or an EDS server with Envoys is unreachable. If `acked` is true nevertheless, it
-        covers only the clients that are connected.
+        Present if a client is cut off, or if an EDS server with Envoys is unreachable. In that case `acked` covers only
+        the clients that are connected.
     AckedBy:
       type: integer
       minimum: 0
@@ -3159,7 +3159,7 @@ components:
               items: { type: string }
             unconfirmed:
               type: array
-              description: The cut-off Envoys and unreachable EDS servers that `of` does not cover.
+              description: The cut-off Envoys and unreachable EDS servers, whose acknowledgements are unknown. `of` does not count them.
               items: { type: string }
         holders:
           type: object
@@ -3327,8 +3327,8 @@ components:
             unconfirmed:
               type: integer
               description: >-
-                The number of cut-off Envoys and unreachable EDS servers that `of` does not cover. While it is present,
-                a host that is out of service may still get requests.
+                The number of cut-off Envoys and unreachable EDS servers, which `of` does not count. While this field is
+                present, a host that is out of service may still get requests.
             have: { type: integer, minimum: 0 }
             of: { type: integer, minimum: 0 }
         load: { $ref: "#/components/schemas/Load" }
@@ -3437,9 +3437,9 @@ components:
               name: { type: string, example: request_timeout }
               value: { type: string, description: The effective value. }
               source: { type: string, enum: [operator, endpoints, server, default] }
-              declared: { type: string, description: The value that the endpoints have chosen. Absent if none declares the setting. }
+              declared: { type: string, description: The value that wins among the endpoints' declarations. Absent if no endpoint declares the setting. }
               agree: { type: integer, description: The number of endpoints that declare this value. }
-              of: { type: integer, description: The number of endpoints that took part in the choice. }
+              of: { type: integer, description: The number of endpoints whose declarations were considered. }
 
     SettingsPatch:
       type: object

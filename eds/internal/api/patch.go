@@ -81,14 +81,15 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 	return o, o.Check()
 }
 
-// checkInternalExpiry rejects a patch whose result, o, would expose an internal service later without the operator
-// having asked for that. All settings of a service share one expiry, which may have been meant for another setting.
+// checkInternalExpiry rejects a patch that would make an internal service public by accident when its settings expire.
+// o is the result of the patch. All settings of a service share one expiry, so the expiry may have been meant for
+// another setting. A patch is accepted if it sets both internal and the expiry, or neither.
 func (p mergePatch) checkInternalExpiry(o override.Override) error {
 	if !o.IsInternal() || o.Until.IsZero() || p.hasExpiry() == (p["internal"] != nil) {
 		return nil
 	}
 	return errors.New("internal would expire with the service's other settings, and the service could become public: " +
-		"use --for forever, or give both --internal and --for to rollcall set if you want that")
+		"use --for forever, or pass both --internal and --for to rollcall set if it is meant to expire")
 }
 
 // hasSameEffect reports whether two overrides have the same effect on an endpoint or a service.
@@ -180,7 +181,7 @@ func patchSetting(s *override.ServiceSettings, name string, v jsontext.Value) er
 	if setting, isHTTP := fleet.FindHTTPSetting(name); isHTTP {
 		return patchHTTPSetting(&s.HTTPSettings, setting, v)
 	}
-	if name != "warmup" { // That is a duration, and the other settings are keywords or numbers.
+	if name != "warmup" { // The warm-up is a duration. The other settings are keywords or numbers.
 		v = lowerKeyword(v)
 	}
 	changed := s.JSON()

@@ -185,8 +185,8 @@ func registrationProblem(err error) error {
 }
 
 // deregister handles DELETE /register. With the wait parameter, it responds only when no client has a request in flight
-// to the endpoint, so that the application can then exit safely. A request for an instance that does not hold
-// the address succeeds at once, because another process goes on serving there.
+// to the endpoint, so that the application can then exit safely. If the request specifies an instance and another
+// instance keeps serving the address, it succeeds at once.
 func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	query, err := readQuery(r, "wait", "timeout")
 	if err != nil {

@@ -13,11 +13,13 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 )
 
-// urlSecrets matches the credentials and the query of a URL. An error may quote a health check that has them.
+// urlSecrets matches the credentials and the query of a URL. An error may quote the URL of a health check, and these
+// parts can contain secrets.
 var urlSecrets = regexp.MustCompile(`(//)[^/\s"]*@|(\?)[^\s"]+`)
 
 // recordOutcome makes a rejected PUT /register visible to operators, because a script may ignore the response. It
-// withdraws the report after a success. A renewal that has crossed its own deregistration is part of a normal shutdown.
+// clears the report after a success. A renewal that arrives just after its instance has deregistered is not reported,
+// because that is part of a normal shutdown.
 func (a *apiHandler) recordOutcome(r *http.Request, err error) {
 	incidents := a.RegistrationService.Incidents
 	from, addrErr := sender.Address(r)

@@ -17,7 +17,8 @@ func viewMachineFor(r *http.Request) func(joinserver.Machine) client.Machine {
 	}
 }
 
-// describeAftermath lists what a revocation leaves in place, and an operator may want to deal with.
+// describeAftermath lists the overrides and machines that are related to a revoked machine. The revocation does not
+// remove them, so an operator may want to review them.
 func (a *apiHandler) describeAftermath(revoked joinserver.Machine) *client.Aftermath {
 	aftermath := new(client.Aftermath)
 	active, _ := a.Overrides.Active()

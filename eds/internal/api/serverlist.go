@@ -8,8 +8,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// withServerList adds the API addresses of the EDS servers to the response if a joined machine asks for them, so that it
-// knows where to turn before this server fails. joinServer may be nil.
+// withServerList adds the API addresses of the EDS servers to the response if a joined machine asks for them, so that
+// the machine can fail over to another server. joinServer may be nil.
 func withServerList(next http.Handler, joinServer *joinserver.Handler) http.Handler {
 	if joinServer == nil {
 		return next

@@ -28,7 +28,7 @@ type RestoreOptions struct {
 type Result struct {
 	MadeAt  time.Time // When the backup was made.
 	HasCA   bool      // Whether machines join this fleet by invitation.
-	HasKeys bool      // Whether the archive had gossip keys, which means that the server had no key file elsewhere.
+	HasKeys bool      // Whether the archive had gossip keys. It has none if the server's key file was elsewhere.
 	MovedTo string    // The directory with the files that were replaced, or "" if there were none.
 }
 

@@ -1,9 +1,8 @@
-// Package dismissal stores operators' dismissals of status findings. Some findings cannot end by themselves, because
+// Package dismissal stores operators' dismissals of status findings. Some findings never resolve by themselves, because
 // only a person knows that a vanished Envoy was switched off, or that a restored backup has been reviewed.
 //
-// A dismissal covers one occurrence of a finding, namely those that began no later than Dismissal.Through. It therefore
-// needs no expiry, and cannot hide the next incident. Dismissals are replicated to all EDS servers as a
-// last-writer-wins map.
+// A dismissal covers only the findings that began no later than Dismissal.Through. It therefore needs no expiry, and
+// cannot hide the next incident. Dismissals are replicated to all EDS servers as a last-writer-wins map.
 package dismissal
 
 import (
@@ -83,7 +82,7 @@ func Encode(list []Dismissal) ([]byte, error) { return json.Marshal(list) }
 // Decode decodes the output of Encode. Store.Merge validates the result.
 func Decode(b []byte) (list []Dismissal, err error) {
 	if err := json.Unmarshal(b, &list); err != nil {
-		return nil, fmt.Errorf("dismissals of another server: %w", err)
+		return nil, fmt.Errorf("decode the dismissals from another EDS server: %w", err)
 	}
 	return list, nil
 }

@@ -119,7 +119,8 @@ func (s *Store) Merge(others []Dismissal) (accepted []Dismissal, err error) {
 
 func compareStamps(a, b Dismissal) int { return a.Stamp.Compare(b.Stamp) }
 
-// makeRoom returns the IDs of the oldest records, which must go for put to fit. It also removes them from put.
+// makeRoom returns the IDs of the oldest records, which must be evicted so that the records in put fit. If an evicted
+// record is in put, it is removed from there too.
 func (s *Store) makeRoom(put map[string]Dismissal) (evicted []string) {
 	all := maps.Collect(s.records.All())
 	maps.Copy(all, put)

@@ -268,8 +268,8 @@ func (a *Authority) signerCertificate() *x509.Certificate {
 	return a.signer(time.Now()).Certificate()
 }
 
-// limitToSigner shortens ttl so that it ends when another CA starts signing. An invitation pins the CA that signs when
-// it is created, so it cannot be used after that.
+// limitToSigner shortens ttl so that it expires no later than when the next CA starts signing. An invitation pins the
+// CA that signs when it is created, so it cannot be used after that.
 func (a *Authority) limitToSigner(now time.Time, ttl time.Duration) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()

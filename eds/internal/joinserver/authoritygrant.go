@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// keepsAuthorityUnit is the organizational unit in the certificate of a machine with the role eds that can no longer
-// fetch the CA's key.
+// keepsAuthorityUnit is an organizational unit that marks the certificate of a machine with the role eds. A marked
+// certificate cannot be used to fetch the CA's key.
 //
 // Such a machine needs that key only when it joins. Envoy and other processes on the machine use its certificate too,
 // so the certificate must not be enough to fetch the key later. But earlier releases delete their copy of the key if a

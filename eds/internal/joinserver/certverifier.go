@@ -58,7 +58,7 @@ type trackedConn struct {
 	// Guarded by registry.mu.
 	key    string // The machine's key ID.
 	closed bool
-	// What the certificate says about the machine. It is zero for an EDS server's own certificate.
+	// The machine as its certificate describes it. It is zero for an EDS server's own certificate.
 	certified  Machine
 	spareUntil time.Time // See CertVerifier.Spare.
 }
@@ -105,7 +105,7 @@ func (c *trackedConn) CloseWrite() error {
 const (
 	connSweepInterval = 250 * time.Millisecond
 	maxSpareTime      = 30 * time.Second // Limit on the time that a revocation may take to be written.
-	responseTime      = time.Second      // Time for sending the response afterwards.
+	responseTime      = time.Second      // Time allowed for sending the response after that.
 )
 
 // Run closes the connections of machines as they are revoked, and records which certificates are in use, until ctx is

@@ -14,8 +14,9 @@ const (
 	// sightingTTL is how long a renewal counts as evidence that its sender exists. The packages' timer renews at least
 	// every 90 seconds.
 	sightingTTL = 3 * time.Minute
-	// minReturns is how often renewals must return to an earlier sender before a key counts as shared. A machine that
-	// moves never returns, and one that moves back returns once.
+	// minReturns is how many times a key's renewals must switch back to an earlier sender before the key is considered
+	// shared. If a machine only changes its address, they never switch back. If it later gets its old address again,
+	// they switch back once.
 	minReturns         = 3
 	maxSightingsPerKey = 8
 )
@@ -43,8 +44,8 @@ func (s sighting) isSameSender(other sighting) bool {
 // keyUsage is the recent history of one machine key.
 type keyUsage struct {
 	name      string
-	sightings []sighting // One for each sender, the latest last.
-	returns   int        // Renewals from a known sender that followed one from another.
+	sightings []sighting // One entry per sender, with the most recent last.
+	returns   int        // How many times the renewals have switched back to an earlier sender.
 	since     time.Time  // When returns reached minReturns.
 }
 
@@ -92,7 +93,7 @@ func (d *cloneDetector) observe(m Machine, from netip.Addr, reported []string, n
 		}
 		u.sightings = slices.DeleteFunc(u.sightings, s.isSameSender)
 	}
-	// If there are too many senders, the oldest ones stay, so that they can be seen to return.
+	// If there are too many senders, the oldest ones stay, so that a switch back to one of them is still detected.
 	u.sightings = append(u.sightings[:min(len(u.sightings), maxSightingsPerKey-1)], s)
 }
 

@@ -33,7 +33,8 @@ func parseAddresses(texts []string) (addresses []netip.Addr) {
 }
 
 // recordRenewal updates the record of a machine that has sent a renewal request, and returns it. certified describes
-// the machine according to its certificate and its connection. It fails if the machine may not renew here yet.
+// the machine according to its certificate and its connection. It fails for an unknown machine while this server may be
+// missing revocations.
 func (h *Handler) recordRenewal(certified Machine, request joinclient.Request) (Machine, error) {
 	now := time.Now().UTC()
 	m, err := h.Store.recordContact(now, certified, func(m *Machine) {
@@ -119,8 +120,8 @@ func (m Machine) hasSameContact(o Machine) bool {
 		m.SeenAt.Equal(o.SeenAt) && m.LeftAt.Equal(o.LeftAt)
 }
 
-// commitObservation is like commitLocal, but the change takes effect and is replicated even if it cannot be written. A
-// full disk, which the status report shows, must not keep machines from renewing. The caller must hold mu.
+// commitObservation is like commitLocal, but the change takes effect and is replicated even if it cannot be written.
+// The status report shows a full disk, and it must not prevent machines from renewing. The caller must hold mu.
 func (s *Store) commitObservation(now time.Time, changed ...Machine) {
 	for i := range changed {
 		changed[i].Stamp = s.clock.Next(now)

@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// ExpiryWarning is how long before its certificate expires a machine is reported. A machine renews 60 days before.
+// ExpiryWarning is the remaining lifetime at which a machine's certificate is reported as expiring. A machine normally
+// renews its certificate 60 days before it expires.
 const ExpiryWarning = 14 * day
 
 // Expiring returns the machines that are in use although their certificate expires within ExpiryWarning or has expired,

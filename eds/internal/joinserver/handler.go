@@ -184,7 +184,8 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		h.clones.observe(m, from, request.Addresses, time.Now())
 	}
 	if public != nil || cert.NotAfter.Add(time.Minute).Before(m.CertExpiry) {
-		// A connection keeps the certificate that it was opened with, so the machine needs a new one to present the next.
+		// A connection keeps the certificate that it was opened with, so the machine must reconnect to present its new
+		// certificate.
 		w.Header().Set("Connection", "close")
 	}
 	if !isServer {

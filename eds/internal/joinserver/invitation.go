@@ -137,7 +137,8 @@ func (s *Store) OpenInvitations(now time.Time) (open []Invitation) {
 	return open
 }
 
-// CancelInvitation ends the open invitation with the given ID. IDs are short, so if several have it, all are cancelled.
+// CancelInvitation cancels the open invitation with the given ID. IDs are short and may collide, in which case all
+// invitations with that ID are cancelled.
 func (s *Store) CancelInvitation(id, by string, now time.Time) (cancelled Invitation, found bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

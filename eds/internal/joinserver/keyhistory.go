@@ -10,16 +10,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
-// This file keeps the version of this server's gossip keys in step with its key file, which operators and the gossip
-// pool change too. A server or a machine adopts only a list with a version at least as high as its own, so the version
-// has to rise whenever a key is removed.
+// This file keeps the version of this server's gossip keys consistent with its key file, which operators and the gossip
+// pool can also change. A server or a machine adopts only a list with a version at least as high as its own, so the
+// version has to rise whenever a key is removed.
 
 const maxRemovedKeys = 64
 
-// syncState is what this server stores about its own position relative to the other servers. It is not replicated.
+// syncState is the local state with which this server syncs its keys and revocations with the other servers. It is
+// saved, but not replicated.
 type syncState struct {
 	Keys    []string `json:"keys"`              // The fingerprints in the key file when it was last read.
-	Removed []string `json:"removed,omitempty"` // The fingerprints that have left the file, oldest first.
+	Removed []string `json:"removed,omitempty"` // The fingerprints that were removed from the file, oldest first.
 	// When this server started without its database, unless it has synced with another server since.
 	RecoveringSince time.Time `json:"recovering_since,omitzero"`
 }
@@ -29,9 +30,9 @@ var syncStateTable = database.Table[syncState]{Bucket: "machine_sync"}
 
 const syncStateKey = "state"
 
-// observeKeys returns the keys in the key file, after raising the version by one for each key that has left it. Adding
-// one, rather than taking the time, gives the same version on every server that sees the same removal. The caller must
-// hold keysMu.
+// observeKeys returns the keys in the key file, after raising the version by one for each key that was removed from it.
+// Incrementing the version, rather than using the current time, gives the same version on every server that sees the
+// same removal. The caller must hold keysMu.
 func (h *Handler) observeKeys() ([]Key, error) {
 	list, err := h.Keys.List()
 	if err == nil {
@@ -66,7 +67,7 @@ func (h *Handler) parseKeys(texts []string) (keys []Key) {
 // warnIfUnwritten logs the failure to write a change that has taken effect in memory.
 func (h *Handler) warnIfUnwritten(err error) {
 	if err != nil {
-		h.Logger.Warn("the database cannot be written", "err", err)
+		h.Logger.Warn("cannot write to the database: check the disk of --data-dir", "err", err)
 	}
 }
 
@@ -164,7 +165,7 @@ func (s *Store) recordKeysSent(key string, version int64) {
 	s.commitObservation(now, m)
 }
 
-// setRotation records r for each of the revoked machines, unless it has a later rotation.
+// setRotation records r for each of the revoked machines, except those that already have a later rotation.
 func (s *Store) setRotation(machines []*Machine, r *Rotation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

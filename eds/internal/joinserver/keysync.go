@@ -33,8 +33,8 @@ const (
 	maxKnownPeers    = 16
 )
 
-// Run keeps this server's gossip keys, CAs and revocations in step with the other servers', and performs hourly
-// maintenance, until ctx is done.
+// Run syncs this server's gossip keys, CAs and revocations with the other servers, and performs hourly maintenance,
+// until ctx is done.
 func (h *Handler) Run(ctx context.Context) {
 	maintenanceTicker, syncTicker := time.NewTicker(time.Hour), time.NewTicker(keySyncInterval)
 	defer maintenanceTicker.Stop()
@@ -44,7 +44,7 @@ func (h *Handler) Run(ctx context.Context) {
 		firstCtx, cancel := context.WithTimeout(ctx, firstSyncTimeout)
 		syncer.sync(firstCtx, time.Now())
 		cancel()
-		syncer.syncedAt = time.Time{} // The short timeout may have been too short.
+		syncer.syncedAt = time.Time{} // Retry soon, because firstSyncTimeout may have been too short.
 		close(h.firstSync)
 	}
 	h.maintain()
@@ -77,63 +77,64 @@ type keySyncer struct {
 }
 
 // sync queries all other servers if that is due.
-func (f *keySyncer) sync(ctx context.Context, now time.Time) {
-	if f.isSupplanted() {
-		f.retire()
+func (k *keySyncer) sync(ctx context.Context, now time.Time) {
+	if k.isSupplanted() {
+		k.retire()
 	}
-	f.noticeKeyChanges()
-	for _, s := range f.Servers()[1:] {
-		f.remember(s.HTTP)
+	k.noticeKeyChanges()
+	for _, s := range k.Servers()[1:] {
+		k.remember(s.HTTP)
 	}
-	version, newest := f.Store.KeysVersion()
+	version, newest := k.Store.KeysVersion()
 	lacksKey := newest != nil && newest.Version > version
 	if lacksKey {
-		f.remember(newest.API)
+		k.remember(newest.API)
 	}
 	interval := peerSyncInterval
-	if lacksKey || !f.Store.RecoveringSince().IsZero() {
-		interval = f.backoff
+	if lacksKey || !k.Store.RecoveringSince().IsZero() {
+		interval = k.backoff
 	} else {
-		f.backoff = 0
+		k.backoff = 0
 	}
-	if now.Sub(f.syncedAt) >= interval {
-		f.syncedAt, f.backoff = now, backoff.Next(f.backoff, keySyncInterval, peerSyncInterval)
-		f.syncFromAll(ctx)
-	}
-}
-
-// remember adds a server to knownAPIs, keeping only the newest maxKnownPeers, and makes a query due if it is new.
-func (f *keySyncer) remember(api string) {
-	if api != "" && !slices.Contains(f.knownAPIs, api) {
-		f.knownAPIs = append(f.knownAPIs, api)[max(0, len(f.knownAPIs)+1-maxKnownPeers):]
-		f.syncedAt = time.Time{}
+	if now.Sub(k.syncedAt) >= interval {
+		k.syncedAt, k.backoff = now, backoff.Next(k.backoff, keySyncInterval, peerSyncInterval)
+		k.syncFromAll(ctx)
 	}
 }
 
-func (f *keySyncer) syncFromAll(ctx context.Context) {
-	self := f.Servers()[0].HTTP
+// remember adds a server to knownAPIs, keeping only the newest maxKnownPeers. A new server is queried without waiting
+// for the usual interval.
+func (k *keySyncer) remember(api string) {
+	if api != "" && !slices.Contains(k.knownAPIs, api) {
+		k.knownAPIs = append(k.knownAPIs, api)[max(0, len(k.knownAPIs)+1-maxKnownPeers):]
+		k.syncedAt = time.Time{}
+	}
+}
+
+func (k *keySyncer) syncFromAll(ctx context.Context) {
+	self := k.Servers()[0].HTTP
 	var wg sync.WaitGroup
 	var accepted, rejected atomic.Bool
-	for _, api := range f.knownAPIs {
-		if api == self || f.isRevokedServer(api) {
+	for _, api := range k.knownAPIs {
+		if api == self || k.isRevokedServer(api) {
 			continue
 		}
 		wg.Go(func() {
-			switch err := f.syncFrom(ctx, api); {
+			switch err := k.syncFrom(ctx, api); {
 			case err == nil:
 				accepted.Store(true)
 			case errors.Is(err, errRevokedServer):
 				rejected.Store(true)
 			default:
-				f.Logger.Debug("cannot fetch keys from another EDS server", "server", api, "err", err)
+				k.Logger.Debug("cannot fetch keys from another EDS server", "server", api, "err", err)
 			}
 		})
 	}
 	wg.Wait()
 	if rejected.Load() {
-		f.retire()
-	} else if accepted.Load() && !f.isRevokedServer(self) {
-		f.retired.Store(false) // The machine has joined again.
+		k.retire()
+	} else if accepted.Load() && !k.isRevokedServer(self) {
+		k.retired.Store(false) // The machine has joined again.
 	}
 }
 
@@ -177,7 +178,7 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerRequestTimeout)
 	defer cancel()
-	// The connection may come from another address than the one by which the fleet knows this server.
+	// The request includes this server's gossip address, because the connection may have a different source address.
 	ip, _, _ := net.SplitHostPort(h.Servers()[0].Gossip)
 	body, err := json.Marshal(joinclient.Request{Addresses: []string{ip}}) // #nosec G117 -- The field Secret is empty.
 	if err != nil {

@@ -37,15 +37,15 @@ type Machine struct {
 	// The addresses that the machine last reported, sorted. They need not include Address.
 	Addresses  []netip.Addr `json:"Addresses,omitempty"`
 	InviterKey string       `json:"Inviter,omitempty"` // Key ID of the machine that created its invitation.
-	// The highest version of the gossip keys that a server has sent to it, and when it first received that version.
+	// The highest version of the gossip keys that was sent to the machine, and when it first received that version.
 	KeysVersion   int64     `json:"KeysSince,omitempty"`
 	KeysFetchedAt time.Time `json:"KeysFetched,omitzero"`
-	// When the newest certificate that it has presented expires. That is before CertExpiry if the machine could not save
-	// the certificate that it was last issued.
+	// The expiry of the newest certificate that the machine has presented. That is before CertExpiry if the machine
+	// could not save the certificate that it was last issued.
 	PresentedExpiry time.Time `json:"Presented,omitzero"`
 	SeenAt          time.Time `json:"Seen,omitzero"` // Its last contact with a server, to within seenResolution.
 	LeftAt          time.Time `json:"Left,omitzero"` // When it ran `rollcall leave`. A later renewal clears this.
-	// When a server that had no record of the machine created this one from its certificate.
+	// When this record was created from the machine's certificate, by a server that did not know the machine.
 	AdoptedAt time.Time `json:"Adopted,omitzero"`
 }
 
@@ -88,8 +88,9 @@ func (r *Rotation) supersedes(o *Rotation) bool {
 	}
 }
 
-// inherit adds to m the facts that an older version of its record has and that no later write may undo. It reports
-// whether there were any, which means that m was written by a server that did not have the older version.
+// inherit copies the facts that no later write may undo, such as a revocation, from an older version of the record to
+// m. It reports whether m lacked any of them, which happens if the server that wrote m had not received the older
+// version.
 func (m *Machine) inherit(older Machine) (changed bool) {
 	if older.IsRevoked() && !m.IsRevoked() {
 		m.RevokedAt, m.RevokedBy, changed = older.RevokedAt, older.RevokedBy, true

@@ -9,9 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// This file records the certificates that clients present on any port. A machine that this server does not know is
-// thereby listed, and can be revoked, even if it never renews. A handshake must not wait for the disk, so it only
-// queues the certificate.
+// This file records the certificates that clients present on any port. That way, an operator can list and revoke a
+// machine that this server did not know, even if the machine never renews. A handshake must not wait for the disk, so
+// it only queues the certificate.
 
 // unknownRole is the role of a certificate that somebody has signed by hand with the CA's key.
 const unknownRole joinclient.Role = "unknown"
@@ -39,33 +39,33 @@ func describeCertificate(state *tls.ConnectionState, key string, remote net.Addr
 }
 
 // notePresented queues a certificate for RecordContacts.
-func (a *connRegistry) notePresented(certified Machine) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.queue(certified)
+func (r *connRegistry) notePresented(certified Machine) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.queue(certified)
 }
 
 // noteOpenConnections queues the certificates of all open connections, because an Envoy keeps one open for months.
-func (a *connRegistry) noteOpenConnections() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, list := range a.byKey {
+func (r *connRegistry) noteOpenConnections() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, list := range r.byKey {
 		for c := range list {
-			a.queue(c.certified)
+			r.queue(c.certified)
 		}
 	}
 }
 
 // queue keeps the newest certificate of each machine. The caller must hold mu.
-func (a *connRegistry) queue(certified Machine) {
-	if certified.Key == "" || len(a.presented) >= maxMachines ||
-		certified.CertExpiry.Before(a.presented[certified.Key].CertExpiry) {
+func (r *connRegistry) queue(certified Machine) {
+	if certified.Key == "" || len(r.presented) >= maxMachines ||
+		certified.CertExpiry.Before(r.presented[certified.Key].CertExpiry) {
 		return
 	}
-	if a.presented == nil {
-		a.presented = make(map[string]Machine)
+	if r.presented == nil {
+		r.presented = make(map[string]Machine)
 	}
-	a.presented[certified.Key] = certified
+	r.presented[certified.Key] = certified
 }
 
 // RecordContacts updates the Store with the certificates that have been presented so far.

@@ -8,10 +8,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 )
 
-// A server that has other servers does not trust its own state after it starts. It may have been off while the gossip
-// key was rotated, so it tries to sync before it hands out any key. If it has lost its database, it has also lost the
-// revocations. It is then recovering, and renews only the machines that it has a record of, until a sync succeeds or an
-// operator confirms that none will.
+// In a fleet with several EDS servers, a server does not trust its own state after it starts. It may have been off
+// while the gossip key was rotated, so it tries to sync before it hands out any key. If it has lost its database, it
+// has also lost the revocations. It is then recovering, and renews only the machines that it has a record of, until a
+// sync succeeds or an operator confirms that the revocations are lost.
 
 // prepareFirstSync makes renewals wait for Run's first sync, if this server has ever had peers.
 func (h *Handler) prepareFirstSync() {

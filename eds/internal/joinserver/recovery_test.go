@@ -163,7 +163,7 @@ func TestKeyThatARestoredServerGaveToARevokedMachineIsReplaced(t *testing.T) {
 	}
 	restored.syncWith(peer) // The peer has come back.
 	rotator, _ = newRotator(restored)
-	rotator.needsKeySince = time.Now().Add(-newKeyPatience)
+	rotator.needsKeySince = time.Now().Add(-newKeyTimeout)
 	rotator.advance(t.Context())
 	rotator.advance(t.Context())
 	restored.wantKeys("new 11")

@@ -58,7 +58,7 @@ func (h *Handler) activeServers() []joinclient.Server {
 }
 
 // isSupplanted reports whether this server's machine is revoked and another server can take over. A fleet's last server
-// keeps working, because nothing could be changed any more if it retired.
+// keeps working, because the fleet could not be managed at all if it retired.
 func (h *Handler) isSupplanted() bool {
 	return h.isRevokedServer(h.Servers()[0].HTTP) && len(h.activeServers()) > 1
 }

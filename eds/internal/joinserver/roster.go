@@ -10,18 +10,19 @@ import (
 )
 
 const (
-	// A machine that is in use renews at least once a minute. If it misses this long after another machine has joined
-	// from its address, the other machine has replaced it.
+	// A machine that is in use renews at least once a minute. If it makes no contact for this long after another
+	// machine has joined from its address, the other machine has replaced it.
 	replacedAfter = 2 * time.Minute
 	// How long the members of a machine may take to load a key after the machine has fetched it.
 	keyReloadGrace = 10 * time.Second
-	// How long the command of an earlier release takes at most to complete a rotation.
+	// The longest time that the `rollcall revoke` of an earlier release needs to complete a rotation.
 	manualRotationTime = 3 * time.Minute
 )
 
-// Roster is an immutable index of the machines, which says whose a member or a registration is. Neither carries a
-// machine's key, so the Roster goes by names and addresses. Those are reused and shared, so it attributes something to
-// a revoked machine only if no other machine could be its owner.
+// Roster is an immutable index of the machines, which determines the machine that a member or a registration belongs
+// to. Members and registrations do not carry a machine's key, so the Roster matches names and addresses. Names and
+// addresses can be reused and shared, so the Roster attributes something to a revoked machine only if no other machine
+// could be its owner.
 type Roster struct {
 	byAddress map[netip.Addr][]*Machine
 	byName    map[string][]*Machine
@@ -52,8 +53,9 @@ func (r *Roster) Revocations() int { return len(r.revoked) }
 // IsRotating reports whether a revoked machine may still know a gossip key that the pool accepts.
 func (r *Roster) IsRotating() bool { return slices.ContainsFunc(r.revoked, (*Machine).AwaitsRotation) }
 
-// revokedWithNeighbours returns the revoked machines, and all others that share a name or an address with one of them. A
-// server that knew only the revoked ones would attribute the others' servers, members and registrations to them.
+// revokedWithNeighbours returns the revoked machines, and all others that share a name or an address with one of them.
+// A server that knew only the revoked machines would attribute their neighbours' servers, members and registrations to
+// them.
 func (r *Roster) revokedWithNeighbours() []Machine {
 	names, addresses := make(map[string]bool), make(map[netip.Addr]bool)
 	for _, m := range r.revoked {
@@ -81,7 +83,12 @@ func isServerMachine(m *Machine) bool { return m.Role == joinclient.EDS }
 // owners returns the machines that could have started a process at addr at the given time, among those for which
 // include returns true. A machine that has left is an owner only if it is revoked, because its credentials are gone
 // unless somebody has copied them.
-func (r *Roster) owners(now time.Time, addr netip.Addr, started time.Time, include func(*Machine) bool) (revoked, others []*Machine) {
+func (r *Roster) owners(
+	now time.Time,
+	addr netip.Addr,
+	started time.Time,
+	include func(*Machine) bool,
+) (revoked, others []*Machine) {
 	all := r.byAddress[addr.Unmap()]
 	for _, m := range all {
 		switch {
@@ -106,7 +113,7 @@ func (m Machine) isReplacedBy(now time.Time, next *Machine) bool {
 	if !m.LeftAt.IsZero() {
 		return true
 	}
-	if m.IsRevoked() { // Its silence since then proves nothing.
+	if m.IsRevoked() { // A revoked machine cannot renew, so the time since its revocation proves nothing.
 		now = m.RevokedAt
 	}
 	return m.lastSeen().Before(next.JoinedAt) && now.Sub(next.JoinedAt) > replacedAfter
@@ -160,8 +167,9 @@ func (r *Roster) memberOwners(now time.Time, member *fleet.Member) (revoked, oth
 	return slices.DeleteFunc(revoked, (*Machine).isLockedOut), others
 }
 
-// IsCutOff reports whether a recent revocation explains why a member of the gossip pool has gone out of service. At an
-// address that another machine shares, it does so only if gossip has lost the member and it is no longer admitted.
+// IsCutOff reports whether a recent revocation explains why a member of the gossip pool has gone out of service. If
+// another machine shares the member's address, the revocation is blamed only if gossip has declared the member dead and
+// the member is no longer admitted.
 func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
 	revoked, others := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
 	return (len(others) == 0 || member.Liveness == fleet.Dead && member.Quarantine != "") &&
@@ -185,7 +193,7 @@ func (r *Roster) IsRevokedAgent(now time.Time, addr netip.Addr) bool {
 type Registration struct {
 	// The name in the registrar's certificate or token, or its IP address if the request came through an agent.
 	By       string
-	ByToken  bool // A token with that name exists.
+	ByToken  bool // True if By is the name of an existing token.
 	Endpoint netip.Addr
 	Started  time.Time // When the endpoint was first registered.
 	// The application has stopped renewing the registration, and no agent watches it.
@@ -211,19 +219,21 @@ func (r *Roster) IsFromRevoked(now time.Time, reg Registration) bool {
 	if !reg.ByToken && len(namesakes) > 0 {
 		return false
 	}
-	// A token, which may have been removed since, does not identify a machine, so go by the endpoint's address. A later
-	// registration is from whoever has a valid token at that address now.
+	// The registration was made with a token, which may have been removed since. A token does not identify a machine,
+	// so the endpoint's address is used instead. A registration from after the revocation belongs to whoever uses that
+	// address now.
 	revoked, others := r.owners(now, reg.Endpoint, reg.Started, anyMachine)
 	return len(others) == 0 && slices.ContainsFunc(revoked, func(m *Machine) bool {
 		return reg.Started.Before(m.RevokedAt) && reg.Started.Before(m.lastSeen().Add(seenResolution))
 	})
 }
 
-// cameThroughRevokedAgent reports whether the agent at addr, which forwarded a registration, was a revoked machine's.
+// cameThroughRevokedAgent reports whether the agent at addr, which forwarded a registration, ran on a revoked machine.
 func (r *Roster) cameThroughRevokedAgent(now time.Time, addr netip.Addr, reg Registration) bool {
 	revoked, others := r.owners(now, addr, reg.Started, isGossipMachine)
 	return slices.ContainsFunc(revoked, func(m *Machine) bool {
-		// At a shared address, the revoked machine's registrations are the ones whose renewals stop with the old key.
+		// At a shared address, the revoked machine's registrations are recognized by their renewals, which stop when
+		// the old key is removed.
 		return m.couldGossipAt(reg.Started) && (len(others) == 0 || m.isLockedOut() && reg.Abandoned)
 	})
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
-// maxKeys limits the key file, which gains a key with each revocation until a rotation completes. A member holds 16.
+// maxKeys limits the key file, which gains a key with each revocation until a rotation completes. A member can hold at
+// most 16 keys.
 const maxKeys = 8
 
 // Revoke makes all EDS servers reject a machine's certificate and close its connections. If the machine had the gossip
@@ -20,7 +21,7 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 	defer h.keysMu.Unlock()
 	// Revoke first and record the rotation afterwards, so that the machine can never receive the new key.
 	m, err := h.Store.Revoke(key, by, nil)
-	// If this server's own machine is revoked, another server creates the key, so that this one never sees it.
+	// If this server's own machine is revoked, another server creates the key, so that this server never sees it.
 	if m.Role.HasGossipKeys() && !m.isLockedOut() && !h.isSupplanted() {
 		rotation := m.Rotation
 		// Use the latest rotation, because a machine that was revoked since then knows this rotation's key.
@@ -29,10 +30,10 @@ func (h *Handler) Revoke(key, by string) (Machine, error) {
 		}
 		rotation, rotateErr := h.rotate(rotation)
 		if rotateErr != nil {
-			h.Logger.Error("a revoked machine still has the pool's key", "name", m.Name, "key", m.Key, "err", rotateErr)
+			h.Logger.Error("a revoked machine still has the gossip key", "name", m.Name, "key", m.Key, "err", rotateErr)
 			return m, problem.Errorf(http.StatusInsufficientStorage,
-				"%s is refused from now on, but still has the pool's key, "+
-					"because a new one cannot be written: fix that, and revoke it again: %v", m.Name, rotateErr)
+				"%s is refused from now on, but still has the gossip key, "+
+					"because a new key cannot be written: fix the following error, and revoke it again: %v", m.Name, rotateErr)
 		}
 		if m.Rotation == nil || *rotation != *m.Rotation {
 			m, err = h.Store.Revoke(key, by, rotation)
@@ -101,8 +102,8 @@ func (r *Roster) revokedBy(rotation *Rotation) (machines []*Machine) {
 	return machines
 }
 
-// takeOverManualRotation hands a rotation that an earlier release started to the servers, once the operator's command
-// has had time to complete it.
+// takeOverManualRotation makes the servers responsible for a rotation that an earlier release started. It first gives
+// the operator's command time to complete the rotation.
 func (h *Handler) takeOverManualRotation(now time.Time) {
 	_, r := h.Store.KeysVersion()
 	if r == nil || r.Automatic || now.Sub(time.UnixMilli(r.Version)) < manualRotationTime {

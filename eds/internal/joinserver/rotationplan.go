@@ -39,8 +39,9 @@ func (r *Roster) revokedMembers(now time.Time, members []*fleet.Member, self uui
 	return ids
 }
 
-// planSwitch returns the members that switching to the key of target would lock out although they may not belong to a
-// revoked machine. It also returns the members that do belong to one, and which the rotation therefore leaves behind.
+// planSwitch decides whether the pool can switch to the key of target. holdups lists the members that the switch would
+// lock out although they may belong to a valid machine. leftBehind holds the members of revoked machines, which the
+// rotation is meant to lock out.
 func (r *Roster) planSwitch(
 	now time.Time,
 	target *Rotation,
@@ -66,7 +67,8 @@ func (r *Roster) planSwitch(
 		switch {
 		case slices.Contains(reported, target.Fingerprint):
 		case answered && len(revoked) > 0 && othersHaveKey && m.Role != fleet.RoleEDS:
-			// It shares its address with a revoked machine, and would have the key by now if it belonged to another one.
+			// The member shares its address with a revoked machine, and would have the key by now if it belonged to a
+			// valid machine.
 			leftBehind[m.ID] = true
 		case m.Liveness == fleet.Alive:
 			holdups = append(holdups, holdup)
@@ -107,16 +109,17 @@ func (r *Roster) hadRevokedOwner(now time.Time, member *fleet.Member) bool {
 	return len(revoked) > 0
 }
 
-// liveMembersWhere returns the live members, except those in skip, that did not answer or whose keys are unfinished.
+// liveMembersWhere returns the live members, except those in skip, that did not answer or for whose keys isPending
+// returns true.
 func liveMembersWhere(
 	members []*fleet.Member,
 	skip map[uuid.UUID]bool,
 	keys poolKeys,
-	unfinished func(fingerprints []string) bool,
+	isPending func(fingerprints []string) bool,
 ) (holdups []Holdup) {
 	for _, m := range members {
 		reported, answered := keys[m.ID]
-		if m.Liveness == fleet.Alive && !skip[m.ID] && (len(reported) == 0 || unfinished(reported)) {
+		if m.Liveness == fleet.Alive && !skip[m.ID] && (len(reported) == 0 || isPending(reported)) {
 			holdups = append(holdups, Holdup{Member: m.ID, Address: m.Gossip.Addr(), Answered: answered})
 		}
 	}
@@ -142,7 +145,7 @@ func (r *Roster) awaitingRotation() (machines []*Machine) {
 }
 
 // isKeyExposed reports whether a revoked machine may know the key of target, which may be nil. That happens if the
-// machine fetched the key from a server that had not heard of the revocation yet.
+// machine fetched the key from a server that had not received the revocation yet.
 func (r *Roster) isKeyExposed(target *Rotation) bool {
 	return slices.ContainsFunc(r.awaitingRotation(), func(m *Machine) bool {
 		return m.Rotation == nil || m.KeysVersion >= target.Version

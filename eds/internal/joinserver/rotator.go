@@ -16,8 +16,8 @@ const (
 	rotationInterval = time.Second
 	// Each attempt queries every member, so a rotation that has been held up for manualRotationTime is tried less often.
 	heldRotationInterval = 10 * time.Second
-	// How long to leave it to the server that revoked a machine to create the new key, and to deliver it.
-	newKeyPatience = 10 * time.Second
+	// How long to wait for the new key from the server that revoked a machine, before creating another key.
+	newKeyTimeout = 10 * time.Second
 )
 
 // Pool is the gossip pool as a Rotator sees it. The three queries go to all live members except those in skip, and
@@ -52,7 +52,7 @@ type attempt struct {
 
 // RotationStatus describes a rotation that is in progress.
 type RotationStatus struct {
-	Revoked     []string  // The machines that it is to lock out. Empty if no rotation is in progress.
+	Revoked     []string  // The machines that the rotation will lock out. Empty if no rotation is in progress.
 	Since       time.Time // When the first of them was revoked.
 	Fingerprint string    // The new key, or "" if there is none yet.
 	Holdups     []Holdup
@@ -84,7 +84,7 @@ func (r *Rotator) LeftBehind() map[uuid.UUID]bool {
 	return nil
 }
 
-// HasJustRemoved reports whether a rotation that is in progress or has just finished has removed a key.
+// HasJustRemoved reports whether the key with the given fingerprint was removed by a current or recent rotation.
 func (r *Rotator) HasJustRemoved(fingerprint string) bool {
 	r.Handler.noticeKeyChanges()
 	_, target := r.Handler.Store.KeysVersion()
@@ -135,7 +135,7 @@ func (r *Rotator) createKeyIfOverdue() {
 	if r.needsKeySince.IsZero() {
 		r.needsKeySince = time.Now()
 	}
-	if time.Since(r.needsKeySince) < newKeyPatience {
+	if time.Since(r.needsKeySince) < newKeyTimeout {
 		return
 	}
 	r.needsKeySince = time.Time{}
@@ -144,7 +144,8 @@ func (r *Rotator) createKeyIfOverdue() {
 	}
 }
 
-// switchKeys makes the key of target the only one, unless members hold that up. oldKeys are this server's other keys.
+// switchKeys makes the key of target the pool's only key, unless it has to wait for some members. oldKeys are this
+// server's other keys.
 func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []string) attempt {
 	h, self := r.Handler, r.Handler.Store.Server()
 	roster, members := h.Store.Roster(), r.Pool.Members()

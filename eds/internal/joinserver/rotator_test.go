@@ -156,7 +156,7 @@ func TestKeyThatARevokedMachineFetchedElsewhereIsNotUsed(t *testing.T) {
 	rotator.advance(t.Context())
 	other.wantKeys("old", "new 11")
 
-	rotator.needsKeySince = time.Now().Add(-newKeyPatience)
+	rotator.needsKeySince = time.Now().Add(-newKeyTimeout)
 	rotator.advance(t.Context())
 	rotator.advance(t.Context())
 	other.wantKeys("new 12")
@@ -169,7 +169,7 @@ func TestServerReplacesAKeyThatWasLostWithItsCreator(t *testing.T) {
 	s.revokeNewMachine()
 	other.mergeFrom(s)
 	rotator, _ := newRotator(other)
-	rotator.needsKeySince = time.Now().Add(-newKeyPatience)
+	rotator.needsKeySince = time.Now().Add(-newKeyTimeout)
 	rotator.advance(t.Context())
 	rotator.advance(t.Context())
 	other.wantKeys("new 11")
@@ -188,7 +188,7 @@ func TestServerTakesOverOnlyTheUnfinishedRotationsOfAnEarlierRelease(t *testing.
 		if _, err := s.Store.Revoke("lost", "alice", &Rotation{Fingerprint: "of theirs", Version: version}); err != nil {
 			t.Fatal(err)
 		}
-		s.keyring.keys, rotator.needsKeySince = tt.before, time.Now().Add(-newKeyPatience)
+		s.keyring.keys, rotator.needsKeySince = tt.before, time.Now().Add(-newKeyTimeout)
 		rotator.advance(t.Context())
 		s.wantKeys(tt.after...)
 	}

@@ -26,8 +26,9 @@ const (
 	maxInvitations   = 1000 // Counts only unexpired invitations.
 	machineRetention = 30 * day
 
-	// Above purgeAbove machines, the records of those that expired long ago are deleted. Other servers' copies of them
-	// are ignored from a lower number, so that anti-entropy does not bring them straight back.
+	// With more than purgeAbove machines, the records whose certificate expired long ago are deleted. With more than
+	// ignoreAbove, other servers' copies of such records are ignored. That limit is lower, so that anti-entropy does
+	// not restore the records right after a purge.
 	purgeAbove  = maxMachines * 9 / 10
 	ignoreAbove = maxMachines / 2
 )

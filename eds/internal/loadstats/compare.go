@@ -11,8 +11,8 @@ import (
 const minLogLikelihoodRatio = 14
 
 // FailsSignificantlyMore reports whether a larger share of r failed than of others, by more than chance can explain. It
-// uses a G-test. For example, 5 failures in 5 requests are significant compared with none in 40, but it takes 25 in 25
-// compared with 100 in 200.
+// uses a G-test. For example, if none of 40 other requests failed, 5 failures in 5 requests are significant. If 100 of
+// 200 other requests failed, it takes 25 failures in 25 requests.
 func (r Requests) FailsSignificantlyMore(others Requests) bool {
 	return float64(r.Failed)*float64(others.Done) > float64(others.Failed)*float64(r.Done) &&
 		r.logLikelihood()+others.logLikelihood()-r.Plus(others).logLikelihood() >= minLogLikelihoodRatio

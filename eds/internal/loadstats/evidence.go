@@ -23,7 +23,8 @@ type Evidence struct {
 	Endpoint   netip.AddrPort `json:"endpoint"`
 	Succeeding []Observer     `json:"for,omitempty"`     // Zones from which some requests succeeded.
 	Failing    []Observer     `json:"against,omitempty"` // Clients whose requests all failed.
-	// All requests of some client failed, but they were too few for Failing. Older releases do not send this.
+	// True if all requests of some client failed, but there were too few of them to list the client in Failing. Older
+	// releases do not send this.
 	FewFailed bool `json:"few_failed,omitempty"`
 }
 

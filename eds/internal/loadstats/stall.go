@@ -9,16 +9,17 @@ import (
 const (
 	minStallTime = 10 * time.Second // How long an endpoint must have finished no request to count as stalled.
 
-	// minStallArrivals is in how many different seconds a stalled endpoint must have received requests. Streams are
-	// often opened in a burst, which counts only once.
+	// minStallArrivals is the number of distinct seconds in which a stalled endpoint must have received requests.
+	// Streams are often opened in a burst, which counts only once.
 	minStallArrivals = 5
 
 	// stallMemory is how long a stall is remembered after the endpoint's last request has been abandoned. Least request
 	// sends a stalled endpoint few requests, so many reports do not mention it.
 	stallMemory = time.Minute
 
-	// minTurnover is how many times the other endpoints must have finished as many requests as they have in flight. It
-	// shows that their requests take much less time than the stall has lasted, which is not so for long polls.
+	// minTurnover is the minimum ratio of the requests that the other endpoints have finished during the stall to the
+	// requests that they have in flight. It shows that a typical request takes much less time than the stall has
+	// lasted, which rules out long polls.
 	minTurnover = 3
 )
 
@@ -55,7 +56,7 @@ func (s *serviceStats) recordFlow(stats *targetStats, n Count, now time.Time) {
 		}
 		st := stats.stall
 		st.issued += n.Issued
-		// Reports are about one Interval apart, so half of it separates those of one client despite jitter.
+		// A client reports about once per Interval. Requiring only half of that allows for jitter.
 		if s.flow.done > st.lastDone && now.Sub(st.lastArrival) > Interval/2 {
 			st.arrivals, st.lastArrival, st.lastDone = st.arrivals+1, now, s.flow.done
 		}

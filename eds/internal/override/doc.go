@@ -10,7 +10,7 @@
 // override, so each server expires it independently. An override that was superseded while a partition hid it still
 // appears in the audit log.
 //
-// A write that changes nothing at this server still wins against an earlier one that the server has missed (see
+// A write that changes nothing at this server still wins against an earlier write that the server has missed (see
 // repeat.go).
 //
 // # Writes are durable

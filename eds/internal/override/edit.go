@@ -23,8 +23,8 @@ type Edit struct {
 	Change func(was Override, exists bool) (Override, error)
 }
 
-// ErrUnchanged is returned by Edit.Change if the override already is as the request wants it. The request still wins
-// against an earlier one that this server has not received yet (see repeat.go).
+// ErrUnchanged is returned by Edit.Change if the override already matches the request. The request still wins against
+// an earlier write that this server has not received yet (see repeat.go).
 var ErrUnchanged = errors.New("the override is unchanged")
 
 // Edit creates, changes or revokes an override. It returns the new override or tombstone, and the first revision that

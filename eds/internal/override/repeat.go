@@ -10,7 +10,7 @@ import (
 // missed an earlier write while it was paused or cut off. It must win against that write, and otherwise look as if it
 // had not happened: the override keeps its actor, time and ETag, and the audit log gets no entry.
 //
-// The record therefore only notes the repetition, on disk but without replicating it. If the missed write arrives
+// The repetition is therefore only noted in the record, which is saved but not replicated. If the missed write arrives
 // later, the repetition turns out to have been a change, and is stored and replicated as one.
 
 // repetition is the latest write that left an override as it was.
@@ -29,8 +29,9 @@ func (b *batch) recordRepetition(prev record, actor string) {
 	b.stage(recordChange{record: prev})
 }
 
-// revokeAbsent stores a tombstone for an override that is not active here, because it may be at another server. Users
-// see no tombstones, so it is replicated like any other. prev is the last record for the key, if there is one.
+// revokeAbsent stores a tombstone for an override that is not active here, because it may be active at another server.
+// Users never see tombstones, so unlike a repetition this one can be replicated right away. prev is the last record for
+// the key, if there is one.
 func (b *batch) revokeAbsent(prev record, e Edit, reason string) error {
 	tombstone := Override{Key: e.Key, Revoked: true, Actor: e.Actor, Reason: reason}
 	if prev.Revoked && prev.Owner != "" { // The next declared plan has to know who first revoked the owner's override.

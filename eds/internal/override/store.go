@@ -48,8 +48,8 @@ type Options struct {
 	// server's. If it is nil, the clocks are assumed to agree.
 	ClocksAgree func(within time.Duration) bool
 
-	// ClockLead returns how far this server's clock is ahead of the slowest other server's, and whether there is another
-	// server. It must not block. Nil means that there is none.
+	// ClockLead returns how far this server's clock is ahead of the slowest other server's, and whether there is
+	// another server. It must not block. If it is nil, there is no other server.
 	ClockLead func() (lead time.Duration, hasPeers bool)
 
 	Reserved reserved.Names // Service names for which Edit rejects overrides.

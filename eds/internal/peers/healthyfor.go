@@ -29,8 +29,9 @@ func healthyForMillis(snap *registry.Snapshot, id uuid.UUID, now time.Time) int6
 	return 0
 }
 
-// AnyReachedThroughout reports whether another server has found a registered endpoint healthy for the whole of the given
-// period, which ends now. complete is false if a server could not be asked. Older releases count as saying no.
+// AnyReachedThroughout reports whether another server has found a registered endpoint healthy for the whole of the
+// given period, which ends now. complete is false if a server could not be asked. A server of an earlier release is
+// treated as if it had not reached the endpoint.
 func (p *Peers) AnyReachedThroughout(
 	ctx context.Context,
 	endpoint probe.Key,
@@ -43,7 +44,7 @@ func (p *Peers) AnyReachedThroughout(
 		if r.Value > period.Milliseconds() {
 			return true, true
 		}
-		// Release e473a016 takes an unknown query for one about acknowledgements, and replies with an object.
+		// Release e473a016 treats an unknown query as a query about acknowledgements, and replies with an object.
 		_, isOtherReply := errors.AsType[*json.UnmarshalTypeError](r.Err)
 		complete = complete && (r.Err == nil || r.Empty || isOtherReply)
 	}

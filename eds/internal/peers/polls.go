@@ -13,7 +13,8 @@ const (
 	maxSyncedPollers = 5000 // Per request. The ledger picks them at random, so none is starved.
 )
 
-// PollSync lets a REST client's poll to one EDS server acknowledge a change for all of them.
+// PollSync shares REST clients' acknowledgements between the EDS servers, so that a poll to one server acknowledges a
+// change at all servers.
 type PollSync struct {
 	Peers  *Peers
 	Ledger *ledger.Ledger

@@ -139,7 +139,8 @@ func (w *watcher) compareWithPeers(ctx context.Context) witnessResult {
 	defer cancel()
 	target, reached := *w.target, make(chan bool, 1)
 	w.loop.wg.Go(func() {
-		// The delay spares a hung application and the other servers the question if this server connects at once.
+		// If this server connects at once, the delay avoids the query, which would load the other servers and a hung
+		// application.
 		reached <- backoff.Sleep(ctx, w.loop.opts.Timeout/10) == nil && w.loop.opts.ReachedByPeer(ctx, target)
 	})
 	conn, err := w.loop.opts.Dial(ctx, "tcp", target.Addr.String())

@@ -15,16 +15,16 @@ type machine struct {
 	timeouts timeoutCounts // The sum over those watchers.
 	counts   machineCounts // This machine's contribution to loop.machineCounts.
 
-	heardAt    time.Time // The last sign of life, which may have come from the kernel and not from a process.
-	quietSince time.Time // Since when a response is overdue without any sign of life. Zero if none is.
-	vanished   bool      // A search has found no sign of life, and there has been none since.
-	searcher   *watcher  // The watcher that started the last search. It may have ended.
+	lastSignOfLife time.Time // The last sign of life, which may have come from the kernel and not from a process.
+	quietSince     time.Time // Since when a response is overdue without any sign of life. Zero if none is.
+	vanished       bool      // A search has found no sign of life, and there has been none since.
+	searcher       *watcher  // The watcher that started the last search. It may have ended.
 }
 
 func (m *machine) isQuiet() bool { return !m.quietSince.IsZero() }
 
-// isSearched reports whether a search for a sign of life is running.
-func (m *machine) isSearched() bool {
+// isBeingSearched reports whether a search for a sign of life is running.
+func (m *machine) isBeingSearched() bool {
 	return m.searcher != nil && m.searcher.inquiry != nil && m.searcher.inquiry.kind == eventHostResult
 }
 
@@ -101,14 +101,14 @@ func (l *loop) markQuiet(m *machine, now time.Time) {
 
 // markAlive records a sign of life from m, which ends the search for one.
 func (l *loop) markAlive(m *machine, now time.Time) {
-	m.heardAt = now
+	m.lastSignOfLife = now
 	if !m.isQuiet() {
 		return
 	}
 	if m.counts.quiet > 0 && now.Sub(m.quietSince) >= minRetransmitTimeout {
 		l.outageAt = now
 	}
-	if m.isSearched() {
+	if m.isBeingSearched() {
 		m.searcher.cancelInquiry()
 	}
 	m.quietSince, m.vanished, m.searcher = time.Time{}, false, nil

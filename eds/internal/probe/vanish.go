@@ -19,7 +19,7 @@ const (
 	vanishAfter     = 550 * time.Millisecond // Time without a sign of life, counted from the first unanswered probe.
 	minSearchTime   = 400 * time.Millisecond // The shortest search for a sign of life once a response is overdue.
 	searchInterval  = 200 * time.Millisecond
-	searchExtension = 150 * time.Millisecond // Added if this process was short of CPU time, or has heard from no one.
+	searchExtension = 150 * time.Millisecond // Added if this process was short of CPU time, or no endpoint has responded.
 	maxSearchTime   = 2 * time.Second        // A search is not extended once the silence has lasted this long.
 
 	// If the network may be losing packets, a second and denser search follows the first. Together they make at least
@@ -63,7 +63,7 @@ func (w *watcher) onOverdue(now time.Time) {
 	switch m := w.machine; {
 	case m.vanished:
 		w.vanish(now)
-	case !m.heardAt.Before(w.silence.since), m.isSearched():
+	case !m.lastSignOfLife.Before(w.silence.since), m.isBeingSearched():
 	case !w.target.Gossip.IsValid():
 		w.loop.markQuiet(m, now) // There is no port to search, but the check's own handshake has not completed.
 	case w.detector.verdict == Good && w.inquiry == nil && w.otherMachines().overdue < maxOverdue:
@@ -181,8 +181,8 @@ func (l *loop) probeAnotherMachine(m *machine, now time.Time) {
 	}
 }
 
-// onMachineVanished gives a verdict on the endpoints of m whose response is overdue. The others follow when theirs is,
-// so that no endpoint is removed without having missed a probe of its own.
+// onMachineVanished marks the endpoints of m whose response is overdue as vanished. Each other endpoint is marked once
+// its own response is overdue, so that no endpoint is removed without having missed a probe of its own.
 //
 // probeMachine first publishes all of them as timed out. The guard therefore knows the size of the loss when it sees
 // the first verdict, and does not remove an endpoint that it would have to return a moment later.
@@ -196,7 +196,8 @@ func (l *loop) onMachineVanished(m *machine, now time.Time) {
 	}
 }
 
-// vanish records that the endpoint has vanished with its machine. From then on it is checked without taking turns.
+// vanish records that the endpoint has vanished with its machine. From then on this server checks it in every interval,
+// instead of taking turns with the other servers.
 func (w *watcher) vanish(now time.Time) {
 	w.detector.onHostVanished()
 	if soon := now.Add(w.tickInterval()); soon.Before(w.nextTick) {

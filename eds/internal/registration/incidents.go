@@ -94,8 +94,8 @@ func (in *Incidents) RecordSuccess(service string, machine netip.Addr) {
 	delete(in.replaced, incidentKey{machine, service})
 }
 
-// ForgetResolved forgets the incidents of the services that have since been registered, at any EDS server. They must not
-// come back when that registration ends and later Snapshots no longer show it.
+// ForgetResolved forgets the incidents of the services that have since been registered, at any EDS server. Only hiding
+// them in the status would not be enough, because they would reappear once that registration ends.
 func (in *Incidents) ForgetResolved(snap *registry.Snapshot) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -17,8 +17,9 @@ import (
 //   - Under a split, equal weights would let the faster version take part of the other version's share.
 //   - An endpoint that fails its requests at once always looks idle, and would attract more than its share.
 //
-// The result is in Endpoint.EnvoyWeight, and Endpoint.Weight stays as it is. That keeps the changes away from gRPC
-// clients and DNS, and from the comparison between EDS servers, each of which penalizes by its own clients' reports.
+// The result is in Endpoint.EnvoyWeight, and Endpoint.Weight stays as it is. The changes therefore do not affect gRPC
+// clients or DNS. They also do not make EDS servers seem to disagree, although each server penalizes endpoints based on
+// its own clients' reports.
 
 const (
 	penaltyDivisor = 10 // A penalized endpoint's weight is divided by this.
@@ -27,7 +28,7 @@ const (
 	// 1,024 again, and Envoy sums them in 32 bits.
 	maxScaledWeightSum = 1 << 21
 
-	// maxNudgeDivisor limits how far separateGroups moves a weight: by at most this fraction of it.
+	// maxNudgeDivisor limits how far separateGroups moves a weight. The change is at most the weight divided by this.
 	maxNudgeDivisor = 100
 )
 

@@ -8,9 +8,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// applyGuardReports lets clients' load reports overrule the guard for single endpoints. The guard assumes that only
-// this server has lost its way to the endpoints that it holds. If clients' requests to one of them fail too and none
-// succeeds, keeping it only sends requests where they fail, so it is removed, provided that another endpoint answers.
+// applyGuardReports lets clients' load reports overrule the guard for single endpoints. The guard keeps endpoints in
+// service on the assumption that only this server cannot reach them. If all of the clients' requests to such an
+// endpoint fail too, the assumption is wrong. The endpoint is then removed, provided that another endpoint answers.
 //
 // Unlike outlier detection, this needs neither several clients nor many requests, because the probes have already
 // failed independently. Envoy's own outlier detection also leaves very few failed requests to report.
@@ -48,7 +48,8 @@ func requestOutcome(reports []loadstats.Verdict, addr netip.AddrPort) (fails, wo
 	return reports[i].Fails, !reports[i].Fails
 }
 
-// isGuarded reports whether the guard holds the endpoint, or would hold it but for clients' reports. s may be nil.
+// isGuarded reports whether the guard holds the endpoint, or would hold it if clients had not reported failures. s may
+// be nil.
 func (s *silenceState) isGuarded() bool { return s != nil && s.held && !s.contradicted }
 
 // listGuarded returns the addresses of the guarded endpoints, and reports whether clients' reports have removed any.

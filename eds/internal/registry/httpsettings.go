@@ -14,7 +14,7 @@ import (
 type Declaration struct {
 	Setting   string // The setting's name.
 	Value     string // Empty if the default was chosen.
-	Agree, Of int    // How many endpoints declare Value, and how many took part.
+	Agree, Of int    // How many endpoints declare Value, and how many were considered.
 }
 
 // support counts the endpoints that declare the same thing.
@@ -56,9 +56,9 @@ func (svc *serviceCandidates) tally(filters ...func(*rankedCandidate) bool) map[
 }
 
 // declarations returns the result for each setting that an endpoint declares. The vote uses what members announce and
-// not this server's probes, so that all servers agree. Two more kinds of member count for "internal", because they must
-// not be exposed: one that is served although it is not alive, and a live one whose address another member has taken,
-// since it still claims its routes. The candidates must have been evaluated.
+// not this server's probes, so that all servers agree. For "internal", two more kinds of member get a vote, because
+// they must not be exposed. The first is a member that is served although it is not alive. The second is a live member
+// whose address another member has taken, because it still claims its routes. The candidates must have been evaluated.
 func (svc *serviceCandidates) declarations() (list []Declaration) {
 	if svc.routeCounts.numDeclaring == 0 {
 		return nil

@@ -99,8 +99,8 @@ func proposalFromProbes(e probe.Evidence) proposal {
 	return p
 }
 
-// basisOfReport returns the source of the bad health in a member's metadata. PUT /register cannot report bad health, so
-// a registration that does, and that no agent watches, was made through Consul's API.
+// basisOfReport returns the source of the bad health in a member's metadata. PUT /register cannot report bad health. If
+// a registration reports it and no agent watches the endpoint, it was therefore made through Consul's API.
 func basisOfReport(m *fleet.Member) stateBasis {
 	if m.Registered.By != "" && !m.Registered.Watched {
 		return basisConsulCheck

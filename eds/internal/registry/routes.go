@@ -94,9 +94,9 @@ func (counts *routeCounts) claimedRoutes() []fleet.Route {
 	})
 }
 
-// protocol returns the protocol of the service's healthy members, which is "" for HTTP/1.1. They agree,
-// because package admit rejects a member whose protocol differs from the rest of its service. If no member is healthy,
-// it returns the protocol of the member that started last.
+// protocol returns the protocol of the service's healthy members, which is "" for HTTP/1.1. They agree, because package
+// admit rejects a member whose protocol differs from the rest of its service. If no member is healthy, it returns the
+// protocol of the member that started last.
 func (svc *serviceCandidates) protocol() string {
 	switch {
 	case svc.routeCounts.numH2 > 0:

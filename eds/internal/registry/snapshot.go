@@ -78,7 +78,7 @@ type Service struct {
 	// ServiceSettings is copied from Settings. Its Protocol is only the operator's setting, whereas Service.Protocol is
 	// the effective one. Its HTTPSettings are the effective ones, and are empty where the default applies.
 	override.ServiceSettings
-	// What the endpoints have chosen, for each HTTP setting that one of them declares.
+	// The result of the endpoints' vote on each HTTP setting that at least one of them declares.
 	Declarations []Declaration
 
 	// Last is the endpoint that was the last to leave service, and OutSince is when it did. They are only set while no
@@ -135,6 +135,9 @@ type Endpoint struct {
 
 	basis stateBasis // Why the endpoint is in State.
 }
+
+// Key returns the key under which the prober and the stores know ep.
+func (ep *Endpoint) Key() probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr} }
 
 // SameForClients reports whether two endpoints produce the same configuration for clients.
 func (ep *Endpoint) SameForClients(o *Endpoint) bool {

@@ -94,8 +94,8 @@ func Later(a, b Stamp) Stamp {
 }
 
 // UnsharedStamp returns the stamp for a request that changes nothing and is therefore not replicated. The other servers
-// cannot advance their clocks past a stamp that they never see, so it is lower than any that they issue from now on.
-// lead is how far this server's clock is ahead of the slowest of theirs.
+// cannot advance their clocks past a stamp that they never see, so the stamp is chosen to be lower than any that they
+// will issue from now on. lead is how far this server's clock is ahead of the slowest of theirs.
 func UnsharedStamp(now time.Time, lead time.Duration, server uuid.UUID) Stamp {
 	return Stamp{Wall: now.Add(-lead).UnixMilli() - 1, Count: 1<<32 - 1, Server: server}
 }

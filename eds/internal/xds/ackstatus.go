@@ -66,7 +66,8 @@ func (g *clientGroup) hasOutdatedRouteTo(service string) bool {
 	routesToService := func(host *routing.Resource) bool { return host != nil && slices.Contains(host.Clusters, service) }
 	outdated, _ := g.virtualHosts.has.Diff(g.virtualHosts.want)
 	return slices.ContainsFunc(outdated, func(host *routing.Resource) bool {
-		// A host from before the client connected has no content here, so the newer version is checked too.
+		// This server does not know the content of a virtual host that the client had before it connected, so the newer
+		// version is checked too.
 		return routesToService(host) || routesToService(g.virtualHosts.want.Find(host.Name))
 	})
 }

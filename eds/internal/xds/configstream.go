@@ -121,7 +121,7 @@ func (s *stream) watchConfig(
 		if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {
 			s.config.setPublic()
 		}
-		s.client.UnknownCallers.Store(slices.Contains(sel.names, routing.RoutesName) && !statesItsCallers(node))
+		s.client.UnknownCallers.Store(slices.Contains(sel.names, routing.RoutesName) && !declaresCallers(node))
 	}
 	storePrepared := s.config.prepare(sel, s.server.feed.latestTable())
 	return s.server.feed.watch(&s.config.configSubscriber, typeURL, func(config *configSubscription) {
@@ -130,9 +130,9 @@ func (s *stream) watchConfig(
 	}, send), nil
 }
 
-// statesItsCallers reports whether a node's metadata says if its callers are outsiders. The listeners that EDS servers
-// supply are plain HTTP, so asking for them says that they are not.
-func statesItsCallers(node *corev3.Node) bool {
+// declaresCallers reports whether a node's metadata declares its callers to be outsiders or insiders. A node that
+// requests listeners implies that they are insiders, because the listeners that EDS servers supply are plain HTTP.
+func declaresCallers(node *corev3.Node) bool {
 	_, isStated := nodeSetting(node, envoyconfig.NodePublic).AsInterface().(bool)
 	return isStated || nodeSetting(node, envoyconfig.NodeListen) != nil
 }

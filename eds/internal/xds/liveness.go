@@ -12,8 +12,9 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// maxHealthySilence is longer than a working client is ever silent, because it answers a keepalive ping after
-// keepaliveInterval. It is shorter than the silence after which gRPC closes the connection.
+// maxHealthySilence is how long a client may send nothing before it is considered timed out. A working client never
+// takes this long, because it answers a keepalive ping after keepaliveInterval. gRPC closes the connection only after a
+// longer time.
 const maxHealthySilence = keepaliveInterval + keepaliveTimeout/2
 
 // livenessConn records why a connection ended. gRPC reports a client that exited and a client that timed out in the

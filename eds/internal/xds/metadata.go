@@ -42,8 +42,8 @@ func readMetadata(b []byte, mergeInto *structpb.Struct) (*structpb.Struct, error
 	return ours, nil
 }
 
-// pollMetadata decodes the settings endpoint_metadata and hostname from a REST client's node metadata. It ignores everything else,
-// however malformed, because that is not meant for rollcall.
+// pollMetadata decodes the settings endpoint_metadata and hostname from a REST client's node metadata. It ignores
+// everything else, however malformed, because that is not meant for rollcall.
 type pollMetadata struct{ *structpb.Struct }
 
 // UnmarshalJSON implements json.Unmarshaler.

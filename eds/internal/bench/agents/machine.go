@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // gossipProfile has long timeouts, because all processes share the CPUs of one machine.
@@ -85,7 +86,7 @@ func (m *machine) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	}
 	defer pool.Close()
 	for range 100 { // Retry, because the server limits concurrent handshakes.
-		if m.Conn, err = pool.Tunnel(ctx, &m.server); err == nil || sleep(ctx, 200*time.Millisecond) != nil {
+		if m.Conn, err = pool.Tunnel(ctx, &m.server); err == nil || backoff.Sleep(ctx, 200*time.Millisecond) != nil {
 			break
 		}
 	}

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -131,7 +133,7 @@ func (o options) connectMachines(ctx context.Context, running *sync.WaitGroup) (
 	began = time.Now()
 	awaitServed := func(endpoints int) error {
 		for served.Load() < int64(endpoints) {
-			if err := sleep(ctx, 20*time.Millisecond); err != nil {
+			if err := backoff.Sleep(ctx, 20*time.Millisecond); err != nil {
 				return err
 			}
 		}
@@ -151,14 +153,6 @@ func (o options) connectMachines(ctx context.Context, running *sync.WaitGroup) (
 		})
 	}
 	return machines, awaitServed(o.machines * o.endpoints)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }
 
 func serviceName(service int) string { return fmt.Sprint("service-", service) }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // measureIdle prints the CPU and memory use of the servers while nothing changes.
@@ -24,7 +25,7 @@ func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *at
 	// are any clients, a count of zero means that they have not started yet.
 	for last := int64(0); last == 0 && o.clients > 0 || last != received.Load(); {
 		last = received.Load()
-		if err := sleep(ctx, 10*time.Second); err != nil {
+		if err := backoff.Sleep(ctx, 10*time.Second); err != nil {
 			return err
 		}
 	}
@@ -33,7 +34,7 @@ func (o options) measureIdle(ctx context.Context, serverPIDs []int, received *at
 	// Read each server's CPU time twice, idleDuration apart. After the first pass, used holds the first reading,
 	// because it starts at zero. The second pass subtracts that, which leaves the CPU time used in between.
 	for _, wait := range []time.Duration{0, o.idleDuration} {
-		if err := sleep(ctx, wait); err != nil {
+		if err := backoff.Sleep(ctx, wait); err != nil {
 			return err
 		}
 		for i, pid := range serverPIDs {

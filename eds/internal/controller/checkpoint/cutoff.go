@@ -10,8 +10,8 @@ import (
 // UnreadableClient is the kind that is reported for a cut-off client whose record cannot be decoded.
 const UnreadableClient = "client"
 
-// NewCutOffClients returns a Map for the xDS clients that timed out and have not reconnected, so that a restart does not
-// make them look fine.
+// NewCutOffClients returns a Map for the xDS clients that timed out and have not reconnected, so that the server still
+// reports them after a restart.
 func NewCutOffClients(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[*ledger.Vanished] {
 	return newMap(db, database.Table[*ledger.Vanished]{Bucket: "cut-off"}, UnreadableClient, unreadable, logger)
 }

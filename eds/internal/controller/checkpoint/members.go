@@ -221,8 +221,8 @@ func (m *Members) Run(ctx context.Context) {
 	}
 }
 
-// flush writes the latest Snapshot at shutdown. Otherwise a member that has just left would be missed after the restart,
-// and reported as dead. pending is the Snapshot that Run has received but not written, or nil.
+// flush writes the latest Snapshot at shutdown. Otherwise the restarted server would expect a member that has just
+// left, and report it as dead. pending is the Snapshot that Run has received but not written, or nil.
 func (m *Members) flush(pending *registry.Snapshot) {
 	select {
 	case pending = <-m.latest:

@@ -40,8 +40,9 @@ type PenaltyOptions struct {
 	DefaultPolicy string        // The load balancing policy of services that have none of their own.
 	// HasDynamicEnvoys reports whether any Envoy gets its clusters, and with them their policy, from this server.
 	HasDynamicEnvoys func() bool
-	// EjectOutliers says that endpoints whose requests all fail are ejected. That takes several failures from each
-	// Envoy, which a penalized endpoint may get too few requests for, so its penalty is then not extended.
+	// EjectOutliers is true if endpoints whose requests all fail are ejected. Ejection requires several failures from
+	// each Envoy, and a penalized endpoint may get too few requests for that. With this option, a penalty is therefore
+	// extended only on evidence that would also start one.
 	EjectOutliers bool
 }
 
@@ -96,8 +97,9 @@ func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Ke
 	}
 	next := make(map[probe.Key]penalty)
 	for ep := range s.EachServed() {
-		key, recent := keyOf(ep), recentOf(ep)
-		// An endpoint that the guard holds already fails its health check, and says nothing new by failing requests.
+		key, recent := ep.Key(), recentOf(ep)
+		// An endpoint that the guard keeps in service already fails its health check, so its failed requests are no new
+		// evidence.
 		if ep.Held || recent.Done >= minRequests && recent.Failed == 0 {
 			continue
 		}
@@ -130,16 +132,14 @@ func failsFarMore(endpoint, others loadstats.Requests) bool {
 }
 
 // activePenalties returns the endpoints of s whose penalty has begun, but at most half of those in service, so that
-// wrong reports cannot overload the rest. Further failing endpoints attract no extra requests either, because one
-// penalty is enough to make Envoy follow the weights.
+// wrong reports cannot overload the rest. The failing endpoints beyond that limit attract no extra requests, because a
+// single penalty makes Envoy switch from least request to weighted round robin.
 func activePenalties(s registry.Service, states map[probe.Key]penalty) (keys []probe.Key) {
 	served := 0
 	for ep := range s.EachServed() {
-		if served++; !states[keyOf(ep)].until.IsZero() {
-			keys = append(keys, keyOf(ep))
+		if served++; !states[ep.Key()].until.IsZero() {
+			keys = append(keys, ep.Key())
 		}
 	}
 	return keys[:min(len(keys), served/2)]
 }
-
-func keyOf(ep *registry.Endpoint) probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr} }

@@ -53,14 +53,14 @@ func (r *Permissions) grants(service, host string) bool {
 }
 
 // publicRejection returns why outside callers may not reach a service at the host that matches its name, or "" if they
-// may. A member chooses its service's name freely, so a name that a wildcard certificate could cover, or that is an IP
-// address, needs the same permission as a claim. A name without a dot is neither.
+// may. A member chooses its service's name freely, and a name with a dot could be an IP address or be covered by a
+// wildcard certificate. Such a name therefore needs the same permission as a claim.
 func (r *Permissions) publicRejection(service, host string) string {
 	if !strings.Contains(host, ".") || r.isSigned(service) || r.grants(service, host) {
 		return ""
 	}
-	return fmt.Sprintf("a service's name needs the same permission as a claim: allow it the host in --route-policy, "+
-		"give it a key in --service-keys, or run rollcall route set %s %s", host, service)
+	return fmt.Sprintf("a service needs permission to use its name as a public host: allow the host in --route-policy, "+
+		"give the service a key in --service-keys, or run rollcall route set %s %s", host, service)
 }
 
 // HostPolicy lists the hosts that services may claim. It is immutable.

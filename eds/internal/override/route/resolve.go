@@ -18,7 +18,7 @@ type Service struct {
 	Alive  bool          // The service is alive: it has members, or an endpoint in service.
 	Routes []fleet.Route // Further routes that its members claim, sorted and unique.
 
-	Settings fleet.HTTPSettings // The effective settings, without those that have their default.
+	Settings fleet.HTTPSettings // The effective settings. A setting that has its default value is empty.
 }
 
 // Input is everything that Resolve depends on.
@@ -45,14 +45,15 @@ type Input struct {
 //   - A service that is alive comes before one that is not.
 //   - The current holder of a route comes before a newcomer.
 //
-// A claim is rejected if an earlier claim of another service was accepted for the same route. A claim for a parent,
-// as example.org/ is a parent of example.org/cart, can have the same effect (see claim.blocker). Finally, operators'
-// rules take precedence over all claims.
+// A claim is rejected if an earlier claim of another service was accepted for the same route. An accepted claim for a
+// parent route can block it too (see claim.blocker). For example, example.org/ is a parent of example.org/cart.
+// Finally, operators' rules take precedence over all claims.
 func Resolve(in Input) *Table {
 	claims := in.claims()
 	var public *Table
 	if slices.ContainsFunc(claims, func(c *claim) bool { return c.publicRejection != "" }) {
-		// Leaving out the routes afterwards would not do, because a name could then block a claim that has permission.
+		// The public table is resolved separately. If the routes were only filtered afterwards, a service's name could
+		// still block a claim that has permission.
 		public = &Table{Rules: in.resolve(publicClaims(claims)).Rules}
 		for i := range public.Rules {
 			// A rule that only this table has would get the current time, so the table would never equal the previous one.

@@ -53,8 +53,8 @@ type Rule struct {
 	// PublicRejection says why outside callers cannot use the route. It is empty if they can.
 	PublicRejection string
 
-	// Settings holds the HTTP settings that apply to all requests of the route. It is only internal or sticky if all of
-	// the route's services are.
+	// Settings holds the HTTP settings that apply to all requests of the route. The route is internal or sticky only if
+	// all of its services are.
 	Settings     fleet.HTTPSettings
 	Sticky       []string // The services in To that have sticky sessions.
 	SettingsNote string   // Explains how the settings apply if the services in To differ.
@@ -103,8 +103,9 @@ type Table struct {
 	Conflicts []Conflict // Sorted by route and then by service.
 	Holders   []Holder   // The holders of contested routes only, sorted by route.
 
-	// Public is the table for outside callers, in which the claims that have a PublicRejection were never made, and
-	// which has no internal services. Only its Rules are set, without Since. It is nil if it would be the same.
+	// Public is the table for outside callers. It is resolved without the claims that have a PublicRejection, and has
+	// no internal services. Only its Rules are set, without Since. It is nil if outside callers get the same routes as
+	// everyone else.
 	Public *Table
 
 	// The holder of every claimed route, even where an operator's rule replaces the claim.

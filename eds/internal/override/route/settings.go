@@ -93,7 +93,8 @@ func (settings settingsByService) applyTo(r *Rule) {
 	if len(r.Sticky) == len(r.To) {
 		r.Settings.Sticky = settings[largest.Service].Sticky
 	} else if len(r.Sticky) > 0 {
-		notes = append(notes, "callers stay with their service, and with their endpoint only for "+strings.Join(r.Sticky, ", "))
+		notes = append(notes, "callers stay with the same service, but with the same endpoint only for "+
+			strings.Join(r.Sticky, ", "))
 	}
 	r.SettingsNote = strings.Join(notes, "; ")
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
@@ -36,8 +37,8 @@ type Options struct {
 	Local   *Local
 	Members func() []*fleet.Member
 	Ask     func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
-	// Missing describes the clients of a service, or of the routes if the name is empty, that no server can answer for.
-	// It may be nil.
+	// Missing describes the clients of a service that no server can reach. An empty name selects the clients that
+	// subscribe to routes. It may be nil.
 	Missing func(service string) []string
 	// IsDismissed reports whether an operator has said not to wait for an unreachable server. It may be nil.
 	IsDismissed func(server uuid.UUID) bool
@@ -97,22 +98,11 @@ func (p *Pool) Wait(
 		if confirming = acked; acked {
 			delay = envoyWorkerDelay
 		}
-		if !sleep(ctx, delay) {
+		if backoff.Sleep(ctx, delay) != nil || ctx.Err() != nil {
 			return false, ackedClients, append(behind,
 				"this EDS server: it is shutting down, or the request was canceled")
 		}
 	}
-}
-
-// sleep waits for d, and returns false if ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // askAll sends q to every EDS server, including this one, and combines the answers. Each server waits up to maxWait for

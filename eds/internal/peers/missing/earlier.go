@@ -17,8 +17,8 @@ import (
 // because a list that is too long to send is expensive to build.
 const maxListBackoff = 30 * time.Second
 
-// askEarlierRelease builds the response of a server that predates the exchange from its list of clients. Without it,
-// every Envoy that moves to such a server during an upgrade would seem to be missing.
+// askEarlierRelease fetches the clients of a server that does not support the exchange, and derives a response from
+// them. Otherwise every Envoy that moves to such a server during an upgrade would seem to be missing.
 func (t *Tracker) askEarlierRelease(ctx context.Context, m *fleet.Member, request message) *message {
 	began := time.Now()
 	t.mu.Lock()

@@ -16,7 +16,8 @@ import (
 const (
 	messageType     = "clients"
 	exchangeTimeout = time.Second
-	// Limits the service names in one message. Further clients are sent as subscribed to all services.
+	// Limits the total size of the service names in one message. The clients beyond this limit are listed as subscribed
+	// to all services.
 	maxNameBytes = 256 << 10
 	maxSince     = 100 // Limits message.Since, because each entry costs a pass over all clients.
 )
@@ -103,7 +104,7 @@ func (t *Tracker) learn(from uuid.UUID, m message, now time.Time) {
 	if s == nil || m.Now.Before(s.takenAt) && s.takenAt.Sub(m.Now) < idleInterval {
 		return
 	}
-	// The message may have been delayed, and clients that moved in the meantime must count.
+	// The message may have been delayed. Using the earlier time includes the clients that moved in the meantime.
 	s.takenAt, s.lastContact = m.Now, now.UTC()
 	if m.Now.Before(now) {
 		s.lastContact = m.Now
@@ -172,7 +173,8 @@ func (response *message) returnedOf(request message) (returned []ledger.Vanished
 	return returned
 }
 
-// confirm lets the status report the clients that the other servers were asked about in vain. The caller must hold mu.
+// confirm marks the clients in asked that no other server has seen return, so that the status reports them. The caller
+// must hold mu.
 func (t *Tracker) confirm(ctx context.Context, asked []ledger.Vanished, allAnswered bool, now time.Time) {
 	for _, v := range asked {
 		c := t.cutOff[v.ClientKey]

@@ -1,16 +1,17 @@
-// Package missing keeps track of the xDS clients that no EDS server can vouch for. Acknowledgements cover only the
-// clients that are connected, but a client keeps routing with its last configuration in two cases:
+// Package missing keeps track of the xDS clients that no EDS server can reach, and whose configuration is therefore
+// unknown. Acknowledgements cover only the clients that are connected, but a client keeps routing with its last
+// configuration in two cases:
 //   - Its connection timed out, and it has not reconnected to any server. It is then called cut off.
 //   - Its EDS server is unreachable, and it has not moved to another one.
 //
-// The servers exchange one message for both purposes (see exchange.go). Every server adopts the others' cut-off
-// clients, so that they are not forgotten with the server that noticed them, and so that waits, drains and the status
-// need no further query. Each server drops a client when any server reports that it has returned, and the ledgers
-// remember arrivals for as long as a record can live. A server also remembers what it has dropped, because a third
-// server that has yet to ask would hand the record back.
+// One message between the servers covers both cases (see exchange.go). Every server adopts the others' cut-off clients,
+// so that they are not forgotten with the server that noticed them, and so that waits, drains and the status need no
+// further query. Each server drops a client when any server reports that it has returned, and the ledgers remember
+// arrivals for as long as a record can live. A server also remembers what it has dropped, because a third server that
+// has not learned of the return would send the record back.
 //
-// The message also carries each server's flags, because it is the only one that servers exchange regularly for the sake
-// of their clients.
+// The message also carries each server's flags, so that the status can report differences that affect clients without
+// another regular message.
 package missing
 
 import (
@@ -36,7 +37,8 @@ const (
 	tickInterval = 250 * time.Millisecond
 	idleInterval = 5 * time.Second // Time between exchanges while nothing changes and nothing is missing.
 	busyInterval = time.Second     // Time between exchanges while a missing client blocks waits.
-	// How long a timeout stays out of the status if some server does not say whether the client has moved there.
+	// How long to wait before reporting a cut-off client if some server has not said whether the client has moved
+	// there.
 	confirmTimeout = 5 * time.Second
 	retention      = status.MissingProblemPeriod + status.MissingNotePeriod
 	maxReturned    = 10 * ledger.MaxVanished // Limits Tracker.returned.
@@ -151,7 +153,8 @@ func (t *Tracker) Run(ctx context.Context) {
 	}
 }
 
-// forgetReturns forgets the evidence against the records from before a time, which have expired on all servers.
+// forgetReturns forgets the arrivals and returns from before the given time. They are no longer needed, because the
+// cut-off records that they contradict have expired on all servers.
 func (t *Tracker) forgetReturns(before time.Time) {
 	t.opts.Ledger.ForgetArrivals(before)
 	t.mu.Lock()
@@ -264,8 +267,8 @@ func (t *Tracker) adopt(v ledger.Vanished, now time.Time) {
 	t.cutOff[v.ClientKey], t.unsaved = &cutOffClient{Vanished: v.Merge(ledger.Vanished{}), learned: now}, true
 }
 
-// compareImportance ranks Envoys above other clients, which are cheap to fake and only cause notes, and newer records
-// above older ones.
+// compareImportance ranks Envoys above other clients, and then newer records above older ones. Other clients are cheap
+// to fake, and only cause notes in the status.
 func compareImportance(a, b ledger.Vanished) int {
 	switch isEnvoy := a.Kind == ledger.KindEnvoy; {
 	case isEnvoy == (b.Kind == ledger.KindEnvoy):

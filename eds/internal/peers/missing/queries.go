@@ -70,7 +70,8 @@ func (t *Tracker) Gaps(service string) (gaps Gaps) {
 		}
 	}
 	for id, s := range t.servers {
-		// A server that is alive answers for its own clients, and one that has shut down has sent them elsewhere.
+		// A server that is alive reports its own clients' acknowledgements, and one that has shut down has sent them
+		// elsewhere.
 		i, listed := fleet.FindMember(members, id)
 		if listed && (members[i].Liveness == fleet.Alive || hasShutDown(members[i])) {
 			continue

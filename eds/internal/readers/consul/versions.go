@@ -165,7 +165,7 @@ func (t *versionTable) advance() {
 		}
 		if a != nil && b != nil && slices.EqualFunc(before, after, sameForReaders) {
 			version := t.services[b.Name]
-			version.instances = after // These have the current endpoints, which the next comparison recognizes.
+			version.instances = after // instancesOf reuses definitions only for the current endpoint pointers.
 			t.services[b.Name] = version
 			return
 		}

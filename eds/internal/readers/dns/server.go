@@ -25,6 +25,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
@@ -176,8 +177,9 @@ func (s *Server) answer(query *dns.Msg, client netip.Addr, tcp bool) *dns.Msg {
 	return s.zone.Load().answer(query, requester{tcp: tcp, ringPosition: hashAddr(client), rotation: int(rand.Int32())})
 }
 
-// runUntilDone runs one of the library's servers until ctx is done. Closing its socket ends it, and it then waits for
-// the queries in progress. The library's Shutdown method is not used, because it fails before the server has started.
+// runUntilDone runs one of the library's servers until ctx is done. Closing the socket stops the server, which then
+// waits for the queries in progress. The library's Shutdown method is not used, because it fails before the server has
+// started.
 func (s *Server) runUntilDone(ctx context.Context, socket io.Closer, server *dns.Server) {
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	if err := server.ActivateAndServe(); ctx.Err() == nil {
@@ -188,10 +190,7 @@ func (s *Server) runUntilDone(ctx context.Context, socket io.Closer, server *dns
 // backOffAfterError logs a socket error and waits for a second, so that a persistent error does not cause a busy loop.
 func (s *Server) backOffAfterError(ctx context.Context, err error) {
 	s.throttledLog.Warn("receiving DNS queries failed; trying again in a second", "err", err)
-	select {
-	case <-ctx.Done():
-	case <-time.After(time.Second):
-	}
+	_ = backoff.Sleep(ctx, time.Second) // If ctx is done, the caller finds its socket closed.
 }
 
 // addrOf returns the IP address of a UDP or TCP peer. IPv4 addresses are never mapped to IPv6.

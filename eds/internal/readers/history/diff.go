@@ -66,8 +66,8 @@ func endpointChanges(snap *registry.Snapshot, was, current *registry.Service) []
 	return append(list, lateStops(was, current)...)
 }
 
-// lateStops returns an entry for each process that was recorded as dead, and has turned out to have shut down normally.
-// An agent may learn only after an exit that the container was stopped on purpose.
+// lateStops returns an entry for each process that was recorded as dead but had in fact shut down normally. An agent
+// may learn only after an exit that the container was stopped on purpose.
 func lateStops(was, current *registry.Service) (list []client.StateChange) {
 	byAddr := func(a, b *registry.Endpoint) int { return a.Addr.Compare(b.Addr) }
 	slicediff.SortedPointers(was.Departed, current.Departed, byAddr, func(_, b *registry.Endpoint) {

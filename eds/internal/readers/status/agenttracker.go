@@ -19,8 +19,8 @@ const (
 	agentGracePeriod = 30 * time.Second
 	// machineGonePeriod is how long a lost agent is reported if its whole machine is gone.
 	machineGonePeriod = 10 * time.Minute
-	// successorLead is how long before an agent is missed its successor can appear. A service manager restarts an agent
-	// faster than gossip notices its death.
+	// successorLead is how much earlier than an agent's MissingSince its successor may appear. A service manager
+	// restarts an agent faster than gossip notices its death.
 	successorLead    = time.Minute
 	maxTrackedAgents = 10_000
 )
@@ -43,9 +43,9 @@ func (r AgentRecord) name() string {
 	return sanitize.Clean(cmp.Or(r.Machine, r.Gossip.Addr().String()))
 }
 
-// follows reports whether r may be the agent that was started in place of the missing agent old. A machine can also
+// mayReplace reports whether r may be the agent that was started in place of the missing agent old. A machine can also
 // have several agents side by side, one for each container engine.
-func (r AgentRecord) follows(old AgentRecord) bool {
+func (r AgentRecord) mayReplace(old AgentRecord) bool {
 	return cmp.Or(r.FirstSeen.Compare(old.FirstSeen), r.Started.Compare(old.Started)) > 0 &&
 		r.FirstSeen.After(old.MissingSince.Add(-successorLead))
 }
@@ -68,9 +68,10 @@ type AgentEvidence struct {
 	Snapshot *registry.Snapshot
 
 	Connected map[string]bool // The agents that are connected to this or another EDS server.
-	// The agents that another EDS server has seen shut down cleanly, and those that another server also misses.
+	// The agents that another EDS server has seen shut down cleanly, and the agents that are missing there too.
 	LeftElsewhere, MissingElsewhere map[string]bool
-	// Whether any of the other EDS servers has answered, and whether all have. Those of earlier releases never do.
+	// Whether any of the other EDS servers has answered, and whether all have. Servers of earlier releases never
+	// answer.
 	AnyPeerAnswered, AllPeersAnswered bool
 
 	MachineAnswers map[string]bool // For the agents from AgentTracker.Missing, whether their machine responds.
@@ -96,12 +97,12 @@ type AgentTracker struct {
 	reliableSince time.Time              // Since when this server has had a complete view of the fleet.
 	// The agents that have a successor but are still in the gossip pool. They must not be added again, because they would
 	// then seem newer than their successor.
-	succeeded map[string]bool
+	replaced map[string]bool
 }
 
 // NewAgentTracker returns an AgentTracker that starts from the records saved before a restart, which may be nil.
 func NewAgentTracker(saved map[string]AgentRecord) *AgentTracker {
-	return &AgentTracker{records: saved, succeeded: make(map[string]bool)}
+	return &AgentTracker{records: saved, replaced: make(map[string]bool)}
 }
 
 // Records returns the state to save for a restart. The caller must not modify it.
@@ -131,7 +132,7 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 			members[m.ID.String()] = m
 		}
 	}
-	maps.DeleteFunc(t.succeeded, func(id string, _ bool) bool { return members[id] == nil || in.Connected[id] })
+	maps.DeleteFunc(t.replaced, func(id string, _ bool) bool { return members[id] == nil || in.Connected[id] })
 	t.addNew(in.Now, members)
 	left := make(map[string]bool)
 	for id, r := range t.records {
@@ -147,7 +148,7 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 		}
 		t.records[id] = r
 	}
-	t.dropSucceeded(left)
+	t.dropReplaced(left)
 	maps.DeleteFunc(t.records, func(id string, _ AgentRecord) bool { return left[id] })
 	if reliable && len(t.Missing()) > 0 {
 		t.judgeMissing(in, members)
@@ -156,14 +157,14 @@ func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 	return t.lostAgents(members)
 }
 
-// addNew copies the records, and adds the agents that have appeared. One that has died or left since the previous
+// addNew copies the records, and adds the agents that have appeared. An agent that has died or left since the previous
 // observation is added too, because it may not have lived long enough to be seen alive.
 func (t *AgentTracker) addNew(now time.Time, members map[string]*fleet.Member) {
 	records := make(map[string]AgentRecord, len(t.records))
 	maps.Copy(records, t.records)
 	for id, m := range members {
 		_, known := records[id]
-		known = known || t.succeeded[id]
+		known = known || t.replaced[id]
 		if !known && len(records) < maxTrackedAgents && (m.Liveness == fleet.Alive || !m.Since.Before(t.observedAt)) {
 			records[id] = AgentRecord{
 				Machine:   m.Endpoint.Tags[agentproto.TagMachine],
@@ -176,9 +177,9 @@ func (t *AgentTracker) addNew(now time.Time, members map[string]*fleet.Member) {
 	t.records = records
 }
 
-// dropSucceeded forgets the missing agents in whose place another has started. If that agent is lost too, it takes over
-// the start time, so that an agent in a crash loop is one continuous problem.
-func (t *AgentTracker) dropSucceeded(left map[string]bool) {
+// dropReplaced forgets the missing agents that have a successor. If the successor is lost too, it inherits the earlier
+// MissingSince, so that an agent in a crash loop is one continuous problem.
+func (t *AgentTracker) dropReplaced(left map[string]bool) {
 	missing := t.Missing()
 	if len(missing) == 0 {
 		return
@@ -194,15 +195,15 @@ func (t *AgentTracker) dropSucceeded(left map[string]bool) {
 		for _, key := range old.machineKeys() {
 			for _, nextID := range byMachine[key] {
 				switch next, exists := t.records[nextID]; {
-				case !exists || !next.follows(old):
+				case !exists || !next.mayReplace(old):
 				case left[nextID] || next.MissingSince.IsZero():
 					delete(t.records, id)
-					t.succeeded[id] = true
+					t.replaced[id] = true
 				case next.Lost && key.ip.IsValid(): // Machines that merely share a name are each reported.
 					next.MissingSince = slices.MinFunc([]time.Time{old.MissingSince, next.MissingSince}, time.Time.Compare)
 					t.records[nextID] = next
 					delete(t.records, id)
-					t.succeeded[id] = true
+					t.replaced[id] = true
 				}
 			}
 		}
@@ -236,8 +237,9 @@ func (t *AgentTracker) judgeMissing(in AgentEvidence, members map[string]*fleet.
 	}
 }
 
-// surveyMachines returns the addresses that have a healthy endpoint, and the machine names in the endpoints' tags by the
-// address of their agent. The tags are the only source of the name of an agent of an earlier release.
+// surveyMachines returns the addresses that have a healthy endpoint, and the machine names in the endpoints' tags by
+// the address of their agent. An agent of an earlier release does not announce its machine's name, so the tags are the
+// only source for it.
 func surveyMachines(snap *registry.Snapshot) (working map[netip.Addr]bool, names map[string]string) {
 	working, names = make(map[netip.Addr]bool), make(map[string]string)
 	for _, svc := range snap.Services {

@@ -17,8 +17,8 @@ func isInCrashLoop(e *registry.Endpoint) bool {
 	return e.Crashes != nil && !e.Crashes.Final && e.Crashes.Restarts >= crashLoopRestarts
 }
 
-// checkCrashLoops reports the applications that "rollcall run" keeps restarting, also during the moments in which they
-// are healthy. If they are all that is down in their service, they are the cause of that service's other findings.
+// checkCrashLoops reports the applications that "rollcall run" keeps restarting, even while they are briefly healthy.
+// If no other endpoint of their service is down, they are the cause of that service's other findings.
 func (s *statusBuilder) checkCrashLoops(snap *registry.Snapshot) {
 	causeByService := make(map[string]string)
 	for i := range snap.Services {

@@ -33,15 +33,6 @@ func DismissCommand(s client.Subject) string {
 	return strings.Join(words, " ")
 }
 
-// quoteWord makes an untrusted name a single word for a shell.
-func quoteWord(name string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@/"
-	if strings.Trim(name, plain) == "" {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-}
-
 // withoutDismissed returns a copy of findings without those that an operator has dismissed.
 func withoutDismissed(findings []client.Finding, set dismissal.Set) []client.Finding {
 	return slices.DeleteFunc(slices.Clone(findings), func(f client.Finding) bool {

@@ -31,8 +31,8 @@ func (s *statusBuilder) checkFlags(in Input) {
 	}
 	servers := slices.SortedFunc(slices.Values(in.Flags), func(a, b ServerFlags) int { return a.Started.Compare(b.Started) })
 	for _, flag := range slices.Sorted(maps.Keys(in.Flags[0].Values)) {
-		// Flags cannot change while a server runs, so they have differed since the first server started whose value is
-		// not that of the oldest. Every server derives the same time from this, without keeping any state.
+		// Flags cannot change while a server runs, so the difference began at the start of the first server that
+		// disagrees with the oldest server. Every server derives the same time from this, without keeping any state.
 		var since time.Time
 		byValue := make(map[string][]string)
 		for _, server := range servers {

@@ -21,7 +21,7 @@ type EmptyServices map[string]EmptyService
 // EmptyService says since when a service has had no endpoint in service.
 type EmptyService struct {
 	Since time.Time `json:"Since"`
-	// The service is retired if an operator has said so at this time or later. See retirableSince.
+	// The service is retired if an operator ran `rollcall retire` at this time or later. See retirableSince.
 	RetirableSince time.Time `json:"RetirableSince"`
 }
 
@@ -72,7 +72,7 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 		if _, known := in.Snapshot.Find(name); known {
 			continue
 		}
-		// The list is for names that have never had a member.
+		// AskedOnly is only for services that have never had a member.
 		s.AskedOnly = slices.DeleteFunc(s.AskedOnly, func(asked string) bool { return asked == name })
 		e, clients := in.EmptyServices[name], subscribers[name].byName
 		if clients == 0 && (len(in.Envoys) == 0 || !isRouteTarget(in.Overrides, name)) ||

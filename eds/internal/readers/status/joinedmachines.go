@@ -72,7 +72,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 	f := client.Finding{
 		Since: r.Since,
 		Text: fmt.Sprintf("the gossip key is being replaced to lock out %s, whose upstreams can get traffic until then",
-			joinFirstFew(r.Revoked)),
+			joinFirst(maxListedPerKind, r.Revoked)),
 		Command: "rollcall keys list",
 	}
 	if len(r.Holdups) > 0 {
@@ -80,7 +80,7 @@ func (s *statusBuilder) checkKeyRotation(now time.Time, r KeyRotation) {
 		for _, h := range r.Holdups {
 			members = append(members, h.String())
 		}
-		f.Text += "; waiting for " + joinFirstFew(members)
+		f.Text += "; waiting for " + joinFirst(maxListedPerKind, members)
 	}
 	if now.Sub(r.Since) < rotationOverdueAfter {
 		s.addNote(1, KindRevoking, f)
@@ -109,14 +109,6 @@ func (h RotationHoldup) String() string {
 		reason = "lacks the new key"
 	}
 	return fmt.Sprintf("member %s at %s (%s), which %s", h.Member, h.Address, sanitize.Clean(owner), reason)
-}
-
-// joinFirstFew lists up to maxListedPerKind items, and counts the rest.
-func joinFirstFew(items []string) string {
-	if len(items) <= maxListedPerKind {
-		return strings.Join(items, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListedPerKind], ", "), len(items)-maxListedPerKind)
 }
 
 func describeExpiringMachine(now time.Time, m ExpiringMachine) client.Finding {

@@ -113,8 +113,8 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 }
 
 // lastWorking returns the endpoints that were working before a change of the service, sorted by address. It includes
-// those that seemed to shut down and have now turned out to have crashed, because "rollcall run" sends the news of a
-// crash and of its own departure separately. was may be nil.
+// those that seemed to shut down and have now turned out to have crashed, because "rollcall run" announces a crash and
+// its own departure in separate messages. was may be nil.
 func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
 	list := workingEndpoints(was)
 	if was == nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 )
 
-// agentEffectLead is how long before an agent is missed the effects of its failure can begin.
+// agentEffectLead is how much earlier than LostAgent.Since the effects of an agent's failure may begin, because it
+// takes time to notice the failure.
 const agentEffectLead = 30 * time.Second
 
 // checkLostAgents reports the machines whose agent has failed. If the whole machine has failed, the agent is one of the
@@ -26,7 +27,8 @@ func (s *statusBuilder) checkLostAgents(in Input) {
 		if a.MachineGone {
 			f.Because = s.causes.keyForMachineAt(netip.AddrPortFrom(a.IP, 0).String())
 		} else {
-			// This finding, if there is one, says in more detail what the missing agent means after an outage.
+			// If the machine also has a KindUnconfirmed finding, that is the cause, because it explains the
+			// consequences in more detail.
 			f.Because = findingKey(string(KindUnconfirmed), "", a.Machine)
 			if !in.Dismissed.Covers(string(KindAgentLost), "", a.Machine, a.Since) {
 				s.attributeToAgent(in.Snapshot, a)

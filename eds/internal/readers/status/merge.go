@@ -31,7 +31,7 @@ type Report struct {
 	SubscribedServices []string `json:"asked,omitempty"`
 	// Whether any of its clients subscribes to all services.
 	HasWildcard bool `json:"asked_all,omitempty"`
-	// What the server cannot reach. Nil if it does not say.
+	// The machines that the server cannot reach. Nil if there are too many, or if it runs an earlier release.
 	Reach *Reachability `json:"reach,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.

@@ -20,15 +20,15 @@ const (
 	maxUnreached    = 1000 // Limits each list in a Reachability.
 )
 
-// Reachability says which machines one EDS server cannot reach. Comparing it between servers tells a broken link from
-// a machine that is down.
+// Reachability says which machines one EDS server cannot reach. Comparing it between servers distinguishes a broken
+// link from a machine that is down.
 type Reachability struct {
-	// The machines with an endpoint that does not answer this server, and without one that does.
+	// The machines on which some endpoint does not answer this server, and no endpoint is healthy.
 	Unreached []netip.Addr `json:"unreached,omitempty"`
 	Outages   []Outage     `json:"outages,omitempty"`
 }
 
-// Outage describes a finding that is only about endpoints that do not answer, so that the network may be at fault.
+// Outage describes a finding whose endpoints all fail to answer, which means that the network may be at fault.
 type Outage struct {
 	Key       string       `json:"key"`               // The finding's key, as in client.Finding.Because.
 	Subject   string       `json:"subject,omitempty"` // Such as "machine web-1". Empty for a service's guard.

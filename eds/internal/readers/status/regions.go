@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// sameOutageWithin decides whether an unreachable EDS server belongs to a region's outage. It does if it was lost within
-// this time of the region's endpoints. Probes and gossip notice a cut link up to half a minute apart.
+// sameOutageWithin is how close together an EDS server and a region's endpoints must be lost to count as one outage.
+// Probes and gossip notice a cut link up to half a minute apart.
 const sameOutageWithin = time.Minute
 
 // addRegionCauses records the regions whose endpoints are all down, as happens when the link to a site is cut. Such a
@@ -57,7 +57,5 @@ func (c *causeIndex) keyForRegionLostWith(snap *registry.Snapshot, server Server
 
 // isUnreachable reports whether none of the cause's endpoints answers at all, so that the network may be at fault.
 func (c *cause) isUnreachable() bool {
-	return !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool {
-		return d.State != registry.StateSilent && d.State != registry.StateContradicted
-	})
+	return !slices.ContainsFunc(c.endpoints, func(d downEndpoint) bool { return !doesNotAnswer(d) })
 }

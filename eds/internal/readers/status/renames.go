@@ -41,7 +41,7 @@ func (t *RenameTracker) Observe(snap *registry.Snapshot, active []override.Overr
 		matches := false
 		for ip, names := range live {
 			if slices.Contains(names, name) {
-				// An agent renames its endpoints one at a time, so only the names of the first sighting count.
+				// An agent renames its endpoints one at a time, so only the names from the first observation are kept.
 				if matches = true; namesByIP[ip] == nil {
 					namesByIP[ip] = names
 				}

@@ -38,8 +38,8 @@ func (s *statusBuilder) checkStalledEndpoints(in Input) {
 	}
 }
 
-// checkPenalties reports endpoints that get less traffic because most of their requests fail. It leaves those whose
-// requests all fail to checkOutliers.
+// checkPenalties reports endpoints that get less traffic because most of their requests fail. checkOutliers reports the
+// endpoints whose requests all fail.
 func (s *statusBuilder) checkPenalties(in Input) {
 	for _, svc := range in.Snapshot.Services {
 		for _, ep := range svc.Endpoints {

@@ -1,8 +1,7 @@
 package status
 
 import (
-	"fmt"
-	"strings"
+	"cmp"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
@@ -12,7 +11,7 @@ import (
 type Restore struct {
 	Since        time.Time
 	BackupMadeAt time.Time // Zero if files were copied back without `rollcall restore`.
-	RevealedBy   string    // For copied files: the machine that has a newer gossip key than this server.
+	RevealedBy   string    // If files were copied back, the machine that has a newer gossip key than this server.
 	Admitted     []string  // The names of the machines that have been let in since, unless they are revoked.
 }
 
@@ -32,12 +31,7 @@ func (s *statusBuilder) checkRestore(r *Restore) {
 	case r.RevealedBy != "":
 		cause = "its data seems to be an old copy, because the machine " + r.RevealedBy + " has a newer gossip key"
 	}
-	admitted := "none yet"
-	if n := len(r.Admitted); n > maxAdmittedListed {
-		admitted = fmt.Sprintf("%s and %d more", strings.Join(r.Admitted[:maxAdmittedListed], ", "), n-maxAdmittedListed)
-	} else if n > 0 {
-		admitted = strings.Join(r.Admitted, ", ")
-	}
+	admitted := cmp.Or(joinFirst(maxAdmittedListed, r.Admitted), "none yet")
 	s.addProblem(KindRestored, dismissible(KindRestored, client.Finding{
 		Text: cause + "; later revocations may be lost, so repeat them before you confirm; " +
 			"machines that have been let back in: " + admitted,

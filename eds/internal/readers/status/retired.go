@@ -34,8 +34,9 @@ func isRetired(svc *registry.Service, dismissed dismissal.Set) bool {
 	return !isServing(svc) && dismissed.Covers(string(KindEmpty), svc.Name, "", retirableSince(svc))
 }
 
-// retirableSince returns from when on retiring an empty service applies to its current outage. After a normal shutdown
-// that is the start of its last process, because OutSince moves when a drain completes.
+// retirableSince returns the earliest time at which a `rollcall retire` applies to the current outage of an empty
+// service. After a normal shutdown that is the start of the service's last process, because OutSince advances when a
+// drain completes.
 func retirableSince(svc *registry.Service) time.Time {
 	if hasShutDown(svc) && !svc.Last.Started.IsZero() && svc.Last.Started.Before(svc.OutSince) {
 		return svc.Last.Started

@@ -10,8 +10,9 @@ import (
 const firstPassGracePeriod = 30 * time.Second
 
 // isStarting reports whether a service has no endpoint in service only because it has just registered through Consul's
-// API, where a new check is critical until it first passes. A service that has failed is not starting, and neither is
-// one whose earlier endpoints have shut down while it is asked for by name, because its outage began before.
+// API, where a new check is critical until it first passes. A service that has lost endpoints is not starting. Neither
+// is a service that clients ask for by name and whose earlier endpoints have shut down, because its outage began before
+// the new registration.
 func isStarting(in Input, svc *registry.Service, askedForByName bool) bool {
 	if in.Losses.ByService[svc.Name] != nil {
 		return false

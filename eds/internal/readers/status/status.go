@@ -170,7 +170,7 @@ const (
 	KindUnconfirmed   Kind = "unconfirmed"  // A machine is back after an outage, but its agent is not.
 	KindDrainMissed   Kind = "drain_missed" // A drained machine is back in service under another name.
 
-	KindRotationHeld    Kind = "rotation_held"    // A revoked machine has had the gossip key for minutes.
+	KindRotationHeld    Kind = "rotation_held"    // The key rotation after a revocation is overdue.
 	KindRevocationsLost Kind = "revocations_lost" // This server has lost its database and cannot reach another server.
 	KindMachineExpiring Kind = "machine_expiring" // The certificate of a machine in use expires soon or has expired.
 )

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"fmt"
 	"strings"
 	"time"
 )
@@ -27,4 +28,22 @@ func shellQuote(name string) string {
 		return name
 	}
 	return "-- '" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+}
+
+// quoteWord makes an untrusted name a single word for a shell. Unlike shellQuote, it never adds "--", so it also suits
+// the value of a flag.
+func quoteWord(name string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:@/"
+	if strings.Trim(name, plain) == "" {
+		return name
+	}
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+}
+
+// joinFirst lists up to limit items, and counts the rest.
+func joinFirst(limit int, items []string) string {
+	if len(items) <= limit {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:limit], ", "), len(items)-limit)
 }

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	outagePollInterval     = 100 * time.Millisecond // How often the prober's results are read during an outage.
-	outageProbeInterval    = 2 * time.Second        // How often the machine's ports are tried in addition.
-	outageConfirmations    = 2                      // Failed attempts in a row that make a machine unreachable.
-	agentPingTimeout       = 600 * time.Millisecond
-	maxConcurrentOutageOps = 32 // Limits the machines that are being probed at once.
-	maxWitnesses           = 8  // Limits the endpoints of a machine that the other servers are asked about.
+	outagePollInterval         = 100 * time.Millisecond // How often the prober's results are read during an outage.
+	outageProbeInterval        = 2 * time.Second        // How often the machine's ports are tried in addition.
+	outageConfirmations        = 2                      // Failed attempts in a row that make a machine unreachable.
+	agentPingTimeout           = 600 * time.Millisecond
+	maxConcurrentMachineProbes = 32 // Limits the machines that are being probed at once.
+	maxSampledEndpoints        = 8  // Limits the endpoints of a machine that the other servers are asked about.
 )
 
 // OutageStore is the part of regstore.Store that an OutageWatcher uses.
@@ -62,7 +62,7 @@ type OutageOptions struct {
 // return to service by themselves. When it answers again, the mark is lifted if there is proof that it has not
 // rebooted: its agent process has survived, or another EDS server never lost it. Otherwise the registrations end, and
 // only an agent can register the endpoints again. Until all other servers have answered, the endpoints are only
-// withdrawn at this one.
+// withdrawn from this server's clients.
 type OutageWatcher struct {
 	OutageOptions
 	latest latest.Value[*registry.Snapshot]
@@ -80,7 +80,7 @@ func NewOutageWatcher(opts OutageOptions) *OutageWatcher {
 	return &OutageWatcher{
 		OutageOptions: opts,
 		latest:        latest.New[*registry.Snapshot](),
-		slots:         semaphore.NewWeighted(maxConcurrentOutageOps),
+		slots:         semaphore.NewWeighted(maxConcurrentMachineProbes),
 		watching:      make(map[agentID]bool),
 	}
 }
@@ -130,7 +130,7 @@ func updateSilent(silent map[string][]probe.Key, previous, snap *registry.Snapsh
 		}
 		for e := range current.Each() {
 			if e.State == registry.StateSilent {
-				silent[current.Name] = append(silent[current.Name], probe.Key{ID: e.ID, Addr: e.Addr})
+				silent[current.Name] = append(silent[current.Name], e.Key())
 			}
 		}
 	})
@@ -158,12 +158,12 @@ func (w *OutageWatcher) overdue(id agentID) (keys []probe.Key, session time.Time
 	return keys, time.Unix(0, latestSession) // An agent numbers its sessions with its clock.
 }
 
-// watchMachine follows one possible outage from its beginning to its end.
+// watchMachine handles one suspected outage of a machine, from confirming it until the machine answers again.
 func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	began := time.Now()
 	keys, session := w.overdue(id)
 	for range outageConfirmations {
-		if len(keys) == 0 || w.machineAnswers(ctx, keys) || w.WasPaused(began) { // Only an application hangs.
+		if len(keys) == 0 || w.machineAnswers(ctx, keys) || w.WasPaused(began) { // There is no proven outage.
 			_ = backoff.Sleep(ctx, time.Second)
 			return
 		}
@@ -179,16 +179,16 @@ func (w *OutageWatcher) watchMachine(ctx context.Context, id agentID) {
 	if !returned {
 		return
 	}
-	isOpen := true
+	stillOverdue := true
 	withdraw := func() bool {
-		isOpen = w.withdraw(id, marked)
-		return isOpen
+		stillOverdue = w.withdraw(id, marked)
+		return stillOverdue
 	}
-	if w.hasNotRebooted(ctx, id, session, w.witnesses(answering, marked), began, withdraw) {
+	if w.hasNotRebooted(ctx, id, session, w.sampleEndpoints(answering, marked), began, withdraw) {
 		w.Logger.Info("machine answers again and has not rebooted", "address", id.machine)
 		return
 	}
-	if ctx.Err() != nil || !isOpen {
+	if ctx.Err() != nil || !stillOverdue {
 		return
 	}
 	w.Logger.Warn("machine answers again without its agent; its endpoints stay out of service until an agent confirms them",
@@ -231,9 +231,9 @@ func (w *OutageWatcher) machineAnswers(ctx context.Context, keys []probe.Key) bo
 	return w.MachineAnswers(ctx, slices.Concat(good, others)[:min(len(keys), machineProbePorts)])
 }
 
-// awaitReturn marks the agent's overdue registrations as unconfirmed, and adds them to marked, until the machine answers
-// again. It returns one of them, preferably one that answers. returned is false if the wait became pointless, because
-// the agent is back or the registrations have ended.
+// awaitReturn marks the agent's overdue registrations as unconfirmed, and adds them to marked, until the machine
+// answers again. It returns one of their endpoints, preferably one that answers. returned is false if there is no
+// longer a reason to wait, because the agent is back or the registrations have ended.
 func (w *OutageWatcher) awaitReturn(
 	ctx context.Context,
 	id agentID,
@@ -265,12 +265,13 @@ func (w *OutageWatcher) awaitReturn(
 	return probe.Key{}, false
 }
 
-// witnesses returns the endpoints to ask the other servers about, beginning with first. One is not enough, because a
-// container can be unhealthy on a machine that kept running. An endpoint that is never probed proves nothing.
-func (w *OutageWatcher) witnesses(first probe.Key, all map[probe.Key]bool) []probe.Key {
+// sampleEndpoints returns the endpoints to ask the other servers about, beginning with first. A single endpoint is not
+// enough, because a container can be unhealthy on a machine that kept running. An endpoint that is never probed proves
+// nothing.
+func (w *OutageWatcher) sampleEndpoints(first probe.Key, all map[probe.Key]bool) []probe.Key {
 	list, evidence := []probe.Key{first}, w.Evidence()
 	for key := range all {
-		if key != first && evidence[key].Probed && len(list) < maxWitnesses {
+		if key != first && evidence[key].Probed && len(list) < maxSampledEndpoints {
 			list = append(list, key)
 		}
 	}
@@ -278,19 +279,19 @@ func (w *OutageWatcher) witnesses(first probe.Key, all map[probe.Key]bool) []pro
 }
 
 // hasNotRebooted looks for proof that a machine kept running during an outage that this server noticed at began. It
-// returns false once all other servers have failed to supply any, or the question has become pointless. A server that
-// cannot ask them may be the one that was cut off, so it only calls withdraw, and keeps asking.
+// returns false once all other servers have answered without any proof, or no registration is overdue any more. If some
+// server cannot be asked, this server may be the one that was cut off, so it only calls withdraw and keeps asking.
 func (w *OutageWatcher) hasNotRebooted(
 	ctx context.Context,
 	id agentID,
 	session time.Time,
-	witnesses []probe.Key,
+	sample []probe.Key,
 	began time.Time,
-	withdraw func() (isOpen bool),
+	withdraw func() (stillOverdue bool),
 ) bool {
 	for delay := outagePollInterval; ; delay = backoff.Next(delay, outagePollInterval, outageProbeInterval) {
 		attempt := time.Now()
-		proven, complete := w.askForProof(ctx, id, session, witnesses, began)
+		proven, complete := w.askForProof(ctx, id, session, sample, began)
 		switch {
 		case proven:
 			return true
@@ -309,7 +310,7 @@ func (w *OutageWatcher) askForProof(
 	ctx context.Context,
 	id agentID,
 	session time.Time,
-	witnesses []probe.Key,
+	sample []probe.Key,
 	began time.Time,
 ) (proven, complete bool) {
 	pingCtx, cancel := context.WithTimeout(ctx, agentPingTimeout)
@@ -317,8 +318,8 @@ func (w *OutageWatcher) askForProof(
 	if w.AgentAnswers(pingCtx, id.machine, session) {
 		return true, true
 	}
-	for _, endpoint := range witnesses {
-		// The other endpoints can wait until all servers answer.
+	for _, endpoint := range sample {
+		// While some server does not answer, asking about further endpoints would only take longer.
 		if proven, complete = w.PeerReached(ctx, endpoint, time.Since(began)); proven || !complete {
 			break
 		}

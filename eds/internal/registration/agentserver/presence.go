@@ -154,7 +154,7 @@ func (w *PresenceWatcher) probeMachines(ctx context.Context, agents map[string]n
 		answers = make(map[string]bool, len(agents))
 		probes  errgroup.Group
 	)
-	probes.SetLimit(maxConcurrentOutageOps)
+	probes.SetLimit(maxConcurrentMachineProbes)
 	for id, port := range agents {
 		probes.Go(func() error {
 			ctx, cancel := context.WithTimeout(ctx, presenceTimeout)

@@ -28,8 +28,8 @@ func (a *agent) onReport(sent *agentproto.MachineReport) {
 	a.report.Store(&report)
 }
 
-// Reports returns the latest reports of the connected agents, sorted by address. It leaves out the containers that are
-// registered after all, for example by an earlier agent on the same machine.
+// Reports returns the latest reports of the connected agents, sorted by address. It omits the containers that an agent
+// reports as unserved although they are registered, for example by an earlier agent on the same machine.
 func (s *Server) Reports() (reports []status.AgentReport) {
 	var agents []*agent
 	s.forEachAgent(func(a *agent) {

@@ -30,7 +30,7 @@ func (s *Server) serveRollout(w http.ResponseWriter, r *http.Request) {
 	if rollout.Served {
 		acks := s.FleetAcks(r.Context(), service, addr)
 		rollout.Clients, rollout.Behind = acks.Total, acks.Behind
-		if acks.InService { // Otherwise the clients have only acknowledged the time before it.
+		if acks.InService { // Otherwise the acknowledgements are for an update that did not include the endpoint.
 			rollout.Acked = acks.NumAcked
 		}
 	}

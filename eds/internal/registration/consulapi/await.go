@@ -3,6 +3,8 @@ package consulapi
 import (
 	"context"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -25,9 +27,7 @@ func (a *Agent) awaitName(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, replicationWait)
 	defer cancel()
 	for !isKnown() {
-		select {
-		case <-time.After(replicationPollInterval):
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, replicationPollInterval) != nil {
 			return
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 )
 
-// authorizeChecks returns an error if the sender may not have the checks sent to the endpoint at addr. With
+// authorizeChecks returns an error if the sender is not allowed to define these checks for the endpoint at addr. With
 // --allow-address, a sender can register another machine's address, where a firewall may admit the EDS servers but not
 // the sender. A request that could change something there is therefore only sent to the sender's own machine.
 func (a *Agent) authorizeChecks(r *http.Request, addr netip.AddrPort, checks []check) error {

@@ -363,7 +363,7 @@ func TestALoopbackAddressIsThatOfTheProgramsMachine(t *testing.T) {
 		r.put(other, "service/register", `{"Name":"web","Address":"127.0.0.1","Port":80,"Check":{"TCP":"localhost:80","Interval":"10s"}}`)
 		r.serves("10.0.0.8:80", 1)
 		r.dead.Store(true)
-		if _, text := r.ask(other, http.MethodGet, "checks", ""); !strings.Contains(text, "has to listen at 10.0.0.8:80, not at 127.0.0.1 alone") {
+		if _, text := r.ask(other, http.MethodGet, "checks", ""); !strings.Contains(text, "must listen on 10.0.0.8:80, not only on 127.0.0.1") {
 			t.Errorf("its port refuses, and the checks are %s", text)
 		}
 	})

@@ -65,7 +65,8 @@ func (d *duration) UnmarshalJSON(b []byte) error {
 }
 
 // readBody decodes a JSON body as Consul does: it ignores the Content-Type, and ignores case and underscores in field
-// names. If v cannot be decoded, it still tries the partial values, which are for fields that describe the request.
+// names. If v cannot be decoded, it still tries to decode the body into each of the partial values, so that the caller
+// can report which service the request was for.
 func readBody(r *http.Request, v any, partial ...any) error {
 	body, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBodyBytes))
 	if big, ok := errors.AsType[*http.MaxBytesError](err); ok {

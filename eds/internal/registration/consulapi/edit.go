@@ -19,7 +19,8 @@ type edit struct {
 	prev      *regstore.Registration // Nil for a new service.
 	renewed   []check                // The checks that the request has defined or updated, which restarts their TTLs.
 	registers bool                   // The request registers the service, as opposed to changing or renewing its registration.
-	// The parts that the request sets, even if they keep their value. A status that it changes need not be listed.
+	// The parts of the record that the request sets, even to their current value. A changed status is detected
+	// automatically, and need not be listed.
 	stated []string
 	before []check // The checks as they were stored.
 }
@@ -33,7 +34,7 @@ func (a *Agent) beginEdit(prev regstore.Registration, member *fleet.Member) (*ed
 	e := &edit{record: &rec, prev: &prev, before: slices.Clone(rec.Checks)}
 	rec.upgradeLegacyChecks(prev.Addr, endpointOf(a.opts.Snapshot(), member.Service, probe.KeyOf(member)))
 	for i := range rec.Checks {
-		// Checks stop when a registration ends, so their results are outdated when a request brings it back.
+		// Checks stop when a registration ends, so their results are outdated when a request revives the registration.
 		if c := &rec.Checks[i]; c.isProbed() && member.Registered.Refused {
 			c.inheritStatus(check{Status: critical})
 			e.stated = append(e.stated, statusPart(c.ID))

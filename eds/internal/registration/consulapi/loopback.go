@@ -45,7 +45,7 @@ func markLoopbackChecks(r *http.Request, machine netip.Addr, addr netip.AddrPort
 }
 
 // unmarkLoopbackChecks makes all checks connect to the endpoint's address. A service can keep its checks when it moves
-// to another machine, whose loopback interface its sender must not reach.
+// to another machine, and the sender must not gain access to that machine's loopback interface.
 func (r *record) unmarkLoopbackChecks() {
 	for _, c := range r.Checks {
 		if c.Run != nil {

@@ -38,15 +38,15 @@ func (m *monitor) update(ctx context.Context, snap *registry.Snapshot) {
 		previous := make(map[probe.Key]*registry.Endpoint)
 		if before != nil {
 			for ep := range before.Each() {
-				previous[keyOf(ep)] = ep
+				previous[ep.Key()] = ep
 			}
 		}
 		if after != nil {
 			for ep := range after.Each() {
-				if prev := previous[keyOf(ep)]; prev != ep {
+				if prev := previous[ep.Key()]; prev != ep {
 					m.updateEndpoint(ctx, prev, ep)
 				}
-				delete(previous, keyOf(ep))
+				delete(previous, ep.Key())
 			}
 		}
 		for key := range previous {
@@ -58,13 +58,14 @@ func (m *monitor) update(ctx context.Context, snap *registry.Snapshot) {
 
 // updateEndpoint handles an endpoint that has changed. prev is nil if it is new.
 func (m *monitor) updateEndpoint(ctx context.Context, prev, ep *registry.Endpoint) {
-	key := keyOf(ep)
+	key := ep.Key()
 	_, rec, _ := m.agent.activeRecord(key)
 	checks := slices.DeleteFunc(rec.Checks, func(c check) bool { return c.Run == nil })
 	if current := m.endpoints[key]; current != nil && slices.EqualFunc(current.checks, checks, sameDefinition) {
 		hasDied := ep.State == registry.StateDead && (prev == nil || prev.State != registry.StateDead)
 		for i, c := range checks {
-			// If another server has found a failure that this one cannot confirm, it is corrected without delay.
+			// When another server has made the check critical, run it at once, so that a failure which only that server
+			// sees is corrected without delay.
 			if hasDied || c.Status == critical && current.checks[i].Status != critical {
 				current.wake[i].Set()
 			}
@@ -189,7 +190,7 @@ func (r *checkRunner) attempt(ctx context.Context) checkAttempt {
 	}
 	ep := endpointOf(a.opts.Snapshot(), member.Service, r.endpoint)
 	attempt.endpointIsDead = ep != nil && ep.State == registry.StateDead && attempt.Outcome == healthcheck.Refused
-	// The prober decides about its own port, and consults the other servers first.
+	// A failure on the port that the prober checks is left to the prober, which consults the other servers first.
 	if probed := probeAddr(member); !run.OnLoopback && probed.Port() != run.Spec.Port {
 		connect := healthcheck.Spec{Protocol: healthcheck.TCP, Port: probed.Port(), Timeout: run.Spec.Timeout}
 		attempt.machineAnswers = a.runner.Run(ctx, connect, machine.String()).Outcome == healthcheck.Passed
@@ -219,8 +220,6 @@ func probeAddr(m *fleet.Member) netip.AddrPort {
 	}
 	return netip.AddrPortFrom(m.Endpoint.Addr.Addr(), m.Probe.Port)
 }
-
-func keyOf(ep *registry.Endpoint) probe.Key { return probe.Key{ID: ep.ID, Addr: ep.Addr} }
 
 // endpointOf returns an endpoint of a service, or nil if the registry does not know it yet.
 func endpointOf(snap *registry.Snapshot, service string, key probe.Key) *registry.Endpoint {

@@ -31,7 +31,8 @@ func (r *record) parts(stated []string) map[string]bool {
 	return parts
 }
 
-// changedStatuses returns the status parts of the checks in after that are new, or have another result than in before.
+// changedStatuses returns the status parts of the checks in after that are new, or whose result differs from the one in
+// before.
 func changedStatuses(before, after []check) (parts []string) {
 	for _, c := range after {
 		if !slices.ContainsFunc(before, func(old check) bool {

@@ -12,16 +12,17 @@ import (
 const (
 	reapInterval = 10 * time.Second
 	minReapDelay = time.Minute // The minimum of DeregisterCriticalServiceAfter, as in Consul.
-	// Also applies to services without that setting, and to unreachable machines. Consul forgets a failed node after the
-	// same time.
+	// maxReapDelay also applies to services without that setting, and to unreachable machines. Consul forgets a failed
+	// node after the same time.
 	maxReapDelay = 3 * 24 * time.Hour
 )
 
 // downtime says since when an endpoint has been out of service.
 type downtime struct {
 	since time.Time
-	// Since when its machine has also responded without interruption. A Consul agent runs its checks locally, so a
-	// network fault never makes them critical. Only this time counts towards DeregisterCriticalServiceAfter.
+	// Since when the endpoint has been out of service while its machine kept responding. A Consul agent runs its checks
+	// locally, so a network fault never makes them critical. Only this time counts towards
+	// DeregisterCriticalServiceAfter.
 	failingSince time.Time
 }
 
@@ -32,7 +33,7 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 	cannotJudge := !snap.Ready() || snap.Isolated || a.opts.WasPaused(now.Add(-reapInterval))
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
-			key := keyOf(ep)
+			key := ep.Key()
 			reg, rec, isDown := a.reapable(snap, ep)
 			if !isDown {
 				continue
@@ -67,11 +68,11 @@ func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint) (reg re
 		return reg, rec, false
 	}
 	// The server that received the last request is responsible for the registration, as long as that server is alive.
-	renewal, _ := a.opts.Store.Renewal(keyOf(ep))
+	renewal, _ := a.opts.Store.Renewal(ep.Key())
 	if other, exists := snap.Member(renewal.Server); exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
 		return reg, rec, false
 	}
-	reg, member, rec, ok := a.recordAt(keyOf(ep))
+	reg, member, rec, ok := a.recordAt(ep.Key())
 	return reg, rec, ok && member.Endpoint.Health != fleet.Draining && rec.Maintenance == nil
 }
 

@@ -131,8 +131,9 @@ func (a *Agent) register(
 	return key, a.deregister(r, *e.prev)
 }
 
-// expireOverdue makes those TTL checks critical whose updates have stopped, although that may not have been reason
-// enough to remove the endpoint. It is for checks that are being registered again, which suggests a new process.
+// expireOverdue makes TTL checks critical if their updates have stopped, even if the network may be the cause. It is
+// called when checks are registered again. That suggests a new process, which must not inherit a passing status from
+// the old one.
 func (a *Agent) expireOverdue(machine netip.Addr, prev *regstore.Registration, checks []check) {
 	isTrackedHere := a.receivesUpdates(probe.Key{ID: prev.ID, Addr: prev.Addr})
 	for i, c := range checks {

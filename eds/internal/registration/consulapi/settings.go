@@ -19,7 +19,7 @@ const settingPrefix = "rollcall-"
 const maxTypos = 2
 
 // applyMetaSettings stores the settings from a service's Meta in m, and returns their keys. It applies the valid
-// settings even if the error reports others. A key that is no setting remains a tag.
+// settings even if the error reports others. A key that is not a setting remains a tag.
 func applyMetaSettings(m *fleet.Member, meta map[string]string) (keys []string, err error) {
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		name, hasPrefix := strings.CutPrefix(strings.ToLower(key), settingPrefix)

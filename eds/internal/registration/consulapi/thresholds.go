@@ -21,7 +21,8 @@ func defaultThreshold(outcome healthcheck.Outcome) int {
 	}
 }
 
-// contradictionHold is how long a server ignores its own failures to connect once another server has got through.
+// contradictionHold is how long a server ignores its own failures to connect once another server has connected
+// successfully.
 const contradictionHold = 5 * time.Minute
 
 // checkAttempt is one run of a check, with what else this server knows about the endpoint.

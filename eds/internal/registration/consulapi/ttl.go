@@ -14,8 +14,8 @@ const ttlScanInterval = 100 * time.Millisecond
 
 // ttlTable tracks the TTL checks whose updates arrive at this server. A local Consul agent knows that a missing update
 // is the application's fault, but here the network may be the cause. A TTL therefore expires only at a moment when this
-// server hears from the same machine. The table is not saved, so a restarted server expires nothing until it has
-// received an update. It is safe for concurrent use.
+// server receives a request or a heartbeat from the same machine. The table is not saved, so a restarted server expires
+// nothing until it has received an update. It is safe for concurrent use.
 type ttlTable struct {
 	mu       sync.Mutex
 	machines map[netip.Addr]*machineTTLs
@@ -77,8 +77,12 @@ func (t *ttlTable) isRunning(machine netip.Addr, checkID string) bool {
 	return t.machines[machine] != nil && t.machines[machine].byCheckID[checkID] != nil
 }
 
-// heard records that something has arrived from a machine. It removes and returns the checks that have expired.
-func (t *ttlTable) heard(machine netip.Addr, now time.Time, wasPaused func(since time.Time) bool) (expired []string) {
+// recordContact notes that something has arrived from a machine. It removes and returns the checks that have expired.
+func (t *ttlTable) recordContact(
+	machine netip.Addr,
+	now time.Time,
+	wasPaused func(since time.Time) bool,
+) (expired []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := t.machines[machine]
@@ -91,8 +95,9 @@ func (t *ttlTable) heard(machine netip.Addr, now time.Time, wasPaused func(since
 	}
 	m.lastScan = now
 	for id, c := range m.byCheckID {
-		// The machine may have been cut off, in which case the update is about to arrive. This is allowed for only once,
-		// because a machine whose other applications have longer TTLs is silent for that long all the time.
+		// The machine may have been cut off, in which case the update is about to arrive. The countdown is restarted
+		// only once for this reason, because such gaps are normal on a machine whose other applications have longer
+		// TTLs.
 		mayHaveBeenCutOff := now.Sub(silentSince) > c.ttl && c.start.Equal(c.updated)
 		switch {
 		case now.Sub(c.start) <= c.ttl:
@@ -124,7 +129,7 @@ func (a *Agent) receivesUpdates(key probe.Key) bool {
 
 // expireTTLs records that something has arrived from a machine, and makes its expired TTL checks critical.
 func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
-	for _, id := range a.ttls.heard(machine, heardAt, a.opts.WasPaused) {
+	for _, id := range a.ttls.recordContact(machine, heardAt, a.opts.WasPaused) {
 		reg, _, known := a.opts.Store.Find(checkLeaseName(machine, id))
 		key := probe.Key{ID: reg.ID, Addr: reg.Addr}
 		if !known || !a.receivesUpdates(key) {

@@ -41,7 +41,7 @@ type serviceHealth struct {
 
 // Describe implements consul.Agent.
 func (a *Agent) Describe(ep *registry.Endpoint) *consul.Definition {
-	_, _, rec, ok := a.recordAt(keyOf(ep))
+	_, _, rec, ok := a.recordAt(ep.Key())
 	if !ok {
 		return nil
 	}
@@ -226,7 +226,7 @@ func probeStatus(ep *registry.Endpoint) (status, output string) {
 	case ep.State == registry.StateHealthy:
 		return passing, ""
 	case ep.State == registry.StateDead && !ep.Addr.Addr().IsLoopback():
-		return critical, fmt.Sprintf("its endpoint is %s: a program has to listen at %s, not at 127.0.0.1 alone",
+		return critical, fmt.Sprintf("its endpoint is %s: the application must listen on %s, not only on 127.0.0.1",
 			ep.State, ep.Addr)
 	default:
 		return critical, fmt.Sprintf("its endpoint is %s", ep.State)
@@ -261,7 +261,7 @@ func rejectFilter(r *http.Request) error {
 	case err != nil:
 		return invalid("the query cannot be read: %v", err)
 	case slices.ContainsFunc(params["filter"], func(filter string) bool { return filter != "" }):
-		return invalid("filter is not supported: ask without it, and filter the response")
+		return invalid("filter is not supported: remove the parameter, and filter the response instead")
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ func (t *Tracker) Deregister(
 }
 
 // DeregisterInstance is like Deregister. If instance is not empty, it applies only to that instance, and the endpoint
-// stays in service if another one holds the address.
+// stays in service if another instance holds the address.
 func (t *Tracker) DeregisterInstance(
 	service string,
 	addr netip.AddrPort,
@@ -77,7 +77,8 @@ type DrainStatus struct {
 	Behind  string `json:"behind,omitempty"` // Describes what the drain is still waiting for.
 	// Clients whose load reports cannot rule out requests in flight. Only set if Drained is.
 	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
-	// Describes the missing clients that were not waited for. Every server knows of them, so it is not sent.
+	// Describes the missing clients that were not waited for. Every server tracks them itself, so the field is not sent
+	// to other servers.
 	Warning string `json:"-"`
 }
 

@@ -12,8 +12,9 @@ const (
 	maxConcurrentSuspects = 16 // Questions to the other servers that may be in flight at once.
 )
 
-// suspectLoop asks the other EDS servers about the endpoints that refused a connection while those servers could not be
-// asked, until ctx is done. The Store then restores or ends their registrations.
+// suspectLoop keeps asking the other EDS servers about suspected endpoints until ctx is done. An endpoint is suspected
+// if it refused a connection while those servers could not be reached. Depending on their answers, the Store restores
+// or ends its registration.
 func (t *Tracker) suspectLoop(ctx context.Context) {
 	tick := time.NewTicker(suspectInterval)
 	defer tick.Stop()

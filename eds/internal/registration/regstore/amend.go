@@ -26,8 +26,8 @@ func (s *Store) Lookup(addr netip.AddrPort) (Registration, *fleet.Member, bool) 
 // result of a health check. parts names what has changed (see Part). Amend does nothing if the registration has ended or
 // prev is no longer its current version.
 //
-// Unlike Put, Amend is neither a renewal nor a statement, so the result loses against any request for those parts that
-// this server has not received yet.
+// Unlike Put, Amend records an observation and not a request. It does not renew the lease, and the result loses against
+// any request for those parts that this server has not received yet.
 func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease, parts []string) error {
 	now := time.Now()
 	s.mu.Lock()
@@ -45,7 +45,8 @@ func (s *Store) Amend(prev Registration, member fleet.Member, lease Lease, parts
 	return s.putAmended(now, e, r, stamp)
 }
 
-// withContents returns the registration of e with other metadata and another lease. It is still the same process.
+// withContents returns a copy of the registration of e with the given metadata and lease. The copy keeps the ID,
+// because it describes the same process.
 func (e *entry) withContents(now time.Time, member fleet.Member, lease Lease) (Registration, error) {
 	contents, err := Request{Member: member}.toRegistration(e.member.Started, nil)
 	r := e.Registration
@@ -56,9 +57,9 @@ func (e *entry) withContents(now time.Time, member fleet.Member, lease Lease) (R
 	return r, err
 }
 
-// amendmentStamp returns the stamp for a version of e that no request has caused. It keeps the server of e's stamp,
-// because that identifies the receiver of the renewals. Several servers may amend a record in the same millisecond, so
-// a random count keeps their stamps distinct. The caller holds mu.
+// amendmentStamp returns the stamp for a version of e that no request has caused. It keeps the server ID from e's
+// stamp, because that ID identifies the server that receives the renewals. Several servers may amend a record in the
+// same millisecond, so a random count keeps their stamps distinct. The caller holds mu.
 func (s *Store) amendmentStamp(now time.Time, e *entry) replica.Stamp {
 	stamp := s.clock.Next(now)
 	stamp.Count += rand.N(min(1<<24, math.MaxUint32-stamp.Count) + 1)

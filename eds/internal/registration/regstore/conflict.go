@@ -8,7 +8,13 @@ import (
 )
 
 // This file decides between two versions of the record for one address. It has no clock and no I/O, and its result does
-// not depend on which server has which version. The rules, in order:
+// not depend on which server has which version.
+//
+// The holder is the process that has registered the address. A claim is the request with which it became the holder
+// (History.Claimed), and a statement is any request that specifies the record's contents (History.Stated). An
+// observation is something that a server has concluded by itself, such as that a renewal is overdue.
+//
+// The rules, in order:
 //
 //  1. Between two sessions of one agent, the later session wins.
 //  2. A deregistration wins against the registration that it applies to.
@@ -28,8 +34,8 @@ type version struct {
 // isDeleted reports whether a request has deregistered the holder of v, even if its State does not say so yet.
 func (v version) isDeleted() bool { return v.hasEnded(v.service, v.Instance, v.Claimed) }
 
-// resolve returns the version that wins, with what the other one adds to its History. The result may be active although
-// it isDeleted, and the caller must then end it.
+// resolve returns the version that wins, with the deregistrations of both versions in its History. The result may still
+// have an active State although isDeleted is true, and the caller must then end the registration.
 func resolve(a, b version) version {
 	a.Ends = mergeEnds(a.Ends, b.Ends)
 	b.Ends = a.Ends
@@ -37,7 +43,8 @@ func resolve(a, b version) version {
 	if compareVersions(a, b) < 0 {
 		winner, loser = b, a
 	}
-	// The winner takes over the loser's rank if an exception let it win, so that it also wins at every third server.
+	// Rules 1 and 2 can let the version with the earlier stamps win. The winner inherits the later stamps, so that it
+	// also wins against every version that the loser would have beaten at another server.
 	if winner.hasSameHolder(loser) || winner.isOtherSessionOf(loser) {
 		winner.Claimed = replica.Later(winner.Claimed, loser.Claimed)
 		winner.Stated = replica.Later(winner.Stated, loser.Stated)
@@ -55,7 +62,9 @@ func compareVersions(a, b version) int {
 	if a.isOtherSessionOf(b) {
 		return cmp.Compare(a.Session, b.Session)
 	}
-	if a.sharesPartsWith(b) { // Otherwise a check update would bring back all the other contents of its version.
+	// A check update counts as a statement only if the parts are merged afterwards. Otherwise it would make all the
+	// other contents of its version win too, although they may be outdated.
+	if a.sharesPartsWith(b) {
 		a.Stated, b.Stated = a.lastStatement(), b.lastStatement()
 	}
 	byClaim, byStatement := a.Claimed.Compare(b.Claimed), a.Stated.Compare(b.Stated)
@@ -86,19 +95,20 @@ func (v version) isOtherSessionOf(other version) bool {
 // deregisters reports whether v is the deregistration of other, which has the same holder. An instance never registers
 // again, so its renewals do not undo that, however late they are.
 func (v version) deregisters(other version) bool {
-	return v.State.isDeregistered() && (other.isDeleted() || v.ID == other.ID && (other.State.isDeregistered() || v.Instance != ""))
+	return v.State.isDeregistered() &&
+		(other.isDeleted() || v.ID == other.ID && (other.State.isDeregistered() || v.Instance != ""))
 }
 
-// wasObservedAfter reports whether v is an observation that was made after the last request for other, which has the
-// same holder, and about the same contents. It then applies to other too, although its server did not know about that
-// request, because renewals are not replicated.
+// wasObservedAfter reports whether v is an observation about the same contents as other, made after the last request
+// for other. Both versions must have the same holder. Such an observation applies to other too. The server that made it
+// only lacks that request because renewals are not replicated.
 func (v version) wasObservedAfter(other version) bool {
 	return v.State != Renewed && v.Stated.Compare(other.Stated) < 0 && v.Since.UnixMilli() > other.Stated.Wall &&
 		v.hasSameContent(other.Registration)
 }
 
-// finality ranks the states that a registration never leaves again. Lost is not one of them, because the server that
-// receives the renewals contradicts it.
+// finality ranks the states from which a registration never becomes active again. Lost is not one of them, because the
+// server that receives the renewals can restore a lost registration.
 func (s State) finality() int {
 	return slices.Index([]State{Refused, Leaving, Left}, s)
 }

@@ -13,8 +13,8 @@ import (
 // the version that was observed, so it loses against every later request (see conflict.go).
 //
 // A request that changes nothing else updates the History in place, without a new Stamp and without being replicated.
-// The other servers learn of it with the next version, which this server writes at the latest when it receives a
-// conflicting one.
+// The other servers receive the updated History with the next version of the record. At the latest, this server writes
+// one when it receives a conflicting version.
 //
 // Servers of earlier releases drop these fields. For a record without them, both stamps count as Registration.Stamp,
 // which results in plain last-writer-wins.
@@ -37,8 +37,8 @@ type History struct {
 // not have known the latest one.
 type End struct {
 	Service  string `json:"Service"`
-	Instance string `json:"Instance,omitempty"` // The instance that has ended, if it had a name.
-	// The request did not name an instance, so it ends every earlier registration of the service.
+	Instance string `json:"Instance,omitempty"` // The instance that deregistered, if it had a name.
+	// True if the request did not specify an instance, so that it applies to every earlier registration of the service.
 	All bool          `json:"All,omitempty"`
 	At  replica.Stamp `json:"At"`
 }
@@ -63,7 +63,7 @@ func (h History) hasEnded(service, instance string, claimed replica.Stamp) bool 
 	return slices.ContainsFunc(h.Ends, func(end End) bool { return end.appliesTo(service, instance, claimed) })
 }
 
-// mergeEnds returns the newest maxEnds of both lists in a new slice, without those that a later one repeats.
+// mergeEnds returns the newest maxEnds of both lists in a new slice, keeping only the latest of any duplicates.
 func mergeEnds(a, b []End) (merged []End) {
 	all := slices.Concat(a, b)
 	slices.SortFunc(all, func(x, y End) int { return y.At.Compare(x.At) })
@@ -146,7 +146,7 @@ func (s *Store) recordStatement(now time.Time, r *Registration, req Request, pre
 // recordRenewal updates the History of e for a request that changes nothing. Such a request still has to outrank
 // whatever an unreachable server was told before it, so it is saved if there are other servers. The caller holds mu.
 func (s *Store) recordRenewal(now time.Time, e *entry, req Request) {
-	if req.ViaAgent { // Sessions order these requests.
+	if req.ViaAgent { // An agent's requests are ordered by session instead.
 		return
 	}
 	lead, hasPeers := s.opts.ClockLead()
@@ -156,7 +156,7 @@ func (s *Store) recordRenewal(now time.Time, e *entry, req Request) {
 		e.Stated = replica.Later(e.Stated, stamp)
 	}
 	switch {
-	case req.Amends: // It claims nothing.
+	case req.Amends: // An amendment does not claim the address.
 	case e.hasWorker(req.Instance):
 		e.Workers = e.workersAfterRenewal(req.Instance, now)
 	case req.Instance == "":

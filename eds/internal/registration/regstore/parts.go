@@ -11,7 +11,7 @@ import (
 // A request to Consul's API changes only a part of a registration, such as the status of one check or the maintenance
 // mode, and its server copies the rest from a version that may be outdated. Each part is therefore a last-writer-wins
 // register of its own. conflict.go still chooses one of two versions, which provides the ID and the State, and the
-// winner then takes over each part of which the loser has a later value.
+// winner then takes over each part for which the loser has a later value.
 //
 // The store knows only the names and stamps of the parts. Their values are in the Lease, which Options.Combine can edit.
 
@@ -56,7 +56,7 @@ func (req Request) partsAfter(prev *entry, stamp replica.Stamp) map[string]Part 
 	return parts
 }
 
-// partsAfterObservation returns a copy of the stamps of the parts in which the named ones were observed at stamp.
+// partsAfterObservation returns a copy of h.Parts in which the named parts were last observed at stamp.
 func (h History) partsAfterObservation(names []string, stamp replica.Stamp) map[string]Part {
 	parts := maps.Clone(h.Parts)
 	for _, name := range names {
@@ -83,11 +83,11 @@ func (v version) sharesPartsWith(other version) bool {
 		v.By == other.By
 }
 
-// laterPartsOf returns the names of the parts that v should take over from the version that has lost against it.
+// laterPartsOf returns the names of the parts that v, the winner of a conflict, should take over from loser.
 //
-// A server that has missed both a deregistration and the next registration applies requests for the new one to its copy
-// of the old one. A deregistered version therefore takes over parts too, and passes on those that were stated after the
-// winner claimed the address. Otherwise the result would depend on the order in which the servers meet.
+// A server that has missed both a deregistration and the next registration applies requests for the new registration to
+// its copy of the old one. A deregistered version therefore takes over parts too, and passes on those that were stated
+// after the winner claimed the address. Otherwise the result would depend on the order in which the servers sync.
 func (v version) laterPartsOf(loser version) (names []string) {
 	if !v.sharesPartsWith(loser) {
 		return nil
@@ -101,8 +101,8 @@ func (v version) laterPartsOf(loser version) (names []string) {
 	return names
 }
 
-// mergeParts updates the current entry, which has just won against loser, with the parts that loser has later values
-// of. If that changes the contents, the result is a new version. The caller holds mu.
+// mergeParts updates the current entry, which has just won against loser, with the parts for which loser has later
+// values. If that changes the contents, the result is a new version. The caller holds mu.
 func (s *Store) mergeParts(now time.Time, loser version) {
 	e := s.entries.Get(loser.Addr)
 	later := version{e.Registration, e.member.Service}.laterPartsOf(loser)

@@ -66,7 +66,7 @@ type Registration struct {
 	ProbePort uint16            `json:"Asked,omitempty"` // The port for health checks. Zero means the port of Addr.
 	By        string            `json:"By"`              // Who registered the endpoint. See fleet.Registered.
 	Named     bool              `json:"Named,omitempty"`
-	// The application's own ID for the run of itself that holds the address. May be empty.
+	// The ID that the application chose for the process that holds the address. May be empty.
 	Instance string `json:"Instance,omitempty"`
 	// An agent registered the endpoint and checks its health, so EDS servers rarely do.
 	ViaAgent bool `json:"Watched,omitempty"`

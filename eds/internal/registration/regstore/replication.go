@@ -49,7 +49,8 @@ func (s *Store) Records(include func(bucket byte) bool) (records []Registration)
 // always later.
 func (s *Store) Restamp() {}
 
-// republishDelay is how long a server leaves it to the receiver of the renewals to republish a version.
+// republishDelay is how long a server waits for the server that receives the renewals to republish a version, before it
+// does so itself.
 const republishDelay = 2 * time.Second
 
 // Merge applies registrations from other servers. It returns those that it accepted.
@@ -119,7 +120,7 @@ func (s *Store) merge(now time.Time, r Registration) (won bool, err error) {
 		s.entries.Get(r.Addr).leaseClock = prev.leaseClock
 	case won && r.State == Lost && prev.ID == r.ID && prev.isActive() && s.opts.IsServed(r.ID):
 		s.setState(now, e, Overdue) // Only the sender cannot reach the endpoint.
-	case !won && e.Stamp.Compare(r.Stamp) < 0 && !s.leavesToReceiver(now, e):
+	case !won && e.Stamp.Compare(r.Stamp) < 0 && !s.defersToReceiver(now, e):
 		s.republish(now, e.Registration)
 	}
 	return won, nil
@@ -131,18 +132,18 @@ func (r Registration) retiresID(id uuid.UUID) bool {
 	return r.State.isDeregistered() && r.Instance != "" && r.ID == id
 }
 
-// postdatesLegacyEnd reports whether r, from a server of an earlier release, deregisters another instance, and did so
-// before the holder of e claimed the address. The stamp of r does not show that, because such a server renews it
-// whenever it rejects a version (see retiresID).
+// postdatesLegacyEnd reports whether the holder of e claimed the address after r deregistered a different instance,
+// where r comes from a server of an earlier release. The stamp of r does not show that order, because such a server
+// gives r a new stamp whenever it rejects a version (see retiresID).
 func (e *entry) postdatesLegacyEnd(r Registration) bool {
 	return r.Claimed.IsZero() && r.retiresID(r.ID) && r.Instance != e.Instance && e.isRegistered() &&
 		r.Since.UnixMilli() < e.Claimed.Wall && r.Stamp.Compare(e.Claimed) > 0
 }
 
-// leavesToReceiver reports whether another server should republish e, because a new stamp from this one would claim
-// that the renewals arrive here. The wait is limited, because that server may run an earlier release. Anti-entropy
-// delivers the losing version again until somebody has republished. The caller holds mu.
-func (s *Store) leavesToReceiver(now time.Time, e *entry) bool {
+// defersToReceiver reports whether the server that receives the renewals should republish e, because a new stamp from
+// this server would imply that they arrive here. The wait is limited, because that server may run an earlier release.
+// Anti-entropy delivers the losing version again until somebody has republished. The caller holds mu.
+func (s *Store) defersToReceiver(now time.Time, e *entry) bool {
 	if e.State != Renewed || e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server] {
 		return false
 	}

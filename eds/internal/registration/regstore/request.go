@@ -35,9 +35,9 @@ type Request struct {
 
 // Errors that callers of a Store can test for.
 var (
-	ErrFull  = errors.New("too many registrations: end some, or have them expire")
-	ErrEnded = errors.New("this instance has ended its registration: start another one, with another name for it")
-	// ErrJustEnded wraps ErrEnded if the request may have been sent before the deregistration.
+	ErrFull  = errors.New("too many registrations: deregister unused endpoints, or wait until they expire")
+	ErrEnded = errors.New("this instance has already deregistered: to register again, use a different value for instance")
+	// ErrJustEnded wraps ErrEnded. It is returned if the request may have been sent before the deregistration.
 	ErrJustEnded    = fmt.Errorf("%w", ErrEnded)
 	ErrStaleSession = errors.New("the agent has started a newer session")
 )

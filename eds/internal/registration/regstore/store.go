@@ -34,8 +34,8 @@ type Options struct {
 	ListEndedFor time.Duration     // How long an ended registration stays in Members.
 	MaxActive    int               // Zero means DefaultMaxActive.
 	Unreadable   func(kind string) // Called for each stored record that cannot be decoded.
-	// ClockLead returns how far this server's clock is ahead of the slowest other server's, and whether there is another
-	// server, reachable or not. It must not block. Nil means that there is none.
+	// ClockLead returns how far this server's clock is ahead of the slowest other server's, and whether there is
+	// another server, reachable or not. It must not block. If it is nil, there is no other server.
 	ClockLead func() (lead time.Duration, hasPeers bool)
 	// IsServed reports whether this server gives traffic to the endpoint with this ID. It must not block. May be nil.
 	IsServed func(id uuid.UUID) bool
@@ -86,7 +86,7 @@ type entry struct {
 	leaseClock
 	suspicion
 	outage
-	// When this server first left it to the receiver of the renewals to republish this version. See Store.merge.
+	// When this server began to wait for another server to republish this version. See Store.defersToReceiver.
 	contestedAt time.Time
 }
 
@@ -298,8 +298,8 @@ func (s *Store) putLocal(now time.Time, r Registration) error {
 func (s *Store) put(now time.Time, r Registration) error {
 	r = r.withHistory()
 	prev := s.entries.Get(r.Addr)
-	doubt, outage := prev.suspicionOf(r), prev.outageOf(r)
-	seen := outage.view(doubt.view(r))
+	suspected, outage := prev.suspicionOf(r), prev.outageOf(r)
+	seen := outage.view(suspected.view(r))
 	m, err := seen.Member()
 	if err != nil {
 		return err
@@ -315,7 +315,7 @@ func (s *Store) put(now time.Time, r Registration) error {
 		Registration: r,
 		member:       m,
 		leaseClock:   leaseClock{leaseStart: now, lastRequest: r.LastRequest, grantedTTL: s.leaseTerms().TTL},
-		suspicion:    doubt,
+		suspicion:    suspected,
 		outage:       outage,
 	}
 	s.entries.Put(r.Addr, e)

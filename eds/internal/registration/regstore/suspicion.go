@@ -27,11 +27,11 @@ const (
 // enough, because a server that has just come back may not have received the registration yet.
 const denialsToConfirm = 5
 
-// suspicion is this server's unconfirmed view of a registration.
+// suspicion is this server's own evidence that an endpoint is dead. It is neither saved nor replicated.
 type suspicion struct {
-	unconfirmed bool      // The other servers could not be asked about the last failure.
-	suspectedAt time.Time // When the port refused a connection without confirmation. Zero if it is not suspected.
-	denials     int       // Consecutive NotReached opinions since then.
+	lacksSecondOpinion bool      // The other servers could not be asked about the last failure.
+	suspectedAt        time.Time // When the port refused a connection without confirmation. Zero if it is not suspected.
+	denials            int       // Consecutive NotReached opinions since then.
 }
 
 func (s suspicion) isSuspected() bool { return !s.suspectedAt.IsZero() }
@@ -49,11 +49,11 @@ func (s *Store) RecordSecondOpinion(endpoint probe.Key, opinion SecondOpinion) {
 	switch {
 	case e == nil:
 	case !e.isSuspected():
-		e.unconfirmed = opinion == Unanswered
+		e.lacksSecondOpinion = opinion == Unanswered
 	case opinion == Unanswered:
 		e.denials = 0
 	case opinion == Reached:
-		// unconfirmed stays set, because an outdated Snapshot may still show the endpoint as dead.
+		// lacksSecondOpinion stays set, because an outdated Snapshot may still show the endpoint as dead.
 		s.setSuspected(time.Now(), e, time.Time{})
 	case opinion == NotReached && e.denials+1 < denialsToConfirm:
 		e.denials++
@@ -76,7 +76,7 @@ func (s *Store) Suspects() (endpoints []probe.Key) {
 // presumeDead ends e because its port has refused a connection, or suspects it if that is not confirmed. The caller
 // holds mu.
 func (s *Store) presumeDead(now time.Time, e *entry) {
-	if e.unconfirmed {
+	if e.lacksSecondOpinion {
 		s.setSuspected(now, e, now.UTC())
 	} else {
 		s.setState(now, e, Refused)
@@ -96,7 +96,7 @@ func (e *entry) suspicionOf(r Registration) suspicion {
 	case e == nil || e.ID != r.ID || r.State.isEnded():
 		return suspicion{}
 	case r.Stated.Compare(e.Stated) > 0: // The application has sent a request since.
-		return suspicion{unconfirmed: e.unconfirmed}
+		return suspicion{lacksSecondOpinion: e.lacksSecondOpinion}
 	default:
 		return e.suspicion
 	}

@@ -10,8 +10,8 @@ import (
 // A machine that was unreachable while its agent was not connected may have rebooted, and its ports may now belong to
 // other containers. Its overdue registrations are then unconfirmed: a successful probe does not bring them back. The
 // mark is local to this server, because the fault may be too. If the machine comes back without proof that it kept
-// running, the registrations end as Refused with Vanished set, which is replicated. That takes the answers of the other
-// servers. Until it has them, this server only withdraws the endpoints from its own clients. See
+// running, the registrations end as Refused with Vanished set, which is replicated. That decision requires answers from
+// the other servers. Until they arrive, this server only withdraws the endpoints from its own clients. See
 // agentserver.OutageWatcher.
 
 // outage is this server's view of a registration whose machine was unreachable. It is neither saved nor replicated.
@@ -40,7 +40,8 @@ func (s *Store) AgentOf(endpoint probe.Key) (machine string, engine json.RawMess
 	return "", nil, false
 }
 
-// SetUnconfirmed sets or lifts the mark on an overdue registration. The mark also goes when the agent is back.
+// SetUnconfirmed marks an overdue registration as unconfirmed, or clears the mark. The mark is also cleared when the
+// agent reconnects.
 func (s *Store) SetUnconfirmed(endpoint probe.Key, unconfirmed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,8 +56,9 @@ func (s *Store) WithdrawUnconfirmed(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.entryOf(endpoint); e != nil && e.awaitsAgent && !e.isWithdrawn() {
-		// An outdated Snapshot may show the endpoint as dead after the mark is lifted, which must not end it everywhere.
-		e.unconfirmed = true
+		// An outdated Snapshot may show the endpoint as dead after the mark is lifted, and that must not end the
+		// registration at the other servers.
+		e.lacksSecondOpinion = true
 		s.setOutage(e, outage{awaitsAgent: true, withdrawnAt: time.Now().UTC()})
 	}
 }

@@ -10,8 +10,8 @@ import (
 // reload. If they register the same service with different instances, they share one registration and one ID, so the
 // endpoint keeps its traffic and its health. The instance that registered last holds the address
 // (Registration.Instance), and the earlier ones are its workers. A worker's renewals renew the lease, but do not make
-// it the holder. A worker's deregistration leaves the endpoint in service. The holder's ends the registration, unless a
-// worker is known to be alive and takes over.
+// it the holder. A worker's deregistration leaves the endpoint in service. The holder's deregistration ends the
+// registration, unless a worker is known to be alive and takes over.
 
 // Worker is an instance that shares an address with its holder.
 type Worker struct {
@@ -44,7 +44,7 @@ func (s *Store) HoldInstance(addr netip.AddrPort, instance string) (release func
 	}
 }
 
-// acceptsWorker reports whether req, which names another instance than e does, shares the registration of e. A new
+// acceptsWorker reports whether req, which is for a different instance than e, may share the registration of e. A new
 // instance only joins an application that is evidently still running. An agent's instances are separate containers.
 func (e *entry) acceptsWorker(req Request) bool {
 	return !e.ViaAgent && !req.ViaAgent && e.By == req.By.By && (e.ownsAddress() || e.hasWorker(req.Instance))

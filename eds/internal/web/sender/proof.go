@@ -7,7 +7,7 @@ import (
 	"net/netip"
 )
 
-// prover is an agent's tunnel, which knows the further addresses that the agent has proved to belong to its machine.
+// prover is an agent's tunnel, which knows the additional addresses that the agent has proved to belong to its machine.
 type prover interface{ HasProved(addr netip.Addr) bool }
 
 type proverKey struct{}

@@ -9,8 +9,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
-// This file records when clients arrive and when they vanish. The ledger only knows this server's part of the story.
-// Package missing combines it with the other servers', because a client that vanishes here has usually moved there.
+// This file records when clients arrive and when they vanish. The ledger only knows what this server has seen. Package
+// missing combines that with what the other servers have seen, because a client that vanishes here has usually moved to
+// one of them.
 
 // Limits on the records of arrivals and vanished clients.
 const (
@@ -21,7 +22,7 @@ const (
 	maxHostName         = 253
 )
 
-// ClientKind tells apart the clients whose silence means different things.
+// ClientKind is the type of a client, which determines what it means if the client stops responding.
 type ClientKind string
 
 // The kinds of clients.
@@ -47,7 +48,7 @@ type Vanished struct {
 	ClientKey
 	Host  string    `json:"host,omitempty"` // The name of its machine, if known.
 	Heard time.Time `json:"heard"`          // When it last sent anything. A later arrival means that it is back.
-	Since time.Time `json:"since"`          // When the EDS server gave up on it.
+	Since time.Time `json:"since"`          // When the EDS server declared it timed out.
 
 	Services []string `json:"services,omitempty"` // Its subscriptions, sorted. Empty if All is set.
 	All      bool     `json:"all,omitempty"`      // Whether it may have subscribed to any service.
@@ -93,7 +94,8 @@ func (v Vanished) Merge(other Vanished) Vanished {
 	return v
 }
 
-// Label names a client for people. Node IDs are often all the same, so it adds the client's machine if that is known.
+// Label returns a client's display name. Node IDs are often all the same, so it adds the client's machine if that is
+// known.
 func Label(node, host string) string {
 	if host == "" {
 		return node
@@ -165,7 +167,7 @@ func IsREST(transport string) bool { return transport == TransportREST || transp
 func (l *Ledger) recordArrival(c *Account, now time.Time) {
 	key := c.key()
 	if _, known := l.arrivals[key]; !known && len(l.arrivals) >= maxArrivals {
-		for victim := range l.arrivals { // Any entry will do, and the newest matters most.
+		for victim := range l.arrivals { // The new arrival matters most, so evict an arbitrary entry.
 			delete(l.arrivals, victim)
 			break
 		}

@@ -10,9 +10,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
-// retryHostAttempts is how often Envoy may choose again to find an endpoint that a request has not been tried on. Least
-// request favours an endpoint that refuses connections, because it has no requests in flight. One of two endpoints can
-// win 7 of 8 choices that way, so a few attempts would often send the retry to the same endpoint.
+// retryHostAttempts is how many times Envoy may repeat its choice to find an endpoint that the request has not been
+// sent to yet. Least request favours an endpoint that refuses connections, because it has no requests in flight. One of
+// two endpoints can win 7 of 8 choices that way, so a few attempts would often send the retry to the same endpoint.
 const retryHostAttempts = 50
 
 // setPolicy gives a service's cluster its load balancing policy. It must be called after the cluster's localities and

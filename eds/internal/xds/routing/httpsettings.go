@@ -56,9 +56,9 @@ func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route
 	return routes
 }
 
-// makeSticky turns on sticky sessions for those services of an Envoy route that are listed. The other services of
-// a split then get a cookie that selects no endpoint. Without it, their callers would be assigned anew for each request
-// until all of them had ended up with a sticky service.
+// makeSticky turns on sticky sessions in an Envoy route for the given services. The other services of a split then get
+// a cookie that selects no endpoint. Without it, their callers would be assigned anew for each request until all of
+// them had ended up with a sticky service.
 func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
 	action := envoyRoute.GetRoute()
 	if slices.Contains(services, action.GetCluster()) {
@@ -79,8 +79,9 @@ func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
 	}
 }
 
-// markRouteSettings records in services, which is sorted by name, what the routes to them require of their clusters.
-// That cannot be read from a service's own settings, because a split route applies those of one service to all.
+// markRouteSettings records for each service whether a route to it has a timeout or retries, because its cluster
+// depends on that. The service's own settings do not say, because a split route applies the settings of one service to
+// all of its services. services must be sorted by name.
 func markRouteSettings(services []settings, table *route.Table) {
 	if table == nil {
 		return

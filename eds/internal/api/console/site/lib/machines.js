@@ -7,7 +7,7 @@ import { addressOf, byName, conditionOf } from './words.js'
 /** @typedef {{ ip_address: string, port: number, served: boolean, tags: Record<string, string> }} Host */
 /** @typedef {{ id: string, selector?: Record<string, string> }} Override */
 /**
- * A place is something that can be drained as a whole: a zone, a machine, or an IP address that has no machine's name.
+ * A place is something that can be drained as a whole: a zone, a machine, or an IP address with no known machine.
  * @typedef {object} Place
  * @property {string} key
  * @property {string} kind - one of kinds
@@ -21,8 +21,8 @@ import { addressOf, byName, conditionOf } from './words.js'
 const kinds = ['zone', 'machine', 'address']
 
 /**
- * namesByAddress ignores revoked machines. Addresses are reused, so each belongs to the machine whose certificate was
- * issued last.
+ * namesByAddress maps each address to a machine's name, ignoring revoked machines. Addresses are reused, so an address
+ * belongs to the machine whose certificate was issued last.
  * @param {Machine[]} machines
  */
 function namesByAddress(machines) {
@@ -80,8 +80,8 @@ export function placesOf(services, overrides, machines) {
 }
 
 /**
- * healthOf counts a place's endpoints. Its kind is bad if endpoints are down and none is in service, held if only some
- * are down, and out if the whole place was taken out on purpose.
+ * healthOf counts a place's endpoints, and chooses its CSS class. That is 'bad' if endpoints are down and none is in
+ * service, 'held' if only some are down, 'out' if the whole place was taken out on purpose, and otherwise 'good'.
  * @param {Place} place
  */
 export function healthOf({ hosts, overrides }) {

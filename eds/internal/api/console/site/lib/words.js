@@ -130,7 +130,7 @@ export function sharesOf(services) {
   return all.length === 1 ? all[0][0] : all.map(([name, weight]) => `${name}=${weight}`).join(' ')
 }
 
-/** targetsOf is like sharesOf, but for reading instead of for a command. @param {Record<string, number>} services */
+/** targetsOf lists the services of a route for display. sharesOf formats them for a command. @param {Record<string, number>} services */
 export function targetsOf(services) {
   const all = Object.entries(services)
   return all.map(([name, weight]) => (all.length === 1 ? name : `${name} (weight ${weight})`)).join(', ')

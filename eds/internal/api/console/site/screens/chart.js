@@ -6,7 +6,7 @@ import { figure, moment } from '../lib/words.js'
 /** @typedef {{ draw: () => void }} App */
 /** @typedef {{ at: number, total: number, failed: number }} Point - requests per second at a time in milliseconds */
 /** @typedef {{ from: number, to: number, points: Point[] }} Series */
-/** @typedef {{ at: string, every_s: number }} Sampling - the fields of GET /overview that date its data points */
+/** @typedef {{ at: string, every_s: number }} Sampling - the fields of GET /overview that give the times of its data points */
 
 /**
  * The chart under the pointer. fraction is the position in it, from 0 on the left to 1 on the right.
@@ -14,7 +14,7 @@ import { figure, moment } from '../lib/words.js'
  */
 let hovered
 
-// A touch has no end like a mouse that leaves, so its value stays until the next touch or until the page moves.
+// A finger cannot hover, so after a touch the tooltip stays until the next touch, scroll or navigation.
 for (const type of ['pointerdown', 'scroll', 'hashchange']) addEventListener(type, () => (hovered = undefined), { capture: true, passive: true })
 
 /** @param {number} at */
