@@ -51,7 +51,7 @@ func (s *statusBuilder) checkAgents(in Input) {
 			Text: fmt.Sprintf("the drain of machine %s no longer matches any endpoint, and the endpoints at %s are back "+
 				"in service under the machine name %s", sanitize.Clean(r.Name), r.IP, sanitize.Clean(r.NewName)),
 			Command: "rollcall overrides",
-			Then:    "rollcall drain --machine " + shellQuote(r.NewName),
+			Then:    "rollcall drain --machine " + quoteWord(r.NewName),
 		})
 	}
 }
