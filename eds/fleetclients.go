@@ -31,7 +31,7 @@ func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Le
 	address := cluster.pool.Self().Gossip
 	var nameOf func(netip.Addr) string
 	if cluster.joinHandler != nil {
-		nameOf = (&machineNames{list: cluster.joinHandler.Store.Machines}).lookup
+		nameOf = cluster.joinHandler.Store.NameAt
 	}
 	clients.SetMachines(address.Addr(), nameOf)
 	flags := status.ServerFlags{Address: address.String(), Started: base.self.Started, Values: base.opts.sharedFlags()}

@@ -45,6 +45,7 @@ type Store struct {
 	hasRevocations    atomic.Bool
 	hasRevokedServers atomic.Bool
 	roster            atomic.Pointer[Roster] // Nil if the machines have changed since it was built.
+	names             nameIndex
 
 	mu          sync.Mutex // Guards the fields below.
 	clock       replica.Clock
@@ -111,6 +112,7 @@ const Unreadable = "machine"
 
 // put updates the in-memory state for m. The caller must hold mu or have exclusive access.
 func (s *Store) put(m Machine) {
+	s.names.replace(s.machines.Get(m.Key), m)
 	s.machines.Put(m.Key, m)
 	s.roster.Store(nil)
 	s.clock.Observe(m.Stamp)
@@ -170,6 +172,7 @@ func (s *Store) PurgeExpired(now time.Time) error {
 		return fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
 	}
 	for _, key := range obsolete {
+		s.names.replace(s.machines.Get(key), Machine{})
 		s.machines.Delete(key)
 		s.revokedKeys.Delete(key)
 	}
