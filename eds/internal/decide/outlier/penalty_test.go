@@ -55,7 +55,7 @@ func newTrafficModel(endpoints, machines int) *trafficModel {
 }
 
 func (m *trafficModel) isPenalized(i int) bool {
-	return slices.Contains(m.Penalties()["web"], keyOf(m.service.Endpoints[i]))
+	return slices.Contains(m.Penalties()["web"], m.service.Endpoints[i].Key())
 }
 
 func (m *trafficModel) pick() int {

@@ -50,7 +50,7 @@ func TestAnyProbedEndpointCanProveThatItsMachineHasNotRebooted(t *testing.T) {
 			PeerReached:  func(_ context.Context, k probe.Key, _ time.Duration) (bool, bool) { return k == healthy, true },
 			WasPaused:    func(time.Time) bool { return false },
 		})
-		witnesses := w.witnesses(unhealthy, map[probe.Key]bool{unhealthy: true, probed: true, unprobed: true})
+		witnesses := w.sampleEndpoints(unhealthy, map[probe.Key]bool{unhealthy: true, probed: true, unprobed: true})
 		if got := w.hasNotRebooted(t.Context(), agentID{}, time.Time{}, witnesses, time.Now(), nil); got != want {
 			t.Errorf("if another server never lost %s, the result is %t", healthy.Addr, got)
 		}
