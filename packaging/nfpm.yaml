@@ -1,4 +1,4 @@
-# The deb and the rpm; make release fills in the variables.
+# This file describes the deb and rpm packages. make release fills in the variables.
 name: rollcall
 arch: ${ARCH}
 platform: linux
@@ -47,7 +47,7 @@ overrides:
   rpm:
     depends: [shadow-utils]
 deb:
-  compression: none # scripts/compress-deb.py does it
+  compression: none # scripts/compress-deb.py compresses the package.
 rpm:
-  buildhost: localhost # not the name of this one, so that the bytes are the same
+  buildhost: localhost # The real host name would make the build irreproducible.
   compression: xz

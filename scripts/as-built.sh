@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs a command whose go builds as make build does, so that the compiler's cache serves both: with other flags all
-# dependencies are compiled again, which takes minutes.
+# Runs a command with the Go build flags of make build, so that both share the build cache. With other flags, Go would
+# compile all dependencies again, which takes minutes.
 set -euo pipefail
 
 flags="$(go env GOFLAGS) -trimpath -tags=grpcnotrace"

@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Checks the modules against the checksums in go.sum, writes what the binaries are made of
-# to bin/rollcall.sbom.json (CycloneDX), and looks for known vulnerabilities in a database:
-# the folder or URL of the argument (https://go.dev/doc/security/vuln/database), or the
-# one on the network.
+# Verifies the modules against go.sum, writes a CycloneDX SBOM to bin/rollcall.sbom.json, and scans for known
+# vulnerabilities. The optional argument is the directory or URL of a vulnerability database
+# (https://go.dev/doc/security/vuln/database), and defaults to the public one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Checks what a change touches, in a minute: format, vet, staticcheck, and the tests of the packages with changed
-# files and of those that import them directly. The change is what is not committed, or else the last commit; with a
-# commit as argument, all that came after it. Of the end-to-end tests, those in changed files run: make test-all has all.
+# Runs gofmt, go vet, staticcheck and the tests for the changed packages and for the packages that import them directly.
+# It checks the uncommitted changes, or the last commit if there are none. If the argument is a commit, it checks
+# everything since that commit. End-to-end tests run only if their own files have changed, so use make test-all to run
+# all of them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,29 +18,30 @@ go_files=$(grep '\.go$' <<<"$files" || true)
 unformatted=$([ -z "$go_files" ] || gofmt -l $go_files)
 [ -z "$unformatted" ] || { echo "check: gofmt wants to change: $unformatted" >&2; exit 1; }
 
-# A file that is no Go source belongs to the nearest package above it, which embeds or reads it.
-folder() {
+# Prints the directory of the package that a file belongs to. For a file other than Go source, that is the nearest
+# package above it, which embeds or reads it.
+package_dir() {
 	local dir
 	dir=$(dirname "$1")
 	while [ "$dir" != . ] && ! compgen -G "$dir/*.go" >/dev/null; do dir=$(dirname "$dir"); done
 	echo "$dir"
 }
 module=$(go list -m)
-touched=$(for f in $files; do folder "$f"; done | sort -u | sed "s|^\.\$||; s|^.|/&|; s|^|$module|")
+touched=$(for f in $files; do package_dir "$f"; done | sort -u | sed "s|^\.\$||; s|^.|/&|; s|^|$module|")
 packages=$(go list -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}' ./... |
 	awk -v touched="$touched" '
 		BEGIN { n = split(touched, list, "\n"); for (i = 1; i <= n; i++) is[list[i]] = 1 }
 		{ for (i = 1; i <= NF; i++) if ($i in is) { print $1; next } }')
 [ -n "$packages" ] || { echo "check: the change touches no package"; exit 0; }
 
-# Tests hold the manual against the code: those whose files name a changed page, or all pages, run too.
+# Some tests compare the manual with the code. They also run if their source mentions a changed page or *.md.
 pages=$(grep '\.md$' <<<"$files" || true)
-readers=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go' ':!e2e' | xargs -n 1 dirname | sed 's|^|./|' | xargs go list)
+doc_tests=$([ -z "$pages" ] || git grep -lF -e "$pages" -e '*.md' -- '*_test.go' ':!e2e' | xargs -n 1 dirname | sed 's|^|./|' | xargs go list)
 
 lint() { scripts/as-built.sh go vet "$@" && scripts/as-built.sh "$(go tool -n staticcheck)" "$@"; }
-lint -tags grpcnotrace,long,clients $packages & # beside the tests: neither fills the machine
+lint -tags grpcnotrace,long,clients $packages & # This runs alongside the tests, because neither uses all CPUs.
 linting=$! failed=0
-others=$(grep -v "^$module/e2e\$" <<<"$packages"$'\n'"$readers" | sort -u || true)
+others=$(grep -v "^$module/e2e\$" <<<"$packages"$'\n'"$doc_tests" | sort -u || true)
 [ -z "$others" ] || scripts/test.sh $others || failed=1
 tests=$(grep '^e2e/[^/]*_test\.go$' <<<"$files" | xargs -r grep -L '^//go:build' | xargs -r sed -n 's/^func \(Test[A-Za-z0-9_]*\)(t .*/\1/p' | paste -sd '|' || true)
 [ -z "$pages" ] || tests+="${tests:+|}Test.*CommandsAreCovered"

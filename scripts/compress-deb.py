@@ -1,13 +1,13 @@
 """Compresses the files of a Debian package in place, with liblzma.
 
-The xz of nfpm leaves a tenth more, and dpkg before 1.21.18 does not read its zstd. deb(5) and ar(5) have the format.
+nfpm's own xz output is 10% larger, and dpkg before 1.21.18 cannot read zstd. deb(5) and ar(5) describe the format.
 """
 
 import lzma
 import sys
 from pathlib import Path
 
-HEAD = 60  # bytes before each member: its name in the first 16, its size in those from 48 to 58
+HEAD = 60  # The size of a member's header. Bytes 0 to 15 hold its name, and bytes 48 to 57 hold its size.
 
 
 def compress(package: bytes) -> bytes:

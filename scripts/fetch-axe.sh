@@ -1,7 +1,6 @@
 #!/bin/sh
-# Puts axe-core, which checks that the console is accessible, into the cache beside
-# Envoy, and prints its path. Needs python3 with pip where it is not there yet; several
-# may run at once.
+# Prints the path of axe-core, which checks the console's accessibility. If it is not in the cache yet, the script
+# downloads it with python3 and pip. Concurrent runs are safe.
 set -eu
 cd "$(dirname "$0")/.."
 unset CDPATH

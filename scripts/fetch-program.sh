@@ -1,7 +1,6 @@
 #!/bin/sh
-# Prints the path of a program that tests use and Debian does not have, or not as new, such as
-# "scripts/fetch-program.sh traefik 3.7.1". Where it is missing, it is put into the cache beside Envoy,
-# with micromamba.
+# Prints the path of a program that the tests need in a version that Debian does not have, as in
+# "scripts/fetch-program.sh traefik 3.7.1". If it is not in the cache yet, the script installs it with micromamba.
 set -eu
 
 name=$1 version=$2

@@ -1,43 +1,43 @@
 #!/usr/bin/env bash
-# Runs every fuzz target of the module for the time given, one after the other. With the argument "unguided" it changes
-# the inputs at random, without a look at what they reach, and runs one target on each processor: for a moment that finds
-# as much, and the packages that the tests use need not be compiled again to say what is reached.
+# Runs every fuzz target for the given time, one after the other. With the second argument "unguided", it mutates the
+# inputs without coverage guidance, and runs one target per CPU. A short run finds just as much that way, and the
+# packages do not have to be compiled again with coverage instrumentation.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export time=${1:?give a time such as 5m} work corpus workers guided='-fuzz .'
-at_once=1 workers=$(nproc)
-[ "${2:-}" != unguided ] || guided= at_once=$workers workers=1
+parallel_targets=1 workers=$(nproc)
+[ "${2:-}" != unguided ] || guided= parallel_targets=$workers workers=1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 corpus=$(go env GOCACHE)/fuzz/$(go list -m)
 
-# One program for all targets of a package: go test would link it again for each. The flags are those of make test.
-build() { # folder
+# Builds one test binary for all targets of a package, because go test would link it again for each target. The flags
+# match those of make test, so that both share the build cache.
+build() { # dir
 	CGO_ENABLED=0 go test -c -vet=off -trimpath -tags grpcnotrace -ldflags=-w $guided -o "$work/$(basename "$1").test" "./$1"
 }
 
-run() { # target folder
+run() { # target dir
 	(cd "$2" && "$work/$(basename "$2").test" -test.run '^$' -test.fuzz "^$1\$" -test.fuzztime "$time" -test.fuzzminimizetime 10x \
 		-test.parallel "$workers" -test.fuzzcachedir "$corpus/$2" </dev/null 2>&1) | tee "$work/$1.$(basename "$2")" | sed -u "s/^/$1: /"
 }
 
-# Before 1.27, Go takes the end of the time for a failure now and then
-# (go.dev/issue/75804), on a busy machine more often. It has found nothing then: the target runs
-# once more.
-ended_early() { # target folder
-	local said=$work/$1.$(basename "$2")
-	grep -q '^    context deadline exceeded$' "$said" && ! grep -q 'Failing input written' "$said"
+# Before version 1.27, Go sometimes reports the end of the fuzzing time as a failure, especially on a busy machine
+# (go.dev/issue/75804). The fuzzer has found nothing in that case, so the target runs once more.
+failed_spuriously() { # target dir
+	local output=$work/$1.$(basename "$2")
+	grep -q '^    context deadline exceeded$' "$output" && ! grep -q 'Failing input written' "$output"
 }
 
-try() { # target folder
+try() { # target dir
 	echo "fuzz: $1 in $2"
-	run "$@" || { ended_early "$@" && run "$@"; } || ended_early "$@"
+	run "$@" || { failed_spuriously "$@" && run "$@"; } || failed_spuriously "$@"
 }
-export -f build run ended_early try
+export -f build run failed_spuriously try
 
-folders=$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u)
-xargs -P "$at_once" -n 1 bash -c 'build "$@"' build <<<"$folders"
-for folder in $folders; do
-	sed -n "s|^func \(Fuzz[A-Za-z0-9_]*\)(.*|\1 $folder|p" "$folder"/*_test.go
-done | xargs -P "$at_once" -L 1 bash -o pipefail -c 'try "$@"' try
+dirs=$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n 1 dirname | sort -u)
+xargs -P "$parallel_targets" -n 1 bash -c 'build "$@"' build <<<"$dirs"
+for dir in $dirs; do
+	sed -n "s|^func \(Fuzz[A-Za-z0-9_]*\)(.*|\1 $dir|p" "$dir"/*_test.go
+done | xargs -P "$parallel_targets" -L 1 bash -o pipefail -c 'try "$@"' try

@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
-# Runs the linters and fails when a file that a command writes is not what the
-# command would write today.
+# Runs the linters, and fails if a generated file is out of date.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 fail() { echo "lint: $1" >&2; exit 1; }
 
-# The repository holds sources: nothing large, and nothing that was built.
+# The repository must not contain large files or binaries.
 git ls-files -z | while IFS= read -r -d '' f; do
 	[ -f "$f" ] || continue
 	[ "$(wc -c <"$f")" -le 1048576 ] || fail "$f is tracked and above 1 MiB"
@@ -27,17 +26,19 @@ go mod verify >/dev/null || fail "a module is not what go.sum says"
 go mod tidy -diff >/dev/null || fail "go.mod is not tidy: run go mod tidy"
 $built go test ./envoy -run Samples -count=1 >/dev/null || fail "the sample files in envoy/ are not what the code writes: go test ./envoy -run Samples -update"
 scripts/lint-scripts.sh
-# gosec works on the sources alone. What is left out: G104 (errors that are dropped
-# on purpose are assigned to _), G115 (conversions, bounded where they are made),
-# G304 and G204 (files and programs are named by the operator), G404 (delays and
-# orders are drawn from no secret), G705 (every answer has its content type, nosniff).
+# These gosec rules are excluded:
+#   G104        errors that are ignored on purpose are assigned to _
+#   G115        integer conversions are range-checked where they are made
+#   G204, G304  the operator chooses the programs and files
+#   G404        random delays and orderings need not be secret
+#   G705        every response has a content type and the header nosniff
 gosec=github.com/securego/gosec/v2/cmd/gosec@v2.30.0
 if go run "$gosec" -version >/dev/null 2>&1; then
 	go run -exec $built "$gosec" -quiet -exclude=G104,G115,G204,G304,G404,G705 -exclude-dir=compat -exclude-dir=e2e -exclude-dir=demo -exclude-dir=localfleet -exclude-dir=fanout ./... || fail "gosec has found the above"
 else
 	echo "lint: gosec cannot be had here: skipped"
 fi
-# govulncheck needs the database of vulnerabilities, which is on the network.
+# govulncheck has to download the vulnerability database.
 vulncheck=golang.org/x/vuln/cmd/govulncheck@v1.9.0
 if go run "$vulncheck" -version >/dev/null 2>&1; then
 	found=$(go run "$vulncheck" ./... 2>&1) || {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds all that is released into the folder of the argument: archives, packages, images, an SBOM
-# and checksums. The same sources give the same bytes; the date is that of the commit.
+# Builds the archives, packages, images, SBOM and checksums of a release into the given directory. The build is
+# reproducible, because all timestamps are taken from the commit.
 set -euo pipefail
 out=$(realpath -m "${1:-dist}")
 cd "$(dirname "$0")/.."
@@ -43,7 +43,7 @@ packages() { # architecture
 	done
 	python3 scripts/compress-deb.py "$out/rollcall_${number}_$1.deb"
 }
-packages arm64 & # xz takes one processor
+packages arm64 & # xz uses only one CPU, so both architectures are packaged at once.
 arm64=$!
 packages amd64
 wait $arm64

@@ -10,31 +10,34 @@ cd "$(dirname "$0")/.."
 . scripts/test-env.sh
 export ROLLCALL_TEST_ALL=1
 
-# As many packages at once as keep the machine busy although their tests wait, and the largest first: they take longest.
-plain() { CGO_ENABLED=0 go test -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 20m ${ARGS:-} "$@"; }
-raced() { go test -p 5 -race -vet=off -trimpath -ldflags=-w -parallel 16 -timeout 10m ${ARGS:-} "$@"; }
+# Many tests wait for timers and sockets, so it takes several packages at once to keep the machine busy.
+test_plain() { CGO_ENABLED=0 go test -p 3 -vet=off -trimpath -tags grpcnotrace -ldflags=-w -timeout 20m ${ARGS:-} "$@"; }
+test_with_race() { go test -p 5 -race -vet=off -trimpath -ldflags=-w -parallel 16 -timeout 10m ${ARGS:-} "$@"; }
 
-# Whether the package in a folder has tests, and goroutines meet in it. A value that is made once is no such place.
-meet() { # folder imports
+# Succeeds if a package has tests and shares state between goroutines. One-time initialisation with sync.Once and its
+# variants does not count.
+needs_race_detector() { # dir imports
 	[[ " $2 " =~ \ sync[/\ ] ]] && compgen -G "$1/*_test.go" >/dev/null &&
 		grep -qE --exclude='*_test.go' '\bsync\.[A-NP-Z]|"sync/atomic"' "$1"/*.go
 }
 
 module=$(go list -m)
 [ $# -gt 0 ] || set -- $(go list ./... | grep -v '/e2e$')
-packages=$(go list -f '.{{slice .ImportPath '${#module}'}} {{join .Imports " "}} ' "$@" | while read -r folder imports; do
-	echo "$(cat "$folder"/*_test.go 2>/dev/null | wc -c) $folder $imports "
+# The packages with the most test code go first, because they take longest.
+packages=$(go list -f '.{{slice .ImportPath '${#module}'}} {{join .Imports " "}} ' "$@" | while read -r dir imports; do
+	echo "$(cat "$dir"/*_test.go 2>/dev/null | wc -c) $dir $imports "
 done | sort -rn | cut -d ' ' -f 2-)
-with= without=
-while read -r folder imports; do
-	if meet "$folder" "$imports"; then with+=" $folder"; else without+=" $folder"; fi
+race_dirs= plain_dirs=
+while read -r dir imports; do
+	if needs_race_detector "$dir" "$imports"; then race_dirs+=" $dir"; else plain_dirs+=" $dir"; fi
 done <<<"$packages"
-virtual=$(scripts/virtual.sh $with)
+simulations=$(scripts/virtual.sh $race_dirs)
 
-# Side by side, since many tests wait. Those in virtual time never do, and spend a fifth less with more garbage.
-[ -z "$virtual" ] || plain -exec 'env GOGC=400' $virtual &
-[ -z "$without" ] || plain $without &
-[ -z "$with" ] || raced $with &
+# The three groups run at once, because many tests wait. The simulations are CPU-bound, and need 20% less CPU time if
+# they collect garbage less often.
+[ -z "$simulations" ] || test_plain -exec 'env GOGC=400' $simulations &
+[ -z "$plain_dirs" ] || test_plain $plain_dirs &
+[ -z "$race_dirs" ] || test_with_race $race_dirs &
 failed=0
 for job in $(jobs -p); do wait "$job" || failed=1; done
 exit $failed

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Prints the arguments of go test for those tests of the packages given that play hours or large fleets in virtual
-# time: they are in files with the build tag "!race || long". Prints nothing where there are none.
+# Prints the arguments for go test that select the tests which make test-all runs without the race detector, such as
+# simulations in virtual time. They are in files whose build tag starts with "!race". The arguments are the directories
+# to search, and the script prints nothing if they have no such tests.
 set -euo pipefail
 
-files=$(for folder in "$@"; do grep -sl '^//go:build !race' "$folder"/*_test.go || true; done)
+files=$(for dir in "$@"; do grep -sl '^//go:build !race' "$dir"/*_test.go || true; done)
 [ -n "$files" ] || exit 0
 echo "-run ^($(sed -n 's/^func \(Test[A-Za-z0-9_]*\)(.*/\1/p' $files | paste -sd '|'))\$ $(xargs -n 1 dirname <<<"$files" | sort -u | paste -sd ' ')"

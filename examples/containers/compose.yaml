@@ -1,12 +1,12 @@
-# Two services that every Envoy of the pool reaches by their labels, and the agent of this machine, which reads them.
+# Two services with rollcall labels, and the agent that reads the labels and registers the containers.
 name: machine
 services:
   agent:
     image: rollcall:${ROLLCALL_VERSION:?the tag that docker load has said}
     command: [agent]
-    network_mode: host # Envoys connect to the address of the machine
-    pid: host # it sees a program end before the container engine does
-    user: "0" # who may use the socket
+    network_mode: host # The agent registers the machine's own address.
+    pid: host # This lets the agent notice an exit before the container engine does.
+    user: "0" # Only root may use the engine's socket.
     read_only: true
     volumes:
       - /var/run:/var/run:ro # The whole directory, because the engine replaces its socket when it restarts.
@@ -16,10 +16,10 @@ services:
   web:
     image: python:3.13-slim
     command: [python3, -m, http.server, "8000"]
-    stop_signal: SIGINT # at which Python ends
-    ports: ["8000"] # at any free port of the machine
+    stop_signal: SIGINT # As a container's first process, Python ignores SIGTERM.
+    ports: ["8000"] # The engine publishes this on any free port of the machine.
     labels:
-      rollcall.service: "" # web, as it is called here
+      rollcall.service: "" # An empty value means the name of the Compose service, web.
       rollcall.health: /
 
   api:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Starts and restarts nothing: a restart of all endpoints at once is an outage.
+# This script starts and restarts nothing, because restarting all endpoints at once would cause an outage.
 set -e
 for user in rollcall rollcall-envoy; do
 	getent passwd $user >/dev/null || useradd --system --user-group --no-create-home --home-dir /var/lib/$user --shell /usr/sbin/nologin $user
@@ -24,7 +24,8 @@ InaccessiblePaths=-/var/lib/rollcall
 END
 	fi
 fi
-# What rollcall join writes, also before this package came: programs of the group follow the keys there.
+# Processes in the group rollcall must be able to reload the files that rollcall join writes, including those that it
+# wrote before the package was installed.
 install -d -m 2770 -g rollcall /etc/rollcall/machine /etc/rollcall/machine/private
 find /etc/rollcall/machine -type f ! -name '*authority*' -exec chgrp rollcall {} + -exec chmod g+r {} +
 # Only the EDS server may read the CA's key. If the group can still read it, the server corrects that when it starts.
