@@ -36,7 +36,7 @@ func (f *failoverTransport) RoundTrip(in *http.Request) (resp *http.Response, er
 	servers := f.allServers()
 	for range servers {
 		index := f.current.Load()
-		server, _ := url.Parse(servers[index%int64(len(servers))]) // It has been validated.
+		server, _ := url.Parse(servers[index%int64(len(servers))]) // allServers returns only valid URLs.
 		p := httputil.ProxyRequest{In: in, Out: in.Clone(in.Context())}
 		p.SetURL(server)
 		// Only same-origin requests are rewritten, so that the server still recognizes cross-origin ones.

@@ -35,8 +35,8 @@ type Invite struct {
 	Uses int    `json:"uses,omitempty"` // Defaults to 1.
 	// The IP address of the only machine that may use it. Empty means any.
 	From string `json:"ip_address,omitempty"`
-	// For the role eds: the contents of the file authority in an EDS server's machine directory, which only root and the
-	// server's user can read. It is not sent. See AuthorityProof.
+	// For the role eds: the contents of the file "authority" in an EDS server's machine directory, which only root and
+	// the server's user can read. The client sends only a proof that it has them (see AuthorityProof).
 	Authority string `json:"-"`
 }
 
@@ -55,9 +55,9 @@ type Revocation struct {
 	Machine Machine `json:"machine"`
 
 	// Key is the fingerprint of a new key for encrypting gossip, and is unrelated to Machine.Key. The new key is needed
-	// because the revoked machine has the old ones. The other members receive it within a minute, and the EDS
-	// servers then switch to it and remove the old keys. Key is empty if the machine had no gossip key, or if another
-	// server is to create the new one.
+	// because the revoked machine has the old ones. The other members receive it within a minute, and the EDS servers
+	// then switch to it and remove the old keys. Key is empty if the machine had no gossip key, or if another EDS
+	// server will create the new key.
 	Key string `json:"key,omitempty"`
 
 	// Aftermath is nil if the EDS server runs an earlier release. Such a server does not switch keys by itself, so call

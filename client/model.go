@@ -133,8 +133,8 @@ type HostOverride struct {
 type Acked struct {
 	Have int `json:"have"`
 	Of   int `json:"of"`
-	// Unconfirmed counts the cut-off Envoys and unreachable EDS servers that Of does not cover. While it is not zero, a
-	// host that is out of service may still get requests.
+	// Unconfirmed is the number of cut-off Envoys and unreachable EDS servers, which are not included in Of. While it
+	// is not zero, a host that is out of service may still get requests.
 	Unconfirmed int `json:"unconfirmed,omitzero"`
 }
 

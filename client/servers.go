@@ -19,6 +19,7 @@ func (c *Client) allServers() []string {
 	return appendNew(slices.Clone(c.servers), c.moreServers())
 }
 
+// appendNew appends the entries of more that are not in servers yet.
 func appendNew(servers, more []string) []string {
 	for _, server := range more {
 		if !slices.Contains(servers, server) {

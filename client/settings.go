@@ -18,8 +18,9 @@ type Setting struct {
 	Value  string `json:"value"`
 	Source string `json:"source"` // One of the Source constants.
 
-	// These are set if an endpoint declares the HTTP setting. Declared is the value that the endpoints have chosen, which
-	// Agree of Of endpoints declare. It differs from Value only if an operator has overridden it.
+	// These fields are set if any endpoint declares the HTTP setting. Declared is the value that results from the
+	// declarations, and differs from Value only if an operator has overridden it. Agree is the number of endpoints that
+	// declare that value, and Of is the total number of endpoints.
 	Declared string `json:"declared,omitempty"`
 	Agree    int    `json:"agree,omitzero"`
 	Of       int    `json:"of,omitzero"`

@@ -150,7 +150,7 @@ type Behind struct {
 	Behind []string `json:"behind"` // Up to 10 node ids of the clients that have not.
 	// Labels is like Behind, but adds the machine where it is known, as in "envoy on web-3".
 	Labels []string `json:"labels,omitempty"`
-	// Unconfirmed describes the cut-off Envoys and unreachable EDS servers that Of does not cover.
+	// Unconfirmed describes the cut-off Envoys and unreachable EDS servers, which are not included in Of.
 	Unconfirmed []string `json:"unconfirmed,omitempty"`
 }
 

@@ -13,13 +13,13 @@ import (
 const (
 	drainPollInterval = 50 * time.Millisecond
 
-	// quietPolls is how many consecutive polls must find Envoy idle. A caller that has only just connected has not sent
-	// its request yet.
+	// quietPolls is how many consecutive polls must find Envoy idle. One poll is not enough, because a caller that has
+	// just connected may not have sent its request yet.
 	quietPolls = 2
 
-	// busyGauges matches the gauges that are above zero while Envoy has work left. A request stops counting as active
-	// once its response is in a buffer, from which a slow caller has yet to read it. Envoy cannot tell whether a
-	// connection to a TCP listener is in use, so each of them counts until it closes.
+	// busyGauges matches the gauges that are above zero while Envoy has work left. They include buffered bytes, because
+	// Envoy no longer counts a request as active once its response is buffered, although a slow caller has yet to read
+	// it. Envoy cannot tell whether a connection to a TCP listener is in use, so each of them counts until it closes.
 	busyGauges = `^http\..*\.downstream_(rq_active|cx_tx_bytes_buffered)$|^http2\.pending_send_bytes$|` +
 		`^listener\.` + envoyconfig.TCPStatPrefix + `[0-9]+\.downstream_cx_active$`
 )

@@ -96,8 +96,9 @@ type Options struct {
 	// ProxyProtocol makes Envoy take the caller's address from a load balancer's PROXY protocol header. Every
 	// connection must then start with that header, and anyone who can connect can claim any address.
 	ProxyProtocol bool
-	// TrustedProxies lists up to 64 networks whose forwarding headers, such as X-Forwarded-Proto, are passed on. Those
-	// of other callers are replaced or removed. If the list is empty, that applies only to an HTTPS listener.
+	// TrustedProxies lists up to 64 networks whose forwarding headers, such as X-Forwarded-Proto, are passed on. The
+	// forwarding headers of other callers are replaced or removed. If the list is empty, an HTTPS listener trusts no
+	// caller, and a plain HTTP listener passes most of these headers on.
 	TrustedProxies []netip.Prefix
 	GRPCWeb        bool // Whether to accept gRPC-Web requests from browsers.
 

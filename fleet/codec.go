@@ -92,7 +92,7 @@ func (m Member) encode() ([]byte, error) {
 	} else if m.Endpoint.Health == Draining {
 		w.Health = Draining
 	}
-	if m.Role == RoleAgent && CheckTags(m.Endpoint.Tags) == nil { // An agent starts even if its name is no valid tag.
+	if m.Role == RoleAgent && CheckTags(m.Endpoint.Tags) == nil { // An invalid name must not stop an agent.
 		w.Tags = m.Endpoint.Tags
 	}
 	var buf bytes.Buffer

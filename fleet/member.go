@@ -96,7 +96,7 @@ type Member struct {
 	// Routes in addition to the service's own name. The slice must not be modified.
 	Routes   []Route `json:"Routes,omitempty"`
 	Protocol string  `json:"Protocol,omitempty"` // The endpoint's protocol: "" for HTTP/1.1, ProtocolH2 or ProtocolHTTPS.
-	// How the endpoint wants Envoy to proxy the requests for its service.
+	// The HTTP settings that the endpoint declares for its service.
 	Settings HTTPSettings `json:"Settings,omitzero"`
 
 	// These fields are set by the observer, never by the member itself.

@@ -20,8 +20,9 @@ type HTTPSettings struct {
 	RetryOn        string `json:"retry_on,omitempty"`        // Status codes such as "502,503", or "off".
 }
 
-// wireSettings is HTTPSettings with the keys that it has in a member's metadata. Each setting is a field of the
-// metadata itself, because a release can only retain unknown fields, and verify their signature, at that level.
+// wireSettings is HTTPSettings with the keys that it has in a member's metadata. Each setting is a top-level field of
+// the metadata, because older releases retain unknown fields only at the top level, and need them to verify the
+// signature.
 type wireSettings struct {
 	StripPrefix    string `json:"sp,omitempty"`
 	Internal       string `json:"in,omitempty"`

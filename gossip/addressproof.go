@@ -17,8 +17,9 @@ import (
 )
 
 // An EDS server knows an agent's machine by the source address of its tunnel. To show that the machine has another
-// address too, the agent makes the tunnel's handshake from that address, with proofMarker in front of its ID. The server
-// notes the address, sends one byte and closes the connection. An older server takes the marker for an unknown member.
+// address too, the agent makes the tunnel's handshake from that address, with proofMarker in front of its ID. The
+// server records the address, sends one byte and closes the connection. An older server mistakes the marker for the ID
+// of an unknown member, and rejects the connection.
 
 // proofMarker is not the ID of any member.
 var proofMarker = uuid.Nil
@@ -67,7 +68,7 @@ func (ps *addressProofs) accept(t *link.Tunnel) {
 	defer t.Close()
 	from, err := netip.ParseAddrPort(t.RemoteAddr().String())
 	if err == nil && ps.add(addressProof{t.Peer, from.Addr().Unmap().WithZone("")}, time.Now()) {
-		_, _ = t.Write([]byte{1}) // If this is lost, the agent sends its request all the same.
+		_, _ = t.Write([]byte{1}) // If this is lost, the agent sends its request anyway.
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
-// crashReportTTL is how long a report of crashes stays in effect unless it is repeated or final. The message that
-// withdraws it may be lost.
+// crashReportTTL is how long a report of crashes stays in effect unless it is repeated or final. Reports expire because
+// the message that withdraws one may be lost.
 const crashReportTTL = 30 * time.Second
 
 // ReportCrashes tells the EDS servers about the crashes of the application that this member supervises, which they show
@@ -58,8 +58,8 @@ func (p *Pool) onCrashes(m message.Message) error {
 	return nil
 }
 
-// setCrashes replaces an upstream's report. It also applies to a member that has left, because the final report and
-// the departure travel separately. Nothing replaces a final report, which may overtake an earlier one.
+// setCrashes replaces an upstream's report. It also applies to a member that has left, because the final report and the
+// departure travel separately. A final report is never replaced, because an earlier report may arrive after it.
 func (ms *memberTable) setCrashes(id uuid.UUID, c *fleet.Crashes, now time.Time) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

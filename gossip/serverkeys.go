@@ -49,7 +49,8 @@ func (o *Options) trustedKeys() func() []ed25519.PublicKey {
 }
 
 // serverClaims holds the announcements of the live members that claim to be EDS servers, whether or not they are
-// trusted. An EDS server rarely announces itself again, so they are needed when the trusted keys change.
+// trusted. An EDS server rarely announces itself again, so the stored announcements are verified again when the trusted
+// keys change.
 type serverClaims struct {
 	// Held from the verification of an announcement until it is stored, so that a verdict based on old keys cannot
 	// overwrite a newer one. It is acquired before memberTable.mu.

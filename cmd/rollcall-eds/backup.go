@@ -56,14 +56,15 @@ with the same name is replaced.`,
 	return c
 }
 
-// checkBackupTarget returns an error if writing a backup to path would destroy anything but an earlier backup.
+// checkBackupTarget returns an error if writing a backup to path would destroy a file that cannot be an earlier backup.
+// It accepts any gzip file.
 func checkBackupTarget(path string) error {
 	if path == "-" {
 		return errors.New("a backup cannot be written to standard output: specify a file")
 	}
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode().IsRegular() && info.Size() == 0 {
-		return nil // Writing the file reports any error other than that it does not exist.
+		return nil // If the path is inaccessible, writing the file reports that.
 	}
 	if info.Mode().IsRegular() {
 		file, err := os.Open(path)
@@ -109,7 +110,8 @@ a server that still runs, which loses nothing.`,
 			if err != nil {
 				return fmt.Errorf("%w: run this as root or as the EDS server's user", err)
 			}
-			// That server would adopt the restore's gossip key, and lose all of its members until they have renewed.
+			// Another running server would adopt the new gossip key that a restore creates, and would lose all of its
+			// members until their machines had renewed their keys.
 			if other := cli.MachineDir(c).OtherRunningServer(c.Context()); other != "" {
 				return fmt.Errorf("the EDS server at %s is running and has the fleet's current data, so do not restore: "+
 					"start this server with an empty --data-dir to copy that data, or to restore anyway, stop it first", other)

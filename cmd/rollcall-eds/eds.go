@@ -58,7 +58,7 @@ every registered endpoint, and serves the endpoints to Envoy over gRPC and REST.
 			gctune.ForServer()
 			defer gctune.AdaptToHeap()()
 			defer reloadOnSIGHUP(c, &flags.logs)()
-			defer followOwnServer(opts, cli.MachineDir(c))()
+			defer switchToOwnServer(opts, cli.MachineDir(c))()
 			return explainEDSError(opterr.Rename(eds.Run(c.Context(), opts), edsFlagByOption))
 		},
 	}

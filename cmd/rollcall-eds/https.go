@@ -92,15 +92,15 @@ func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 	return nil
 }
 
-// envoyCertificates converts sites for package envoy. The function files says from where Envoy reads a certificate.
+// envoyCertificates converts sites for package envoy. locate returns the files from which Envoy reads a certificate.
 // Sites for IP addresses come first, because Envoy presents the first certificate to callers that send no server name
 // (SNI).
-func envoyCertificates(sites []certdir.Site, files func(certdir.Certificate) envoy.Certificate) []envoy.Certificate {
+func envoyCertificates(sites []certdir.Site, locate func(certdir.Certificate) envoy.Certificate) []envoy.Certificate {
 	var forIPs, others []envoy.Certificate
 	for _, site := range sites {
-		converted := files(site.Certificates[0])
+		converted := locate(site.Certificates[0])
 		if len(site.Certificates) > 1 {
-			converted.Alternative = new(files(site.Certificates[1]))
+			converted.Alternative = new(locate(site.Certificates[1]))
 		}
 		converted.Names = site.Names
 		coversIP := false

@@ -15,9 +15,9 @@ func applyPublicIP(opts *eds.Options, publicIP netip.Addr) {
 	}
 }
 
-// followOwnServer points the machine directory at this server if the server has a new address. The caller must call
+// switchToOwnServer points the machine directory at this server if the server has a new address. The caller must call
 // stop before it exits.
-func followOwnServer(opts eds.Options, machine joinclient.Dir) (stop func()) {
+func switchToOwnServer(opts eds.Options, machine joinclient.Dir) (stop func()) {
 	if !opts.Machines.Join || !machine.Joined() {
 		return func() {}
 	}
@@ -25,5 +25,5 @@ func followOwnServer(opts eds.Options, machine joinclient.Dir) (stop func()) {
 	if api.Addr().IsUnspecified() {
 		api = netip.AddrPortFrom(opts.Gossip.Addr(), api.Port())
 	}
-	return machine.FollowOwnServer(api, opts.Logger)
+	return machine.SwitchToOwnServer(api, opts.Logger)
 }

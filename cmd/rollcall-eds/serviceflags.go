@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// serviceFlags reads the parsed flags of a long-running command from the outside, without running the command.
+// serviceFlags reads the parsed flags of a long-running command by name, so it also works without running the command.
 type serviceFlags struct{ flags *pflag.FlagSet }
 
 func (s serviceFlags) hasFlag(flag string) bool { return s.flags.Lookup(flag) != nil }

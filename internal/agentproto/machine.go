@@ -44,11 +44,12 @@ const (
 	ParamAddr    = "addr"
 )
 
-// Rollout says how far an endpoint has got on its way to the clients of all EDS servers.
+// Rollout says whether an endpoint is served, and how many of the clients of all EDS servers have acknowledged it.
 type Rollout struct {
 	Served bool   `json:"served,omitempty"`
 	Cause  string `json:"cause,omitempty"` // Why the endpoint is not served. Empty if it is not registered at all.
-	// Acked of the service's Clients have acknowledged the endpoint. Behind has the node IDs of some of the others.
+	// Clients is the number of clients that subscribe to the service, and Acked is how many of them have acknowledged
+	// the endpoint. Behind lists the node IDs of some clients that have not.
 	Acked   int      `json:"acked,omitempty"`
 	Clients int      `json:"clients,omitempty"`
 	Behind  []string `json:"behind,omitempty"`

@@ -96,16 +96,16 @@ func (d *DB) WatchSpace(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		// A trial write takes the remaining space from the database for a moment, so it is not repeated while the file
-		// system agrees that the disk is full.
+		// A trial write briefly takes the remaining space away from the database, so it is made only if the file
+		// system's statistics disagree with the recorded state.
 		if d.health.isFull() != isLowOnSpace(dir) {
 			d.recordSpace(tryToUseSpace(dir))
 		}
 	}
 }
 
-// recordSpace records the result of tryToUseSpace. Its other errors say nothing about the database, whose file is open
-// already.
+// recordSpace records the result of tryToUseSpace. It ignores errors other than a lack of space, because they do not
+// affect the database, whose file is already open.
 func (d *DB) recordSpace(err error) {
 	if !isOutOfSpace(err) {
 		err = nil

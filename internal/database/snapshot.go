@@ -81,8 +81,8 @@ func latestMeta(file *os.File) (m meta, fileSize int64, err error) {
 	return m, info.Size(), nil
 }
 
-// writePause delays a server's writes while Snapshot holds the lock on the data directory. The pause is only a
-// courtesy, because Snapshot verifies its copy.
+// writePause delays a server's writes while Snapshot holds the lock on the data directory. Correctness does not depend
+// on the pause, because Snapshot verifies its copy.
 type writePause struct {
 	dir     *os.File    // Nil if the directory cannot be opened, in which case writes never pause.
 	overdue atomic.Bool // The lock has been held for too long, and is ignored until it is released.

@@ -17,9 +17,10 @@ import (
 // longer than necessary, because it also delays the retry of a request to a machine that is gone.
 const DefaultConnectTimeout = 1100 * time.Millisecond
 
-// endpointIdleTimeout closes an unused HTTP/1.1 connection before the application does, because a request that crosses
-// the application's FIN is lost. gunicorn closes such connections after 2 s, and uvicorn and Node.js after 5 s. Envoy
-// 1.36 also applies this timeout while it connects, so it must not be shorter than DefaultConnectTimeout.
+// endpointIdleTimeout closes an unused HTTP/1.1 connection before the application does, because a request that is sent
+// while the application closes the connection is lost. gunicorn closes such connections after 2 s, and uvicorn and
+// Node.js after 5 s. Envoy 1.36 also applies this timeout while it connects, so it must not be shorter than
+// DefaultConnectTimeout.
 const endpointIdleTimeout = 1250 * time.Millisecond
 
 // TCP keepalive ends a request 25 s after its endpoint's machine has vanished. HTTP/2 pings cannot be used, because
@@ -30,8 +31,9 @@ const (
 	endpointKeepaliveProbes          = 3
 )
 
-// All callers share an HTTP/2 connection to an endpoint. A caller that stops reading occupies one stream window of the
-// connection's window, so the latter has room for all of the 1,024 streams that Envoy opens on a connection.
+// All callers share an HTTP/2 connection to an endpoint. A caller that stops reading uses up one stream window's worth
+// of the connection's window. The connection's window therefore has room for all 1,024 streams that Envoy opens on a
+// connection.
 const (
 	endpointStreamWindow     = 1 << 20
 	endpointConnectionWindow = math.MaxInt32

@@ -19,8 +19,8 @@ import (
 
 const sessionFilter = "envoy.filters.http.stateful_session"
 
-// allowStickySessions adds the filter that StickySession configures. It does nothing for other routes. It is there even
-// if no service is sticky, because adding it later would make Envoy drain the listener's connections.
+// allowStickySessions adds the filter that StickySession configures. The filter has no effect on other routes. It is
+// added even if no service is sticky, because adding it later would make Envoy drain the listener's connections.
 func (b *Builder) allowStickySessions(manager *hcmv3.HttpConnectionManager) {
 	b.prependFilter(manager, sessionFilter, &sessionv3.StatefulSession{})
 }

@@ -16,8 +16,9 @@ const (
 	NodeListen = "listen"
 	// NodeListener holds the ListenerSettings of those listeners.
 	NodeListener = "listener"
-	// NodePublic is true if the Envoy's callers are outsiders. It then receives only the routes that are meant for them.
-	// This is not a second RouteConfiguration, because an EDS server that does not know the name would send no routes.
+	// NodePublic is true if the Envoy's callers are outsiders. It then receives only the routes that are meant for
+	// them. Such an Envoy does not ask for a RouteConfiguration with another name, because an older EDS server would
+	// then send it no routes.
 	NodePublic = "public"
 )
 
@@ -32,7 +33,8 @@ type ListenerSettings struct {
 	ProxyProtocol bool // Take the caller's address from a PROXY protocol header.
 	GRPCWeb       bool // Translate gRPC-Web requests to gRPC.
 
-	// TrustedProxies lists the networks whose forwarding headers are trusted. If it is set, no other caller's are.
+	// TrustedProxies lists the networks whose forwarding headers are trusted. If it is not empty, the forwarding
+	// headers of all other callers are not trusted.
 	TrustedProxies []netip.Prefix
 }
 
@@ -66,8 +68,8 @@ func (s ListenerSettings) Metadata() map[string]any {
 	return fields
 }
 
-// ParseListenerSettings reads the value of NodeListener, which may be nil. It returns the valid settings even if the
-// error reports others.
+// ParseListenerSettings reads the value of NodeListener, which may be nil. It returns the valid settings, together with
+// an error for any invalid ones.
 func ParseListenerSettings(metadata *structpb.Value) (s ListenerSettings, err error) {
 	if metadata != nil && metadata.GetStructValue() == nil {
 		return s, errors.New("want a map of settings")

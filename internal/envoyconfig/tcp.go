@@ -15,8 +15,9 @@ import (
 const TCPStatPrefix = "tcp_"
 
 // tcpConnectAttempts is how often Envoy tries to connect on behalf of one caller. Unlike an HTTP retry, an attempt does
-// not avoid the endpoints that have failed. Least request even favours them, because they have no connections: a dead
-// endpoint wins 7 of 8 choices against one that is in use. It wins 50 in a row about once in 800 connections.
+// not avoid the endpoints that have failed. Least request even favours them, because they have no connections: if one
+// of two endpoints is dead and the other is in use, Envoy picks the dead one 7 times out of 8. All 50 attempts then
+// fail for about one connection in 800.
 const tcpConnectAttempts = 50
 
 // tcpAccessLogFormat is written when a connection closes.

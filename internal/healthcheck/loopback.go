@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A port that listens only on loopback cannot be reached by an EDS server, so the agent on that machine runs its
+// An EDS server cannot reach an application that listens only on loopback, so the agent on that machine runs its
 // checks. The agent keeps a POST request to LoopbackPath open in its tunnel. The server writes a LoopbackRequest for
 // each check, and the agent answers with a LoopbackReply, each as one line of JSON. The agent also sends an empty
 // LoopbackReply every HeartbeatInterval, which tells the server that requests from that machine get through.

@@ -77,7 +77,7 @@ func (o Outcome) Connected() bool { return o == Passed || o == Warned || o == Fa
 // Result is the result of running a Spec.
 type Result struct {
 	Outcome Outcome `json:"outcome"`
-	// One line for people. It contains no secret from the Spec and nothing from the body of the response.
+	// A human-readable line. It contains no secret from the Spec and nothing from the body of the response.
 	Output string `json:"output,omitempty"`
 }
 
@@ -235,7 +235,7 @@ func (r Runner) checkHTTP(ctx context.Context, conn net.Conn, spec Spec, machine
 }
 
 // staysOnMachine reports whether a redirect leads to the machine that is being checked. Names are not resolved. Another
-// name with the same port is taken for the application's canonical name.
+// name with the same port is assumed to be the application's canonical name.
 func staysOnMachine(next, first *url.URL, machine string) bool {
 	if strings.EqualFold(next.Hostname(), first.Hostname()) || next.Hostname() == machine {
 		return true

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// abandonedAfter is the time without a renewal after which no timer or process can be looking after a directory.
+// abandonedAfter is how long a directory must go without a renewal to show that no timer or process is renewing it.
 const abandonedAfter = 10 * time.Minute
 
 // CheckReadable returns an error if this user cannot tell whether the machine has joined.
@@ -21,11 +21,11 @@ func (d Dir) CheckReadable() error {
 	return nil
 }
 
-// CheckSystemReadable is CheckReadable for the system-wide directory, which Find passes over if it cannot be read.
+// CheckSystemReadable is CheckReadable for the system-wide directory, which Find skips if it cannot be read.
 func CheckSystemReadable() error { return Dir(systemDir).CheckReadable() }
 
 // CheckRenewable returns an error if the machine has joined, but this process cannot save a renewal. The system-wide
-// directory is meant to be read-only for most processes, so it passes for as long as something else renews it.
+// directory is meant to be read-only for most processes, so that is not an error as long as something else renews it.
 func (d Dir) CheckRenewable() error {
 	if !d.Joined() || d.IsSystem() && !d.IsAbandoned() {
 		return nil
@@ -33,7 +33,7 @@ func (d Dir) CheckRenewable() error {
 	return d.checkWritable()
 }
 
-// IsAbandoned reports whether the last renewal was so long ago that nothing can be renewing the directory regularly.
+// IsAbandoned reports whether the directory has not been renewed for abandonedAfter.
 func (d Dir) IsAbandoned() bool { return d.notRenewedFor(abandonedAfter) }
 
 // IsWritable reports whether this process could save a renewal.

@@ -11,8 +11,8 @@ import (
 type addressBook struct {
 	// The address at which other machines reach this one through 1:1 NAT.
 	PublicIP netip.Addr `json:"public_ip,omitzero"`
-	// Whether the machine's address is not the one that the kernel would use to reach the EDS servers. Somebody chose
-	// it, so it is never replaced automatically.
+	// Whether the user chose the machine's address, meaning that it differs from the kernel's default source address
+	// for the EDS servers. A chosen address is never replaced automatically.
 	IsChosen bool        `json:"chosen,omitempty"`
 	Alias    serverAlias `json:"alias,omitzero"`
 }

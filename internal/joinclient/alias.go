@@ -10,8 +10,8 @@ import (
 // serverAlias is a DNS name or a translated address that the user gave for an EDS server, and that the servers do not
 // list themselves. It may be the machine's only way to reach the fleet.
 type serverAlias struct {
-	// HTTP is the host:port as given. XDS and Gossip have the IP address that it led to, because Envoy's list of EDS
-	// servers cannot hold names.
+	// HTTP is the host:port as given. XDS and Gossip have the IP address that it resolved to, because Envoy's list of
+	// EDS servers cannot hold names.
 	Server Server `json:"server"`
 	Target string `json:"target"` // The API address that the server behind the alias lists for itself.
 }

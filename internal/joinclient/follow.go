@@ -41,8 +41,9 @@ type addressLoss struct {
 	hasAlternative bool
 }
 
-// lossOf returns the loss that the reply reveals, given that the machine no longer has the address in settings.
-func (r reply) lossOf(settings Settings, book addressBook) addressLoss {
+// addressLoss collects what is needed to choose a new address, for a machine that no longer has the address in
+// settings.
+func (r reply) addressLoss(settings Settings, book addressBook) addressLoss {
 	seen, _ := netip.ParseAddr(r.Address) // An invalid address matches no other.
 	return addressLoss{
 		role: r.Role, saved: settings.Address(), source: r.local, seen: seen, server: r.remote.Addr(),

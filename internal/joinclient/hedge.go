@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// maxHedgeDelay is how long a server may stay silent before the next one is asked too.
+// maxHedgeDelay is how long a server may take to respond before the next server is asked too.
 const maxHedgeDelay = 500 * time.Millisecond
 
 // firstReply asks the servers in order, with hedged requests, and returns the first successful reply. The next server is

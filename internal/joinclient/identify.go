@@ -28,9 +28,9 @@ func apiAddress(server string) (string, error) {
 }
 
 // Identify checks whether server, which is given as host or host:port, is an EDS server of this machine's fleet. It
-// returns a host:port for which the server's certificate is valid: the given one, or else the IP address that it led
-// to. The fleet's CA puts addresses only into the certificates of EDS servers, so no other machine can pass the check.
-// The machine's own certificate is not sent.
+// returns a host:port for which the server's certificate is valid: either the given one, or the IP address that it
+// resolved to. The fleet's CA puts addresses only into the certificates of EDS servers, so no other machine can pass
+// the check. The machine's own certificate is not sent.
 func (d Dir) Identify(ctx context.Context, server string) (string, error) {
 	server, err := apiAddress(server)
 	if err != nil {

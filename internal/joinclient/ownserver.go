@@ -11,9 +11,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
-// FollowOwnServer points the directory at the EDS server that is starting on this machine, if its API address is not
+// SwitchToOwnServer points the directory at the EDS server that is starting on this machine, if its API address is not
 // the saved one. It retries in the background until the server answers. stop ends the attempts and waits for them.
-func (d Dir) FollowOwnServer(api netip.AddrPort, logger *slog.Logger) (stop func()) {
+func (d Dir) SwitchToOwnServer(api netip.AddrPort, logger *slog.Logger) (stop func()) {
 	settings, err := d.Settings()
 	if err != nil || settings.Role() != EDS || api.Port() == 0 || api.Addr().IsUnspecified() ||
 		api.Addr() == settings.Address() && slices.Contains(settings.APIs(), api.String()) ||
@@ -48,8 +48,9 @@ func (d Dir) FollowOwnServer(api netip.AddrPort, logger *slog.Logger) (stop func
 	return func() { cancel(); wg.Wait() }
 }
 
-// KnownServers returns the saved API addresses for the EDS server that is starting on this machine, and that other
-// machines reach at ip. It leaves out former and alternative addresses of that server, which would look like lost peers.
+// KnownServers returns the saved API addresses of the fleet's EDS servers, for use by the EDS server that is starting
+// on this machine. ip is the address at which other machines reach that server. Its former addresses and its alias are
+// left out, because they would look like lost peers.
 func (d Dir) KnownServers(ip netip.Addr) []string {
 	// Files that cannot be read provide no servers.
 	settings, _ := d.Settings()

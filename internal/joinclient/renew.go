@@ -33,7 +33,7 @@ type RenewOptions struct {
 	// The machine's new address.
 	Address netip.Addr
 	// Whether to replace an address that the machine has lost, if it is clear which address takes its place.
-	FollowAddress bool
+	ReplaceLostAddress bool
 	// If not nil, the machine's new address behind 1:1 NAT. The zero Addr removes it.
 	PublicIP *netip.Addr
 
@@ -154,7 +154,7 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 	}
 	u := update{reply: answer, key: keyPEM, address: r.options.Address, publicIP: r.options.PublicIP}
 	u.isNewServer = r.options.Server != ""
-	if !source.IsValid() && r.options.FollowAddress && answer.lossOf(settings, book).isUnambiguous() {
+	if !source.IsValid() && r.options.ReplaceLostAddress && answer.addressLoss(settings, book).isUnambiguous() {
 		u.address = answer.local
 	}
 	report := answer.report(answer.server, cmp.Or(u.address, settings.Address()).String())
@@ -289,8 +289,8 @@ func (d Dir) certRenewalTime() time.Time {
 // on a workstation that has no long-running rollcall process.
 func (d Dir) IsStale() bool { return d.notRenewedFor(staleAfter) && d.IsWritable() }
 
-// IsDue reports whether the gossip keys may be out of date, as after a boot, and this user could renew them.
-func (d Dir) IsDue() bool { return d.notRenewedFor(renewInterval) && d.IsWritable() }
+// MayHaveOldKeys reports whether the gossip keys may be out of date, as after a boot, and this user could renew them.
+func (d Dir) MayHaveOldKeys() bool { return d.notRenewedFor(renewInterval) && d.IsWritable() }
 
 // notRenewedFor reports whether the last renewal was longer ago than the given duration. A renewal that far in the
 // future counts too, because the clock may be behind after a boot.

@@ -29,9 +29,9 @@ type update struct {
 	key      []byte      // The machine key that the request used.
 	address  netip.Addr  // The machine's new address. The zero value keeps the saved one.
 	publicIP *netip.Addr // The machine's new address behind NAT. Nil keeps the saved one.
-	// A renewal requires that the machine is still joined, and a join does not.
+	// Whether this is a join. A renewal is saved only if the machine is still joined.
 	isJoin bool
-	// Whether the user specified the server, as opposed to its being one of the saved ones.
+	// Whether the user specified the server. Otherwise it is one of the saved servers.
 	isNewServer bool
 }
 
@@ -107,7 +107,7 @@ func (u update) apply(previous Settings, book addressBook, keysVersion int64) (S
 			return true
 		case slices.ContainsFunc(u.RevokedServers, func(revoked netip.Addr) bool { return isAt(api, revoked) }):
 			return true
-		case u.Role == EDS: // It keeps its peers, because its own server may not have found them yet.
+		case u.Role == EDS: // Keep the peers, because this machine's server may not have found them yet.
 			return isAt(api, oldAddress) && (u.isNewServer || address != oldAddress)
 		default:
 			return u.isNewServer

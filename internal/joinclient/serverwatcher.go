@@ -27,7 +27,7 @@ func (d Dir) WatchServers() *ServerWatcher {
 	w := &ServerWatcher{dir: d, announced: make(chan []string, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { // This serves commands that run for long without making requests, such as an idle console.
+	wg.Go(func() { // This covers commands that run for a long time without requests, such as an idle console.
 		r := newRenewer(d)
 		defer r.close()
 		// Failures are not logged, because the command's own requests report them.
@@ -73,7 +73,8 @@ func (w *ServerWatcher) Observe(servers []string) {
 	}
 }
 
-// learn renews the machine if it does not know all of the servers. Only a renewal brings their other ports.
+// learn renews the machine if it does not know all of the servers. A renewal is needed because the list has only their
+// API addresses, and not their xDS and gossip ports.
 func (w *ServerWatcher) learn(servers []string) {
 	settings, err := w.dir.Settings()
 	isNew := func(api string) bool { return !slices.Contains(settings.APIs(), api) }

@@ -119,7 +119,8 @@ type Response struct {
 	// For the EDS role: the CA secrets that are needed to admit machines. A renewal has them only if it comes from
 	// another EDS server or from an earlier release.
 	Authority []byte `json:"authority,omitempty"`
-	// For another EDS server: the revoked machines, which must not get Keys, and those that share their names or addresses.
+	// For another EDS server: the revoked machines, which must not get Keys, and the machines that have the same name
+	// or address as a revoked one.
 	Revoked []byte `json:"revoked,omitempty"`
 	// For another EDS server: this server has lost its database, so Revoked may be incomplete.
 	Recovering bool `json:"recovering,omitempty"`

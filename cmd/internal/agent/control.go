@@ -132,7 +132,8 @@ func (c controlHandler) handleDrain(w http.ResponseWriter, r *http.Request) {
 // awaitReplacement waits until the newest container of the same service as container id is in service, so that it can
 // take over the traffic. It returns an error if that container has failed, or is not in service within the timeout.
 func (c controlHandler) awaitReplacement(ctx context.Context, id string, timeout time.Duration) error {
-	// The limit is fixed now, or a container that never passes its check would stop being new during the wait.
+	// newSince is computed only once. Otherwise a container that never passes its check would stop being new during the
+	// wait.
 	newSince, deadline := time.Now().Add(-containers.RecentStart), time.Now().Add(timeout)
 	ticker := time.NewTicker(openconns.PollInterval)
 	defer ticker.Stop()

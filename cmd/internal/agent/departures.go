@@ -32,13 +32,13 @@ func (t *endpointTable) recordDeparture(ep *localEndpoint) {
 	})
 }
 
-// wasServed reports whether a run that has ended was in service. The caller must hold mu.
+// wasServed reports whether a container instance was in service when it exited. The caller must hold mu.
 func (t *endpointTable) wasServed(run string) bool {
 	return slices.ContainsFunc(t.departed, func(d departure) bool { return d.run == run && d.served })
 }
 
-// wasStopped reports whether an exit was deliberate. Podman does not always say so, but a drain shows it too. The caller
-// must hold mu.
+// wasStopped reports whether an exit was deliberate. Podman does not always report that, so an exit during a drain is
+// considered deliberate too. The caller must hold mu.
 func (t *endpointTable) wasStopped(e containers.Exit) bool {
 	return e.Stopped || t.drains[e.Instance] != nil ||
 		slices.ContainsFunc(t.departed, func(d departure) bool { return d.draining && d.run == e.Instance })

@@ -22,9 +22,9 @@ const (
 	loopbackRetryDelay = 5 * time.Second
 )
 
-// runLoopbackChecks runs the Consul checks that an EDS server cannot, because their port listens only on loopback. The
-// EDS server holds the definitions and schedules the checks, so a restarted agent has nothing to recover. It returns
-// when the agent stops.
+// runLoopbackChecks runs the Consul checks of applications that listen only on loopback, which an EDS server cannot
+// reach. The EDS server holds the definitions and schedules the checks, so a restarted agent has nothing to recover. It
+// returns when the agent stops.
 func (r *relay) runLoopbackChecks() {
 	for r.ctx.Err() == nil {
 		target := r.target.Load()

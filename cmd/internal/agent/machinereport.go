@@ -77,7 +77,7 @@ func (t *endpointTable) machineReport(now time.Time) agentproto.MachineReport {
 				addr, refused)
 		}
 	}
-	// The oldest come first, so that containers which are merely starting do not displace those that have a problem.
+	// The oldest containers come first, so that those that are only starting do not push a real problem off the list.
 	sort.Slice(all, func(i, j int) bool {
 		a, b := &all[i], &all[j]
 		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Container, b.Container), cmp.Compare(a.Service, b.Service),

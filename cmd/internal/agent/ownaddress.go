@@ -14,7 +14,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
-// proofTimeout is short, because a firewall may drop the proof of an address that --allow-address permits anyway.
+// proofTimeout is short, because a firewall may block the proof's connection. That must not delay the registration of
+// an address that --allow-address permits without a proof.
 const proofTimeout = time.Second
 
 // proveFunc shows the connected EDS server that this machine has an address.
@@ -39,8 +40,8 @@ func addressInDefinition(body []byte) netip.Addr {
 	return addr
 }
 
-// proveIfOwn lets an application register addr if it is one of this machine's addresses. The EDS server does not take the
-// agent's word for that. If the proof fails, the server's response tells the application what to do.
+// proveIfOwn lets an application register addr if it is one of this machine's addresses. The EDS server requires a
+// proof of that. If the proof fails, the server's response tells the application what to do.
 func (r *relay) proveIfOwn(ctx context.Context, target *relayTarget, addr netip.Addr) {
 	if addr = addr.Unmap(); target.prove == nil || !addr.IsValid() || addr.IsLoopback() {
 		return

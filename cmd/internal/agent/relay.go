@@ -106,7 +106,8 @@ func (r *relay) setConnected(host string, transport *http.Transport, prove prove
 					// to HTTP/2.
 					p.Out.Header.Del(header)
 				}
-				// The signs of a reverse proxy do not survive forwarding, but decide which checks the sender may define.
+				// The EDS server limits the checks that a caller behind a reverse proxy may define. Forwarding removes
+				// the evidence of such a proxy, so this header restores it.
 				if regapi.IsProxied(p.In) {
 					p.Out.Header.Set("Via", "1.1 proxy")
 				}

@@ -16,7 +16,7 @@ import (
 // errNotInServiceYet is wrapped by the error about a new container that may still come into service.
 var errNotInServiceYet = errors.New("is not in service yet")
 
-// containerRun is one run of a container, judged as the possible replacement of another container of a service.
+// containerRun is one run of a container that may be meant to replace another container of the same service.
 type containerRun struct {
 	instance, name string
 	// Why the run cannot take over the traffic, as the rest of a sentence about the container. Nil if it can.
@@ -25,7 +25,7 @@ type containerRun struct {
 
 // checkReplacementReady returns an error if container id should keep running, because the newest container of one of
 // its services has started since newSince and is not in service. Container id may then be the service's last endpoint.
-// The error wraps errNotInServiceYet unless the new container has failed for good.
+// The error wraps errNotInServiceYet if waiting may help.
 func (t *endpointTable) checkReplacementReady(id string, newSince time.Time) (pending error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -34,7 +34,7 @@ func (t *endpointTable) checkReplacementReady(id string, newSince time.Time) (pe
 			continue
 		}
 		_, started := containers.SplitInstance(ep.Instance)
-		newest := newestRun(t.runsOf(ep.Member.Service, newSince), latestOf(started, newSince))
+		newest := newestRun(t.runsOf(ep.Member.Service, newSince), laterOf(started, newSince))
 		if newestID, _ := containers.SplitInstance(newest.instance); newest.problem == nil || newestID == id {
 			continue
 		}
@@ -47,7 +47,7 @@ func (t *endpointTable) checkReplacementReady(id string, newSince time.Time) (pe
 	return pending
 }
 
-func latestOf(a, b time.Time) time.Time {
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}
@@ -55,7 +55,7 @@ func latestOf(a, b time.Time) time.Time {
 }
 
 // newestRun returns the run that started last, or the zero value if none started after the given time. If a run is
-// listed twice, its first entry counts.
+// listed twice, the first entry wins.
 func newestRun(runs []containerRun, after time.Time) (newest containerRun) {
 	for _, run := range runs {
 		if _, started := containers.SplitInstance(run.instance); started.After(after) {
@@ -136,7 +136,7 @@ func (ep *localEndpoint) whyNotRegistered() (reason string, refused bool) {
 		return ep.loggedError, true
 	case isUnregistered(ep.lastReply):
 		return ep.lastReply.Cause, ep.lastReply.Rejected
-	case ep.IsUnchecked():
+	case ep.IsImageCheckPending():
 		return ep.NotReadyReason, false
 	case ep.isUnchecked():
 		check, _, _ := strings.Cut(ep.Health, "?") // The query string may hold a secret.

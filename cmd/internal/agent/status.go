@@ -39,7 +39,7 @@ type ContainerStatus struct {
 }
 
 const (
-	rolloutTimeout   = 4 * time.Second // Limits a question to the EDS server, which in turn asks the other servers.
+	rolloutTimeout   = 4 * time.Second // Limits a query to the EDS server, which in turn queries its peers.
 	maxResponseBytes = 1 << 20
 )
 
@@ -129,7 +129,7 @@ type serverConn struct {
 	transport http.RoundTripper
 }
 
-// rollout asks the EDS server how far an endpoint has got on its way to the clients. s may be nil.
+// rollout asks the EDS server whether an endpoint is served, and which clients have acknowledged it. s may be nil.
 func (s *serverConn) rollout(ctx context.Context, service string, addr netip.AddrPort) (r agentproto.Rollout, err error) {
 	if s == nil {
 		return r, errors.New("the agent is not connected to any EDS server")
@@ -189,7 +189,7 @@ func QueryContainer(ctx context.Context, socket, id string) (s ContainerStatus, 
 }
 
 // CheckHealth returns an error if the agent for an engine has lost that engine. An empty engine is the default one. An
-// agent without a control socket still does its work, so it counts as healthy.
+// agent without a control socket still registers containers, so it is considered healthy.
 func CheckHealth(ctx context.Context, engine string) error {
 	sockets, _ := ControlSockets()
 	// The socket's name depends on symbolic links, which may have gone together with the engine.

@@ -258,11 +258,12 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 	return ep
 }
 
-// reachTimeout is how long a container with an address of its own has to answer this machine at all.
+// reachTimeout is how long a container with its own IP address has to accept or refuse a connection.
 const reachTimeout = time.Second
 
-// isOutOfReach reports whether e has an address of its own that does not answer this machine, not even with a refusal.
-// Linux passes no traffic between an interface and its macvlan containers, unless the user has added a route for it.
+// isOutOfReach reports whether e has an address of its own that this machine cannot reach. A refused connection proves
+// that the address is reachable. Linux passes no traffic between an interface and its macvlan containers, unless the
+// user has added a route for it.
 func (t *endpointTable) isOutOfReach(ctx context.Context, e containers.Endpoint) bool {
 	addr := e.Member.Endpoint.Addr
 	if e.DirectAddr.IsValid() || addr.Addr() == t.opts.Address.Unmap() {
@@ -276,8 +277,9 @@ func (t *endpointTable) isOutOfReach(ctx context.Context, e containers.Endpoint)
 	return err != nil && ctx.Err() == nil && !errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// isUnchecked reports whether neither the agent nor the engine has a result of the endpoint's health check yet.
-func (ep *localEndpoint) isUnchecked() bool { return ep.health == "" || ep.IsUnchecked() }
+// isUnchecked reports whether the endpoint is still waiting for the first result of the agent's or the engine's health
+// check.
+func (ep *localEndpoint) isUnchecked() bool { return ep.health == "" || ep.IsImageCheckPending() }
 
 // nextCheckDelay returns the time until an endpoint's next check. Checks are aligned so that several run together,
 // because waking up costs as much as a check.

@@ -10,11 +10,13 @@ import (
 
 const (
 	crashReportInterval = 5 * time.Second // EDS servers forget a report that is not repeated.
-	// minRecoveryTime is how long a program must at least stay healthy before its crashes are no longer reported.
+	// minRecoveryTime is the shortest time for which a program must stay healthy before its crashes are no longer
+	// reported.
 	minRecoveryTime = 10 * time.Second
 )
 
-// crashHistory counts the program's crashes since it last ran well, as the restart backoff does.
+// crashHistory describes the program's recent crashes. Like the restart backoff, it is reset once the program has been
+// healthy for backoffResetAfter.
 type crashHistory struct {
 	fleet.Crashes
 	longestRun time.Duration // The longest time for which the program was healthy between these crashes.
@@ -30,8 +32,8 @@ func (h *crashHistory) record(now time.Time, exitCode int, startTimedOut bool, h
 	h.ExitCode, h.StartTimedOut = exitCode, startTimedOut
 }
 
-// recoveryTime returns how long the program must stay healthy to count as recovered. That is well beyond the time after
-// which it has been crashing, so that a crash loop is reported without gaps.
+// recoveryTime returns how long the program must stay healthy to count as recovered. That is twice its longest run
+// between crashes, within limits, so that a crash loop is reported without gaps.
 func (h *crashHistory) recoveryTime() time.Duration {
 	return min(max(minRecoveryTime, 2*h.longestRun), backoffResetAfter)
 }
@@ -73,7 +75,7 @@ func (s *supervisor) sendCrashes(c *fleet.Crashes) {
 }
 
 // hasFailed reports whether the program crashed or never became healthy, as opposed to being stopped or finishing its
-// work. A program that SIGTERM or SIGINT ended was stopped, because a service manager may signal it directly.
+// work. An exit caused by SIGTERM or SIGINT is not a crash, because a service manager may signal it directly.
 func (a *attempt) hasFailed(ctx context.Context, status exitStatus) bool {
 	wasStopped := status.code == 128+int(syscall.SIGTERM) || status.code == 128+int(syscall.SIGINT)
 	return !a.isStopping(ctx) && (a.timedOut || a.phase == phaseServing && status.code != 0 && !wasStopped)

@@ -31,9 +31,8 @@ func checkGRPC(addr netip.AddrPort, baseURL string, config *tls.Config) func(con
 	protocols.SetHTTP2(true)
 	client := &http.Client{Transport: &http.Transport{Protocols: protocols, DisableKeepAlives: true, TLSClientConfig: config}}
 	return func(ctx context.Context) error {
-		const emptyRequest = "\x00\x00\x00\x00\x00" // Uncompressed, with a length of 0.
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost,
-			baseURL+healthMethod, bytes.NewReader([]byte(emptyRequest)))
+			baseURL+healthMethod, bytes.NewReader(encodeHealthRequest("")))
 		if err != nil {
 			return err
 		}

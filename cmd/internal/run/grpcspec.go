@@ -14,8 +14,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
 
-// CheckGRPCSpec makes the gRPC check of a Consul registration over conn. It is a healthcheck.Runner's CheckGRPC for the
-// binary that does not link gRPC. Its output quotes nothing that the application has sent.
+// CheckGRPCSpec makes the gRPC check of a Consul registration over conn. It implements healthcheck.Runner.CheckGRPC
+// without the gRPC library, which the rollcall binary does not link. Its output quotes nothing that the application has
+// sent.
 func CheckGRPCSpec(ctx context.Context, conn net.Conn, spec healthcheck.Spec) healthcheck.Result {
 	var usedConn atomic.Bool
 	transport := &http.Transport{

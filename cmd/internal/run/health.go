@@ -249,7 +249,8 @@ func (t *healthTracker) observe(err error) bool {
 	case err == nil:
 		t.health, t.failures = fleet.Healthy, 0
 	case t.failures < unhealthyThreshold || t.health == "": // Too few failures, or no check has passed yet.
-	// A timeout is weaker evidence than the failure before it, and a check that alternates between the two must not flap.
+	// A timeout is weaker evidence than a failure, so an unhealthy endpoint stays unhealthy. Otherwise its health would
+	// flap when the results alternate between the two.
 	case errors.Is(err, errCheckTimeout) && t.health != fleet.Unhealthy:
 		t.health = fleet.Hanging
 	default:

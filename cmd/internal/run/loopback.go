@@ -40,7 +40,8 @@ func CheckListenAddress(ctx context.Context, addr netip.AddrPort) error {
 	return nil
 }
 
-// explainRefusal returns the error of CheckListenAddress if there is one, and otherwise err, a failed check's result.
+// explainRefusal replaces err, the result of a refused check, with a more helpful error if the application listens only
+// on loopback.
 func (e *Endpoint) explainRefusal(ctx context.Context, err error) error {
 	if listenErr := CheckListenAddress(ctx, e.Address); listenErr != nil {
 		return listenErr
@@ -48,8 +49,8 @@ func (e *Endpoint) explainRefusal(ctx context.Context, err error) error {
 	return err
 }
 
-// warnIfLoopbackOnly covers health checks that pass without connecting to the endpoint's address, such as a command or
-// a URL on localhost.
+// warnIfLoopbackOnly logs a warning if the application listens only on loopback. Some health checks pass anyway,
+// because they never connect to the endpoint's address, such as a command or a URL on localhost.
 func (e *Endpoint) warnIfLoopbackOnly(ctx context.Context) {
 	if !e.isLocal || e.Address.Addr().IsLoopback() {
 		return

@@ -16,8 +16,8 @@ import (
 )
 
 // trustFleetServers makes c use the machine's CA and certificate for a --server that the machine has not saved, if it
-// proves to be an EDS server of the machine's fleet. With several servers, one proof is enough as long as the others do
-// not answer, because each connection is verified against the CA again.
+// proves to be an EDS server of the machine's fleet. If --server lists several servers, one must pass that check and
+// the others may be unreachable. That is safe, because each connection is verified against the CA again.
 func trustFleetServers(c *cobra.Command) {
 	dir, flag := MachineDir(c), c.Flags().Lookup("server")
 	list, isList := flag.Value.(pflag.SliceValue)

@@ -27,7 +27,7 @@ func joinFromEnvironment(c *cobra.Command) error {
 	if text == "" || !isLongRunning(c) || dir == "" || !dir.CanJoin() {
 		return nil
 	}
-	isExpired := dir.Joined()
+	isExpired := dir.Joined() // A machine that has joined can join again only if its certificate has expired.
 	err := redeemInvitation(c, text)
 	switch {
 	case err == nil, errors.Is(err, joinclient.ErrJoined): // Another process may have joined in the meantime.

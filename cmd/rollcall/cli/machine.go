@@ -87,8 +87,8 @@ func FromMachine(c *cobra.Command) {
 }
 
 // adoptNewIP changes the saved settings of an EDS server to the address in --ip, if one was given. A server that has
-// moved is still in its fleet, so it keeps the fleet's name and the other servers as seeds. A server on loopback could
-// reach none of them.
+// moved is still in its fleet, so it keeps the fleet's name and the other servers as seeds. A loopback address is not
+// adopted, because a server there could not reach those seeds.
 func adoptNewIP(c *cobra.Command, saved joinclient.Settings) {
 	f := c.Flags().Lookup("ip")
 	if ip, err := netip.ParseAddr(f.Value.String()); err == nil && f.Changed && !ip.IsLoopback() {

@@ -19,7 +19,7 @@ func PublicIPVar(fs *pflag.FlagSet, v *netip.Addr) {
 		"or none (default: as saved by rollcall join)")
 }
 
-// publicIPValue is an IP address that can be reset with "none", because an empty flag means the saved address.
+// publicIPValue is an IP address that can be reset with "none", because omitting the flag selects the saved address.
 type publicIPValue struct{ ipValue }
 
 func (p publicIPValue) Set(s string) error {
@@ -33,8 +33,8 @@ func (p publicIPValue) Set(s string) error {
 	return nil
 }
 
-// addSavedPublicIP adds the machine's public address to its saved settings. The address stands for the machine's saved
-// address, so it is left out if the command was given another one that the machine has too.
+// addSavedPublicIP adds the machine's public address to its saved settings. NAT translates the public address only to
+// the machine's saved address, so it is left out if --address selects another of the machine's addresses.
 func addSavedPublicIP(c *cobra.Command, saved joinclient.Settings) {
 	if c.Flags().Lookup(PublicIPFlag) == nil {
 		return

@@ -87,19 +87,20 @@ func renewBeforeStart(c *cobra.Command) {
 	if err != nil || !dir.Joined() || dir.CheckExpiry() != nil {
 		return // These have been reported already.
 	}
-	// Only a command that uses the saved address may replace it. A container that shares its host's directory does not
-	// have that address either.
+	// Only a command that uses the saved address may replace it. Otherwise a container that shares its host's directory
+	// would overwrite the host's address, which it cannot see.
 	needsAddress := settings.HasLostAddress() && slices.ContainsFunc([]string{"address", "ip"}, func(name string) bool {
 		return flagValue(c, name) == settings.Address().String() && !c.Flags().Changed(name)
 	})
-	// An EDS server fetches its own keys, and the first saved server is the one that has yet to start.
-	if !needsAddress && (c.Name() == "eds" || !dir.IsDue()) {
+	// An EDS server needs no renewal, because it fetches the gossip keys itself. It would also contact itself first,
+	// and it is not running yet.
+	if !needsAddress && (c.Name() == "eds" || !dir.MayHaveOldKeys()) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), startupRenewalTimeout)
 	defer cancel()
 	log := flagLogger(c)
-	r, err := dir.RenewWith(ctx, joinclient.RenewOptions{FollowAddress: needsAddress})
+	r, err := dir.RenewWith(ctx, joinclient.RenewOptions{ReplaceLostAddress: needsAddress})
 	switch {
 	case needsAddress && (err != nil || r.HasLostAddress):
 		advice := "run `rollcall join --address ADDRESS`"
@@ -131,7 +132,7 @@ func renewIfStale(c *cobra.Command) {
 	ctx, cancel := context.WithTimeout(c.Context(), joinclient.QuickRenewalTimeout)
 	defer cancel()
 	// On failure, the command's own request reports what is wrong.
-	if _, err := dir.RenewWith(ctx, joinclient.RenewOptions{FollowAddress: hasMoved}); err == nil {
+	if _, err := dir.RenewWith(ctx, joinclient.RenewOptions{ReplaceLostAddress: hasMoved}); err == nil {
 		FromMachine(c)
 	}
 }

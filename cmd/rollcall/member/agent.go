@@ -179,7 +179,7 @@ func (a *agentFlags) options(ctx context.Context) (o agent.Options, stop func(),
 			o.Address = a.pool.Advertise.Addr()
 		}
 	}
-	o.Address = a.pool.announced(o.Address)
+	o.Address = a.pool.publicAddress(o.Address)
 	host, _ := os.Hostname()
 	o.Name, o.ControlSocket = cmp.Or(a.name, host, o.Address.String()), agent.ControlSocket(o.EngineSocket)
 	o.Locality = a.locality

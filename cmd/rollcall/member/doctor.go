@@ -148,7 +148,8 @@ func registerTrial(ctx context.Context, e run.Endpoint) (*upstream.Registration,
 	if reg, err := upstream.RegisterEndpoint(ctx, e.Address, marked, opts...); err == nil {
 		return reg, nil
 	}
-	// The mark may be what exceeds a limit of the metadata, and only the application's own errors should be reported.
+	// The extra tag may have exceeded a limit of the metadata. Try again without it, so that only errors in the
+	// application's own settings are reported.
 	return upstream.RegisterEndpoint(ctx, e.Address, e.Service, opts...)
 }
 

@@ -71,8 +71,8 @@ func (p *PoolFlags) Advertised() netip.AddrPort {
 	return netip.AddrPortFrom(p.PublicIP, 0)
 }
 
-// announced returns the IP address at which other machines reach an endpoint that is at addr.
-func (p *PoolFlags) announced(addr netip.Addr) netip.Addr {
+// publicAddress returns the IP address at which other machines reach an endpoint that is at addr.
+func (p *PoolFlags) publicAddress(addr netip.Addr) netip.Addr {
 	if p.PublicIP.IsValid() && !addr.IsLoopback() && localaddr.Has(addr) {
 		return p.PublicIP
 	}

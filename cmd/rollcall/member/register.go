@@ -138,7 +138,7 @@ func (p *programFlags) endpoint(ctx context.Context, addr netip.AddrPort) (e run
 	}
 	stop, err = p.checkGossip(e.Logger, gossipAddr)
 	e.Pool = append(e.Pool, upstream.WithGossip(gossipAddr))
-	if public := p.pool.announced(addr.Addr()); public != addr.Addr() {
+	if public := p.pool.publicAddress(addr.Addr()); public != addr.Addr() {
 		e.Pool = append(e.Pool, upstream.WithAdvertise(netip.AddrPortFrom(public, 0)))
 	}
 	return e, stop, err

@@ -91,11 +91,11 @@ func resolveStopOptions(c *cobra.Command, o *stop.Options) (err error) {
 	if o.StartTimeout < 0 {
 		return cli.Usage(errors.New("--start-timeout is negative: want a duration such as 2m"))
 	}
-	// A long --drain-timeout also applies to the wait for a new container, for scripts that rely on it to do so.
+	// A long --drain-timeout also applies to the wait for a new container, because existing scripts rely on that.
 	if !c.Flags().Changed("start-timeout") {
 		o.StartTimeout = max(o.StartTimeout, o.DrainTimeout)
 	}
-	o.StartTimeout = max(o.StartTimeout, time.Millisecond) // Package stop gives zero another meaning.
+	o.StartTimeout = max(o.StartTimeout, time.Millisecond) // In stop.Options, zero means DrainTimeout.
 	if o.Agents, err = agent.ControlSockets(); err != nil {
 		return fmt.Errorf("find this machine's agents: %w", err)
 	}

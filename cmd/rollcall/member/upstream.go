@@ -48,7 +48,7 @@ first, so no request is lost.`,
 			if err != nil {
 				return err
 			}
-			if public := flags.pool.announced(address); public != address {
+			if public := flags.pool.publicAddress(address); public != address {
 				advertise = netip.AddrPortFrom(public, 0)
 			}
 			gossip := flags.pool.Gossip

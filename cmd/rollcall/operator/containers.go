@@ -19,14 +19,14 @@ const containerNoteKind = "container"
 const containerQueryTimeout = 3 * time.Second
 
 // unservedContainers describes the containers that have no endpoint, because their agent has refused them or they have
-// never passed a health check. An empty service selects all. It returns nothing if the EDS server cannot tell, because
-// the endpoints are worth showing regardless.
+// never passed a health check. An empty service selects all services. It returns nothing if the query fails, because
+// the endpoints are still worth showing.
 func unservedContainers(ctx context.Context, c *client.Client, service string) (lines []string) {
 	ctx, cancel := context.WithTimeout(ctx, containerQueryTimeout)
 	defer cancel()
 	verdict, _ := c.Verdict(ctx)
 	for _, note := range verdict.Value.Notes {
-		// A container whose labels name no service may be meant for this one.
+		// A container whose labels specify no service may be meant for this service.
 		if note.Kind == containerNoteKind && (service == "" || note.Service == service || note.Service == "") {
 			lines = append(lines, client.Printable(note.Text))
 		}

@@ -70,10 +70,10 @@ func (s *selectorFlags) selector(fs *pflag.FlagSet) (client.Selector, error) {
 	return selector, nil
 }
 
-// selection is what the selector flags ask for.
+// selection holds the parsed selector flags.
 type selection struct {
 	conditions client.Selector
-	byMachine  bool // The machine's name came from --machine, so it may also be that of a joined machine.
+	byMachine  bool // The machine's name came from --machine, so it may also refer to a joined machine.
 }
 
 // expand returns the selectors for s. It calls forMachine to translate a machine's name.

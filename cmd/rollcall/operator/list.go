@@ -54,7 +54,7 @@ func newClients() *cobra.Command {
 				if err := json.Unmarshal(resp.JSON, &list); err != nil {
 					return fmt.Errorf("read the response: %w", err)
 				}
-				defer warnOfUnlistedClients(list, flags.warn)
+				defer warnAboutUnlistedClients(list, flags.warn)
 				return show.Clients(w, now, list.Clients)
 			}, err
 		})
@@ -65,8 +65,8 @@ func newClients() *cobra.Command {
 	return c
 }
 
-// warnOfUnlistedClients says so if a list does not cover the whole fleet.
-func warnOfUnlistedClients(list client.FollowerList, warn func(text string)) {
+// warnAboutUnlistedClients prints a warning if a list does not cover the whole fleet.
+func warnAboutUnlistedClients(list client.FollowerList, warn func(text string)) {
 	if list.Elsewhere > 0 {
 		warn(plural.Phrase(list.Elsewhere, "client is", "clients are") +
 			" connected to other EDS servers: add --all to list the whole fleet's")

@@ -33,8 +33,8 @@ func joinedAddresses(ctx context.Context, c *client.Client) (map[string][]string
 	return addressesByName(resp.Value), nil
 }
 
-// addressesByName ignores revoked machines. Addresses are reused, so each belongs to the machine whose certificate was
-// issued last.
+// addressesByName returns the sorted IP addresses of the machines that are not revoked, by name. Addresses are reused,
+// so each address belongs to the machine whose certificate was issued last.
 func addressesByName(machines []client.Machine) map[string][]string {
 	owners := make(map[string]client.Machine)
 	for _, m := range machines {
@@ -49,7 +49,8 @@ func addressesByName(machines []client.Machine) map[string][]string {
 	return byName
 }
 
-// machineNames returns the sorted names that --machine accepts, as far as they can be fetched.
+// machineNames returns the sorted names that --machine accepts. It ignores errors, because it only serves shell
+// completion.
 func machineNames(ctx context.Context, c *client.Client) []string {
 	joined, _ := joinedAddresses(ctx, c)
 	names := slices.Collect(maps.Keys(joined))

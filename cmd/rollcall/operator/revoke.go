@@ -86,7 +86,8 @@ func (r *revokeCommand) confirmIfSelf(ctx context.Context, c *client.Client, nam
 	return r.confirm(ctx, name+" is the machine that you are on, and its commands will stop working", false /* requireYes */)
 }
 
-// warnAboutAftermath prints what the revocation does not cover. That comes before the wait, which may be interrupted.
+// warnAboutAftermath prints what the revocation does not cover. It is called before the wait for the new key, because
+// the user may interrupt that wait.
 func (r *revokeCommand) warnAboutAftermath(revocation client.Revocation) {
 	m := revocation.Machine
 	if m.You {
@@ -125,6 +126,7 @@ func (r *revokeCommand) warnWithTable(text string, writeTable func(io.Writer) er
 // awaitNewKey waits until the revoked machine's gossip keys have been removed.
 func (r *revokeCommand) awaitNewKey(ctx context.Context, c *client.Client, revocation client.Revocation) error {
 	m := revocation.Machine
+	// An EDS server of an earlier release leaves the rotation to this command.
 	isManual := revocation.Aftermath == nil && revocation.Key != ""
 	switch {
 	case !m.KnowsGossipKey && !isManual:

@@ -109,7 +109,7 @@ func renewMachine(c *cobra.Command, o joinclient.Options) error {
 			return err
 		}
 	}
-	changes := joinclient.RenewOptions{Server: o.Server, Address: o.Address, FollowAddress: true}
+	changes := joinclient.RenewOptions{Server: o.Server, Address: o.Address, ReplaceLostAddress: true}
 	if c.Flags().Changed(cli.PublicIPFlag) {
 		changes.PublicIP = &o.PublicIP
 	}
@@ -172,8 +172,8 @@ func printNAT(out io.Writer, r joinclient.Report) {
 	}
 }
 
-// printReachability prints the result of the server's connection to this machine, if it failed. A blocked random port
-// proves nothing about fixed ports, which are all that an EDS server uses.
+// printReachability prints the result of the server's connection to this machine, if it failed. For the role eds, a
+// blocked random port is not reported, because an EDS server uses only fixed ports.
 func printReachability(out io.Writer, r joinclient.Report, gossipPort uint16) {
 	switch {
 	case r.UnreachableReason == "" || !r.Role.HasGossipKeys():

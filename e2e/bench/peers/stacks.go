@@ -87,7 +87,7 @@ func (rollcall) stopEndpoint(ctx context.Context, _ *deployment, e *endpoint) er
 	return terminate(ctx, e)
 }
 
-// plainApps starts and stops applications without telling anyone. The proxy has a fixed list of their addresses.
+// plainApps starts and stops applications without registering them. The proxy has a fixed list of their addresses.
 type plainApps struct{}
 
 func (plainApps) startEndpoint(_ context.Context, d *deployment, e *endpoint) (err error) {

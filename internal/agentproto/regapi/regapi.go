@@ -15,7 +15,7 @@ const RegisterPath = "/register/"
 var ConsulPaths = []string{
 	"/v1/agent/", "/v1/catalog/", "/v1/connect/", "/v1/event/", "/v1/health/",
 	"/v1/kv/", "/v1/query", "/v1/session/", "/v1/status/", "/v1/txn",
-	// rollcall implements nothing under these, and says so.
+	// rollcall does not implement these APIs. They are listed so that the response can say so.
 	"/v1/acl/", "/v1/config", "/v1/coordinate/", "/v1/discovery-chain/", "/v1/internal/", "/v1/namespace",
 	"/v1/operator/", "/v1/partition", "/v1/peering", "/v1/snapshot",
 }

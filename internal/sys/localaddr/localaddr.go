@@ -11,8 +11,8 @@ import (
 
 // Has reports whether addr is an active address of this machine. It connects a UDP socket, which sends nothing, and
 // checks whether the kernel chooses addr itself or a loopback address as the source. If the kernel cannot tell, Has
-// returns true. For a second IPv4 address in a subnet, the kernel chooses the first one instead, so that case needs the
-// list of the interfaces' addresses.
+// returns true. If the machine has several IPv4 addresses in one subnet, the kernel always chooses the first, so Has
+// falls back to IsAssigned.
 func Has(addr netip.Addr) bool {
 	if addr.Unmap().IsLoopback() {
 		return true

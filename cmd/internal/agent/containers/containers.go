@@ -67,13 +67,13 @@ func (e Endpoint) ID() string {
 	return id
 }
 
-// IsUnchecked reports whether the engine has no result of the image's HEALTHCHECK yet. That is not a failed check.
-func (e Endpoint) IsUnchecked() bool { return e.NotReadyReason == reasonUnchecked }
+// IsImageCheckPending reports whether the image's HEALTHCHECK has no result yet. That is not a failed check.
+func (e Endpoint) IsImageCheckPending() bool { return e.NotReadyReason == reasonUnchecked }
 
 // SplitInstance returns the container ID and the start time that make up an instance.
 func SplitInstance(instance string) (id string, started time.Time) {
 	id, text, _ := strings.Cut(instance, " ")
-	started, _ = time.Parse(time.RFC3339Nano, text) // An unknown time counts as long ago.
+	started, _ = time.Parse(time.RFC3339Nano, text) // An unknown time becomes the zero time, which sorts first.
 	return id, started
 }
 

@@ -10,10 +10,10 @@ import (
 // RecentStart is how long after its start a container counts as new, and so as a possible replacement for another.
 const RecentStart = 5 * time.Minute
 
-// MaxExits is the number of exits that are remembered.
+// MaxExits limits how many exits the agent remembers.
 const MaxExits = 256
 
-// Exit describes a run of a labelled container that has ended.
+// Exit describes how one run of a container with rollcall labels ended.
 type Exit struct {
 	Instance  string // See Endpoint.Instance.
 	Container string // The container's name.
@@ -53,7 +53,8 @@ type exitLog struct {
 	revision int // Increases with each change of list.
 }
 
-// add records an exit, or adds to what is known about it. The kernel and the engine each report the same exit.
+// add records an exit. If the exit is already known, it merges the two reports, because the kernel and the engine each
+// report the same exit.
 func (l *exitLog) add(e Exit) {
 	if len(e.Services) == 0 {
 		return
@@ -70,12 +71,12 @@ func (l *exitLog) add(e Exit) {
 	}
 }
 
-// markStopped records that the run of a container that began last before the given time was told to stop, provided
-// that applies returns true for it.
-func (l *exitLog) markStopped(id string, at time.Time, applies func(Exit) bool) {
+// markStopped records a request to stop a container at the given time. It finds the container's latest run that had
+// started by then, and marks its exit as deliberate if isDeliberate returns true for it.
+func (l *exitLog) markStopped(id string, at time.Time, isDeliberate func(Exit) bool) {
 	for _, e := range slices.Backward(l.list) {
 		if exitedID, started := SplitInstance(e.Instance); exitedID == id && !at.Before(started) {
-			e.Stopped = applies(e)
+			e.Stopped = isDeliberate(e)
 			l.add(e)
 			return
 		}

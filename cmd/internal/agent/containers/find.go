@@ -18,7 +18,7 @@ type Info struct {
 
 	Instance      string // See Endpoint.Instance.
 	Labels        map[string]string
-	ExitCode      int    // Of its latest run, if that has ended.
+	ExitCode      int    // The exit code of its latest run, if it has exited.
 	Restarts      int    // How often its restart policy has started it again.
 	RestartPolicy string // Such as "always".
 	AutoRemove    bool   // Whether the engine removes it when it exits.

@@ -56,7 +56,8 @@ func groupLabels(labels map[string]string) map[string]map[string]string {
 	return services
 }
 
-// enableLabel switches off all other labels if it is false. A container cannot remove a label that its image sets.
+// enableLabel switches off all other labels if it is false. It exists because a container cannot remove a label that
+// its image sets.
 const enableLabel = labelPrefix + "enable"
 
 // The labels with which Compose identifies its containers.

@@ -22,7 +22,8 @@ type containerTable struct {
 	rows        map[string]*containerState
 	uninspected map[string]bool // IDs of running containers that have never been inspected successfully.
 	exits       exitLog
-	// The instance that had each address in the previous snapshot. It keeps the address if another container wants it.
+	// The instance that had each address in the previous snapshot. It keeps the address if another container claims it
+	// too.
 	owners map[netip.AddrPort]string
 }
 
@@ -96,7 +97,7 @@ func (t *containerTable) dropRow(id string) {
 	}
 }
 
-// exit describes the end of the run that r stands for.
+// exit returns the Exit to record when this run of the container ends.
 func (r *containerState) exit() Exit {
 	e := exitOf(r.container)
 	e.Stopped = e.Stopped || r.signal != 0 || r.State.Status == "stopping"
@@ -203,8 +204,8 @@ func (t *containerTable) snapshot(now time.Time) (snap snapshot) {
 	return snap
 }
 
-// hasBetterClaim reports whether a rather than b gets the address that both want. The container that has the address
-// keeps it. Otherwise the older container gets it, so that a restart of the agent leads to the same choice.
+// hasBetterClaim reports whether a, and not b, gets the address that both claim. The container that already has the
+// address keeps it. Otherwise the older container gets it, so that a restart of the agent leads to the same choice.
 func (t *containerTable) hasBetterClaim(a, b *Endpoint) bool {
 	owner := t.owners[a.Member.Endpoint.Addr]
 	if a.Instance != b.Instance && slices.Contains([]string{a.Instance, b.Instance}, owner) {

@@ -269,14 +269,15 @@ func (w *watcher) handleEvent(ctx context.Context, e event) {
 	}
 }
 
-// isReplayed reports whether e is from the time before the stream was requested. If the clock has been set back since,
-// that cannot be told.
+// isReplayed reports whether e happened before the stream was requested. It returns false if the clock has been set
+// back since then, because the times can no longer be compared.
 func (e event) isReplayed(connected, now time.Time) bool {
 	age := connected.Sub(time.Unix(0, e.TimeNano))
 	return age > time.Second && age <= RecentStart+time.Second && !now.Before(connected)
 }
 
-// handleReplayedEvent records that an earlier exit was deliberate. The list of containers has shown everything else.
+// handleReplayedEvent records that an earlier exit was deliberate. It ignores other events, because the list of
+// containers already reflects them.
 func (w *watcher) handleReplayedEvent(ctx context.Context, e event) {
 	id, at := e.container(), time.Unix(0, e.TimeNano)
 	switch signal := signalNumber(e.Actor.Attributes["signal"]); e.Action {

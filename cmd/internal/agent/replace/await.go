@@ -15,7 +15,7 @@ import (
 
 const (
 	pollInterval  = 200 * time.Millisecond
-	progressDelay = time.Second // A reason for waiting is only printed after this delay, because most pass sooner.
+	progressDelay = time.Second // The reason for a wait is printed only after this delay. Most waits are shorter.
 )
 
 // containerFailure says why a new container cannot replace an old one.
@@ -28,9 +28,10 @@ func (f containerFailure) Error() string {
 	return "the new container " + f.Name + " " + sanitize.Clean(f.problem)
 }
 
-// awaitInService waits until every client has the new container, and it has then stayed in service for the settling
-// time. If it drops out of service meanwhile, the wait starts again, up to the start timeout.
-func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, label string) error {
+// awaitInService waits until every client has acknowledged the new container's endpoints, and the container has then
+// stayed in service for Options.Settle. If it drops out of service meanwhile, the wait starts again, up to the start
+// timeout.
+func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, stepPrefix string) error {
 	began, printed := time.Now(), ""
 	var settlingSince time.Time
 	for {
@@ -41,9 +42,10 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, la
 		status, now := r.queryAgents(context.WithoutCancel(ctx), fresh.ID), time.Now()
 		reason := status.Reason
 		if reason == "" {
-			r.served = fresh.ID
+			r.lastServed = fresh.ID
 		}
-		// Later changes, such as the steps of a warm-up, leave clients briefly behind without taking the container away.
+		// Acknowledgements matter only before the settling time starts. Later changes, such as the steps of a warm-up,
+		// briefly leave clients behind although the container stays in service.
 		if reason == "" && settlingSince.IsZero() {
 			reason = status.Behind
 		}
@@ -55,13 +57,14 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, la
 		case reason != "" && now.Sub(began) > r.Stop.StartTimeout:
 			return containerFailure{fresh, fmt.Sprintf("is not in service after %s: %s", r.Stop.StartTimeout, reason)}
 		case reason != "":
-			if settlingSince = (time.Time{}); reason != printed && now.Sub(began) > progressDelay {
+			settlingSince = time.Time{}
+			if reason != printed && now.Sub(began) > progressDelay {
 				printed = reason
-				r.printf("%s waiting for %s: %s", label, fresh.Name, reason)
+				r.printf("%s waiting for %s: %s", stepPrefix, fresh.Name, reason)
 			}
 		case settlingSince.IsZero():
 			settlingSince, printed = now, ""
-			r.printf("%s %s is in service%s; watching it for %s", label, fresh.Name, describeClients(status.Clients), r.Settle)
+			r.printf("%s %s is in service%s; watching it for %s", stepPrefix, fresh.Name, describeClients(status.Clients), r.Settle)
 		case now.Sub(settlingSince) >= r.Settle:
 			return nil
 		}
@@ -72,9 +75,9 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, la
 }
 
 // awaitEarlierInService returns a containerFailure unless the new containers of all completed steps are still running
-// and in service. One that has dropped out gets the start timeout to return, because the cause may be a restart of the
-// agent or of an EDS server.
-func (r *replacer) awaitEarlierInService(ctx context.Context, label string) error {
+// and in service. A container that has dropped out has until the start timeout to return, because the cause may be a
+// restart of the agent or of an EDS server.
+func (r *replacer) awaitEarlierInService(ctx context.Context, stepPrefix string) error {
 	began, printed := time.Now(), ""
 	for {
 		if err := r.checkAllRunning(context.WithoutCancel(ctx)); err != nil {
@@ -88,7 +91,7 @@ func (r *replacer) awaitEarlierInService(ctx context.Context, label string) erro
 			return containerFailure{fresh, "is no longer in service: " + status.Reason}
 		case status.Reason != printed && waited > progressDelay:
 			printed = status.Reason
-			r.printf("%s waiting for %s: %s", label, fresh.Name, status.Reason)
+			r.printf("%s waiting for %s: %s", stepPrefix, fresh.Name, status.Reason)
 		}
 		if backoff.Sleep(ctx, pollInterval) != nil {
 			return errInterrupted

@@ -17,7 +17,8 @@ import (
 
 const (
 	// interruptGracePeriod is how long a command may run on after an interruption. Letting it finish is safer than
-	// killing it, because the engine could then create the container after it has been looked for.
+	// killing it, because the engine could still create the container after the search for new containers, and it would
+	// never be removed.
 	interruptGracePeriod = 5 * time.Second
 	maxOutputBytes       = 16 << 20
 )
@@ -42,7 +43,8 @@ func (s commandStarter) start(ctx context.Context, _ containers.Info) ([]string,
 }
 
 // runAndFindCreated runs a command and returns the IDs of the containers that it has created. Those are the new
-// containers whose IDs it prints or, if it prints none, the new containers for which isExpected returns true.
+// containers for which isExpected returns true, narrowed down to the IDs that the command prints if any of them match.
+// If there is no such container, the result is the last new ID that the command prints.
 func (o Options) runAndFindCreated(
 	ctx context.Context,
 	command []string,
@@ -67,9 +69,10 @@ func (o Options) runAndFindCreated(
 		}
 	}
 	// A script may print the IDs of other things too, such as a network that it creates.
-	switch both := slices.DeleteFunc(slices.Clone(expected), func(id string) bool { return !slices.Contains(printed, id) }); {
-	case len(both) > 0:
-		ids = both
+	confirmed := slices.DeleteFunc(slices.Clone(expected), func(id string) bool { return !slices.Contains(printed, id) })
+	switch {
+	case len(confirmed) > 0:
+		ids = confirmed
 	case len(expected) > 0:
 		ids = expected
 	case len(printed) > 0: // The container has the wrong labels, or no longer exists.

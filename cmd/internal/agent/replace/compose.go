@@ -112,7 +112,8 @@ func (s *composeStarter) start(ctx context.Context, old containers.Info) (ids []
 	if err != nil {
 		return nil, err
 	}
-	// Compose counts stopped containers as replicas too, and would start them. It therefore only creates the container.
+	// Compose counts stopped containers as replicas too, and would start them. So Compose only creates the new
+	// container, and the engine's API starts it.
 	replicas := len(slices.DeleteFunc(all, func(c containers.Summary) bool { return !isReplica(c) }))
 	ids, err = s.runAndFindCreated(ctx, s.command("up", "--no-start", "--no-deps", "--no-recreate",
 		"--scale", fmt.Sprintf("%s=%d", name, replicas+1), name), isReplica)

@@ -1,10 +1,10 @@
 // Package replace implements `rollcall replace`, which replaces the containers of a service on this machine one at a
 // time without losing requests.
 //
-// Each step starts a new container, waits until every client has it and it has stayed in service for a settling time,
-// and then drains and stops an old one. Until that drain begins, a failure or an interruption undoes the step. Once it
-// has begun, an interruption lets the step finish. The old containers are removed only after the last step, so that
-// they can be started again if a step fails or a new container of an earlier step turns unhealthy.
+// Each step starts a new container, waits until every client has acknowledged it and it has stayed in service for a
+// settling time, and then drains and stops an old one. Until that drain begins, a failure or an interruption undoes the
+// step. Once it has begun, an interruption lets the step finish. The old containers are removed only after the last
+// step, so that they can be started again if a step fails or a new container of an earlier step turns unhealthy.
 //
 // Like package stop, it acts on the engine with the permissions of the calling user, and only queries the agent.
 package replace
@@ -71,10 +71,10 @@ type swap struct{ old, fresh containers.Info }
 // replacer holds the state of one run.
 type replacer struct {
 	Options
-	starter   starter
-	done      []swap
-	undrained []string // Describes each drain that timed out.
-	served    string   // The ID of the last new container that an agent has reported as in service.
+	starter    starter
+	done       []swap
+	undrained  []string // Describes each drain that timed out.
+	lastServed string   // The ID of the last new container that an agent has reported as in service.
 }
 
 // Run replaces the containers of a service. When ctx is done, it completes or undoes the current step before it
@@ -194,12 +194,13 @@ func (r *replacer) serviceContainers(ctx context.Context, active bool) (list []c
 // errInterrupted is the reason for undoing a step when the context is done.
 var errInterrupted = errors.New("interrupted")
 
-// step replaces one container. If it returns an error, it has undone the step.
-func (r *replacer) step(ctx context.Context, old containers.Info, label string) error {
+// step replaces one container. If it returns an error, it has undone the step. stepPrefix, such as "[1/3]", starts each
+// line that it prints.
+func (r *replacer) step(ctx context.Context, old containers.Info, stepPrefix string) error {
 	if ctx.Err() != nil {
 		return errInterrupted
 	}
-	r.printf("%s starting a new container", label)
+	r.printf("%s starting a new container", stepPrefix)
 	ids, err := r.starter.start(ctx, old)
 	uninterrupted := context.WithoutCancel(ctx)
 	var fresh containers.Info
@@ -213,17 +214,17 @@ func (r *replacer) step(ctx context.Context, old containers.Info, label string) 
 		err = checkSameApplication(old, fresh)
 	}
 	if err == nil {
-		r.printf("%s started %s", label, fresh.Name)
-		err = r.awaitInService(ctx, fresh, label)
+		r.printf("%s started %s", stepPrefix, fresh.Name)
+		err = r.awaitInService(ctx, fresh, stepPrefix)
 	}
 	if err == nil {
-		err = r.awaitEarlierInService(ctx, label)
+		err = r.awaitEarlierInService(ctx, stepPrefix)
 	}
 	if err == nil && old.ID != "" {
-		err = r.retire(uninterrupted, old, fresh, label)
+		err = r.retire(uninterrupted, old, fresh, stepPrefix)
 	}
 	if err != nil {
-		return errors.Join(err, r.undo(uninterrupted, old, ids, err, label))
+		return errors.Join(err, r.undo(uninterrupted, old, ids, err, stepPrefix))
 	}
 	r.done = append(r.done, swap{old, fresh})
 	return nil
@@ -274,9 +275,9 @@ func checkSameApplication(old, fresh containers.Info) error {
 }
 
 // retire drains and stops an old container. It leaves the container in service if a new one fails during the drain.
-func (r *replacer) retire(ctx context.Context, old, fresh containers.Info, label string) error {
-	r.printf("%s draining %s", label, old.Name)
-	o := r.stopOptions(label)
+func (r *replacer) retire(ctx context.Context, old, fresh containers.Info, stepPrefix string) error {
+	r.printf("%s draining %s", stepPrefix, old.Name)
+	o := r.stopOptions(stepPrefix)
 	o.BeforeStop = func(ctx context.Context) error { return r.checkAllRunning(ctx, fresh) }
 	result, err := stop.Container(ctx, o, old.ID)
 	if err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
@@ -285,15 +286,15 @@ func (r *replacer) retire(ctx context.Context, old, fresh containers.Info, label
 	if len(result.PendingClients) > 0 {
 		r.undrained = append(r.undrained, old.Name+": "+sanitize.Clean(strings.Join(result.PendingClients, "; ")))
 	}
-	r.printf("%s stopped %s", label, old.Name)
+	r.printf("%s stopped %s", stepPrefix, old.Name)
 	return nil
 }
 
-func (r *replacer) stopOptions(label string) stop.Options {
+func (r *replacer) stopOptions(stepPrefix string) stop.Options {
 	o := r.Stop
 	// The agent's own check of the newest container is skipped, because this package knows which containers are new.
 	o.Force, o.StartTimeout = true, 0
-	o.OnProgress = func(message string) { r.printf("%s %s", label, message) }
+	o.OnProgress = func(message string) { r.printf("%s %s", stepPrefix, message) }
 	return o
 }
 

@@ -82,7 +82,8 @@ func parseRunCommand(command []string) (flags runFlags, isRun bool) {
 			}
 			name, value, hasValue = rest[:1], strings.TrimPrefix(rest[1:], "="), len(rest) > 1
 		}
-		// A flag that is followed by another is taken to be a boolean flag that is missing from the list.
+		// A flag that is directly followed by another flag is assumed to be a boolean flag that booleanFlags does not
+		// list.
 		if !hasValue && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 			value, args = args[0], args[1:]
 		}

@@ -16,8 +16,8 @@ import (
 //
 // If old has stopped meanwhile, for example because the user's command has removed it, the new containers may be all
 // that the service has left. Those that are running and have not failed are then kept.
-func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, cause error, label string) error {
-	r.printf("%s undoing this step: %v", label, cause)
+func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, cause error, stepPrefix string) error {
+	r.printf("%s undoing this step: %v", stepPrefix, cause)
 	failed, isFailure := errors.AsType[containerFailure](cause)
 	oldHasStopped := old.Running && !r.isRunning(ctx, old.ID)
 	var errs []error
@@ -25,25 +25,25 @@ func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, 
 		hasFailed := isFailure && id == failed.ID
 		if oldHasStopped && !hasFailed {
 			if c, _, err := r.find(ctx, id); c.Running || err != nil {
-				r.printf("%s keeping %s, because %s may no longer be running", label, cmp.Or(c.Name, id), old.Name)
+				r.printf("%s keeping %s, because %s may no longer be running", stepPrefix, cmp.Or(c.Name, id), old.Name)
 				continue
 			}
 		}
-		errs = append(errs, r.discard(ctx, id, hasFailed, label))
+		errs = append(errs, r.discard(ctx, id, hasFailed, stepPrefix))
 	}
 	if isFailure && !slices.Contains(ids, failed.ID) {
-		errs = append(errs, r.undoEarlier(ctx, failed.Info, label))
+		errs = append(errs, r.undoEarlier(ctx, failed.Info, stepPrefix))
 	}
 	return errors.Join(errs...)
 }
 
-// undoEarlier deals with the new container of a completed step that has failed since. Its predecessor has been stopped
-// already, so it is kept if it is still running or its restart policy brings it back.
-func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, label string) error {
+// undoEarlier deals with the new container of a completed step that has failed since. The old container has already
+// been stopped, so the new one is kept if it is still running or its restart policy brings it back.
+func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, stepPrefix string) error {
 	c, known, err := r.find(ctx, failed.ID)
 	if err != nil || known && (c.Running || c.RestartPolicy != "" && c.RestartPolicy != "no") {
 		r.printLog(ctx, failed)
-		r.printf("%s keeping %s, because it may serve again and has no old container to fall back on", label, failed.Name)
+		r.printf("%s keeping %s, because it may serve again and has no old container to fall back on", stepPrefix, failed.Name)
 		return nil
 	}
 	for i := range r.done {
@@ -51,7 +51,7 @@ func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, labe
 			r.done[i].fresh = containers.Info{}
 		}
 	}
-	return r.discard(ctx, failed.ID, true, label)
+	return r.discard(ctx, failed.ID, true, stepPrefix)
 }
 
 // isRunning reports whether the engine confirms that a container is running.
@@ -62,7 +62,7 @@ func (r *replacer) isRunning(ctx context.Context, id string) bool {
 
 // discard stops and removes a new container. It drains the container first, because clients may be using it already.
 // A container that has been in service and cannot be drained is left running, because removing it would lose requests.
-func (r *replacer) discard(ctx context.Context, id string, showLog bool, label string) error {
+func (r *replacer) discard(ctx context.Context, id string, showLog bool, stepPrefix string) error {
 	c, known, err := r.find(ctx, id)
 	switch {
 	case err != nil: // The container must be removed even if it cannot be inspected.
@@ -73,9 +73,9 @@ func (r *replacer) discard(ctx context.Context, id string, showLog bool, label s
 	if c.AutoRemove && showLog { // The log disappears as soon as the container stops.
 		r.printLog(ctx, c)
 	}
-	if _, err := stop.Container(ctx, r.stopOptions(label), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
-		r.printf("%s %s could not be drained: %v", label, c.Name, err)
-		if id == r.served && r.isRunning(ctx, id) {
+	if _, err := stop.Container(ctx, r.stopOptions(stepPrefix), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
+		r.printf("%s %s could not be drained: %v", stepPrefix, c.Name, err)
+		if id == r.lastServed && r.isRunning(ctx, id) {
 			return fmt.Errorf("the new container %s was left running, because it may be serving requests and could not "+
 				"be drained: to stop it, check that rollcall agent is running, and run rollcall stop %[1]s", c.Name)
 		}
@@ -86,6 +86,6 @@ func (r *replacer) discard(ctx context.Context, id string, showLog bool, label s
 	if err := stop.Remove(ctx, r.Stop.Engine, id); err != nil {
 		return fmt.Errorf("the new container %s may still be running: %w", c.Name, err)
 	}
-	r.printf("%s removed %s", label, c.Name)
+	r.printf("%s removed %s", stepPrefix, c.Name)
 	return nil
 }

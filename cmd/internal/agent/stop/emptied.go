@@ -12,7 +12,7 @@ import (
 // machine, in sorted order.
 func EmptiedServices(ctx context.Context, o Options, stopped []Result) ([]string, error) {
 	var services []string
-	isStopped := make(map[string]bool) // The engine's list can still show a container as running just after it has stopped.
+	isStopped := make(map[string]bool) // The engine may still list a container that has just stopped.
 	for _, r := range stopped {
 		services, isStopped[r.ID] = append(services, r.Services...), true
 	}

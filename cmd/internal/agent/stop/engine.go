@@ -24,7 +24,8 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 		return "", errors.New("no container engine found: start Docker or Podman, or set --containers to its socket")
 	}
 	isLocal := selected.Socket != "" && !strings.Contains(selected.Socket, "://")
-	// Without any agent, the command goes on to report that, which is the more useful message.
+	// If the machine has no agent at all, a local engine is accepted. The command then reports the missing agent, which
+	// is the more useful message.
 	if slices.Contains(agents, agent.ControlSocket(selected.Socket)) && selected.Socket != "" || isLocal && len(agents) == 0 {
 		return selected.Socket, nil
 	}
@@ -33,7 +34,7 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 		status, err := agent.QueryStatus(ctx, socket)
 		switch {
 		// An older agent cannot say which engine it watches, and may see this one under another path.
-		case errors.Is(err, agent.ErrNotFound) && isLocal, err == nil && watches(ctx, status, selected.Socket):
+		case errors.Is(err, agent.ErrNotFound) && isLocal, err == nil && watchesEngine(ctx, status, selected.Socket):
 			return selected.Socket, nil
 		case status.Engine != "":
 			watched = append(watched, status.Engine)
@@ -47,9 +48,9 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 		"or choose an engine with --containers", selected.Source, cmp.Or(selected.Socket, "an unknown address"), agentsEngine)
 }
 
-// watches reports whether the agent with the given status watches the engine at socket. One engine can have several
+// watchesEngine reports whether the agent with the given status watches the engine at socket. One engine can have several
 // sockets, so it is also recognised by its containers.
-func watches(ctx context.Context, status agent.Status, socket string) bool {
+func watchesEngine(ctx context.Context, status agent.Status, socket string) bool {
 	if socket == "" || containers.CheckSocket(socket) != nil {
 		return false
 	}

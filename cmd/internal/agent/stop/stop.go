@@ -37,7 +37,7 @@ type Options struct {
 	// Seconds that the container has to exit before it is killed. Negative means no limit, and nil uses the container's
 	// setting.
 	StopTimeout *int
-	OnProgress  func(say string) // Receives messages about what the command is waiting for, and warnings.
+	OnProgress  func(message string) // Receives messages about what the command is waiting for, and warnings.
 	// BeforeStop is called between the drain and the stop. If it returns an error, the container goes back into service.
 	// It may be nil.
 	BeforeStop func(ctx context.Context) error
