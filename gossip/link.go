@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/link"
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
@@ -73,6 +75,10 @@ func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
 	_ = conn.SetDeadline(noDeadline)
 	return l, nil
 }
+
+// HasLink reports whether the EDS server with this ID has a [Link] open to this member. EDS servers open one to every
+// upstream that they admit, so a missing link suggests that they cannot connect to its gossip port.
+func (p *Pool) HasLink(server uuid.UUID) bool { return p.links.forServer(server) != nil }
 
 // linkHandshake authenticates conn and waits for the member's first report, which confirms that it accepted the link.
 func (p *Pool) linkHandshake(conn net.Conn, m *fleet.Member) (*Link, error) {

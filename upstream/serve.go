@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
@@ -92,7 +92,7 @@ func (r *Registration) stopGracefully(ctx context.Context, srv *http.Server, con
 		// This can happen while the pool is being replaced. Health checks still report that the endpoint is draining.
 		r.opts.log.Warn("could not announce draining: serving until the drain timeout",
 			"err", drainErr, "timeout", r.opts.drainTimeout)
-		sleep(ctx, r.opts.drainTimeout)
+		_ = backoff.Sleep(ctx, r.opts.drainTimeout) // The shutdown follows even if ctx is done.
 	default:
 		r.opts.log.Info("drained", "service", r.Member().Service)
 	}
@@ -101,13 +101,6 @@ func (r *Registration) stopGracefully(ctx context.Context, srv *http.Server, con
 	}
 	shutdownErr := r.shutdown(ctx, srv, conns)
 	return errors.Join(drainErr, shutdownErr, r.Close())
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // ignoreServerClosed drops the error that http.Server.Serve returns after Shutdown.

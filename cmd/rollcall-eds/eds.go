@@ -170,24 +170,6 @@ func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), er
 	return opts, stop, err
 }
 
-// applyIPFlag makes --ip the address of every port whose own flag is not set. Unless the user supplied certificates
-// from another CA, it also enables the fleet's own CA, so that machines can join.
-func (e *edsFlags) applyIPFlag(fs *pflag.FlagSet) {
-	if !e.ip.IsValid() {
-		return
-	}
-	for name, addr := range map[string]*netip.AddrPort{
-		"http":   &e.opts.HTTP,
-		"xds":    &e.opts.XDS,
-		"gossip": &e.pool.Gossip,
-	} {
-		if !fs.Changed(name) {
-			*addr = netip.AddrPortFrom(e.ip, addr.Port())
-		}
-	}
-	e.opts.Machines.Join = !e.access.access.HTTP.Given() && !e.access.access.XDS.Given()
-}
-
 // prepareInvitations configures an EDS server that uses the fleet's own CA. If this machine has already joined a fleet,
 // the server starts with that fleet's CA, gossip keys and server list. Otherwise the machine joins the new server once
 // that is running.

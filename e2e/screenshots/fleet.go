@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/e2e"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 var zones = []string{"eu-west-1a", "eu-west-1b", "eu-west-1c"}
@@ -172,7 +173,7 @@ func sendRequests(ctx context.Context, envoys []*localfleet.Client, service stri
 	began, phase, period := time.Now(), 2*math.Pi*rand.Float64(), 200+400*rand.Float64()
 	for i := 0; ; i++ {
 		rate := average * (1 + 0.35*math.Sin(phase+2*math.Pi*time.Since(began).Seconds()/period))
-		if sleep(ctx, time.Duration((0.5+rand.Float64())/rate*float64(time.Second))) != nil {
+		if backoff.Sleep(ctx, time.Duration((0.5+rand.Float64())/rate*float64(time.Second))) != nil {
 			return
 		}
 		envoys[i%len(envoys)].WithHost(service).Get(ctx)
@@ -193,14 +194,14 @@ func (f *shopFleet) playEvents(ctx context.Context, duration time.Duration) erro
 	}
 	began := time.Now()
 	for _, event := range events {
-		if err := sleep(ctx, time.Duration(event.at*float64(duration))-time.Since(began)); err != nil {
+		if err := backoff.Sleep(ctx, time.Duration(event.at*float64(duration))-time.Since(began)); err != nil {
 			return err
 		}
 		if err := event.do(ctx); err != nil {
 			return err
 		}
 	}
-	return sleep(ctx, duration-time.Since(began))
+	return backoff.Sleep(ctx, duration-time.Since(began))
 }
 
 func (f *shopFleet) scaleUpSearch(ctx context.Context) error {

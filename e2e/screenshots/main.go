@@ -18,6 +18,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rollcall-fleet/rollcall/e2e/browser"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -98,7 +99,7 @@ func takeScreenshot(ctx context.Context, p *browser.Page, url, readyText, file s
 		return err
 	}
 	// The charts are loaded by a separate request, after the text.
-	if err := sleep(ctx, 3*time.Second); err != nil {
+	if err := backoff.Sleep(ctx, 3*time.Second); err != nil {
 		return err
 	}
 	png, err := chromedp.Run(p.Context(), chromedp.CaptureScreenshot())
@@ -109,13 +110,4 @@ func takeScreenshot(ctx context.Context, p *browser.Page, url, readyText, file s
 		return fmt.Errorf("the picture has %d bytes, and the limit is %d: make the window smaller", len(png), maxSize)
 	}
 	return os.WriteFile(file, png, 0o600)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

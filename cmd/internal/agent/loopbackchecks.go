@@ -39,9 +39,7 @@ func (r *relay) runLoopbackChecks() {
 		case <-target.replaced:
 		case <-r.ctx.Done():
 		}
-		if target.transport != nil && target != r.target.Load() {
-			target.transport.CloseIdleConnections() // This may have been the last request to the old server.
-		}
+		r.closeIfReplaced(target)
 	}
 }
 

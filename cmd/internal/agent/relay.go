@@ -169,12 +169,16 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 
 // forward passes a request to target.
 func (r *relay) forward(w http.ResponseWriter, req *http.Request, target *relayTarget) {
-	defer func() {
-		if target.transport != nil && target != r.target.Load() {
-			target.transport.CloseIdleConnections() // This may have been the last request to the old server.
-		}
-	}()
+	defer r.closeIfReplaced(target)
 	target.ServeHTTP(deadlineWriter{w}, req)
+}
+
+// closeIfReplaced closes the idle connections of a target that is no longer the current one. Call it after each request,
+// which may have been the last one to that EDS server.
+func (r *relay) closeIfReplaced(target *relayTarget) {
+	if target.transport != nil && target != r.target.Load() {
+		target.transport.CloseIdleConnections()
+	}
 }
 
 // awaitTarget returns the current target. If no EDS server is connected, it first waits up to failoverTimeout, because

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -31,7 +32,8 @@ func startLoad(ctx context.Context, d *deployment) *load {
 	sending, cancel := context.WithCancel(ctx)
 	l, client := &load{cancel: cancel}, d.client.WithPath("/work").WithPost()
 	l.running.Go(func() {
-		for due := time.Now(); sleep(sending, time.Until(due)) == nil; due = due.Add(time.Second / requestsPerSecond) {
+		const interval = time.Second / requestsPerSecond
+		for due := time.Now(); backoff.Sleep(sending, time.Until(due)) == nil; due = due.Add(interval) {
 			l.running.Go(func() { l.send(ctx, client) })
 		}
 	})
@@ -74,13 +76,4 @@ func countLost(answers []localfleet.Answer) (n float64) {
 		}
 	}
 	return n
-}
-
-// sleep waits for the given time. It returns an error if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return context.Cause(ctx)
 }

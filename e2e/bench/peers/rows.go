@@ -14,6 +14,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -47,7 +48,8 @@ func allRows() []row {
 func underLoad(ctx context.Context, d *deployment, scenario func(*load) error) ([]localfleet.Answer, error) {
 	l := startLoad(ctx, d)
 	defer l.stop()
-	if err := sleep(ctx, 200*time.Millisecond+rand.N(time.Second)); err != nil { // #nosec G404 -- This is only jitter.
+	delay := 200*time.Millisecond + rand.N(time.Second) // #nosec G404 -- This is only jitter.
+	if err := backoff.Sleep(ctx, delay); err != nil {
 		return nil, err
 	}
 	if err := scenario(l); err != nil {
@@ -87,7 +89,7 @@ func crashAndRestart(ctx context.Context, d *deployment, results samples) error 
 		if err := d.signalApp(ctx, e, syscall.SIGKILL); err != nil {
 			return err
 		}
-		if err := errors.Join(sleep(ctx, crashTime), d.stack.driver.stopEndpoint(ctx, d, e)); err != nil {
+		if err := errors.Join(backoff.Sleep(ctx, crashTime), d.stack.driver.stopEndpoint(ctx, d, e)); err != nil {
 			return err
 		}
 		startTime, err = startAndAwait(ctx, d, e, l)
@@ -134,7 +136,7 @@ func hangEndpoint(ctx context.Context, d *deployment, results samples) error {
 			}
 			results.add(columnStallReport, time.Since(hungAt).Seconds())
 		}
-		return sleep(ctx, time.Until(hungAt.Add(faultTime)))
+		return backoff.Sleep(ctx, time.Until(hungAt.Add(faultTime)))
 	})
 	if err == nil {
 		isLater := func(a localfleet.Answer) bool { return a.Sent.After(hungAt.Add(faultTime)) }
@@ -163,7 +165,7 @@ func measureSlowShare(ctx context.Context, d *deployment, results samples) error
 	if err != nil {
 		return err
 	}
-	answers, err := underLoad(ctx, d, func(*load) error { return sleep(ctx, slowLoadTime) })
+	answers, err := underLoad(ctx, d, func(*load) error { return backoff.Sleep(ctx, slowLoadTime) })
 	if err != nil {
 		return err
 	}
@@ -186,7 +188,7 @@ func loseMachine(ctx context.Context, d *deployment, results samples) error {
 		if err := d.network.Cut(ctx, d.endpoints[0].machine, true); err != nil {
 			return err
 		}
-		return sleep(ctx, faultTime)
+		return backoff.Sleep(ctx, faultTime)
 	})
 	if err == nil {
 		results.add(columnMachine, countLost(answers))

@@ -22,6 +22,10 @@ const (
 	NodePublic = "public"
 )
 
+// NodeHostName is the key, among rollcall's settings in a node's metadata, of the host name of the Envoy's machine. EDS
+// servers only display it.
+const NodeHostName = "hostname"
+
 // MaxTrustedProxies limits ListenerSettings.TrustedProxies, so that the list fits into a node's metadata.
 const MaxTrustedProxies = 64
 
