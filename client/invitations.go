@@ -26,7 +26,7 @@ func (i Invite) AuthorityProof() (string, error) {
 	}
 	if json.Unmarshal([]byte(i.Authority), &secrets) != nil || len(secrets.Seed) == 0 {
 		// The JSON error is omitted, because it could quote a secret.
-		return "", errors.New("the file authority of the machine directory is damaged")
+		return "", errors.New(`the file "authority" in the machine directory is damaged`)
 	}
 	mac := hmac.New(sha256.New, secrets.Seed)
 	mac.Write([]byte("invite eds " + i.From))

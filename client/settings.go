@@ -20,7 +20,7 @@ type Setting struct {
 
 	// These fields are set if any endpoint declares the HTTP setting. Declared is the value that results from the
 	// declarations, and differs from Value only if an operator has overridden it. Agree is the number of endpoints that
-	// declare that value, and Of is the total number of endpoints.
+	// declare that value, and Of is the number of endpoints that took part in the choice.
 	Declared string `json:"declared,omitempty"`
 	Agree    int    `json:"agree,omitzero"`
 	Of       int    `json:"of,omitzero"`

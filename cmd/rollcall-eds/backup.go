@@ -114,7 +114,8 @@ a server that still runs, which loses nothing.`,
 			// members until their machines had renewed their keys.
 			if other := cli.MachineDir(c).OtherRunningServer(c.Context()); other != "" {
 				return fmt.Errorf("the EDS server at %s is running and has the fleet's current data, so do not restore: "+
-					"start this server with an empty --data-dir to copy that data, or to restore anyway, stop it first", other)
+					"start this server with an empty --data-dir to copy that data; to restore despite the "+
+					"running server, stop it first", other)
 			}
 			restored, err := eds.Restore(archive, dataDir, authority)
 			if err != nil {

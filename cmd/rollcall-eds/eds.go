@@ -180,7 +180,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 	opts.Machines.SaveAuthority = machine.UpdateAuthority
 	opts.Machines.Authority, err = machine.Authority()
 	if errors.Is(err, os.ErrPermission) {
-		err = fmt.Errorf("%w: give the file to the user who runs this server, with chown", err)
+		err = fmt.Errorf("%w: use chown to make this server's user the owner of the file", err)
 	}
 	// Without a CA the server starts a new fleet, which must not reuse another fleet's keys.
 	if err == nil && opts.Machines.Authority != nil {

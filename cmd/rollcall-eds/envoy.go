@@ -407,8 +407,9 @@ func (b *bootstrapFlags) warnAboutIgnoredFlags(fs *pflag.FlagSet, out io.Writer)
 		isIgnored bool
 		reason    string
 	}{
-		{"connect-timeout", b.opts.Dynamic, fmt.Sprintf("has no effect on endpoints with --dynamic, only on EDS "+
-			"servers: they send the clusters, which have a timeout of %s", envoy.DefaultEndpointConnectTimeout)},
+		{"connect-timeout", b.opts.Dynamic, fmt.Sprintf("has no effect on endpoints with --dynamic, because the "+
+			"EDS servers set their timeout to %s; it still applies to connections to the EDS servers",
+			envoy.DefaultEndpointConnectTimeout)},
 		{"refresh-delay", b.opts.API != envoy.REST, "has no effect without --api rest"},
 		{"acme", !b.https.https.Redirect.IsValid(), "has no effect without --redirect"},
 		{"server", b.https.dir == "", "has no effect without --tls-dir: use --eds to choose the EDS servers"},

@@ -28,10 +28,10 @@ func newReplace() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "replace SERVICE (--compose | -- COMMAND...)",
 		Short: "Replace a service's containers on this machine without losing requests",
-		Long: `Replaces the containers of a service one at a time. For each, it starts a new container,
-waits until that has been in service on every Envoy for --settle, and then drains and stops
-an old one. At the end it removes the old containers. If the service has no container on
-this machine, it starts one.
+		Long: `Replaces the containers of a service one at a time. Each step starts a new container, waits
+until it has been in service on every Envoy for --settle, and then drains and stops an old
+container. At the end, the command removes the old containers. If the service has no
+container on this machine, the command starts one.
 
 COMMAND must start one container in the background, without a fixed port or name. With
 --compose, the new containers come from the Compose file in the current directory.

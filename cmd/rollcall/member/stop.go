@@ -37,9 +37,9 @@ stop or podman stop. A container that rollcall does not serve is stopped immedia
 the command fails or is interrupted, the endpoints go back into service.
 
 If another container of the same service has started within the last five minutes, the
-command first waits until the newest one is in service. If that one has exited, was
-refused, or is not in service within --start-timeout, the old container keeps running.
-To update a service, use rollcall replace.
+command first waits until the newest one is in service. If the new container has
+exited, was refused, or is not in service within --start-timeout, the old container keeps
+running. To update a service, use rollcall replace.
 
 CONTAINER is a name or an ID prefix.
 

@@ -69,7 +69,7 @@ func newClients() *cobra.Command {
 func warnAboutUnlistedClients(list client.FollowerList, warn func(text string)) {
 	if list.Elsewhere > 0 {
 		warn(plural.Phrase(list.Elsewhere, "client is", "clients are") +
-			" connected to other EDS servers: add --all to list the whole fleet's")
+			" connected to other EDS servers: add --all to list the clients of the whole fleet")
 	}
 	for _, server := range list.Unreachable {
 		warn("EDS server " + client.Printable(server) + " did not send its clients, so they are not listed")

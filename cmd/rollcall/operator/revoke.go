@@ -132,7 +132,8 @@ func (r *revokeCommand) awaitNewKey(ctx context.Context, c *client.Client, revoc
 	case !m.KnowsGossipKey && !isManual:
 		return nil
 	case m.You:
-		r.warn("the EDS servers are replacing the gossip key: follow that with rollcall status on another machine")
+		r.warn("the EDS servers are replacing the gossip key: to see their progress, run rollcall status on " +
+			"another machine")
 		return nil
 	}
 	r.warn(m.Name + " is refused from now on. Waiting until the other members have a new gossip key")

@@ -24,11 +24,12 @@ func newSet() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set SERVICE",
 		Short: "Show or override the settings of a service",
-		Long: `Without a setting, shows the value of each one and where it comes from.
+		Long: `Without flags, shows the value of each setting and where it comes from.
 
-Otherwise overrides what the service's endpoints declare, and leaves the other
-settings as they are. The value "auto" removes an override, as in --sticky=auto
-or --retry-on auto. All overridden settings of a service share one expiry.
+A flag overrides what the service's endpoints declare for that setting, and
+leaves the other settings as they are. The value "auto" removes an override, as
+in --sticky=auto or --retry-on auto. All overridden settings of a service share
+one expiry.
 
 The settings are taken only from the command line, never from ROLLCALL_
 variables or the --config file.`,
@@ -94,7 +95,7 @@ func addSetFlags(c *cobra.Command) {
 	}
 	fs.String("protocol", "", "protocol that Envoy uses to connect to the endpoints: http1, h2 or https")
 	fs.String("lb-policy", "", "load balancing policy (see rollcall lb-policy --help)")
-	fs.String("near", "", "prefer endpoints in the client's own zone or region, or off")
+	fs.String("near", "", "which endpoints clients prefer: zone (their zone, then their region), region, or off")
 	fs.String("warmup", "", "time over which a new endpoint reaches its full weight")
 	fs.String("aperture", "", "number of endpoints that each client receives, or off")
 }

@@ -47,7 +47,8 @@ func newPolicy() *cobra.Command {
 		"Set the load balancing policy of a service",
 		`Sets the load balancing policy that Envoys with --dynamic use for a service:
   adaptive       the least busy of three random endpoints
-  full_scan      the least busy of all endpoints, for slow, serial servers
+  full_scan      the least busy of all endpoints, for slow applications that
+                 handle one request at a time
   round_robin    each endpoint in turn
   least_request  the less busy of two endpoints, with Envoy's own defaults
   random         any endpoint, regardless of weights

@@ -37,15 +37,15 @@ users. From then on, all rollcall commands on this machine use them by default. 
 certificate has expired, a new invitation replaces it.
 
 --region and --zone save the machine's location, which its upstreams, agent, Envoys and gRPC
-applications then use by default. To change it, --address or --public-ip later, pass the
-flags without arguments, and restart those processes.
+applications then use by default. To change the location, --address or --public-ip later,
+run rollcall join with only those flags, and then restart those processes.
 
 Without arguments, the command renews the machine's credentials. The OS packages install a
 timer that does this. Long-running commands also renew them if they can write to the
 directory.
 
 With a host but no token, it switches to an EDS server that has a new address, after
-checking that the server belongs to this fleet. Running Envoys follow.`,
+checking that the server belongs to this fleet. Running Envoys switch to it too.`,
 		Example: `  rollcall join 10.0.0.5 TOKEN
   rollcall join 10.0.0.5 TOKEN --region eu --zone eu-1a
   rollcall join

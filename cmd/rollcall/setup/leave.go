@@ -19,10 +19,9 @@ func newLeave() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "leave",
 		Short: "Remove this machine's fleet credentials",
-		Long: `Removes the files that rollcall join wrote. If an EDS server can be reached, rollcall
-machines shows the machine as left. Running processes keep working until they are
-restarted. Any copy of the certificate remains valid until you revoke it with rollcall
-machines revoke.
+		Long: `Removes the files that rollcall join wrote. If an EDS server can be reached, it records
+that the machine has left. Running processes keep working until they are restarted. Any
+copy of the certificate remains valid until you revoke it with rollcall machines revoke.
 
 If an EDS server is running on this machine, the command asks for confirmation on a
 terminal. In a script, it prints a warning and continues.`,

@@ -206,7 +206,7 @@ func (m machineNetwork) publishedAddr(port uint16, bindings []portBinding) (neti
 
 var (
 	errOnlyUDP = errors.New("the container's port is a UDP port, but rollcall registers only TCP ports: publish a " +
-		"TCP port, or switch the container off with the label rollcall.enable=false")
+		"TCP port, or exclude the container with the label rollcall.enable=false")
 	errSwarmIngress = errors.New("the container is a Swarm task without a port of its own, because an ingress port " +
 		"leads to all tasks of the service: publish the port in host mode, as in --publish mode=host,target=PORT")
 )

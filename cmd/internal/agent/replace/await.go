@@ -64,7 +64,8 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, st
 			}
 		case settlingSince.IsZero():
 			settlingSince, printed = now, ""
-			r.printf("%s %s is in service%s; watching it for %s", stepPrefix, fresh.Name, describeClients(status.Clients), r.Settle)
+			r.printf("%s %s is in service%s; watching it for %s",
+				stepPrefix, fresh.Name, describeClients(status.Clients), r.Settle)
 		case now.Sub(settlingSince) >= r.Settle:
 			return nil
 		}

@@ -72,8 +72,8 @@ func (s *composeStarter) checkOverlap(old containers.Info) error {
 	}
 	for _, port := range service.Ports {
 		if port.Published != nil && isFixedPort(fmt.Sprint(port.Published), "") {
-			return fmt.Errorf("ports has %v:%d, a fixed port that only one container can have: write \"%[2]d\", so that "+
-				"the engine picks a free port", port.Published, port.Target)
+			return fmt.Errorf("the ports entry %v:%d publishes a fixed port, which only one container can have: "+
+				"write \"%[2]d\", so that the engine picks a free port", port.Published, port.Target)
 		}
 	}
 	return nil

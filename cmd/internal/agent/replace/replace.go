@@ -119,7 +119,7 @@ func lockService(service string) (io.Closer, error) {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, ErrBusy
 	case err != nil:
-		return nil, fmt.Errorf("take the lock that keeps two runs apart: %w", err)
+		return nil, fmt.Errorf("take the lock that prevents concurrent runs: %w", err)
 	}
 	return lock, nil
 }

@@ -43,7 +43,8 @@ func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, step
 	c, known, err := r.find(ctx, failed.ID)
 	if err != nil || known && (c.Running || c.RestartPolicy != "" && c.RestartPolicy != "no") {
 		r.printLog(ctx, failed)
-		r.printf("%s keeping %s, because it may serve again and has no old container to fall back on", stepPrefix, failed.Name)
+		r.printf("%s keeping %s, because it may serve again and has no old container to fall back on",
+			stepPrefix, failed.Name)
 		return nil
 	}
 	for i := range r.done {
@@ -73,7 +74,8 @@ func (r *replacer) discard(ctx context.Context, id string, showLog bool, stepPre
 	if c.AutoRemove && showLog { // The log disappears as soon as the container stops.
 		r.printLog(ctx, c)
 	}
-	if _, err := stop.Container(ctx, r.stopOptions(stepPrefix), id); err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
+	_, err = stop.Container(ctx, r.stopOptions(stepPrefix), id)
+	if err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
 		r.printf("%s %s could not be drained: %v", stepPrefix, c.Name, err)
 		if id == r.lastServed && r.isRunning(ctx, id) {
 			return fmt.Errorf("the new container %s was left running, because it may be serving requests and could not "+

@@ -24,9 +24,10 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 		return "", errors.New("no container engine found: start Docker or Podman, or set --containers to its socket")
 	}
 	isLocal := selected.Socket != "" && !strings.Contains(selected.Socket, "://")
+	hasOwnAgent := selected.Socket != "" && slices.Contains(agents, agent.ControlSocket(selected.Socket))
 	// If the machine has no agent at all, a local engine is accepted. The command then reports the missing agent, which
 	// is the more useful message.
-	if slices.Contains(agents, agent.ControlSocket(selected.Socket)) && selected.Socket != "" || isLocal && len(agents) == 0 {
+	if hasOwnAgent || isLocal && len(agents) == 0 {
 		return selected.Socket, nil
 	}
 	var watched []string
@@ -48,8 +49,8 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 		"or choose an engine with --containers", selected.Source, cmp.Or(selected.Socket, "an unknown address"), agentsEngine)
 }
 
-// watchesEngine reports whether the agent with the given status watches the engine at socket. One engine can have several
-// sockets, so it is also recognised by its containers.
+// watchesEngine reports whether the agent with the given status watches the engine at socket. One engine can have
+// several sockets, so it is also recognised by its containers.
 func watchesEngine(ctx context.Context, status agent.Status, socket string) bool {
 	if socket == "" || containers.CheckSocket(socket) != nil {
 		return false
