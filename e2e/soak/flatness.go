@@ -6,51 +6,40 @@ import (
 	"slices"
 )
 
-// minSamples is the number of rounds below which a trend means nothing.
-const minSamples = 20
+const (
+	// numCheckpoints is how often the survivor's resources are measured for the comparison, at even intervals.
+	numCheckpoints = 4
+	// minRunForFlatness is the shortest run in which the survivor has warmed up by the first checkpoint. Until then,
+	// it remembers more and more members that have died.
+	minRunForFlatness = numCheckpoints * forgetAfter
+)
 
-// trend compares the use of a resource early and late in the run.
-type trend struct {
-	resource
-	early, late, peak float64
-}
-
-// limit returns the highest late value that counts as flat.
-func (t trend) limit() float64 { return t.early*(1+t.maxGrowth) + t.slack }
-
-// measureTrends compares the second quarter of the samples with the last. The first quarter is left out because caches
-// and pools are still filling. It uses medians, because a single sample depends on how many clients happen to be
-// connected to this server. It returns nil if there are too few samples.
-func measureTrends(samples []usage) []trend {
-	if len(samples) < minSamples {
-		return nil
-	}
-	var trends []trend
-	quarter := len(samples) / 4
-	for i, r := range resources {
+// medianUsage returns the median of each resource, which a single unusual sample does not affect.
+func medianUsage(samples []usage) usage {
+	medians := make(usage, len(resources))
+	for i := range resources {
 		var values []float64
 		for _, s := range samples {
 			values = append(values, s[i])
 		}
-		trends = append(trends, trend{
-			resource: r,
-			early:    median(values[quarter : 2*quarter]),
-			late:     median(values[len(values)-quarter:]),
-			peak:     slices.Max(values),
-		})
+		slices.Sort(values)
+		medians[i] = values[len(values)/2]
 	}
-	return trends
+	return medians
 }
 
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+// limit returns the highest value that counts as flat, given the value at the first checkpoint.
+func (r resource) limit(first float64) float64 { return first*(1+r.maxGrowth) + r.slack }
 
-// checkFlat returns an error for each resource that has grown beyond its limit.
-func checkFlat(trends []trend) error {
+// checkFlat returns an error for each resource that has grown beyond its limit between the first checkpoint and the
+// last.
+func checkFlat(checkpoints []usage) error {
 	var errs []error
-	for _, t := range trends {
-		if t.late > t.limit() {
+	first, last := checkpoints[0], checkpoints[len(checkpoints)-1]
+	for i, r := range resources {
+		if last[i] > r.limit(first[i]) {
 			errs = append(errs, fmt.Errorf("%s has grown from %.1f to %.1f %s, and the limit is %.1f: compare its profiles",
-				survivor, t.early, t.late, t.name, t.limit()))
+				survivor, first[i], last[i], r.name, r.limit(first[i])))
 		}
 	}
 	return errors.Join(errs...)

@@ -1,30 +1,38 @@
 package main
 
-import "testing"
+import (
+	"slices"
+	"strings"
+	"testing"
+)
 
-func TestOnlySustainedGrowthCountsAsALeak(t *testing.T) {
-	for name, tt := range map[string]struct {
-		goroutines func(round int) int
-		wantFlat   bool
-	}{
-		"constant":             {func(int) int { return 200 }, true},
-		"growth while warming": {func(round int) int { return 50 + 10*min(round, 15) }, true},
-		"a spike at the end":   {func(round int) int { return 200 + 500*(round/58) }, true},
-		"one more each round":  {func(round int) int { return 200 + round }, false},
-		"a step that stays":    {func(round int) int { return 200 + 30*(round/40) }, false},
-	} {
-		var samples []usage
-		for round := range 60 {
-			samples = append(samples, usage{float64(tt.goroutines(round)), 50, 8, 60})
-		}
-		if err := checkFlat(measureTrends(samples)); (err == nil) != tt.wantFlat {
-			t.Errorf("%s: got the error %v, want flat to be %t", name, err, tt.wantFlat)
+func TestGrowthOfAnyResourceCountsAsALeak(t *testing.T) {
+	first := usage{160, 46, 8, 48}
+	if err := checkFlat([]usage{first, {300, 90, 16, 96}, {168, 49, 8.5, 50}}); err != nil {
+		t.Errorf("a passing peak and a little noise count as a leak: %v", err)
+	}
+	for i, r := range resources {
+		last := slices.Clone(first)
+		last[i] *= 1.3
+		if err := checkFlat([]usage{first, first, last}); err == nil || !strings.Contains(err.Error(), r.name) {
+			t.Errorf("30%% more %s give the error %v", r.name, err)
 		}
 	}
 }
 
-func TestMissingMetricIsNotTakenForZero(t *testing.T) {
-	if u, err := parseUsage("# TYPE go_goroutines gauge\ngo_goroutines 12\n"); err == nil || u[0] != 12 {
-		t.Errorf("got %v and the error %v, want 12 goroutines and an error about the other metrics", u, err)
+func TestOneUnusualSampleDoesNotAffectACheckpoint(t *testing.T) {
+	got := medianUsage([]usage{{900, 46, 8, 48}, {160, 47, 30, 48}, {161, 46, 8, 1}})
+	if want := (usage{161, 46, 8, 48}); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestMetricIsSummedOverItsLabelsAndMustExist(t *testing.T) {
+	const metrics = "# TYPE clients gauge\nclients{api=\"ads\"} 1\nclients{api=\"rest\"} 2\nclients_behind 7\n"
+	if sum, err := sumMetric(metrics, "clients"); sum != 3 || err != nil {
+		t.Errorf("got %v and the error %v, want 3", sum, err)
+	}
+	if sum, err := sumMetric(metrics, "agents"); err == nil {
+		t.Errorf("a missing metric has the value %v", sum)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/e2e/soak/app"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -21,6 +22,11 @@ const (
 
 // debugAddr is where each EDS server serves its profiles.
 const debugAddr = "127.0.0.1:6060"
+
+// forgetAfter is how long the EDS servers remember members that have died. With the default of an hour, that list would
+// grow for the whole run, and could not be told from a leak. It exceeds recoveryTimeout, so that forgetting a member
+// cannot make a round pass.
+const forgetAfter = 5 * time.Minute
 
 // fleet sets up and operates rollcall on the machines of a lab, with the commands that the manual gives.
 type fleet struct {
@@ -113,7 +119,7 @@ func (f *fleet) replace(ctx context.Context, m machine) error {
 }
 
 func (f *fleet) startServer(m machine, flags ...string) error {
-	args := []string{"eds", "--consul", "--data-dir", f.dataDir(m), "--debug", debugAddr}
+	args := []string{"eds", "--consul", "--data-dir", f.dataDir(m), "--debug", debugAddr, "--forget", forgetAfter.String()}
 	return f.start(processID{m, serverJob}, f.rollcall, append(args, flags...)...)
 }
 

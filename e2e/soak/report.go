@@ -54,15 +54,23 @@ func printLosses(w io.Writer, results []result) {
 	fmt.Fprintln(w, "Callers do not fail over, so they lose every request to an Envoy that is killed or paused.")
 }
 
-func printTrends(w io.Writer, trends []trend) {
-	if trends == nil {
-		fmt.Fprintf(w, "\nThe resources of %s were not checked, because that needs %d rounds.\n", survivor, minSamples)
+// printUsage prints the survivor's resources at each checkpoint, and the highest value after any round.
+func printUsage(w io.Writer, checkpoints []usage, results []result) {
+	if len(checkpoints) == 0 {
 		return
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(table, "\nRESOURCE OF %s\tSECOND QUARTER\tLAST QUARTER\tLIMIT\tPEAK\n", survivor)
-	for _, t := range trends {
-		fmt.Fprintf(table, "%s\t%.1f\t%.1f\t%.1f\t%.1f\n", t.name, t.early, t.late, t.limit(), t.peak)
+	fmt.Fprintf(table, "\nRESOURCE OF %s\tAT EACH CHECKPOINT\tLIMIT\tHIGHEST AFTER A ROUND\n", survivor)
+	for i, r := range resources {
+		var values []float64
+		for _, c := range checkpoints {
+			values = append(values, c[i])
+		}
+		highest := 0.0
+		for _, round := range results {
+			highest = max(highest, round.usage[i])
+		}
+		fmt.Fprintf(table, "%s\t%.3g\t%.3g\t%.3g\n", r.name, values, r.limit(values[0]), highest)
 	}
 	_ = table.Flush()
 }

@@ -29,15 +29,41 @@ func soak(ctx context.Context, o options, dir string) (err error) {
 	if err := f.awaitRecovery(ctx); err != nil {
 		return fmt.Errorf("before the first fault: %w", err)
 	}
-	results, err := f.playRounds(ctx, o)
-	printLosses(os.Stdout, results)
-	var samples []usage
-	for _, r := range results {
-		samples = append(samples, r.usage)
+	return f.playAndReport(ctx, o)
+}
+
+// playAndReport plays rounds with checkpoints in between, and prints the results even if a round has failed.
+func (f *fleet) playAndReport(ctx context.Context, o options) error {
+	var results []result
+	var checkpoints []usage
+	defer func() {
+		printLosses(os.Stdout, results)
+		printUsage(os.Stdout, checkpoints, results)
+	}()
+	schedule, began := newSchedule(o.seed, o.kinds), time.Now()
+	for number := 1; number <= numCheckpoints; number++ {
+		for time.Since(began) < o.duration/numCheckpoints*time.Duration(number) {
+			r, err := f.playNextRound(ctx, schedule, len(results)+1)
+			if err != nil {
+				return err
+			}
+			results = append(results, r)
+		}
+		if o.duration < minRunForFlatness {
+			continue
+		}
+		u, err := f.checkpoint(ctx, number)
+		if err != nil {
+			return fmt.Errorf("checkpoint %d: %w", number, err)
+		}
+		fmt.Printf("%s checkpoint %d: alone, %s has %s\n", time.Now().Format(time.TimeOnly), number, survivor, u)
+		checkpoints = append(checkpoints, u)
 	}
-	trends := measureTrends(samples)
-	printTrends(os.Stdout, trends)
-	return errors.Join(err, checkFlat(trends))
+	if checkpoints == nil {
+		fmt.Printf("This run does not check for leaks, because that needs a -duration of %s.\n", minRunForFlatness)
+		return nil
+	}
+	return checkFlat(checkpoints)
 }
 
 // result describes a round that has passed.
@@ -48,28 +74,23 @@ type result struct {
 	usage    usage         // The survivor's, after the round.
 }
 
-// playRounds returns the results of the rounds that have passed, and stops at the first that fails.
-func (f *fleet) playRounds(ctx context.Context, o options) ([]result, error) {
-	var results []result
-	schedule := newSchedule(o.seed, o.kinds)
-	for end := time.Now().Add(o.duration); time.Now().Before(end); {
-		faults, number := schedule.next(f.model), len(results)+1
-		if len(faults) == 0 {
-			return results, errors.New("none of the faults that -faults selects is possible now: select more")
-		}
-		fmt.Printf("%s round %d: %v\n", time.Now().Format(time.TimeOnly), number, faults)
-		r, err := f.playRound(ctx, faults)
-		if err == nil {
-			r.usage, err = f.sampleUsage(ctx, number)
-		}
-		if err != nil {
-			return results, fmt.Errorf("round %d, %v: %w", number, faults, err)
-		}
-		fmt.Printf("    recovered in %s, lost %d of %d requests; %s has %s\n",
-			r.recovery.Round(time.Second), r.requests.lost, r.requests.sent, survivor, r.usage)
-		results = append(results, r)
+// playNextRound plays the schedule's next round, and prints it.
+func (f *fleet) playNextRound(ctx context.Context, s *schedule, number int) (result, error) {
+	faults := s.next(f.model)
+	if len(faults) == 0 {
+		return result{}, errors.New("none of the faults that -faults selects is possible now: select more")
 	}
-	return results, nil
+	fmt.Printf("%s round %d: %v\n", time.Now().Format(time.TimeOnly), number, faults)
+	r, err := f.playRound(ctx, faults)
+	if err == nil {
+		r.usage, err = f.sampleUsage(ctx, fmt.Sprint("round-", number))
+	}
+	if err != nil {
+		return r, fmt.Errorf("round %d, %v: %w", number, faults, err)
+	}
+	fmt.Printf("    recovered in %s, lost %d of %d requests; %s has %s\n",
+		r.recovery.Round(time.Second), r.requests.lost, r.requests.sent, survivor, r.usage)
+	return r, nil
 }
 
 // playRound applies faults under load, ends them, and waits until the fleet has recovered.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -16,15 +15,16 @@ type resource struct {
 	name   string
 	metric string  // The server's Prometheus metric.
 	scale  float64 // The metric's value for one unit.
-	// The resource is flat if it grows by no more than the share maxGrowth plus slack units.
+	// The resource is flat if it grows by no more than the share maxGrowth plus slack units. The slack allows for
+	// idle HTTP connections and recently lost members, which differ between checkpoints.
 	maxGrowth, slack float64
 }
 
 const mebibyte = 1 << 20
 
 var resources = []resource{
-	{name: "goroutines", metric: "go_goroutines", scale: 1, maxGrowth: 0.05, slack: 5},
-	{name: "file descriptors", metric: "process_open_fds", scale: 1, maxGrowth: 0.05, slack: 5},
+	{name: "goroutines", metric: "go_goroutines", scale: 1, slack: 15},
+	{name: "file descriptors", metric: "process_open_fds", scale: 1, slack: 8},
 	{name: "MiB live heap", metric: "go_memstats_heap_alloc_bytes", scale: mebibyte, maxGrowth: 0.1, slack: 0.5},
 	{name: "MiB resident", metric: "process_resident_memory_bytes", scale: mebibyte, maxGrowth: 0.1, slack: 2},
 }
@@ -41,8 +41,8 @@ func (u usage) String() string {
 }
 
 // sampleUsage measures the survivor's resources after a garbage collection. It also saves the survivor's profiles next
-// to the logs, so that a leak can be found by comparing two rounds.
-func (f *fleet) sampleUsage(ctx context.Context, round int) (usage, error) {
+// to the logs, so that a leak can be found by comparing two of them.
+func (f *fleet) sampleUsage(ctx context.Context, label string) (usage, error) {
 	debug := f.loopbackAPI(survivor, debugAddr)
 	defer debug.Close()
 	for _, profile := range []string{"goroutine", "heap"} {
@@ -50,35 +50,51 @@ func (f *fleet) sampleUsage(ctx context.Context, round int) (usage, error) {
 		if err != nil {
 			return nil, err
 		}
-		file := filepath.Join(f.dir, fmt.Sprintf("round-%03d-%s.pprof", round, profile))
+		file := filepath.Join(f.dir, label+"-"+profile+".pprof")
 		if err := os.WriteFile(file, []byte(body), 0o600); err != nil {
 			return nil, err
 		}
 	}
-	api, err := f.apiAs(desk, survivor)
+	metrics, err := f.survivorMetrics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer api.Close()
-	metrics, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
-	if err != nil {
-		return nil, err
-	}
-	return parseUsage(metrics)
-}
-
-// parseUsage reads the resources from metrics in Prometheus's text format.
-func parseUsage(metrics string) (usage, error) {
 	var u usage
-	var errs []error
 	for _, r := range resources {
-		_, rest, _ := strings.Cut(metrics, "\n"+r.metric+" ")
-		text, _, _ := strings.Cut(rest, "\n")
-		value, err := strconv.ParseFloat(text, 64)
+		value, err := sumMetric(metrics, r.metric)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("read the metric %s: %w", r.metric, err))
+			return nil, err
 		}
 		u = append(u, value/r.scale)
 	}
-	return u, errors.Join(errs...)
+	return u, nil
+}
+
+func (f *fleet) survivorMetrics(ctx context.Context) (string, error) {
+	api, err := f.apiAs(desk, survivor)
+	if err != nil {
+		return "", err
+	}
+	defer api.Close()
+	return api.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
+}
+
+// sumMetric returns the sum of all series of a metric in Prometheus's text format.
+func sumMetric(metrics, name string) (float64, error) {
+	sum, found := 0.0, false
+	for line := range strings.Lines(metrics) {
+		if !strings.HasPrefix(line, name+" ") && !strings.HasPrefix(line, name+"{") {
+			continue
+		}
+		fields := strings.Fields(line)
+		value, err := strconv.ParseFloat(fields[len(fields)-1], 64)
+		if err != nil {
+			return 0, fmt.Errorf("read the metric %s: %w", name, err)
+		}
+		sum, found = sum+value, true
+	}
+	if !found {
+		return 0, fmt.Errorf("the metric %s is missing", name)
+	}
+	return sum, nil
 }

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+const samplesPerCheckpoint = 5
+
+// checkpoint measures the survivor's resources in a state that is the same each time. The samples after each round are
+// not comparable, because the number of goroutines varies by a quarter with the Envoys and agents that happen to be
+// connected. So it stops the other EDS servers, which moves every client to the survivor, and starts them again
+// afterwards.
+func (f *fleet) checkpoint(ctx context.Context, number int) (usage, error) {
+	for _, server := range restartableServers {
+		if err := f.stop(ctx, processID{server, serverJob}); err != nil {
+			return nil, err
+		}
+	}
+	if err := f.awaitAllClients(ctx); err != nil {
+		return nil, err
+	}
+	var samples []usage
+	for range samplesPerCheckpoint {
+		pauseErr := sleep(ctx, time.Second)
+		sample, err := f.sampleUsage(ctx, fmt.Sprint("checkpoint-", number))
+		if err := errors.Join(pauseErr, err); err != nil {
+			return nil, err
+		}
+		samples = append(samples, sample)
+	}
+	for _, server := range restartableServers {
+		if err := f.boot(server); err != nil {
+			return nil, err
+		}
+	}
+	return medianUsage(samples), f.awaitRecovery(ctx)
+}
+
+// awaitAllClients waits until every Envoy and every agent is connected to the survivor.
+func (f *fleet) awaitAllClients(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
+		metrics, err := f.survivorMetrics(ctx)
+		if err != nil {
+			return err
+		}
+		envoys, envoysErr := sumMetric(metrics, "rollcall_xds_clients")
+		agents, agentsErr := sumMetric(metrics, "rollcall_agents")
+		if int(envoys) != len(edges) || int(agents) != len(webs) {
+			err = fmt.Errorf("%s has %v Envoys and %v agents, want %d and %d", survivor, envoys, agents, len(edges), len(webs))
+		}
+		return errors.Join(envoysErr, agentsErr, err)
+	})
+}
