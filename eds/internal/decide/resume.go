@@ -7,15 +7,19 @@ const (
 	minResumeWait = 200 * time.Millisecond
 	// maxResumeWait limits how long clients wait, because they may not know any other server.
 	maxResumeWait = 3 * time.Second
+	// maxResumeRestarts limits how often a further pause starts that wait again. A server that is short of CPU time
+	// seems to be paused all the time, and would otherwise never answer its clients.
+	maxResumeRestarts = 3
 )
 
 // resumeTracker tracks whether this process has caught up after it was paused, for example by SIGSTOP or a suspended
 // virtual machine. Its view of the fleet may be very old after a pause, so clients get no updates until it has resynced
 // with the gossip pool and the other servers.
 type resumeTracker struct {
-	resumedAt      time.Time // When the last pause ended.
-	noticedAt      time.Time // When the Loop noticed the last pause. Zero once the server has caught up.
-	firstNoticedAt time.Time // When the Loop noticed the first of several pauses between which it never caught up.
+	resumedAt    time.Time // When the last pause ended.
+	noticedAt    time.Time // When the Loop noticed the last pause. Zero once the server has caught up.
+	waitingSince time.Time // When the wait that maxResumeWait limits began.
+	restarts     int       // How often a further pause has started the wait again.
 }
 
 // observePause reports whether resumedAt is the end of a pause that r has not seen before.
@@ -23,8 +27,11 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 	if !resumedAt.After(r.resumedAt) {
 		return false
 	}
-	if r.noticedAt.IsZero() {
-		r.firstNoticedAt = now
+	switch {
+	case r.noticedAt.IsZero():
+		r.waitingSince, r.restarts = now, 0
+	case r.restarts < maxResumeRestarts: // The server could not catch up while it was paused.
+		r.waitingSince, r.restarts = now, r.restarts+1
 	}
 	r.resumedAt, r.noticedAt = resumedAt, now
 	return true
@@ -34,7 +41,7 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 // it forgets the pause. refreshedAt is when the last full exchange with the gossip pool began. hasUnknowns reports
 // whether address challenges, first probes or overrides are still outstanding.
 func (r *resumeTracker) checkCatchUp(now, refreshedAt time.Time, hasUnknowns func() bool) (bool, time.Time) {
-	earliest, latest := r.noticedAt.Add(minResumeWait), r.firstNoticedAt.Add(maxResumeWait)
+	earliest, latest := r.noticedAt.Add(minResumeWait), r.waitingSince.Add(maxResumeWait)
 	switch {
 	case r.noticedAt.IsZero():
 		return false, time.Time{}

@@ -45,3 +45,25 @@ func TestClientsWaitAfterAPauseUntilWhatWasMissedIsKnown(t *testing.T) {
 		}
 	}
 }
+
+func TestPauseDuringTheCatchUpStartsTheWaitAgainButNotForever(t *testing.T) {
+	var r resumeTracker
+	now := time.Unix(1000, 0)
+	// isWaitingAfterPause lets a minute pass, and reports whether clients must wait although nothing was refreshed.
+	isWaitingAfterPause := func() bool {
+		now = now.Add(time.Minute)
+		r.observePause(now, now)
+		waiting, _ := r.checkCatchUp(now, time.Time{}, func() bool { return true })
+		return waiting
+	}
+	for range 2 { // The count starts again once the server has answered its clients.
+		for pause := range 1 + maxResumeRestarts {
+			if !isWaitingAfterPause() {
+				t.Fatalf("clients get the outdated state after pause %d", pause+1)
+			}
+		}
+		if isWaitingAfterPause() {
+			t.Fatal("a server that is paused again and again never answers its clients")
+		}
+	}
+}
