@@ -21,12 +21,13 @@ func renewAt(server string) string {
 func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *testing.T) {
 	t.Parallel()
 	prereq.Program(t, "curl", "curl")
-	const first, second, good, lost = "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8"
-	j := joinHosts{newReadmeHosts(t, first, second, good, lost)}
+	const first, second, good, lost, desk = "10.0.0.5", "10.0.0.6", "10.0.0.7", "10.0.0.8", "10.0.0.9"
+	j := joinHosts{newReadmeHosts(t, first, second, good, lost, desk)}
 	one := j.startFirstServer(first, "rollcall eds --ip "+first)
 	two := j.addServer(binary, second, first, "second", "")
 	j.admit(binary, good, first, "good", "")
 	j.admit(binary, lost, first, "lost", "")
+	j.admit(binary, desk, first, "desk", "--role operator")
 
 	j.stopServer(two)
 	removed := keysInFile(t, j.dataDirOf(first))[0]
@@ -44,7 +45,7 @@ func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *test
 	awaitLog(t, two, "gossip has settled")
 	j.awaitOutput(first, "rollcall keys list", "2/2")
 
-	j.script(first, "rollcall machines revoke lost")
+	j.script(first, "rollcall machines revoke desk; rollcall machines revoke lost")
 	j.script(second, "rollcall join") // Its machine directory gets the key that the revoked machine must not have.
 	j.stopServer(one)
 	loseDatabase := func() {
@@ -59,6 +60,8 @@ func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *test
 	for _, host := range []string{good, lost} {
 		j.requireOutput(host, renewAt(second), "has lost its database")
 	}
+	j.requireOutput(desk, curlAsMachine+`-X PATCH -H 'Content-Type: application/json' -d '{"lb_policy":"random"}' `+
+		"https://"+second+":8080/edsservice/shop?ahead=true", "has lost its database")
 	one = j.startOn(first, "rollcall eds")
 	j.awaitOutput(good, renewAt(second), `"keys":[`)
 	if out, err := j.tryScript(testContext(t, waitTimeout), lost, renewAt(second)); err == nil && strings.Contains(out, `"keys"`) {

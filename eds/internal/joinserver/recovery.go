@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
 // In a fleet with several EDS servers, a server does not trust its own state after it starts. It may have been off
 // while the gossip key was rotated, so it tries to sync before it hands out any key. If it has lost its database, it
-// has also lost the revocations. It is then recovering, and renews only the machines that it has a record of, until a
-// sync succeeds or an operator confirms that the revocations are lost.
+// has also lost the revocations. It is then recovering until a sync succeeds or an operator confirms that the
+// revocations are lost. In that time, a machine that it has no record of can neither renew nor act as an operator.
 
 // prepareFirstSync makes renewals wait for Run's first sync, if this server has ever had peers.
 func (h *Handler) prepareFirstSync() {
@@ -50,6 +51,28 @@ func (h *Handler) checkRevocationsKnown() error {
 	}
 	return problem.Errorf(http.StatusServiceUnavailable, "this EDS server has lost its database and cannot reach "+
 		"another EDS server, so it does not know whether this machine was revoked: see `rollcall status`")
+}
+
+// CheckOperator returns an error if r comes from an operator's machine that may have been revoked without this server
+// knowing. EDS servers' machines are exempt, so that an operator can still act there. They have the CA's key, so a
+// revocation would not stop them anyway.
+func (h *Handler) CheckOperator(r *http.Request) error {
+	if CallerKey(r) == "" || r.Header.Get("Authorization") != "" { // A token takes precedence over the certificate.
+		return nil
+	}
+	certified, _, ok := machineFromCert(r.TLS.PeerCertificates[0])
+	if !ok || certified.Role != joinclient.Operator {
+		return nil
+	}
+	if m := h.Store.machine(certified.Key); m.Key == "" || !m.AdoptedAt.IsZero() {
+		if err := h.checkRevocationsKnown(); err != nil {
+			return err
+		}
+	}
+	if h.Store.IsRevoked(certified.Key) { // The first sync may have delivered the revocation during the check.
+		return problem.Errorf(http.StatusForbidden, "%v", errRevoked)
+	}
+	return nil
 }
 
 // RevocationsLostSince returns when this server started without its database, if it has tried and failed to get the

@@ -1,6 +1,9 @@
 package joinserver
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -77,6 +80,46 @@ func TestServerWithoutItsDatabaseRenewsNoUnknownMachineUntilItHasSynced(t *testi
 	}
 	if m := empty.Store.machine(key); m.Invitation == "" || !m.AdoptedAt.IsZero() {
 		t.Errorf("the record made from the certificate has replaced the original: %+v", m)
+	}
+}
+
+// sendsWrite returns the result of CheckOperator for a request with the certificate of m.
+func (m *machine) sendsWrite(s *server) error {
+	m.Helper()
+	cert, err := x509.ParseCertificate(m.cert)
+	if err != nil {
+		m.Fatal(err)
+	}
+	chain := []*x509.Certificate{cert}
+	return s.CheckOperator(&http.Request{
+		TLS: &tls.ConnectionState{PeerCertificates: chain, VerifiedChains: [][]*x509.Certificate{chain}},
+	})
+}
+
+func TestServerWithoutItsDatabaseTrustsNoOperatorUntilItHasSynced(t *testing.T) {
+	s := serve(t, databasetest.New(t), 1, nil)
+	good, _ := s.joins(s.invite(Invitation{Role: joinclient.Operator}))
+	revoked, key := s.joins(s.invite(Invitation{Role: joinclient.Operator}))
+	web, _ := s.joins(s.invite(Invitation{Role: joinclient.Upstream}))
+	s.revokes(key)
+	empty := serve(t, databasetest.New(t), 2, s.Authority.Export())
+	empty.remember(s)
+	revoked.ask(empty, joinclient.RenewPath, joinclient.Request{}) // The server makes a record from the certificate.
+
+	for _, m := range []*machine{good, revoked} {
+		if err := m.sendsWrite(empty); err == nil || !strings.Contains(err.Error(), "lost its database") {
+			t.Errorf("before the sync, an operator's write gets the error %v", err)
+		}
+	}
+	if err := web.sendsWrite(empty); err != nil {
+		t.Errorf("before the sync, an application cannot register: %v", err)
+	}
+	empty.syncWith(s)
+	if err := good.sendsWrite(empty); err != nil {
+		t.Errorf("after the sync, the good operator is refused: %v", err)
+	}
+	if revoked.sendsWrite(empty) == nil {
+		t.Error("after the sync, the revoked operator may write")
 	}
 }
 

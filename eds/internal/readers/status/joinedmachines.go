@@ -56,8 +56,9 @@ func (s *statusBuilder) checkJoinedMachines(now time.Time, machines JoinedMachin
 		s.addProblem(KindRevocationsLost, dismissible(KindRevocationsLost, client.Finding{
 			Since: since,
 			Text: "this server started with an empty database and cannot reach another EDS server, so revocations may " +
-				"have been lost; it does not renew machines that it does not know until another server answers, or " +
-				"until you have revoked those machines again and confirmed this",
+				"have been lost; it does not renew machines that it does not know, or accept changes from operators' " +
+				"machines, until another server answers; if none will, revoke those machines again and confirm this, " +
+				"both on the server's own machine",
 			Command: "rollcall machines",
 			Then:    "rollcall confirm " + string(KindRevocationsLost),
 		}))

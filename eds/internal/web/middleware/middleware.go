@@ -397,6 +397,12 @@ const ComparePath = "/diff/"
 // viewers may send it.
 const CertificatesPath = "/clients/certificates"
 
+// IsChange reports whether r is an operator's write, or registers or deregisters an endpoint.
+func IsChange(r *http.Request) bool {
+	kind := classify(r)
+	return kind == kindWrite || kind == kindRegister
+}
+
 // classify returns the kind of a request. It must see the path exactly as the router does: still escaped, and not
 // cleaned.
 func classify(r *http.Request) requestKind {
