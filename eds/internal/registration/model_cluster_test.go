@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/uuid"
@@ -62,20 +65,23 @@ type cluster struct {
 	t         *testing.T
 	servers   [3]*server
 	listening func(netip.AddrPort) bool
+	seed      uint64
 	starts    byte
 
 	mu  sync.Mutex
 	cut [3][3]bool // Whether messages from the first server to the second are lost.
 }
 
-func newCluster(t *testing.T, dbs [3]*bbolt.DB, listening func(netip.AddrPort) bool) *cluster {
-	c := &cluster{t: t, listening: listening}
+func newCluster(t *testing.T, seed uint64, dbs [3]*bbolt.DB, listening func(netip.AddrPort) bool) *cluster {
+	c := &cluster{t: t, seed: seed, listening: listening}
 	for i, db := range dbs {
 		c.servers[i] = &server{index: i, disk: &disk{DB: db}, down: true}
 	}
-	for _, s := range c.servers {
-		c.start(s)
-	}
+	step(func() {
+		for _, s := range c.servers {
+			c.start(s)
+		}
+	})
 	return c
 }
 
@@ -94,10 +100,11 @@ func (c *cluster) start(s *server) {
 	var err1, err2 error
 	s.registrations, err1 = regstore.New(regstore.Options{
 		Self:         member.ID,
-		DB:           s.disk,
+		DB:           slottedDisk{s.disk},
 		ListEndedFor: time.Hour,
 		ClockLead:    func() (time.Duration, bool) { return 0, true },
 		Combine:      combineNotes,
+		Random:       rand.New(rand.NewPCG(c.seed, 1+uint64(c.starts))).Uint32N,
 		Unreadable:   func(string) { c.t.Error("a stored registration cannot be read") },
 		Logger:       slog.New(slog.DiscardHandler),
 	})
@@ -114,20 +121,30 @@ func (c *cluster) resume(s *server) {
 	from, logger := s.member, slog.New(slog.DiscardHandler)
 	mux := antientropy.NewMux(func(to *fleet.Member, b []byte) error { return c.send(s, from, to, b) })
 	registrations := antientropy.Register(mux, antientropy.Registrations, antientropy.Options[regstore.Registration]{
-		Self: from.ID, Store: s.registrations, Encode: regstore.Encode, Decode: regstore.Decode, Logger: logger,
+		Self: from.ID, Store: s.registrations, Encode: sortedEncoder(regstore.Encode), Decode: regstore.Decode,
+		Logger: logger,
 	})
 	overrides := antientropy.Register(mux, antientropy.Overrides, antientropy.Options[override.Override]{
-		Self: from.ID, Store: s.overrides, Encode: override.Encode, Decode: override.Decode, Logger: logger,
+		Self: from.ID, Store: s.overrides, Encode: sortedEncoder(override.Encode), Decode: override.Decode,
+		Logger: logger,
 	})
 	s.setMembers = []func([]*fleet.Member){registrations.SetMembers, overrides.SetMembers}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context){s.registrations.Run, registrations.Run, overrides.Run} {
-		running.Go(func() { run(ctx) })
+	runFrom := func(slot int, run func(context.Context)) {
+		running.Go(func() {
+			awaitSlot(slot) // Its ticker then always fires in that slot.
+			run(ctx)
+		})
 	}
+	runFrom(sweepSlot, s.registrations.Run)
+	runFrom(compareSlot, registrations.Run)
+	runFrom(compareSlot, overrides.Run)
 	s.stop = func() {
-		cancel()
-		running.Wait()
+		step(func() {
+			cancel()
+			running.Wait()
+		})
 	}
 	c.change(func() {
 		for _, deliver := range s.delayed {
@@ -177,9 +194,11 @@ func (c *cluster) heal() {
 			c.resume(s)
 		}
 	}
+	sleep(stepTime)
 }
 
 func (c *cluster) send(sender *server, from, to *fleet.Member, b []byte) error {
+	awaitSlot(firstSendSlot + sender.index)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.servers {
@@ -227,10 +246,14 @@ func (c *cluster) gossip(s *server) {
 	for _, set := range s.setMembers {
 		set(members)
 	}
+	synctest.Wait()
 }
 
+// probe goes through the endpoints by address, because their IDs are random.
 func (c *cluster) probe(s *server) {
-	for _, m := range s.registrations.Members() {
+	members := slices.Clone(s.registrations.Members())
+	slices.SortFunc(members, func(a, b *fleet.Member) int { return a.Endpoint.Addr.Compare(b.Endpoint.Addr) })
+	for _, m := range members {
 		key := probe.KeyOf(m)
 		if m.Registered.Refused || m.Liveness == fleet.Left || c.listening(key.Addr) && !s.rejecting {
 			continue
@@ -239,9 +262,13 @@ func (c *cluster) probe(s *server) {
 		if s.registrations.RecordSecondOpinion(key, opinion); opinion != regstore.Reached {
 			s.registrations.MarkRefused(key)
 		}
+		synctest.Wait()
 	}
-	for _, key := range s.registrations.Suspects() {
+	suspects := s.registrations.Suspects()
+	slices.SortFunc(suspects, func(a, b probe.Key) int { return a.Addr.Compare(b.Addr) })
+	for _, key := range suspects {
 		s.registrations.RecordSecondOpinion(key, c.askPeers(s, key))
+		synctest.Wait()
 	}
 }
 
@@ -264,6 +291,12 @@ func (c *cluster) askPeers(s *server, endpoint probe.Key) regstore.SecondOpinion
 		return regstore.Unanswered
 	}
 	return regstore.NotReached
+}
+
+// waitSaved waits until the server has written its record for addr, as a handler does before it responds.
+func (s *server) waitSaved(addr netip.AddrPort) {
+	synctest.Wait() // Otherwise it would depend on the scheduler whether the write has already begun.
+	s.registrations.WaitSaved(context.Background(), addr)
 }
 
 // record returns the server's record for addr, or the zero value.

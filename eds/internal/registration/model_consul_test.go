@@ -86,14 +86,13 @@ func (m *model) changeConsulService(p *port) {
 	if err := s.registrations.Amend(stored, req.Member, req.Lease, []string{partStatus}); err != nil {
 		m.t.Fatal(err)
 	}
-	s.registrations.WaitSaved(m.t.Context(), p.addr)
 	m.logf("server %d observes that the TTL of %s has expired", s.index, p.addr)
 	// An observation applies only if its server had the last statement. Otherwise the statement must survive it.
 	if st := p.stated[partStatus]; st != nil && stored.Parts[partStatus].Stated.Wall >= st.at.UnixMilli()-1 {
 		st.value = "expired"
 		st.add(s, stored.Stamp, s.record(p.addr).Stamp, false)
 	}
-	sleep(3 * time.Millisecond)
+	step(func() { s.waitSaved(p.addr) })
 }
 
 // statePart sends a request that changes one part of a registration. a has deregistered unless it is p.app.
@@ -112,7 +111,7 @@ func (m *model) statePart(p *port, a *app, part, value string) {
 			// may replace the copy before the copy meets the current one. docs/internals/deciding.md states this limit.
 			p.stated[part].lost = claimed.Wall < p.holderSince.UnixMilli()-1
 		}
-		s.registrations.WaitSaved(m.t.Context(), p.addr)
+		s.waitSaved(p.addr)
 		return err == nil || p.app == nil
 	})
 }

@@ -30,7 +30,8 @@ const (
 )
 
 // The test runs three servers' replicated stores through random requests and faults in virtual time, and compares the
-// outcome with a model in which the last acknowledged request wins. To run more seeds, or to repeat one that failed:
+// outcome with a model in which the last acknowledged request wins. A seed always gives the same history (see
+// model_schedule_test.go). To run more seeds, or to repeat one that failed:
 //
 //	go test ./eds/internal/registration -run TestServersConverge -seeds 1000
 //	go test ./eds/internal/registration -run 'TestServersConverge/seed=17$' -seeds 1000
@@ -142,7 +143,7 @@ func newModel(t *testing.T, seed uint64, dbs [3]*bbolt.DB) *model {
 		m.ports = append(m.ports, &port{addr: addr})
 		m.targets = append(m.targets, &target{key: override.Key{Service: "shop", Endpoint: addr.String()}})
 	}
-	m.cluster = newCluster(t, dbs, func(addr netip.AddrPort) bool { return m.ports[addr.Port()-9000].open })
+	m.cluster = newCluster(t, seed, dbs, func(addr netip.AddrPort) bool { return m.ports[addr.Port()-9000].open })
 	return m
 }
 
@@ -162,12 +163,6 @@ func (m *model) logf(format string, args ...any) {
 func (m *model) oneIn(n int) bool { return m.random.IntN(n) == 0 }
 
 func pick[T any](m *model, list ...T) T { return list[m.random.IntN(len(list))] }
-
-// sleep lets time pass, and waits for the servers' goroutines, so that the next step does not race with them.
-func sleep(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
-}
 
 // runRound injects faults while applications and operators send requests. It then heals the network and checks the
 // servers. No requests are sent meanwhile, because a renewal would hide a missing registration.
@@ -250,7 +245,7 @@ func (m *model) injectFault() {
 		}
 		m.start(s)
 	}
-	sleep(3 * time.Millisecond)
+	sleep(stepTime)
 }
 
 // noteCopies records which servers have received the writes. It runs a second after the last request, so they have
@@ -273,9 +268,10 @@ func (m *model) noteCopies() {
 func (m *model) request(what string, send func(*server) bool) bool {
 	for _, i := range m.random.Perm(len(m.servers)) {
 		if s := m.servers[i]; s.isRunning() && !s.rejecting {
-			acked := send(s)
+			var acked bool
+			step(func() { acked = send(s) })
 			m.logf("%s at server %d: acknowledged %t", what, i, acked)
-			if sleep(3 * time.Millisecond); acked {
+			if acked {
 				return true
 			}
 		}
@@ -370,7 +366,7 @@ func (m *model) register(p *port, a *app, isNewProcess bool) bool {
 		if holder := a.service + "/" + a.name; holder != p.holder {
 			p.holder, p.holderSince = holder, time.Now()
 		}
-		s.registrations.WaitSaved(m.t.Context(), p.addr)
+		s.waitSaved(p.addr)
 		return true
 	})
 }
@@ -391,7 +387,7 @@ func (m *model) renew(p *port) {
 	}
 	m.request(fmt.Sprintf("renewal of %s %+v", p.addr, *a), func(s *server) bool {
 		_, _, err := s.registrations.Put(a.request(p.addr))
-		s.registrations.WaitSaved(m.t.Context(), p.addr)
+		s.waitSaved(p.addr)
 		return err == nil || p.app == nil
 	})
 }
@@ -406,7 +402,7 @@ func (m *model) deregister(p *port, a *app, instance string) bool {
 			return false
 		}
 		p.add(s, before, s.record(p.addr).Stamp, false)
-		s.registrations.WaitSaved(m.t.Context(), p.addr)
+		s.waitSaved(p.addr)
 		return true
 	})
 }

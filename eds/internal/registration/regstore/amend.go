@@ -2,7 +2,6 @@ package regstore
 
 import (
 	"math"
-	"math/rand/v2"
 	"net/netip"
 	"time"
 
@@ -62,7 +61,7 @@ func (e *entry) withContents(now time.Time, member fleet.Member, lease Lease) (R
 // same millisecond, so a random count keeps their stamps distinct. The caller holds mu.
 func (s *Store) amendmentStamp(now time.Time, e *entry) replica.Stamp {
 	stamp := s.clock.Next(now)
-	stamp.Count += rand.N(min(1<<24, math.MaxUint32-stamp.Count) + 1)
+	stamp.Count += s.opts.Random(min(1<<24, math.MaxUint32-stamp.Count) + 1)
 	s.clock.Observe(stamp)
 	stamp.Server = e.Stamp.Server
 	return stamp

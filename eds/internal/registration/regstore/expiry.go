@@ -3,6 +3,8 @@ package regstore
 import (
 	"context"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
@@ -46,6 +48,9 @@ func New(opts Options) (*Store, error) {
 	}
 	if opts.IsServed == nil {
 		s.opts.IsServed = func(uuid.UUID) bool { return false }
+	}
+	if opts.Random == nil {
+		s.opts.Random = rand.Uint32N
 	}
 	s.clock.Server = opts.Self
 	now := time.Now()
@@ -106,13 +111,15 @@ func (s *Store) sweep(now time.Time) {
 	// If this process was paused, renewals may have been waiting that long, so every lease is extended by the pause.
 	paused := max(0, now.Sub(s.lastSweep)-2*sweepInterval)
 	s.lastSweep = now
+	// Changes get their stamps in the order of the addresses, so that a simulation can be repeated exactly.
+	changes := make(map[netip.AddrPort]func())
 	for addr, e := range s.entries.All() {
 		e.leaseStart = e.leaseStart.Add(paused)
 		elsewhere := e.Stamp.Server != s.opts.Self && s.liveServers[e.Stamp.Server] // That server tracks the lease.
 		switch {
 		case e.State == Leaving && now.Sub(e.Since) > maxDrainTime && !elsewhere:
 			// Nobody waited for the drain to finish.
-			s.setState(now, e, Left)
+			changes[addr] = func() { s.setState(now, e, Left) }
 		case e.State.isEnded():
 			if ago := now.Sub(e.Since); ago > tombstoneRetention {
 				s.remove(addr)
@@ -128,15 +135,18 @@ func (s *Store) sweep(now time.Time) {
 		case s.openRequests[probe.Key{ID: e.ID, Addr: addr}] > 0:
 			// The stamp is from a server that served another process of the application and is gone, so take over.
 			if e.Stamp.Server != s.opts.Self {
-				s.update(now, e.Registration)
+				changes[addr] = func() { s.update(now, e.Registration) }
 			}
 		case e.TTL == Unlimited || now.Sub(e.leaseStart) <= e.ttl(ttl): // The lease has not expired.
 		case e.refusedSinceRenewal(): // Another process may have the port by now.
-			s.presumeDead(now, e)
+			changes[addr] = func() { s.presumeDead(now, e) }
 		default:
-			s.setState(now, e, Overdue)
+			changes[addr] = func() { s.setState(now, e, Overdue) }
 			overdue++
 		}
+	}
+	for _, addr := range slices.SortedFunc(maps.Keys(changes), netip.AddrPort.Compare) {
+		changes[addr]()
 	}
 	if overdue > 0 {
 		s.opts.Logger.Warn("registrations were not renewed in time; endpoints with a health check are served for as "+

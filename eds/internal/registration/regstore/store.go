@@ -41,7 +41,9 @@ type Options struct {
 	IsServed func(id uuid.UUID) bool
 	// Combine merges two versions of a registration that has parts. If it is nil, one version wins as a whole.
 	Combine CombineFunc
-	Logger  *slog.Logger
+	// Random returns a random number below n. The store never calls it concurrently. Nil means rand.Uint32N.
+	Random func(n uint32) uint32
+	Logger *slog.Logger
 }
 
 // Store holds the registrations of all EDS servers, one for each address. A registration is a lease, which the
