@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -30,10 +31,13 @@ func (s *statusBuilder) checkCutOffClients(in Input) {
 			in.Dismissed.Covers(string(KindClientCutOff), "", v.Name(), v.Since) {
 			continue
 		}
+		// An Envoy on the far side of a cut link may have moved to an EDS server there, which this one cannot learn.
+		because := cmp.Or(
+			s.causes.keyForMachineAt(netip.AddrPortFrom(v.Addr, 0).String()), s.causes.keyForRegionLostAt(v.Heard))
 		f := dismissible(KindClientCutOff, client.Finding{
 			Name:    v.Name(),
 			Since:   v.Since,
-			Because: s.causes.keyForMachineAt(netip.AddrPortFrom(v.Addr, 0).String()),
+			Because: because,
 			Text: fmt.Sprintf("%s stopped responding %s ago and has not reconnected to any EDS server; "+
 				"if it is still running, it is using outdated endpoints: "+
 				"check its machine's network, and restart it if it hangs",

@@ -9,8 +9,8 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// sameOutageWithin is how close together an EDS server and a region's endpoints must be lost to count as one outage.
-// Probes and gossip notice a cut link up to half a minute apart.
+// sameOutageWithin is how close together a region's endpoints and an EDS server or client must be lost to count as one
+// outage. Probes and gossip notice a cut link up to half a minute apart.
 const sameOutageWithin = time.Minute
 
 // addRegionCauses records the regions whose endpoints are all down, as happens when the link to a site is cut. Such a
@@ -47,8 +47,13 @@ func (c *causeIndex) keyForRegionLostWith(snap *registry.Snapshot, server Server
 	if !known || m.Liveness != fleet.Dead {
 		return ""
 	}
+	return c.keyForRegionLostAt(m.Since)
+}
+
+// keyForRegionLostAt returns the key of the region that went down at about the given time, or "" if there is none.
+func (c *causeIndex) keyForRegionLostAt(lost time.Time) string {
 	for _, candidate := range c.found {
-		if candidate.region != "" && latestDownTime(candidate.endpoints).Sub(m.Since).Abs() <= sameOutageWithin {
+		if candidate.region != "" && latestDownTime(candidate.endpoints).Sub(lost).Abs() <= sameOutageWithin {
 			return candidate.key()
 		}
 	}

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -59,6 +60,23 @@ func TestServerThatWasLostEarlierIsNotAttributedToTheRegion(t *testing.T) {
 	}
 	if last := s.Problems[len(s.Problems)-1]; last.Kind != string(KindServerUnreachable) || last.Because != "" {
 		t.Errorf("the last problem is %+v, want the server as a problem of its own", last)
+	}
+}
+
+func TestCutOffEnvoyIsAttributedToARegionOnlyIfBothWereLostTogether(t *testing.T) {
+	for silentFor, want := range map[time.Duration]string{15 * time.Second: "zone us", 5 * time.Minute: ""} {
+		p := newPoolWithTwoRegions(t)
+		p.in.CutOff = []ledger.Vanished{{
+			ClientKey: ledger.ClientKey{Kind: ledger.KindEnvoy, Node: "edge", Addr: netip.MustParseAddr("10.9.0.1")},
+			Heard:     p.in.Now.Add(-silentFor),
+			Since:     p.in.Now,
+		}}
+		p.setVerdict("web", probe.Silent, 1, 2)
+		p.setVerdict("cart", probe.Silent, 1, 2)
+		s := p.expectProblem(time.Second, "zone", "region us")
+		if last := s.Problems[len(s.Problems)-1]; last.Kind != string(KindClientCutOff) || last.Because != want {
+			t.Errorf("after %s of silence, the last problem is %+v, want the Envoy with the cause %q", silentFor, last, want)
+		}
 	}
 }
 
