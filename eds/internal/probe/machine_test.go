@@ -25,10 +25,10 @@ func onMachines(sizes ...int) func(*testbed) {
 	}
 }
 
-// doFirst plays a word on the first n endpoints.
-func (s *testbed) doFirst(n int, word string) {
+// doFirst applies an action of testbed.do, such as "freeze", to the first n endpoints.
+func (s *testbed) doFirst(n int, action string) {
 	for i := range n {
-		s.do(i, word)
+		s.do(i, action)
 	}
 }
 

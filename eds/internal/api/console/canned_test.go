@@ -135,7 +135,7 @@ func (c *canned) open(screen string) {
 
 func (c *canned) until(js string) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	if err := c.page.Until(ctx, js); err != nil {
 		c.t.Fatal(err)

@@ -102,7 +102,7 @@ func (b *syncBuffer) String() string {
 	return b.text.String()
 }
 
-// check returns a check of the machine one, as /v1/agent/checks shows it.
+// check returns a check of the first machine, as /v1/agent/checks shows it.
 func (r *fixture) check(id string) checkResponse {
 	r.Helper()
 	var all map[string]checkResponse

@@ -136,7 +136,7 @@ func (r *fixture) evidence() map[probe.Key]probe.Evidence {
 	return evidence
 }
 
-// decide is what becomes of the endpoints.
+// decide returns the Snapshot that a new registry makes of the registrations.
 func (r *fixture) decide() *registry.Snapshot {
 	snap, _ := registry.New(registry.Options{}).Decide(registry.Input{Now: time.Now(), Settled: true, Members: r.store.Members(), Evidence: r.evidence()})
 	return snap
@@ -288,7 +288,7 @@ func TestChecksStayWhenAServiceIsRegisteredAgain(t *testing.T) {
 		r.put(one, "check/register", `{"Name":"alive","ServiceID":"web","TTL":"10s","Status":"passing"}`)
 		r.put(one, "service/register", `{"Name":"web","Port":80,"Check":{"CheckID":"page","HTTP":"http://a:80/new","Interval":"10s"}}`)
 		if path := r.apps.lastRequest(); path != "10.0.0.7:80 /new" {
-			t.Errorf("asked is %s", path)
+			t.Errorf("the check requests %s", path)
 		}
 		r.put(one, "check/fail/alive", "")
 		r.servesNone()

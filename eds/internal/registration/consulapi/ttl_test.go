@@ -45,7 +45,7 @@ func TestExpiredTTLRemovesTheEndpointUntilItsNextPass(t *testing.T) {
 
 func TestTTLDoesNotExpireWithoutEvidence(t *testing.T) {
 	for name, wait := range map[string]func(r *fixture){
-		"only another machine is heard": func(r *fixture) {
+		"only another machine sends updates": func(r *fixture) {
 			r.put(other, "service/register", `{"Name":"neighbour","Port":81,"Check":{"TTL":"1h"}}`)
 			r.passNeighbour(other, 60)
 		},
