@@ -92,6 +92,7 @@ func TestLongConsoleOfALargeFleet(t *testing.T) {
 	began := time.Now()
 	c.open("")
 	c.shows("4909 of 4909")
+	must(t, 0, c.page.Until(testContext(t, waitTimeout), `performance.getEntriesByName('first-contentful-paint').length`))
 	paint := mustFunc(browser.Eval[float64](c.page, `performance.getEntriesByName('first-contentful-paint')[0].startTime`))(t)
 	t.Logf("first paint after %.0f ms, all endpoints counted after %s", paint, time.Since(began))
 	if paint > 10_000 {

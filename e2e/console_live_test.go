@@ -16,11 +16,12 @@ import (
 )
 
 // showsDeaths kills n upstreams one after the other, and returns how long each took from the kill
-// to the screen, the shortest first.
+// to the screen, the shortest first. Time in which the machine stalled does not count.
 func (c console) showsDeaths(n int) []time.Duration {
 	c.t.Helper()
 	c.open("#/services/myservice")
 	var took []time.Duration
+	stalls := startStallMeter(c.t)
 	for range n {
 		u := c.upstream()
 		c.shows(local(u.Port) + " ● up")
@@ -33,7 +34,7 @@ func (c console) showsDeaths(n int) []time.Duration {
 		u.Kill()
 		must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout), fmt.Sprintf("window.died >= %d", since.UnixMilli())))
 		at := mustFunc(browser.Eval[int64](c.page, "window.died"))(c.t)
-		took = append(took, time.UnixMilli(at).Sub(since))
+		took = append(took, stalls.elapsed(since, time.UnixMilli(at)))
 	}
 	slices.Sort(took)
 	return took
@@ -44,6 +45,7 @@ func TestConsoleShowsADeathWithoutAReload(t *testing.T) { // alone, since it mea
 	h.eds()
 	h.envoy(envoy.GRPC)
 	h.upstream()
+	h.awaitServedCount(h.Service, 1)
 	c := h.console()
 	took := c.showsDeaths(3)
 	t.Logf("on the screen after %s", took)
@@ -77,6 +79,7 @@ func TestSecondOperatorAtTheConsoleLearnsOfTheFirst(t *testing.T) {
 	h := newHarness(t)
 	h.eds()
 	a, _ := h.upstream(), h.upstream()
+	h.awaitServedCount(h.Service, 2) // A dialog calculates its preview only once.
 	c := h.console()
 	c.open("#/services/myservice")
 	c.click(local(a.Port), "Change")
@@ -162,6 +165,7 @@ func TestConsoleShowsTheSettingsOfAService(t *testing.T) {
 	h.upstream("--az", "a")
 	h.upstream("--az", "b")
 	h.envoy(envoy.GRPC, "--zone", "a")
+	h.awaitServedCount(h.Service, 2)
 	c := h.console()
 	c.open("#/services/myservice")
 	c.shows("2 of 2 in service")
@@ -218,9 +222,9 @@ func TestConsoleNamesTheEnvoyThatIsBehind(t *testing.T) {
 	e.acked(a.Port, client.Acked{Have: 2, Of: 2})
 	c := e.console()
 	c.open("#/services/myservice")
-	e.signal(syscall.SIGSTOP)
 	c.click(local(a.Port), "Change")
 	c.shows("1 of 2 endpoints")
+	e.signal(syscall.SIGSTOP) // This comes as late as possible, because the EDS server disconnects a hung Envoy after a while.
 	c.click("", "Drain")
 	c.shows("1 of 2 Envoys acknowledged Waiting for: edge-7")
 	e.signal(syscall.SIGCONT)

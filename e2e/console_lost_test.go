@@ -11,6 +11,7 @@ func TestConsoleWithholdsSafeToStopUntilALostServerIsDismissed(t *testing.T) {
 	t.Parallel()
 	p := newServerPair(t)
 	drained, _ := p.upstream(), p.upstream()
+	watchedPair{p}.awaitServed(p.Service, 2)
 	mustFunc(p.StartDynamicEnvoy(string(envoy.DeltaADS), "--node-id", "edge-1"))(t)
 	// An Envoy that connects after the other server's last report would count as having moved from there.
 	p.awaitCommandAt(0, 0, "clients", "edge-1")

@@ -16,6 +16,7 @@ func TestPlannedWorkAtTheConsole(t *testing.T) {
 	a, b := h.upstream("--az", "a", "--tag", "version=1"), h.upstream("--az", "b", "--tag", "version=2")
 	h.upstream("--service", "unasked", "--az", "a")
 	h.awaitUpstreams(a, b)
+	h.awaitServedCount("unasked", 1) // A dialog calculates its preview only once.
 	c := h.console()
 
 	c.open("#/places")
@@ -66,6 +67,7 @@ func TestOpenConsoleNamesWhatIsWrongAndLeadsToTheOtherServer(t *testing.T) {
 	p.envoy(envoy.GRPC)
 	p.upstream()
 	b := p.upstream()
+	watchedPair{p}.awaitServed(p.Service, 2)
 	c := p.console()
 	c.shows("✓ All is well")
 	c.shows("1 Envoy, 2 EDS servers")

@@ -77,7 +77,10 @@ func TestConsoleShowsTextOfOthersAsTextAndIsAccessible(t *testing.T) {
 			for _, barrier := range mustFunc(c.page.AccessibilityViolations(axe, rules...))(t) {
 				t.Errorf("%s, %s, %d px wide: %s", s.at, scheme, width, barrier)
 			}
-			if got := mustFunc(browser.Eval[int64](c.page, "document.documentElement.scrollWidth"))(t); got > width {
+			// The console redraws itself in the frame after a resize.
+			const widthAfterRedraw = `new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() =>
+				done(document.documentElement.scrollWidth))))`
+			if got := mustFunc(browser.Eval[int64](c.page, widthAfterRedraw))(t); got > width {
 				t.Errorf("%s is %d px wide, and the screen %d", s.at, got, width)
 			}
 		}

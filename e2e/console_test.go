@@ -69,9 +69,12 @@ func (c console) answer(yes bool) {
 	mustFunc(browser.Eval[bool](c.page, fmt.Sprintf("window.asked = '', window.confirm = (text) => (window.asked = text, %t), true", yes)))(c.t)
 }
 
-// done makes the change of a dialog, and closes it once it is followed.
+// done submits a dialog, and closes it once the change has been sent. It first waits for the dialog, because the page
+// behind it can have a button of the same name, and for the preview, which would fail if the change overtook it.
 func (c console) done(name string) {
 	c.t.Helper()
+	must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout),
+		"front() !== document.body && !says(front()).includes('Calculating the effect')"))
 	c.click("", name)
 	must(c.t, 0, c.page.Until(testContext(c.t, waitTimeout), "press('dialog .buttons [autofocus]')"))
 }
