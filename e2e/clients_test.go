@@ -64,7 +64,10 @@ func springRegistersAtConsul(t *testing.T, project string) {
 	} {
 		c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		c.Dir = source
-		if out, err := c.CombinedOutput(); err != nil {
+		grpcPrograms.Lock() // That build runs Maven too, and concurrent downloads into Maven's cache can fail.
+		out, err := c.CombinedOutput()
+		grpcPrograms.Unlock()
+		if err != nil {
 			t.Fatalf("%s: %v\n%s", c, err, out)
 		}
 	}
@@ -159,7 +162,7 @@ func (p *payments) served() {
 // long.
 func (p *payments) during(what string, most int, happens func()) {
 	p.t.Helper()
-	loads := make(map[string]*callers.Load)
+	loads, stalls := make(map[string]*callers.Load), startStallMeter(p.t)
 	for language, c := range p.callers {
 		loads[language] = c.StartLoad()
 	}
@@ -172,7 +175,7 @@ func (p *payments) during(what string, most int, happens func()) {
 			if c.Failed() {
 				failed++
 			}
-			longest = max(longest, c.Received.Sub(c.Sent))
+			longest = max(longest, stalls.elapsed(c.Sent, c.Received))
 		}
 		p.t.Logf("%s, %s: %d calls, %d failed, the longest took %s", what, language, len(calls), failed, longest)
 		if failed > most || longest > 5*time.Second {

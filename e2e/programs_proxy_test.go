@@ -17,7 +17,7 @@ import (
 )
 
 // The proxy replaces the Host header, as nginx does by default, so the responses list only the EDS server's own address.
-func TestSamplesDeregisterTheirInstanceThroughTheProxyThatTheyWereGiven(t *testing.T) {
+func TestClientsOfTheDocumentationDeregisterTheirInstanceThroughTheirProxy(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	h.Service = "shop"

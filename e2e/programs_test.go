@@ -116,6 +116,21 @@ func (p *sampleFleet) awaitRenewal(api *localfleet.API, name, addr string) {
 	})
 }
 
+// awaitServerList waits until a sample has read the response to its registration, from which it learns of the other EDS
+// servers. A server lists the registration before it responds.
+func (p *sampleFleet) awaitServerList(api *localfleet.API, program *localfleet.Process, addr string) {
+	p.t.Helper()
+	p.awaitRenewal(api, program.Name, addr)
+	if program.Name != "shell" {
+		awaitLog(p.t, program, "in service")
+		return
+	}
+	// This sample logs nothing on success, but it sleeps only after it has read a response.
+	p.eventually("the shell sample waits for its next renewal", func(ctx context.Context) error {
+		return exec.CommandContext(ctx, "pgrep", "--pgroup", fmt.Sprint(program.PID()), "--full", "^sleep [0-9]{2}$").Run()
+	})
+}
+
 // awaitEndpoints waits until Envoy has the expected endpoints.
 func (p *sampleFleet) awaitEndpoints() {
 	p.t.Helper()
@@ -143,7 +158,7 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 		p.expects(addrs[name])
 	}
 	old, addr := p.start("deployed", "sh", "-c", "exec python3 -m http.server --bind 127.0.0.1 ${ADDRESS#*:}")
-	restart := fmt.Sprintf("kill %d; python3 -m http.server --bind 127.0.0.1 %s & echo $! >pid",
+	restart := fmt.Sprintf("while kill %d; do sleep 0.05; done; python3 -m http.server --bind 127.0.0.1 %s & echo $! >pid",
 		old.PID(), strings.TrimPrefix(addr, "127.0.0.1:"))
 	run := func(command ...string) {
 		t.Helper()
@@ -163,6 +178,11 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 		_, _ = fmt.Sscan(string(mustFunc(os.ReadFile(filepath.Join(p.dir, "pid")))(t)), &pid)
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	})
+	for name, program := range programs {
+		p.awaitServerList(p.API, program, addrs[name])
+	}
+	// Nothing renews the registration that deploy.sh made, so it must be replicated before its server is killed.
+	p.eventually("the second server has every endpoint", hasServedCount(second, p.Service, len(p.expect)))
 	eds.Kill()
 	for name, addr := range addrs {
 		p.awaitRenewal(second, name, addr)
@@ -192,6 +212,15 @@ func allSucceeded(t *testing.T, answers localfleet.Answers) {
 	t.Logf("%d of %d requests failed", failed, len(answers))
 }
 
+// awaitSecondServer waits until a second EDS server is ready, and both servers know each other. Until then, the first
+// would not tell the samples where to fail over.
+func (h *harness) awaitSecondServer(api *localfleet.API, gossipAddr string) {
+	h.t.Helper()
+	h.eventually("the second server is ready", api.Ready)
+	h.awaitPeer(h.API, gossipAddr)
+	h.awaitPeer(api, h.Addresses.Gossip)
+}
+
 func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 	t.Parallel()
 	t.Run("on one machine", func(t *testing.T) {
@@ -201,7 +230,7 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		second := mustFunc(localfleet.FreeAddresses())(t)
 		eds := h.eds("--join", second.Gossip)
 		mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-		h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
+		h.awaitSecondServer(localfleet.NewAPI(second.HTTP), second.Gossip)
 		h.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP).play(eds, localfleet.NewAPI(second.HTTP))
 	})
@@ -221,11 +250,12 @@ func TestClientsOfTheDocumentationRegisterThemselves(t *testing.T) {
 		second, lock := mustFunc(localfleet.FreeAddresses())(t), []string{"--http-cert", l.files.Cert, "--http-key", l.files.Key, "--http-tokens", l.at("tokens")}
 		eds := l.eds(append(lock, "--join", second.Gossip)...)
 		mustFunc(l.StartEDSAt(second, append(lock, "--join", l.Addresses.Gossip)...))(t)
-		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(l.ca.PEM)
 		secondAPI := localfleet.NewAPI(second.HTTP)
 		secondAPI.UseTLS(&tls.Config{RootCAs: roots}, l.token)
+		l.awaitSecondServer(secondAPI, second.Gossip)
+		l.envoy("grpc", "--no-retries", "--eds", second.XDS)
 		newSampleFleet(l.harness, l.dir,
 			"EDS=https://"+l.Addresses.HTTP, "TOKEN="+token,
 			"SSL_CERT_FILE=ca.pem", "NODE_EXTRA_CA_CERTS=ca.pem", "CURL_CA_BUNDLE=ca.pem",
@@ -242,7 +272,7 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 	second := mustFunc(localfleet.FreeAddresses())(t)
 	eds := h.eds("--join", second.Gossip)
 	mustFunc(h.StartEDSAt(second, "--join", h.Addresses.Gossip))(t)
-	h.eventually("the other server runs", localfleet.NewAPI(second.HTTP).Ready)
+	h.awaitSecondServer(localfleet.NewAPI(second.HTTP), second.Gossip)
 	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
 	programs := make(map[string]*localfleet.Process) // by address
 	for name, command := range sampleCommands {
@@ -250,7 +280,7 @@ func TestClientsOfTheDocumentationOutliveAnEDSServerThatHangs(t *testing.T) {
 		programs[addr] = program
 	}
 	for addr, program := range programs {
-		p.awaitRenewal(h.API, program.Name, addr)
+		p.awaitServerList(h.API, program, addr)
 	}
 	must(t, 0, eds.Signal(syscall.SIGSTOP))
 	for addr, program := range programs {
