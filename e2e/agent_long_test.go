@@ -21,6 +21,7 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 	s := newShops(t, "--no-retries")
 	stays := s.machines[1].runs(containerLine)
 	s.awaitContainers(stays)
+	stalls := startStallMeter(t)
 	var atOnce, later []time.Duration // until a program that listens has its first request
 	for _, tt := range []struct {
 		way, lines string
@@ -50,9 +51,9 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 					t.Errorf("%s loses %d requests, want %d at most: %v", tt.way, len(failed), tt.most, failed[0].Failure())
 				}
 				if len(failed) > 0 {
-					until = append(until, failed[len(failed)-1].Sent.Sub(began))
+					until = append(until, stalls.elapsed(began, failed[len(failed)-1].Sent))
 				}
-				*listened = append(*listened, firstAnswer(t, answers))
+				*listened = append(*listened, stalls.elapsed(firstAnswer(t, answers)))
 			}
 		}
 		t.Logf("%s loses %v requests", tt.way, lost)
@@ -64,8 +65,8 @@ func TestLongStoppedContainersLoseFewRequests(t *testing.T) {
 	assertMaxDuration(t, "program listens → first 200, where it takes a while to start", 10*300*time.Millisecond, later)
 }
 
-// firstAnswer returns how long the program that has started last had listened when its first answer came.
-func firstAnswer(t *testing.T, answers localfleet.Answers) (after time.Duration) {
+// firstAnswer returns when the application that started last began to listen, and when its first response arrived.
+func firstAnswer(t *testing.T, answers localfleet.Answers) (listening, received time.Time) {
 	t.Helper()
 	last := int64(0)
 	for _, a := range answers {
@@ -73,26 +74,23 @@ func firstAnswer(t *testing.T, answers localfleet.Answers) (after time.Duration)
 			continue
 		}
 		if since := mustFunc(strconv.ParseInt(a.Header.Get("X-Listens-Since"), 10, 64))(t); since > last {
-			last, after = since, a.Received.Sub(time.Unix(0, since))
+			last, received = since, a.Received
 		}
 	}
-	return after
+	return time.Unix(0, last), received
 }
-
-// replaceLines replace all containers of a machine, one after the other.
-const replaceLines = `for c in $(docker ps --quiet); do
-	` + containerLine + `
-	sleep 1
-	docker stop $c
-done`
 
 func TestLongContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	s := newShops(t, "")
 	m := s.machines[0]
-	s.awaitContainers(m.runs(containerLine), m.runs(containerLine))
-	loads := faults.Loads{localfleet.StartLoad(testContext(t, 2*waitTimeout), s.client, 200)}
-	for range 5 {
-		m.sh(replaceLines)
+	older, newer := m.runs(containerLine), m.runs(containerLine)
+	s.awaitContainers(older, newer)
+	loads := faults.Loads{localfleet.StartLoad(testContext(t, 5*waitTimeout), s.client, 200)}
+	for range 10 {
+		newest := m.runs(containerLine)
+		s.awaitContainers(older, newer, newest)
+		older.does("docker stop $c")
+		older, newer = newer, newest
 	}
 	assertNoneLost(t, loads)
 }

@@ -24,10 +24,11 @@ func (j joinHosts) runBackupPageCommand(host, prefix string) (command, output st
 	return command, strings.ReplaceAll(output, j.dataDirOf(host), packaged)
 }
 
-// awaitServedAt waits until myservice has endpoints in service on exactly these hosts, in this order.
+// awaitServedAt waits until myservice has endpoints in service on exactly these hosts, in this order. After a
+// change of the gossip key, that takes several rounds of renewing and rejoining.
 func (j joinHosts) awaitServedAt(server string, hosts ...string) {
 	j.t.Helper()
-	must(j.t, 0, localfleet.Eventually(testContext(j.t, waitTimeout), func(ctx context.Context) error {
+	must(j.t, 0, localfleet.Eventually(testContext(j.t, 3*waitTimeout), func(ctx context.Context) error {
 		out, err := j.tryScript(ctx, server, `rollcall hosts myservice | grep ':8081 *up ' | grep -o '[0-9.]*:8081' | sort`)
 		want := j.renames.Replace(strings.Join(hosts, ":8081\n") + ":8081")
 		if err == nil && out != want {

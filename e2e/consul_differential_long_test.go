@@ -188,7 +188,7 @@ func (p consulPair) agreeOnHealth(service, status string) {
 		"health/state/"+status, "health/node/127.0.0.1", "agent/checks")
 }
 
-func TestLongAnswersAreThoseOfARealConsul(t *testing.T) {
+func TestLongConsulAPIRespondsLikeARealConsul(t *testing.T) {
 	t.Parallel()
 	p := newConsulPair(t)
 	app := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -201,6 +201,13 @@ func (f *containerFleet) awaitEndpoints(n int) {
 	}))
 }
 
+// awaitServedContainer waits until the agent has learned that a container is in service, which can be later than Envoy
+// does. Until then, rollcall stop sees no reason to keep that container running.
+func (f *containerFleet) awaitServedContainer(name string) {
+	f.t.Helper()
+	awaitLog(f.t, f.agent, "msg=served container="+name+" ")
+}
+
 // operate runs an operator's command on the EDS server's host, and returns what it prints.
 func (f *containerFleet) operate(command string) string {
 	f.t.Helper()
@@ -222,13 +229,17 @@ func (f *containerFleet) awaitOutput(command string, texts ...string) (output st
 	return output
 }
 
-// assertImages checks the tags of the images of the running containers, and the number of stopped containers.
-func (f *containerFleet) assertImages(running string, stopped int) {
+// awaitImages waits until the running containers have images with these tags, and so many containers are stopped. The
+// engine's list can still show a container as running just after it has stopped.
+func (f *containerFleet) awaitImages(running string, stopped int) {
 	f.t.Helper()
-	tags := strings.Fields(f.sh(`docker ps --format {{.Image}} | sed "s/.*://" | sort`))
-	all := strings.Fields(f.sh("docker ps --all --quiet"))
-	if got := strings.Join(tags, " "); got != running || len(all)-len(tags) != stopped {
-		f.t.Fatalf("the images %q are running and %d containers are stopped, want %q and %d",
-			got, len(all)-len(tags), running, stopped)
-	}
+	must(f.t, 0, localfleet.Eventually(testContext(f.t, waitTimeout), func(context.Context) error {
+		tags := strings.Fields(f.sh(`docker ps --format {{.Image}} | sed "s/.*://" | sort`))
+		all := strings.Fields(f.sh("docker ps --all --quiet"))
+		if got := strings.Join(tags, " "); got != running || len(all)-len(tags) != stopped {
+			return fmt.Errorf("the images %q are running and %d containers are stopped, want %q and %d",
+				got, len(all)-len(tags), running, stopped)
+		}
+		return nil
+	}))
 }

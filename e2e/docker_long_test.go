@@ -26,11 +26,14 @@ func forBothEngines(t *testing.T, test func(t *testing.T, f *containerFleet)) {
 func TestLongStopKeepsTheOldContainerIfTheNewOneIsBroken(t *testing.T) {
 	forBothEngines(t, func(t *testing.T, f *containerFleet) {
 		f.sh(runShop + "--name old my/shop:1")
-		f.awaitEndpoints(1)
+		f.awaitServedContainer("old")
 		// A command that waited instead of refusing at once would exceed the test's time limit.
 		const stopOld = "\nrollcall stop --start-timeout 1h old"
 		assertMentions(t, f.exits(4, runShop+"--name exits my/shop:exit"+stopOld), "exits, the newest container of shop, has exited", "--yes")
-		assertMentions(t, f.exits(4, runShop+"--name gone --rm my/shop:exit; sleep 2"+stopOld), "gone, the newest container of shop, has exited")
+		// The first refusal shows that the agent has seen this container, which leaves no trace in the engine.
+		assertMentions(t, f.exits(4, runShop+"--name gone --rm my/shop:hang; rollcall stop --start-timeout 1s old"), "gone, the newest container of shop, is not in service yet")
+		f.sh("kill -9 $(docker inspect --format {{.State.Pid}} gone); while docker container inspect gone >/dev/null; do sleep 0.1; done")
+		assertMentions(t, f.exits(4, stopOld), "gone, the newest container of shop, has exited")
 		assertMentions(t, f.exits(4, runShop+"--name typo --label rollcall.wieght=2 my/shop:2"+stopOld), "was refused", "did you mean rollcall.weight")
 		assertMentions(t, f.exits(4, runShop+"--name hangs my/shop:hang; rollcall stop --start-timeout 2s old"), "hangs, the newest container of shop, is not in service yet")
 		f.sh("rollcall stop hangs; rollcall stop typo")
@@ -40,9 +43,9 @@ func TestLongStopKeepsTheOldContainerIfTheNewOneIsBroken(t *testing.T) {
 		f.sh("kill -9 $(docker inspect --format {{.State.Pid}} crashes)")
 		f.awaitEndpoints(1)
 		assertMentions(t, f.exits(4, stopOld), "crashes, the newest container of shop, has exited")
-		f.assertImages("1", 4)
+		f.awaitImages("1", 4)
 		assertMentions(t, f.exits(0, "rollcall stop --yes old"), "warning: shop now has no container in service on this machine")
-		f.assertImages("", 5)
+		f.awaitImages("", 5)
 	})
 }
 
@@ -84,13 +87,20 @@ func TestLongPlainStopIsNotRecordedAsACrash(t *testing.T) {
 }
 
 // The image's first HEALTHCHECK runs after 15 seconds, which is longer than a drain may take.
-func TestLongHealthCheckOfDockerIsWaitedForAndSurvivesLiveRestore(t *testing.T) {
+func TestLongDockerHealthCheckIsWaitedForAndSurvivesLiveRestore(t *testing.T) {
 	t.Parallel()
 	f := newContainerFleet(t, "docker")
 	f.sh(`printf "FROM my/shop:2\nHEALTHCHECK --interval=15s CMD [\"/release\", \"check\"]\n" | DOCKER_BUILDKIT=0 docker build --tag my/shop:checked -`)
 	f.sh(runShop + "--name old my/shop:1")
-	f.awaitEndpoints(1)
+	f.awaitServedContainer("old")
 	assertMentions(t, f.exits(0, runShop+"--name new my/shop:checked; rollcall stop old"), "the health check of its image has not passed yet", "drained after")
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+		ports, err := f.admin.HostPorts(ctx, localfleet.Backend) // This includes an endpoint that is draining.
+		if err == nil && len(ports) != 1 {
+			err = fmt.Errorf("envoy has endpoints on the ports %v, want only the new container", ports)
+		}
+		return err
+	}))
 	f.awaitEndpoints(1)
 	changes := mustFunc(f.admin.MembershipChanges(t.Context(), localfleet.Backend))(t)
 
@@ -144,7 +154,7 @@ tar -C image -c rollcall | docker import -c "ENTRYPOINT [\"/rollcall\"]" - rollc
 	f.sh("DOCKER_HOST=unix:///run/docker.sock rollcall replace shop --settle 0s -- " + runShop + "my/shop:2")
 }
 
-func TestLongCommandsRefuseAnotherEngineThanTheAgents(t *testing.T) {
+func TestLongCommandsRefuseAnEngineThatTheAgentDoesNotWatch(t *testing.T) {
 	t.Parallel()
 	f := newContainerFleet(t, "docker")
 	f.sh(runShop + "--name shop-1 my/shop:1")
@@ -157,7 +167,7 @@ func TestLongCommandsRefuseAnotherEngineThanTheAgents(t *testing.T) {
 	assertMentions(t, f.exits(2, "rollcall replace shop -- "+runShop+"my/shop:2"), `the Docker context "other" selects`)
 	assertMentions(t, f.exits(0, fleetAgent+" --check"), "the docker command uses another container engine", "shop-1")
 	f.sh("rollcall replace shop --settle 0s --containers /run/docker.sock -- " + runShop + "my/shop:2; docker context use default")
-	f.assertImages("2", 0)
+	f.awaitImages("2", 0)
 }
 
 func TestLongDockerContainersAreServedOrExplained(t *testing.T) {

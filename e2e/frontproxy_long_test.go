@@ -28,7 +28,7 @@ func TestLongPausedRequestsAndStreamsSurviveOnEveryListener(t *testing.T) {
 	forEachListener(t, func(t *testing.T, kind listenerKind) {
 		f := newFrontProxy(t, kind)
 		host := appHost
-		if kind != serviceListener { // gRPC streams take this way, with HTTP/2 on both sides.
+		if kind != serviceListener { // gRPC streams use HTTP/2 on both sides of Envoy.
 			host = "h2.example.test"
 			f.send(http.StatusOK, http.MethodPatch, "/edsservice/"+host+"?ahead=true", `{"protocol":"h2"}`)
 			f.register(host)

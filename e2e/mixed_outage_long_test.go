@@ -7,8 +7,8 @@ import (
 )
 
 // When a machine answers again without its agent, the current server sends the query "healthy_for", which the previous
-// release does not know. Its empty reply must count as a denial. If it counted as no answer, the registration would
-// never end, and the previous release would go on serving whatever has the port now.
+// release does not know. Its empty reply must be treated as a denial. Otherwise the registration would never be
+// removed, and the previous release would go on serving whatever has the port now.
 func TestLongPreviousReleaseCannotVouchForAMachineThatWasUnreachable(t *testing.T) {
 	t.Parallel()
 	const previous, current, machine = "10.0.0.5", "10.0.0.6", "10.0.0.7"

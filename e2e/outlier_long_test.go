@@ -97,10 +97,12 @@ func TestLongLyingEndpointIsOutUntilItsRequestsSucceed(t *testing.T) {
 	bad := program(t, func(*http.Request) bool { return broken.Load() })
 	p.list(bad, program(t, func(*http.Request) bool { return false }))
 	p.envoyOfBoth(envoy.GRPC)
+	p.awaitHealthyCount(localfleet.Backend, 2)
 	load := p.load()
 	for _, p.API = range p.api { // the Envoy reports to one of them
 		p.becomes(bad, "lying", false)
 	}
+	p.awaitHealthyCount(localfleet.Backend, 1)
 	load.Stop()
 	p.assertNoFailures(p.load())
 	broken.Store(false)
@@ -112,6 +114,7 @@ func TestLongLyingEndpointIsOutUntilItsRequestsSucceed(t *testing.T) {
 
 func TestLongZoneUsesAnEndpointLastThatItAloneDoesNotReach(t *testing.T) {
 	t.Parallel()
+	goCaller := programs(t, callers.Go).Callers[callers.Go] // Building it can take longer than the loads last.
 	h := newHarness(t)
 	h.eds("--near", "zone")
 	bad, good := program(t, func(r *http.Request) bool { return r.URL.Path == "/b" }), program(t, func(*http.Request) bool { return false })
@@ -120,6 +123,7 @@ func TestLongZoneUsesAnEndpointLastThatItAloneDoesNotReach(t *testing.T) {
 	other := mustFunc(localfleet.FreeAddresses())(t)
 	mustFunc(h.StartEnvoy(string(envoy.GRPC), "--listen", other.Listener, "--admin", other.Admin, "--zone", "b", "--no-retries"))(t)
 	h.eventually("the Envoy in zone b", localfleet.NewAdmin(other.Admin).Ready)
+	h.awaitHealthyCount(localfleet.Backend, 2)
 	here := h.load()
 	there := localfleet.StartLoad(testContext(t, 3*time.Minute), localfleet.NewClient(other.Listener, true).WithPath("/b"), 200)
 	h.eventually("zone b uses the endpoint last", func(ctx context.Context) error {
@@ -135,7 +139,7 @@ func TestLongZoneUsesAnEndpointLastThatItAloneDoesNotReach(t *testing.T) {
 		}
 		return nil
 	})
-	o := h.callerOptions(programs(t, callers.Go).Callers[callers.Go], "--zone", "b")
+	o := h.callerOptions(goCaller, "--zone", "b")
 	o.Target = "xds:///" + h.Service
 	h.caller(o).awaitBackends(good.String())
 	there.Stop()

@@ -3,12 +3,14 @@
 package e2e
 
 import (
-	"strings"
+	"context"
+	"errors"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 func TestLongSplitOfManyRequests(t *testing.T) {
@@ -21,6 +23,7 @@ func TestLongRampWaitsForAServerThatDoesNotAnswer(t *testing.T) {
 	p := newServerPair(t)
 	p.upstream("--tag", "version=1")
 	p.upstream("--tag", "version=2")
+	watchedPair{p}.awaitServed(p.Service, 2)
 	p.envoyOfBoth(envoy.GRPC)
 	made := time.Now()
 	p.rollcall("split", p.Service, "version=2", "--ramp", "5%/15s,100%")
@@ -42,14 +45,17 @@ func TestLongSplitReachesWhatIsShownWhereNearEndpointsComeFirst(t *testing.T) {
 	for _, zone := range []string{"a", "a", "b", "b"} {
 		h.upstream("--az", zone, "--tag", "version=1")
 	}
+	h.awaitServedCount(h.Service, 5)
 	h.rollcall("split", h.Service, "version=2:20%", "version=1:80%")
 	for zone, want := range map[string]float64{"a": 100. / 3, "b": 0} {
 		client := h.envoy(envoy.GRPC, "--zone", zone)
 		h.awaitEndpointCount(5)
 		h.assertShare(5_000, want, 1, canary)
 		client.Kill()
+		// Envoy is a child of the killed process, and can outlive it for a moment.
+		h.eventually("Envoy's ports are free", func(context.Context) error {
+			return errors.Join(localfleet.CheckFree(h.Addresses.Listener), localfleet.CheckFree(h.Addresses.Admin))
+		})
 	}
-	if got := h.request(200, "GET", "/status", ""); !strings.Contains(got, "version=2 gets about 16.667 % of the requests, not 20 %") {
-		t.Errorf("the status is %s", got)
-	}
+	h.eventually("the status", responds(h.API, "/status", "version=2 gets about 16.667 % of the requests, not 20 %"))
 }

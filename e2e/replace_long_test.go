@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -63,48 +64,52 @@ func TestLongReplaceLosesNoRequest(t *testing.T) {
 			}
 
 			assertMentions(t, replace(0, "TAG=1"), "so one will be started", "is in service on 1 client")
-			f.assertImages("1", 0)
+			f.awaitImages("1", 0)
 			ctx := testContext(t, 15*waitTimeout)
 			loads := faults.Loads{
 				localfleet.StartLoad(ctx, f.client.WithPost().WithPath("/2s"), 100),
 				localfleet.StartLoad(ctx, f.client.WithPost(), 20),
 			}
 			replace(0, "TAG=2") // A single replica.
-			f.assertImages("2", 0)
+			f.awaitImages("2", 0)
 			f.sh(tt.addSecond)
 			f.awaitEndpoints(2)
 
 			assertMentions(t, replace(2, "TAG=3 PORTS=9000:8080"), "nothing was changed", "fixed port")
 			assertMentions(t, replace(1, "TAG=exit"), "has exited", "DATABASE_URL is not set", "not replaced, and still running")
-			f.assertImages("2 2", 0)
+			f.awaitImages("2 2", 0)
 			assertMentions(t, replace(1, "TAG=hang FLAGS=--start-timeout=3s"), "is not in service after 3s", "waiting for the database")
-			f.assertImages("2 2", 0)
+			f.awaitImages("2 2", 0)
 
 			// The new container already has requests in flight when its step is undone.
 			assertMentions(t, interruptAt("watching it for", "TAG=3 FLAGS=--settle=1h"), "undoing this step: interrupted")
-			f.assertImages("2 2", 0)
+			f.awaitImages("2 2", 0)
 
-			// The drain lasts about 2 seconds, and the second step could not reach its own drain for longer still.
-			p := start("TAG=3")
+			// The signal may arrive at any time until the second step has settled, because that step is then undone.
+			p := start("TAG=3 FLAGS=--settle=10s")
 			awaitLog(t, p, "[1/2] draining")
 			must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
 			output := awaitExit(t, p, 1)
 			t.Logf("interrupted halfway:\n%s", output)
 			assertMentions(t, output, "[1/2] stopped", "already replaced")
-			f.assertImages("2 3", 1)
-			f.sh(regexp.MustCompile(`to bring the old containers back, run: (.*)`).FindStringSubmatch(output)[1])
-			f.assertImages("2 2", 0)
+			f.awaitImages("2 3", 1)
+			rollback := regexp.MustCompile(`to bring the old containers back, run: (.*)`).FindStringSubmatch(output)
+			if rollback == nil {
+				t.Fatal("the output has no command that brings the old containers back")
+			}
+			f.sh(rollback[1])
+			f.awaitImages("2 2", 0)
 
 			if output := replace(0, "TAG=3"); strings.Count(output, "\nremoved ") != 2 {
-				t.Error("it has not removed two containers")
+				t.Error("the output does not report the removal of two containers")
 			}
-			f.assertImages("3 3", 0)
+			f.awaitImages("3 3", 0)
 			assertNoneLost(t, loads)
 		})
 	}
 }
 
-// The function ssh of the test runs the command locally, so both names stand for the same machine.
+// The test's ssh function runs the command locally, so both names stand for the same machine.
 func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 	t.Parallel()
 	f := newContainerFleet(t, "docker")
@@ -114,12 +119,14 @@ func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 	script := "ssh() { shift; \"$@\"; }\n" + codeBlockWith(t, containersPage, "sh", "ssh ")
 	must(t, 0, os.WriteFile(filepath.Join(f.home, "update.sh"), []byte(script), 0o600))
 	output := f.exits(0, "sh update.sh")
-	f.assertImages("2", 0)
+	f.awaitImages("2", 0)
 	assertNoneLost(t, loads)
 
-	// Docker invents the names, and the lines about waiting depend on the machine's speed.
+	// Docker invents the names. The lines about waiting depend on the machine's speed, and so does whether the settling
+	// time starts again, which repeats its line.
 	normalise := func(text string) string {
 		text = regexp.MustCompile(`(?m)^.*\] waiting.*\n`).ReplaceAllString(strings.TrimSpace(text)+"\n", "")
+		text = strings.Join(slices.Compact(strings.Split(text, "\n")), "\n")
 		return regexp.MustCompile(`[a-z]+_[a-z]+\d?`).ReplaceAllString(text, "NAME")
 	}
 	if want := normalise(printed(t, containersPage, replaceLine).text); normalise(output) != want+want {

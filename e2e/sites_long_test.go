@@ -16,7 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-// The machines of the two sites. Each EDS server's machine also runs an Envoy, and so does euEdge.
+// These are the machines of the two sites. Each EDS server's machine also runs an Envoy, and so does euEdge.
 const euServer, euEdge, usServer = "10.0.0.5", "10.0.0.6", "10.1.0.5"
 
 var (
@@ -304,7 +304,9 @@ func TestLongEndpointsThatOnlyTheServersMachineCannotReachStayInService(t *testi
 
 func TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut(t *testing.T) {
 	s := newTwoSites(t)
-	eu, us := s.startEnvoy(euEdge, ""), s.startEnvoy(usServer, "")
+	// The Envoy in us picks either EDS server. The one in eu must not, because the status in us would then also list it
+	// as cut off, which the guide does not show.
+	eu, us := s.startEnvoy(euEdge, euServer), s.startEnvoy(usServer, "")
 	start := time.Now()
 	awaitStatus := func(server, prefix string) {
 		t.Helper()

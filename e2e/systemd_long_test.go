@@ -11,8 +11,8 @@ import (
 
 func TestLongWatchdogRestartsWhatHangsAndNothingElse(t *testing.T) {
 	const (
-		watchdog = 6 * time.Second
-		short    = time.Second // well below the two thirds that are left after a beat
+		watchdog = 12 * time.Second
+		short    = time.Second // A heartbeat leaves two thirds of the period, so the machine may stall for 7 s more.
 	)
 	h := newHost(t, true)
 	h.sh("ip link set lo up")
@@ -52,7 +52,7 @@ func TestLongTenRestartsLoseNoRequest(t *testing.T) {
 	h.sh("for i in $(seq 10); do echo 'ready: serving' >>/etc/rollcall/app$i.yaml; done; systemctl start $(seq -f rollcall@app%g 10)")
 	load := h.load()
 	start := time.Now()
-	said := h.sh("rollcall rolling-restart 'rollcall@*'")
+	said := mustFunc(h.Machine.Run(testContext(t, 3*waitTimeout), "rollcall", "rolling-restart", "rollcall@*"))(t)
 	t.Logf("ten restarts took %v\n%s", time.Since(start), said)
 	h.assertNoFailures(load)
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -41,36 +42,53 @@ func TestLongCollectorReceivesTracesOfChanges(t *testing.T) {
 	}
 	collector := mustFunc(localfleet.Start(localfleet.Command{Name: "collector", Path: filepath.Join(dir, "collector"), Args: []string{addr}, LogFile: filepath.Join(dir, "log")}))(t)
 	t.Cleanup(collector.Kill)
+	must(t, 0, collector.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}))
 	h := newHarness(t)
 	h.Binary = wrapBinary(t, h.Binary, "export OTEL_EXPORTER_OTLP_ENDPOINT=http://"+addr)
 	h.eds()
 	h.envoy(envoy.DeltaADS, "--node-id", "edge-7")
+	awaitTraces := func(n int) {
+		t.Helper()
+		h.eventually(fmt.Sprintf("the collector has %d traces", n), func(context.Context) error {
+			return checkTraces(collector.Log(), n, []string{"decide", "acknowledge edge-7", "change of " + h.Service})
+		})
+	}
 	u := h.upstream()
 	h.awaitUpstreams(u)
+	awaitTraces(1)
 	must(t, 0, u.Stop(testContext(t, waitTimeout)))
-	h.eventually("there are two traces, of the start and the stop", func(context.Context) error {
-		traces := make(map[string][]string)
-		for line := range strings.Lines(collector.Log()) {
-			var request traced
-			if err := json.Unmarshal([]byte(line), &request); err != nil {
-				return errors.New(line)
-			}
-			for _, s := range request.ResourceSpans[0].ScopeSpans[0].Spans {
-				name := s.Name
-				if name == "acknowledge" {
-					name += " " + s.Attributes[0].Value.StringValue
-				}
-				traces[s.TraceID] = append(traces[s.TraceID], name)
-			}
+	awaitTraces(2)
+}
+
+// checkTraces returns an error unless a collector's output has n traces, each with the wanted spans.
+func checkTraces(output string, n int, want []string) error {
+	traces := make(map[string][]string)
+	for line := range strings.Lines(output) {
+		var request traced
+		if err := json.Unmarshal([]byte(line), &request); err != nil {
+			return errors.New(line)
 		}
-		for _, spans := range traces {
-			if want := []string{"decide", "acknowledge edge-7", "change of " + h.Service}; !slices.Equal(spans, want) {
-				return fmt.Errorf("a trace has %v, want %v", spans, want)
+		for _, s := range request.ResourceSpans[0].ScopeSpans[0].Spans {
+			name := s.Name
+			if name == "acknowledge" {
+				name += " " + s.Attributes[0].Value.StringValue
 			}
+			traces[s.TraceID] = append(traces[s.TraceID], name)
 		}
-		if len(traces) != 2 {
-			return fmt.Errorf("there are %d", len(traces))
+	}
+	for _, spans := range traces {
+		if !slices.Equal(spans, want) {
+			return fmt.Errorf("a trace has %v, want %v", spans, want)
 		}
-		return nil
-	})
+	}
+	if len(traces) != n {
+		return fmt.Errorf("there are %d", len(traces))
+	}
+	return nil
 }

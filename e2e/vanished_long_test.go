@@ -26,7 +26,10 @@ func TestLongRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
 		m.startOn(host, "rollcall eds --gossip "+host+":7946 --allow-address "+machine+pool)
 	}
 	m.startOn(second, "rollcall upstream --service db --address "+second+" -p 9000"+pool)
-	m.startOn(machine, "python3 -m http.server 5432")
+	db := m.startOn(machine, "python3 -m http.server 5432")
+	direct := localfleet.NewClientVia(m.addr(machine)+":5432", false, m.network.Dialer(m.index[first]))
+	// A check that failed during the start would appear in the history.
+	must(t, 0, db.Await(testContext(t, waitTimeout), func(ctx context.Context) error { return direct.Get(ctx).Err }))
 	m.startOn(first, "rollcall register --service db --address "+machine+":5432 --health tcp"+pool)
 	addr := netip.MustParseAddrPort(m.addr(machine) + ":5432")
 	await := func(server, state string) (found client.Host) {
