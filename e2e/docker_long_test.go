@@ -13,6 +13,10 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
+// createMacvlan creates the network lan, whose containers have addresses in the network of the hosts.
+const createMacvlan = "docker network create --driver macvlan --subnet 10.77.0.0/24 --ip-range 10.77.0.128/25 " +
+	"--gateway 10.77.0.254 -o parent=eth0 lan"
+
 func forBothEngines(t *testing.T, test func(t *testing.T, f *containerFleet)) {
 	t.Parallel()
 	for _, engine := range []string{"docker", "podman"} {
@@ -93,7 +97,11 @@ func TestLongDockerHealthCheckIsWaitedForAndSurvivesLiveRestore(t *testing.T) {
 	f.sh(`printf "FROM my/shop:2\nHEALTHCHECK --interval=15s CMD [\"/release\", \"check\"]\n" | DOCKER_BUILDKIT=0 docker build --tag my/shop:checked -`)
 	f.sh(runShop + "--name old my/shop:1")
 	f.awaitServedContainer("old")
-	assertMentions(t, f.exits(0, runShop+"--name new my/shop:checked; rollcall stop old"), "the health check of its image has not passed yet", "drained after")
+	// The new container gets an address of its own, because a published port refuses connections for a moment while
+	// Docker starts. If a health check happened to run then, the endpoint would rightly be removed.
+	f.sh(createMacvlan)
+	const runNew = "docker run -d --name new --network lan --label rollcall.service=shop my/shop:checked"
+	assertMentions(t, f.exits(0, runNew+"; rollcall stop old"), "the health check of its image has not passed yet", "drained after")
 	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
 		ports, err := f.admin.HostPorts(ctx, localfleet.Backend) // This includes an endpoint that is draining.
 		if err == nil && len(ports) != 1 {
@@ -173,8 +181,8 @@ func TestLongCommandsRefuseAnEngineThatTheAgentDoesNotWatch(t *testing.T) {
 func TestLongDockerContainersAreServedOrExplained(t *testing.T) {
 	t.Parallel()
 	f := newContainerFleet(t, "docker")
-	f.sh(`docker network create --driver macvlan --subnet 10.77.0.0/24 --ip-range 10.77.0.128/25 --gateway 10.77.0.254 -o parent=eth0 lan
-docker run -d --name on-lan --network lan --label rollcall.service=shop my/shop:1`)
+	f.sh(createMacvlan)
+	f.sh("docker run -d --name on-lan --network lan --label rollcall.service=shop my/shop:1")
 	f.awaitEndpoints(1)
 	if answer := f.client.Get(t.Context()); answer.Failure() != nil {
 		t.Errorf("the macvlan container does not answer through Envoy: %v", answer.Failure())
