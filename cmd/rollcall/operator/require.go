@@ -30,6 +30,9 @@ func findService(ctx context.Context, c *client.Client, name string) (client.Ans
 	if listErr != nil {
 		return resp, err
 	}
+	if _, listed := services.Value[name]; listed {
+		return c.Service(ctx, name) // The service has appeared since the first request.
+	}
 	return resp, cli.NotFound(fmt.Errorf("%w: %s",
 		err, suggestNames("service", name, slices.Collect(maps.Keys(services.Value)))))
 }
@@ -57,19 +60,23 @@ func suggestNames(kind, name string, names []string) string {
 // The server would accept a mistyped address and store the override for later, while the intended endpoint kept
 // receiving traffic.
 func requireEndpoint(ctx context.Context, c *client.Client, service, host string) error {
-	if _, err := netip.ParseAddrPort(host); err != nil {
+	addr, err := netip.ParseAddrPort(host)
+	if err != nil {
 		return nil // host is a process id, which the server checks itself.
 	}
 	if err := requireService(ctx, c, service); err != nil {
 		return err
 	}
-	_, err := c.Host(ctx, service, host)
+	_, err = c.Host(ctx, service, host)
 	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Status != http.StatusNotFound {
 		return nil // Any other error is reported by the next request.
 	}
 	known, err := c.Service(ctx, service)
 	if err != nil {
 		return nil // The server cannot tell yet, or the service has no endpoints yet.
+	}
+	if slices.ContainsFunc(known.Value.Hosts, func(h client.Host) bool { return h.Addr() == addr }) {
+		return nil // The endpoint has appeared since the first request.
 	}
 	return cli.NotFound(fmt.Errorf("no endpoint of service %q has the address %s: %s",
 		service, host, suggestEndpoints(host, known.Value.Hosts)))

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -72,6 +73,33 @@ func TestADecisionIsTakenWhileNobodyCanSayWhetherTheServiceIsThere(t *testing.T)
 	defer s.Close()
 	if got := rollcall(t.Context(), "drain", "web", "10.0.0.9:80", "--server", s.URL); got.err != nil {
 		t.Error(got.err)
+	}
+}
+
+// The check takes several requests, and an application that was just started can register between two of them.
+func TestServiceOrEndpointThatAppearsDuringTheCheckIsAccepted(t *testing.T) {
+	const service = `{"hosts":[{"ip_address":"10.0.0.9","port":80}]}`
+	for _, missingAtFirst := range []string{"/edsservice/web", "/edsservice/web/hosts/10.0.0.9:80"} {
+		var hasAppeared atomic.Bool
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			switch path := req.URL.Path; {
+			case path == missingAtFirst && !hasAppeared.Swap(true):
+				w.WriteHeader(http.StatusNotFound)
+			case path == "/overrides":
+				_, _ = io.WriteString(w, `{"overrides":[]}`)
+			case path == "/edsservice":
+				_, _ = io.WriteString(w, `{"web":`+service+`}`)
+			case path == "/edsservice/web":
+				_, _ = io.WriteString(w, service)
+			default:
+				_, _ = io.WriteString(w, `{"service":"web","host":"10.0.0.9:80"}`)
+			}
+		}))
+		defer s.Close()
+		if got := rollcall(t.Context(), "drain", "web", "10.0.0.9:80", "--server", s.URL); got.err != nil {
+			t.Errorf("with %s missing at first: %v", missingAtFirst, got.err)
+		}
 	}
 }
 
