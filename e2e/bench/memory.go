@@ -147,8 +147,10 @@ func checkStreamsAcked(f *localfleet.Fleet) func(context.Context) error {
 		}
 		acked := 0
 		for _, c := range answer.Clients {
-			if len(c.Services) == 1 && c.Services[0].Acked != "" {
-				acked++
+			for _, s := range c.Services {
+				if s.Acked != "" {
+					acked++
+				}
 			}
 		}
 		if acked != manyClusters {
