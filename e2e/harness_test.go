@@ -112,8 +112,25 @@ func (h *harness) envoyWithBootstrap(bootstrap string) {
 	}
 }
 
-// upstream starts an upstream on a free port and waits until it answers.
+// upstream starts an upstream on a free port, and waits until it answers and the EDS server lists it as a member. An
+// upstream answers before it has joined, and until then the server rejects commands for its service or its address.
+//
+// If the first EDS server is not running or requires credentials, upstream waits only for the answer.
 func (h *harness) upstream(args ...string) *localfleet.Upstream {
+	h.t.Helper()
+	u := h.unjoinedUpstream(args...)
+	h.eventually("the EDS server lists "+u.Name, func(ctx context.Context) error {
+		status, members, err := h.API.Do(ctx, http.MethodGet, "/members", "")
+		if err == nil && status == http.StatusOK && !strings.Contains(members, u.ID) {
+			return fmt.Errorf("%s is not a member", u.ID)
+		}
+		return nil
+	})
+	return u
+}
+
+// unjoinedUpstream is like upstream, but waits only until the upstream answers. Use it for an upstream that cannot join.
+func (h *harness) unjoinedUpstream(args ...string) *localfleet.Upstream {
 	h.t.Helper()
 	port := mustFunc(localfleet.FreePort())(h.t)
 	u, err := h.Upstream(testContext(h.t, waitTimeout), port, args...)

@@ -73,8 +73,8 @@ func TestWrongGossipKeyIsNotLetIn(t *testing.T) {
 	h := newHarness(t)
 	ours, theirs := h.key("ours"), h.key("theirs")
 	eds := h.eds("--gossip-key-file", ours)
-	outsider := h.upstream("--gossip-key-file", theirs)
-	plain := h.upstream()
+	outsider := h.unjoinedUpstream("--gossip-key-file", theirs)
+	plain := h.unjoinedUpstream()
 	friend := h.upstream("--gossip-key-file", ours)
 
 	h.awaitListed(friend)
@@ -88,7 +88,7 @@ func TestOtherFleetIsNotLetIn(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
 	eds := h.eds("--fleet", "blue")
-	outsider := h.upstream("--fleet", "green")
+	outsider := h.unjoinedUpstream("--fleet", "green")
 	friend := h.upstream("--fleet", "blue")
 
 	h.awaitListed(friend)

@@ -106,7 +106,7 @@ func (h virtualHost) lines() (list []string) {
 		var line strings.Builder
 		line.WriteString(strings.Join(h.Domains, ",") + cmp.Or(to.Match.Separated, to.Match.Prefix) + " " + to.Route.Cluster)
 		for _, c := range to.Route.Weighted.Clusters {
-			line.WriteString(fmt.Sprintf("%s=%d ", c.Name, c.Weight))
+			fmt.Fprintf(&line, "%s=%d ", c.Name, c.Weight)
 		}
 		list = append(list, strings.TrimSpace(line.String()))
 	}
