@@ -15,6 +15,9 @@ func Backup(ctx context.Context, w io.Writer, dataDir string) error {
 	return backup.Write(ctx, w, dataDir)
 }
 
+// IsBackup reports whether r begins like an archive that Backup wrote. It does not check that the archive is complete.
+func IsBackup(r io.Reader) bool { return backup.IsArchive(r) }
+
 // Restored describes the result of Restore.
 type Restored struct {
 	MadeAt  time.Time // When the backup was made.

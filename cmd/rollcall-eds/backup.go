@@ -56,8 +56,7 @@ with the same name is replaced.`,
 	return c
 }
 
-// checkBackupTarget returns an error if writing a backup to path would destroy a file that cannot be an earlier backup.
-// It accepts any gzip file.
+// checkBackupTarget returns an error if writing a backup to path would destroy a file that is not an earlier backup.
 func checkBackupTarget(path string) error {
 	if path == "-" {
 		return errors.New("a backup cannot be written to standard output: specify a file")
@@ -72,9 +71,7 @@ func checkBackupTarget(path string) error {
 			return err
 		}
 		defer file.Close()
-		const gzipMagic = "\x1f\x8b"
-		start := make([]byte, len(gzipMagic))
-		if _, err := io.ReadFull(file, start); err == nil && string(start) == gzipMagic {
+		if eds.IsBackup(file) {
 			return nil
 		}
 	}

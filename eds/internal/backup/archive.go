@@ -71,6 +71,16 @@ func Write(ctx context.Context, w io.Writer, dataDir string) error {
 	return errors.Join(archive.Close(), compressed.Close())
 }
 
+// IsArchive reports whether r begins like an archive from Write. It does not check the rest.
+func IsArchive(r io.Reader) bool {
+	compressed, err := gzip.NewReader(r)
+	if err != nil {
+		return false
+	}
+	_, err = readManifest(tar.NewReader(compressed))
+	return !errors.Is(err, errNotAnArchive)
+}
+
 var errNotAnArchive = errors.New("it was not written by `rollcall backup`")
 
 // extract reads a whole archive, and writes its database to dir. The gossip keys are not extracted, because a restore
