@@ -329,3 +329,31 @@ func TestNoSecretIsReadableOnTheWayOrInTheLog(t *testing.T) {
 		t.Error("the test has not seen the log, or what was sent")
 	}
 }
+
+func TestRequestWithAnUnknownParameterCancelsNoInvitation(t *testing.T) {
+	s := lets(t, Options{}, nil)
+	if _, err := s.api.Invite(t.Context(), client.Invite{Role: string(joinclient.Envoy)}); err != nil {
+		t.Fatal(err)
+	}
+	open, err := s.api.Invitations(t.Context())
+	if err != nil || len(open.Value.Invitations) == 0 {
+		t.Fatalf("the invitations are %+v, error %v", open.Value, err)
+	}
+	url := "https://" + s.resources.http.Addr().String() + "/invitations/" + open.Value.Invitations[0].ID
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: trust(t, s.machine)}, Timeout: 20 * time.Second}
+	defer web.CloseIdleConnections()
+	for _, step := range []struct {
+		query string
+		want  int
+	}{{"dry_run=true", http.StatusBadRequest}, {"local=maybe", http.StatusBadRequest}, {"local=TRUE", http.StatusOK}} {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodDelete, url+"?"+step.query, nil)
+		resp, err := web.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = resp.Body.Close()
+		if resp.StatusCode != step.want {
+			t.Errorf("DELETE with %s: status %d, want %d", step.query, resp.StatusCode, step.want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
 )
@@ -56,11 +58,15 @@ func (a *apiHandler) viewInvitation(i joinserver.Invitation) client.OpenInvitati
 }
 
 func (a *apiHandler) listInvitations(w http.ResponseWriter, r *http.Request) error {
+	servers, err := a.peersToAsk(r)
+	if err != nil {
+		return err
+	}
 	list := client.OpenInvitations{Invitations: []client.OpenInvitation{}}
 	for _, i := range a.JoinServer.Store.OpenInvitations(time.Now()) {
 		list.Invitations = append(list.Invitations, a.viewInvitation(i))
 	}
-	answers, unreachable := askPeersAboutInvitations[client.OpenInvitations](a, r, http.MethodGet, "/invitations")
+	answers, unreachable := askPeersAboutInvitations[client.OpenInvitations](a, r, servers, http.MethodGet, "/invitations")
 	for _, answer := range answers {
 		list.Invitations = append(list.Invitations, answer.Invitations...)
 	}
@@ -76,13 +82,17 @@ func (a *apiHandler) cancelInvitation(w http.ResponseWriter, r *http.Request) er
 	if err != nil {
 		return err
 	}
+	servers, err := a.peersToAsk(r)
+	if err != nil {
+		return err
+	}
 	id := mux.Vars(r)["id"]
 	invitation, found, err := a.JoinServer.Store.CancelInvitation(id, actor, time.Now())
 	if err != nil {
 		return err
 	}
 	if !found {
-		return a.cancelInvitationAtPeers(w, r, id)
+		return a.cancelInvitationAtPeers(w, r, servers, id)
 	}
 	a.Logger.Info("invitation cancelled by an operator", "invitation", id, "actor", actor, "remote", r.RemoteAddr)
 	event := override.AuditEvent{Action: override.InvitationCancelled, Key: id, Actor: actor}
@@ -92,9 +102,11 @@ func (a *apiHandler) cancelInvitation(w http.ResponseWriter, r *http.Request) er
 	return writeJSON(w, http.StatusOK, a.viewInvitation(invitation))
 }
 
-func (a *apiHandler) cancelInvitationAtPeers(w http.ResponseWriter, r *http.Request, id string) error {
+func (a *apiHandler) cancelInvitationAtPeers(
+	w http.ResponseWriter, r *http.Request, servers []status.Server, id string,
+) error {
 	path := "/invitations/" + url.PathEscape(id)
-	cancelled, unreachable := askPeersAboutInvitations[client.OpenInvitation](a, r, http.MethodDelete, path)
+	cancelled, unreachable := askPeersAboutInvitations[client.OpenInvitation](a, r, servers, http.MethodDelete, path)
 	switch {
 	case len(cancelled) > 0:
 		return writeJSON(w, http.StatusOK, cancelled[0])
@@ -106,17 +118,33 @@ func (a *apiHandler) cancelInvitationAtPeers(w http.ResponseWriter, r *http.Requ
 	}
 }
 
+// peersToAsk returns the other EDS servers, or none if the request has the parameter local=true. It rejects any other
+// parameter, so that a request with dry_run, for example, does not cancel an invitation.
+func (a *apiHandler) peersToAsk(r *http.Request) ([]status.Server, error) {
+	query, err := readQuery(r, "local")
+	if err != nil {
+		return nil, err
+	}
+	isLocal, err := strconv.ParseBool(strings.ToLower(cmp.Or(query.Get("local"), "false")))
+	if err != nil {
+		return nil, problemf(http.StatusBadRequest, "local is %.60q: want true or false", query.Get("local"))
+	}
+	if isLocal {
+		return nil, nil
+	}
+	return a.Peers.Servers(), nil
+}
+
 // askPeersAboutInvitations repeats a request at the other EDS servers, because each stores only its own invitations. It
 // returns their successful responses, and the gossip addresses of those that failed with anything but a 404. The
 // repeated requests have the parameter local=true, and are not repeated again.
-func askPeersAboutInvitations[T any](a *apiHandler, r *http.Request, method, path string) (answers []T, failed []string) {
-	if r.URL.Query().Get("local") == "true" {
-		return nil, nil
-	}
+func askPeersAboutInvitations[T any](
+	a *apiHandler, r *http.Request, servers []status.Server, method, path string,
+) (answers []T, failed []string) {
 	caller, _ := auth.IdentityOf(r.Context()) // A server that admits machines always authenticates its callers.
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, server := range a.Peers.Servers() {
+	for _, server := range servers {
 		wg.Go(func() {
 			var answer T
 			resp, err := a.Peers.Proxy(r.Context(), server.ID, method, path+"?local=true", caller)

@@ -1725,6 +1725,7 @@ paths:
                     type: array
                     items: { type: string }
                     description: The gossip addresses of the EDS servers that did not respond or run an earlier release.
+        "400": { $ref: "#/components/responses/BadRequest" }
         "401": { $ref: "#/components/responses/Unauthorized" }
         "403": { $ref: "#/components/responses/Forbidden" }
         "404": { $ref: "#/components/responses/NoMachines" }
