@@ -23,7 +23,8 @@ const (
 // back to its previous size, whether or not the addresses are the same.
 //
 // For example, if 4 of 10 endpoints crash, the service has a major Loss with a PreviousSize of 10. If an operator then
-// drains another, PreviousSize becomes 9, so the loss ends once 9 endpoints are working.
+// drains another, PreviousSize becomes 9, so the loss ends once 9 endpoints are working. The same applies if the
+// operator drains a crashed endpoint, once that endpoint is healthy again.
 //
 // A LossTracker has no clock of its own, and is not safe for concurrent use.
 type LossTracker struct {
@@ -177,6 +178,8 @@ func (l Loss) update(
 				noNewLoss, hasLoss, lostAddrs = false, true, append(lostAddrs, e.Addr)
 			}
 		})
+	lostAddrs, drained := splitOffDrained(current, l.Since, lostAddrs, slices.Concat(removedEarlier, newlyRemoved))
+	newlyRemoved = append(newlyRemoved, drained...)
 	l.LostAddrs, l.RemovedAddrs, l.PreviousSize = lostAddrs, append(removedEarlier,
 		newlyRemoved...), l.PreviousSize-len(newlyRemoved)
 	// New endpoints make up for lost ones, even at other addresses.
@@ -186,6 +189,33 @@ func (l Loss) update(
 	}
 	l.IsMajor = l.IsMajor || !noNewLoss && 3*missing >= l.PreviousSize
 	return l, hasLoss && missing > 0
+}
+
+// splitOffDrained finds the lost endpoints of s that are healthy again, but out of service because an operator has
+// taken them out. Such an endpoint is at its old address, or at another port of the same IP address if its process has
+// started after the loss began. It returns the addresses that are still lost, and the current addresses of the others.
+// The addresses in removed are already accounted for.
+func splitOffDrained(
+	s *registry.Service,
+	since time.Time,
+	lost, removed []netip.AddrPort,
+) (stillLost, drained []netip.AddrPort) {
+	if len(lost) == 0 {
+		return lost, nil
+	}
+	for _, e := range s.Endpoints {
+		if e.State != registry.StateHealthy || !isExcludedByOperator(s, e) || slices.Contains(removed, e.Addr) {
+			continue
+		}
+		i := slices.Index(lost, e.Addr)
+		if i < 0 && e.Started.After(since) {
+			i = slices.IndexFunc(lost, func(addr netip.AddrPort) bool { return addr.Addr() == e.Addr.Addr() })
+		}
+		if i >= 0 {
+			lost, drained = slices.Delete(lost, i, i+1), append(drained, e.Addr)
+		}
+	}
+	return lost, drained
 }
 
 // workingEndpoints returns the endpoints of s that are in service and not down, sorted by address. s may be nil.
