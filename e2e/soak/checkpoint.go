@@ -53,7 +53,8 @@ func (f *fleet) awaitAllClients(ctx context.Context) error {
 		envoys, envoysErr := sumMetric(metrics, "rollcall_xds_clients")
 		agents, agentsErr := sumMetric(metrics, "rollcall_agents")
 		if int(envoys) != len(edges) || int(agents) != len(webs) {
-			err = fmt.Errorf("%s has %v Envoys and %v agents, want %d and %d", survivor, envoys, agents, len(edges), len(webs))
+			err = fmt.Errorf("%s has %v Envoys and %v agents, want %d and %d",
+				survivor, envoys, agents, len(edges), len(webs))
 		}
 		return errors.Join(envoysErr, agentsErr, err)
 	})

@@ -108,7 +108,7 @@ func canOverlap(a, b fault) bool {
 	if a.isWrite() && b.isServerPartition() || b.isWrite() && a.isServerPartition() {
 		return true
 	}
-	if isWriting := func(f fault) bool { return f.isWrite() || f.kind == conflictingWrites }; isWriting(a) && isWriting(b) {
+	if (a.isWrite() || a.kind == conflictingWrites) && (b.isWrite() || b.kind == conflictingWrites) {
 		return false // The second write could depend on the first, which its server may not have received yet.
 	}
 	return !slices.ContainsFunc(a.machines(), func(m machine) bool { return slices.Contains(b.machines(), m) })

@@ -38,7 +38,7 @@ func checkFlat(checkpoints []usage) error {
 	first, last := checkpoints[0], checkpoints[len(checkpoints)-1]
 	for i, r := range resources {
 		if last[i] > r.limit(first[i]) {
-			errs = append(errs, fmt.Errorf("%s has grown from %.1f to %.1f %s, and the limit is %.1f: compare its profiles",
+			errs = append(errs, fmt.Errorf("%s has grown from %.1f to %.1f %s, above the limit of %.1f",
 				survivor, first[i], last[i], r.name, r.limit(first[i])))
 		}
 	}

@@ -129,7 +129,8 @@ func (f *fleet) startEnvoy(m machine) error {
 	if m == edge2 {
 		api = "ads"
 	}
-	return f.start(processID{m, envoyJob}, f.rollcall, "envoy", "run", "--dynamic", "--api", api, "--node-id", m.String())
+	return f.start(processID{m, envoyJob}, f.rollcall,
+		"envoy", "run", "--dynamic", "--api", api, "--node-id", m.String())
 }
 
 func (f *fleet) startAgent(m machine) error {

@@ -154,7 +154,8 @@ func (l *lab) command(ctx context.Context, m machine, args ...string) (string, e
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
-		return stdout.String(), fmt.Errorf("rollcall %s on %s: %w\n%s%s", strings.Join(args, " "), m, err, &stdout, &stderr)
+		return stdout.String(), fmt.Errorf("rollcall %s on %s: %w\n%s%s",
+			strings.Join(args, " "), m, err, &stdout, &stderr)
 	}
 	return stdout.String(), nil
 }

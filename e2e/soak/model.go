@@ -132,7 +132,8 @@ func differences(got, want facts) []string {
 	var lines []string
 	for _, s := range slices.Sorted(maps.Keys(subjects)) {
 		if got[s] != want[s] {
-			lines = append(lines, fmt.Sprintf("%s: got %s, want %s", s, cmp.Or(got[s], "nothing"), cmp.Or(want[s], "nothing")))
+			lines = append(lines, fmt.Sprintf("%s: got %s, want %s",
+				s, cmp.Or(got[s], "nothing"), cmp.Or(want[s], "nothing")))
 		}
 	}
 	return lines

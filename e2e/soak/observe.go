@@ -57,7 +57,8 @@ func (f *fleet) observeServer(ctx context.Context, server machine) (facts, error
 		return nil, err
 	}
 	for _, o := range lists.Overrides {
-		got.addOverride(cmp.Or(o.Selector.String(), target{o.Service, o.Host}.String()), override{string(o.State), o.Weight})
+		subject := cmp.Or(o.Selector.String(), target{o.Service, o.Host}.String())
+		got.addOverride(subject, override{string(o.State), o.Weight})
 	}
 	for _, m := range lists.Machines {
 		if m.Revoked != nil {
@@ -98,7 +99,8 @@ func (f *fleet) observeEnvoy(ctx context.Context, edge machine) (facts, error) {
 	for _, c := range dump.Clusters {
 		for _, h := range c.Hosts {
 			if slices.Contains(services, c.Name) && h.Health.EDS == "HEALTHY" {
-				got.addEndpoint(target{c.Name, fmt.Sprintf("%s:%d", h.Address.Socket.IP, h.Address.Socket.Port)}, h.Weight)
+				addr := fmt.Sprintf("%s:%d", h.Address.Socket.IP, h.Address.Socket.Port)
+				got.addEndpoint(target{c.Name, addr}, h.Weight)
 			}
 		}
 	}

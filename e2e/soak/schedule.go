@@ -123,7 +123,8 @@ func (s *schedule) chooseTargets(k kind, m *model) (fault, bool) {
 // machinesFor returns the machines on which a kind of fault can happen.
 func machinesFor(k kind) []machine {
 	switch k {
-	case killEndpoint, restartEndpoint, pauseEndpoint, killAgent, pauseAgent, killMachine, partitionMachine, revokeUpstream:
+	case killEndpoint, restartEndpoint, pauseEndpoint, killAgent, pauseAgent, killMachine, partitionMachine,
+		revokeUpstream:
 		return webs
 	case killEnvoy, pauseEnvoy, partitionEnvoy, revokeEnvoy:
 		return edges

@@ -42,7 +42,8 @@ func TestEveryKindOfFaultOccursAloneAndWithAnother(t *testing.T) {
 		results = append(results, result{faults: round})
 	}
 	for _, k := range allKinds {
-		if alone, paired := tallyRounds(results, k, 1), tallyRounds(results, k, 2); alone.rounds == 0 || paired.rounds == 0 {
+		alone, paired := tallyRounds(results, k, 1), tallyRounds(results, k, 2)
+		if alone.rounds == 0 || paired.rounds == 0 {
 			t.Errorf("%s occurs %d times alone and %d times with another fault", k, alone.rounds, paired.rounds)
 		}
 	}
@@ -55,7 +56,8 @@ func TestRoundsSpareTheSurvivorAndLeaveEachServiceSomeEndpoints(t *testing.T) {
 				t.Fatalf("a round has the faults %v, want one or two", round)
 			}
 			for _, f := range round {
-				if f.machine == survivor && slices.Contains([]kind{killServer, loseDatabase, loseDisk, revokeServer}, f.kind) {
+				restarts := slices.Contains([]kind{killServer, loseDatabase, loseDisk, revokeServer}, f.kind)
+				if restarts && f.machine == survivor {
 					t.Fatalf("%v restarts the survivor", f)
 				}
 			}

@@ -20,12 +20,16 @@ type resource struct {
 	maxGrowth, slack float64
 }
 
-const mebibyte = 1 << 20
+const (
+	mebibyte = 1 << 20
+	// liveHeapMetric is not one of the server's metrics. sampleUsage adds it from the heap profile.
+	liveHeapMetric = "live_heap_bytes"
+)
 
 var resources = []resource{
 	{name: "goroutines", metric: "go_goroutines", scale: 1, slack: 15},
 	{name: "file descriptors", metric: "process_open_fds", scale: 1, slack: 8},
-	{name: "MiB live heap", metric: "go_memstats_heap_alloc_bytes", scale: mebibyte, maxGrowth: 0.1, slack: 0.5},
+	{name: "MiB live heap", metric: liveHeapMetric, scale: mebibyte, maxGrowth: 0.1, slack: 0.5},
 	{name: "MiB resident", metric: "process_resident_memory_bytes", scale: mebibyte, maxGrowth: 0.1, slack: 2},
 }
 
@@ -55,10 +59,17 @@ func (f *fleet) sampleUsage(ctx context.Context, label string) (usage, error) {
 			return nil, err
 		}
 	}
+	// The metrics include the garbage from writing the profiles. The text format of the heap profile instead reports
+	// the size of the heap directly after the collection.
+	heap, err := debug.Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/heap?gc=1&debug=1", "")
+	if err != nil {
+		return nil, err
+	}
 	metrics, err := f.survivorMetrics(ctx)
 	if err != nil {
 		return nil, err
 	}
+	metrics += strings.Replace(heap, "\n# HeapAlloc = ", "\n"+liveHeapMetric+" ", 1)
 	var u usage
 	for _, r := range resources {
 		value, err := sumMetric(metrics, r.metric)

@@ -100,7 +100,8 @@ func (f *fleet) saveState(ctx context.Context) error {
 			}
 			fmt.Fprintf(&state, "$ rollcall %s\n%s\n", command, out)
 		}
-		errs = append(errs, os.WriteFile(filepath.Join(f.dir, server.String()+"-state.txt"), []byte(state.String()), 0o600))
+		file := filepath.Join(f.dir, server.String()+"-state.txt")
+		errs = append(errs, os.WriteFile(file, []byte(state.String()), 0o600))
 	}
 	return errors.Join(errs...)
 }
