@@ -37,7 +37,12 @@ func openReaders(
 ) (*readerParts, error) {
 	discovery := newXDSServer(base, cluster, stores, evidence, loop)
 	dnsServer, persistDNSNames, err := base.opts.DNS.open(base.db, base.unreadableRecords.Add,
-		dns.Options{Refused: base.access.countRefusal, Panics: base.catcher, Logger: base.opts.Logger})
+		dns.Options{
+			Started: base.self.Started,
+			Refused: base.access.countRefusal,
+			Panics:  base.catcher,
+			Logger:  base.opts.Logger,
+		})
 	if err != nil {
 		return nil, err
 	}

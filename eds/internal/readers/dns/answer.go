@@ -21,6 +21,8 @@ type requester struct {
 	// A hash of the client's address. If not all records fit, it selects the client's subset (see recordList).
 	ringPosition uint64
 	rotation     int // A random number that selects which address comes first.
+	// Whether the query arrived so soon after the server's start that a name without endpoints may only be unknown yet.
+	early bool
 }
 
 // reply is a response under construction.
@@ -85,8 +87,11 @@ func (z *zone) addRecords(r reply, q dns.Question, from requester) (rcode int) {
 	case !z.ready:
 		return dns.RcodeServerFailure
 	}
-	r.Authoritative = true
 	found, exists := z.find(labels)
+	if from.early && found.isEmpty() && !isParentName(labels) {
+		return dns.RcodeServerFailure
+	}
+	r.Authoritative = true
 	list := found.recordsOfType(q.Qtype)
 	domainAsAsked := q.Name[len(q.Name)-len(z.name):]
 	switch {
@@ -120,8 +125,7 @@ func (d domain) labelsBelow(name string) (labels []string, inDomain bool) {
 // have records. In particular, a service exists even if none of its endpoints is in service.
 func (z *zone) find(labels []string) (found recordSet, exists bool) {
 	switch n := len(labels); {
-	// The domain itself, or _tcp.DOMAIN, neither of which has address records.
-	case n == 0, n == 1 && labels[0] == "_tcp":
+	case isParentName(labels):
 		return recordSet{}, true
 	// SERVICE.DOMAIN
 	case n == 1:
@@ -143,6 +147,14 @@ func (z *zone) find(labels []string) (found recordSet, exists bool) {
 	}
 	return found, exists
 }
+
+// isParentName reports whether labels stand for the domain itself or for _tcp.DOMAIN. Both always exist, and neither has
+// address records.
+func isParentName(labels []string) bool {
+	return len(labels) == 0 || len(labels) == 1 && labels[0] == "_tcp"
+}
+
+func (set *recordSet) isEmpty() bool { return len(set.a)+len(set.aaaa)+len(set.srv) == 0 }
 
 func (set *recordSet) recordsOfType(kind uint16) recordList {
 	switch kind {

@@ -53,6 +53,8 @@ type Options struct {
 	// Responses per second, per network over UDP and per address over TCP. Zero or less means no limit.
 	Rate int
 
+	Started time.Time // When the EDS server started. See negativeAnswerDelay.
+
 	Owners map[string]string // The service that owned each label before the restart.
 	// Called with the new owners when they change. It must not block, and may be nil.
 	Store func(map[string]string)
@@ -77,6 +79,12 @@ type Server struct {
 
 // maxRebuildDelay is the longest pause between two rebuilds of the zone. It is shorter than the TTL of the records.
 const maxRebuildDelay = 500 * time.Millisecond
+
+// negativeAnswerDelay is how long after its start the server answers SERVFAIL for a name without endpoints. A server
+// that has no seeds and an empty data directory is settled at once, because it cannot tell whether it is the first of a
+// new fleet or a replacement. Running members find a replacement within 3 s. A negative answer before then would make
+// proxies drop healthy endpoints, while SERVFAIL makes a resolver try another server.
+const negativeAnswerDelay = 5 * time.Second
 
 // CheckDomain returns an error if text cannot be used as the domain.
 func CheckDomain(text string) error {
@@ -174,7 +182,12 @@ func (s *Server) isAllowed(client netip.Addr) bool {
 
 // answer responds to one query from the current zone.
 func (s *Server) answer(query *dns.Msg, client netip.Addr, tcp bool) *dns.Msg {
-	return s.zone.Load().answer(query, requester{tcp: tcp, ringPosition: hashAddr(client), rotation: int(rand.Int32())})
+	return s.zone.Load().answer(query, requester{
+		tcp:          tcp,
+		ringPosition: hashAddr(client),
+		rotation:     int(rand.Int32()),
+		early:        time.Since(s.Started) < negativeAnswerDelay,
+	})
 }
 
 // runUntilDone runs one of the library's servers until ctx is done. Closing the socket stops the server, which then
