@@ -62,7 +62,7 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options, timeout
 		case o.API != envoy.REST && bytes.HasPrefix(answer, []byte("HTTP/1")):
 			return "this is an HTTP port (set --eds to the gRPC port, 18000 by default, or use --api rest)"
 		}
-		return noEndpointsYetMessage
+		return noEndpointsYetMessage(o)
 	}
 	config.NextProtos, config.ServerName = []string{"h2"}, o.TLS.Name
 	answer, err := sendHTTP2Preface(ctx, server, config)
@@ -81,12 +81,17 @@ func diagnoseServer(ctx context.Context, server string, o envoy.Options, timeout
 	case err != nil && len(answer) == 0:
 		return err.Error() + " (--eds may have the wrong address)"
 	}
-	return noEndpointsYetMessage
+	return noEndpointsYetMessage(o)
 }
 
-const noEndpointsYetMessage = "it responds but has sent no endpoints yet (check that it is ready with " +
-	"rollcall status, and " +
-	"check the names in --service)"
+// noEndpointsYetMessage describes an EDS server that Envoy can connect to.
+func noEndpointsYetMessage(o envoy.Options) string {
+	advice := "check that it is ready with rollcall status"
+	if !o.Dynamic {
+		advice += ", and check the names in --service"
+	}
+	return "it responds but has sent no endpoints yet (" + advice + ")"
+}
 
 // sendHTTP2Preface opens an HTTP/2 connection and returns the first bytes of the response.
 func sendHTTP2Preface(ctx context.Context, server string, config *tls.Config) ([]byte, error) {

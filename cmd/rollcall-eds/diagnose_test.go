@@ -74,3 +74,17 @@ func TestObstacleNamesTheFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowStartMentionsTheServiceFlagOnlyWithoutDynamic(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	defer server.Close()
+	for _, dynamic := range []bool{false, true} {
+		got := diagnoseServer(t.Context(), server.Listener.Addr().String(), envoy.Options{Dynamic: dynamic}, time.Minute)
+		if !strings.Contains(got, "rollcall status") || strings.Contains(got, "--service") == dynamic {
+			t.Errorf("with Dynamic set to %t, the message is %q", dynamic, got)
+		}
+	}
+}
