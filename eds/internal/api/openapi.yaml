@@ -19,6 +19,10 @@ info:
     and a write with `If-None-Match: *` fails with 412 if the override already exists. ETags that a compressing proxy
     has modified, such as `W/"x"` and `"x-gzip"`, are accepted.
 
+    A machine that has joined the fleet can add the header `X-Rollcall-Servers`, with any value, to any request that it
+    makes with its certificate. The response then has the same header, with the API addresses of the EDS servers. This
+    document shows the header only for `GET /status`.
+
     Responses larger than 1 KB are compressed if the caller accepts gzip.
 
     An error is an `application/problem+json` document whose `detail` identifies the invalid field. A request that fails
@@ -51,9 +55,16 @@ paths:
         Returns problems, most severe first, and notes, which need no action. The response lists up to 5 problems of
         each kind and up to 20 consequences of each cause, and counts the rest. Do not use this as a liveness check; use
         `/healthz`.
+      parameters:
+        - name: X-Rollcall-Servers
+          in: header
+          description: Any value asks for the response header of the same name.
+          schema: { type: string }
       responses:
         "200":
           description: The status as this EDS server sees it.
+          headers:
+            X-Rollcall-Servers: { $ref: "#/components/headers/Servers" }
           content:
             application/json:
               schema: { $ref: "#/components/schemas/Status" }
@@ -2276,6 +2287,12 @@ components:
     Unsettled:
       description: Present until gossip has settled after a start. The list may be incomplete until then.
       schema: { type: string, enum: ["true"] }
+    Servers:
+      description: >-
+        The API addresses of the fleet's EDS servers, separated by commas. Present only if the request has the same
+        header and comes from a machine that has joined.
+      schema: { type: string }
+      example: 10.0.0.5:8080,10.0.0.6:8080
     RetryAfter:
       description: The number of seconds to wait before retrying.
       schema: { type: integer }

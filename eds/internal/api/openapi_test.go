@@ -18,6 +18,7 @@ import (
 	"github.com/gorilla/mux"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // parsed is the document, and a router of its paths; tests only read them.
@@ -37,6 +38,17 @@ func TestDocumentIsValidOpenAPI(t *testing.T) {
 	doc, _ := parsed()
 	if err := doc.Validate(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestDocumentDescribesTheHeaderThatListsTheServers(t *testing.T) {
+	doc, _ := parsed()
+	status := doc.Paths.Find("/status").Get
+	if status.Parameters.GetByInAndName(openapi3.ParameterInHeader, fleet.ServersHeader) == nil {
+		t.Errorf("GET /status lacks the request header %s", fleet.ServersHeader)
+	}
+	if status.Responses.Status(http.StatusOK).Value.Headers[fleet.ServersHeader] == nil {
+		t.Errorf("GET /status lacks the response header %s", fleet.ServersHeader)
 	}
 }
 
