@@ -133,6 +133,9 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 			old.setDraining(t.shouldDrain(e))
 			continue
 		}
+		if e.Warning != "" {
+			t.opts.Logger.Warn("container's labels have a mistake", "container", e.Container, "reason", e.Warning)
+		}
 		t.endpoints[addr] = t.startChecks(e)
 		if old != nil {
 			old.stop()

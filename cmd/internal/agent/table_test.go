@@ -104,3 +104,16 @@ func TestEndpointIsSignedOnce(t *testing.T) {
 		t.Error("the signature for another service is not its own")
 	}
 }
+
+func TestMistakeInTheLabelsIsLoggedOnceForEachRunOfAContainer(t *testing.T) {
+	var log strings.Builder
+	tab := newTestTable(t, t.Context(), &log)
+	mistaken := testEndpoint("2")
+	mistaken.Warning = "the protocol does not exist"
+	for range 2 {
+		tab.setContainers([]containers.Endpoint{mistaken}, nil)
+	}
+	if n := strings.Count(log.String(), mistaken.Warning); n != 1 {
+		t.Errorf("the warning was logged %d times:\n%s", n, log.String())
+	}
+}

@@ -264,11 +264,15 @@ func printContainers(w io.Writer, machine netip.Addr, served []containers.Endpoi
 	return tw.Flush()
 }
 
-// endpointNotes explains why an endpoint is not currently served, and which flag the EDS servers need to accept it.
+// endpointNotes explains why an endpoint is not currently served, what is wrong with its labels, and which flag the EDS
+// servers need to accept it.
 func endpointNotes(machine netip.Addr, e containers.Endpoint) string {
 	var all []string
 	if e.NotReadyReason != "" {
 		all = append(all, e.NotReadyReason)
+	}
+	if e.Warning != "" {
+		all = append(all, e.Warning)
 	}
 	if addr := e.Member.Endpoint.Addr.Addr(); addr != machine.Unmap() {
 		all = append(all, fmt.Sprintf("address is not this machine's: EDS servers need --allow-address with %s or "+

@@ -19,3 +19,12 @@ func TestCheckNamesTheFlagForAContainerWithAnAddressOfItsOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckShowsAMistakeInTheLabelsOfAServedContainer(t *testing.T) {
+	e := containers.Endpoint{Container: "shop-1", Warning: "the protocol does not exist"}
+	var out strings.Builder
+	err := printContainers(&out, netip.Addr{}, []containers.Endpoint{e}, nil)
+	if err != nil || !strings.Contains(out.String(), e.Warning) {
+		t.Errorf("the output is %q, and the error is %v", out.String(), err)
+	}
+}

@@ -77,6 +77,10 @@ func (a *apiHandler) parseRegistration(r *http.Request) (req regstore.Request, h
 	if err != nil {
 		return req, false, err
 	}
+	var warning string
+	if body.Protocol, warning = userinput.CorrectProtocol(body.Protocol); warning != "" {
+		a.throttledLog.Warn("registration has a mistake", "service", service, "address", addr, "reason", warning)
+	}
 	req = regstore.Request{Instance: body.Instance, By: registrar.Registered}
 	if req.Member, err = body.member(service, addr); err != nil {
 		return req, false, problemf(http.StatusBadRequest, "%v", err)
@@ -311,10 +315,8 @@ func (a *apiHandler) endpointFromRequest(r *http.Request, port *int64) (string, 
 // member converts the request to the metadata that a gossip member would announce.
 func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Member, error) {
 	m := fleet.Member{
-		Version: fleet.FormatVersion,
-		Service: service,
-		// The flags call the default protocol "http1", but the metadata uses "".
-		Protocol: strings.TrimPrefix(strings.ToLower(b.Protocol), "http1"),
+		Version:  fleet.FormatVersion,
+		Service:  service,
 		Settings: b.settings,
 		Endpoint: fleet.Endpoint{
 			Addr:     addr,
@@ -342,6 +344,9 @@ func (b registerRequest) member(service string, addr netip.AddrPort) (fleet.Memb
 		return m, fmt.Errorf("health is %.100q: want a path such as /healthz, tcp or none", b.Health)
 	}
 	var err error
+	if m.Protocol, err = fleet.ParseProtocol(b.Protocol); err != nil {
+		return m, err
+	}
 	if m.Probe.Interval, err = parseOptionalDuration("interval", b.Interval); err != nil {
 		return m, err
 	}

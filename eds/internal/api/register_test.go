@@ -226,9 +226,10 @@ func TestMistakesAreRefusedBeforeTheHealthCheck(t *testing.T) {
 	r := newRig(t) // in which port 9 refuses
 	const closed = "/register/shop/127.0.0.1:9"
 	for body, want := range map[string]string{
-		`{"health":"/a\nb"}`: "path",
-		`{"interval":"1ms"}`: "interval",
-		`{"protocol":"ftp"}`: "protocol",
+		`{"health":"/a\nb"}`:        "path",
+		`{"interval":"1ms"}`:        "interval",
+		`{"protocol":"ftp"}`:        "protocol",
+		`{"protocol":"http1https"}`: "protocol",
 		`{"tags":{"note":"` + strings.Repeat("x", 600) + `"}}`: "at most 200",
 		`{"instance":"` + strings.Repeat("x", 201) + `"}`:      "instance takes 201 bytes",
 	} {
@@ -243,4 +244,27 @@ func TestMistakesAreRefusedBeforeTheHealthCheck(t *testing.T) {
 	}
 	r.identified(auth.Identity{Name: "bob", Role: auth.Registrar})
 	r.must(http.StatusConflict, http.MethodPut, "/register/cart/127.0.0.1:9000", `{"health":"/cart"}`)
+}
+
+func TestProtocolHTTP1H2IsRegisteredAsH2WithAWarning(t *testing.T) {
+	for protocol, wantWarning := range map[string]bool{"h2": false, "http1h2": true} {
+		r := newRig(t)
+		var log strings.Builder
+		r.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		var registered string
+		r.opts.RegistrationService.Probe = func(_ context.Context, m fleet.Member) error {
+			registered = m.Protocol
+			return nil
+		}
+		req := httptest.NewRequest(http.MethodPut, registering, strings.NewReader(`{"protocol":"`+protocol+`"}`))
+		req.RemoteAddr = "127.0.0.1:5000"
+		response := httptest.NewRecorder()
+		New(r.opts).ServeHTTP(response, req)
+		if response.Code != http.StatusOK || registered != fleet.ProtocolH2 {
+			t.Errorf("%s was registered as %q: %d %s", protocol, registered, response.Code, response.Body)
+		}
+		if strings.Contains(log.String(), "level=WARN") != wantWarning {
+			t.Errorf("for %s, the log is %q", protocol, log.String())
+		}
+	}
 }

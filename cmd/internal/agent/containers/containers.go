@@ -59,6 +59,9 @@ type Endpoint struct {
 	// Ready is false if the engine reports a reason not to send traffic, which NotReadyReason then describes.
 	Ready          bool
 	NotReadyReason string
+
+	// Warning describes a mistake in the labels that does not prevent the registration. It is usually empty.
+	Warning string
 }
 
 // ID returns the ID of the endpoint's container.

@@ -119,6 +119,7 @@ type serviceSpec struct {
 	health  string
 	port    uint16 // Container port. Zero selects the container's only port.
 	network string
+	warning string // See Endpoint.Warning.
 }
 
 // endpointsFromLabels returns the endpoints that a running container's labels describe, and the services that cannot be
@@ -257,6 +258,7 @@ func (spec *serviceSpec) set(field, value string) (err error) {
 			spec.Routes = append(spec.Routes, route)
 		}
 	case "protocol":
+		value, spec.warning = userinput.CorrectProtocol(value)
 		spec.Protocol, err = fleet.ParseProtocol(value)
 	default:
 		if setting, known := fleet.FindHTTPSetting(field); known {
@@ -292,6 +294,7 @@ func (spec serviceSpec) endpoint(c *container, m machineNetwork) (Endpoint, erro
 		Container: c.name(),
 		PID:       c.State.Pid,
 		Health:    spec.health,
+		Warning:   spec.warning,
 	}
 	if e.Health == "" {
 		e.Health = HealthTCP

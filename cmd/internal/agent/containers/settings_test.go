@@ -24,3 +24,16 @@ func TestLabelsDeclareHTTPSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestProtocolLabelHTTP1H2MeansH2WithAWarning(t *testing.T) {
+	for value, wantWarning := range map[string]bool{"h2": false, "http1h2": true} {
+		c := recordedContainer(t, "published", "rollcall.service=shop", "rollcall.protocol="+value)
+		endpoints, refused := endpointsFromLabels(c, home)
+		if len(endpoints) != 1 {
+			t.Fatalf("%s was refused: %+v", value, refused)
+		}
+		if e := endpoints[0]; e.Member.Protocol != fleet.ProtocolH2 || (e.Warning != "") != wantWarning {
+			t.Errorf("%s results in the protocol %q and the warning %q", value, e.Member.Protocol, e.Warning)
+		}
+	}
+}
