@@ -40,6 +40,11 @@ type Machines struct {
 	// if the machine has already joined or should not.
 	Here func(ctx context.Context, server, token string)
 
+	// Joined may be a channel that Here closes once the machine has joined. With Options.Notify, the server then
+	// reports readiness only after that, so that the next command finds the machine's credentials. It waits for 30 s at
+	// most, and not at all once Here has returned.
+	Joined <-chan struct{}
+
 	Hosts []string // Additional IP addresses and host names at which machines reach this server.
 
 	// PublicIP is the address at which other machines reach this server through 1:1 NAT. It is announced for the HTTP
@@ -190,7 +195,10 @@ func openJoinHandler(
 	})
 	return joinHandler, []component{
 		// Components start before the HTTP port is serving, so the join request waits until it is.
-		{name: "this machine", run: func(ctx context.Context) { inviteOwnMachine(ctx, opts, joinHandler) }},
+		{name: "this machine", run: func(ctx context.Context) {
+			defer close(base.ownInviteEnded)
+			inviteOwnMachine(ctx, opts, joinHandler)
+		}},
 		{name: "authority file", run: func(ctx context.Context) { keepAuthoritySaved(ctx, opts, verifier.Authority) }},
 		{name: "machines", run: joinHandler.Run},
 		{name: "revoked machines", run: verifier.Run},

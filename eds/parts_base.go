@@ -40,6 +40,7 @@ type baseParts struct {
 	resources         exclusiveResources
 	db                *database.DB
 	verifier          *joinserver.CertVerifier // Nil unless machines join by invitation.
+	ownInviteEnded    chan struct{}            // Closed when inviteOwnMachine has returned.
 	access            accessControl
 	memberStore       *checkpoint.Members
 	// The members that this server knew before it was restarted.
@@ -105,6 +106,7 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 		resources:         resources,
 		db:                db,
 		verifier:          verifier,
+		ownInviteEnded:    make(chan struct{}),
 		access:            access,
 		memberStore:       memberStore,
 		remembered:        remembered,

@@ -12,9 +12,23 @@ import (
 )
 
 const (
-	systemdStatusInterval = time.Second     // How often the status is checked for changes.
-	loopPingTimeout       = 5 * time.Second // The decision loop normally answers within microseconds.
+	systemdStatusInterval = time.Second      // How often the status is checked for changes.
+	loopPingTimeout       = 5 * time.Second  // The decision loop normally answers within microseconds.
+	ownJoinTimeout        = 30 * time.Second // This is below systemd's default start timeout and the unit's watchdog.
 )
+
+// awaitOwnMachine waits until this server's own machine has joined or has failed to. joined is Machines.Joined.
+func awaitOwnMachine(ctx context.Context, joined, inviteEnded <-chan struct{}) {
+	if joined == nil {
+		return
+	}
+	select {
+	case <-joined:
+	case <-inviteEnded:
+	case <-time.After(ownJoinTimeout):
+	case <-ctx.Done():
+	}
+}
 
 // notifySystemd reports readiness and status to systemd until ctx is done. It only feeds the watchdog while the
 // decision loop responds.

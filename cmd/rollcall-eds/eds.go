@@ -191,6 +191,8 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 		return fmt.Errorf("read this machine's fleet credentials: %w", err)
 	}
 	if !machine.Joined() {
+		joined := make(chan struct{})
+		opts.Machines.Joined = joined
 		// The running server calls this with an invitation for its own machine.
 		opts.Machines.Here = func(ctx context.Context, server, token string) {
 			join := joinclient.Options{Server: server, Token: token, PublicIP: opts.Machines.PublicIP}
@@ -200,6 +202,7 @@ func prepareInvitations(opts *eds.Options, machine joinclient.Dir) (err error) {
 			}
 			_, err := machine.Join(ctx, join)
 			if err == nil {
+				close(joined)
 				stop := machine.StartRenewing(opts.Logger)
 				<-ctx.Done()
 				stop()
