@@ -40,12 +40,13 @@ func TestBackupPageCommandsAreCovered(t *testing.T) {
 	assertCommandsCovered(t, backupPage, commandsOf(t, backupPage), map[string]string{
 		"rollcall backup --data-dir /var/lib/rollcall fleet.tar.gz":  same,
 		"rollcall restore --data-dir /var/lib/rollcall fleet.tar.gz": same,
-		"rollcall status":                same,
-		"rollcall machines revoke web-2": same,
-		"rollcall confirm restored":      same,
-		"rollcall join 10.0.0.6":         other,
-		"systemctl stop rollcall-eds":    "TestPackagedUsersCannotObtainTheCAKey",
-		"systemctl start rollcall-eds":   "TestPackagedUsersCannotObtainTheCAKey",
+		"rollcall status":                     same,
+		"rollcall machines revoke web-2":      same,
+		"rollcall confirm restored":           same,
+		"rollcall join 10.0.0.6":              other,
+		"systemctl stop rollcall-eds":         "TestPackagedUsersCannotObtainTheCAKey",
+		"systemctl enable --now rollcall-eds": "TestLongReleaseIsReproducibleAndCanBeInstalled",
+		"systemctl start rollcall-eds":        "TestPackagedUsersCannotObtainTheCAKey",
 	})
 }
 

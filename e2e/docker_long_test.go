@@ -224,7 +224,7 @@ func TestLongRebootedDockerMachineStaysOutUntilItsAgentIsBack(t *testing.T) {
 	awaitLog(t, f.server, "machine is unreachable and has no connected agent")
 	f.sh("docker rm --force shop; docker run -d --name cart -p 9001:8080 --label rollcall.service=cart my/shop:2")
 	cut(false)
-	f.awaitOutput("status", "machine web-1 was unreachable and answers again, but its agent does not")
+	f.awaitOutput("status", "the agent of machine web-1 has not returned after an outage")
 	f.awaitEndpoints(0)
 
 	f.startAgent()

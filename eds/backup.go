@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/backup"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
 
@@ -38,10 +39,11 @@ func Restore(archive io.Reader, dataDir string, authority []byte) (Restored, err
 		return Restored{}, err
 	}
 	result, err := backup.Restore(archive, backup.RestoreOptions{
-		DataDir:   dataDir,
-		Buckets:   bucketNames(),
-		Authority: authority,
-		NewKey:    key,
+		DataDir:      dataDir,
+		Buckets:      bucketNames(),
+		Authority:    authority,
+		NewKey:       key,
+		MarkRestored: regstore.MarkRestored,
 	})
 	return Restored(result), err
 }

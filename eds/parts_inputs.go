@@ -10,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/admit"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide/outlier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
@@ -63,9 +64,10 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 			m, known := snap.Member(id)
 			return known && snap.Serves(m)
 		},
-		Combine:    consulapi.Combine,
-		Unreadable: base.unreadableRecords.Add,
-		Logger:     base.opts.Logger,
+		Combine:     consulapi.Combine,
+		RestoreWait: joinserver.RejoinPeriod,
+		Unreadable:  base.unreadableRecords.Add,
+		Logger:      base.opts.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -210,6 +212,7 @@ func newDecisionLoop(
 		Remembered:    base.remembered,
 		Departed:      base.departed,
 		ForgetAfter:   base.opts.Forget,
+		SettleAfter:   stores.registrations.RestoreChecked(),
 		ProbeInterval: base.opts.ProbeInterval,
 		Store:         base.memberStore.Update,
 		Feed:          base.feed,

@@ -22,6 +22,8 @@ type RestoreOptions struct {
 	Buckets   []string // See database.Options.
 	Authority []byte   // The CA secrets in this machine's directory, or nil.
 	NewKey    string   // The gossip key that replaces those in the archive.
+	// MarkRestored tells the stores that this package cannot import that their data is from a backup. It may be nil.
+	MarkRestored func(database.Transactor) error
 }
 
 // Result describes a completed restore.
@@ -74,6 +76,9 @@ func prepare(staging string, m manifest, o RestoreOptions) (hasCA bool, err erro
 	if errors.Is(err, joinserver.ErrOtherFleet) {
 		err = errors.New("this machine has joined a different fleet than the one in the backup: " +
 			"run `rollcall leave` first")
+	}
+	if err == nil && o.MarkRestored != nil {
+		err = o.MarkRestored(db)
 	}
 	if err = errors.Join(err, db.Close()); err != nil || !hasCA {
 		return hasCA, err

@@ -95,7 +95,7 @@ const registerAgainHint = "its registration has expired: the application must re
 // describeEvidence describes the observation from which the state of ep follows.
 func (ep *Endpoint) describeEvidence() string {
 	if ep.basis == basisUnconfirmed && (ep.State == StateDead || ep.State == StateSilent) {
-		return "its machine was unreachable, and no agent has since confirmed what runs on its port"
+		return "no agent has confirmed what runs on its port since an outage or a restore"
 	}
 	switch ep.State {
 	case StateHealthy:

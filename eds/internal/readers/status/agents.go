@@ -91,7 +91,7 @@ func machineNameOf(m *fleet.Member) string {
 	return sanitize.Clean(cmp.Or(m.Endpoint.Tags[agentproto.TagMachine], m.Registered.By))
 }
 
-// checkUnconfirmedMachines reports the machines that have come back from an outage without their agent.
+// checkUnconfirmedMachines reports the machines whose agent has not returned after an outage or a restore.
 func (s *statusBuilder) checkUnconfirmedMachines(snap *registry.Snapshot) {
 	byMachine := make(map[string][]*fleet.Member)
 	for _, m := range snap.Members {
@@ -104,8 +104,8 @@ func (s *statusBuilder) checkUnconfirmedMachines(snap *registry.Snapshot) {
 		s.addProblem(KindUnconfirmed, client.Finding{
 			Name:  name,
 			Since: members[0].Since,
-			Text: fmt.Sprintf("machine %s was unreachable and answers again, but its agent does not; %s out of service "+
-				"until an agent confirms what runs there, because a reboot gives the ports to other containers; "+
+			Text: fmt.Sprintf("the agent of machine %s has not returned after an outage or a restore; %s out of service "+
+				"until an agent confirms what runs there, because the ports may now belong to other containers; "+
 				"start rollcall agent there", name, plural.Phrase(len(members), "endpoint stays", "endpoints stay")),
 		})
 	}

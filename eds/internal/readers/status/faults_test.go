@@ -188,7 +188,7 @@ func partsOfAFleet() []part {
 		misconfigured: []fault{
 			{"it reboots without its agent", memberIs(func(m *fleet.Member) {
 				m.Liveness, m.Registered = fleet.Dead, fleet.Registered{By: "10.0.0.1", Watched: true, Refused: true, Unconfirmed: true}
-			}), "problem unconfirmed: its agent does not"},
+			}), "problem unconfirmed: has not returned after an outage"},
 			{"it is a clone of another", inputIs(func(in *Input) {
 				in.Clones = []Clone{{Name: "web-1", Addresses: []netip.Addr{addr.Addr(), addr.Addr().Next()}, Since: now}}
 			}), "problem cloned: web-1"},

@@ -14,7 +14,7 @@ const maxListedPerCause = 20
 var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindZoneDown:          {"zones are down or cut off", "rollcall hosts"},
 	KindMachineDown:       {"machines have all their endpoints down", "rollcall hosts"},
-	KindUnconfirmed:       {"machines are back without their agent", "rollcall members"},
+	KindUnconfirmed:       {"machines have endpoints that no agent has confirmed", "rollcall members"},
 	KindDrainMissed:       {"drained machines are back in service under another name", "rollcall overrides"},
 	KindAgentLost:         {"machines have lost their agent", "rollcall members"},
 	KindCrashLoop:         {"applications are in a crash loop", "rollcall hosts"},

@@ -72,6 +72,9 @@ func New(opts Options) (*Store, error) {
 		return nil, fmt.Errorf("read registrations: %w", err)
 	}
 	clear(s.unsaved.addrs)
+	if err := s.loadRestoreWait(); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -80,6 +83,7 @@ func (s *Store) Run(ctx context.Context) {
 	var writing sync.WaitGroup // Saving runs separately, so that a hung disk does not stop leases from expiring.
 	defer writing.Wait()
 	writing.Go(func() { s.saveLoop(ctx) })
+	writing.Go(func() { s.checkRestored(ctx) })
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	for {

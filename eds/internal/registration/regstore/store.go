@@ -43,7 +43,9 @@ type Options struct {
 	Combine CombineFunc
 	// Random returns a random number below n. The store never calls it concurrently. Nil means rand.Uint32N.
 	Random func(n uint32) uint32
-	Logger *slog.Logger
+	// RestoreWait is how long agents have to confirm the registrations from a backup. See restored.go.
+	RestoreWait time.Duration
+	Logger      *slog.Logger
 }
 
 // Store holds the registrations of all EDS servers, one for each address. A registration is a lease, which the
@@ -58,6 +60,7 @@ type Store struct {
 	dirty         latest.Signal
 	saveWanted    latest.Signal // Signaled when a request is waiting for the next disk write.
 	refusalsReady latest.Signal
+	restore       *restoreWait // Nil unless the database comes from a backup.
 
 	mu              sync.Mutex // Guards the fields below.
 	clock           replica.Clock

@@ -75,10 +75,15 @@ func (s *Store) EndUnconfirmed(endpoint probe.Key) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.entryOf(endpoint); e != nil && e.awaitsAgent {
-		r, now := e.Registration, time.Now()
-		r.State, r.Since, r.Vanished = Refused, now.UTC(), true
-		s.update(now, r)
+		s.endUnconfirmed(e)
 	}
+}
+
+// endUnconfirmed ends a registration because its port may belong to another container. The caller holds mu.
+func (s *Store) endUnconfirmed(e *entry) {
+	r, now := e.Registration, time.Now()
+	r.State, r.Since, r.Vanished = Refused, now.UTC(), true
+	s.update(now, r)
 }
 
 // outageOf returns what remains of the mark on e when r replaces it. e may be nil.
@@ -89,5 +94,5 @@ func (e *entry) outageOf(r Registration) outage {
 	return e.outage
 }
 
-// endedUnconfirmed reports whether EndUnconfirmed has ended r, and no agent has reported on the machine since.
+// endedUnconfirmed reports whether endUnconfirmed has ended r, and no agent has reported on the machine since.
 func (r Registration) endedUnconfirmed() bool { return r.State == Refused && r.Vanished }

@@ -1,0 +1,152 @@
+package regstore
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
+)
+
+const testRestoreWait = 2 * time.Minute
+
+// startStore runs a new server's Store on db until stop is called.
+func startStore(t *testing.T, db database.Transactor) (_ *Store, stop func()) {
+	t.Helper()
+	s, err := New(Options{
+		Self: uuid.New(), DB: db, ListEndedFor: time.Hour, RestoreWait: testRestoreWait,
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { s.Run(ctx) })
+	stop = func() { cancel(); running.Wait() }
+	t.Cleanup(stop)
+	return s, stop
+}
+
+// withBackupOf runs f in virtual time, with a restored database that has one registration.
+func withBackupOf(t *testing.T, req Request, f func(t *testing.T, db database.Transactor, endpoint probe.Key)) {
+	t.Helper()
+	db := databasetest.New(t)
+	synctest.Test(t, func(t *testing.T) {
+		s, stop := startStore(t, db)
+		endpoint := probe.Key{ID: put(t, s, req), Addr: addr}
+		stop()
+		if err := MarkRestored(db); err != nil {
+			t.Fatal(err)
+		}
+		f(t, db, endpoint)
+	})
+}
+
+func awaitsAgents(s *Store) bool {
+	select {
+	case <-s.RestoreChecked():
+		return false
+	default:
+		return s.RestoreChecked() != nil
+	}
+}
+
+func TestRestoredStoreWaitsForTheAgent(t *testing.T) {
+	unchanged := agentRequest()
+	unchanged.Session++
+	swapped := unchanged
+	swapped.Member.Service, swapped.Instance = "api", "b"
+	for name, req := range map[string]Request{"the port is unchanged": unchanged, "another service has the port": swapped} {
+		t.Run(name, func(t *testing.T) {
+			withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, old probe.Key) {
+				s, _ := startStore(t, db)
+				time.Sleep(90 * time.Second)
+				if !awaitsAgents(s) {
+					t.Fatal("the wait ended before the agent was back")
+				}
+				id := put(t, s, req)
+				defer s.Hold(probe.Key{ID: id, Addr: addr})()
+				if keepsID := id == old.ID; keepsID != (req.Instance == unchanged.Instance) {
+					t.Errorf("the endpoint keeps the ID that overrides refer to: %t", keepsID)
+				}
+				time.Sleep(2 * restoreGracePeriod)
+				if awaitsAgents(s) {
+					t.Error("the wait continues although the agent is back")
+				}
+				time.Sleep(testRestoreWait)
+				if !s.IsActive(req.Member.Service, addr) {
+					t.Error("the confirmed registration has ended")
+				}
+			})
+		})
+	}
+}
+
+func TestRestoredRegistrationEndsIfItsAgentStaysAway(t *testing.T) {
+	withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, _ probe.Key) {
+		s, _ := startStore(t, db)
+		start := time.Now()
+		<-s.RestoreChecked()
+		if waited := time.Since(start); waited != testRestoreWait+restoreGracePeriod {
+			t.Errorf("the wait took %s", waited)
+		}
+		if m := onlyMember(t, s).Registered; !m.Refused || !m.Unconfirmed {
+			t.Errorf("the registration is %+v, want it to have ended as unconfirmed", m)
+		}
+		if put(t, s, agentRequest()); !s.IsActive("shop", addr) {
+			t.Error("a late agent cannot register the endpoint again")
+		}
+	})
+}
+
+func TestRestartWaitsForAgentsOnlyIfTheRestoreWasNotChecked(t *testing.T) {
+	withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, _ probe.Key) {
+		_, stop := startStore(t, db)
+		time.Sleep(time.Minute)
+		stop()
+		s, stop := startStore(t, db)
+		if !awaitsAgents(s) {
+			t.Fatal("a restart has ended the wait")
+		}
+		req := agentRequest()
+		req.Session++
+		put(t, s, req)
+		<-s.RestoreChecked()
+		stop()
+		if s, _ = startStore(t, db); awaitsAgents(s) {
+			t.Error("an ordinary restart waits for the agents")
+		}
+	})
+}
+
+func TestRestoredStoreDoesNotWaitForAClosedPort(t *testing.T) {
+	withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, endpoint probe.Key) {
+		s, _ := startStore(t, db)
+		s.MarkRefused(endpoint)
+		time.Sleep(2 * restoreGracePeriod)
+		if awaitsAgents(s) {
+			t.Error("the store waits for a registration that has ended")
+		}
+	})
+}
+
+func TestRestoredStoreDoesNotWaitForApplications(t *testing.T) {
+	withBackupOf(t, newRequest("shop", "alice", ""), func(t *testing.T, db database.Transactor, _ probe.Key) {
+		s, _ := startStore(t, db)
+		if awaitsAgents(s) {
+			t.Error("the store waits although no agent has registered anything")
+		}
+		time.Sleep(2 * testRestoreWait)
+		if !s.IsActive("shop", addr) {
+			t.Error("the application's registration has ended")
+		}
+	})
+}
