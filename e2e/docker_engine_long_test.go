@@ -137,7 +137,7 @@ func assertMentions(t *testing.T, text string, wanted ...string) {
 }
 
 // containerFleet has an EDS server and an Envoy without retries on one host, and a container engine with an agent on
-// another. The engine has the images my/shop:1, :2, :3, :exit and :hang (see testdata/release).
+// another. The engine has the images my/shop:1, :2, :3, :exit, :hang and :fail (see testdata/release).
 type containerFleet struct {
 	*engineHost
 	server *localfleet.Process
@@ -169,7 +169,7 @@ func newContainerFleet(t *testing.T, engine string) *containerFleet {
 	} else {
 		f.engineHost = m.engines(fleetMachine)[0]
 	}
-	f.sh(`for tag in 1 2 3 exit hang; do
+	f.sh(`for tag in 1 2 3 exit hang fail; do
 	tar -c release | docker import -c "ENTRYPOINT [\"/release\", \"$tag\"]" -c "EXPOSE 8080" - my/shop:$tag
 done`)
 	must(t, 0, server.Await(testContext(t, waitTimeout), m.api(fleetServer).Ready))

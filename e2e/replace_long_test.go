@@ -109,6 +109,28 @@ func TestLongReplaceLosesNoRequest(t *testing.T) {
 	}
 }
 
+// The image passes its TCP health check, and answers every request with the status 500.
+func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
+	t.Parallel()
+	f := newContainerFleet(t, "docker")
+	f.sh(runShop + "--label rollcall.tag.team=web my/shop:1")
+	f.awaitEndpoints(1)
+	load := localfleet.StartLoad(testContext(t, 15*waitTimeout), f.client.WithPost(), 20)
+	defer load.Stop()
+
+	output := f.exits(1, "rollcall replace shop --settle 1h -- "+runShop+"my/shop:fail")
+	t.Log(output)
+	assertMentions(t, output, "lacks labels", "rollcall.tag.team", "undoing this step", "but all requests to",
+		"--ignore-failing-requests", "not replaced, and still running")
+	f.awaitImages("1", 0)
+
+	// An old container whose requests fail does not prevent the deployment of a fix.
+	f.sh("rollcall replace shop --settle 0s --ignore-failing-requests -- " + runShop + "my/shop:fail")
+	f.awaitOutput("status", "fail even though its health check passes")
+	t.Log(f.exits(0, "rollcall replace shop --settle 1s -- "+runShop+"my/shop:2"))
+	f.awaitImages("2", 0)
+}
+
 // The test's ssh function runs the command locally, so both names stand for the same machine.
 func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 	t.Parallel()

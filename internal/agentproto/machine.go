@@ -53,4 +53,7 @@ type Rollout struct {
 	Acked   int      `json:"acked,omitempty"`
 	Clients int      `json:"clients,omitempty"`
 	Behind  []string `json:"behind,omitempty"`
+	// Failing describes how clients' requests to the endpoint fail although it passes its health check. It is empty if
+	// the server has no such evidence, which does not prove that requests succeed.
+	Failing string `json:"failing,omitempty"`
 }

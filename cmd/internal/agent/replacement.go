@@ -118,7 +118,7 @@ func (ep *localEndpoint) whyNotInService() (reason string, refused bool) {
 	case !ep.Ready:
 		return ep.NotReadyReason, false
 	case ep.health != fleet.Healthy:
-		return "its health check fails", false
+		return "its health check fails" + ep.lastFailureSuffix(), false
 	case ep.served:
 		return "", false
 	default:
@@ -140,10 +140,18 @@ func (ep *localEndpoint) whyNotRegistered() (reason string, refused bool) {
 		return ep.NotReadyReason, false
 	case ep.isUnchecked():
 		check, _, _ := strings.Cut(ep.Health, "?") // The query string may hold a secret.
-		return fmt.Sprintf("its health check (%s) has not passed yet", check), false
+		return fmt.Sprintf("its health check (%s) has not passed yet%s", check, ep.lastFailureSuffix()), false
 	default:
 		return "", false
 	}
+}
+
+// lastFailureSuffix returns the result of the last health check for the end of a reason, or "" unless it failed.
+func (ep *localEndpoint) lastFailureSuffix() string {
+	if ep.lastFailure == "" {
+		return ""
+	}
+	return "; last result: " + ep.lastFailure
 }
 
 // isUnregistered reports whether an EDS server says in reply that it has not registered the endpoint.

@@ -201,9 +201,11 @@ func TestNewContainerIsNotReadyWhileAClientLacksIt(t *testing.T) {
 	}{
 		{Clients: 2}: {Rollout: agentproto.Rollout{Served: true, Acked: 2, Clients: 2}},
 		{Behind: "1 of 2 clients have it; missing: edge-2"}: {Rollout: agentproto.Rollout{Served: true, Acked: 1, Clients: 2, Behind: []string{"edge-2"}}},
-		{Reason: "drained"}: {Rollout: agentproto.Rollout{Cause: "drained"}},
-		{Reason: "EOF"}:     {err: io.EOF},
-		{Clients: -1}:       {err: ErrNotFound},
+		{Reason: "drained"}:                      {Rollout: agentproto.Rollout{Cause: "drained"}},
+		{Failing: "all fail"}:                    {Rollout: agentproto.Rollout{Served: true, Failing: "all fail"}},
+		{Reason: "ejected", Failing: "all fail"}: {Rollout: agentproto.Rollout{Cause: "ejected", Failing: "all fail"}},
+		{Reason: "EOF"}:                          {err: io.EOF},
+		{Clients: -1}:                            {err: ErrNotFound},
 	} {
 		var got ContainerStatus
 		if got.addRollout(answer.Rollout, answer.err); got != want {

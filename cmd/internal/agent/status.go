@@ -31,6 +31,9 @@ type ContainerStatus struct {
 	Behind string `json:"behind,omitempty"`
 	// Clients is the number of clients that have acknowledged it. It is -1 if the EDS server is too old to tell.
 	Clients int `json:"clients"`
+	// Failing describes how requests to one of its endpoints fail, according to the EDS server. Such an endpoint is
+	// usually still in service.
+	Failing string `json:"failing,omitempty"`
 }
 
 func (c controlHandler) handleStatus(w http.ResponseWriter, _ *http.Request) {
@@ -65,9 +68,11 @@ func (c controlHandler) handleContainerStatus(w http.ResponseWriter, r *http.Req
 		return
 	}
 	for _, e := range endpoints {
-		if status.Reason == "" {
-			rollout, err := c.table.server.Load().rollout(r.Context(), e.Member.Service, e.Member.Endpoint.Addr)
-			status.addRollout(rollout, err)
+		// The server is also queried about an endpoint that is out of service, because it may have ejected the endpoint
+		// for its failing requests.
+		rollout, err := c.table.server.Load().rollout(r.Context(), e.Member.Service, e.Member.Endpoint.Addr)
+		if status.addRollout(rollout, err); err != nil {
+			break
 		}
 	}
 	_ = progressWriter{w, http.NewResponseController(w)}.write(status) // The caller may have gone away.
@@ -94,15 +99,16 @@ func (t *endpointTable) containerStatus(id string) (s ContainerStatus, endpoints
 	return s, endpoints, len(endpoints) > 0
 }
 
-// addRollout adds the EDS server's answer about one of the container's endpoints.
+// addRollout adds the EDS server's answer about one of the container's endpoints. It keeps an earlier reason.
 func (s *ContainerStatus) addRollout(r agentproto.Rollout, err error) {
+	s.Failing = cmp.Or(s.Failing, r.Failing)
 	switch {
 	case errors.Is(err, ErrNotFound):
 		s.Clients = -1
 	case err != nil:
-		s.Reason = err.Error()
+		s.Reason = cmp.Or(s.Reason, err.Error())
 	case !r.Served:
-		s.Reason = cmp.Or(r.Cause, "the EDS server has no registration for it")
+		s.Reason = cmp.Or(s.Reason, r.Cause, "the EDS server has no registration for it")
 	case r.Acked < r.Clients:
 		s.Behind = fmt.Sprintf("%d of %d clients have it", r.Acked, r.Clients)
 		if len(r.Behind) > 0 {

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // Each endpoint is checked once a second. With more than 50 endpoints the interval grows, up to maxCheckInterval, to
@@ -31,6 +32,9 @@ const (
 	intervalPerEndpoint = 20 * time.Millisecond
 	checkAlignment      = 100 * time.Millisecond
 )
+
+// maxFailureBytes limits the summary of a failed health check, which can quote the application's response.
+const maxFailureBytes = 100
 
 // endpointTable holds this machine's container endpoints with their health and drain state. It is safe for concurrent
 // use.
@@ -70,6 +74,8 @@ type localEndpoint struct {
 	health fleet.Health // Result of the local health checks. Empty until one has passed.
 	stop   context.CancelFunc
 	served bool // Whether it is in service, according to the EDS server's last report.
+	// Summary of the last local health check if it failed, and otherwise empty.
+	lastFailure string
 	// The EDS server's last report on whether the endpoint is in service.
 	lastReply agentproto.Reply
 	// Whether this machine cannot reach the endpoint, which leaves all health checks to the EDS servers.
@@ -248,8 +254,12 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 				if ctx.Err() != nil {
 					return
 				}
-				ep.health = health
+				previous := ep.health
+				ep.health, ep.lastFailure = health, sanitize.Shorten(run.SummarizeResult(why), maxFailureBytes)
 				t.changed.Set()
+				if health == previous {
+					return
+				}
 				if log := logger.With("service",
 					e.Member.Service, "address", e.Member.Endpoint.Addr); health == fleet.Healthy {
 					log.Info("healthy")

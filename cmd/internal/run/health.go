@@ -108,11 +108,16 @@ func checkHTTP(url string, config *tls.Config) func(context.Context) (func(), er
 			return nil, err
 		}
 		if !healthcheck.Healthy(resp) {
-			err = fmt.Errorf("%s answers %s", url, resp.Status)
+			err = statusError{url, resp.Status}
 		}
 		return func() { healthcheck.DrainBody(resp) }, err
 	}
 }
+
+// statusError is the result of an HTTP check whose response has an unhealthy status.
+type statusError struct{ url, status string }
+
+func (e statusError) Error() string { return e.url + " answers " + e.status }
 
 func checkTCP(addr netip.AddrPort) func(context.Context) error {
 	return func(ctx context.Context) error {

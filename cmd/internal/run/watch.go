@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"sync"
@@ -11,8 +12,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// Watch checks the health of the service at addr until ctx is done, and calls onChange with each change. The first call
-// happens once a check has passed. After that, interval is called before each pause, so its result may vary.
+// Watch checks the health of the service at addr until ctx is done, and calls onChange whenever the health or the
+// SummarizeResult of the last check changes. The health is empty until a check has passed. After that, interval is
+// called before each pause, so its result may vary.
 func Watch(
 	ctx context.Context,
 	service string,
@@ -39,14 +41,34 @@ func Watch(
 	defer watching.Wait()
 	watching.Go(func() { e.runChecks(ctx, results, beforePause) })
 	var health healthTracker
+	var lastSummary string
 	for {
 		select {
 		case err := <-results:
-			if health.observe(err) {
+			if summary := SummarizeResult(err); health.observe(err) || summary != lastSummary {
+				lastSummary = summary
 				onChange(health.health, err)
 			}
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+// SummarizeResult describes a failed health check in a few words, and returns "" for nil. It omits the URL, which may
+// hold a secret, and the connection's ports, which differ from one check to the next.
+func SummarizeResult(err error) string {
+	if err == nil {
+		return ""
+	}
+	if response, ok := errors.AsType[statusError](err); ok {
+		return "status " + response.status
+	}
+	if errors.Is(err, errCheckTimeout) {
+		return "no response"
+	}
+	for errors.Unwrap(err) != nil {
+		err = errors.Unwrap(err)
+	}
+	return err.Error()
 }

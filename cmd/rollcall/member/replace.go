@@ -34,11 +34,16 @@ container. At the end, the command removes the old containers. If the service ha
 container on this machine, the command starts one.
 
 COMMAND must start one container in the background, without a fixed port or name. With
---compose, the new containers come from the Compose file in the current directory.
+--compose, the new containers come from the Compose file in the current directory. Labels
+are not copied from the old containers, so repeat all of them.
 
 If a new container exits, is refused, or is not in service within --start-timeout, the
 command shows the end of its log, removes it, and leaves the remaining old containers
 running. After Ctrl-C, it completes or undoes the current step.
+
+The update also fails if the EDS server reports that requests to a new container fail. That
+requires traffic through an Envoy, and can take longer than the default --settle. To allow
+enough time, use --settle 20s.
 
 Exit codes:
   0  all containers were replaced
@@ -75,6 +80,8 @@ Exit codes:
 	c.Flags().BoolVar(&compose, "compose", false, "start the new containers from the Compose file in the current directory")
 	c.Flags().DurationVar(&o.Settle, "settle", defaultSettle,
 		"how long a new container must stay in service before an old one is stopped")
+	c.Flags().BoolVar(&o.IgnoreFailingRequests, "ignore-failing-requests", false,
+		"continue even if requests to a new container fail, for example while a database is down")
 	return c
 }
 

@@ -6,7 +6,7 @@
 //	check  exits with 0, for use as a HEALTHCHECK
 //
 // With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
-// the ID of the process, and the header X-Release has the argument.
+// the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail".
 package main
 
 import (
@@ -36,6 +36,9 @@ func main() {
 			delay, _ := time.ParseDuration(r.URL.Path[1:])
 			time.Sleep(delay)
 			w.Header().Set("X-Release", os.Args[1])
+			if os.Args[1] == "fail" {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
 			_, _ = io.WriteString(w, id)
 		})}
 	log.Fatal(server.ListenAndServe())

@@ -113,6 +113,18 @@ func ServicesOf(labels map[string]string) (names []string) {
 	return slices.Compact(names)
 }
 
+// DroppedLabels returns the sorted names of the rollcall labels that are in before but not in after. It leaves out
+// rollcall.enable, whose absence means the same as true.
+func DroppedLabels(before, after map[string]string) (names []string) {
+	for label := range before {
+		if _, kept := after[label]; !kept && strings.HasPrefix(label, labelPrefix) && label != enableLabel {
+			names = append(names, label)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // serviceSpec holds the parsed labels of one service.
 type serviceSpec struct {
 	fleet.Member

@@ -28,9 +28,19 @@ func (f containerFailure) Error() string {
 	return "the new container " + f.Name + " " + sanitize.Clean(f.problem)
 }
 
+// failsRequests reports whether the update must fail because of how a new container answers its requests.
+func (r *replacer) failsRequests(status agent.ContainerStatus) bool {
+	return status.Failing != "" && !r.IgnoreFailingRequests
+}
+
+func requestFailure(fresh containers.Info, status agent.ContainerStatus) containerFailure {
+	return containerFailure{fresh, "passes its health check, but " + status.Failing +
+		" (if that is expected, for example because a database is down, add --ignore-failing-requests)"}
+}
+
 // awaitInService waits until every client has acknowledged the new container's endpoints, and the container has then
 // stayed in service for Options.Settle. If it drops out of service meanwhile, the wait starts again, up to the start
-// timeout.
+// timeout. Failing requests end the wait at once, because callers see those failures.
 func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, stepPrefix string) error {
 	began, printed := time.Now(), ""
 	var settlingSince time.Time
@@ -52,6 +62,8 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, st
 		switch {
 		case ctx.Err() != nil:
 			return errInterrupted
+		case r.failsRequests(status):
+			return requestFailure(fresh, status)
 		case status.Refused:
 			return containerFailure{fresh, "was refused: " + reason}
 		case reason != "" && now.Sub(began) > r.Stop.StartTimeout:
@@ -76,16 +88,18 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, st
 }
 
 // awaitEarlierInService returns a containerFailure unless the new containers of all completed steps are still running
-// and in service. A container that has dropped out has until the start timeout to return, because the cause may be a
-// restart of the agent or of an EDS server.
+// and in service, and are not failing their requests. A container that has dropped out has until the start timeout to
+// return, because the cause may be a restart of the agent or of an EDS server.
 func (r *replacer) awaitEarlierInService(ctx context.Context, stepPrefix string) error {
 	began, printed := time.Now(), ""
 	for {
 		if err := r.checkAllRunning(context.WithoutCancel(ctx)); err != nil {
 			return err
 		}
-		fresh, status := r.findOutOfService(context.WithoutCancel(ctx))
+		fresh, status := r.findTroubled(context.WithoutCancel(ctx))
 		switch waited := time.Since(began); {
+		case r.failsRequests(status):
+			return requestFailure(fresh, status)
 		case status.Reason == "":
 			return nil
 		case status.Refused, waited > r.Stop.StartTimeout:
@@ -100,11 +114,11 @@ func (r *replacer) awaitEarlierInService(ctx context.Context, stepPrefix string)
 	}
 }
 
-// findOutOfService returns the first new container of a completed step that is not in service, or a status without a
-// reason if there is none.
-func (r *replacer) findOutOfService(ctx context.Context) (containers.Info, agent.ContainerStatus) {
+// findTroubled returns the first new container of a completed step that is not in service or fails its requests. It
+// returns zero values if there is none.
+func (r *replacer) findTroubled(ctx context.Context) (containers.Info, agent.ContainerStatus) {
 	for _, s := range r.done {
-		if status := r.queryAgents(ctx, s.fresh.ID); status.Reason != "" {
+		if status := r.queryAgents(ctx, s.fresh.ID); status.Reason != "" || r.failsRequests(status) {
 			return s.fresh, status
 		}
 	}

@@ -23,6 +23,15 @@ func namesOf(list []containers.Info, separator string) string {
 	return strings.Join(names, separator)
 }
 
+// warnOfDroppedLabels lists the rollcall labels that old has and fresh lacks. It is not an error, because this is also
+// how a label is removed on purpose.
+func (r *replacer) warnOfDroppedLabels(old, fresh containers.Info, stepPrefix string) {
+	if dropped := containers.DroppedLabels(old.Labels, fresh.Labels); len(dropped) > 0 {
+		r.printf("%s warning: %s lacks labels that %s has: %s; labels are not copied, so if you still need them, "+
+			"press Ctrl-C and add them", stepPrefix, fresh.Name, old.Name, strings.Join(dropped, ", "))
+	}
+}
+
 func (r *replacer) printLog(ctx context.Context, c containers.Info) {
 	log, err := stop.LogTail(ctx, r.Stop.Engine, c.ID, logLines)
 	switch {

@@ -40,6 +40,9 @@ type Options struct {
 	Settle time.Duration // How long a new container must stay in service before an old one is stopped.
 	Out    io.Writer     // Receives a line for each step.
 	ErrOut io.Writer     // Receives the standard error of the commands that start containers.
+	// IgnoreFailingRequests accepts new containers whose requests fail. During an outage of something that the service
+	// depends on, no image could be deployed otherwise.
+	IgnoreFailingRequests bool
 }
 
 // Errors that callers can test for.
@@ -215,6 +218,7 @@ func (r *replacer) step(ctx context.Context, old containers.Info, stepPrefix str
 	}
 	if err == nil {
 		r.printf("%s started %s", stepPrefix, fresh.Name)
+		r.warnOfDroppedLabels(old, fresh, stepPrefix)
 		err = r.awaitInService(ctx, fresh, stepPrefix)
 	}
 	if err == nil {

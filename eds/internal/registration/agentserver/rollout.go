@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
@@ -50,6 +51,20 @@ func (s *Server) decisionAbout(service string, addr netip.AddrPort) (rollout age
 		if rollout.Served = atAddr[0].Served && !atAddr[0].IsDown(); !rollout.Served {
 			rollout.Cause = svc.Cause(atAddr[0])
 		}
+		rollout.Failing = describeFailingRequests(atAddr[0])
 	}
 	return rollout
+}
+
+// describeFailingRequests returns the registry's verdict that requests to ep fail, or "" if there is none. A penalty
+// counts too, because it comes sooner, and can leave the endpoint too few requests ever to be judged as StateLying.
+func describeFailingRequests(ep *registry.Endpoint) string {
+	switch {
+	case ep.State == registry.StateLying:
+		return fmt.Sprintf("all requests to %s fail", ep.Addr)
+	case ep.Penalized:
+		return fmt.Sprintf("most requests to %s fail", ep.Addr)
+	default:
+		return ""
+	}
 }
