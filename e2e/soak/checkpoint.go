@@ -9,7 +9,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
-const samplesPerCheckpoint = 5
+const (
+	samplesPerCheckpoint = 5
+	// followTime is how long the other connections take to follow the Envoys and agents to the survivor. They are the
+	// Envoys' load reports, and the periodic requests of applications and machines.
+	followTime = 25 * time.Second
+)
 
 // checkpoint measures the survivor's resources in a state that is the same each time. The samples after each round are
 // not comparable, because the number of goroutines varies by a quarter with the Envoys and agents that happen to be
@@ -21,7 +26,7 @@ func (f *fleet) checkpoint(ctx context.Context, number int) (usage, error) {
 			return nil, err
 		}
 	}
-	if err := f.awaitAllClients(ctx); err != nil {
+	if err := errors.Join(f.awaitAllClients(ctx), sleep(ctx, followTime)); err != nil {
 		return nil, err
 	}
 	var samples []usage
