@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // override is what an operator has set for one address. Only one of its fields is set.
@@ -52,7 +53,11 @@ func (m *model) apply(f fault) {
 	case drainMachine:
 		m.drained[f.other] = true
 	case undrainMachine:
+		// `rollcall undrain IP` also revokes the drains and excludes of single endpoints at that IP address.
 		delete(m.drained, f.other)
+		maps.DeleteFunc(m.overrides, func(t target, o override) bool {
+			return o.state != "" && strings.HasPrefix(t.addr, f.other.ip()+":")
+		})
 	case loseDisk:
 		m.absent[f.machine] = true
 	case revokeUpstream, revokeEnvoy, revokeOperator, revokeServer:

@@ -23,6 +23,23 @@ func TestOverrideStaysWithItsAddressWhenTheEndpointMoves(t *testing.T) {
 	}
 }
 
+func TestUndrainOfAMachineEndsItsEndpointsDrainsButNotTheirWeights(t *testing.T) {
+	m := newModel()
+	drained, weighted, elsewhere := m.endpoints[0], m.endpoints[len(webs)], m.endpoints[1]
+	m.apply(fault{kind: overrideEndpoint, target: drained.target(), override: override{state: "drain"}})
+	m.apply(fault{kind: overrideEndpoint, target: weighted.target(), override: override{weight: 3}})
+	m.apply(fault{kind: overrideEndpoint, target: elsewhere.target(), override: override{state: "drain"}})
+	m.apply(fault{kind: drainMachine, other: drained.machine})
+	if served := m.served(); served[weighted.target()] != 0 {
+		t.Errorf("while %s is drained, the model serves %v", drained.machine, served)
+	}
+	m.apply(fault{kind: undrainMachine, other: drained.machine})
+	served := m.served()
+	if served[drained.target()] != 1 || served[weighted.target()] != 3 || served[elsewhere.target()] != 0 {
+		t.Errorf("after the undrain of %s, the model serves %v", drained.machine, served)
+	}
+}
+
 func TestRevocationRemovesEndpointsUntilTheMachineJoinsAgain(t *testing.T) {
 	m := newModel()
 	name := m.name(web2)
