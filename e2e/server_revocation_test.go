@@ -45,7 +45,8 @@ func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *test
 	awaitLog(t, two, "gossip has settled")
 	j.awaitOutput(first, "rollcall keys list", "2/2")
 
-	j.script(first, "rollcall machines revoke desk; rollcall machines revoke lost")
+	j.script(first, "rollcall machines revoke desk")
+	j.script(first, "rollcall machines revoke lost")
 	j.script(second, "rollcall join") // Its machine directory gets the key that the revoked machine must not have.
 	j.stopServer(one)
 	loseDatabase := func() {
@@ -53,7 +54,7 @@ func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *test
 		must(t, 0, os.RemoveAll(j.dataDirOf(second)))
 		// The server's machine must not have forgotten the first server in the meantime.
 		j.requireOutput(second, "cat $ROLLCALL_JOINED/machine.yaml", first+":")
-		two = j.startOn(second, "rollcall eds")
+		two = j.startOn(second, "rollcall eds --consul-http "+second+":8500")
 		j.awaitOutput(second, printStatus, "revocations may have been lost")
 	}
 	loseDatabase()
@@ -62,6 +63,8 @@ func TestServerThatMissedAKeyRotationOrLostItsDatabaseHandsOutNoWrongKey(t *test
 	}
 	j.requireOutput(desk, curlAsMachine+`-X PATCH -H 'Content-Type: application/json' -d '{"lb_policy":"random"}' `+
 		"https://"+second+":8080/edsservice/shop?ahead=true", "has lost its database")
+	j.requireOutput(desk, curlAsMachine+"-X PUT https://"+second+":8500/v1/agent/service/deregister/shop",
+		"has lost its database")
 	one = j.startOn(first, "rollcall eds")
 	j.awaitOutput(good, renewAt(second), `"keys":[`)
 	if out, err := j.tryScript(testContext(t, waitTimeout), lost, renewAt(second)); err == nil && strings.Contains(out, `"keys"`) {

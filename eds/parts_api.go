@@ -108,8 +108,9 @@ func (p *parts) httpPorts(apiHandler http.Handler) []httpPort {
 		{"tunnels", tunnelServer, p.pool.Tunnels()},
 	}
 	if p.resources.consul != nil {
+		handler := api.WithOperatorCheck(p.catalog, p.joinHandler)
 		ports = append(ports, httpPort{
-			"consul's port", newConsulServer(p.opts, p.access, p.catalog, p.discovery.RequestBudget(), p.catcher),
+			"consul's port", newConsulServer(p.opts, p.access, handler, p.discovery.RequestBudget(), p.catcher),
 			limited(p.resources.consul),
 		})
 		p.opts.Logger.Info("consul's port is open", "address", p.resources.consul.Addr())

@@ -144,7 +144,7 @@ type Options struct {
 // New returns the handler for the whole HTTP port. The handler is safe for concurrent use, and New starts no
 // goroutines.
 func New(opts Options) http.Handler {
-	return withDefaultHeaders(withServerList(withOperatorCheck(newRouter(opts), opts.JoinServer), opts.JoinServer))
+	return withDefaultHeaders(withServerList(WithOperatorCheck(newRouter(opts), opts.JoinServer), opts.JoinServer))
 }
 
 type apiHandler struct {

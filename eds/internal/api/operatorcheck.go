@@ -7,9 +7,9 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 )
 
-// withOperatorCheck rejects changes from an operator's machine while this server cannot tell whether that machine was
-// revoked. joinServer may be nil.
-func withOperatorCheck(next http.Handler, joinServer *joinserver.Handler) http.Handler {
+// WithOperatorCheck rejects changes from an operator's machine while this server cannot tell whether that machine was
+// revoked. Every port that accepts machines' certificates for changes needs it. joinServer may be nil.
+func WithOperatorCheck(next http.Handler, joinServer *joinserver.Handler) http.Handler {
 	if joinServer == nil {
 		return next
 	}
