@@ -111,6 +111,7 @@ func TestUnitsMeanWhatSystemdShows(t *testing.T) {
 		t.Errorf("started, but the EDS server has %+v, %v", s, err)
 	}
 	h.sh("systemctl start rollcall@app2 rollcall@app3")
+	h.awaitServedCount(h.Service, 3)
 
 	t.Run("a restart of one after the other loses no request", func(t *testing.T) {
 		load := h.load()

@@ -76,8 +76,8 @@ func (p *piped) wait() syscall.WaitStatus {
 	return p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 }
 
-// watched is a fleet with one upstream and two changes: another upstream joins and is killed, and
-// the first one is drained.
+// watched is a fleet with one upstream. The server coalesces changes in quick succession, so a test must read the events
+// of one change before it makes the next.
 type watched struct {
 	*harness
 	one *localfleet.Upstream
@@ -92,22 +92,9 @@ func newWatched(t *testing.T) watched {
 	return w
 }
 
-func (w watched) happens() (two *localfleet.Upstream) {
+func (w watched) drainOne() {
 	w.t.Helper()
-	two = w.upstream()
-	w.awaitListed(w.one, two)
 	w.override(200, "PATCH", w.one.ID, `{"state":"drain","reason":"disk"}`)
-	w.eventually("only the other one is in service", func(ctx context.Context) error { // or both changes may be one
-		s, err := w.API.Service(ctx, w.Service)
-		for _, host := range s.Hosts {
-			if host.Served != (host.ID == two.ID) {
-				err = fmt.Errorf("the hosts are %+v", s.Hosts)
-			}
-		}
-		return err
-	})
-	two.Kill()
-	return two
 }
 
 // stop sends a signal, and returns the remaining output.
@@ -129,10 +116,12 @@ func TestWatchWritesALineForEachChangeIntoAPipe(t *testing.T) {
 		w := newWatched(t)
 		p := w.watch()
 		p.line("endpoint is ", w.Service, local(w.one.Port), w.one.ID[:8], "up, weight 1")
-		two := w.happens()
+		two := w.upstream()
 		p.line("endpoint added ", w.Service, local(two.Port), two.ID[:8], "up, weight 1")
+		w.drainOne()
 		p.line("override added ", w.Service, w.one.ID, "drain", "disk")
 		p.line("endpoint changed ", w.Service, local(w.one.Port), w.one.ID[:8]+" out")
+		two.Kill()
 		p.line("endpoint changed ", local(two.Port), two.ID[:8], "down: its ports refuse connections") // it stays listed while none is served
 		for _, line := range p.stop(sig) {
 			if !strings.HasSuffix(line, "\n") {
@@ -163,23 +152,24 @@ func TestWatchWritesAJSONObjectInEachLine(t *testing.T) {
 	if hosts := begins.State[w.Service].Hosts; begins.Event != "reset" || len(hosts) != 1 || hosts[0].ID != w.one.ID {
 		t.Errorf("it begins with %+v", begins)
 	}
-	two := w.happens()
-	for _, is := range []func(object) bool{
-		func(o object) bool { return o.Event == "member" && o.Data.Change == "added" && o.Data.ID == two.ID },
-		func(o object) bool { return o.Event == "endpoint" && o.Data.ID == two.ID && o.Data.Served },
-		func(o object) bool {
-			return o.Event == "override" && o.Data.Host == w.one.ID && o.Data.State == "drain"
-		},
-		func(o object) bool { return o.Event == "endpoint" && o.Data.ID == w.one.ID && !o.Data.Served },
-		func(o object) bool { return o.Event == "endpoint" && o.Data.ID == two.ID && !o.Data.Served },
-	} {
-		o := decode(p.line())
-		for ; !is(o); o = decode(p.line()) {
+	awaitEvent := func(is func(object) bool) {
+		t.Helper()
+		for o := decode(p.line()); !is(o); o = decode(p.line()) {
 			if o.Event != "progress" && (o.ID == "" || o.Data.Change == "") {
 				t.Errorf("an event that says little: %+v", o)
 			}
 		}
 	}
+	two := w.upstream()
+	awaitEvent(func(o object) bool { return o.Event == "member" && o.Data.Change == "added" && o.Data.ID == two.ID })
+	awaitEvent(func(o object) bool { return o.Event == "endpoint" && o.Data.ID == two.ID && o.Data.Served })
+	w.drainOne()
+	awaitEvent(func(o object) bool {
+		return o.Event == "override" && o.Data.Host == w.one.ID && o.Data.State == "drain"
+	})
+	awaitEvent(func(o object) bool { return o.Event == "endpoint" && o.Data.ID == w.one.ID && !o.Data.Served })
+	two.Kill()
+	awaitEvent(func(o object) bool { return o.Event == "endpoint" && o.Data.ID == two.ID && !o.Data.Served })
 	for _, line := range p.stop(syscall.SIGTERM) {
 		decode(line)
 	}
