@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -26,12 +27,12 @@ func (f *fleet) checkpoint(ctx context.Context, number int) (usage, error) {
 			return nil, err
 		}
 	}
-	if err := errors.Join(f.awaitAllClients(ctx), sleep(ctx, followTime)); err != nil {
+	if err := errors.Join(f.awaitAllClients(ctx), backoff.Sleep(ctx, followTime)); err != nil {
 		return nil, err
 	}
 	var samples []usage
 	for range samplesPerCheckpoint {
-		pauseErr := sleep(ctx, time.Second)
+		pauseErr := backoff.Sleep(ctx, time.Second)
 		sample, err := f.sampleUsage(ctx, fmt.Sprint("checkpoint-", number))
 		if err := errors.Join(pauseErr, err); err != nil {
 			return nil, err

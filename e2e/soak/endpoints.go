@@ -14,19 +14,19 @@ import (
 
 // appProcess identifies an endpoint's application, or the `rollcall run` that wraps it.
 func (e endpoint) appProcess() processID {
-	return processID{e.machine, e.service + "-" + string(e.way)}
+	return processID{e.machine, e.service + "-" + string(e.mechanism)}
 }
 
 // registrarProcess identifies an endpoint's `rollcall register`, which most endpoints do not have.
 func (e endpoint) registrarProcess() processID {
-	return processID{e.machine, e.service + "-" + string(e.way) + "-command"}
+	return processID{e.machine, e.service + "-" + string(e.mechanism) + "-command"}
 }
 
 // startEndpoint starts an endpoint's processes, and does not wait for them.
 func (f *fleet) startEndpoint(e endpoint) error {
 	config := app.Config{
 		ID:         uuid.NewString(),
-		Way:        e.way,
+		Mechanism:  e.mechanism,
 		Service:    e.service,
 		Addr:       e.target().addr,
 		MachineDir: f.machineDir(e.machine),
@@ -40,11 +40,11 @@ func (f *fleet) startEndpoint(e endpoint) error {
 	if err := errors.Join(encodeErr, selfErr); err != nil {
 		return err
 	}
-	if e.way == app.Run {
+	if e.mechanism == app.Run {
 		return f.start(e.appProcess(), f.rollcall, "run", "--service", e.service, "--port", strconv.Itoa(e.port),
 			"--health", app.HealthPath, "--", self, appCommand, string(encoded))
 	}
-	if err := f.start(e.appProcess(), self, appCommand, string(encoded)); err != nil || e.way != app.Register {
+	if err := f.start(e.appProcess(), self, appCommand, string(encoded)); err != nil || e.mechanism != app.Register {
 		return err
 	}
 	return f.start(e.registrarProcess(), f.rollcall,

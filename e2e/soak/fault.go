@@ -118,7 +118,7 @@ func (f fault) String() string {
 	var details string
 	switch f.kind {
 	case killEndpoint, restartEndpoint, pauseEndpoint:
-		details = fmt.Sprintf(", %s, %s, then port %d", f.target, initialEndpoints()[f.endpoint].way, f.port)
+		details = fmt.Sprintf(", %s, %s, then port %d", f.target, initialEndpoints()[f.endpoint].mechanism, f.port)
 	case partitionFromUpstream, drainMachine, undrainMachine:
 		details = fmt.Sprint(", ", f.other)
 	case revokeUpstream, revokeEnvoy, revokeOperator, revokeServer:

@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // catchUpTime is how long a server runs between two pauses. It is enough to notice the first pause, but less than the
@@ -98,7 +100,7 @@ func (f *fleet) pause(id processID) (healFunc, error) {
 
 func (f *fleet) pauseTwice(ctx context.Context, id processID) (healFunc, error) {
 	resume, err := f.pause(id)
-	if err := errors.Join(err, sleep(ctx, 2*time.Second), resume(), sleep(ctx, catchUpTime)); err != nil {
+	if err := errors.Join(err, backoff.Sleep(ctx, 2*time.Second), resume(), backoff.Sleep(ctx, catchUpTime)); err != nil {
 		return nil, err
 	}
 	return f.pause(id)

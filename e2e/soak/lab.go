@@ -159,12 +159,3 @@ func (l *lab) command(ctx context.Context, m machine, args ...string) (string, e
 	}
 	return stdout.String(), nil
 }
-
-// sleep waits for the given time. It returns an error if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return context.Cause(ctx)
-}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // soak sets up a fleet, plays rounds until the time is over, and prints the results.
@@ -124,13 +126,13 @@ func (f *fleet) applyFaults(ctx context.Context, faults []fault, permitted map[t
 		heals = append(heals, heal)
 		f.model.apply(x)
 		maps.Copy(permitted, f.model.served())
-		if err := sleep(ctx, x.hold); err != nil {
+		if err := backoff.Sleep(ctx, x.hold); err != nil {
 			return err
 		}
 	}
 	for i, heal := range heals {
 		if i > 0 { // What the first fault has disturbed starts to recover while the second is still active.
-			if err := sleep(ctx, faults[i].hold/2); err != nil {
+			if err := backoff.Sleep(ctx, faults[i].hold/2); err != nil {
 				return err
 			}
 		}

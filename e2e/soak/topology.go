@@ -59,12 +59,12 @@ func (m machine) role() string {
 // ip returns the machine's address, which is the same in every IPv4 network of the package netns.
 func (m machine) ip() string { return new(netns.Net).Addr(int(m)) }
 
-// endpoint is one instance of a service. It keeps its service, machine and way, but a restart can change its port.
+// endpoint is one instance of a service. It keeps its service, machine and mechanism, but a restart can change its port.
 type endpoint struct {
-	service string
-	way     app.Way
-	machine machine
-	port    int
+	service   string
+	mechanism app.Mechanism
+	machine   machine
+	port      int
 }
 
 // target identifies an endpoint as the EDS servers and operators see it.
@@ -84,8 +84,8 @@ func (e endpoint) otherPort() int { return e.port ^ 1 }
 func initialEndpoints() []endpoint {
 	var all []endpoint
 	for s, service := range services {
-		for w, way := range app.Ways() {
-			all = append(all, endpoint{service, way, webs[(s+w)%len(webs)], 9000 + 2*len(all)})
+		for i, mechanism := range app.Mechanisms() {
+			all = append(all, endpoint{service, mechanism, webs[(s+i)%len(webs)], 9000 + 2*len(all)})
 		}
 	}
 	return all

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const (
@@ -45,7 +48,7 @@ func (f *fleet) awaitRecovery(ctx context.Context) error {
 		if err != nil && time.Now().After(deadline) {
 			return fmt.Errorf("the fleet has not recovered after %s:\n%w", recoveryTimeout, err)
 		}
-		if err := sleep(ctx, checkInterval); err != nil {
+		if err := backoff.Sleep(ctx, checkInterval); err != nil {
 			return err
 		}
 	}
@@ -74,6 +77,29 @@ func (f *fleet) compareWithModel(ctx context.Context) error {
 	}
 	for _, edge := range f.model.present(edges) {
 		compare(edge, f.observeEnvoy, f.model.envoyFacts())
+		errs = append(errs, f.checkRoutes(ctx, edge))
+	}
+	return errors.Join(errs...)
+}
+
+// checkRoutes sends a request to each service through an Envoy, and returns an error unless an endpoint answers that
+// the model serves. An Envoy can have the right endpoints and still lack its listener or a route.
+func (f *fleet) checkRoutes(ctx context.Context, edge machine) error {
+	served := f.model.served()
+	hasEndpoints := make(map[string]bool)
+	for t := range served {
+		hasEndpoints[t.service] = true
+	}
+	envoy := localfleet.NewClientVia(localfleet.DefaultAddresses().Listener, true, f.network.Dialer(int(edge)))
+	defer envoy.Close()
+	var errs []error
+	for service := range hasEndpoints {
+		answer := envoy.WithHost(service).WithTimeout(callerTimeout).Get(ctx)
+		if err := answer.Failure(); err != nil {
+			errs = append(errs, fmt.Errorf("%s: a request for %s has failed: %w", edge, service, err))
+		} else if t := f.instances[answer.ID()]; t.service != service || served[t] == 0 {
+			errs = append(errs, fmt.Errorf("%s: a request for %s was answered by %s", edge, service, t))
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -20,24 +20,24 @@ import (
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
 
-// Way is a way to register an endpoint.
-type Way string
+// Mechanism is a way to register an endpoint.
+type Mechanism string
 
 // The ways to register. With Run and Register, a rollcall command does it on behalf of the application.
 const (
-	Library     Way = "library"
-	Run         Way = "run"
-	Register    Way = "register"
-	Renewed     Way = "renewed"      // PUT /register at an EDS server, repeated periodically.
-	Held        Way = "held"         // PUT /register?hold=true at an EDS server.
-	Consul      Way = "consul"       // Consul's API at an EDS server, with a TTL check.
-	AgentHeld   Way = "agent-held"   // PUT /register?hold=true at the machine's agent.
-	AgentConsul Way = "agent-consul" // Consul's API at the machine's agent, with an HTTP check.
+	Library     Mechanism = "library"
+	Run         Mechanism = "run"
+	Register    Mechanism = "register"
+	Renewed     Mechanism = "renewed"      // PUT /register at an EDS server, repeated periodically.
+	Held        Mechanism = "held"         // PUT /register?hold=true at an EDS server.
+	Consul      Mechanism = "consul"       // Consul's API at an EDS server, with a TTL check.
+	AgentHeld   Mechanism = "agent-held"   // PUT /register?hold=true at the machine's agent.
+	AgentConsul Mechanism = "agent-consul" // Consul's API at the machine's agent, with an HTTP check.
 )
 
-// Ways returns every Way.
-func Ways() []Way {
-	return []Way{Library, Renewed, Run, AgentHeld, Register, Consul, Held, AgentConsul}
+// Mechanisms returns every Mechanism.
+func Mechanisms() []Mechanism {
+	return []Mechanism{Library, Renewed, Run, AgentHeld, Register, Consul, Held, AgentConsul}
 }
 
 const (
@@ -52,7 +52,7 @@ const (
 // Config describes one instance of the application.
 type Config struct {
 	ID         string // A UUID that is new at each start.
-	Way        Way
+	Mechanism  Mechanism
 	Service    string
 	Addr       string   // The ip:port to listen on.
 	Servers    []string // The IP addresses of the EDS servers, in the order in which to try them.
@@ -81,7 +81,7 @@ func Main(configJSON string) error {
 			_, _ = io.WriteString(w, c.ID)
 		}),
 	}
-	if c.Way == Library {
+	if c.Mechanism == Library {
 		return upstream.ListenAndServe(ctx, server, upstream.Service{Name: c.Service},
 			upstream.WithSeeds(c.Servers...),
 			upstream.WithKeyFile(filepath.Join(c.MachineDir, "gossip.key")),
@@ -99,7 +99,7 @@ func Main(configJSON string) error {
 func newRegistrar(c Config) (registrar, error) {
 	var tlsConfig *tls.Config
 	urls := []string{"http://" + AgentAddr}
-	if c.Way == Renewed || c.Way == Held || c.Way == Consul {
+	if c.Mechanism == Renewed || c.Mechanism == Held || c.Mechanism == Consul {
 		var err error
 		if tlsConfig, err = MachineTLS(c.MachineDir); err != nil {
 			return nil, err
@@ -109,7 +109,7 @@ func newRegistrar(c Config) (registrar, error) {
 			urls = append(urls, "https://"+net.JoinHostPort(ip, "8080"))
 		}
 	}
-	switch api := newFailoverClient(urls, tlsConfig); c.Way {
+	switch api := newFailoverClient(urls, tlsConfig); c.Mechanism {
 	case Renewed, Held, AgentHeld:
 		return &leaseRegistrar{Config: c, api: api}, nil
 	case Consul, AgentConsul:
@@ -139,12 +139,4 @@ func serve(ctx context.Context, server *http.Server, r registrar) error {
 	err = errors.Join(err, server.Shutdown(stopCtx))
 	<-served
 	return err
-}
-
-// sleep waits for the given time, or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }

@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 const ttlUpdateInterval = 3 * time.Second
@@ -26,7 +28,7 @@ func (r *consulRegistrar) serviceID() string {
 
 func (r *consulRegistrar) definition() string {
 	check := `{"TTL":"15s"}`
-	if r.Way == AgentConsul {
+	if r.Mechanism == AgentConsul {
 		check = fmt.Sprintf(`{"HTTP":"http://%s%s","Interval":"1s"}`, r.Addr, HealthPath)
 	}
 	ip, port, _ := net.SplitHostPort(r.Addr)
@@ -41,13 +43,13 @@ func (r *consulRegistrar) keepRegistered(ctx context.Context) {
 			break
 		}
 		slog.Warn("cannot register", "err", err)
-		sleep(ctx, time.Second)
+		_ = backoff.Sleep(ctx, time.Second) // The loop ends when ctx is done.
 	}
-	for r.Way == Consul && ctx.Err() == nil {
+	for r.Mechanism == Consul && ctx.Err() == nil {
 		if err := r.api.send(ctx, http.MethodPut, "/v1/agent/check/pass/service:"+r.serviceID(), ""); err != nil {
 			slog.Warn("cannot update the TTL check", "err", err)
 		}
-		sleep(ctx, ttlUpdateInterval)
+		_ = backoff.Sleep(ctx, ttlUpdateInterval) // The loop ends when ctx is done.
 	}
 }
 

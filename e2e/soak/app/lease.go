@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
 // maxSilence limits the wait for the next line of a held request. The server sends a line at least every 15 s.
@@ -34,7 +35,7 @@ func (r *leaseRegistrar) keepRegistered(ctx context.Context) {
 			slog.Warn("cannot register", "err", err)
 			renewAfter = time.Second
 		}
-		sleep(ctx, renewAfter)
+		_ = backoff.Sleep(ctx, renewAfter) // The loop ends when ctx is done.
 	}
 }
 
@@ -43,7 +44,7 @@ func (r *leaseRegistrar) register(ctx context.Context) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	path := r.path()
-	if r.Way != Renewed {
+	if r.Mechanism != Renewed {
 		path += "?hold=true"
 	}
 	response, err := r.api.open(ctx, http.MethodPut, path, r.body())
