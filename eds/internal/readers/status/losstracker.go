@@ -33,6 +33,8 @@ type LossTracker struct {
 
 	last   *registry.Snapshot // The latest Snapshot that was ready and not isolated.
 	losses Losses
+
+	replacements earlyReplacements
 }
 
 // NewLossTracker returns a LossTracker that starts from the losses saved before a restart. It takes ownership of the
@@ -79,27 +81,30 @@ func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
 	}
 	lost := maps.Clone(t.losses.ByService) // Copy on write, because readers may still hold the previous map.
 	if t.last == nil {
-		t.last, t.losses.TrackedSince = new(registry.Snapshot), now
+		t.last, t.losses.TrackedSince, t.replacements = new(registry.Snapshot), now, make(earlyReplacements)
 		maps.DeleteFunc(lost, func(service string, _ *Loss) bool { _, known := snap.Find(service); return !known })
 	}
-	isRevoked := func(e *registry.Endpoint) bool {
+	isExcused := func(s *registry.Service, e *registry.Endpoint) bool {
 		m, known := snap.Member(e.ID)
 		if !known {
 			m, known = t.last.Member(e.ID)
 		}
-		return known && t.IsRevoked != nil && t.IsRevoked(m)
+		return known && (t.IsRevoked != nil && t.IsRevoked(m) || t.replacements.claim(now, s, e, m))
 	}
 	registry.ForEachChange(t.last.Services, snap.Services, func(was, current *registry.Service) {
 		switch {
 		case current == nil:
 			delete(lost, was.Name)
+			delete(t.replacements, was.Name)
 		default:
 			before := lost[current.Name]
 			known := before != nil
 			if !known {
 				before = new(Loss)
+			} else if now.Sub(before.Since) <= lossNotePeriod {
+				t.replacements[current.Name] = now // New endpoints make up for the existing loss.
 			}
-			if l, isMissing := before.update(now, known, before.lastWorking(was, current), current, isRevoked); isMissing {
+			if l, isMissing := before.update(now, known, before.lastWorking(was, current), current, isExcused); isMissing {
 				if lost == nil {
 					lost = make(map[string]*Loss)
 				}
@@ -136,14 +141,14 @@ func (l Loss) lastWorking(was, current *registry.Service) []*registry.Endpoint {
 
 // update returns the loss after a change of the service. It takes the endpoints that were working before the change,
 // and the service after it. If hasLoss is false, the service had no loss so far and l is the zero value. Newly lost
-// endpoints are added to an existing loss if it is recent, and otherwise start a new one. The second result is false if
-// no endpoint is missing any more.
+// endpoints are added to an existing loss if it is recent, and otherwise start a new one. isExcused reports whether an
+// endpoint that went down does not count as lost. The second result is false if no endpoint is missing any more.
 func (l Loss) update(
 	now time.Time,
 	hasLoss bool,
 	previous []*registry.Endpoint,
 	current *registry.Service,
-	isRevoked func(*registry.Endpoint) bool,
+	isExcused func(*registry.Service, *registry.Endpoint) bool,
 ) (Loss, bool) {
 	working := workingEndpoints(current)
 	var newlyRemoved []netip.AddrPort
@@ -166,7 +171,7 @@ func (l Loss) update(
 		func(e, stillWorking *registry.Endpoint) {
 			switch {
 			case stillWorking != nil:
-			case wasRemovedOnPurpose(current, e), isRevoked(e):
+			case wasRemovedOnPurpose(current, e), isExcused(current, e):
 				newlyRemoved = append(newlyRemoved, e.Addr)
 			default:
 				// The first endpoint that is lost in this update starts a new loss, unless there is a recent one. A
