@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -176,10 +175,10 @@ func readMode(query url.Values) (declared.Mode, error) {
 		if !query.Has(name) {
 			continue
 		}
-		on, err := strconv.ParseBool(strings.ToLower(query.Get(name)))
+		on, err := parseBool(name, query.Get(name))
 		switch {
 		case err != nil:
-			return mode, problemf(http.StatusBadRequest, "%s is %.60q: want true or false", name, query.Get(name))
+			return mode, err
 		case on && mode != declared.Apply:
 			return mode, problemf(http.StatusBadRequest, "force and import are both set: want one")
 		case on:

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -125,12 +124,9 @@ func (a *apiHandler) peersToAsk(r *http.Request) ([]status.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	isLocal, err := strconv.ParseBool(strings.ToLower(cmp.Or(query.Get("local"), "false")))
-	if err != nil {
-		return nil, problemf(http.StatusBadRequest, "local is %.60q: want true or false", query.Get("local"))
-	}
-	if isLocal {
-		return nil, nil
+	isLocal, err := parseBool("local", cmp.Or(query.Get("local"), "false"))
+	if err != nil || isLocal {
+		return nil, err
 	}
 	return a.Peers.Servers(), nil
 }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/go-json-experiment/json"
@@ -206,11 +205,7 @@ func readAhead(r *http.Request) (bool, error) {
 	if text == "" {
 		return false, nil
 	}
-	ahead, err := strconv.ParseBool(strings.ToLower(text))
-	if err != nil {
-		return false, problemf(http.StatusBadRequest, "ahead is %.60q: want true or false", text)
-	}
-	return ahead, nil
+	return parseBool("ahead", text)
 }
 
 // decodeTargets decodes {"service": "a"} or {"services": {"a": 95, "b": 5}}.

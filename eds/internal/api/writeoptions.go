@@ -40,9 +40,8 @@ func readWriteOptions(r *http.Request, now time.Time, allowed ...string) (writeO
 	}
 	opts := writeOptions{reason: query.Get("reason")}
 	if query.Has("dry_run") {
-		if opts.dryRun, err = strconv.ParseBool(strings.ToLower(query.Get("dry_run"))); err != nil {
-			return writeOptions{}, problemf(http.StatusBadRequest,
-				"dry_run is %.60q: want true or false", query.Get("dry_run"))
+		if opts.dryRun, err = parseBool("dry_run", query.Get("dry_run")); err != nil {
+			return writeOptions{}, err
 		}
 	}
 	if query.Has("keep") {
@@ -112,6 +111,15 @@ func readQuery(r *http.Request, allowed ...string) (url.Values, error) {
 		query.Set(fieldReason, sanitize.Line(query.Get(fieldReason)))
 	}
 	return query, nil
+}
+
+// parseBool parses the value of a query parameter, in any letter case.
+func parseBool(name, text string) (bool, error) {
+	value, err := strconv.ParseBool(strings.ToLower(text))
+	if err != nil {
+		return false, problemf(http.StatusBadRequest, "%s is %.60q: want true or false", name, text)
+	}
+	return value, nil
 }
 
 // parseDuration parses an override's lifetime. Its errors are meant to follow the name of the field.
