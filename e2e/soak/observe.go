@@ -25,11 +25,6 @@ func (f *fleet) apiAs(from, server machine) (*localfleet.API, error) {
 	return localfleet.NewSecureAPI(net.JoinHostPort(server.ip(), "8080"), config, f.network.Dialer(int(from))), nil
 }
 
-// loopbackAPI returns a client for an HTTP server on a machine's loopback interface. The caller must close it.
-func (f *fleet) loopbackAPI(m machine, addr string) *localfleet.API {
-	return localfleet.NewAPIVia(addr, f.network.Dialer(int(m)))
-}
-
 // observeServer returns the endpoints that an EDS server serves, its overrides, and the machines that it has revoked.
 func (f *fleet) observeServer(ctx context.Context, server machine) (facts, error) {
 	api, err := f.apiAs(desk, server)
@@ -68,40 +63,18 @@ func (f *fleet) observeServer(ctx context.Context, server machine) (facts, error
 	return got, nil
 }
 
-// envoyClusters is the part of Envoy's /clusters response that the model describes.
-type envoyClusters struct {
-	Clusters []struct {
-		Name  string `json:"name"`
-		Hosts []struct {
-			Address struct {
-				Socket struct {
-					IP   string `json:"address"`
-					Port int    `json:"port_value"`
-				} `json:"socket_address"`
-			} `json:"address"`
-			Health struct {
-				EDS string `json:"eds_health_status"`
-			} `json:"health_status"`
-			Weight uint32 `json:"weight"`
-		} `json:"host_statuses"`
-	} `json:"cluster_statuses"`
-}
-
 // observeEnvoy returns the endpoints to which an Envoy sends requests.
 func (f *fleet) observeEnvoy(ctx context.Context, edge machine) (facts, error) {
-	admin := f.loopbackAPI(edge, localfleet.DefaultAddresses().Admin)
+	admin := localfleet.NewAdminVia(localfleet.DefaultAddresses().Admin, f.network.Dialer(int(edge)))
 	defer admin.Close()
-	var dump envoyClusters
-	if err := admin.Get(ctx, "/clusters?format=json", &dump); err != nil {
+	hosts, err := admin.HealthyHosts(ctx)
+	if err != nil {
 		return nil, err
 	}
 	got := make(facts)
-	for _, c := range dump.Clusters {
-		for _, h := range c.Hosts {
-			if slices.Contains(services, c.Name) && h.Health.EDS == "HEALTHY" {
-				addr := fmt.Sprintf("%s:%d", h.Address.Socket.IP, h.Address.Socket.Port)
-				got.addEndpoint(target{c.Name, addr}, h.Weight)
-			}
+	for _, h := range hosts {
+		if slices.Contains(services, h.Cluster) {
+			got.addEndpoint(target{h.Cluster, h.Addr}, h.Weight)
 		}
 	}
 	return got, nil

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
 
 // resource is something that an EDS server could leak.
@@ -47,7 +49,7 @@ func (u usage) String() string {
 // sampleUsage measures the survivor's resources after a garbage collection. It also saves the survivor's profiles next
 // to the logs, so that a leak can be found by comparing two of them.
 func (f *fleet) sampleUsage(ctx context.Context, label string) (usage, error) {
-	debug := f.loopbackAPI(survivor, debugAddr)
+	debug := localfleet.NewAPIVia(debugAddr, f.network.Dialer(int(survivor)))
 	defer debug.Close()
 	for _, profile := range []string{"goroutine", "heap"} {
 		body, err := debug.Expect(ctx, http.StatusOK, http.MethodGet, "/debug/pprof/"+profile+"?gc=1", "")

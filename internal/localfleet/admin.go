@@ -49,6 +49,36 @@ type hostStatus struct {
 		Name  string `json:"name"`
 		Value string `json:"value"`
 	} `json:"stats"`
+	Weight uint32 `json:"weight"`
+}
+
+func (h hostStatus) isHealthy() bool { return h.Health.EDS == "HEALTHY" }
+
+func (h hostStatus) addr() string {
+	return fmt.Sprintf("%s:%d", h.Address.Socket.IP, h.Address.Socket.Port)
+}
+
+// Close closes idle connections.
+func (a *Admin) Close() { a.api.Close() }
+
+// HealthyHost is a host whose EDS health status is HEALTHY.
+type HealthyHost struct {
+	Cluster, Addr string
+	Weight        uint32
+}
+
+// HealthyHosts returns the healthy hosts of all clusters.
+func (a *Admin) HealthyHosts(ctx context.Context) ([]HealthyHost, error) {
+	dump, err := a.clusters(ctx)
+	var list []HealthyHost
+	for _, c := range dump.Clusters {
+		for _, h := range c.Hosts {
+			if h.isHealthy() {
+				list = append(list, HealthyHost{c.Name, h.addr(), h.Weight})
+			}
+		}
+	}
+	return list, err
 }
 
 // HostPorts returns the sorted ports of all hosts in a cluster. "Host" is Envoy's term for an endpoint.
@@ -67,8 +97,8 @@ func (a *Admin) HealthyAddrs(ctx context.Context, cluster string) ([]string, err
 	hosts, err := a.hosts(ctx, cluster)
 	addrs := []string{}
 	for _, h := range hosts {
-		if h.Health.EDS == "HEALTHY" {
-			addrs = append(addrs, fmt.Sprintf("%s:%d", h.Address.Socket.IP, h.Address.Socket.Port))
+		if h.isHealthy() {
+			addrs = append(addrs, h.addr())
 		}
 	}
 	slices.Sort(addrs)
@@ -137,9 +167,14 @@ func (a *Admin) readStat(ctx context.Context, name string) (int, error) {
 	return 0, fmt.Errorf("envoy has no statistic %q", name)
 }
 
+func (a *Admin) clusters(ctx context.Context) (dump clustersResponse, err error) {
+	err = a.api.Get(ctx, "/clusters?format=json", &dump)
+	return dump, err
+}
+
 func (a *Admin) hosts(ctx context.Context, cluster string) ([]hostStatus, error) {
-	var dump clustersResponse
-	if err := a.api.Get(ctx, "/clusters?format=json", &dump); err != nil {
+	dump, err := a.clusters(ctx)
+	if err != nil {
 		return nil, err
 	}
 	for _, c := range dump.Clusters {

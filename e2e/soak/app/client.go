@@ -3,29 +3,29 @@ package app
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
 // MachineTLS returns the TLS configuration with which a joined machine calls the API of an EDS server.
 func MachineTLS(machineDir string) (*tls.Config, error) {
-	cert, certErr := tls.LoadX509KeyPair(
-		filepath.Join(machineDir, "machine.pem"), filepath.Join(machineDir, "machine-key.pem"))
-	ca, caErr := os.ReadFile(filepath.Join(machineDir, "ca.pem"))
-	if err := errors.Join(certErr, caErr); err != nil {
+	config, err := certs.Client(certs.Files{
+		PeerCA: filepath.Join(machineDir, "ca.pem"),
+		Cert:   filepath.Join(machineDir, "machine.pem"),
+		Key:    filepath.Join(machineDir, "machine-key.pem"),
+	})
+	if err != nil {
 		return nil, fmt.Errorf("read the machine's credentials: %w", err)
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(ca)
-	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{cert}}, nil
+	return config, nil
 }
 
 // failoverClient sends requests to one of several servers, and stays with that server until it fails. It is not safe
