@@ -21,7 +21,7 @@ type requester struct {
 	// A hash of the client's address. If not all records fit, it selects the client's subset (see recordList).
 	ringPosition uint64
 	rotation     int // A random number that selects which address comes first.
-	// Whether the query arrived so soon after the server's start that a name without endpoints may only be unknown yet.
+	// Whether the query arrived within negativeAnswerDelay of the server's start, when it may not know all endpoints.
 	early bool
 }
 

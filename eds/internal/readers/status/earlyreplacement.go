@@ -19,8 +19,9 @@ const (
 	minReplacedAge = time.Second
 )
 
-// earlyReplacements recognises such replacements. For each service, it holds a time up to which new endpoints have
-// already made up for a lost one, so that no endpoint replaces two.
+// earlyReplacements finds new endpoints that went into service before the crash of their predecessor was noticed. It
+// maps each service to a time. Endpoints that went into service up to that time have already been counted as
+// replacements, and cannot replace a second endpoint.
 type earlyReplacements map[string]time.Time
 
 // claim reports whether a new endpoint of s has already replaced the endpoint of m, which has just gone down. lost is

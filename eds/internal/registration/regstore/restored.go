@@ -16,8 +16,8 @@ import (
 // A backup may be arbitrarily old, and a container engine reuses its ports. A port that an agent had registered at the
 // time of the backup may therefore belong to another service by now, and still pass the health check. Dropping these
 // registrations would take the containers away from clients until their agents are back. So a restored server keeps
-// them, but answers no client until each has been confirmed by its agent or has ended. Those that are still unconfirmed
-// after Options.RestoreWait end as they do after a reboot (see unconfirmed.go).
+// them, but answers no client until each is either confirmed by its agent or no longer active. Registrations that are
+// still unconfirmed after Options.RestoreWait are taken out of service, as after a reboot (see unconfirmed.go).
 
 const (
 	restorePollInterval = 100 * time.Millisecond
@@ -99,7 +99,7 @@ func (s *Store) checkRestored(ctx context.Context) {
 	}
 }
 
-// awaitAgents returns once every restored registration is confirmed or has ended. It fails only if ctx is done.
+// awaitAgents returns once every restored registration is confirmed or inactive. It fails only if ctx is done.
 func (s *Store) awaitAgents(ctx context.Context) error {
 	deadline := time.Now().Add(s.opts.RestoreWait)
 	s.opts.Logger.Info("clients are not answered until the agents have confirmed the endpoints from the backup",
@@ -124,7 +124,7 @@ func (s *Store) countRestored() int {
 	return len(s.restore.sessions)
 }
 
-// pruneRestored forgets the restored registrations that were confirmed or have ended. The caller holds mu.
+// pruneRestored forgets the restored registrations that are confirmed or inactive. The caller holds mu.
 func (s *Store) pruneRestored() {
 	maps.DeleteFunc(s.restore.sessions, func(endpoint probe.Key, session int64) bool {
 		e := s.entryOf(endpoint)

@@ -57,8 +57,8 @@ func (bld *builder) returningCallerRoutes(r route.Rule) (routes []*routev3.Route
 }
 
 // makeSticky turns on sticky sessions in an Envoy route for the given services. The other services of a split then get
-// a cookie that selects no endpoint. Without it, their callers would be assigned anew for each request until all of
-// them had ended up with a sticky service.
+// a cookie that selects no endpoint. Without it, Envoy would choose a service again for each of their callers'
+// requests, so every caller would eventually reach a sticky service and stay there.
 func (bld *builder) makeSticky(envoyRoute *routev3.Route, services []string) {
 	action := envoyRoute.GetRoute()
 	if slices.Contains(services, action.GetCluster()) {
