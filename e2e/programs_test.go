@@ -329,3 +329,26 @@ func TestClientsOfTheDocumentationSendAHealthPathAndAnInstance(t *testing.T) {
 		}
 	}
 }
+
+// The kernel may deliver a signal to any thread of a process, but Python runs its handlers only in the main thread.
+func TestClientsInPythonDrainWhicheverThreadReceivesTheSignal(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.Service = "shop"
+	h.eds()
+	p := newSampleFleet(h, t.TempDir(), "EDS=http://"+h.Addresses.HTTP)
+	// The added thread signals itself, once the test has sent SIGUSR1 to say that the sample is in service.
+	program, _ := p.start("python", "python3", "-c", `
+import signal, threading, shop
+
+def signal_this_thread():
+    signal.sigwait([signal.SIGUSR1])
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+threading.Thread(target=signal_this_thread, daemon=True).start()
+shop.main()
+`)
+	awaitLog(t, program, "rollcall:in service")
+	p.stop(program, syscall.SIGUSR1)
+}

@@ -14,9 +14,9 @@ import http.client
 import json
 import logging
 import os
-import queue
 import signal
 import threading
+import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -133,9 +133,14 @@ def stop() -> bool:
     return registration is not None and registration.stop()
 
 
-def wait_for_signal() -> None:
-    """Blocks until the process receives SIGINT or SIGTERM. Call it from the main thread."""
-    received: queue.SimpleQueue[int] = queue.SimpleQueue()
+def run_until_signal(service: str, address: str, health: str) -> bool:
+    """Calls start(), waits for SIGINT or SIGTERM, and returns the result of stop(). Call it from the main thread."""
+    received: list[int] = []
+    # The handlers come first, so that a signal cannot end the process once it is registered.
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda signum, _frame: received.put(signum))
-    received.get()
+        signal.signal(number, lambda signum, _frame: received.append(signum))
+    start(service, address, health)
+    # A signal that reaches another thread does not wake this one, so a wait without a timeout could miss it.
+    while not received:
+        time.sleep(0.1)
+    return stop()

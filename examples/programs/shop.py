@@ -31,9 +31,7 @@ def main() -> None:
     host, _, port = ADDRESS.rpartition(":")
     with Server((host.strip("[]"), int(port)), Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        rollcall.start("shop", ADDRESS, "/healthz")
-        rollcall.wait_for_signal()
-        rollcall.stop()  # The server keeps answering until this returns.
+        rollcall.run_until_signal("shop", ADDRESS, "/healthz")  # The server keeps answering until this returns.
         server.shutdown()
 
 
