@@ -158,7 +158,7 @@ func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSub
 //   - Everything, while the previous response is unanswered and not yet overdue.
 //   - A virtual host whose cluster the client lacks, for up to maxRouteDelay, because requests to it would fail.
 //   - A virtual host whose cluster the client has rejected and has no older version of.
-//   - Everything, while this server has just started and knows fewer services than the client already has.
+//   - Everything, while this server has just started and knows fewer services or routes than the client already has.
 //
 // The caller must hold mu.
 func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscription) {
@@ -182,14 +182,22 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 			})
 		}
 	}
+	acceptedBefore := sub.accepted.Version
 	next, ok := sub.planNext(want, mustWait)
+	if sub.accepted.Version != acceptedBefore {
+		// The client connected with the desired version. No response or ACK may follow to update the ACK counts.
+		s.feed.noteProgress()
+	}
 	s.trackRouteDelay(sub, delayed, now)
 	switch {
 	case !ok && len(sub.rejected) < rejectedCount:
 		// There is nothing to send, but a rejected resource is no longer wanted, so stop reporting it.
 		s.updateLedger(sub)
-	case !ok || now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < sub.priorServices:
-		// There is nothing to send, or this server has just started and would take services away from the client.
+	case !ok:
+		// There is nothing to send.
+	case now.Before(s.feed.priorsEnd()) && routing.ServiceCount(next.Version) < sub.priorServices:
+		// This server has just started, and would take services or routes away from the client.
+		s.feed.logWithheld(sub.typeURL, sub.priorServices, routing.ServiceCount(next.Version))
 	default:
 		sub.send, sub.previousSend, sub.sentAt = nil, send, time.Time{}
 		send(next)

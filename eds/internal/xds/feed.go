@@ -50,6 +50,8 @@ type configFeed struct {
 	groups     groupCache
 	generation atomic.Uint64 // Incremented by every event that invalidates groups.
 
+	withheldLogged [len(configTypes)]atomic.Bool // Whether logWithheld has logged each type.
+
 	mu      sync.Mutex // Guards streams. It must be locked after a configSubscriber's mutex.
 	streams map[*configSubscriber]struct{}
 }
@@ -211,6 +213,17 @@ func (f *configFeed) offer(s *configSubscriber) {
 	for i := range s.subscriptions {
 		s.sendIfChanged(table, &s.subscriptions[i])
 	}
+}
+
+// logWithheld logs that a client gets no response because it has more resources of a type than this server knows, which
+// explains why the client does not acknowledge them. It logs each type once, because most clients have the same ones.
+func (f *configFeed) logWithheld(typeURL string, clientHas, serverKnows int) {
+	i := slices.Index(configTypes[:], typeURL)
+	if f.withheldLogged[i].Swap(true) {
+		return
+	}
+	f.logger.Info("clients have more clusters or routes than this server knows yet; withholding updates until it catches up",
+		"type", configTypeNames[i], "before", clientHas, "now", serverKnows, "until", f.priorsEnd().Format(time.RFC3339))
 }
 
 // watch calls applyRequest to update a subscription, and opens a watch for it. Unless the watch is canceled, it calls
