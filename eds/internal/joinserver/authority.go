@@ -58,7 +58,7 @@ type secrets struct {
 type Authority struct {
 	db database.Transactor
 
-	mu         sync.Mutex // Guards the fields below.
+	mu         sync.Mutex // Guards the fields below. Every TLS handshake locks it, so it is not held during writes.
 	cas        []*certs.CA
 	signingKey ed25519.PrivateKey
 	serverCert *tls.Certificate // This server's certificate. Nil until it is first needed.
@@ -129,13 +129,15 @@ func OpenAuthority(db database.Transactor, exported []byte, hosts []string) (*Au
 	return a, a.createCA(time.Now())
 }
 
-// createCA creates and saves a new CA. The caller must hold mu or have exclusive access.
+// createCA creates and saves a new CA. The caller must not hold mu.
 func (a *Authority) createCA(now time.Time) error {
 	c, err := certs.NewCA("rollcall "+now.UTC().Format(time.DateOnly), caLifetime)
 	if err != nil {
 		return err
 	}
+	a.mu.Lock()
 	a.cas = append(a.cas, c)
+	a.mu.Unlock()
 	return a.save()
 }
 
@@ -166,6 +168,8 @@ func (a *Authority) add(s secrets) (overlaps bool, err error) {
 }
 
 func (a *Authority) secrets() secrets {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	s := secrets{EDSKeySeed: a.signingKey.Seed()}
 	for _, c := range a.cas {
 		s.CAs = append(s.CAs, storedCA{c.PEM, c.KeyPEM})
@@ -173,6 +177,8 @@ func (a *Authority) secrets() secrets {
 	return s
 }
 
+// save writes the secrets to disk. It reads them within the transaction, so that the last of several concurrent calls
+// writes the newest. The caller must not hold mu.
 func (a *Authority) save() error {
 	err := a.db.Update(func(tx *bbolt.Tx) error {
 		return secretsTable.Write(tx, map[string]secrets{secretsKey: a.secrets()}, nil)
@@ -185,21 +191,24 @@ func (a *Authority) save() error {
 
 // Export returns the secrets that another EDS server needs. The result includes the CAs' private keys.
 func (a *Authority) Export() []byte {
-	a.mu.Lock()
-	defer a.mu.Unlock()
 	b, _ := json.Marshal(a.secrets()) // Marshalling byte slices cannot fail.
 	return b
 }
 
 // Merge adds the CAs that another EDS server exported, and reports whether any were new.
 func (a *Authority) Merge(b []byte) (changed bool, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	before := len(a.cas)
-	if _, err := a.merge(b); err != nil || len(a.cas) == before {
+	if changed, err := a.mergeInMemory(b); !changed {
 		return false, err
 	}
 	return true, a.save()
+}
+
+func (a *Authority) mergeInMemory(b []byte) (changed bool, err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	before := len(a.cas)
+	_, err = a.merge(b)
+	return len(a.cas) > before, err
 }
 
 func (a *Authority) merge(b []byte) (overlaps bool, err error) {
@@ -217,9 +226,9 @@ func (a *Authority) merge(b []byte) (overlaps bool, err error) {
 // concurrently with itself.
 func (a *Authority) Renew(now time.Time) error {
 	a.mu.Lock()
-	defer a.mu.Unlock()
 	last := a.cas[len(a.cas)-1]
 	a.cas = slices.DeleteFunc(a.cas, func(c *certs.CA) bool { return now.After(c.Certificate().NotAfter) && c != last })
+	a.mu.Unlock()
 	if now.Add(caRenewBefore).Before(last.Certificate().NotAfter) {
 		return nil
 	}

@@ -73,8 +73,8 @@ func (h *Handler) respondToLeave(w http.ResponseWriter, m Machine) error {
 // record, and returns the result. It creates the record if there is none, because nobody could revoke the machine
 // otherwise. It writes only if something has changed, and leaves a revoked machine unchanged.
 func (s *Store) recordContact(now time.Time, certified Machine, edit func(*Machine)) (Machine, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	m, changed, err := s.withContact(now, certified, edit)
 	if !changed {
 		return m, err
@@ -121,7 +121,8 @@ func (m Machine) hasSameContact(o Machine) bool {
 }
 
 // commitObservation is like commitLocal, but the change takes effect and is replicated even if it cannot be written.
-// The status report shows a full disk, and it must not prevent machines from renewing. The caller must hold mu.
+// The status report shows a full disk, and it must not prevent machines from renewing. The caller must have called
+// lockForChange.
 func (s *Store) commitObservation(now time.Time, changed ...Machine) {
 	for i := range changed {
 		changed[i].Stamp = s.clock.Next(now)

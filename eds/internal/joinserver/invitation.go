@@ -78,8 +78,8 @@ func (s *Store) Invite(i Invitation, ttl time.Duration) (secret [16]byte, create
 	now := time.Now()
 	secretHash := hashSecret(secret[:])
 	i.ID, i.ExpiresAt = secretHash[:6], now.Add(ttl).UTC()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	retention := day // Expired invitations are kept this long, so that a late caller gets a helpful error.
 	if len(s.invitations) >= maxInvitations {
 		retention = 0
@@ -107,9 +107,9 @@ func hashSecret(secret []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// saveInvitation writes an invitation to disk and deletes the expired ones. The caller must hold mu.
+// saveInvitation writes an invitation to disk and deletes the expired ones. The caller must have called lockForChange.
 func (s *Store) saveInvitation(secretHash string, i Invitation, expired ...string) error {
-	err := s.db.Update(func(tx *bbolt.Tx) error {
+	err := s.writeToDisk(func(tx *bbolt.Tx) error {
 		return invitationTable.Write(tx, map[string]Invitation{secretHash: i}, expired)
 	})
 	if err != nil {
@@ -140,8 +140,8 @@ func (s *Store) OpenInvitations(now time.Time) (open []Invitation) {
 // CancelInvitation cancels the open invitation with the given ID. IDs are short and may collide, in which case all
 // invitations with that ID are cancelled.
 func (s *Store) CancelInvitation(id, by string, now time.Time) (cancelled Invitation, found bool, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	for secretHash, i := range s.invitations {
 		if i.ID != id || !s.isOpen(i, now) {
 			continue
@@ -165,8 +165,8 @@ const inviteAgainHint = "run `rollcall invite` again"
 // Redeem checks an invitation's secret and records the use on disk. It returns the invitation and the name assigned to
 // the machine.
 func (s *Store) Redeem(secret []byte, u Use) (i Invitation, name string, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	secretHash := hashSecret(secret)
 	i, known := s.invitations[secretHash]
 	isRetry := slices.ContainsFunc(i.Uses, func(prev Use) bool { return prev.Key == u.Key })

@@ -98,8 +98,8 @@ func (h *Handler) adoptKeys(texts []string, version int64) error {
 // recordKeys records the fingerprints in the key file. If version is zero, it raises the current version by the number
 // of keys that are gone. The change takes effect in memory even if the write fails.
 func (s *Store) recordKeys(current []string, version int64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	if version <= s.keysVersion && slices.Equal(current, s.sync.Keys) {
 		return nil
 	}
@@ -115,9 +115,9 @@ func (s *Store) recordKeys(current []string, version int64) error {
 	return s.saveSyncState()
 }
 
-// saveSyncState writes the sync state and the version of the keys. The caller must hold mu.
+// saveSyncState writes the sync state and the version of the keys. The caller must have called lockForChange.
 func (s *Store) saveSyncState() error {
-	err := s.db.Update(func(tx *bbolt.Tx) error {
+	err := s.writeToDisk(func(tx *bbolt.Tx) error {
 		if err := keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil); err != nil {
 			return err
 		}
@@ -127,6 +127,13 @@ func (s *Store) saveSyncState() error {
 		return fmt.Errorf("write the version of the gossip keys: %w", err)
 	}
 	return nil
+}
+
+// isSecondaryKey reports whether the key file had the given key when it was last read, but not as its primary key.
+func (s *Store) isSecondaryKey(fingerprint string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Index(s.sync.Keys, fingerprint) > 0
 }
 
 // WasKeyRemoved reports whether this server used to have the gossip key with the given fingerprint.
@@ -154,8 +161,8 @@ func (s *Store) highestKeysVersion() int64 {
 // including the one that a restore creates. If this server later learns that the machine was revoked, the record shows
 // that the keys must be rotated again.
 func (s *Store) recordKeysSent(key string, version int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	m, known := s.machines.Lookup(key)
 	if !known || m.IsRevoked() || version <= m.KeysVersion {
 		return
@@ -167,8 +174,8 @@ func (s *Store) recordKeysSent(key string, version int64) {
 
 // setRotation records r for each of the revoked machines, except those that already have a later rotation.
 func (s *Store) setRotation(machines []*Machine, r *Rotation) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	var changed []Machine
 	for _, revoked := range machines {
 		if m, known := s.machines.Lookup(revoked.Key); known && r.supersedes(m.Rotation) {

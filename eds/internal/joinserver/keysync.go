@@ -82,6 +82,7 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 		k.retire()
 	}
 	k.noticeKeyChanges()
+	k.endRecoveryIfConfirmed()
 	for _, s := range k.Servers()[1:] {
 		k.remember(s.HTTP)
 	}

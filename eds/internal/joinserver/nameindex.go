@@ -6,7 +6,8 @@ import (
 )
 
 // nameIndex holds the names of the machines that are not revoked. Every new xDS stream and every REST poll reads it, so
-// it has its own lock instead of Store.mu, which is held during disk writes. Its zero value is ready for use.
+// it has its own lock instead of Store.mu, which is held while all machines are scanned. Its zero value is ready for
+// use.
 type nameIndex struct {
 	mu     sync.Mutex
 	byAddr map[netip.Addr]map[string]string // For each address, the machines' names by key ID.

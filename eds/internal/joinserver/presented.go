@@ -84,8 +84,8 @@ func (s *Store) recordPresented(now time.Time, presented map[string]Machine) {
 	if len(presented) == 0 {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	var changed []Machine
 	for _, certified := range presented {
 		// The only error is that the Store is full, which joins and renewals report.

@@ -79,14 +79,22 @@ func (h *Handler) CheckOperator(r *http.Request) error {
 // revocations from another server and no operator has confirmed that. Otherwise it returns zero.
 func (h *Handler) RevocationsLostSince() time.Time {
 	since := h.Store.RecoveringSince()
-	if since.IsZero() || !h.hasTriedSync() {
-		return time.Time{}
-	}
-	if h.IsLossConfirmed != nil && h.IsLossConfirmed(since) {
-		h.warnIfUnwritten(h.Store.endRecovery())
+	if since.IsZero() || !h.hasTriedSync() || h.isLossConfirmed(since) {
 		return time.Time{}
 	}
 	return since
+}
+
+func (h *Handler) isLossConfirmed(since time.Time) bool {
+	return h.IsLossConfirmed != nil && h.IsLossConfirmed(since)
+}
+
+// endRecoveryIfConfirmed ends the recovery once an operator has confirmed that the revocations are lost.
+// RevocationsLostSince leaves this write to Run, because its callers must not wait for the disk.
+func (h *Handler) endRecoveryIfConfirmed() {
+	if since := h.Store.RecoveringSince(); !since.IsZero() && h.isLossConfirmed(since) {
+		h.warnIfUnwritten(h.Store.endRecovery())
+	}
 }
 
 // RecoveringSince returns when this server started without its database, or zero if it has synced with another server
@@ -100,8 +108,8 @@ func (s *Store) RecoveringSince() time.Time {
 // beginRecoveryIfNew starts the recovery if nothing has ever been stored. The state is written, so that a restart does
 // not end it.
 func (s *Store) beginRecoveryIfNew(now time.Time) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	if s.machines.Len() > 0 || len(s.sync.Keys) > 0 || !s.sync.RecoveringSince.IsZero() {
 		return nil
 	}
@@ -110,8 +118,8 @@ func (s *Store) beginRecoveryIfNew(now time.Time) error {
 }
 
 func (s *Store) endRecovery() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	if s.sync.RecoveringSince.IsZero() {
 		return nil
 	}

@@ -25,8 +25,8 @@ func (h *Handler) isRevokedServer(address string) bool {
 	return err == nil && h.Store.IsRevokedServer(addr.Addr())
 }
 
-// IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. It is cheap, and does not wait for
-// the disk, unless the machine of an EDS server has been revoked.
+// IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. It is cheap unless the machine of
+// an EDS server has been revoked.
 func (s *Store) IsRevokedServer(addr netip.Addr) bool {
 	return s.hasRevokedServers.Load() && s.Roster().IsRevokedServer(time.Now(), addr)
 }

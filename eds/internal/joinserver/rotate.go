@@ -77,7 +77,8 @@ func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
 	return &Rotation{Fingerprint: key.Fingerprint, API: h.Servers()[0].HTTP, Version: version, Automatic: true}, nil
 }
 
-// machinesToLockOut returns the revoked machines whose rotation has not been completed.
+// machinesToLockOut returns the revoked machines whose rotation has not been completed. The status report calls it, so
+// it does not read the key file.
 func (h *Handler) machinesToLockOut() []*Machine {
 	roster := h.Store.Roster()
 	machines := roster.awaitingRotation()
@@ -85,7 +86,7 @@ func (h *Handler) machinesToLockOut() []*Machine {
 	if len(machines) > 0 || r == nil || r.Automatic {
 		return machines
 	}
-	if list, err := h.Keys.List(); err == nil && len(list) > 1 && hasKey(list[1:], r.Fingerprint) {
+	if h.Store.isSecondaryKey(r.Fingerprint) {
 		// An earlier release started the rotation, and its key is not primary yet.
 		return roster.revokedBy(r)
 	}
@@ -109,6 +110,7 @@ func (h *Handler) takeOverManualRotation(now time.Time) {
 	if r == nil || r.Automatic || now.Sub(time.UnixMilli(r.Version)) < manualRotationTime {
 		return
 	}
+	h.noticeKeyChanges()
 	automatic := *r
 	automatic.Automatic = true
 	h.Store.setRotation(h.machinesToLockOut(), &automatic)

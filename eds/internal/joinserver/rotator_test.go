@@ -220,9 +220,9 @@ func TestRotationSoonAfterARestoreWaitsForMachinesThatGossipCannotReach(t *testi
 			s.sendKeys("good", ring)
 			m := s.Store.machine("good")
 			m.KeysFetchedAt = m.KeysFetchedAt.Add(-keyReloadGrace)
-			s.Store.mu.Lock()
+			s.Store.lockForChange()
 			s.Store.commitObservation(time.Now(), m)
-			s.Store.mu.Unlock()
+			s.Store.unlockAfterChange()
 		} else {
 			s.Restore.rejoinUntil = s.Restore.rejoinUntil.Add(-RejoinPeriod)
 		}

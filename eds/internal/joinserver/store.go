@@ -35,19 +35,22 @@ const (
 
 // Store persists the fleet's machines, which are replicated between all EDS servers, and the invitations that this
 // server created. A machine is identified by its key ID, a hash of its public key. The Store also tracks rotations, the
-// new gossip keys that are added when a machine is revoked. Its methods are safe for concurrent use.
+// new gossip keys that are added when a machine is revoked. Its methods are safe for concurrent use, and those that only
+// read never wait for the disk, so that the status report can show that a write is hung.
 type Store struct {
 	db      database.Transactor
 	revoked latest.Signal
-	// Key IDs of revoked machines. Every TLS handshake reads this, so it does not use mu, which is held during disk
-	// writes.
+	// Key IDs of revoked machines. Every TLS handshake reads this, so it does not use mu, which is held while all
+	// machines are scanned.
 	revokedKeys       sync.Map
 	hasRevocations    atomic.Bool
 	hasRevokedServers atomic.Bool
 	roster            atomic.Pointer[Roster] // Nil if the machines have changed since it was built.
 	names             nameIndex
 
-	mu          sync.Mutex // Guards the fields below.
+	changeMu sync.Mutex // Serialises changes, including their disk writes. It is locked before mu.
+
+	mu          sync.Mutex // Guards the fields below. It is never held during a disk write.
 	clock       replica.Clock
 	machines    replica.Map[string, Machine] // By key ID.
 	outbox      *replica.Outbox[Machine]
@@ -110,6 +113,25 @@ func NewStore(db database.Transactor, self uuid.UUID, unreadable func(kind strin
 // Unreadable is the kind that NewStore reports for a machine or invitation that cannot be read.
 const Unreadable = "machine"
 
+// lockForChange locks the Store for a change that may have to be written to disk.
+func (s *Store) lockForChange() {
+	s.changeMu.Lock()
+	s.mu.Lock()
+}
+
+func (s *Store) unlockAfterChange() {
+	s.mu.Unlock()
+	s.changeMu.Unlock()
+}
+
+// writeToDisk runs a write transaction, and releases mu meanwhile so that readers can continue. The caller must have
+// called lockForChange, which keeps other changes out. Whatever the caller has checked therefore still holds afterwards.
+func (s *Store) writeToDisk(write func(*bbolt.Tx) error) error {
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	return s.db.Update(write)
+}
+
 // put updates the in-memory state for m. The caller must hold mu or have exclusive access.
 func (s *Store) put(m Machine) {
 	s.names.replace(s.machines.Get(m.Key), m)
@@ -133,7 +155,7 @@ func (s *Store) put(m Machine) {
 }
 
 // save writes the changed machines. If the write fails, revocations still take effect in memory, and the error wraps
-// replica.ErrUnwritten. The caller must hold mu.
+// replica.ErrUnwritten. The caller must have called lockForChange.
 func (s *Store) save(changed ...Machine) error {
 	if len(changed) == 0 {
 		return nil
@@ -142,7 +164,7 @@ func (s *Store) save(changed ...Machine) error {
 	for _, m := range changed {
 		put[m.Key] = m
 	}
-	err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, nil) })
+	err := s.writeToDisk(func(tx *bbolt.Tx) error { return machineTable.Write(tx, put, nil) })
 	if err != nil {
 		err = fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
 	}
@@ -156,8 +178,8 @@ func (s *Store) save(changed ...Machine) error {
 
 // PurgeExpired deletes the records that are no longer needed. See Machine.isObsolete.
 func (s *Store) PurgeExpired(now time.Time) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	var obsolete []string
 	for key, m := range s.machines.All() {
 		if m.isObsolete(now, s.machines.Len() > purgeAbove) {
@@ -168,7 +190,7 @@ func (s *Store) PurgeExpired(now time.Time) error {
 	if len(obsolete) == 0 {
 		return nil
 	}
-	if err := s.db.Update(func(tx *bbolt.Tx) error { return machineTable.Write(tx, nil, obsolete) }); err != nil {
+	if err := s.writeToDisk(func(tx *bbolt.Tx) error { return machineTable.Write(tx, nil, obsolete) }); err != nil {
 		return fmt.Errorf("write machines: %w: %w", replica.ErrUnwritten, err)
 	}
 	for _, key := range obsolete {
@@ -193,7 +215,8 @@ func (s *Store) Roster() *Roster {
 	return s.roster.Load()
 }
 
-// commitLocal stamps and saves a change made at this server, and queues it for replication. The caller must hold mu.
+// commitLocal stamps and saves a change made at this server, and queues it for replication. The caller must have
+// called lockForChange.
 func (s *Store) commitLocal(now time.Time, m Machine) error {
 	m.Stamp = s.clock.Next(now)
 	err := s.save(m)
@@ -236,8 +259,8 @@ func (s *Store) uniqueName(name, key string) string {
 // Upsert records a machine that has joined or got a new certificate, and returns the stored record. It leaves a revoked
 // machine unchanged.
 func (s *Store) Upsert(m Machine) (Machine, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	prev, known := s.machines.Lookup(m.Key)
 	switch {
 	case prev.IsRevoked():
@@ -275,8 +298,8 @@ func (s *Store) Find(name string) (found []Machine) {
 
 // Revoke marks a machine as revoked by the given operator, and records the resulting rotation if r is not nil.
 func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	now, m := time.Now(), s.machines.Get(key)
 	if m.RevokedAt.IsZero() {
 		m.RevokedAt, m.RevokedBy = now.UTC(), by
@@ -297,10 +320,10 @@ func (s *Store) KeysVersion() (version int64, newest *Rotation) {
 // SetKeysVersion records the version of the gossip keys that this server has. It never lowers the version, and takes
 // effect in memory even if the write fails.
 func (s *Store) SetKeysVersion(version int64) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	s.keysVersion = max(s.keysVersion, version)
-	err := s.db.Update(func(tx *bbolt.Tx) error {
+	err := s.writeToDisk(func(tx *bbolt.Tx) error {
 		return keysVersionTable.Write(tx, map[string]int64{keysVersionKey: s.keysVersion}, nil)
 	})
 	if err != nil {
@@ -348,8 +371,8 @@ func (s *Store) Restamp() {}
 // Machine.inherit. Above all, a revoked machine stays revoked, regardless of concurrent changes at other servers.
 func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	now := time.Now()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.lockForChange()
+	defer s.unlockAfterChange()
 	winners, resolved := make(map[string]Machine), []Machine(nil)
 	for _, m := range others {
 		prev, known := winners[m.Key]
