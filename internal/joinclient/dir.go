@@ -178,7 +178,7 @@ func (d Dir) replace(name string, content []byte) error {
 	}
 	switch {
 	case name == authorityFile:
-		return d.replaceAuthority(content)
+		return d.replaceAuthority(content, func() error { return nil })
 	case name == nextKeyFile: // Applications in the group must not read the key that the machine is about to use.
 		mode = 0o600
 	case name == keyFile && d.hasPrivateDir():
@@ -205,6 +205,8 @@ func (d Dir) Leave() error {
 		return err
 	}
 	defer unlock()
+	// UpdateAuthority relies on the order: settingsFile is removed before the directory is listed, and a temporary file
+	// before the file that it would replace, because a leading dot sorts first.
 	errs := []error{d.remove(settingsFile), d.removePrivateKey()}
 	entries, err := os.ReadDir(string(d))
 	errs = append(errs, err)

@@ -68,12 +68,13 @@ func (d Dir) removePrivateKey() error {
 }
 
 // replaceAuthority writes authorityFile with mode 0600. If root writes to a shared directory, the file is given to the
-// user of the packaged EDS server, which could not read it otherwise.
-func (d Dir) replaceAuthority(content []byte) error {
+// user of the packaged EDS server, which could not read it otherwise. check is called once the temporary file
+// exists, and cancels the write by returning an error.
+func (d Dir) replaceAuthority(content []byte, check func() error) error {
 	owner := d.authorityOwner()
 	return atomicfile.Write(d.path(authorityFile), content, func(temp *os.File) error {
-		if owner == os.Geteuid() {
-			return nil
+		if err := check(); err != nil || owner == os.Geteuid() {
+			return err
 		}
 		return temp.Chown(owner, -1)
 	})
@@ -94,13 +95,16 @@ func (d Dir) authorityOwner() int {
 
 // UpdateAuthority replaces the CA secrets that Authority returns, if they have changed or if other users can read
 // them, as they can in a directory from an earlier release. Renewals do not carry these secrets, so the EDS server on
-// this machine calls it. It does nothing if the directory has no such secrets, for example after Leave.
+// this machine calls it. It does nothing if the machine is not joined or has no such secrets.
 func (d Dir) UpdateAuthority(content []byte) error {
 	current, err := d.Authority()
 	if err != nil || current == nil {
 		return err
 	}
 	info, err := os.Stat(d.path(authorityFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -108,7 +112,20 @@ func (d Dir) UpdateAuthority(content []byte) error {
 	if ok && int(stat.Uid) == d.authorityOwner() && info.Mode().Perm()&0o077 == 0 && bytes.Equal(current, content) {
 		return nil
 	}
-	if err := d.replaceAuthority(content); err != nil {
+	// The lock cannot keep Leave out, because the server's user may be unable to open it. Instead, the directory is
+	// checked again once the temporary file exists. A Leave that began before that makes the check fail. A later one
+	// removes the temporary file, so that the rename fails, or else removes the renamed file.
+	err = d.replaceAuthority(content, func() error {
+		if !d.Joined() {
+			return ErrNotJoined
+		}
+		latest, err := d.Authority()
+		if err == nil && !bytes.Equal(latest, current) {
+			return ErrNotJoined // The machine has left, and has joined another fleet or with another role.
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, ErrNotJoined) && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("replace %s: %w", d.path(authorityFile), err)
 	}
 	return nil

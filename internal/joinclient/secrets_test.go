@@ -1,6 +1,7 @@
 package joinclient_test
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -69,6 +70,50 @@ func TestOnlyTheEDSServerChangesTheAuthorityAfterJoining(t *testing.T) {
 		t.Fatal(err)
 	}
 	requireAuthority(t, dir, "")
+}
+
+func TestAuthorityIsNotUpdatedOnceLeavingHasBegun(t *testing.T) {
+	_, dir := joinSharedDir(t)
+	if err := os.Remove(filepath.Join(string(dir), "machine.yaml")); err != nil { // This is the first step of Leave.
+		t.Fatal(err)
+	}
+	if err := dir.UpdateAuthority([]byte("secrets with a new CA")); err != nil {
+		t.Fatal(err)
+	}
+	requireAuthority(t, dir, "secrets")
+}
+
+func TestAuthorityIsUpdatedWithoutAccessToTheLock(t *testing.T) {
+	_, dir := joinSharedDir(t)
+	// Not even root can open a directory for writing.
+	lock := filepath.Join(string(dir), ".lock")
+	if err := errors.Join(os.Remove(lock), os.Mkdir(lock, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if err := dir.UpdateAuthority([]byte("secrets with a new CA")); err != nil {
+		t.Fatal(err)
+	}
+	requireAuthority(t, dir, "secrets with a new CA")
+}
+
+func TestLeavingDuringAnUpdateOfTheAuthorityRemovesEveryFile(t *testing.T) {
+	path := t.TempDir()
+	dir := joinclient.Dir(path)
+	for round := range 500 {
+		for _, name := range []string{"authority", "machine.yaml"} {
+			if err := os.WriteFile(filepath.Join(path, name), []byte("old"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		updated := make(chan error)
+		go func() { updated <- dir.UpdateAuthority([]byte("new")) }()
+		if err := errors.Join(dir.Leave(), <-updated); err != nil {
+			t.Errorf("round %d: %v", round, err)
+		}
+		if entries, err := os.ReadDir(path); err != nil || len(entries) > 0 {
+			t.Fatalf("round %d: after leaving, the directory has %v (%v)", round, entries, err)
+		}
+	}
 }
 
 func TestMachineKeyIsStoredInTheDirectoryThatUnitsHide(t *testing.T) {
