@@ -95,9 +95,17 @@ func New(opts Options) (*Notifier, error) {
 // A server that is still discovering the fleet (not settled) or that cannot reach any endpoint (isolated) may overlook
 // problems, so it does not resolve alerts.
 func (n *Notifier) Run(ctx context.Context) {
-	var sharing sync.WaitGroup
-	sharing.Go(func() { n.syncLoop(ctx) })
-	defer sharing.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { n.syncLoop(ctx) })
+	// Another goroutine writes to disk, because a hung write is one of the problems to report.
+	saveWanted := latest.NewSignal()
+	defer close(saveWanted)
+	background.Go(func() {
+		for range saveWanted {
+			n.save()
+		}
+	})
 	for wait := time.Second; ; {
 		select {
 		case <-ctx.Done():
@@ -111,7 +119,7 @@ func (n *Notifier) Run(ctx context.Context) {
 		n.mu.Unlock()
 		wait = max(min(checkInterval, cmp.Or(n.config().pendingFor, checkInterval)), checkCostFactor*time.Since(now))
 		n.deliver(ctx, now)
-		n.save()
+		saveWanted.Set()
 	}
 }
 
