@@ -117,7 +117,7 @@ bench-dns:
 	go run ./eds/internal/bench/dns
 
 # Applies random faults to a fleet of real processes for half an hour, and checks that it recovers from each. Needs root,
-# ip and nft. To repeat a run, pass for example ARGS="-seed 7 -duration 10m".
+# ip, nft, iptables and podman. To repeat a run, pass for example ARGS="-seed 7 -duration 10m".
 soak: build envoy
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) scripts/as-built.sh go run ./e2e/soak $(ARGS)
 

@@ -2,9 +2,7 @@ package e2e
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -12,28 +10,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
 )
-
-// engineFiles give a host a container engine that leaves nothing behind, on this machine's disk or in its network. The shell
-// stays the first process there: it waits for all orphans. Podman's own groups want a capability that a machine may lack.
-var engineFiles = map[string]string{
-	"containers.conf": "[containers]\ncgroups = \"disabled\"\n[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\n",
-	"storage.conf":    "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers\"\ngraphroot = \"/var/lib/containers\"\n",
-	"engine.sh": `set -e
-mount --make-rprivate /
-mount -t proc proc /proc
-mount -t tmpfs tmpfs /run
-mount -t tmpfs tmpfs /var/lib
-mkdir -p /run/lock /run/cni /run/podman /var/lib/cni
-if [ -d /etc/cni/net.d ]; then
-	cp /etc/cni/net.d/*.conflist /run/cni
-	mount --bind /run/cni /etc/cni/net.d
-fi
-mount -t cgroup2 cgroup2 /sys/fs/cgroup
-echo "$1" > /proc/sys/kernel/hostname
-tar -c shop | docker import --quiet --change 'ENTRYPOINT ["/shop"]' --change 'EXPOSE 8080' - my/shop
-docker system service --time 0 unix:///run/podman/podman.sock
-`,
-}
 
 // engineHost is a host with Podman, by the name of docker, and the image my/shop.
 type engineHost struct {
@@ -45,12 +21,7 @@ type engineHost struct {
 // engines starts a container engine on each of the hosts.
 func (m *readmeHosts) engines(hosts ...string) []*engineHost {
 	m.t.Helper()
-	podman := prereq.Program(m.t, "podman", "podman")
-	must(m.t, 0, os.Mkdir(filepath.Join(m.home, "bin"), 0o700))
-	must(m.t, 0, os.Symlink(podman, filepath.Join(m.home, "bin", "docker")))
-	for name, text := range engineFiles {
-		must(m.t, 0, os.WriteFile(filepath.Join(m.home, name), []byte(text), 0o600))
-	}
+	must(m.t, 0, WritePodmanFiles(m.home, prereq.Program(m.t, "podman", "podman")))
 	if out, err := exec.CommandContext(m.t.Context(), "go", "build", "-o", m.home, "./testdata/shop").CombinedOutput(); err != nil {
 		m.t.Fatalf("%v:\n%s", err, out)
 	}

@@ -37,10 +37,12 @@ func (f *fleet) checkpoint(ctx context.Context, number int) (usage, error) {
 		if err := errors.Join(pauseErr, err); err != nil {
 			return nil, err
 		}
-		samples = append(samples, sample)
+		if sample != nil {
+			samples = append(samples, sample)
+		}
 	}
 	for _, server := range restartableServers {
-		if err := f.boot(server); err != nil {
+		if err := f.boot(ctx, server); err != nil {
 			return nil, err
 		}
 	}

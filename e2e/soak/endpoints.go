@@ -22,8 +22,8 @@ func (e endpoint) registrarProcess() processID {
 	return processID{e.machine, e.service + "-" + string(e.mechanism) + "-command"}
 }
 
-// startEndpoint starts an endpoint's processes, and does not wait for them.
-func (f *fleet) startEndpoint(e endpoint) error {
+// startEndpoint starts an endpoint's processes, and does not wait until they are ready.
+func (f *fleet) startEndpoint(ctx context.Context, e endpoint) error {
 	config := app.Config{
 		ID:         uuid.NewString(),
 		Mechanism:  e.mechanism,
@@ -34,11 +34,17 @@ func (f *fleet) startEndpoint(e endpoint) error {
 	for i := range servers { // The applications prefer different servers.
 		config.Servers = append(config.Servers, servers[(e.port/2+i)%len(servers)].ip())
 	}
+	if e.isContainer() {
+		config.Addr = ":" + containerPort
+	}
 	f.instances[config.ID] = e.target()
 	encoded, encodeErr := json.Marshal(config)
 	self, selfErr := os.Executable()
 	if err := errors.Join(encodeErr, selfErr); err != nil {
 		return err
+	}
+	if e.isContainer() {
+		return f.runContainer(ctx, e, string(encoded))
 	}
 	if e.mechanism == app.Run {
 		return f.start(e.appProcess(), f.rollcall, "run", "--service", e.service, "--port", strconv.Itoa(e.port),
@@ -53,6 +59,9 @@ func (f *fleet) startEndpoint(e endpoint) error {
 
 // stopEndpoint stops an endpoint gracefully. `rollcall register` must have exited before its application stops.
 func (f *fleet) stopEndpoint(ctx context.Context, e endpoint) error {
+	if e.isContainer() {
+		return f.removeContainer(ctx, e)
+	}
 	return errors.Join(f.stop(ctx, e.registrarProcess()), f.stop(ctx, e.appProcess()))
 }
 

@@ -24,6 +24,10 @@ const (
 	pauseServer      kind = "pause server"
 	pauseServerTwice kind = "pause server twice" // The second pause begins while the server is catching up.
 
+	killContainer    kind = "kill container"    // The same container is then started again.
+	replaceContainer kind = "replace container" // With `rollcall stop`, and then a new container.
+	pauseContainer   kind = "pause container"
+
 	partitionMachine      kind = "partition machine"               // From all other machines.
 	partitionServer       kind = "partition server"                // From all other machines.
 	partitionFromPeers    kind = "partition server from servers"   // It still reaches endpoints and Envoys.
@@ -48,6 +52,7 @@ const (
 var allKinds = []kind{
 	killEndpoint, restartEndpoint, killAgent, killEnvoy, killServer, killMachine,
 	pauseEndpoint, pauseAgent, pauseEnvoy, pauseServer, pauseServerTwice,
+	killContainer, replaceContainer, pauseContainer,
 	partitionMachine, partitionServer, partitionFromPeers, partitionFromUpstream, partitionEnvoy,
 	loseDatabase, loseDisk,
 	revokeUpstream, revokeEnvoy, revokeOperator, revokeServer,
@@ -97,6 +102,11 @@ func (f fault) isWrite() bool {
 	return slices.Contains([]kind{overrideEndpoint, undoOverride, drainMachine, undrainMachine}, f.kind)
 }
 
+// isOnContainer reports whether the fault's endpoint must be a container.
+func (f fault) isOnContainer() bool {
+	return slices.Contains([]kind{killContainer, replaceContainer, pauseContainer}, f.kind)
+}
+
 // isServerPartition reports whether the fault leaves an EDS server running, but cuts some of its links.
 func (f fault) isServerPartition() bool {
 	return slices.Contains([]kind{partitionServer, partitionFromPeers, partitionFromUpstream}, f.kind)
@@ -117,7 +127,7 @@ func canOverlap(a, b fault) bool {
 func (f fault) String() string {
 	var details string
 	switch f.kind {
-	case killEndpoint, restartEndpoint, pauseEndpoint:
+	case killEndpoint, restartEndpoint, pauseEndpoint, killContainer, replaceContainer, pauseContainer:
 		details = fmt.Sprintf(", %s, %s, then port %d", f.target, initialEndpoints()[f.endpoint].mechanism, f.port)
 	case partitionFromUpstream, drainMachine, undrainMachine:
 		details = fmt.Sprint(", ", f.other)

@@ -14,8 +14,12 @@ const (
 	minRunForFlatness = numCheckpoints * forgetAfter
 )
 
-// medianUsage returns the median of each resource, which a single unusual sample does not affect.
+// medianUsage returns the median of each resource, which a single unusual sample does not affect. It returns nil if
+// there are no samples.
 func medianUsage(samples []usage) usage {
+	if len(samples) == 0 {
+		return nil
+	}
 	medians := make(usage, len(resources))
 	for i := range resources {
 		var values []float64

@@ -23,6 +23,10 @@ const (
 // debugAddr is where each EDS server serves its profiles.
 const debugAddr = "127.0.0.1:6060"
 
+// detailedHeapProfile makes Go sample its allocations every 512 bytes. The default of 512 KiB is as large as the whole
+// growth of the heap in a run.
+const detailedHeapProfile = "GODEBUG=memprofilerate=512"
+
 // forgetAfter is how long the EDS servers remember members that have died. With the default of an hour, that list would
 // grow for the whole run, and could not be told from a leak. It exceeds recoveryTimeout, so that forgetting a member
 // cannot make a round pass.
@@ -33,6 +37,7 @@ type fleet struct {
 	*lab
 	model     *model
 	instances map[string]target // The address of every application that was ever started, by its ID.
+	profile   bool              // Whether the survivor records detailed heap profiles.
 }
 
 // setUp creates the fleet and starts all of its processes.
@@ -85,21 +90,26 @@ func (f *fleet) joinAndBoot(ctx context.Context, m machine) error {
 	if _, err := f.command(ctx, m, append(join, "--name", f.model.name(m))...); err != nil {
 		return err
 	}
-	return f.boot(m)
+	return f.boot(ctx, m)
 }
 
 // boot starts all processes of a machine.
-func (f *fleet) boot(m machine) error {
+func (f *fleet) boot(ctx context.Context, m machine) error {
 	switch m.role() {
 	case "eds":
 		return f.startServer(m)
 	case "envoy":
 		return f.startEnvoy(m)
 	case "upstream":
+		if f.model.hasContainers(m) {
+			if err := f.startEngine(ctx, m); err != nil {
+				return err
+			}
+		}
 		errs := []error{f.startAgent(m)}
 		for _, e := range f.model.endpoints {
 			if e.machine == m {
-				errs = append(errs, f.startEndpoint(e))
+				errs = append(errs, f.startEndpoint(ctx, e))
 			}
 		}
 		return errors.Join(errs...)
@@ -119,8 +129,13 @@ func (f *fleet) replace(ctx context.Context, m machine) error {
 }
 
 func (f *fleet) startServer(m machine, flags ...string) error {
-	args := []string{"eds", "--consul", "--data-dir", f.dataDir(m), "--debug", debugAddr, "--forget", forgetAfter.String()}
-	return f.start(processID{m, serverJob}, f.rollcall, append(args, flags...)...)
+	line := []string{
+		f.rollcall, "eds", "--consul", "--data-dir", f.dataDir(m), "--debug", debugAddr, "--forget", forgetAfter.String(),
+	}
+	if f.profile && m == survivor {
+		line = append([]string{"env", detailedHeapProfile}, line...)
+	}
+	return f.start(processID{m, serverJob}, line[0], append(line[1:], flags...)...)
 }
 
 // startEnvoy starts an Envoy. The two Envoys use different variants of xDS.
@@ -133,7 +148,14 @@ func (f *fleet) startEnvoy(m machine) error {
 		"envoy", "run", "--dynamic", "--api", api, "--node-id", m.String())
 }
 
+// startAgent starts an agent. If the machine has a container engine, the agent shares its namespaces, so that it sees
+// the containers' processes as it would on a real machine.
 func (f *fleet) startAgent(m machine) error {
-	return f.start(processID{m, agentJob}, f.rollcall,
-		"agent", "--containers", "none", "--consul", "--http", app.AgentAddr, "--name", m.String())
+	line := []string{f.rollcall, "agent", "--consul", "--http", app.AgentAddr, "--name", m.String()}
+	if f.model.hasContainers(m) {
+		line = f.inEngine(m, append(line, "--containers", engineSocket)...)
+	} else {
+		line = append(line, "--containers", "none")
+	}
+	return f.start(processID{m, agentJob}, line[0], line[1:]...)
 }

@@ -25,21 +25,25 @@ func nothingToHeal() error { return nil }
 func (f *fleet) inject(ctx context.Context, x fault) (healFunc, error) {
 	m := x.machine
 	switch x.kind {
-	case killEndpoint, restartEndpoint:
+	case killEndpoint, restartEndpoint, replaceContainer:
 		return f.replaceEndpoint(ctx, x)
+	case killContainer:
+		return f.killContainer(ctx, f.model.endpoints[x.endpoint])
 	case killAgent:
 		f.kill(processID{m, agentJob})
 		return func() error { return f.startAgent(m) }, nil
 	case killEnvoy, killServer:
 		f.killAllOn(m)
-		return func() error { return f.boot(m) }, nil
+		return func() error { return f.boot(ctx, m) }, nil
 	case killMachine:
 		reconnect, err := f.disconnect(ctx, m) // This comes first, because a machine without power resets no connection.
 		f.killAllOn(m)
-		return func() error { return errors.Join(reconnect(), f.boot(m)) }, err
+		return func() error { return errors.Join(reconnect(), f.boot(ctx, m)) }, err
 
 	case pauseEndpoint:
 		return f.pause(f.model.endpoints[x.endpoint].appProcess())
+	case pauseContainer:
+		return f.pauseContainer(ctx, f.model.endpoints[x.endpoint])
 	case pauseAgent:
 		return f.pause(processID{m, agentJob})
 	case pauseEnvoy:
@@ -58,7 +62,7 @@ func (f *fleet) inject(ctx context.Context, x fault) (healFunc, error) {
 
 	case loseDatabase:
 		f.killAllOn(m)
-		return func() error { return f.boot(m) }, os.RemoveAll(f.dataDir(m))
+		return func() error { return f.boot(ctx, m) }, os.RemoveAll(f.dataDir(m))
 	case loseDisk:
 		f.killAllOn(m)
 		return nothingToHeal, os.RemoveAll(f.disk(m))
@@ -86,8 +90,8 @@ func (f *fleet) replaceEndpoint(ctx context.Context, x fault) (healFunc, error) 
 	old := f.model.endpoints[x.endpoint]
 	successor := old
 	successor.port = x.port
-	heal := func() error { return f.startEndpoint(successor) }
-	if x.kind == restartEndpoint {
+	heal := func() error { return f.startEndpoint(ctx, successor) }
+	if x.kind != killEndpoint {
 		return heal, f.stopEndpoint(ctx, old)
 	}
 	f.killEndpoint(old)

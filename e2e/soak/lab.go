@@ -40,11 +40,14 @@ func newLab(ctx context.Context, dir string) (*lab, error) {
 	if err != nil {
 		return nil, err
 	}
-	network, err := netns.New(ctx, int(numMachines))
-	if err != nil {
+	l := &lab{dir: dir, rollcall: rollcall, running: make(map[processID]*localfleet.Process)}
+	if err := l.prepareEngines(); err != nil {
 		return nil, err
 	}
-	return &lab{dir: dir, rollcall: rollcall, network: network, running: make(map[processID]*localfleet.Process)}, nil
+	if l.network, err = netns.New(ctx, int(numMachines)); err != nil {
+		return nil, err
+	}
+	return l, nil
 }
 
 // close kills every process and removes the machines.
@@ -146,16 +149,21 @@ func (l *lab) checkNoneExited(ignored map[machine]bool) error {
 
 // command runs a rollcall command on a machine, and returns its standard output.
 func (l *lab) command(ctx context.Context, m machine, args ...string) (string, error) {
+	return l.output(ctx, m, append([]string{l.rollcall}, args...)...)
+}
+
+// output runs a command line on a machine, and returns its standard output.
+func (l *lab) output(ctx context.Context, m machine, line ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	path, all := l.network.Command(int(m), l.rollcall, args...)
+	path, all := l.network.Command(int(m), line[0], line[1:]...)
 	cmd := exec.CommandContext(ctx, path, all...)
 	cmd.Env = append(os.Environ(), l.environment(m)...)
+	cmd.WaitDelay = time.Second // A child of nsenter survives the timeout, and keeps the output open.
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {
-		return stdout.String(), fmt.Errorf("rollcall %s on %s: %w\n%s%s",
-			strings.Join(args, " "), m, err, &stdout, &stderr)
+		return stdout.String(), fmt.Errorf("%s on %s: %w\n%s%s", strings.Join(line, " "), m, err, &stdout, &stderr)
 	}
 	return stdout.String(), nil
 }

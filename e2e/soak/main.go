@@ -1,5 +1,5 @@
 // Command soak applies random faults to a fleet of real processes in network namespaces, under load. The fleet has its
-// own CA, three EDS servers, two Envoys, and endpoints that are registered in every way except as containers.
+// own CA, three EDS servers, two Envoys, and endpoints that are registered in every way, including Podman containers.
 //
 // Each round applies one or two faults and ends them again. Every EDS server and every Envoy must then match a model of
 // what should be served, and `rollcall status` must say that all is well. One EDS server is never restarted, and its
@@ -31,6 +31,7 @@ type options struct {
 	duration time.Duration
 	kinds    []kind
 	keepLogs bool
+	profile  bool
 }
 
 func main() {
@@ -51,6 +52,7 @@ func parseAndRun() error {
 	flag.Uint64Var(&o.seed, "seed", 0, "seed of the schedule of faults (default: a random one)")
 	flag.DurationVar(&o.duration, "duration", 30*time.Minute, "how long to keep starting new rounds")
 	flag.BoolVar(&o.keepLogs, "keep", false, "keep the logs even if the run passes")
+	flag.BoolVar(&o.profile, "profile", false, "keep detailed heap profiles instead of checking for leaks")
 	pattern := flag.String("faults", "", "apply only the kinds of fault whose name matches this regular expression")
 	flag.Parse()
 	if flag.NArg() > 0 || o.duration <= 0 {
@@ -78,7 +80,7 @@ func run(ctx context.Context, o options) error {
 		return fmt.Errorf("%w\nFAILED with seed %d; the logs are in %s", err, o.seed, dir)
 	}
 	fmt.Printf("PASSED with seed %d\n", o.seed)
-	if o.keepLogs {
+	if o.keepLogs || o.profile {
 		return nil
 	}
 	return os.RemoveAll(dir)

@@ -44,7 +44,7 @@ func (m *model) name(of machine) string { return fmt.Sprintf("%s-v%d", of, m.rej
 // apply records the lasting effect of a fault. Most kinds have none.
 func (m *model) apply(f fault) {
 	switch f.kind {
-	case killEndpoint, restartEndpoint:
+	case killEndpoint, restartEndpoint, replaceContainer:
 		m.endpoints[f.endpoint].port = f.port
 	case overrideEndpoint, conflictingWrites:
 		m.overrides[f.target] = f.override

@@ -18,7 +18,7 @@ func soak(ctx context.Context, o options, dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	f := &fleet{lab: lab, model: newModel(), instances: make(map[string]target)}
+	f := &fleet{lab: lab, model: newModel(), instances: make(map[string]target), profile: o.profile}
 	defer func() {
 		if err != nil && ctx.Err() == nil {
 			err = errors.Join(err, f.saveState(ctx))
@@ -59,10 +59,13 @@ func (f *fleet) playAndReport(ctx context.Context, o options) error {
 			return fmt.Errorf("checkpoint %d: %w", number, err)
 		}
 		fmt.Printf("%s checkpoint %d: alone, %s has %s\n", time.Now().Format(time.TimeOnly), number, survivor, u)
-		checkpoints = append(checkpoints, u)
+		if u != nil {
+			checkpoints = append(checkpoints, u)
+		}
 	}
 	if checkpoints == nil {
-		fmt.Printf("This run does not check for leaks, because that needs a -duration of %s.\n", minRunForFlatness)
+		fmt.Printf("This run does not check for leaks, because that needs a -duration of %s and no -profile.\n",
+			minRunForFlatness)
 		return nil
 	}
 	return checkFlat(checkpoints)

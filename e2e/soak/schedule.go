@@ -78,11 +78,14 @@ func (s *schedule) deal() kind {
 func (s *schedule) chooseTargets(k kind, m *model) (fault, bool) {
 	f := fault{kind: k, machine: pick(s.random, machinesFor(k)), hold: pick(s.random, holds)}
 	switch k {
-	case killEndpoint, restartEndpoint, pauseEndpoint:
-		f.endpoint = s.random.IntN(len(m.endpoints))
-		e := m.endpoints[f.endpoint]
+	case killEndpoint, restartEndpoint, pauseEndpoint, killContainer, replaceContainer, pauseContainer:
+		e := pick(s.random, slices.DeleteFunc(slices.Clone(m.endpoints), func(e endpoint) bool {
+			return e.isContainer() != f.isOnContainer()
+		}))
+		f.endpoint = slices.Index(m.endpoints, e)
 		f.machine, f.target, f.port = e.machine, e.target(), e.port
-		if k != pauseEndpoint && s.random.IntN(2) == 0 {
+		canMove := k == killEndpoint || k == restartEndpoint || k == replaceContainer
+		if canMove && s.random.IntN(2) == 0 {
 			f.port = e.otherPort()
 		}
 	case partitionFromUpstream:
@@ -124,7 +127,7 @@ func (s *schedule) chooseTargets(k kind, m *model) (fault, bool) {
 func machinesFor(k kind) []machine {
 	switch k {
 	case killEndpoint, restartEndpoint, pauseEndpoint, killAgent, pauseAgent, killMachine, partitionMachine,
-		revokeUpstream:
+		revokeUpstream, killContainer, replaceContainer, pauseContainer:
 		return webs
 	case killEnvoy, pauseEnvoy, partitionEnvoy, revokeEnvoy:
 		return edges

@@ -76,3 +76,27 @@ func TestRoundsSpareTheSurvivorAndLeaveEachServiceSomeEndpoints(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyContainerFaultsHitContainersAndTheModelFollowsTheirPorts(t *testing.T) {
+	moves := 0
+	playOnModel(1, 500, func(m *model, round []fault) {
+		for _, f := range round {
+			if f.port == 0 { // The fault does not act on an endpoint's process.
+				continue
+			}
+			e, moved := m.endpoints[f.endpoint], m.endpoints[f.endpoint].target() != f.target
+			if e.isContainer() != f.isOnContainer() || e.machine != f.machine || e.port != f.port {
+				t.Fatalf("after %v, the model has the endpoint %+v", f, e)
+			}
+			if moved && e.isContainer() {
+				moves++
+				if f.kind != replaceContainer {
+					t.Fatalf("%v changes the published port of an existing container", f)
+				}
+			}
+		}
+	})
+	if moves == 0 {
+		t.Error("no container was replaced by one on another port")
+	}
+}

@@ -35,10 +35,13 @@ var resources = []resource{
 	{name: "MiB resident", metric: "process_resident_memory_bytes", scale: mebibyte, maxGrowth: 0.1, slack: 2},
 }
 
-// usage has one value for each entry of resources.
+// usage has one value for each entry of resources. It is nil if nothing was measured.
 type usage []float64
 
 func (u usage) String() string {
+	if u == nil {
+		return "saved its profiles"
+	}
 	parts := make([]string, len(u))
 	for i, value := range u {
 		parts[i] = fmt.Sprintf("%.3g %s", value, resources[i].name)
@@ -47,7 +50,8 @@ func (u usage) String() string {
 }
 
 // sampleUsage measures the survivor's resources after a garbage collection. It also saves the survivor's profiles next
-// to the logs, so that a leak can be found by comparing two of them.
+// to the logs, so that a leak can be found by comparing two of them. With -profile it only saves them, because
+// the profiler's own memory would distort the measurement.
 func (f *fleet) sampleUsage(ctx context.Context, label string) (usage, error) {
 	debug := localfleet.NewAPIVia(debugAddr, f.network.Dialer(int(survivor)))
 	defer debug.Close()
@@ -60,6 +64,9 @@ func (f *fleet) sampleUsage(ctx context.Context, label string) (usage, error) {
 		if err := os.WriteFile(file, []byte(body), 0o600); err != nil {
 			return nil, err
 		}
+	}
+	if f.profile {
+		return nil, nil
 	}
 	// The metrics include the garbage from writing the profiles. The text format of the heap profile instead reports
 	// the size of the heap directly after the collection.

@@ -23,7 +23,7 @@ import (
 // Mechanism is a way to register an endpoint.
 type Mechanism string
 
-// The ways to register. With Run and Register, a rollcall command does it on behalf of the application.
+// The ways to register. With Run, Register and Container, a rollcall command does it on behalf of the application.
 const (
 	Library     Mechanism = "library"
 	Run         Mechanism = "run"
@@ -33,11 +33,12 @@ const (
 	Consul      Mechanism = "consul"       // Consul's API at an EDS server, with a TTL check.
 	AgentHeld   Mechanism = "agent-held"   // PUT /register?hold=true at the machine's agent.
 	AgentConsul Mechanism = "agent-consul" // Consul's API at the machine's agent, with an HTTP check.
+	Container   Mechanism = "container"    // Labels on a container, which the machine's agent reads.
 )
 
 // Mechanisms returns every Mechanism.
 func Mechanisms() []Mechanism {
-	return []Mechanism{Library, Renewed, Run, AgentHeld, Register, Consul, Held, AgentConsul}
+	return []Mechanism{Library, Renewed, Run, AgentHeld, Register, Consul, Held, AgentConsul, Container}
 }
 
 const (
