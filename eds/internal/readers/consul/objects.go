@@ -99,29 +99,35 @@ func (conv converter) toNode(name string) node {
 }
 
 func (conv converter) toHealthEntry(svc string, in instance) healthEntry {
+	// Each of these values allocates, so they are computed once for the node, the service and the checks.
+	nodeName, id, tags := in.nodeName(), in.serviceID(svc), in.tags()
 	return healthEntry{
-		Node: conv.toNode(in.nodeName()),
+		Node: conv.toNode(nodeName),
 		Service: service{
-			ID:              in.serviceID(svc),
+			ID:              id,
 			Service:         svc,
-			Tags:            in.tags(),
+			Tags:            tags,
 			Meta:            in.meta(),
-			Address:         in.nodeName(),
+			Address:         nodeName,
 			TaggedAddresses: in.taggedAddresses(),
 			Port:            in.Addr.Port(),
 			Weights:         in.weights(),
 			Locality:        localityOf(in.Locality),
 			indexes:         conv.indexes,
 		},
-		Checks: conv.toChecks(svc, in),
+		Checks: conv.toChecksWith(svc, in, nodeName, id, tags),
 	}
 }
 
-func (conv converter) toChecks(svc string, in instance) (list []check) {
-	id, tags := in.serviceID(svc), in.tags()
+func (conv converter) toChecks(svc string, in instance) []check {
+	return conv.toChecksWith(svc, in, in.nodeName(), in.serviceID(svc), in.tags())
+}
+
+// toChecksWith is toChecks for a caller that already has the instance's node name, service ID and tags.
+func (conv converter) toChecksWith(svc string, in instance, nodeName, id string, tags []string) (list []check) {
 	for _, c := range in.checks(id) {
 		list = append(list, check{
-			Node:        in.nodeName(),
+			Node:        nodeName,
 			CheckID:     c.ID,
 			Name:        c.Name,
 			Status:      c.Status,
