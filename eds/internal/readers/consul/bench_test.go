@@ -22,7 +22,13 @@ func BenchmarkChange(b *testing.B) {
 		b.Run(fmt.Sprintf("readers=%d/endpoints=%d", size.readers, size.endpoints), func(b *testing.B) {
 			var snap atomic.Pointer[registry.Snapshot]
 			snap.Store(registrytest.Settled(registrytest.LargeService(size.endpoints, 1)))
-			s := New(Options{Snapshot: snap.Load, Datacenter: "rollcall", OnAck: func() {}, Refused: func(string) {}})
+			s := New(Options{
+				Snapshot:   snap.Load,
+				Datacenter: "rollcall",
+				Agent:      noAgent{http.NotFoundHandler()},
+				OnAck:      func() {},
+				Refused:    func(string) {},
+			})
 			go s.Run(b.Context())
 			server := httptest.NewServer(middleware.New(s, middleware.Options{Logger: slog.New(slog.DiscardHandler)}))
 			defer server.Close()
