@@ -49,6 +49,8 @@ func TestLongRegisteredEndpointOnADeadMachineHasOneState(t *testing.T) {
 	}
 	for _, server := range servers {
 		await(server, "healthy")
+		// A server tracks losses only after it has settled.
+		must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), m.api(server).Ready))
 	}
 
 	must(t, 0, m.network.Cut(t.Context(), m.index[machine], true))
