@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
@@ -35,12 +36,35 @@ func (p *serverPair) counted(least uint32) (n uint32) {
 	return n
 }
 
+// awaitNextPoint waits until each server has completed a data point that ended after this call.
+func (p *serverPair) awaitNextPoint() {
+	p.t.Helper()
+	began := time.Now()
+	for i, api := range p.api {
+		p.eventually("the next data point", func(ctx context.Context) error {
+			var v client.Overview
+			err := api.Get(ctx, "/overview", &v)
+			if err == nil && !v.At.After(began) {
+				err = fmt.Errorf("the latest point of server %d ended at %s", i, v.At)
+			}
+			return err
+		})
+	}
+}
+
 // An Envoy reports its requests to one server alone.
 func TestEachServerKnowsTheRequestsOfThePoolAfterARestartToo(t *testing.T) {
 	t.Parallel()
 	p := newServerPair(t)
+	// In its first exchange with a peer, a server may skip the requests that the peer has counted so far.
+	p.awaitNextPoint()
 	p.envoyOfBoth(envoy.GRPC)
 	p.awaitUpstreams(p.upstream())
+	// Requests are counted only for a service that the server knows, and only once Envoy has begun to report.
+	for _, api := range p.api {
+		p.eventually("the server knows the service", hasServedCount(api, p.Service, 1))
+	}
+	p.requests(p.Service, func(s client.Service) bool { return s.Load.Clients == 1 })
 	const requests = 50
 	for range requests {
 		p.Client.Get(testContext(t, waitTimeout))
