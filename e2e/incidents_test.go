@@ -31,6 +31,9 @@ func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
 	f := incidents{paged: newServerPair(t).paged(), in: make(map[string]*localfleet.Upstream)}
 	f.cart = f.upstream("--service", "cart", "--az", "b")
 	f.starts("a", "b", "c")
+	for _, api := range f.api { // A server that does not know all three yet would report the loss of one of two.
+		f.eventually("the server has all endpoints", hasServedCount(api, f.Service, len(f.in)))
+	}
 	f.envoy(envoy.GRPC)
 	f.isWell()
 	for _, incident := range []struct {

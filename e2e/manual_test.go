@@ -84,7 +84,9 @@ func TestOperatorsPages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	terminal(t, home, "rollcall envoy run --dynamic")
+	proxy := terminal(t, home, "rollcall envoy run --dynamic")
+	// The status counts an Envoy as soon as it connects, but the pages also show it as a client of single services.
+	must(t, 0, proxy.Await(testContext(t, waitTimeout), localfleet.NewAdmin(localfleet.DefaultAddresses().Admin).Ready))
 	printed(t, operationsPage, "rollcall status").await(t, home)
 	declareFile(t, home)
 	for _, page := range []string{operationsPage, "docs/api.md", declaredPage} {

@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -293,6 +295,16 @@ func TestAListIsChangedOnlyByWhoHasSeenIt(t *testing.T) {
 	nothing, _ := h.send(200, "GET", path, "")
 	pinned := lists(200, "PUT", onlyA, nothing)
 	h.awaitUpstreams(a)
+	// The service's description counts acknowledgements, which follow each of the two steps that remove b.
+	h.awaitRemoval(b)
+	h.eventually("Envoy has acknowledged the pin", func(ctx context.Context) error {
+		var s client.Service
+		err := h.API.Get(ctx, path, &s)
+		if err == nil && slices.ContainsFunc(s.Hosts, func(e client.Host) bool { return e.Acked.Have != 1 }) {
+			err = fmt.Errorf("the endpoints are %+v", s.Hosts)
+		}
+		return err
+	})
 	same := h.unchanged()
 	for _, match := range []string{nothing, "W/" + nothing, `"x"`, `"x", "y"`, `"` + strings.Trim(pinned, `"`) + `x"`} {
 		lists(412, "PUT", onlyB, match)
