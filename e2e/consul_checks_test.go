@@ -116,6 +116,8 @@ func TestPreviousReleaseFollowsAndRenewsANewConsulRegistration(t *testing.T) {
 	f.eventually("the previous release has the critical endpoint", hasServed(previous, "shop", false))
 	management.status.Store(http.StatusOK)
 	f.eventually("the previous release serves it", hasServed(previous, "shop", true))
+	// Otherwise the endpoint's initial state could be mistaken for the failure below.
+	f.eventually("the current release serves it", hasServed(current, "shop", true))
 	f.call(previous, http.MethodPut, "/v1/agent/check/fail/ttl", "")
 	f.eventually("the current release has the failure", hasServed(current, "shop", false))
 	f.call(current, http.MethodPut, "/v1/agent/check/pass/ttl", "")
