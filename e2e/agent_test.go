@@ -71,6 +71,27 @@ func (s *shops) awaitContainers(want ...container) {
 	}
 }
 
+// awaitServerHas waits until the EDS server on a host has settled and serves exactly these containers.
+func (s *shops) awaitServerHas(host string, want ...container) {
+	s.t.Helper()
+	api := s.api(host)
+	must(s.t, 0, localfleet.Eventually(testContext(s.t, waitTimeout), api.Ready))
+	must(s.t, 0, localfleet.Eventually(testContext(s.t, waitTimeout), func(ctx context.Context) error {
+		service, err := api.Service(ctx, "shop")
+		var served []string
+		for _, h := range service.Hosts {
+			if h.Served {
+				served = append(served, fmt.Sprint(h.IP, ":", h.Port))
+			}
+		}
+		isMissing := func(c container) bool { return !slices.Contains(served, c.addr) }
+		if err == nil && (len(served) != len(want) || slices.ContainsFunc(want, isMissing)) {
+			err = fmt.Errorf("the EDS server on %s serves %q", host, served)
+		}
+		return err
+	}))
+}
+
 func TestContainersOfTwoMachinesSurviveWhatDiesBesideThem(t *testing.T) {
 	t.Parallel()
 	s := newShops(t, "")
@@ -88,6 +109,7 @@ func TestContainersOfTwoMachinesSurviveWhatDiesBesideThem(t *testing.T) {
 	s.agents[0] = a.typeCommand(agentLine)
 	s.awaitContainers(a2, b1)
 
+	s.awaitServerHas("10.0.0.6", a2, b1) // Envoy may have learned of them from the server that is about to die.
 	s.servers[0].Kill()
 	b1.does(killLines)
 	s.awaitContainers(a2)
