@@ -99,7 +99,7 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	server.Kill()
 
 	j.runBackupPageCommand(replacement, "rollcall restore")
-	j.startFirstServer(replacement, "rollcall eds --ip "+replacement)
+	server = j.startFirstServer(replacement, "rollcall eds --ip "+replacement)
 	// An ordinary start protects an Envoy's endpoints for 30 s. The upstream's machine stays away for longer.
 	unprotected := time.After(35 * time.Second)
 	j.runBackupPageCommand(edge, "rollcall join")
@@ -111,6 +111,7 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	upstream.Kill()
 	j.startOn(web, "rollcall upstream -p 8081")
 	j.awaitServedAt(replacement, web)
+	awaitLog(t, server, "gossip has settled") // It lists endpoints earlier, but --wait would spend its time limit on this.
 	j.script(replacement, "rollcall route set shop.example.org myservice --wait")
 	j.awaitOutput(replacement, "! rollcall status", "edge-1")
 	j.runBackupPageCommand(replacement, "rollcall confirm")
