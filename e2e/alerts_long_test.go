@@ -195,8 +195,8 @@ func TestLongAlertsOfServersThatDiffer(t *testing.T) {
 	// Each server has the later override of one host, so that one comes too late whoever sends first.
 	drain(api, "10.1.2.3:80")
 	drain(api, "10.1.2.4:80")
+	a.scraped(2) // This also separates the two overrides of one host, whose stamps count whole milliseconds.
 	drain(h.API, "10.1.2.4:80")
-	a.scraped(2)
 	must(t, 0, first.Stop(testContext(t, waitTimeout)))
 	start("--join", other.Gossip)
 	a.fires("OverrideOvertaken") // and the override of the first is replaced
