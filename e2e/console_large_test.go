@@ -106,6 +106,7 @@ func TestLongConsoleOfALargeFleet(t *testing.T) {
 		mustFunc(browser.Eval[bool](c.page, watchBlocks))(t)
 		l.change(events)
 		blocks := mustFunc(browser.Eval[[]float64](c.page, "window.blocks"))(t)
+		blocks = append(blocks, 0) // On a fast machine, no task may have been long enough to be recorded.
 		slices.Sort(blocks)
 		long := len(blocks) - slices.IndexFunc(append(blocks, 1e9), func(ms float64) bool { return ms > 16 })
 		t.Logf("%s: %d of %d events kept the page busy for more than 16 ms, the longest for %.0f ms", at, max(long, 0), events, blocks[len(blocks)-1])
