@@ -187,6 +187,17 @@ func (p *sampleFleet) play(eds *localfleet.Process, second *localfleet.API) {
 	for name, addr := range addrs {
 		p.awaitRenewal(second, name, addr)
 	}
+	// No drain is confirmed until some seconds after gossip has noticed the death, and a DELETE waits only ten seconds.
+	p.eventually("the second server knows that the first is dead", func(ctx context.Context) error {
+		var got struct{ Members []client.Member }
+		err := second.Get(ctx, "/members", &got)
+		if err == nil && slices.ContainsFunc(got.Members, func(m client.Member) bool {
+			return m.Gossip.String() == p.Addresses.Gossip && m.Liveness == "alive"
+		}) {
+			err = fmt.Errorf("the members are %+v", got.Members)
+		}
+		return err
+	})
 	for name, program := range programs {
 		p.stop(program, syscall.SIGTERM)
 		p.expect = slices.DeleteFunc(p.expect, func(addr string) bool { return addr == addrs[name] })

@@ -56,6 +56,7 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 		return nil
 	}
 	must(t, 0, agent.Await(testContext(t, waitTimeout), renewed))
+	awaitLog(t, agent, hears+`" server=`+m.addr(other)+":7946")
 	if n := strings.Count(agent.Log(), hears); n != 2 {
 		t.Errorf("EDS servers have heard the agent %d times", n)
 	}

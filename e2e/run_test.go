@@ -194,6 +194,9 @@ func TestARunningProgramIsRegistered(t *testing.T) {
 func TestAProgramThatGoesToTheBackgroundIsAnErrorThatSaysWhatToDo(t *testing.T) {
 	t.Parallel()
 	const on, server = "sleep 30 >/dev/null 2>&1 &", "timeout 30 python3 -m http.server $PORT --bind 127.0.0.1 >/dev/null 2>&1 & sleep 5"
+	// The program exits only after rollcall register has started, because an unknown process counts as a daemon.
+	registers := binary + " register --service admin --address 127.0.0.1:1 --join 127.0.0.1:1 2>$LOG & " +
+		`until grep -qs "waiting for the health check" $LOG; do sleep 0.05; done; exit 0`
 	for name, tt := range map[string]struct {
 		script string
 		code   int
@@ -203,7 +206,7 @@ func TestAProgramThatGoesToTheBackgroundIsAnErrorThatSaysWhatToDo(t *testing.T) 
 		"a daemon that has served for long":     {"setsid " + server, 1},
 		"a server that has served for long":     {server, 1},
 		"a program that ends":                   {"exit 0", 0},
-		"a program that registers another port": {binary + " register --service admin --address 127.0.0.1:1 --join 127.0.0.1:1 & exit 0", 0},
+		"a program that registers another port": {registers, 0},
 		"a program whose output is still read":  {"(sleep 0.1; echo end) & exit 0", 0},
 		"a program that fails":                  {on + " exit 3", 3},
 	} {
@@ -213,7 +216,7 @@ func TestAProgramThatGoesToTheBackgroundIsAnErrorThatSaysWhatToDo(t *testing.T) 
 			// An entrypoint may have started another process before: it is no child of the program.
 			entrypoint := fmt.Sprintf("%s exec %s run --service shop --port %d --health / --join 127.0.0.1:1 -- sh -c '%s'", on, binary, port, tt.script)
 			cmd := exec.CommandContext(testContext(t, waitTimeout), "sh", "-c", entrypoint)
-			cmd.Env = append(os.Environ(), "PORT="+strconv.Itoa(port))
+			cmd.Env = append(os.Environ(), "PORT="+strconv.Itoa(port), "LOG="+filepath.Join(t.TempDir(), "log"))
 			out, _ := cmd.CombinedOutput()
 			lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 			if got := cmd.ProcessState.ExitCode(); got != tt.code || strings.Contains(lines[len(lines)-1], "in the foreground") != (tt.code == 1) {

@@ -163,6 +163,7 @@ func TestAnEnvoyMovesToAnotherServer(t *testing.T) {
 			t.Parallel()
 			p := newServerPair(t)
 			a, b, c := p.upstream(), p.upstream(), p.upstream()
+			watchedPair{p}.awaitServed(p.Service, 3) // A server rejects an override for a process that it does not know.
 			p.envoyOfBoth(api)
 			p.hasHosts(a, b, c)
 			at := p.connected()
@@ -187,6 +188,7 @@ func TestKilledServersLoseNoRequestAndNoOverride(t *testing.T) {
 	t.Parallel()
 	p := newServerPair(t)
 	a, b, c := p.upstream(), p.upstream(), p.upstream()
+	watchedPair{p}.awaitServed(p.Service, 3) // An incomplete first list would count as a change of Envoy's hosts.
 	p.envoyOfBoth(envoy.GRPC)
 	p.hasHosts(a, b, c)
 	load := p.load()

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -63,6 +64,10 @@ func TestHeadersChooseEndpoints(t *testing.T) {
 	envoyed := h.envoy(envoy.GRPC, append(keys, "--region", "eu", "--zone", "a")...)
 	chosen()
 	envoyed.Kill()
+	// Envoy is a child of the killed process, and can outlive it for a moment.
+	h.eventually("Envoy's ports are free", func(context.Context) error {
+		return errors.Join(localfleet.CheckFree(h.Addresses.Listener), localfleet.CheckFree(h.Addresses.Admin))
+	})
 	h.dynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a")
 	chosen()
 }

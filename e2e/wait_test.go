@@ -86,7 +86,7 @@ func TestAcknowledgedDrainHasReachedTheEnvoysOfAllServers(t *testing.T) {
 		t.Errorf("once it runs again: %+v", w)
 	}
 
-	must(t, 0, syscall.Kill(p.eds[1].PID(), syscall.SIGSTOP))
+	must(t, 0, p.eds[1].Signal(syscall.SIGSTOP))
 	w = p.wait(b, `"drain"`, "1s")
 	if w.Acked || !strings.Contains(strings.Join(w.Behind, "\n"), p.at[1].Gossip+": ") { // no answer, or that gossip misses it
 		t.Errorf("with a server that is stopped the answer is %+v", w)
