@@ -8,8 +8,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/e2e/faults"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
@@ -30,6 +33,7 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 		t.Run(fmt.Sprintf("data lost %v", lost), func(t *testing.T) {
 			f := fleet(t, "delta-ads", 3)
 			server := f.Processes()[0]
+			suspendOnceMembersAreSaved(t, server, f.Dir, len(f.Upstreams))
 			server.Kill()
 			dead := f.Upstreams[0]
 			dead.Kill()
@@ -64,4 +68,30 @@ func TestLongEndpointThatDiesDuringARestartIsKeptForThirtySecondsAtMost(t *testi
 			}
 		})
 	}
+}
+
+// suspendOnceMembersAreSaved leaves the only EDS server in dir suspended, with n members in its database. If the disk
+// is slow, a server sends new members to its clients before it has saved them.
+func suspendOnceMembersAreSaved(t *testing.T, server *localfleet.Process, dir string, n int) {
+	t.Helper()
+	original := mustFunc(filepath.Glob(filepath.Join(dir, "eds-*", "rollcall.db")))(t)[0]
+	copied := filepath.Join(t.TempDir(), "rollcall.db")
+	must(t, 0, server.Await(testContext(t, waitTimeout), func(context.Context) error {
+		// The server has locked its database, and a copy is consistent only if nothing is written meanwhile.
+		must(t, 0, server.Signal(syscall.SIGSTOP))
+		must(t, 0, os.WriteFile(copied, mustFunc(os.ReadFile(original))(t), 0o600))
+		db, saved := mustFunc(bbolt.Open(copied, 0o600, &bbolt.Options{ReadOnly: true}))(t), 0
+		must(t, 0, db.View(func(tx *bbolt.Tx) error {
+			if members := tx.Bucket([]byte("remembered")); members != nil {
+				saved = members.Stats().KeyN
+			}
+			return nil
+		}))
+		must(t, 0, db.Close())
+		if saved == n {
+			return nil
+		}
+		must(t, 0, server.Signal(syscall.SIGCONT))
+		return fmt.Errorf("the database has %d members, want %d", saved, n)
+	}))
 }
