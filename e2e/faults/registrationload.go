@@ -150,6 +150,7 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 		return 0, 0, err
 	}
 	var args []string
+	var peer *localfleet.API
 	if r.Pair {
 		second, err := localfleet.FreeAddresses()
 		if err != nil {
@@ -158,8 +159,8 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 		if _, err := f.StartEDSAt(second, "--join", f.Addresses.Gossip); err != nil {
 			return 0, 0, err
 		}
-		args = []string{"--join", second.Gossip}
-		if err := localfleet.Eventually(ctx, localfleet.NewAPI(second.HTTP).Ready); err != nil {
+		args, peer = []string{"--join", second.Gossip}, localfleet.NewAPI(second.HTTP)
+		if err := localfleet.Eventually(ctx, peer.Ready); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -178,6 +179,11 @@ func (r RegistrationRecovery) Run(ctx context.Context, f *localfleet.Fleet) (cha
 		return checkHealthyCount(ctx, f, r.Programs)
 	}); err != nil {
 		return 0, 0, err
+	}
+	if r.Pair { // Registrations reach the other server only after they have been acknowledged.
+		if err := r.awaitAllServed(ctx, peer, f.Service); err != nil {
+			return 0, 0, err
+		}
 	}
 	before, err := f.Admin.MembershipChanges(ctx, localfleet.Backend)
 	if err != nil {
@@ -218,18 +224,23 @@ func (r RegistrationRecovery) restartServer(
 			return err
 		}
 	}
-	served := fmt.Sprintf("rollcall_endpoints{served=\"true\",service=%q} %d\n", f.Service, r.Programs)
-	if err := localfleet.Eventually(ctx, func(ctx context.Context) error {
-		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
-		if err == nil && !strings.Contains(metrics, served) {
-			err = fmt.Errorf("the server does not serve %d programs", r.Programs)
-		}
-		return err
-	}); err != nil {
+	if err := r.awaitAllServed(ctx, f.API, f.Service); err != nil {
 		return err
 	}
 	time.Sleep(restartSettleTime)
 	return nil
+}
+
+// awaitAllServed waits until an EDS server serves all the applications.
+func (r RegistrationRecovery) awaitAllServed(ctx context.Context, api *localfleet.API, service string) error {
+	served := fmt.Sprintf("rollcall_endpoints{served=\"true\",service=%q} %d\n", service, r.Programs)
+	return localfleet.Eventually(ctx, func(ctx context.Context) error {
+		metrics, err := api.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
+		if err == nil && !strings.Contains(metrics, served) {
+			err = fmt.Errorf("the server does not serve %d programs", r.Programs)
+		}
+		return err
+	})
 }
 
 // checkHealthyCount returns an error unless Envoy has exactly n healthy hosts.
