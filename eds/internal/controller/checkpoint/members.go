@@ -40,8 +40,8 @@ const (
 )
 
 // Members saves the live members to disk, so that a restarted server can rejoin the gossip pool through them and knows
-// which endpoints it had sent to clients. A new member is written before any client receives it. Later changes,
-// including its departure, are written once a second.
+// which endpoints it had sent to clients. A new member is written before any client receives it, unless the disk is
+// slow. Later changes, including its departure, are written once a second.
 type Members struct {
 	db         database.Transactor
 	self       uuid.UUID // This server, which is not saved.
