@@ -330,6 +330,8 @@ func TestMachinesLearnAServersNewAddressFromItsPeer(t *testing.T) {
 	}
 	server := startSecond(second)
 	j.awaitOutput(edge, listServers, `["https://10.0.0.5:8080","https://10.0.0.6:8080"]`)
+	// The last step needs the list of machines, which this server copies from its peer.
+	j.awaitOutput(first, "rollcall machines --server https://10.0.0.6:8080", "envoy")
 
 	must(t, 0, server.Stop(testContext(t, waitTimeout)))
 	j.setAddress(second, "10.0.0.16")
