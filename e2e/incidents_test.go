@@ -8,11 +8,13 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
 )
@@ -98,6 +100,16 @@ func (f incidents) endpointFails() {
 	f.isWell()
 	load.Stop()
 	f.rollcall("unpin", f.Service)
+	for _, api := range f.api { // A server that still lists the program when it closes would count it as lost.
+		f.eventually("the server has removed the program", func(ctx context.Context) error {
+			var s client.Service
+			err := api.Get(ctx, "/edsservice/"+f.Service, &s)
+			if err == nil && slices.ContainsFunc(s.Hosts, func(h client.Host) bool { return h.Addr().String() == bad }) {
+				err = fmt.Errorf("the endpoints are %+v", s.Hosts)
+			}
+			return err
+		})
+	}
 }
 
 func (f incidents) zoneFallsSilent() {
