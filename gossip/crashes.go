@@ -1,8 +1,10 @@
 package gossip
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,8 +17,12 @@ import (
 // the message that withdraws one may be lost.
 const crashReportTTL = 30 * time.Second
 
+// crashReportTimeout limits how long Leave waits for a report that is still being sent.
+const crashReportTimeout = time.Second
+
 // ReportCrashes tells the EDS servers about the crashes of the application that this member supervises, which they show
-// in [fleet.Member.Crashes]. Nil withdraws the report. It does not wait for delivery.
+// in [fleet.Member.Crashes]. Nil withdraws the report. It does not wait for delivery, but [Pool.Leave] does, for up to
+// a second.
 //
 // A report expires after 30 seconds unless it is final, so repeat it every few seconds. That also reaches EDS servers
 // that have started since. Servers of earlier releases ignore it.
@@ -26,16 +32,38 @@ func (p *Pool) ReportCrashes(c *fleet.Crashes) error {
 		return fmt.Errorf("report crashes: %w", err)
 	}
 	report := message.Message{Kind: message.Crashes, Member: p.id, Sender: p.id, Body: body}
-	for _, server := range p.otherServers() {
-		if !p.inBackground(func() {
-			if err := p.send(server, report); err != nil {
-				p.log.Debug("could not report crashes to an EDS server", "server", server.ID, "reason", err)
-			}
-		}) {
-			return ErrClosed
+	servers, sent := p.otherServers(), make(chan struct{})
+	if !p.inBackground(func() {
+		defer close(sent)
+		var sending sync.WaitGroup
+		defer sending.Wait()
+		for _, server := range servers {
+			sending.Go(func() {
+				if err := p.send(server, report); err != nil {
+					p.log.Debug("could not report crashes to an EDS server", "server", server.ID, "reason", err)
+				}
+			})
 		}
+	}) {
+		return ErrClosed
 	}
+	p.crashReportSent.Store(&sent)
 	return nil
+}
+
+// awaitCrashReport waits until the latest report has been sent, or until the deadline. A leave can be quicker than
+// opening a connection, and a server that misses the final report takes the crash for a normal shutdown.
+func (p *Pool) awaitCrashReport(ctx context.Context, deadline time.Time) {
+	sent := p.crashReportSent.Load()
+	if sent == nil {
+		return
+	}
+	select {
+	case <-*sent:
+	case <-time.After(time.Until(deadline)):
+	case <-ctx.Done():
+	case <-p.ctx.Done():
+	}
 }
 
 // onCrashes stores a member's report about its own application.

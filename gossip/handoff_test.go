@@ -1,8 +1,10 @@
 package gossip
 
 import (
+	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,6 +87,58 @@ func TestUpstreamsThatLeaveTogetherLeaveAtOnce(t *testing.T) {
 			t.Errorf("the EDS server knows of %d", count(eds[0], fleet.Left))
 		}
 	})
+}
+
+// slowDialTransport delays outgoing connections, but not packets.
+type slowDialTransport struct {
+	memberlist.Transport
+	delay  *atomic.Int64
+	closed chan struct{}
+}
+
+func (t slowDialTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	select {
+	case <-time.After(time.Duration(t.delay.Load())):
+		return t.Transport.DialTimeout(addr, timeout)
+	case <-t.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (t slowDialTransport) Shutdown() error {
+	close(t.closed)
+	return t.Transport.Shutdown()
+}
+
+func TestLeaveWaitsALimitedTimeForTheReportOfACrash(t *testing.T) {
+	for dialTime, arrives := range map[time.Duration]bool{300 * time.Millisecond: true, time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newSimNetwork(t, 34)
+			eds, rest := w.served(2, 4, Options{})
+			var delay atomic.Int64
+			w.wrap = func(t memberlist.Transport) memberlist.Transport {
+				return slowDialTransport{t, &delay, make(chan struct{})}
+			}
+			p := w.open(Options{Seeds: seedOf(eds...)})
+			w.within(10*time.Second, "it has joined", all(slices.Concat(eds, rest, []*Pool{p}), fleet.Alive, 7))
+
+			delay.Store(int64(dialTime))
+			if err := p.ReportCrashes(&fleet.Crashes{ExitCode: 137, Final: true}); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			delay.Store(0) // Only the report is slow, so the leave overtakes it.
+			if took, limit := leaves(t, p), min(dialTime, crashReportTimeout)+atOnce; took > limit {
+				t.Errorf("it took %s to leave, want at most %s", took, limit)
+			}
+			w.within(10*time.Second, "the servers know how it ended", func() bool {
+				return !slices.ContainsFunc(eds, func(server *Pool) bool {
+					m, _ := find(server, p.id)
+					return m.Liveness != fleet.Left || m.Crashes.IsFinal() != arrives
+				})
+			})
+		})
+	}
 }
 
 // oldVersionTransport is the transport of a member that cannot finish the leave of another one: it does not

@@ -55,6 +55,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 	if p.closed {
 		return nil
 	}
+	reportDeadline := time.Now().Add(crashReportTimeout)
 	p.stopRejoin()
 	select {
 	case <-p.rejoinDone: // A member that we are joining may know us before we know it.
@@ -70,6 +71,7 @@ func (p *Pool) Leave(ctx context.Context) error {
 	if err := p.propagateLeave(ctx); err != nil {
 		errs = append(errs, fmt.Errorf("leave the pool: %w", err))
 	}
+	p.awaitCrashReport(ctx, reportDeadline)
 	p.shutdown()
 	return errors.Join(errs...)
 }

@@ -72,6 +72,8 @@ type Pool struct {
 	refreshSignal latest.Signal // See Refresh.
 	refreshedAt   atomic.Pointer[time.Time]
 
+	crashReportSent atomic.Pointer[chan struct{}] // Closed once the latest report of crashes has been sent. May be nil.
+
 	ctx        context.Context // Done once shutdown begins.
 	cancel     context.CancelFunc
 	stopRejoin context.CancelFunc // Stops only the rejoin loop.
