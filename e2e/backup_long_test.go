@@ -111,7 +111,8 @@ func TestLongRestoreOntoANewMachineKeepsTraffic(t *testing.T) {
 	upstream.Kill()
 	j.startOn(web, "rollcall upstream -p 8081")
 	j.awaitServedAt(replacement, web)
-	awaitLog(t, server, "gossip has settled") // It lists endpoints earlier, but --wait would spend its time limit on this.
+	// The server sends Envoy nothing until it has settled, so an earlier --wait could time out.
+	awaitLog(t, server, "gossip has settled")
 	j.script(replacement, "rollcall route set shop.example.org myservice --wait")
 	j.awaitOutput(replacement, "! rollcall status", "edge-1")
 	j.runBackupPageCommand(replacement, "rollcall confirm")

@@ -33,9 +33,8 @@ func TestEachServerNamesTheCauseAndWhatToType(t *testing.T) {
 	f := incidents{paged: newServerPair(t).paged(), in: make(map[string]*localfleet.Upstream)}
 	f.cart = f.upstream("--service", "cart", "--az", "b")
 	f.starts("a", "b", "c")
-	for _, api := range f.api { // A server that does not know all three yet would report the loss of one of two.
-		f.eventually("the server has all endpoints", hasServedCount(api, f.Service, len(f.in)))
-	}
+	// A server that does not know all three endpoints yet would report "1 of 2" instead of "1 of 3".
+	watchedPair{f.serverPair}.awaitServed(f.Service, len(f.in))
 	f.envoy(envoy.GRPC)
 	f.isWell()
 	for _, incident := range []struct {

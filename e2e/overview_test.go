@@ -61,9 +61,7 @@ func TestEachServerKnowsTheRequestsOfThePoolAfterARestartToo(t *testing.T) {
 	p.envoyOfBoth(envoy.GRPC)
 	p.awaitUpstreams(p.upstream())
 	// Requests are counted only for a service that the server knows, and only once Envoy has begun to report.
-	for _, api := range p.api {
-		p.eventually("the server knows the service", hasServedCount(api, p.Service, 1))
-	}
+	watchedPair{p}.awaitServed(p.Service, 1)
 	p.requests(p.Service, func(s client.Service) bool { return s.Load.Clients == 1 })
 	const requests = 50
 	for range requests {

@@ -25,8 +25,8 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 	}
 	servers := map[string]*localfleet.Process{"10.0.0.5": eds("10.0.0.5", ""), "10.0.0.6": eds("10.0.0.6", " --join 10.0.0.5")}
 	agent := m.startOn(machine, "rollcall agent --insecure --containers none --join 10.0.0.5,10.0.0.6 --http 127.0.0.1:8080 --consul-http 127.0.0.1:8500")
-	const hears = "connected to an EDS server"
-	awaitLog(t, agent, hears)
+	const connected = "connected to an EDS server"
+	awaitLog(t, agent, connected)
 	first, other := "10.0.0.5", "10.0.0.6"
 	if strings.Contains(agent.Log(), "server="+m.addr(other)+":7946") {
 		first, other = other, first
@@ -56,9 +56,9 @@ func TestProgramsRegisterAtTheAgentOfTheirMachine(t *testing.T) {
 		return nil
 	}
 	must(t, 0, agent.Await(testContext(t, waitTimeout), renewed))
-	awaitLog(t, agent, hears+`" server=`+m.addr(other)+":7946")
-	if n := strings.Count(agent.Log(), hears); n != 2 {
-		t.Errorf("EDS servers have heard the agent %d times", n)
+	awaitLog(t, agent, connected+`" server=`+m.addr(other)+":7946")
+	if n := strings.Count(agent.Log(), connected); n != 2 {
+		t.Errorf("the agent has connected to an EDS server %d times, want 2", n)
 	}
 
 	consul := m.startOn(machine, "env -u CONSUL_HTTP_ADDR HOST=10.0.0.7 ./register '' web 9001 hello")

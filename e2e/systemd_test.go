@@ -161,7 +161,7 @@ func TestUnitsMeanWhatSystemdShows(t *testing.T) {
 		}
 		h.sh("systemctl stop rollcall@app2; sed -i 's/^service: .*/service: unused/' /etc/rollcall/app1.yaml; echo 'ready-timeout: 100ms' >>/etc/rollcall/app1.yaml")
 		h.sh("systemctl start rollcall@app1")
-		// The restart reports the status at the timeout, by which the unit must have joined the gossip pool.
+		// rolling-restart prints the unit's status when this timeout ends. The unit needs time to join the pool first.
 		h.sh("sed -i 's/^ready-timeout: .*/ready-timeout: 8s/' /etc/rollcall/app1.yaml")
 		said = h.sh("rollcall rolling-restart rollcall@app1 'rollcall@app[3]' 2>&1 || true")
 		if !strings.Contains(said, "it runs, but does not serve yet: waiting for the first Envoy") {

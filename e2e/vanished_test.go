@@ -143,13 +143,7 @@ func TestCrashWithoutARestartIsNotReportedAsAShutdown(t *testing.T) {
 func (p watchedPair) awaitServed(service string, n int) {
 	p.t.Helper()
 	for _, api := range p.api {
-		p.eventually("the number of endpoints in service", func(ctx context.Context) error {
-			var s client.Service
-			if err := api.Get(ctx, "/edsservice/"+service, &s); err != nil || s.Served == n {
-				return err
-			}
-			return fmt.Errorf("%s has %d endpoints in service, want %d", service, s.Served, n)
-		})
+		p.eventually("the number of endpoints in service", hasServedCount(api, service, n))
 	}
 }
 
