@@ -3,10 +3,12 @@ package api
 import (
 	"context"
 	"net/netip"
+	"slices"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
 
@@ -53,11 +55,18 @@ func (s fleetAcks) clientCount() int {
 	return n
 }
 
-// statusAt returns how many clients have acknowledged the current state of the endpoint at addr.
-func (s fleetAcks) statusAt(addr netip.AddrPort) ledger.AckStatus {
+// statusAt returns how many clients have acknowledged the state that service gives the endpoint at addr.
+//
+// A Snapshot is visible to the API shortly before the ledger records its changes. Until then, the ledger's counts refer
+// to the endpoint's previous state, so no client counts as having acknowledged.
+func (s fleetAcks) statusAt(service registry.Service, addr netip.AddrPort) ledger.AckStatus {
 	ackStatus := s.local.StatusAt(addr)
 	for _, peer := range s.remote {
 		ackStatus = peer.AckAt(addr).Add(ackStatus)
+	}
+	isServed := slices.ContainsFunc(service.EndpointsAt(addr), func(ep *registry.Endpoint) bool { return ep.Served })
+	if ackStatus.InService != isServed {
+		ackStatus.NumAcked = 0
 	}
 	return ackStatus
 }

@@ -74,7 +74,7 @@ func (a *apiHandler) viewService(
 }
 
 func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fleetAcks) client.Host {
-	ackStatus := acks.statusAt(h.Addr)
+	ackStatus := acks.statusAt(s, h.Addr)
 	v := client.Host{
 		IPAddress: h.Addr.Addr(),
 		Port:      h.Addr.Port(),

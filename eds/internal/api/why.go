@@ -90,7 +90,7 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 		v.Probe.Detail = "rollcall run responds, and reports that the application is down"
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
-	ackStatus := acks.statusAt(v.Host)
+	ackStatus := acks.statusAt(s, v.Host)
 	v.Clients = client.Behind{
 		Have:        ackStatus.NumAcked,
 		Of:          ackStatus.Total,
