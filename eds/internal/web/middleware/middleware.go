@@ -264,9 +264,9 @@ func (m *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Id
 			timer.Reset(reauthInterval)
 		default:
 			m.Refused(denied.reason)
+			cancel() // The request must be unable to change anything by the time the log says that it has ended.
 			m.Logger.Info("request ended: its token or certificate is no longer allowed",
 				"remote", r.RemoteAddr, "path", r.URL.Path, "reason", denied.detail)
-			cancel()
 		}
 	}
 	mu.Lock()
