@@ -13,11 +13,11 @@ const watchInterval = 200 * time.Millisecond
 
 // runInteractive suggests commands to try, and prints endpoint changes until ctx is done.
 func (d *demo) runInteractive(ctx context.Context) error {
-	d.printSuggestions()
 	seen, err := d.fleet.API.Service(ctx, d.service)
 	if err != nil {
 		return err
 	}
+	d.printSuggestions() // Whatever the user changes from now on differs from seen, so it is reported.
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
