@@ -162,8 +162,11 @@ time.sleep(600)'`
 	j.awaitServed(first, "myservice", good+":8081", lost+":8081", other+":8081")
 
 	oldKey := keysInFile(t, stale)[0]
-	j.awaitWithout(good, release+" join; cp $ROLLCALL_JOINED/gossip.key stale/new; mv stale/new stale/gossip.key; "+
-		curlAsMachine+"-f "+api+"/machines", "knows_gossip_key")
+	// Concurrent revocations can replace a key that the member already has. It drops a key only once its file has stopped
+	// changing, so the file is replaced only if it differs.
+	const copyKeys = "if ! cmp -s $ROLLCALL_JOINED/gossip.key stale/gossip.key; then " +
+		"cp $ROLLCALL_JOINED/gossip.key stale/new; mv stale/new stale/gossip.key; fi; "
+	j.awaitWithout(good, release+" join; "+copyKeys+curlAsMachine+"-f "+api+"/machines", "knows_gossip_key")
 	for _, server := range servers {
 		j.awaitServed(server, "myservice", good+":8081")
 		j.awaitServed(server, "shop", good+":9001", good+":9002")
