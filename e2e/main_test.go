@@ -145,15 +145,16 @@ func bypassPythonShim(dir string) error {
 	return os.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 }
 
-// raiseParallelism runs more tests in parallel than there are CPUs, since they mostly wait for
-// gossip, unless the command line sets -parallel.
+// raiseParallelism runs more tests in parallel than there are CPUs, unless the command line sets -parallel. The tests
+// mostly wait for gossip, but each starts several processes, so a higher factor makes them compete for the CPUs and
+// distorts the times that they measure.
 func raiseParallelism() error {
 	isSet := false
 	flag.Visit(func(f *flag.Flag) { isSet = isSet || f.Name == "test.parallel" })
 	if isSet {
 		return nil
 	}
-	return flag.Set("test.parallel", strconv.Itoa(8*runtime.NumCPU()))
+	return flag.Set("test.parallel", strconv.Itoa(3*runtime.NumCPU()))
 }
 
 // dependOnSources makes `go test` invalidate its cached result when any source file changes. The go command tracks the
