@@ -45,7 +45,8 @@ const (
 //
 // An upstream leaves within milliseconds if every EDS server and three other members agree to spread the news on its
 // behalf. Otherwise this process gossips it, which takes 1 second if it has already announced that it is draining, and
-// up to 3 seconds if not. When ctx is done, Leave skips the remaining waits.
+// up to 3 seconds if not. Leave also waits up to 1 second for a final crash report that is still being sent. When ctx
+// is done, Leave skips the remaining waits.
 //
 // If the leave message may not have reached any member, Leave logs a warning but does not return an error. The other
 // members then detect the exit as they would a crash.

@@ -57,8 +57,9 @@ func (s fleetAcks) clientCount() int {
 
 // statusAt returns how many clients have acknowledged the state that service gives the endpoint at addr.
 //
-// A Snapshot is visible to the API shortly before the ledger records its changes. Until then, the ledger's counts refer
-// to the endpoint's previous state, so no client counts as having acknowledged.
+// A Snapshot is visible to the API shortly before the ledger records its changes. If the two disagree on whether the
+// address is in service, the ledger's counts refer to another state, so no client counts as having acknowledged. Other
+// changes, such as a new weight, are shown with the previous counts during that interval.
 func (s fleetAcks) statusAt(service registry.Service, addr netip.AddrPort) ledger.AckStatus {
 	ackStatus := s.local.StatusAt(addr)
 	for _, peer := range s.remote {
