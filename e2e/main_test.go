@@ -154,7 +154,7 @@ func raiseParallelism() error {
 	if isSet {
 		return nil
 	}
-	return flag.Set("test.parallel", strconv.Itoa(3*runtime.NumCPU()))
+	return flag.Set("test.parallel", strconv.Itoa(testsPerCPU*runtime.NumCPU()))
 }
 
 // dependOnSources makes `go test` invalidate its cached result when any source file changes. The go command tracks the

@@ -12,7 +12,8 @@ import (
 
 // startQueue delays the start of tests while the machine is overloaded. Most tests mainly wait, so many can run in
 // parallel, but a few CPU-bound ones saturate the machine. Starting more would slow them all down until a 3-second step
-// exceeds waitTimeout, because every running fleet also keeps gossiping and checking health.
+// exceeds waitTimeout, because every running fleet also keeps gossiping and checking health. The queue matters when
+// -parallel allows more than testsPerCPU tests for each CPU.
 var startQueue = testQueue{running: make(map[string]bool)}
 
 const (
