@@ -27,12 +27,13 @@ func (a *apiHandler) patchService(w http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	k := override.Key{Service: name, Endpoint: override.SettingsKey}
+	before, _ := a.Registry.Snapshot().Find(name)
 	written, revision, err := a.patchOverrides(r, p, opts, a.matchService(opts, name), k)
 	if err != nil {
 		return err
 	}
 	a.awaitVisible(r, revision)
-	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{k}, written: written})
+	acked := a.waitAcked(w, r, opts, committedWrite{keys: []override.Key{k}, written: written, before: before})
 	a.setServiceETag(w, r, name)
 	return a.writeService(w, r, name, acked)
 }

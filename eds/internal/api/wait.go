@@ -188,8 +188,7 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 		case override.KindSettings:
 			// Settings are sent in the service's xDS cluster.
 			q.Cluster = true
-			// Unless the size of each client's subset (the aperture) changes, the clients keep the same endpoints.
-			if n := len(after.Endpoints); write.before.ApertureSize(n, aperture) == after.ApertureSize(n, aperture) {
+			if !settingsChangeAssignment(write.before, after, aperture) {
 				continue
 			}
 			fallthrough
@@ -221,6 +220,14 @@ func (write committedWrite) question(snap *registry.Snapshot, aperture int) awai
 		}
 	}
 	return q
+}
+
+// settingsChangeAssignment reports whether a change to a service's settings affects the endpoints that clients receive:
+// their weights during warm-up, their priorities by zone, or the size of each client's subset (the aperture).
+func settingsChangeAssignment(before, after registry.Service, aperture int) bool {
+	n := len(after.Endpoints)
+	return before.Warmup != after.Warmup || before.Near != after.Near ||
+		before.ApertureSize(n, aperture) != after.ApertureSize(n, aperture)
 }
 
 // affectedAddresses returns the addresses that a change to a service's manual list affects. Unless the service is

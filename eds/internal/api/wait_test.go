@@ -96,6 +96,27 @@ func TestWriteOfSettingsWaitsForTheCluster(t *testing.T) {
 	}
 }
 
+func TestWriteOfSettingsThatChangeTheAssignmentWaitsForTheEndpoints(t *testing.T) {
+	r := withThree(t)
+	r.must(201, "POST", "/edsservice/myservice", `{"hosts":[{"ip_address":"127.0.0.1","port":8090}]}`)
+	const all = "8081 8082 8083 8090" // The smallest aperture is three.
+	for _, tt := range []struct{ patch, ports string }{
+		{`{"warmup":"1h"}`, all},
+		{`{"near":"zone"}`, all},
+		{`{"aperture":3}`, all},
+		{`{"protocol":"h2"}`, ""},
+		{`{"aperture":null}`, all},
+		{`{"near":null}`, all},
+		{`{"warmup":null}`, all},
+	} {
+		r.asked = nil
+		r.must(200, "PATCH", "/edsservice/myservice?wait=acked", tt.patch)
+		if q := r.asked[0]; !q.Cluster || portsOf(q.Served) != tt.ports || len(q.NotServed) > 0 {
+			t.Errorf("%s waits for %+v, want the cluster and the ports %q", tt.patch, q, tt.ports)
+		}
+	}
+}
+
 func portsOf(addrs []netip.AddrPort) string {
 	var ports []string
 	for _, a := range addrs {
