@@ -17,7 +17,7 @@ func (d *demo) runInteractive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.printSuggestions() // Whatever the user changes from now on differs from seen, so it is reported.
+	d.printSuggestions() // Print after the first read, so that the user's first change is not missed.
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {

@@ -3,7 +3,8 @@ package api
 import (
 	"context"
 	"net/netip"
-	"slices"
+
+	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
@@ -65,8 +66,7 @@ func (s fleetAcks) statusAt(service registry.Service, addr netip.AddrPort) ledge
 	for _, peer := range s.remote {
 		ackStatus = peer.AckAt(addr).Add(ackStatus)
 	}
-	isServed := slices.ContainsFunc(service.EndpointsAt(addr), func(ep *registry.Endpoint) bool { return ep.Served })
-	if ackStatus.InService != isServed {
+	if ackStatus.InService != isServed(service, addr, uuid.Nil) {
 		ackStatus.NumAcked = 0
 	}
 	return ackStatus

@@ -264,7 +264,7 @@ func (m *handler) watchCredentials(r *http.Request, kind requestKind, id auth.Id
 			timer.Reset(reauthInterval)
 		default:
 			m.Refused(denied.reason)
-			cancel() // The request must be unable to change anything by the time the log says that it has ended.
+			cancel() // Cancel first, because logging can block and the request could finish in the meantime.
 			m.Logger.Info("request ended: its token or certificate is no longer allowed",
 				"remote", r.RemoteAddr, "path", r.URL.Path, "reason", denied.detail)
 		}
