@@ -14,6 +14,7 @@ from .run import last, until
 READ = """
     /overview /overview?service=shop /verdict /timeline /timeline?service=shop&since=8h /machines /status /members
     /overrides /audit /edsservice/shop /why/shop/SHOP /servers/SECOND/status /servers/SECOND/clients
+    /invitations /settings/shop
 """
 CONSUL_READ = """
     /v1/agent/self /v1/agent/services /v1/agent/service/cart-1 /v1/agent/service/none /v1/agent/checks /v1/status/leader
@@ -39,10 +40,18 @@ why shop SHOP
 drain shop SHOP --yes
 include shop SHOP
 drain --machine web-1 --dry-run
+invitations
+invitations cancel none
+set shop
+set shop --sticky --dry-run
+set shop --request-timeout soon
+dismiss cut_off none
+retire shop
+clients --all
 """
 
 
-def check(fleet: Fleet, second_server: int, first_metrics: str) -> None:
+def check(fleet: Fleet, release: str, second_server: int, first_metrics: str) -> None:
     """The first metrics are from before any renewal, because some metrics exist only for late registrations."""
     api = FleetAPI(fleet, fleet.get("/status", second_server)["server"]["id"])
     client = fleet.start_xds_client()
@@ -56,9 +65,16 @@ def check(fleet: Fleet, second_server: int, first_metrics: str) -> None:
     api.use_consul()
     api.use_agent()
     api.join()
+    check_old_renewal(fleet, release)
     api.run_commands()
     api.join_by_variable()
     compare(fleet.run, "fleet-answers", api.got)
+
+
+def check_old_renewal(fleet: Fleet, release: str) -> None:
+    """Renews the certificate that eds-2 had before its upgrade. The answer depends on the release that issued it."""
+    answer = patiently(lambda: fleet.ask("eds-2-before-upgrade", "POST", "/renew", {}))
+    compare(fleet.run, f"renewal-{release}", {"POST /renew by eds-2": describe(*answer)})
 
 
 def check_metrics(fleet: Fleet, first_metrics: str) -> None:
@@ -111,6 +127,10 @@ class FleetAPI:
         until(lambda: self.fleet.ask("desk", "GET", self.fill("/servers/SECOND/edsservice"))[0] == 200)
         # The answer describes the last probe only once this server has made one.
         until(lambda: self.fleet.get(self.fill("/why/shop/SHOP"))["probe"]["latency_ms"] is not None)
+        # Every recorded fleet gets the newer kinds of override, so that all of them answer with the same fields.
+        for timeout in ("1m", "3m"):
+            self.fleet.rollcall("desk", "set", "mail", "--request-timeout", timeout, "--retry-on", "503", "--sticky")
+        self.fleet.rollcall("desk", "route", "set", "mail.example.org", "mail")
         for path in READ.split():
             self.ask("desk", "GET", path)
         self.ask("desk", "DELETE", "/servers/SECOND/guards/shop")
@@ -191,8 +211,6 @@ class FleetAPI:
         request = {"secret": secret, "csr": (RELEASES / "machine.csr").read_text(), "name": "by-request"}
         self.ask(None, "POST", "/join", {**request, "port": self.fleet.ports["spare"]})
         self.ask(None, "POST", "/join", {**request, "secret": "A" * len(secret)}, note="with a wrong secret")
-        # eds-2 has been upgraded by now. A machine that still runs e473a016 has the certificate that it had before.
-        self.ask("eds-2-before-upgrade", "POST", "/renew", {}, note="by eds-2")
         for machine in ("web-1", "edge-1", "desk", None):
             self.ask(machine, "POST", "/renew", {}, note=f"by {machine or 'an anonymous client'}")
         self.ask("desk", "DELETE", "/machines/by-request")

@@ -18,6 +18,7 @@ def records(fleet: Fleet) -> Records:
     checks = json.loads(fleet.ask_plain("consul", "GET", "/v1/agent/checks")[2])
     return {
         "machines": by(fleet.get("/machines")["machines"], "key"),
+        "invitations": by(fleet.get("/invitations")["invitations"], "id"),
         "overrides": by(fleet.get("/overrides")["overrides"], "id"),
         "audit": by(fleet.get("/audit?limit=1000")["audit"], "id"),
         "history": by(fleet.get("/history?limit=1000")["history"], "at", "kind", "service", "host"),

@@ -10,7 +10,7 @@ from typing import Any
 from . import expiry, fleet_api, fleet_records
 from .fleet import SHOP, Fleet
 from .lists import within
-from .prepare import RELEASES, prepare
+from .prepare import BACKUP_SUFFIX, RELEASES, prepare
 from .run import Run, last, until
 
 POINTS_PER_HOUR = 360
@@ -23,6 +23,16 @@ def check_all(run: Run) -> None:
     for recorded in releases:
         ReopenedFleet(run, recorded).check()
         expiry.check(run, recorded)
+    for archive in sorted(RELEASES.glob(f"*{BACKUP_SUFFIX}")):
+        check_backup(run, archive)
+
+
+def check_backup(run: Run, archive: Path) -> None:
+    """Restores an archive. The database in it has the same contents as that of its release, which is checked above."""
+    data = run.folder / f"restored-{archive.name}"
+    r = run.rollcall("restore", archive, "--data-dir", data, cwd=run.folder)
+    restored = r.returncode == 0 and (data / "rollcall.db").is_file()
+    run.holds(restored, f"{archive.name}: rollcall restore fails: {last(r.stderr)}")
 
 
 class ReopenedFleet:
@@ -50,9 +60,10 @@ class ReopenedFleet:
         self.check_revoked_machine()
         self.check_invitations()
         self.check_registrations()
+        self.check_retired_service()
         self.check_upstream()
         second = self.check_second_server()
-        fleet_api.check(fleet, second, first_metrics)
+        fleet_api.check(fleet, self.release, second, first_metrics)
         fleet.server.terminate()
 
     def check_records(self) -> None:
@@ -134,6 +145,11 @@ class ReopenedFleet:
         self.holds(fleet.register_through_agent(), "an application cannot renew its registration through the agent")
         same = fleet_records.records(fleet)["registrations"].keys() == self.manifest["records"]["registrations"].keys()
         self.holds(same, "renewing changes the ids of registered endpoints")
+
+    def check_retired_service(self) -> None:
+        problems = self.fleet.get("/verdict")["problems"]
+        reported = [p for p in problems if (p["kind"], p.get("service")) == ("empty", "retired")]
+        self.holds(not reported, f"a service that was shut down on purpose is reported: {reported}")
 
     def check_upstream(self) -> None:
         flags = ["--service", "fresh", "--port", self.run.port(), "--gossip", f"127.0.0.1:{self.run.port()}"]

@@ -15,6 +15,8 @@ from typing import Any
 from .run import HERE, Run, last
 
 RELEASES = HERE / "releases"
+# The times in a compressed archive cannot be moved, so a backup is kept next to its release instead of inside it.
+BACKUP_SUFFIX = "-backup.tar.gz"
 DIRECTORY_PLACEHOLDER = "@FLEET@"
 DAY = 24 * 60 * 60
 TOKEN_PREFIX = "rollcall_join_"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from . import fleet_records
 from .fleet import PORTS, SHOP, Answer, Fleet
-from .prepare import DIRECTORY_PLACEHOLDER, RELEASES
+from .prepare import BACKUP_SUFFIX, DIRECTORY_PLACEHOLDER, RELEASES
 from .run import Run, last, until
 
 # The role and the address of each machine that joins. The first EDS server, eds-1, joins its own fleet. eds-2 shares
@@ -42,6 +42,9 @@ def record(run: Run, release: str) -> None:
     register(fleet)
     succeed(fleet.rollcall("desk", "aperture", "shop", 100, "--reason", "large service"))
     succeed(fleet.rollcall("desk", "aperture", "cart", "off", "--for", "12h"))
+    succeed(fleet.rollcall("desk", "set", "mail", "--request-timeout", "2m", "--retry-on", "502,503", "--sticky"))
+    succeed(fleet.rollcall("desk", "route", "set", "*.mail.example.org", "mail"))
+    retire_service(fleet)
     cause_outage(fleet)
     peer = fleet.start_peer()
     hour = peer.communicate()[0]
@@ -54,6 +57,7 @@ def record(run: Run, release: str) -> None:
         "requests": fleet_records.requests(fleet),
         "figures": json.loads(hour),
     }
+    succeed(fleet.rollcall("eds-1", "backup", "--data-dir", "data", RELEASES / f"{release}{BACKUP_SUFFIX}"))
     for process in (fleet.server, agent):
         process.terminate()
         process.wait(60)
@@ -61,7 +65,7 @@ def record(run: Run, release: str) -> None:
 
 
 def join_machines(fleet: Fleet) -> dict[str, str]:
-    """Lets the machines join and revokes one. Returns the tokens of a used and an unused invitation."""
+    """Lets the machines join and revokes one. Returns the tokens of a used, a cancelled and an unused invitation."""
 
     def invite(*flags: str) -> str:
         return str(json.loads(succeed(fleet.rollcall("eds-1", "invite", *flags, "--yes", "-o", "json")))["token"])
@@ -69,12 +73,18 @@ def join_machines(fleet: Fleet) -> dict[str, str]:
     tokens = {}
     for name, (role, address) in MACHINES.items():
         tokens[name] = invite("--role", role, *(["--from", address] if role == "eds" else []))
-        succeed(fleet.rollcall(name, "join", fleet.address("http"), tokens[name], "--name", name, "--address", address))
+        flags = ["--name", name, "--address", address]
+        if role == "envoy":
+            flags += ["--region", "eu", "--zone", "eu-1a"]
+        succeed(fleet.rollcall(name, "join", fleet.address("http"), tokens[name], *flags))
     succeed(fleet.rollcall("desk", "machines", "revoke", "web-revoked"))
     # The revocation replaced the gossip key. web-offline does not renew, so its directory keeps the old key.
     for name in ("eds-1", "eds-2", "web-1"):
         succeed(fleet.rollcall(name, "join"))
-    return {"used": tokens["edge-1"], "unused": invite("--role", "upstream")}
+    cancelled = invite("--role", "operator")
+    (invitation,) = fleet.get("/invitations")["invitations"]
+    succeed(fleet.rollcall("desk", "invitations", "cancel", invitation["id"]))
+    return {"used": tokens["edge-1"], "cancelled": cancelled, "unused": invite("--role", "upstream")}
 
 
 def register(fleet: Fleet) -> None:
@@ -98,6 +108,12 @@ def register(fleet: Fleet) -> None:
     for service in fleet_records.REGISTERED:
         if not fleet.wait_until_served(service):
             raise RecordingError(f"the endpoint of {service} is not served: {last(fleet.run.log('agent.log'))}")
+
+
+def retire_service(fleet: Fleet) -> None:
+    """Stores a dismissal. The route makes the service without endpoints a problem, which retiring it dismisses."""
+    succeed(fleet.rollcall("desk", "route", "set", "retired.example.org", "retired", "--yes"))
+    wait(lambda: fleet.rollcall("desk", "retire", "retired", "--reason", "replaced").returncode == 0, "the retirement")
 
 
 def cause_outage(fleet: Fleet) -> None:
