@@ -80,9 +80,13 @@ func TestControlRequestsWorkWithAnAgentAndAServerOfTwoVersions(t *testing.T) {
 			return fmt.Errorf("the service is %+v", service)
 		})
 		if agentVersion == binary {
-			f.eventually("the agent does without the server's count of clients", func(ctx context.Context) error {
+			want := `{"clients":0}`
+			if server == mustFunc(previousRelease())(t) {
+				want = `{"clients":-1}` // A 0.2.0 server does not count clients, and the agent does without.
+			}
+			f.eventually("the agent reports the server's count of clients", func(ctx context.Context) error {
 				status, err := agent.control.Expect(ctx, http.StatusOK, http.MethodGet, "/containers/"+id, "")
-				if err == nil && strings.TrimSpace(status) != `{"clients":-1}` {
+				if err == nil && strings.TrimSpace(status) != want {
 					err = fmt.Errorf("the status is %s", status)
 				}
 				return err

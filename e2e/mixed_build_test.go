@@ -14,17 +14,23 @@ const (
 	// before is the last commit whose members refuse unknown metadata fields.
 	before = "2319ba351096f9ac817c5e5007fac3f028d7c1d4"
 
-	// previousReleaseCommit is the latest release. It has agents, and registration over HTTP and Consul's API.
+	// previousReleaseCommit is 0.2.0. It has agents, and registration over HTTP and Consul's API.
 	previousReleaseCommit = "e473a016984e09c9221be56ccfa62ceaba2288f6"
+
+	// latestReleaseCommit is 0.3.0.
+	latestReleaseCommit = "7b7ce7a237194ef3aae27f37085428eb84df30b9"
 )
 
-// older and previousRelease return the path of rollcall at those commits, built from the history of this clone.
+// These functions return the path of rollcall at those commits, built from the history of this clone.
 var (
 	older = sync.OnceValues(func() (string, error) {
 		return buildCommit(before, "./cmd/rollcall")
 	})
 	previousRelease = sync.OnceValues(func() (string, error) {
 		return buildCommit(previousReleaseCommit, "./cmd/rollcall", "./cmd/rollcall-eds")
+	})
+	latestRelease = sync.OnceValues(func() (string, error) {
+		return buildCommit(latestReleaseCommit, "./cmd/rollcall", "./cmd/rollcall-eds")
 	})
 )
 
@@ -42,8 +48,11 @@ func buildCommit(commit string, commands ...string) (string, error) {
 			return "", err
 		}
 	}
-	cmd := exec.Command("go", append([]string{"build", "-o", dir + "/"}, commands...)...)
+	// The flags are those of make build, so that the dependencies are not compiled again.
+	args := []string{"build", "-trimpath", "-tags", "grpcnotrace", "-ldflags=-w", "-o", dir + "/"}
+	cmd := exec.Command("go", append(args, commands...)...)
 	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build rollcall as of %s: %w\n%s", commit, err, out)
 	}

@@ -23,18 +23,20 @@ type mixedFleet struct {
 	envoys []*harness
 }
 
-// inBothOrders runs a test twice, with the previous release and the current build in either order.
+// inBothOrders runs a test with each of the last two releases and the current build, in either order.
 func inBothOrders(t *testing.T, test func(t *testing.T, first, second string)) {
 	t.Helper()
-	release := mustFunc(previousRelease())(t)
-	t.Run("released server first", func(t *testing.T) {
-		t.Parallel()
-		test(t, release, binary)
-	})
-	t.Run("current server first", func(t *testing.T) {
-		t.Parallel()
-		test(t, binary, release)
-	})
+	releases := map[string]string{"0.2.0": mustFunc(previousRelease())(t), "0.3.0": mustFunc(latestRelease())(t)}
+	for version, release := range releases {
+		t.Run(version+" first", func(t *testing.T) {
+			t.Parallel()
+			test(t, release, binary)
+		})
+		t.Run(version+" second", func(t *testing.T) {
+			t.Parallel()
+			test(t, binary, release)
+		})
+	}
 }
 
 // newMixedFleet starts the first EDS server.

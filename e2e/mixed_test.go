@@ -32,12 +32,16 @@ func (h *harness) wrapped() *localfleet.Upstream {
 func TestMembersOfTwoVersionsWorkTogether(t *testing.T) {
 	t.Parallel()
 	old, release := mustFunc(older())(t), mustFunc(previousRelease())(t)
+	latest := mustFunc(latestRelease())(t)
 	for name, tt := range map[string]struct{ servers, others string }{
 		"older upstreams and Envoys of a newer EDS server":  {binary, old},
 		"newer upstreams and Envoys of an older EDS server": {old, binary},
 
 		"released upstreams and Envoys of a current EDS server": {binary, release},
 		"current upstreams and Envoys of a released EDS server": {release, binary},
+
+		"0.3.0 upstreams and Envoys of a current EDS server": {binary, latest},
+		"current upstreams and Envoys of a 0.3.0 EDS server": {latest, binary},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
