@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/database"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
@@ -39,32 +40,32 @@ type exclusiveResources struct {
 // use, so that a second server on the same machine can be configured in one step.
 func acquire(opts Options, stops *stopper, catcher panics.Catcher) (a exclusiveResources, err error) {
 	var errs [6]error
-	if a.http, errs[0] = listen("HTTP", opts.HTTP); errs[0] == nil {
+	if a.http, errs[0] = listen(stops.host, "HTTP", opts.HTTP); errs[0] == nil {
 		stops.add("http port", closeFunc(a.http))
 	}
-	if a.xds, errs[1] = listen("XDS", opts.XDS); errs[1] == nil {
+	if a.xds, errs[1] = listen(stops.host, "XDS", opts.XDS); errs[1] == nil {
 		stops.add("xds port", closeFunc(a.xds))
 	}
-	if a.dnsUDP, a.dnsTCP, errs[2] = listenDNS(opts.DNS.Address); a.dnsTCP != nil {
+	if a.dnsUDP, a.dnsTCP, errs[2] = listenDNS(stops.host, opts.DNS.Address); a.dnsTCP != nil {
 		stops.add("dns port", func() error { return errors.Join(closeFunc(a.dnsUDP)(), closeFunc(a.dnsTCP)()) })
 	}
 	if opts.ConsulHTTP.IsValid() {
-		if a.consul, errs[3] = listen("ConsulHTTP", opts.ConsulHTTP); errs[3] == nil {
+		if a.consul, errs[3] = listen(stops.host, "ConsulHTTP", opts.ConsulHTTP); errs[3] == nil {
 			stops.add("consul's port", closeFunc(a.consul))
 		}
 	}
-	errs[4] = checkPortFree("Gossip", opts.Gossip)
+	errs[4] = checkPortFree(stops.host, "Gossip", opts.Gossip)
 	wait := dbLockTimeout
 	if errors.Join(errs[:5]...) != nil {
 		wait = shortDBLockTimeout
 	}
-	if a.db, errs[5] = openDB(opts, wait, catcher); errs[5] == nil {
+	if a.db, errs[5] = openDB(stops.host, opts, wait, catcher); errs[5] == nil {
 		stops.add("database", a.db.Close)
 	}
 	return a, errors.Join(errs[:]...)
 }
 
-func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database.DB, error) {
+func openDB(host hostos.OS, opts Options, wait time.Duration, catcher panics.Catcher) (*database.DB, error) {
 	db, err := database.Open(database.Options{
 		Dir:         opts.DataDir,
 		LockTimeout: wait,
@@ -72,6 +73,7 @@ func openDB(opts Options, wait time.Duration, catcher panics.Catcher) (*database
 		Logger:      opts.Logger,
 		Panics:      catcher,
 		Buckets:     bucketNames(),
+		DiskError:   host.SimulatedDiskError,
 	})
 	if errors.Is(err, database.ErrInUse) {
 		return nil, opterr.Errorf("%s %s is in use by another EDS server: give each server its own",
@@ -86,8 +88,8 @@ func bucketNames() []string {
 		regstore.Bucket, string(checkpoint.LegacyBucket), history.Bucket, notify.Bucket)
 }
 
-func listen(name string, addr netip.AddrPort) (net.Listener, error) {
-	lis, err := net.Listen("tcp", addr.String())
+func listen(host hostos.OS, name string, addr netip.AddrPort) (net.Listener, error) {
+	lis, err := host.Listen("tcp", addr.String())
 	if err != nil {
 		return nil, opterr.ListenError(opterr.Name(name), addr, err)
 	}
@@ -96,10 +98,13 @@ func listen(name string, addr netip.AddrPort) (net.Listener, error) {
 
 // checkPortFree returns an error if addr is in use for UDP or TCP. The gossip port is only opened later, because gossip
 // needs the members that are stored in the database.
-func checkPortFree(name string, addr netip.AddrPort) error {
-	lis, err := listen(name, addr)
+func checkPortFree(host hostos.OS, name string, addr netip.AddrPort) error {
+	lis, err := listen(host, name, addr)
 	if err != nil {
 		return err
+	}
+	if host.IsSimulated() { // A simulated gossip port is opened for TCP and UDP together.
+		return lis.Close()
 	}
 	udp, err := net.ListenPacket("udp", addr.String())
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
 
@@ -25,7 +26,7 @@ func TestSecondServerLearnsAllThatIsTaken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gossip, err := listen("Gossip", netip.MustParseAddrPort(free.Gossip))
+	gossip, err := listen(hostos.OS{}, "Gossip", netip.MustParseAddrPort(free.Gossip))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 // serveDebug opens the debug port, which accepts only loopback connections.
 func serveDebug(stops *stopper, failed chan<- error, opts Options, catcher panics.Catcher) error {
-	lis, err := listen("Debug", opts.Debug)
+	lis, err := listen(stops.host, "Debug", opts.Debug)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/checkpoint"
 	"github.com/rollcall-fleet/rollcall/eds/internal/decide"
@@ -20,6 +21,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 	"github.com/rollcall-fleet/rollcall/internal/util/panics"
 )
@@ -63,7 +65,7 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 	}
 	panicCount, unreadableRecords := newPanicCounter(), newUnreadableCounter()
 	catcher := panics.Catcher{Logger: opts.Logger, Count: panicCount.Add}
-	fdBudget := descriptors.New(descriptors.Options{Logger: opts.Logger})
+	fdBudget := descriptors.New(descriptors.Options{Dial: stops.host.Dial, Logger: opts.Logger})
 	reloader := &reload.Watcher{Logger: opts.Logger}
 
 	resources, err := acquire(opts, stops, catcher)
@@ -130,7 +132,12 @@ type clusterParts struct {
 // openCluster opens the gossip pool and registers its shutdown with stops. The pool is only joined once all components
 // exist.
 func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
+	transport, err := hostos.GossipTransport[memberlist.Transport](stops.host, base.opts.Gossip)
+	if err != nil {
+		return nil, err
+	}
 	pool, err := gossip.Open(gossip.Options{
+		Transport:  transport,
 		Member:     base.self,
 		Fleet:      base.opts.Fleet,
 		Bind:       base.opts.Gossip,

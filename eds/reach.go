@@ -22,7 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // reachChecker performs the network checks that find out whether members and endpoints are reachable. Its connections
@@ -90,7 +90,7 @@ func isRegisteredAlive(
 	registrations *regstore.Store,
 	otherServers *peers.Peers,
 ) bool {
-	if localaddr.Has(endpoint.Addr.Addr()) {
+	if hostos.From(ctx).HasAddr(endpoint.Addr.Addr()) {
 		return false
 	}
 	opinion := otherServers.AskToReach(ctx, endpoint)

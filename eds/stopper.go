@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"slices"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // stopTimeout is how long one component may take to stop. Each gets at least minStopTimeout, even after the overall
@@ -21,6 +23,7 @@ const (
 type stopper struct {
 	logger *slog.Logger  // May be nil.
 	total  time.Duration // The time limit for stopping all components.
+	host   hostos.OS     // The operating system on which the components run. Their contexts carry it.
 	steps  []stopStep
 }
 
@@ -40,7 +43,7 @@ func (s *stopper) addWithTimeout(name string, timeout time.Duration, stop func()
 
 // goRun starts run in a goroutine. At shutdown, its context is cancelled and run must return.
 func (s *stopper) goRun(name string, run func(context.Context)) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(s.host.Context(context.Background()))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -10,10 +10,11 @@ const addressCheckInterval = 10 * time.Second
 
 // watchAddress logs a warning when this machine loses the IP address that this member gossips on, because no other
 // member can reach it then. If the address did not belong to this machine at startup, it is assumed to be a published
-// (translated) address and is not watched.
+// (translated) address and is not watched. Nor is the address of a custom transport, which need not be the kernel's.
 func (p *Pool) watchAddress() {
 	addr := p.Self().Gossip.Addr()
-	if addr.IsLoopback() || !localaddr.Has(addr) {
+	_, usesSockets := p.transport.(*socketTransport)
+	if !usesSockets || addr.IsLoopback() || !localaddr.Has(addr) {
 		return
 	}
 	tick := time.NewTicker(addressCheckInterval)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // Default values for [WithDrainTimeout] and [WithShutdownTimeout].
@@ -32,6 +33,7 @@ type options struct {
 	protocol    string
 	settings    fleet.HTTPSettings
 
+	host            hostos.OS
 	seeds           []string
 	gossipAddr      netip.AddrPort // If invalid, the listener's IP address is used with port 0.
 	gossipAdvertise netip.AddrPort // If invalid, the gossip bind address is used.

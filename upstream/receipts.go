@@ -194,7 +194,7 @@ func (r *Registration) awaitDrained(ctx context.Context, revision uint64) (clien
 	defer timeout.Stop()
 	poll := time.NewTicker(drainPollInterval)
 	defer poll.Stop()
-	conns := openconns.New(r.Member().Endpoint.Addr)
+	conns := r.opts.host.Connections(r.Member().Endpoint.Addr)
 	for workersApplied := false; ; {
 		members := r.pool.Load().Members()
 		progress := d.refreshProgress(members)

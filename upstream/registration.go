@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/hashicorp/memberlist"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // ErrClosed is returned by a Registration's methods after [Registration.Close].
@@ -86,6 +88,7 @@ func register(ctx context.Context, addr net.Addr, svc Service, opts options) (*R
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
 	}
+	opts.host = hostos.From(ctx)
 	r, err := startRegistration(addr, svc, opts)
 	if err != nil {
 		return nil, fmt.Errorf("register service %q: %w", svc.Name, err)
@@ -132,7 +135,12 @@ func startRegistration(addr net.Addr, svc Service, opts options) (*Registration,
 
 // startPool starts a gossip pool that announces m, and sets m.Gossip.
 func (o *options) startPool(m *fleet.Member, remembered []netip.AddrPort) (*gossip.Pool, error) {
+	transport, err := hostos.GossipTransport[memberlist.Transport](o.host, o.gossipAddr)
+	if err != nil {
+		return nil, err
+	}
 	pool, err := gossip.Start(gossip.Options{
+		Transport:  transport,
 		Member:     *m,
 		Fleet:      o.fleet,
 		Bind:       o.gossipAddr,

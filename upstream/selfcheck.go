@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -75,7 +74,7 @@ func (r *Registration) checkOwnHealth(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, selfCheckTimeout)
 	defer cancel()
 	// Dialing an unspecified IP address connects to this machine.
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.ln.Addr().String())
+	conn, err := r.opts.host.Dial(ctx, "tcp", r.ln.Addr().String())
 	if err == nil && r.opts.protocol == fleet.ProtocolHTTPS {
 		conn, err = healthcheck.StartTLS(ctx, conn)
 	}

@@ -44,6 +44,8 @@ type DB struct {
 	broken  atomic.Bool
 	faulted atomic.Bool // Set once a page could not be read, so that this is logged only once.
 	health  health
+
+	diskError func() error // See Options.DiskError.
 }
 
 // View runs fn in a read transaction.
@@ -58,10 +60,20 @@ func (d *DB) Update(fn func(*bbolt.Tx) error) error {
 	err := d.update(func(tx *bbolt.Tx) error {
 		began = time.Now()
 		d.health.beginWrite(began)
-		return fn(tx)
+		if err := fn(tx); err != nil {
+			return err
+		}
+		return d.simulatedDiskError()
 	})
 	d.health.endWrite(began, err)
 	return err
+}
+
+func (d *DB) simulatedDiskError() error {
+	if d.diskError == nil {
+		return nil
+	}
+	return d.diskError()
 }
 
 func (d *DB) update(fn func(*bbolt.Tx) error) error {

@@ -96,6 +96,10 @@ func (d *DB) WatchSpace(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
+		if err := d.simulatedDiskError(); err != nil {
+			d.recordSpace(err)
+			continue
+		}
 		// A trial write briefly takes the remaining space away from the database, so it is made only if the file
 		// system's statistics disagree with the recorded state.
 		if d.health.isFull() != isLowOnSpace(dir) {

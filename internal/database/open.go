@@ -34,6 +34,9 @@ type Options struct {
 	// application.
 	Buckets []string
 
+	// DiskError lets a simulation fill the disk: while it returns an error, writes fail with it. It may be nil.
+	DiskError func() error
+
 	Logger *slog.Logger
 	Panics panics.Catcher // Reports panics in transactions.
 }
@@ -125,10 +128,11 @@ func (o Options) openBolt(path string) (*DB, error) {
 		return nil, errors.Join(err, bolt.Close())
 	}
 	db := &DB{
-		bolt:   bolt,
-		file:   file,
-		logger: o.Logger,
-		panics: o.Panics,
+		bolt:      bolt,
+		file:      file,
+		logger:    o.Logger,
+		panics:    o.Panics,
+		diskError: o.DiskError,
 	}
 	db.pause.dir, _ = os.Open(o.Dir) // After an error, writes never pause.
 	if err := db.View(o.checkOwnership); err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // Address returns the machine's saved IP address, or the zero value if it has none.
@@ -17,11 +17,15 @@ func (s Settings) Address() netip.Addr {
 }
 
 // HasLostAddress reports whether the saved IP address no longer belongs to this machine.
-func (s Settings) HasLostAddress() bool { return s.Address().IsValid() && !localaddr.Has(s.Address()) }
+func (s Settings) HasLostAddress() bool { return s.hasLostAddress(hostos.OS{}) }
+
+func (s Settings) hasLostAddress(host hostos.OS) bool {
+	return s.Address().IsValid() && !host.HasAddr(s.Address())
+}
 
 // checkLocal returns an error unless addr is the zero value or belongs to this machine.
-func checkLocal(addr netip.Addr) error {
-	if addr.IsValid() && (addr.IsUnspecified() || !localaddr.Has(addr)) {
+func checkLocal(host hostos.OS, addr netip.Addr) error {
+	if addr.IsValid() && (addr.IsUnspecified() || !host.HasAddr(addr)) {
 		return fmt.Errorf("%s is not an address of this machine: if NAT translates it to one, "+
 			"pass it as --public-ip instead", addr)
 	}
@@ -68,8 +72,12 @@ func (l addressLoss) isUnambiguous() bool {
 
 // reportedAddresses returns the value of Request.Addresses. address and publicIP may be zero. IPv6 addresses are left out
 // unless the machine uses one, because temporary ones change often, and every change is replicated between servers.
-func reportedAddresses(address, publicIP netip.Addr) (texts []string) {
-	for i, addr := range slices.Concat([]netip.Addr{address, publicIP}, slices.Concat(interfaceAddrs()...)) {
+func reportedAddresses(host hostos.OS, address, publicIP netip.Addr) (texts []string) {
+	var others []netip.Addr
+	if !host.IsSimulated() {
+		others = slices.Concat(interfaceAddrs()...)
+	}
+	for i, addr := range slices.Concat([]netip.Addr{address, publicIP}, others) {
 		if addr.IsValid() && (i < 2 || addr.Is4() || !address.Is4()) {
 			texts = append(texts, addr.String())
 		}
@@ -113,8 +121,8 @@ func hasAlternative(addr netip.Addr) bool {
 }
 
 // isDefaultSource reports whether the kernel would use source to reach remote. It sends no packets.
-func isDefaultSource(source netip.Addr, remote netip.AddrPort) bool {
-	if source.IsLoopback() || source == remote.Addr() {
+func isDefaultSource(host hostos.OS, source netip.Addr, remote netip.AddrPort) bool {
+	if host.IsSimulated() || source.IsLoopback() || source == remote.Addr() {
 		return true
 	}
 	conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(remote))

@@ -3,8 +3,6 @@ package joinclient
 import (
 	"net/netip"
 	"slices"
-
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 )
 
 // serverAlias is a DNS name or a translated address that the user gave for an EDS server, and that the servers do not
@@ -39,7 +37,7 @@ func aliasFor(r reply) serverAlias {
 // server's machine always prefers its own server.
 func (s Settings) addAlias(alias Server, r reply) {
 	s.removeServers(func(api string) bool { return api == alias.HTTP })
-	isFirst := r.server == alias.HTTP && (r.Role != EDS || localaddr.Has(r.remote.Addr()))
+	isFirst := r.server == alias.HTTP && (r.Role != EDS || r.host.HasAddr(r.remote.Addr()))
 	for name, addr := range map[string]string{
 		serverSetting: "https://" + alias.HTTP, edsSetting: alias.XDS, joinSetting: alias.Gossip,
 	} {

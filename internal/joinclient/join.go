@@ -25,6 +25,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 const (
@@ -83,7 +84,7 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	server, err := apiAddress(o.Server)
-	if err = cmp.Or(err, checkLocal(o.Address)); err != nil {
+	if err = cmp.Or(err, checkLocal(hostos.From(ctx), o.Address)); err != nil {
 		return Report{}, err
 	}
 	if !d.CanJoin() {
@@ -100,7 +101,7 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 		}
 	}
 	if isReplacement {
-		o = d.withSavedAddresses(o)
+		o = d.withSavedAddresses(hostos.From(ctx), o)
 	}
 	key, keyPEM, err := d.loadOrCreateKey(d.joinKeyFile)
 	if err != nil {
@@ -128,12 +129,12 @@ func (d Dir) Join(ctx context.Context, o Options) (Report, error) {
 }
 
 // withSavedAddresses fills in the addresses that o does not specify from the expired credentials that a join replaces.
-func (d Dir) withSavedAddresses(o Options) Options {
+func (d Dir) withSavedAddresses(host hostos.OS, o Options) Options {
 	// Files that cannot be read provide nothing, and the join overwrites them.
 	settings, _ := d.Settings()
 	book, _ := d.addressBook()
 	if book.IsChosen {
-		o.Address = cmp.Or(o.Address, settings.sourceAddress())
+		o.Address = cmp.Or(o.Address, settings.sourceAddress(host))
 	}
 	o.PublicIP = cmp.Or(o.PublicIP, book.PublicIP)
 	return o
@@ -205,8 +206,9 @@ func (j joiner) send(ctx context.Context, r Request) (answer reply, err error) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	answer = reply{server: j.server, local: addrPortOf(conn.LocalAddr()).Addr(), remote: addrPortOf(conn.RemoteAddr())}
-	r.Addresses, r.Port = reportedAddresses(answer.local, j.options.PublicIP), j.options.GossipPort
-	switch listener, err := net.Listen("tcp", netip.AddrPortFrom(answer.local, r.Port).String()); {
+	answer.host = hostos.From(ctx)
+	r.Addresses, r.Port = reportedAddresses(answer.host, answer.local, j.options.PublicIP), j.options.GossipPort
+	switch listener, err := answer.host.Listen("tcp", netip.AddrPortFrom(answer.local, r.Port).String()); {
 	case err == nil:
 		defer listener.Close() // Accept is not needed, because the kernel completes the server's test connection.
 		r.Port = addrPortOf(listener.Addr()).Port()
@@ -248,7 +250,7 @@ func (j joiner) dial(ctx context.Context) (net.Conn, error) {
 	if j.options.Address.IsValid() {
 		d.NetDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(j.options.Address, 0))
 	}
-	conn, err := d.DialContext(ctx, "tcp", j.server)
+	conn, err := hostos.From(ctx).DialTLS(ctx, &d, j.server)
 	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
 		err = errors.New(
 			"that port does not use TLS: start the server with --ip, and use its --http port, 8080 by default")

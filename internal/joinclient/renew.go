@@ -17,6 +17,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // staleAfter is the time without a renewal after which IsStale reports true.
@@ -45,7 +46,7 @@ func (d Dir) Renew(ctx context.Context) (Report, error) { return d.RenewWith(ctx
 
 // RenewWith is like Renew, but can also change the machine's addresses and its EDS servers.
 func (d Dir) RenewWith(ctx context.Context, o RenewOptions) (report Report, err error) {
-	if err := checkLocal(o.Address); err != nil {
+	if err := checkLocal(hostos.From(ctx), o.Address); err != nil {
 		return report, err
 	}
 	if o.Server != "" {
@@ -83,20 +84,20 @@ func (d Dir) transport(source netip.Addr) *http.Transport {
 	if source.IsValid() {
 		netDialer.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
 	}
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
 		config, err := certs.Client(certs.Files{PeerCA: d.path(caFile), Cert: d.path(certFile), Key: d.path(keyFile)})
 		if !reload.Usable(err) {
 			return nil, err
 		}
-		return (&tls.Dialer{Config: config, NetDialer: netDialer}).DialContext(ctx, network, addr)
+		return hostos.From(ctx).DialTLS(ctx, &tls.Dialer{Config: config, NetDialer: netDialer}, addr)
 	}
 	return &http.Transport{DialTLSContext: dial, IdleConnTimeout: 2 * renewInterval}
 }
 
 // sourceAddress returns the address to connect from: the saved one, because a machine with several addresses might
 // otherwise use a different one. It returns the zero value if the machine has lost that address.
-func (s Settings) sourceAddress() netip.Addr {
-	if s.HasLostAddress() {
+func (s Settings) sourceAddress(host hostos.OS) netip.Addr {
+	if s.hasLostAddress(host) {
 		return netip.Addr{}
 	}
 	return s.Address()
@@ -133,19 +134,20 @@ func (r *renewer) renew(ctx context.Context) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	source := cmp.Or(r.options.Address, settings.sourceAddress())
+	host := hostos.From(ctx)
+	source := cmp.Or(r.options.Address, settings.sourceAddress(host))
 	if !bytes.Equal(keyPEM, r.key) || source != r.source { // The machine has joined again, or has a new address.
 		r.transport.CloseIdleConnections()
 		r.transport, r.key, r.source = r.dir.transport(source), keyPEM, source
 	}
 	publicIP := *cmp.Or(r.options.PublicIP, &book.PublicIP)
-	request := Request{Addresses: reportedAddresses(source, publicIP), KeysVersion: settings.keysVersion()}
+	request := Request{Addresses: reportedAddresses(host, source, publicIP), KeysVersion: settings.keysVersion()}
 	if r.dir.certRenewalTime().Before(time.Now()) {
 		if request.CSR, err = newCSR(key); err != nil {
 			return Report{}, err
 		}
 	}
-	answer, err := r.ask(ctx, r.candidates(settings, book), request)
+	answer, err := r.ask(ctx, r.candidates(host, settings, book), request)
 	if errors.Is(err, errNoResponse) && r.options.Server == "" {
 		err = fmt.Errorf("%w (%s)", err, MovedServerHint)
 	}
@@ -179,12 +181,12 @@ func (r *renewer) presentCertificate(ctx context.Context, server string) {
 }
 
 // candidates returns the servers to ask, in order.
-func (r *renewer) candidates(settings Settings, book addressBook) []string {
+func (r *renewer) candidates(host hostos.OS, settings Settings, book addressBook) []string {
 	if r.options.Server != "" {
 		return []string{r.options.Server}
 	}
 	servers := settings.APIs()
-	if settings.Role() == EDS && settings.HasLostAddress() {
+	if settings.Role() == EDS && settings.hasLostAddress(host) {
 		servers = append(settings.movedServerCandidates(), servers...)
 	}
 	if alias := book.Alias.Server.HTTP; alias != "" { // A process of an earlier release removes it from the settings.
@@ -208,6 +210,7 @@ func (r *renewer) send(ctx context.Context, server string, request Request) (ans
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	answer.server = server
+	answer.host = hostos.From(ctx)
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
 		answer.local, answer.remote = addrPortOf(info.Conn.LocalAddr()).Addr(), addrPortOf(info.Conn.RemoteAddr())
 	}})
@@ -254,7 +257,7 @@ func (d Dir) AnnounceLeave(ctx context.Context) error {
 	if err = cmp.Or(err, d.CheckExpiry()); err != nil {
 		return err
 	}
-	r := &renewer{dir: d, transport: d.transport(settings.sourceAddress())}
+	r := &renewer{dir: d, transport: d.transport(settings.sourceAddress(hostos.From(ctx)))}
 	defer r.close()
 	_, err = r.ask(ctx, settings.APIs(), Request{Leaving: true})
 	return err

@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 const (
@@ -18,10 +20,15 @@ const (
 // them. It does nothing if the machine has not joined. If this user cannot write to the directory, it only warns when
 // nothing else renews it either.
 func (d Dir) StartRenewing(logger *slog.Logger) (stop func()) {
+	return d.StartRenewingOn(hostos.OS{}, logger)
+}
+
+// StartRenewingOn is like StartRenewing, for a process that runs on host.
+func (d Dir) StartRenewingOn(host hostos.OS, logger *slog.Logger) (stop func()) {
 	if !d.Joined() {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(host.Context(context.Background()))
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		r := newRenewer(d)

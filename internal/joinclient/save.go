@@ -13,6 +13,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/config/textfile"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // reply is a server's response, together with the connection on which it arrived.
@@ -21,6 +22,7 @@ type reply struct {
 	server string // The host:port that was dialed.
 	local  netip.Addr
 	remote netip.AddrPort
+	host   hostos.OS
 }
 
 // update is the result of a join or a renewal that is to be saved.
@@ -95,7 +97,7 @@ func (u update) apply(previous Settings, book addressBook, keysVersion int64) (S
 	address := cmp.Or(u.address, oldAddress, u.local)
 	book.PublicIP = *cmp.Or(u.publicIP, &book.PublicIP)
 	if u.local == address {
-		book.IsChosen = u.Role.HasGossipKeys() && !isDefaultSource(address, u.remote)
+		book.IsChosen = u.Role.HasGossipKeys() && !isDefaultSource(u.host, address, u.remote)
 	}
 	if u.isNewServer || u.server == oldAlias.Server.HTTP {
 		book.Alias = aliasFor(u.reply)

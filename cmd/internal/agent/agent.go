@@ -59,14 +59,14 @@ func Run(ctx context.Context, o Options) error {
 		Endpoint: fleet.Endpoint{Tags: map[string]string{agentproto.TagMachine: o.Name}},
 	}
 	o.Pool.Logger = o.Logger
-	control, err := listenControl(o.ControlSocket, o.EngineSocket, o.Logger)
+	control, err := listenControl(ctx, o.ControlSocket, o.EngineSocket, o.Logger)
 	if err != nil {
 		return err
 	}
 	if control != nil {
 		defer control.Close()
 	}
-	ports, err := o.Ports.open()
+	ports, err := o.Ports.open(ctx)
 	if err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func newControlClient(t *testing.T, tab *endpointTable) controlClient {
 	socket := "@rollcall-test-" + uuid.NewString()
 	ctx, cancel := context.WithCancel(t.Context())
 	var serving sync.WaitGroup
-	listener, err := listenControl(socket, "", slog.New(slog.DiscardHandler))
+	listener, err := listenControl(t.Context(), socket, "", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,7 +253,7 @@ func TestMachineHasOneAgentForEachEngine(t *testing.T) {
 	}
 	var sockets []string
 	for _, engine := range []string{docker, podman} {
-		listener, err := listenControl(ControlSocket(engine), engine, logger)
+		listener, err := listenControl(t.Context(), ControlSocket(engine), engine, logger)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
@@ -23,6 +24,7 @@ import (
 type containerDrain struct {
 	name, instance string // The container's name, and the ID of its current run (see containers.Endpoint).
 	began          time.Time
+	host           hostos.OS
 	// Connection trackers by endpoint. Only the request that waits for the drain uses them.
 	openConns map[netip.AddrPort]*openconns.Connections
 	// Cancels the drain when it fires. Nil while the request is still waiting.
@@ -41,6 +43,7 @@ func (t *endpointTable) startDrain(id string) *containerDrain {
 				name:      ep.Container,
 				instance:  ep.Instance,
 				began:     time.Now(),
+				host:      hostos.From(t.ctx),
 				openConns: make(map[netip.AddrPort]*openconns.Connections),
 			}
 			t.drains[ep.Instance] = d
@@ -185,6 +188,9 @@ func (d *containerDrain) blockers(list []drainingEndpoint) (phrases []string) {
 // have some in flight.
 func (d *containerDrain) connectionBlockers(e drainingEndpoint) []string {
 	addr, inner := e.Member.Endpoint.Addr, e.DirectAddr
+	if d.openConns[addr] == nil && d.host.IsSimulated() { // A simulated container has no network namespace of its own.
+		d.openConns[addr] = d.host.Connections(addr)
+	}
 	if d.openConns[addr] == nil {
 		if !e.IsProcessVisible() {
 			return []string{"requests may be in flight: to let the agent see the container's connections, run it " +

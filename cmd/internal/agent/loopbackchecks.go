@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 const (
@@ -91,7 +91,7 @@ func serveLoopbackChecks(ctx context.Context, target *relayTarget) error {
 
 // checkOnLoopback runs a check whose host is a loopback address or "localhost".
 func checkOnLoopback(ctx context.Context, spec healthcheck.Spec) healthcheck.Result {
-	return healthcheck.Runner{Dial: new(net.Dialer).DialContext, CheckGRPC: run.CheckGRPCSpec}.Run(ctx, spec, spec.Host)
+	return healthcheck.Runner{Dial: hostos.From(ctx).Dial, CheckGRPC: run.CheckGRPCSpec}.Run(ctx, spec, spec.Host)
 }
 
 func sendHeartbeats(ctx context.Context, replies *agentproto.Writer) {

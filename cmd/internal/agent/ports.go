@@ -15,6 +15,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // maxPortConnections limits the open connections on each port.
@@ -47,7 +48,7 @@ func (p Ports) Check() error {
 }
 
 // open starts listening on the ports. openPort.serve closes them.
-func (p Ports) open() (opened []openPort, err error) {
+func (p Ports) open(ctx context.Context) (opened []openPort, err error) {
 	if err := p.Check(); err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func (p Ports) open() (opened []openPort, err error) {
 		if !port.at.IsValid() {
 			continue
 		}
-		lis, err := net.Listen("tcp", port.at.String())
+		lis, err := hostos.From(ctx).Listen("tcp", port.at.String())
 		if err != nil {
 			for _, p := range opened {
 				_ = p.Close()

@@ -67,7 +67,7 @@ func newRelayFixture(t *testing.T, ports Ports, h http.HandlerFunc) *relayFixtur
 	r.relay = newRelay(ctx, logger)
 	r.relay.holdTimeout = failoverTimeout // These tests run in real time.
 	ports.HTTP = netip.MustParseAddrPort("127.0.0.1:0")
-	open, err := ports.open()
+	open, err := ports.open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -376,7 +376,7 @@ func TestPortsAreForThisMachineAlone(t *testing.T) {
 		{Ports{HTTP: netip.MustParseAddrPort("0.0.0.0:8080")}, 0, "option HTTP 0.0.0.0:8080 can be reached from other machines"},
 		{Ports{ConsulHTTP: netip.MustParseAddrPort("10.0.0.7:8500")}, 0, "option ConsulHTTP 10.0.0.7:8500 can be reached from other machines"},
 	} {
-		open, err := tt.ports.open()
+		open, err := tt.ports.open(t.Context())
 		if len(open) != tt.open || (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%+v: %d ports are open, %v", tt.ports, len(open), err)
 		}

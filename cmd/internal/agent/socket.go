@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // controlSocketPrefix starts the name of each control socket, on which an agent accepts requests from `rollcall stop`.
@@ -48,11 +50,11 @@ func ControlSockets() ([]string, error) {
 
 // listenControl opens the control socket. It returns an error only if another agent has it. If the socket is
 // unavailable for any other reason, it returns nil and the agent runs without it.
-func listenControl(socket, engine string, logger *slog.Logger) (net.Listener, error) {
+func listenControl(ctx context.Context, socket, engine string, logger *slog.Logger) (net.Listener, error) {
 	if socket == "" || runtime.GOOS != "linux" { // Other systems have no abstract sockets and would create a file.
 		return nil, nil
 	}
-	listener, err := net.Listen("unix", socket)
+	listener, err := hostos.From(ctx).Listen("unix", socket)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE) && engine == "":
 		return nil, errors.New("another agent without a container engine runs on this machine: one is enough")

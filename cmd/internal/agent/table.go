@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/run"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -282,8 +282,9 @@ func (t *endpointTable) isOutOfReach(ctx context.Context, e containers.Endpoint)
 	if e.DirectAddr.IsValid() || addr.Addr() == t.opts.Address.Unmap() {
 		return false
 	}
-	dialer := net.Dialer{Timeout: reachTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", addr.String())
+	dialCtx, cancel := context.WithTimeout(ctx, reachTimeout)
+	defer cancel()
+	conn, err := hostos.From(ctx).Dial(dialCtx, "tcp", addr.String())
 	if err == nil {
 		_ = conn.Close()
 	}

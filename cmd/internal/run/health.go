@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -18,6 +17,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
 	"github.com/rollcall-fleet/rollcall/upstream"
 )
@@ -121,8 +121,7 @@ func (e statusError) Error() string { return e.url + " answers " + e.status }
 
 func checkTCP(addr netip.AddrPort) func(context.Context) error {
 	return func(ctx context.Context) error {
-		var d net.Dialer
-		conn, err := d.DialContext(ctx, "tcp", addr.String())
+		conn, err := hostos.From(ctx).Dial(ctx, "tcp", addr.String())
 		if err != nil {
 			return err
 		}

@@ -28,6 +28,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // Options holds the dependencies of a Handler. All of them are required.
@@ -361,7 +362,7 @@ func withLocalServerFirst(machine netip.Addr, servers []joinclient.Server) []joi
 func checkReachable(ctx context.Context, addr netip.AddrPort) string {
 	ctx, cancel := context.WithTimeout(ctx, reachabilityTimeout)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", addr.String())
+	c, err := hostos.From(ctx).Dial(ctx, "tcp", addr.String())
 	if err != nil {
 		return fmt.Sprintf("connecting to %s: %v",
 			net.JoinHostPort(addr.Addr().String(), strconv.Itoa(int(addr.Port()))), err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 )
 
@@ -191,6 +192,7 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 		return response, err
 	}
 	transport := &http.Transport{
+		DialContext:       hostos.From(ctx).Dial,
 		DisableKeepAlives: true,
 		TLSClientConfig: &tls.Config{
 			MinVersion:   tls.VersionTLS12,

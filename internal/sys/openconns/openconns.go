@@ -59,6 +59,12 @@ func New(endpoint netip.AddrPort) *Connections {
 	}}
 }
 
+// NewWithList returns a tracker that gets the remote addresses of the endpoint's connections from list instead of the
+// kernel.
+func NewWithList(endpoint netip.AddrPort, list func(netip.AddrPort) ([]netip.AddrPort, error)) *Connections {
+	return &Connections{endpoint: endpoint, list: list}
+}
+
 // NewForPublishedPort returns a tracker for a container's published port. The pid is the container's first process as
 // seen from this machine, and containerAddr is the address on which the container listens. Some connections end at the
 // container engine's proxy. The kernel forwards the others, and lists them only in the container's network namespace.

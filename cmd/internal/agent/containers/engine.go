@@ -18,6 +18,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // Limits on the engine's responses.
@@ -100,16 +102,16 @@ func Transport(socket string) *http.Transport {
 }
 
 func dial(ctx context.Context, socket string) (net.Conn, error) {
-	var d net.Dialer
+	host := hostos.From(ctx)
 	address, isTCP := strings.CutPrefix(socket, "tcp://")
 	if !isTCP {
-		return d.DialContext(ctx, "unix", socket)
+		return host.Dial(ctx, "unix", socket)
 	}
 	address = strings.TrimSuffix(address, "/")
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		address += ":2375" // Docker's default port without TLS.
 	}
-	return d.DialContext(ctx, "tcp", address)
+	return host.Dial(ctx, "tcp", address)
 }
 
 // engineClient calls the container engine's API. Its paths carry no version, which selects the engine's newest one,

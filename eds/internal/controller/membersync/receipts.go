@@ -24,7 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
 
@@ -67,6 +67,8 @@ type Receipts struct {
 	denialSlots  *semaphore.Weighted // Limits sends to rejected members.
 	failed       chan uuid.UUID      // Members to which a send has failed.
 	slotFreed    latest.Signal       // Signaled when a send finishes, because others may be waiting for its slot.
+
+	host hostos.OS // Only Run uses it.
 }
 
 // Requests reports the requests that clients have in flight to a draining endpoint.
@@ -151,6 +153,7 @@ func (r *Receipts) Update(snap *registry.Snapshot) {
 
 // Run sends receipts as clients acknowledge updates. When ctx is done, it waits for pending sends and returns.
 func (r *Receipts) Run(ctx context.Context) {
+	r.host = hostos.From(ctx)
 	defer func() {
 		// Taking all slots waits for the sends in progress.
 		_ = r.sendSlots.Acquire(context.WithoutCancel(ctx), maxConcurrentSends)
@@ -254,7 +257,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		if draining {
 			state.drainState = &drainState{
 				// The endpoint was registered by a request, has no agent, and is on another machine.
-				connsHidden: m.Registered.By != "" && !m.Registered.Watched && !localaddr.Has(m.Endpoint.Addr.Addr()),
+				connsHidden: m.Registered.By != "" && !m.Registered.Watched && !r.host.HasAddr(m.Endpoint.Addr.Addr()),
 			}
 		}
 		if prev != nil && prev.denialReason == "" {

@@ -33,12 +33,15 @@ const (
 type Options struct {
 	Limit  int // The limit on open files. Zero means this process's limit.
 	Logger *slog.Logger
+	// Dial opens the connections. The default is net.Dialer.DialContext.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Budget counts the file descriptors that probes use. It is safe for concurrent use.
 type Budget struct {
 	limit, maxProbes int // The process's limit, and the part of it that probes may use.
 	logger           *slog.Logger
+	dial             func(ctx context.Context, network, address string) (net.Conn, error)
 
 	used     atomic.Int64 // Descriptors in use by probes and optional connections.
 	optional atomic.Int64
@@ -52,7 +55,10 @@ type Budget struct {
 
 // New returns a Budget with no descriptors in use.
 func New(opts Options) *Budget {
-	b := &Budget{limit: opts.Limit, logger: opts.Logger, warned: make(map[string]time.Time)}
+	b := &Budget{limit: opts.Limit, logger: opts.Logger, dial: opts.Dial, warned: make(map[string]time.Time)}
+	if b.dial == nil {
+		b.dial = new(net.Dialer).DialContext
+	}
 	if b.limit == 0 {
 		b.limit = processLimit()
 	}
@@ -93,12 +99,16 @@ func (b *Budget) Dial(ctx context.Context, network, address string) (net.Conn, e
 	if err != nil {
 		return nil, fmt.Errorf("dial %s: %w", address, err)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	conn, err := b.dial(ctx, network, address)
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return &countedConn{Conn: conn, release: release}, nil
+	counted := &countedConn{Conn: conn, release: release}
+	if _, hasDescriptor := conn.(syscall.Conn); !hasDescriptor {
+		return struct{ net.Conn }{counted}, nil // This hides Detach, so that the prober does not start its poller.
+	}
+	return counted, nil
 }
 
 // Acquire reserves a descriptor for a probe's connection, or fails as Dial does. Calling release more than once is

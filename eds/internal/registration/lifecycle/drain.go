@@ -15,7 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/sys/localaddr"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
@@ -160,8 +160,10 @@ func (t *Tracker) isForgotten(endpoint probe.Key) bool {
 // done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
 // machine, and otherwise waits for UnobservedGracePeriod.
 func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
-	conns, isLocal, graceEnd := openconns.New(endpoint.Addr),
-		localaddr.Has(endpoint.Addr.Addr()), time.Now().Add(UnobservedGracePeriod)
+	host := hostos.From(ctx)
+	conns := host.Connections(endpoint.Addr)
+	isLocal := host.HasAddr(endpoint.Addr.Addr())
+	graceEnd := time.Now().Add(UnobservedGracePeriod)
 	for {
 		drain := t.WaitReportedDrained(ctx, endpoint)
 		if !drain.Drained {
