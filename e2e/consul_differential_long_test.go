@@ -31,7 +31,7 @@ var intendedFieldDifferences = map[string]string{
 	"Kind":                   "rollcall has only typical services",
 	"ServiceKind":            "rollcall has only typical services",
 	"ContentHash":            "rollcall has no blocking queries on /v1/agent",
-	"Node.ID":                "a node is only an IP address",
+	"Node.ID":                "Consul chooses it at random",
 	"consul-network-segment": "a node has no metadata",
 	"lan":                    "rollcall adds no tagged addresses of its own",
 	"wan":                    "rollcall adds no tagged addresses of its own",

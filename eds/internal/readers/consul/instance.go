@@ -2,6 +2,7 @@ package consul
 
 import (
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 
@@ -63,7 +64,36 @@ func instancesOf(
 		}
 		instances[i] = instance{ep, definition}
 	}
-	return instances
+	return withoutReplaced(slices.DeleteFunc(instances, instance.isDeregistered))
+}
+
+// isDeregistered reports whether the instance was registered through Consul's API, and is now only waiting for its
+// requests in flight. Consul stops listing an instance at once when it deregisters or moves to another address.
+func (in instance) isDeregistered() bool {
+	return in.definition != nil && in.State == registry.StateDraining && !in.Served
+}
+
+// withoutReplaced keeps, for each node and Consul ID, only the instance that registered last. Readers rely on that pair
+// being unique. A registration normally ends the previous one with its ID, but not if its EDS server has yet to learn of
+// the previous one.
+func withoutReplaced(instances []instance) []instance {
+	type identity struct {
+		node netip.Addr
+		id   string
+	}
+	identityOf := func(in instance) identity { return identity{in.Addr.Addr().Unmap(), in.definition.ID} }
+	latest := make(map[identity]*registry.Endpoint)
+	for _, in := range instances {
+		if in.definition == nil {
+			continue
+		}
+		if other := latest[identityOf(in)]; other == nil || in.Started.After(other.Started) {
+			latest[identityOf(in)] = in.Endpoint
+		}
+	}
+	return slices.DeleteFunc(instances, func(in instance) bool {
+		return in.definition != nil && latest[identityOf(in)] != in.Endpoint
+	})
 }
 
 // applyOverrides shows the weight and tags that an operator has changed, so that readers and Envoy agree. announced is

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -95,7 +97,20 @@ type converter struct {
 }
 
 func (conv converter) toNode(name string) node {
-	return node{Node: name, Address: name, Datacenter: conv.datacenter, Meta: emptyObject, indexes: conv.indexes}
+	return node{
+		ID:         nodeID(name),
+		Node:       name,
+		Address:    name,
+		Datacenter: conv.datacenter,
+		Meta:       emptyObject,
+		indexes:    conv.indexes,
+	}
+}
+
+// nodeID returns the UUID of a node. Readers such as Traefik identify an instance by the IDs of its node and its service.
+// The UUID depends only on the node's name, so all EDS servers agree on it, also after a restart or an upgrade.
+func nodeID(name string) string {
+	return uuid.NewSHA1(uuid.NameSpaceURL, []byte("rollcall:node:"+name)).String()
 }
 
 func (conv converter) toHealthEntry(svc string, in instance) healthEntry {
@@ -144,16 +159,18 @@ func (conv converter) toChecksWith(svc string, in instance, nodeName, id string,
 }
 
 func (conv converter) toCatalogEntry(svc string, in instance) catalogEntry {
+	nodeName := in.nodeName()
 	return catalogEntry{
-		Node:                   in.nodeName(),
-		Address:                in.nodeName(),
+		ID:                     nodeID(nodeName),
+		Node:                   nodeName,
+		Address:                nodeName,
 		Datacenter:             conv.datacenter,
 		NodeMeta:               emptyObject,
 		ServiceID:              in.serviceID(svc),
 		ServiceName:            svc,
 		ServiceTags:            in.tags(),
 		ServiceMeta:            in.meta(),
-		ServiceAddress:         in.nodeName(),
+		ServiceAddress:         nodeName,
 		ServiceTaggedAddresses: in.taggedAddresses(),
 		ServicePort:            in.Addr.Port(),
 		ServiceWeights:         in.weights(),

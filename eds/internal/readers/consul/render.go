@@ -13,12 +13,14 @@ func (s *Server) newConverter(index uint64) converter {
 	return converter{datacenter: s.opts.Datacenter, indexes: indexes{index, index}}
 }
 
-// renderServiceNames lists all services with the tags of their endpoints. A service without endpoints is listed for as
-// long as the registry knows it, so that readers keep its name.
+// renderServiceNames lists the services with the tags of their instances. As in Consul, a service is listed only while it
+// has an instance, healthy or not.
 func (s *Server) renderServiceNames(query, listVersion) []byte {
 	names := make(map[string][]string)
 	for _, svc := range s.versions.allServices() {
-		names[svc.service] = serviceTags(svc.instances)
+		if len(svc.instances) > 0 {
+			names[svc.service] = serviceTags(svc.instances)
+		}
 	}
 	return marshal(names, len(names))
 }

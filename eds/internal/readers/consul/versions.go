@@ -169,9 +169,9 @@ func (t *versionTable) advance() {
 			t.services[b.Name] = version
 			return
 		}
-		// The list of names includes tags, so it changes if a service is added or removed, or if its tags change.
-		changed, namesChanged = true, namesChanged || a == nil ||
-			b == nil || !slices.Equal(serviceTags(before), serviceTags(after))
+		changed = true
+		isAddedOrRemoved := a == nil || b == nil
+		namesChanged = namesChanged || isAddedOrRemoved || !sameInListOfNames(before, after)
 		t.replaceService(a, b, after, index, at)
 	})
 	if changed {
@@ -181,6 +181,12 @@ func (t *versionTable) advance() {
 		t.names, t.byLowerName = t.names.next("", index), nil
 	}
 	t.current = snap
+}
+
+// sameInListOfNames reports whether two versions of a service's instances give it the same entry in the list of names.
+// That entry has the service's tags, and exists only if there is an instance.
+func sameInListOfNames(a, b []instance) bool {
+	return (len(a) == 0) == (len(b) == 0) && slices.Equal(serviceTags(a), serviceTags(b))
 }
 
 // replaceService creates a new version of a service's list. If current is nil, the service no longer exists.
