@@ -112,7 +112,7 @@ func (h *harness) losesByDNS(port int, u *localfleet.Upstream) {
 	h.t.Helper()
 	for ctx := testContext(h.t, waitTimeout); ; {
 		got, err := dig(ctx, port, fmt.Sprintf("_%s._tcp.rollcall", h.Service), "SRV")
-		if err == nil && len(got) > 0 && !strings.Contains(strings.Join(got, ""), u.ID) {
+		if err == nil && len(got) > 0 && !strings.Contains(strings.Join(got, ""), fmt.Sprintf(" %d 7f000001.", u.Port)) {
 			return
 		}
 		if ctx.Err() != nil {

@@ -40,10 +40,11 @@ func TestDigSeesWhoIsInService(t *testing.T) {
 		})
 	}
 	srv, own := fmt.Sprintf("_%s._tcp.rollcall", h.Service), fmt.Sprintf(".%s.rollcall", h.Service)
-	one, two := fmt.Sprintf("0 65535 %d %s%s.\n", first.Port, first.ID, own), fmt.Sprintf("0 13107 %d %s%s.\n", second.Port, second.ID, own)
+	one, two := fmt.Sprintf("0 65535 %d 7f000001%s.\n", first.Port, own), fmt.Sprintf("0 13107 %d 7f000001%s.\n", second.Port, own)
 	shows("SRV", srv, nil, one, two)
 	shows("SRV", srv, []string{"+tcp"}, one, two)
 	shows("A", h.Service+".rollcall", nil, "127.0.0.1\n")
+	shows("A", "7f000001"+own, nil, "127.0.0.1\n")
 	shows("A", second.ID+own, nil, "127.0.0.1\n")
 	first.Kill()
 	shows("SRV", srv, nil, strings.Replace(two, " 13107 ", " 65535 ", 1))
@@ -60,7 +61,7 @@ func TestServiceKeepsItsNameInDNSOverARestart(t *testing.T) {
 		t.Helper()
 		h.eventually(when+" the first service has the name", func(ctx context.Context) error {
 			got, err := dig(ctx, port, "_myservice._tcp.rollcall", "SRV")
-			if err == nil && (len(got) != 1 || !strings.Contains(got[0], first.ID)) {
+			if err == nil && (len(got) != 1 || !strings.Contains(got[0], fmt.Sprintf(" %d ", first.Port))) {
 				err = fmt.Errorf("dig shows %q", got)
 			}
 			return err

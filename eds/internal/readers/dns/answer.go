@@ -191,7 +191,8 @@ func (r reply) addAll(name string, l recordList, from requester) {
 
 // addTargetAddresses adds the addresses of the targets of SRV records while there is room. The SRV records begin at
 // offset in the response. Clients query for the remaining addresses, so omitting them does not set the truncation bit
-// (RFC 2181, section 9).
+// (RFC 2181, section 9). A target that several SRV records share is repeated for each, because HAProxy otherwise uses only
+// one port of an IP address by default.
 func (r reply) addTargetAddresses(srvRecords []record, offset int) {
 	size := offset
 	for _, srv := range srvRecords {

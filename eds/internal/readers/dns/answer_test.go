@@ -117,10 +117,14 @@ func TestAnswers(t *testing.T) {
 		{"payments.rollcall.internal.", dns.TypeTXT, dns.RcodeSuccess, nil},
 		{"payments.rollcall.internal.", dns.TypeANY, dns.RcodeSuccess, []string{`"RFC8482" ""`}},
 		{"_payments._tcp.rollcall.internal.", dns.TypeSRV, dns.RcodeSuccess, []string{
-			"0 65500 80 " + first, "1 1310 81 " + second, "1 1310 80 0a000002.payments.rollcall.internal.", "1 1310 8080 " + sixth,
+			"0 65500 80 0a000001.payments.rollcall.internal.", "1 1310 81 0a000001.payments.rollcall.internal.",
+			"1 1310 80 0a000002.payments.rollcall.internal.", "1 1310 8080 20010db8000000000000000000000001.payments.rollcall.internal.",
 		}},
 		{"_payments._tcp.rollcall.internal.", dns.TypeA, dns.RcodeSuccess, nil},
 		{first, dns.TypeA, dns.RcodeSuccess, []string{"10.0.0.1"}},
+		{second, dns.TypeA, dns.RcodeSuccess, []string{"10.0.0.1"}},
+		{"20010db8000000000000000000000001.payments.rollcall.internal.", dns.TypeAAAA, dns.RcodeSuccess, []string{"2001:db8::1"}},
+		{"0a000003.payments.rollcall.internal.", dns.TypeA, dns.RcodeNameError, nil},
 		{first, dns.TypeAAAA, dns.RcodeSuccess, nil},
 		{sixth, dns.TypeAAAA, dns.RcodeSuccess, []string{"2001:db8::1"}},
 		{"0a000002.payments.rollcall.internal.", dns.TypeA, dns.RcodeSuccess, []string{"10.0.0.2"}},
@@ -154,6 +158,17 @@ func TestAnswers(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestTargetStillResolvesAfterARestartInPlace(t *testing.T) {
+	before, after := serviceOf("web", "10.0.0.1:80"), serviceOf("web", "10.0.0.1:80")
+	after.Endpoints[0].ID = id(2)
+	srv := ask(t, zoneOf(t, registrytest.Settled(before)), question("_web._tcp.rollcall.internal.", dns.TypeSRV), requester{})
+	target := srv.Answer[0].(*dns.SRV).Target
+	a := ask(t, zoneOf(t, registrytest.Settled(after)), question(target, dns.TypeA), requester{})
+	if !slices.Equal(records(a.Answer), []string{"10.0.0.1"}) {
+		t.Errorf("got %v", a)
 	}
 }
 
@@ -266,7 +281,7 @@ func TestUnchangedServicesAreBuiltOnce(t *testing.T) {
 
 // The sizes of records are computed without packing them, so this compares them with the real size for many shapes.
 func TestResponsesNeverExceedTheirLimit(t *testing.T) {
-	for _, endpoints := range []int{1, 5, 14, 15, 200, 205, 210, 700, 818, 2000} {
+	for _, endpoints := range []int{1, 5, 14, 15, 22, 23, 200, 205, 210, 310, 315, 320, 700, 818, 1259, 2000} {
 		z := zoneOf(t, registrytest.Settled(largeService(endpoints)))
 		for name, kind := range map[string]uint16{"CrOwd.rollcall.INternal.": dns.TypeA, "_crowD._TCP.Rollcall.internal.": dns.TypeSRV} {
 			if size := len(pack(t, z.answer(question(name, kind), requester{tcp: true}))); size > maxTCPSize {

@@ -27,9 +27,9 @@ func TestAnswerHasAllThatFit(t *testing.T) {
 		{"crowd.rollcall.internal.", dns.TypeA, 1000, 4096, false, 73, true},
 		{"crowd.rollcall.internal.", dns.TypeA, 4092, 0, true, 4092, false},
 		{"crowd.rollcall.internal.", dns.TypeA, 5000, 1232, true, 4092, false},
-		{"_crowd._tcp.rollcall.internal.", dns.TypeSRV, 14, 1232, false, 14, false},
-		{"_crowd._tcp.rollcall.internal.", dns.TypeSRV, 20, 1232, false, 14, true},
-		{"_crowd._tcp.rollcall.internal.", dns.TypeSRV, 2000, 1232, true, 818, false},
+		{"_crowd._tcp.rollcall.internal.", dns.TypeSRV, 22, 1232, false, 22, false},
+		{"_crowd._tcp.rollcall.internal.", dns.TypeSRV, 30, 1232, false, 22, true},
+		{"_crowd._tcp.rollcall.internal.", dns.TypeSRV, 2000, 1232, true, 1259, false},
 	} {
 		q := question(tt.name, tt.kind)
 		if tt.edns > 0 {

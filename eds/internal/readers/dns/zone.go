@@ -31,7 +31,7 @@ type service struct {
 	source      registry.Service
 	addresses   recordSet            // payments.rollcall.
 	srv         recordSet            // _payments._tcp.rollcall.
-	targets     map[string]recordSet // 0e7a….payments.rollcall., keyed by the first label
+	targets     map[string]recordSet // 0a000007.payments.rollcall., keyed by the first label
 	truncations []Truncation
 }
 
@@ -126,7 +126,7 @@ func (d domain) newService(label string, s registry.Service) *service {
 	})
 	var last netip.Addr
 	for _, e := range served {
-		host, ip := labelOf(e), e.Addr.Addr().Unmap()
+		host, ip := targetLabel(e), e.Addr.Addr().Unmap()
 		address := record{addr: ip}
 		if ip != last { // Endpoints with the same IP address are adjacent, and records must be unique.
 			built.addresses.add(address)
@@ -135,6 +135,9 @@ func (d domain) newService(label string, s registry.Service) *service {
 		var target recordSet
 		target.add(address)
 		built.targets[host] = target
+		if e.ID != uuid.Nil {
+			built.targets[e.ID.String()] = target
+		}
 		if d.priority(e) == 0 {
 			built.srv.numPreferred++
 		}
@@ -188,11 +191,9 @@ func (d domain) priority(e *registry.Endpoint) uint16 {
 	return 1
 }
 
-// labelOf returns an endpoint's DNS label: its member ID, or its IP address in hex if it has none.
-func labelOf(e *registry.Endpoint) string {
-	if e.ID != uuid.Nil {
-		return e.ID.String()
-	}
+// targetLabel returns the first label of an endpoint's SRV target, which is its IP address in hex. Clients cache SRV
+// records and resolve a target each time they connect, so the name must survive a restart of the process.
+func targetLabel(e *registry.Endpoint) string {
 	return hex.EncodeToString(e.Addr.Addr().AsSlice())
 }
 
