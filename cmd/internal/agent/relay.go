@@ -43,7 +43,8 @@ type relay struct {
 	browserFilter         *regapi.BrowserFilter
 	writeSlots, readSlots *semaphore.Weighted
 	target                atomic.Pointer[relayTarget]
-	holdTimeout           time.Duration // How long a Consul registration waits for an EDS server.
+	holdTimeout           time.Duration // How long a held request waits for an EDS server. See relayhold.go.
+	heldOrder             heldOrder
 }
 
 // relayTarget handles relayed requests. It is either a proxy to an EDS server or a handler that explains why none is
@@ -116,10 +117,13 @@ func (r *relay) setConnected(host string, transport *http.Transport, prove prove
 				if strings.HasPrefix(answer.Request.URL.Path, regapi.RegisterPath) {
 					answer.Body = eofOnErrorBody{answer.Body}
 				}
+				if attempt, ok := answer.Request.Context().Value(heldAttemptKey{}).(*heldAttempt); ok {
+					attempt.adjustResponse(answer)
+				}
 				return nil
 			},
 			ErrorHandler: func(w http.ResponseWriter, req *http.Request, err error) {
-				if attempt, isHeld := req.Context().Value(heldAttemptKey{}).(*heldAttempt); isHeld {
+				if attempt, ok := req.Context().Value(heldAttemptKey{}).(*heldAttempt); ok && !attempt.isLast {
 					attempt.failed = true
 					return
 				}
@@ -151,7 +155,7 @@ func (r *relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	defer slots.Release(1)
-	if isConsulRegistration(req) {
+	if shouldHold(req) {
 		r.forwardHeld(w, req)
 		return
 	}

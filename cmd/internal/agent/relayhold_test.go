@@ -21,13 +21,17 @@ func sendThroughRelay(r *relay, path string) (*httptest.ResponseRecorder, time.D
 	return w, time.Since(began)
 }
 
-func TestOnlyConsulRegistrationsWaitTenSecondsForAServer(t *testing.T) {
+func TestOnlyConsulRequestsThatAreSentOnceWaitTenSecondsForAServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRelay(t.Context(), slog.New(slog.DiscardHandler))
 		for path, want := range map[string]time.Duration{
-			"/v1/agent/service/register":    10 * time.Second,
-			"/v1/agent/check/register":      10 * time.Second,
-			"/register/shop/127.0.0.1:9000": failoverTimeout,
+			"/v1/agent/service/register":                     10 * time.Second,
+			"/v1/agent/check/register":                       10 * time.Second,
+			"/v1/agent/service/deregister/shop":              10 * time.Second,
+			"/v1/agent/service/maintenance/shop?enable=true": 10 * time.Second,
+			"/v1/agent/check/deregister/ready":               10 * time.Second,
+			"/v1/agent/check/pass/ready":                     failoverTimeout,
+			"/register/shop/127.0.0.1:9000":                  failoverTimeout,
 		} {
 			if w, took := sendThroughRelay(r, path); w.Code != http.StatusServiceUnavailable || took != want {
 				t.Errorf("%s: status %d after %s, want 503 after %s", path, w.Code, took, want)

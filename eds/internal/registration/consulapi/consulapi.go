@@ -162,6 +162,10 @@ func (a *Agent) consulHandler(method string, h handler) http.Handler {
 			writeError(w, problem.Errorf(http.StatusMethodNotAllowed, "method %s not allowed", r.Method))
 			return
 		}
+		if method == http.MethodPut && a.isAbandoned(r) {
+			writeError(w, problem.Errorf(http.StatusServiceUnavailable, "the agent has given up on this request"))
+			return
+		}
 		arrived := time.Now()
 		v, err := h(r)
 		// This comes after the handler, so that a late update does not expire the check that it renews.

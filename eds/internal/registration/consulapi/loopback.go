@@ -29,12 +29,15 @@ func MarkRelayed(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), relayedKey{}, true))
 }
 
+func isRelayed(r *http.Request) bool { return r.Context().Value(relayedKey{}) != nil }
+
 // markLoopbackChecks marks the checks that are run on the loopback interface of the endpoint's machine. Only a sender
 // that used that interface itself can ask for this. The service's own port has to be reachable from other machines, so
 // it is always checked from outside.
 func markLoopbackChecks(r *http.Request, machine netip.Addr, addr netip.AddrPort, checks []check) {
 	from, _ := sender.Address(r) // The caller has already derived machine from this address.
-	if addr.Addr() != machine || !from.IsLoopback() && r.Context().Value(relayedKey{}) == nil || regapi.IsProxied(r) {
+	usedLoopback := from.IsLoopback() || isRelayed(r)
+	if addr.Addr() != machine || !usedLoopback || regapi.IsProxied(r) {
 		return
 	}
 	for _, c := range checks {
