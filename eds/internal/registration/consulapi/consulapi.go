@@ -38,6 +38,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
+	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // Store is the part of regstore.Store that an Agent uses.
@@ -163,7 +164,9 @@ func (a *Agent) consulHandler(method string, h handler) http.Handler {
 			return
 		}
 		if method == http.MethodPut && a.isAbandoned(r) {
-			writeError(w, problem.Errorf(http.StatusServiceUnavailable, "the agent has given up on this request"))
+			a.throttledLogger.Info("request dropped, because its agent gave up on it while this server was paused",
+				"path", sanitize.Clip(r.URL.Path, maxOutputBytes), "remote", r.RemoteAddr)
+			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
 		arrived := time.Now()
