@@ -76,7 +76,7 @@ const (
 	// Takes the overflow from the local endpoints: the region's other zones with scope Zone, all other regions with
 	// scope Region.
 	nearby
-	far         // In another region. Only scope Zone has this distance.
+	far         // In another region, or without a location. Only scope Zone has this distance.
 	unreachable // The client's requests to the group fail.
 	numDistances
 )
@@ -92,6 +92,9 @@ func (c Client) distance(g Group) int {
 		return nearby
 	case c.Zone != "" && l == c.Locality:
 		return local
+	case l == fleet.Locality{}:
+		// Even for a client that has only a zone, nothing says that these endpoints are in its region.
+		return far
 	case l.Region == c.Region:
 		return nearby
 	default:

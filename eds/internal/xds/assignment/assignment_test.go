@@ -22,7 +22,7 @@ import (
 
 func TestLoadAssignment(t *testing.T) {
 	want := `{"cluster_name":"web","endpoints":[
-	 {"load_balancing_weight":1,"lb_endpoints":[
+	 {"locality":{},"load_balancing_weight":1,"lb_endpoints":[
 	  {"endpoint":{"address":{"socket_address":{"address":"2001:db8::1","port_value":8080}}},"health_status":"HEALTHY","load_balancing_weight":1,
 	   "metadata":{"filter_metadata":{"envoy.lb":{"canary":false}}}}]},
 	 {"locality":{"region":"us","zone":"us-a"},"load_balancing_weight":1,"lb_endpoints":[

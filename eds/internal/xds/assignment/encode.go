@@ -17,7 +17,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/split"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
-	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // Numbers of the protobuf fields that this package writes by hand, taken from the .proto files.
@@ -198,11 +197,10 @@ func trimBuffers(buffers mem.BufferSlice, prefix, suffix int) mem.BufferSlice {
 // encodeHeadAndTail encodes the fields that precede and follow the endpoints of a locality. Outside zone views, the
 // locality's weight is the sum of its endpoints' weights. A weight is always set because Envoy's locality-weighted load
 // balancing and gRPC's xDS client send no traffic to a locality without one. Other clients ignore it.
+//
+// The locality's name is set even if it is empty, because Envoy ignores the weight of a group without one.
 func (l *locality) encodeHeadAndTail(placement zoneaware.Placement) (err error) {
-	var head endpointv3.LocalityLbEndpoints
-	if l.Locality != (fleet.Locality{}) {
-		head.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}
-	}
+	head := endpointv3.LocalityLbEndpoints{Locality: &corev3.Locality{Region: l.Region, Zone: l.Zone}}
 	if l.head, err = deterministic.Marshal(&head); err != nil {
 		return err
 	}

@@ -12,9 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// GRPC is like Sotw, but for proxyless gRPC clients. They reject endpoints whose locality field is unset, and they
-// honour only the weights of localities, so each distinct endpoint weight gets its own locality. The version is the
-// same as for Sotw. The bytes are built on first use.
+// GRPC is like Sotw, but for proxyless gRPC clients. They honour only the weights of localities, so each distinct
+// endpoint weight gets its own locality. The version is the same as for Sotw. The bytes are built on first use.
 func (a *Assignment) GRPC() mem.BufferSlice {
 	a.grpcOnce.Do(func() { a.grpcBytes = a.encodeGRPC(a.applyZonePlacements(groupByWeight(a.Endpoints))) })
 	return a.grpcBytes

@@ -26,9 +26,7 @@ func loadAssignment(name string, endpoints []Endpoint) *endpointv3.ClusterLoadAs
 
 func localityEndpoints(l fleet.Locality, endpoints []Endpoint) *endpointv3.LocalityLbEndpoints {
 	group := &endpointv3.LocalityLbEndpoints{LbEndpoints: make([]*endpointv3.LbEndpoint, 0, len(endpoints))}
-	if l != (fleet.Locality{}) {
-		group.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}
-	}
+	group.Locality = &corev3.Locality{Region: l.Region, Zone: l.Zone}
 	var sum uint32
 	for _, h := range endpoints {
 		sum += h.Weight

@@ -8,7 +8,7 @@ import (
 )
 
 // A version has the form "REVISION-ENDPOINTS-DIGEST":
-//   - REVISION identifies the encoding, and is incremented whenever the same endpoints start to encode differently.
+//   - REVISION identifies the encoding. It is incremented for a change in the encoding that DIGEST does not reflect.
 //   - ENDPOINTS is the number of endpoints, excluding those that are leaving.
 //   - DIGEST is 64 bits of the SHA-256 of the content.
 //
