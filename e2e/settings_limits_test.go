@@ -13,11 +13,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/envoy"
 )
 
-// The application rejects the first attempt of 100 simultaneous requests, and holds every retry so that the test can
+// The application rejects the first attempt of 600 simultaneous requests, and holds every retry so that the test can
 // count them.
 func TestRetriesOnStatusCannotMultiplyAnOverload(t *testing.T) {
 	t.Parallel()
-	const requests = 100
+	const requests = 600 // The budget's minimum is 100 retries.
 	var (
 		attempted                   sync.Map // The paths of the requests that have arrived before.
 		arrived, retried, completed atomic.Int64

@@ -61,10 +61,11 @@ func (b *Builder) RoutesRetryingOn(cluster string, statuses []uint32) []*routev3
 	return []*routev3.Route{safe, idempotent, others}
 }
 
-// The retry budget. The minimum lets a quiet service retry at all.
+// The retry budget. It also covers connection failures, so the minimum must leave room to retry all the requests that
+// were in flight at an endpoint when it crashed.
 const (
 	retryBudgetPercent = 20
-	minRetryBudget     = 10
+	minRetryBudget     = 100
 )
 
 // LimitRetries limits a cluster's concurrent retries to a share of its active requests. An overloaded service often
