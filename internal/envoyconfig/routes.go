@@ -5,6 +5,7 @@ import (
 
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	previoushostsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/retry/host/previous_hosts/v3"
+	previousprioritiesv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/retry/priority/previous_priorities/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -66,10 +67,26 @@ func (b *Builder) retryPolicy(conditions string) *routev3.RetryPolicy {
 				TypedConfig: b.Any(&previoushostsv3.PreviousHostsPredicate{}),
 			},
 		}},
+		RetryPriority:                 b.retryAtNextPriority(),
 		HostSelectionRetryMaxAttempts: maxHostSelectionAttempts,
 		RetryBackOff: &routev3.RetryPolicy_RetryBackOff{
 			BaseInterval: durationpb.New(retryBaseInterval),
 			MaxInterval:  durationpb.New(retryMaxInterval),
+		},
+	}
+}
+
+// retryAtNextPriority sends each retry to a priority that the request has not tried yet, and starts again at the highest
+// when none is left. The guard may keep a lost site's endpoints at the highest priority, and this lets Envoy fail over by
+// itself. Outlier detection cannot do that job, because it takes a WebSocket that closes normally for a failure.
+//
+// The setting has no effect without zone-aware routing, where all endpoints have one priority. Envoy's hashing policies
+// ignore it.
+func (b *Builder) retryAtNextPriority() *routev3.RetryPolicy_RetryPriority {
+	return &routev3.RetryPolicy_RetryPriority{
+		Name: "envoy.retry_priorities.previous_priorities",
+		ConfigType: &routev3.RetryPolicy_RetryPriority_TypedConfig{
+			TypedConfig: b.Any(&previousprioritiesv3.PreviousPrioritiesConfig{UpdateFrequency: 1}),
 		},
 	}
 }

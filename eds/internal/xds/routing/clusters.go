@@ -111,17 +111,13 @@ func (bld *builder) buildService(s settings) *service {
 	}
 	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
-		// The guard may keep dead endpoints at the highest priority, so Envoy must be able to fail over by itself.
-		envoyconfig.EjectUnreachableEndpoints(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, bld.options.Subsets)
 	policy := cmp.Or(s.policy, bld.options.Policy)
-	if s.hasTimeout {
-		// Envoy counts a timeout as a connection failure, so one slow path would eject healthy endpoints. A full scan
-		// cannot do without ejection, because it would send every retry to the endpoint that refuses connections.
-		if cluster.OutlierDetection = nil; policy == override.PolicyFullScan {
-			policy = override.PolicyAdaptive
-		}
+	if s.hasTimeout && policy == override.PolicyFullScan {
+		// A full scan needs ejection. Envoy counts a timeout as a connection failure, so one slow path would eject healthy
+		// endpoints.
+		policy = override.PolicyAdaptive
 	}
 	bld.setPolicy(cluster, policy)
 	if b := bld.encode(cluster); b != nil {
