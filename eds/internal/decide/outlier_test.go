@@ -12,4 +12,6 @@ func (noOutliers) Verdicts() map[string][]loadstats.Verdict { return nil }
 
 func (noOutliers) Penalties() map[string][]probe.Key { return nil }
 
+func (noOutliers) Streaks() map[string][]probe.Key { return nil }
+
 func (noOutliers) Changed() <-chan struct{} { return nil }

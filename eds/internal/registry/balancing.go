@@ -24,8 +24,12 @@ import (
 const (
 	penaltyDivisor = 10 // A penalized endpoint's weight is divided by this.
 
-	// maxScaledWeightSum limits the sum of weights that were scaled up for a penalty. An aperture may multiply them by
-	// 1,024 again, and Envoy sums them in 32 bits.
+	// streakScale multiplies all weights before that of an endpoint with a failure streak is lowered by 1. The weights
+	// then differ, but no share changes by more than 1% of its value.
+	streakScale = 100
+
+	// maxScaledWeightSum limits the sum of weights that were scaled up for a penalty or a streak. An aperture may
+	// multiply them by 1,024 again, and Envoy sums them in 32 bits.
 	maxScaledWeightSum = 1 << 21
 
 	// maxNudgeDivisor limits how far separateGroups moves a weight. The change is at most the weight divided by this.
@@ -35,8 +39,8 @@ const (
 // WeightForEnvoy returns the weight that Envoys receive for ep.
 func (ep *Endpoint) WeightForEnvoy() uint32 { return cmp.Or(ep.EnvoyWeight, ep.Weight) }
 
-// MayPenalize reports whether endpoints of s need a penalty if they fail requests. They do not while a split divides
-// the traffic, because Envoy then follows the weights.
+// MayPenalize reports whether endpoints of s need a penalty or a streak if they fail requests. They do not while a
+// split divides the traffic, because Envoy then follows the weights.
 func (s Service) MayPenalize(defaultPolicy string) bool {
 	return override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && !s.isDivided()
 }
@@ -53,17 +57,20 @@ func (s Service) isDivided() bool {
 	return groups > 1
 }
 
-// setPenalties records which of the service's endpoints are penalized.
-func (svc *serviceCandidates) setPenalties(penalized []probe.Key) {
-	if !slices.Equal(svc.penalized, penalized) {
-		svc.penalized, svc.changed = penalized, true
+// setRequestFailures records which of the service's endpoints are penalized, and which have a failure streak.
+func (svc *serviceCandidates) setRequestFailures(penalized, streaks []probe.Key) {
+	if !slices.Equal(svc.penalized, penalized) || !slices.Equal(svc.streaks, streaks) {
+		svc.penalized = penalized
+		svc.streaks = streaks
+		svc.changed = true
 	}
 }
 
-// assignEnvoyWeights sets EnvoyWeight and Penalized in the endpoints of s, or resets them. It must run after
+// assignEnvoyWeights sets EnvoyWeight, Penalized and OnStreak in the endpoints of s, or resets them. It must run after
 // assignWeights.
 func (svc *serviceCandidates) assignEnvoyWeights(s *Service, defaultPolicy string) {
-	adjust := override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && (s.isDivided() || len(svc.penalized) > 0)
+	requestsFail := len(svc.penalized) > 0 || len(svc.streaks) > 0
+	adjust := override.IsAdaptivePolicy(cmp.Or(s.Policy, defaultPolicy)) && (s.isDivided() || requestsFail)
 	if !adjust && !svc.hasEnvoyWeights {
 		return
 	}
@@ -73,13 +80,13 @@ func (svc *serviceCandidates) assignEnvoyWeights(s *Service, defaultPolicy strin
 		if cand := &svc.ranked[i]; cand.served && adjust {
 			serving = append(serving, cand)
 		} else {
-			cand.setEnvoyWeight(cand.endpoint.Weight, false)
+			cand.setEnvoyWeight(cand.endpoint.Weight, noCorrection)
 		}
 	}
 	if s.isDivided() {
 		separateGroups(serving)
 	} else {
-		applyPenalties(serving, svc.penalized)
+		svc.applyCorrections(serving)
 	}
 }
 
@@ -102,38 +109,75 @@ func separateGroups(serving []*rankedCandidate) {
 				break
 			}
 		}
-		cand.setEnvoyWeight(weight, false)
+		cand.setEnvoyWeight(weight, noCorrection)
 	}
 }
 
-// applyPenalties gives each penalized endpoint a tenth of its weight. Weights are whole numbers, so it multiplies those
-// of the other endpoints instead, unless their sum would get too large. An outlier on trial already has a tenth.
-func applyPenalties(serving []*rankedCandidate, penalized []probe.Key) {
-	isPenalized := func(cand *rankedCandidate) bool { return !cand.onTrial && slices.Contains(penalized, cand.key) }
+// correction is what is done to the weight of an endpoint whose requests fail.
+type correction int
+
+const (
+	noCorrection      correction = iota
+	streakCorrection             // The weight is lowered just enough to differ from the others.
+	penaltyCorrection            // The weight is divided by penaltyDivisor.
+)
+
+// correctionOf returns the correction for an endpoint. An outlier on trial needs none, because it already has a tenth of
+// its weight.
+func (svc *serviceCandidates) correctionOf(cand *rankedCandidate) correction {
+	switch {
+	case cand.onTrial:
+		return noCorrection
+	case slices.Contains(svc.penalized, cand.key):
+		return penaltyCorrection
+	case slices.Contains(svc.streaks, cand.key):
+		return streakCorrection
+	default:
+		return noCorrection
+	}
+}
+
+// applyCorrections lowers the weights of endpoints whose requests fail. Weights are whole numbers, so it first multiplies
+// all of them, as far as their sum allows.
+func (svc *serviceCandidates) applyCorrections(serving []*rankedCandidate) {
 	sum, scale := uint64(0), uint32(1)
 	for _, cand := range serving {
 		sum += uint64(cand.endpoint.Weight)
+		switch svc.correctionOf(cand) {
+		case penaltyCorrection:
+			scale = max(scale, penaltyDivisor)
+		case streakCorrection:
+			scale = streakScale
+		}
 	}
-	if sum*penaltyDivisor <= maxScaledWeightSum && slices.ContainsFunc(serving, isPenalized) {
-		scale = penaltyDivisor
+	for scale > 1 && sum*uint64(scale) > maxScaledWeightSum {
+		scale /= 10
 	}
 	for _, cand := range serving {
-		if weight := cand.endpoint.Weight * scale; isPenalized(cand) {
-			cand.setEnvoyWeight(max(weight/penaltyDivisor, 1), true)
-		} else {
-			cand.setEnvoyWeight(weight, false)
+		weight := cand.endpoint.Weight * scale
+		c := svc.correctionOf(cand)
+		switch c {
+		case penaltyCorrection:
+			weight = max(weight/penaltyDivisor, 1)
+		case streakCorrection:
+			weight = max(weight-1, 1)
 		}
+		cand.setEnvoyWeight(weight, c)
 	}
 }
 
 // setEnvoyWeight copies the endpoint before changing it, because earlier Snapshots share it.
-func (c *rankedCandidate) setEnvoyWeight(weight uint32, penalized bool) {
+func (c *rankedCandidate) setEnvoyWeight(weight uint32, reason correction) {
 	if weight == c.endpoint.Weight {
 		weight = 0
 	}
-	if c.endpoint.EnvoyWeight != weight || c.endpoint.Penalized != penalized {
+	penalized := reason == penaltyCorrection
+	onStreak := reason == streakCorrection
+	if c.endpoint.EnvoyWeight != weight || c.endpoint.Penalized != penalized || c.endpoint.OnStreak != onStreak {
 		c.endpoint = new(*c.endpoint)
-		c.endpoint.EnvoyWeight, c.endpoint.Penalized = weight, penalized
+		c.endpoint.EnvoyWeight = weight
+		c.endpoint.Penalized = penalized
+		c.endpoint.OnStreak = onStreak
 	}
 }
 
@@ -145,11 +189,12 @@ func (s Service) BalancingRules(ep *Endpoint, defaultPolicy string, defaultScope
 	}
 	// With zone-aware routing, Envoy first chooses a zone, and then compares the weights in that zone only.
 	byZone := cmp.Or(s.Near, defaultScope).IsEnabled()
-	weightsDiffer, anyPenalized := false, false
+	var weightsDiffer, anyPenalized, anyOnStreak bool
 	for other := range s.EachServed() {
 		if !byZone || other.Locality == ep.Locality {
 			weightsDiffer = weightsDiffer || other.WeightForEnvoy() != ep.WeightForEnvoy()
 			anyPenalized = anyPenalized || other.Penalized
+			anyOnStreak = anyOnStreak || other.OnStreak
 		}
 	}
 	var reason string
@@ -160,6 +205,10 @@ func (s Service) BalancingRules(ep *Endpoint, defaultPolicy string, defaultScope
 		reason = "most requests to it fail: it gets 10% of its weight"
 	case anyPenalized:
 		reason = "most requests to another endpoint fail"
+	case ep.OnStreak:
+		reason = "the latest requests to it have failed"
+	case anyOnStreak:
+		reason = "the latest requests to another endpoint have failed"
 	case s.isDivided():
 		reason = "the service has a split"
 	default:

@@ -64,6 +64,32 @@ func TestPenaltyLowersAWeightForEnvoysOnly(t *testing.T) {
 	assertWeights(t, s, []uint32{1, 1, 1}, []uint32{1, 1, 1})
 }
 
+func TestStreakMakesTheWeightsDifferButIsNoPenalty(t *testing.T) {
+	s := play(t, "a-c join", withPolicy(override.PolicyAdaptive))
+	s.in.Streaks = map[string][]probe.Key{"s": {s.key("b")}}
+	s.decide()
+	assertWeights(t, s, []uint32{100, 99, 100}, []uint32{1, 1, 1})
+	assertBalancingRule(t, s, "a", "latest requests to another endpoint")
+	assertBalancingRule(t, s, "b", "latest requests to it")
+	if ep, _ := s.endpoint("b"); ep.Penalized {
+		t.Error("the endpoint is penalized")
+	}
+
+	s.in.Penalties = map[string][]probe.Key{"s": {s.key("c")}}
+	s.decide()
+	assertWeights(t, s, []uint32{100, 99, 10}, []uint32{1, 1, 1})
+
+	s.in.Penalties = s.in.Streaks
+	s.decide()
+	assertWeights(t, s, []uint32{10, 1, 10}, []uint32{1, 1, 1})
+
+	s.in.Penalties = nil
+	s.in.Streaks = nil
+	s.decide()
+	assertWeights(t, s, []uint32{1, 1, 1}, []uint32{1, 1, 1})
+	assertBalancingRule(t, s, "b", "")
+}
+
 func TestPenaltyAppliesWhenASplitServesOnlyOneGroup(t *testing.T) {
 	s := play(t, "a-d join\nb c d newer\nsplit 100", withPolicy(override.PolicyAdaptive))
 	s.in.Penalties = map[string][]probe.Key{"s": {s.key("b")}}

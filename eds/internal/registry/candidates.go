@@ -96,6 +96,7 @@ type serviceCandidates struct {
 	serving        bool      // At least one endpoint is in service.
 
 	penalized       []probe.Key // The service's entry in Input.Penalties.
+	streaks         []probe.Key // The service's entry in Input.Streaks.
 	hasEnvoyWeights bool        // The endpoints in result may have an EnvoyWeight.
 }
 

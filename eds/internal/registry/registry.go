@@ -60,6 +60,8 @@ type Input struct {
 	Reports map[string][]loadstats.Verdict // Clients' verdicts on endpoints, by service, sorted by address.
 	// The endpoints that fail far more requests than the rest of their service, by service.
 	Penalties map[string][]probe.Key
+	// The endpoints that have failed their latest requests, which may be too few for a penalty, by service.
+	Streaks map[string][]probe.Key
 
 	// Which routes each service may claim. The pointer changes whenever the content does.
 	RoutePermissions *route.Permissions
@@ -258,7 +260,7 @@ func (r *Registry) buildService(in *Input, svc *serviceCandidates, due *earliest
 		state.damping.waiveExcess(now, svc, r.maxExcludedShare())
 	}
 	r.detectOutliers(in, svc, due)
-	svc.setPenalties(in.Penalties[svc.name])
+	svc.setRequestFailures(in.Penalties[svc.name], in.Streaks[svc.name])
 	state := r.states[svc.name]
 	if svc.changed || !svc.stateless || state != nil || !svc.nextWarmupStep.IsZero() && !now.Before(svc.nextWarmupStep) {
 		svc.result = svc.evaluate(now, state, due, &r.opts)

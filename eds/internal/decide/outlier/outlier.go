@@ -8,7 +8,7 @@
 // delay.
 //
 // The package also decides which endpoints get a lower weight because they fail far more requests than the rest of
-// their service. See PenaltyOptions.
+// their service (see PenaltyOptions), and which have a failure streak, which is weaker evidence (see streak.go).
 package outlier
 
 import (
@@ -60,12 +60,14 @@ type Detector struct {
 	Options
 	verdicts  atomic.Pointer[map[string][]loadstats.Verdict]
 	penalized atomic.Pointer[map[string][]probe.Key]
+	onStreak  atomic.Pointer[map[string][]probe.Key]
 	changed   latest.Signal
 
 	// The following fields are owned by Run.
 	soleMachineSince time.Time                        // Since when all clients have been on one machine. Zero if they are not.
 	lastPeerQuery    time.Time                        // When the other servers were last queried.
 	penalties        map[string]map[probe.Key]penalty // Suspected and penalized endpoints, by service.
+	streaks          map[string]map[probe.Key]streak  // Endpoints that have failed a request lately, by service.
 }
 
 // New returns a Detector with no verdicts.
@@ -73,6 +75,7 @@ func New(opts Options) *Detector {
 	d := &Detector{Options: opts, changed: latest.NewSignal()}
 	d.verdicts.Store(new(map[string][]loadstats.Verdict))
 	d.penalized.Store(new(map[string][]probe.Key))
+	d.onStreak.Store(new(map[string][]probe.Key))
 	return d
 }
 
@@ -80,7 +83,7 @@ func New(opts Options) *Detector {
 // signalled.
 func (d *Detector) Verdicts() map[string][]loadstats.Verdict { return *d.verdicts.Load() }
 
-// Changed is signalled after the verdicts or the penalties have changed.
+// Changed is signalled after the verdicts, the penalties or the streaks have changed.
 func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
@@ -103,7 +106,7 @@ func (d *Detector) withSuspects(about loadstats.EndpointSet) loadstats.EndpointS
 	return all
 }
 
-// Run updates the penalties and the verdicts once per reporting interval until ctx is done.
+// Run updates the penalties, the streaks and the verdicts once per reporting interval until ctx is done.
 func (d *Detector) Run(ctx context.Context) {
 	tick := time.NewTicker(loadstats.Interval)
 	defer tick.Stop()
@@ -113,6 +116,7 @@ func (d *Detector) Run(ctx context.Context) {
 			return
 		case <-tick.C:
 			d.updatePenalties(time.Now())
+			d.updateStreaks(time.Now())
 			d.update(ctx, time.Now())
 		}
 	}

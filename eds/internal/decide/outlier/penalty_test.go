@@ -16,8 +16,8 @@ import (
 )
 
 // trafficModel plays one second after another of a service's traffic. Penalized endpoints get a tenth of their share.
-// While there are none, an endpoint that fails every request wins whenever it is among three random choices, which is
-// the most that least request can send to it.
+// While no endpoint has a penalty or a streak, one that fails nearly every request wins whenever it is among three random
+// choices, which is the most that least request can send to it.
 type trafficModel struct {
 	*Detector
 	service  *registry.Service
@@ -27,13 +27,15 @@ type trafficModel struct {
 	random   *rand.Rand
 	failures []float64 // The probability that a request to each endpoint fails.
 	received []int
+	rate     int // Requests per second.
+	turn     int // The endpoint that round robin chose last.
 }
 
 func newTrafficModel(endpoints, machines int) *trafficModel {
 	snap := &registry.Snapshot{Services: []registry.Service{{Name: "web"}}}
 	m := &trafficModel{
 		service: &snap.Services[0], now: time.Unix(0, 0), random: rand.New(rand.NewPCG(1, 2)),
-		failures: make([]float64, endpoints), received: make([]int, endpoints),
+		failures: make([]float64, endpoints), received: make([]int, endpoints), rate: 50,
 	}
 	m.table = loadstats.New(m.now)
 	for i := range endpoints {
@@ -64,21 +66,25 @@ func (m *trafficModel) pick() int {
 			return i
 		}
 	}
+	if len(m.Streaks()) > 0 {
+		m.turn = (m.turn + 1) % len(m.failures)
+		return m.turn
+	}
 	i := 0
 	for range 3 {
-		if i = m.random.IntN(len(m.failures)); m.failures[i] == 1 {
+		if i = m.random.IntN(len(m.failures)); m.failures[i] > 0.9 {
 			break
 		}
 	}
 	return i
 }
 
-// play sends 50 requests in each second, and returns in how many seconds some endpoint was penalized.
+// play sends the requests of each second, and returns in how many seconds some endpoint was penalized.
 func (m *trafficModel) play(seconds int) (penalizedFor int) {
 	for range seconds {
 		m.now = m.now.Add(time.Second)
 		reports := make([][]loadstats.TargetCount, len(m.clients))
-		for range 50 {
+		for range m.rate {
 			i, c, count := m.pick(), m.random.IntN(len(m.clients)), loadstats.Count{Done: 1}
 			if m.received[i]++; m.random.Float64() < m.failures[i] {
 				count.Failed = 1
@@ -87,6 +93,7 @@ func (m *trafficModel) play(seconds int) (penalizedFor int) {
 				loadstats.TargetCount{Target: loadstats.Target{Addr: m.service.Endpoints[i].Addr}, Count: count})
 		}
 		m.updatePenalties(m.now) // It runs before the reports arrive, which is the slower order.
+		m.updateStreaks(m.now)
 		for c, targets := range reports {
 			m.clients[c].Report([]loadstats.ServiceReport{{Name: "web", Targets: targets}}, m.now)
 		}
