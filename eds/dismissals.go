@@ -20,8 +20,8 @@ func newDismissalSharing(base *baseParts, cluster *clusterParts, audit *override
 		Decode: dismissal.Decode,
 		Logger: base.opts.Logger,
 	})
-	return component{name: "sharing dismissals", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) {
-		replicator.SetMembers(snap.Members)
+	return component{name: "sharing dismissals", run: replicator.Run, onSnapshot: func(*registry.Snapshot) {
+		replicator.SetPeers(cluster.roster.Servers().Running())
 	}}
 }
 

@@ -37,7 +37,7 @@ func openFleetClients(base *baseParts, cluster *clusterParts, clients *ledger.Le
 	flags := status.ServerFlags{Address: address.String(), Started: base.self.Started, Values: base.opts.sharedFlags()}
 	tracker := missing.New(missing.Options{
 		Self:        base.self.ID,
-		Members:     cluster.pool.Members,
+		Roster:      cluster.roster,
 		Ask:         cluster.pool.Ask,
 		ListClients: cluster.otherServers.ListClients,
 		Ledger:      clients,

@@ -27,6 +27,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
@@ -167,8 +168,8 @@ func (w *world) eds(opts gossip.Options, db *bbolt.DB) *node {
 		HasSeeds: len(opts.Seeds) > 0, Remembered: remembered, Departed: departed, ForgetAfter: gossip.DefaultForget,
 		Store: mem.Update,
 		Feed: decide.NewFeed(s.record, w.published, endings.Update, claims.Update, states.Update, programs.Update, func(snap *registry.Snapshot) {
-			sharer.SetMembers(snap.Members)
-			registrations.SetMembers(snap.Members)
+			sharer.SetPeers(roster.Of(self.ID, snap.Members).Running())
+			registrations.SetPeers(roster.Of(self.ID, snap.Members).Running())
 		}),
 	})
 	ctx, cancel := context.WithCancel(context.Background())

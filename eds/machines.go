@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/auth/keyfile"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
@@ -161,6 +162,7 @@ func makeKeyFile(path string, contents []byte) error {
 func openJoinHandler(
 	base *baseParts,
 	selfAddrs joinclient.Server,
+	servers *roster.Roster,
 	otherServers *peers.Peers,
 	topics *antientropy.Mux,
 ) (*joinserver.Handler, []component) {
@@ -202,8 +204,8 @@ func openJoinHandler(
 		{name: "authority file", run: func(ctx context.Context) { keepAuthoritySaved(ctx, opts, verifier.Authority) }},
 		{name: "machines", run: joinHandler.Run},
 		{name: "revoked machines", run: verifier.Run},
-		{name: "sharing machines", run: replicator.Run, onSnapshot: func(snap *registry.Snapshot) {
-			replicator.SetMembers(snap.Members)
+		{name: "sharing machines", run: replicator.Run, onSnapshot: func(*registry.Snapshot) {
+			replicator.SetPeers(servers.Servers().RunningOrRevoked())
 		}},
 	}
 }

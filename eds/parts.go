@@ -93,13 +93,14 @@ func (p *parts) components() []component {
 			metrics:    []prometheus.Collector{p.discovery.Metrics(p.feed.Snapshot)},
 		},
 		{name: "overrides", run: p.overrides.Run, metrics: p.overrides.Metrics()},
-		{name: "sharing", run: p.overrideReplicator.Run, onSnapshot: func(snap *registry.Snapshot) {
-			p.overrideReplicator.SetMembers(snap.Members)
+		{name: "sharing", run: p.overrideReplicator.Run, onSnapshot: func(*registry.Snapshot) {
+			p.overrideReplicator.SetPeers(p.roster.Servers().Running())
 		}},
 		p.dismissalSharing,
+		p.rosterSaving,
 		{name: "registrations", run: p.registrations.Run, metrics: p.registrations.Metrics()},
-		{name: "sharing registrations", run: p.registrationReplicator.Run, onSnapshot: func(snap *registry.Snapshot) {
-			p.registrationReplicator.SetMembers(snap.Members)
+		{name: "sharing registrations", run: p.registrationReplicator.Run, onSnapshot: func(*registry.Snapshot) {
+			p.registrationReplicator.SetPeers(p.roster.Servers().Running())
 		}},
 		{
 			name:       "registered programs",

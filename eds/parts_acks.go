@@ -77,12 +77,10 @@ func newWaiters(
 		Acked:       acks.ackedForOperators,
 	})
 	ackWaiter := await.New(await.Options{
-		Self:        base.self.ID,
-		Local:       localAcks,
-		Members:     cluster.pool.Members,
-		Ask:         cluster.pool.Ask,
-		Missing:     func(service string) []string { return clients.Gaps(service).Phrases(true) },
-		IsDismissed: clients.IsDismissed,
+		Local:   localAcks,
+		Roster:  cluster.roster.Servers,
+		Ask:     cluster.pool.Ask,
+		Missing: func(service string) []string { return clients.Gaps(service).Phrases(true) },
 	})
 	return &waiterParts{
 		ackTimes:  ackTimes,

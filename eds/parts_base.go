@@ -15,6 +15,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
@@ -122,6 +123,8 @@ func openBase(opts Options, stops *stopper) (*baseParts, error) {
 // clusterParts connects an EDS server to the gossip pool, to the other EDS servers and to the machines that join.
 type clusterParts struct {
 	pool         *gossip.Pool
+	roster       *roster.Roster
+	rosterSaving component
 	otherServers *peers.Peers
 	// Routes replication messages between EDS servers to the store that they are meant for.
 	topics         *antientropy.Mux
@@ -164,18 +167,23 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 		XDS:    withIP(advertisedAddr(base.resources.xds.Addr(), pool.Self().Gossip), publicIP),
 		Gossip: pool.Self().Gossip.String(),
 	}
+	servers, rosterSaving, err := openRoster(base, pool)
+	if err != nil {
+		return nil, err
+	}
 	otherServers := peers.New(peers.Options{
-		Self:     base.self.ID,
-		Members:  withoutRevokedServers(pool.Members, base.verifier),
+		Roster:   servers.Servers,
 		Ask:      pool.Ask,
 		Snapshot: base.feed.Snapshot,
 		API:      selfAddrs.HTTP,
 		XDS:      selfAddrs.XDS,
 	})
 	topics := antientropy.NewMux(pool.Share)
-	joinHandler, joinComponents := openJoinHandler(base, selfAddrs, otherServers, topics)
+	joinHandler, joinComponents := openJoinHandler(base, selfAddrs, servers, otherServers, topics)
 	return &clusterParts{
 		pool:           pool,
+		roster:         servers,
+		rosterSaving:   rosterSaving,
 		otherServers:   otherServers,
 		topics:         topics,
 		joinHandler:    joinHandler,

@@ -39,6 +39,7 @@ func newRegistration(
 ) *registrationParts {
 	apps := lifecycle.New(lifecycle.Options{
 		Store:           stores.registrations,
+		Roster:          cluster.roster,
 		ServiceAcks:     acks.serviceAcks,
 		Acked:           acks.ackedForApps,
 		Accepts:         evidence.reach.accepts,
@@ -60,6 +61,7 @@ func newRegistration(
 	if base.opts.Consul {
 		consulAgent = consulapi.New(consulapi.Options{
 			Self:                base.self.ID,
+			Roster:              cluster.roster,
 			Snapshot:            base.feed.Snapshot,
 			Store:               stores.registrations,
 			Tracker:             apps,

@@ -5,7 +5,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -180,22 +179,4 @@ func (r *revocationParts) machineStatus(now time.Time) (s status.JoinedMachines)
 	}
 	s.RevocationsLostSince = r.cluster.joinHandler.RevocationsLostSince()
 	return s
-}
-
-// withoutRevokedServers wraps a list of members, so that the server does not query or wait for EDS servers whose
-// machine is revoked. verifier may be nil.
-func withoutRevokedServers(members func() []*fleet.Member, verifier *joinserver.CertVerifier) func() []*fleet.Member {
-	if verifier == nil {
-		return members
-	}
-	isRevoked := func(m *fleet.Member) bool {
-		return m.Role == fleet.RoleEDS && m.ID != verifier.Store.Server() && verifier.Store.IsRevokedServer(m.Gossip.Addr())
-	}
-	return func() []*fleet.Member {
-		list := members()
-		if !slices.ContainsFunc(list, isRevoked) {
-			return list
-		}
-		return slices.DeleteFunc(slices.Clone(list), isRevoked)
-	}
 }

@@ -56,7 +56,7 @@ func openStatus(
 			Dismissed:        base.dismissals.Current(),
 			Overrides:        active,
 			Envoys:           ledger.Envoys(evidence.clients.Clients()),
-			Servers:          evidence.fleetClients.WithOutages(cluster.otherServers.Servers()),
+			Servers:          cluster.otherServers.Servers(),
 			CutOff:           evidence.fleetClients.CutOff(),
 			Flags:            evidence.fleetClients.allFlags(),
 			DiskError:        base.db.Failure(),
@@ -92,7 +92,7 @@ func openStatus(
 		Self:      base.self.ID,
 		Server:    cluster.pool.Self().Gossip.String(),
 		Fleet:     base.opts.Fleet,
-		Members:   cluster.pool.Members,
+		Servers:   cluster.roster.Servers,
 		QueryPeer: cluster.pool.Ask,
 		DB:        base.db,
 		Status: func(now time.Time) client.Status {

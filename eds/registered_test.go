@@ -12,6 +12,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
@@ -141,8 +142,8 @@ func TestRegisteredProgramWhosePortRefusesHasASecondWitness(t *testing.T) {
 			members = append(members, &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Alive})
 		}
 		others := peers.New(peers.Options{
-			Self: uuid.UUID{1}, Members: func() []*fleet.Member { return members },
-			Ask: func(context.Context, *fleet.Member, []byte) ([]byte, error) { return []byte(tt.other), nil },
+			Roster: func() roster.List { return roster.Of(uuid.UUID{1}, members) },
+			Ask:    func(context.Context, *fleet.Member, []byte) ([]byte, error) { return []byte(tt.other), nil },
 		})
 		release := func() {}
 		if tt.held {

@@ -34,6 +34,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -125,7 +126,7 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 			}
 		},
 		Address: "127.0.0.1:8080",
-		Peers:   peers.New(peers.Options{Members: func() []*fleet.Member { return nil }}),
+		Peers:   peers.New(peers.Options{Roster: func() roster.List { return nil }}),
 		Probe: func(context.Context, probe.Key) (probe.Evidence, probe.Answer, bool) {
 			return probe.Evidence{}, probe.Answer{}, false
 		},

@@ -1,7 +1,6 @@
 package decide
 
 import (
-	"bytes"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
 )
@@ -42,20 +42,10 @@ type targetSet struct {
 	finalEvidence map[probe.Key]probe.Evidence
 }
 
-// turnOf returns the position of self among the live EDS servers, ordered by ID. The servers use it to take turns at
-// checking an application.
-func turnOf(self uuid.UUID, members []*fleet.Member) (t healthcheck.Turn) {
-	for _, m := range members {
-		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == self {
-			continue
-		}
-		t.Count++
-		if bytes.Compare(m.ID[:], self[:]) < 0 {
-			t.Index++
-		}
-	}
-	t.Count++ // Count this server too.
-	return t
+// turnOf returns this server's slot in checking an application. Gossip alone decides it, because even a server that was
+// revoked keeps checking for as long as it runs.
+func turnOf(self uuid.UUID, members []*fleet.Member) healthcheck.Turn {
+	return roster.Of(self, members).Turn(self)
 }
 
 // probePlan says whether and how one member is probed.

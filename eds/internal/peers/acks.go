@@ -148,7 +148,7 @@ func queryPeers[T any](ctx context.Context, p *Peers, req request) (responses []
 		return nil
 	}
 	defer p.ackSlots.Release(1)
-	servers := slices.DeleteFunc(p.otherServers(), func(m *fleet.Member) bool {
+	servers := slices.DeleteFunc(p.Roster().Expected(), func(m *fleet.Member) bool {
 		return p.isUnreachable(m) || p.isLegacy(m)
 	})
 	for r := range peerquery.All[T](ctx, p.Ask, servers, clientQueryTimeout, req) {

@@ -24,7 +24,7 @@ func (p *Peers) Clients(ctx context.Context, query url.Values) (all []client.Fol
 		return nil, nil, ErrBusy
 	}
 	defer p.proxySlots.Release(1)
-	servers := p.otherServers()
+	servers := p.Roster().Expected()
 	for i, list := range peerquery.Map(servers, func(m *fleet.Member) *[]client.Follower {
 		if p.isUnreachable(m) {
 			return nil

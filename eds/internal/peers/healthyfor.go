@@ -37,8 +37,9 @@ func (p *Peers) AnyReachedThroughout(
 	endpoint probe.Key,
 	period time.Duration,
 ) (reached, complete bool) {
-	alive := p.Alive()
-	complete = len(alive) == len(p.otherServers())
+	servers := p.Roster()
+	alive := servers.Running()
+	complete = len(alive) == len(servers.Expected())
 	req := request{Type: "healthy_for", ID: endpoint.ID, Addr: endpoint.Addr}
 	for r := range peerquery.All[int64](ctx, p.Ask, alive, reachTimeout, req) {
 		if r.Value > period.Milliseconds() {

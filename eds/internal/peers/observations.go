@@ -18,7 +18,7 @@ func (p *Peers) QueryObservations(
 	ctx context.Context,
 	endpoints loadstats.EndpointSet,
 ) (observations []loadstats.ServerEvidence, complete bool) {
-	servers, req := p.otherServers(), request{Type: "requests", About: endpoints}
+	servers, req := p.Roster().Expected(), request{Type: "requests", About: endpoints}
 	answers := peerquery.Map(servers, func(m *fleet.Member) loadstats.ServerEvidence {
 		if m.Liveness == fleet.Dead {
 			return loadstats.ServerEvidence{}

@@ -17,7 +17,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -27,6 +26,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
@@ -46,8 +46,7 @@ const (
 
 // Options holds the dependencies of Peers. All fields are required.
 type Options struct {
-	Self    uuid.UUID
-	Members func() []*fleet.Member
+	Roster func() roster.List
 	// Sends a request to another EDS server over the gossip transport, and returns the response.
 	Ask      func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Snapshot func() *registry.Snapshot
@@ -193,10 +192,11 @@ func (p *Peers) Run(ctx context.Context) {
 // duePeers returns the servers that are due for a poll, and forgets those that have left. A server that gossip has
 // marked dead is not polled, and counts as unreachable until a new server takes over its address.
 func (p *Peers) duePeers(now time.Time) map[*fleet.Member]*peer {
+	servers := p.Roster().Expected()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	present, due := make(map[uuid.UUID]bool), make(map[*fleet.Member]*peer)
-	for _, m := range p.otherServers() {
+	for _, m := range servers {
 		present[m.ID] = true
 		other := p.known[m.ID]
 		if other == nil {
@@ -218,27 +218,8 @@ func (p *Peers) duePeers(now time.Time) map[*fleet.Member]*peer {
 	return due
 }
 
-// otherServers returns the other EDS servers that have not left. If several have the same address, it returns only the
-// newest, because gossip takes a few seconds to notice that the previous process has exited.
-func (p *Peers) otherServers() []*fleet.Member {
-	newest := make(map[netip.AddrPort]*fleet.Member)
-	list := slices.DeleteFunc(slices.Clone(p.Members()), func(m *fleet.Member) bool {
-		return m.Role != fleet.RoleEDS || m.Quarantine != "" || m.Liveness == fleet.Left
-	})
-	for _, m := range list {
-		newestSoFar := newest[m.Gossip]
-		if newestSoFar == nil || m.Started.After(newestSoFar.Started) ||
-			m.Started.Equal(newestSoFar.Started) && newestSoFar.Liveness == fleet.Dead {
-			newest[m.Gossip] = m
-		}
-	}
-	return slices.DeleteFunc(list, func(m *fleet.Member) bool { return m.ID == p.Self || newest[m.Gossip] != m })
-}
-
-// Alive returns the other EDS servers that gossip considers alive.
-func (p *Peers) Alive() []*fleet.Member {
-	return slices.DeleteFunc(p.otherServers(), func(m *fleet.Member) bool { return m.Liveness != fleet.Alive })
-}
+// Alive returns the other EDS servers that are running.
+func (p *Peers) Alive() []*fleet.Member { return p.Roster().Running() }
 
 // poll requests one server's state, records the result and schedules the next poll.
 func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
@@ -298,17 +279,28 @@ func (other *peer) compareDigests(s peerState, ours string, settled bool) {
 	other.theirDigest, other.ourDigest = s.Digest, ours
 }
 
-// Servers returns the state of each server that has been polled, sorted by ID.
+// Servers returns the state of each server that has been polled, and of those that only the roster remembers, sorted by
+// ID. The latter are left out until this server has settled, because gossip may just not have found them yet.
 func (p *Peers) Servers() []status.Server {
+	servers := p.Roster()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var list []status.Server
-	for _, other := range p.known {
-		if other.polled {
-			list = append(list, other.Server)
+	for _, s := range servers {
+		var state status.Server
+		switch other := p.known[s.ID]; {
+		case s.IsExpected() && other != nil && other.polled:
+			state = other.Server
+		case s.Absent && p.Snapshot().Settled:
+			state = status.Server{ID: s.ID, Address: s.Gossip.String()}
+		default:
+			continue
 		}
+		if !state.Reached {
+			state.LastContact = s.LastContact
+		}
+		list = append(list, state)
 	}
-	slices.SortFunc(list, func(a, b status.Server) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	return list
 }
 
@@ -370,9 +362,10 @@ func (p *Peers) AnyStartedBefore(t time.Time) bool {
 // AllReached reports whether every other server that has not left is reachable. A server that has not been polled yet
 // counts as unreachable.
 func (p *Peers) AllReached() bool {
+	servers := p.Roster().Expected()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, m := range p.otherServers() {
+	for _, m := range servers {
 		if other := p.known[m.ID]; other == nil || !other.Reached {
 			return false
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -47,6 +48,10 @@ func (p *pair) answer(ctx context.Context, question []byte) ([]byte, bool) {
 	return p.there.Handler(Sources{Observations: p.heard, Report: p.report, API: p.api, ServiceAcks: p.standings, Loads: p.loads, RouteAcks: p.route, WriteError: problem.Respond})(ctx, question)
 }
 
+func rosterOf(self uuid.UUID, members func() []*fleet.Member) func() roster.List {
+	return roster.New(roster.Options{Self: self, Members: members}).Servers
+}
+
 func newPair() *pair {
 	p := &pair{member: &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: netip.MustParseAddrPort("10.0.0.2:7946")}}
 	upstream := &fleet.Member{ID: uuid.UUID{3}, Role: fleet.RoleUpstream, Liveness: fleet.Alive}
@@ -55,8 +60,8 @@ func newPair() *pair {
 	}
 	p.snaps[0].Store(serving(80))
 	p.snaps[1].Store(serving(80))
-	p.there = New(Options{Self: uuid.UUID{2}, Members: members, Snapshot: p.snaps[1].Load})
-	p.here = New(Options{Self: uuid.UUID{1}, Members: members, Snapshot: p.snaps[0].Load, Ask: func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
+	p.there = New(Options{Roster: rosterOf(uuid.UUID{2}, members), Snapshot: p.snaps[1].Load})
+	p.here = New(Options{Roster: rosterOf(uuid.UUID{1}, members), Snapshot: p.snaps[0].Load, Ask: func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 		p.asked.Add(1)
 		if m != p.member || p.silent.Load() {
 			return nil, errors.New("no answer")
@@ -163,7 +168,7 @@ func TestServerThatDiedIsForgottenOnceAnotherIsAtItsAddress(t *testing.T) {
 	at := netip.MustParseAddrPort("10.0.0.2:7946")
 	dead, next := &fleet.Member{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Dead, Gossip: at}, &fleet.Member{ID: uuid.UUID{3}, Role: fleet.RoleEDS, Liveness: fleet.Alive, Gossip: at}
 	members := []*fleet.Member{dead}
-	p := New(Options{Self: uuid.UUID{1}, Members: func() []*fleet.Member { return members }})
+	p := New(Options{Roster: rosterOf(uuid.UUID{1}, func() []*fleet.Member { return members })})
 	if due := p.duePeers(time.Now()); len(due) != 0 || len(p.Servers()) != 1 {
 		t.Errorf("%v are asked, %+v known; want the dead one known and not asked", due, p.Servers())
 	}
@@ -224,8 +229,8 @@ func TestServerThatCrashedIsForgottenOnceAnotherHasItsAddress(t *testing.T) {
 	for _, members := range [][]*fleet.Member{
 		{at(2, 0, fleet.Alive), at(3, time.Second, fleet.Alive)}, {at(3, time.Second, fleet.Alive), at(4, 0, fleet.Dead)}, {at(3, time.Second, fleet.Dead), at(4, 0, fleet.Dead)},
 	} {
-		p := New(Options{Self: uuid.UUID{1}, Members: func() []*fleet.Member { return members }})
-		if list := p.otherServers(); len(list) != 1 || list[0].ID != (uuid.UUID{3}) || len(members) != 2 {
+		p := New(Options{Roster: rosterOf(uuid.UUID{1}, func() []*fleet.Member { return members })})
+		if list := p.Roster().Expected(); len(list) != 1 || list[0].ID != (uuid.UUID{3}) || len(members) != 2 {
 			t.Errorf("of %v: %v", members, list)
 		}
 	}

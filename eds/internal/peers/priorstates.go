@@ -41,7 +41,7 @@ func (p *Peers) FetchPriorStates(ctx context.Context, restore func(context.Conte
 	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
 	for {
-		for _, m := range p.otherServers() {
+		for _, m := range p.Roster().Expected() {
 			if p.isUnreachable(m) {
 				continue
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
@@ -108,18 +109,17 @@ func (p *Peers) Proxy(ctx context.Context, server uuid.UUID, method, path string
 		return Response{}, ErrBusy
 	}
 	defer p.proxySlots.Release(1)
-	for _, m := range p.Members() {
-		if m.ID == server && m.Role == fleet.RoleEDS && m.Quarantine == "" && m.ID != p.Self {
-			return p.sendProxied(ctx, m, request{
-				Type:   "api",
-				Method: method,
-				Path:   path,
-				Actor:  actor.Name,
-				Role:   actor.Role,
-			})
-		}
+	s, known := p.Roster().Find(server)
+	if !known || s.Absent || s.State == roster.Revoked {
+		return Response{}, ErrUnknownServer
 	}
-	return Response{}, ErrUnknownServer
+	return p.sendProxied(ctx, s.Member, request{
+		Type:   "api",
+		Method: method,
+		Path:   path,
+		Actor:  actor.Name,
+		Role:   actor.Role,
+	})
 }
 
 func (p *Peers) sendProxied(ctx context.Context, m *fleet.Member, q request) (Response, error) {

@@ -36,9 +36,10 @@ type RegisteredEndpoints interface {
 // declared dead is not asked. If all other servers seem dead, the result is Unanswered, because this server may be the
 // one that is cut off.
 func (p *Peers) AskToReach(ctx context.Context, endpoint probe.Key) regstore.SecondOpinion {
-	alive := p.Alive()
+	servers := p.Roster()
+	alive := servers.Running()
 	switch {
-	case len(alive) == 0 && len(p.otherServers()) == 0:
+	case len(servers.Expected()) == 0:
 		return regstore.NoPeers
 	case len(alive) == 0:
 		return regstore.Unanswered
@@ -71,7 +72,7 @@ func (p *Peers) RemoteDrainStatus(ctx context.Context, endpoint probe.Key) lifec
 	defer p.drainSlots.Release(1)
 	combined := lifecycle.DrainStatus{Drained: true}
 	req := request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}
-	for r := range peerquery.All[lifecycle.DrainStatus](ctx, p.Ask, p.Alive(), drainQueryTimeout, req) {
+	for r := range peerquery.All[lifecycle.DrainStatus](ctx, p.Ask, p.Roster().Running(), drainQueryTimeout, req) {
 		switch {
 		case r.Empty: // An empty response comes from an older release, whose clients never had the endpoint.
 		case !combined.Drained: // The first server that is behind is the one that is reported.

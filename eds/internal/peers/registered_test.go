@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -21,8 +22,8 @@ func TestManyEndpointsThatLeaveLeaveRoomForOtherQuestions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked, most, gone atomic.Int32
 		p := New(Options{
-			Members: func() []*fleet.Member {
-				return []*fleet.Member{{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Alive}}
+			Roster: func() roster.List {
+				return roster.Of(uuid.UUID{1}, []*fleet.Member{{ID: uuid.UUID{2}, Role: fleet.RoleEDS, Liveness: fleet.Alive}})
 			},
 			Ask: func(context.Context, *fleet.Member, []byte) ([]byte, error) {
 				if n := asked.Add(1); n > most.Load() {

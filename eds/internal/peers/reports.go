@@ -42,7 +42,7 @@ func (p *Peers) Reports(ctx context.Context) ([]status.Report, []client.Server, 
 func (p *Peers) fetchReports(ctx context.Context) (all reportCache) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	servers := p.otherServers()
+	servers := p.Roster().Expected()
 	answers := peerquery.Map(servers, func(m *fleet.Member) *status.Report {
 		if p.isUnreachable(m) {
 			return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -128,7 +129,7 @@ func (c *cluster) resume(s *server) {
 		Self: from.ID, Store: s.overrides, Encode: sortedEncoder(override.Encode), Decode: override.Decode,
 		Logger: logger,
 	})
-	s.setMembers = []func([]*fleet.Member){registrations.SetMembers, overrides.SetMembers}
+	s.setMembers = []func([]*fleet.Member){registrations.SetPeers, overrides.SetPeers}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	runFrom := func(slot int, run func(context.Context)) {
@@ -244,7 +245,7 @@ func (c *cluster) gossip(s *server) {
 	}
 	s.registrations.SetLiveServers(alive)
 	for _, set := range s.setMembers {
-		set(members)
+		set(roster.Of(s.member.ID, members).Running())
 	}
 	synctest.Wait()
 }

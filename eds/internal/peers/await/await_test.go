@@ -16,6 +16,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
@@ -107,12 +108,13 @@ var (
 func pool(t *testing.T, servers ...*server) *Pool {
 	t.Helper()
 	p := New(Options{
-		Self: servers[0].member.ID, Local: servers[0].Local,
-		Members: func() (members []*fleet.Member) {
+		Local: servers[0].Local,
+		Roster: func() roster.List {
+			var members []*fleet.Member
 			for _, s := range servers {
 				members = append(members, s.member)
 			}
-			return members
+			return roster.Of(servers[0].member.ID, members)
 		},
 		Ask: func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 			i := slices.IndexFunc(servers, func(s *server) bool { return s.member == m })

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
@@ -33,15 +33,12 @@ const (
 
 // Options holds the dependencies of a Pool.
 type Options struct {
-	Self    uuid.UUID
-	Local   *Local
-	Members func() []*fleet.Member
-	Ask     func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
+	Local  *Local
+	Roster func() roster.List
+	Ask    func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	// Missing describes the clients of a service that no server can reach. An empty name selects the clients that
 	// subscribe to routes. It may be nil.
 	Missing func(service string) []string
-	// IsDismissed reports whether an operator has said not to wait for an unreachable server. It may be nil.
-	IsDismissed func(server uuid.UUID) bool
 }
 
 // Pool waits for acknowledgements from the clients of all EDS servers. It is safe for concurrent use.
@@ -147,15 +144,14 @@ func (p *Pool) askAll(
 // servers returns the other running EDS servers, and a message for each server that stopped within
 // reconnectGracePeriod.
 func (p *Pool) servers(now time.Time) (servers []*fleet.Member, departed []string) {
-	for _, m := range p.Members() {
+	for _, s := range p.Roster() {
 		switch {
-		case m.Role != fleet.RoleEDS || m.Quarantine != "" || m.ID == p.Self:
-		case p.IsDismissed != nil && p.IsDismissed(m.ID):
-		case m.Liveness == fleet.Alive && m.Endpoint.Health != fleet.Draining:
-			servers = append(servers, m)
-		case now.Before(m.Since.Add(reconnectGracePeriod)):
+		case s.Absent || s.State == roster.Dismissed:
+		case s.State == roster.Active:
+			servers = append(servers, s.Member)
+		case now.Before(s.StoppedAt.Add(reconnectGracePeriod)):
 			departed = append(departed,
-				serverName(m)+": it stopped, and its clients may not have reconnected to another server yet")
+				serverName(s.Member)+": it stopped, and its clients may not have reconnected to another server yet")
 		}
 	}
 	return servers, departed

@@ -43,7 +43,7 @@ func (t *Tracker) askEarlierRelease(ctx context.Context, m *fleet.Member, reques
 	return response
 }
 
-// clientList is the roster of a server, derived from its response to GET /clients. That response does not tell gRPC
+// clientList is the clientHistory of a server, derived from its response to GET /clients. That response does not tell gRPC
 // applications from Envoys.
 type clientList struct {
 	clients []client.Follower

@@ -39,14 +39,14 @@ type message struct {
 	Returned []int `json:"returned,omitempty"`
 }
 
-// roster is one server's knowledge of when its clients connected.
-type roster interface {
+// clientHistory is one server's knowledge of when its clients connected.
+type clientHistory interface {
 	CensusSince(time.Time) ledger.Census
 	HasReturned(ledger.Vanished) bool
 }
 
 // answerFrom fills in the parts of a response that depend on the request.
-func (response *message) answerFrom(clients roster, request message) {
+func (response *message) answerFrom(clients clientHistory, request message) {
 	for _, since := range request.Since[:min(len(request.Since), maxSince)] {
 		response.Arrived = append(response.Arrived, clients.CensusSince(since))
 	}
@@ -134,6 +134,7 @@ func (t *Tracker) exchange(ctx context.Context, alive []*fleet.Member) {
 		if s := t.servers[alive[i].ID]; s != nil {
 			s.answered = response != nil
 		}
+		t.opts.Roster.RecordQuery(alive[i].ID, response != nil)
 		if response == nil {
 			allAnswered = false
 			continue

@@ -29,6 +29,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -46,9 +47,9 @@ const (
 
 // Options holds the dependencies of a Tracker. All fields are required except Restored.
 type Options struct {
-	Self    uuid.UUID
-	Members func() []*fleet.Member
-	Ask     peerquery.AskFunc
+	Self   uuid.UUID
+	Roster *roster.Roster
+	Ask    peerquery.AskFunc
 	// ListClients fetches the clients of a server that predates this package.
 	ListClients func(ctx context.Context, server *fleet.Member) ([]client.Follower, error)
 	Ledger      *ledger.Ledger
@@ -196,44 +197,32 @@ func (t *Tracker) refresh(now time.Time) (alive []*fleet.Member, interval time.D
 	return alive, interval
 }
 
-// refreshServers updates t.servers from the members, and returns the other servers that are alive.
+// refreshServers updates t.servers from the roster, and returns the other servers that are alive.
 func (t *Tracker) refreshServers(now time.Time) (alive []*fleet.Member, discovered bool) {
-	listed, newest := make(map[uuid.UUID]*fleet.Member), make(map[netip.AddrPort]time.Time)
-	for _, m := range t.opts.Members() {
-		if m.Role != fleet.RoleEDS || m.Quarantine != "" {
-			continue
+	current := make(map[uuid.UUID]*server)
+	for _, listed := range t.opts.Roster.Servers() {
+		s := t.servers[listed.ID]
+		switch {
+		case listed.Absent:
+			// Gossip may forget a dead server sooner than its Envoys stop mattering.
+			if s == nil || s.missingEnvoys() == 0 || now.Sub(s.lastContact) >= retention {
+				continue
+			}
+		case !listed.IsExpected() || listed.State == roster.Leaving:
+			continue // It has sent its clients elsewhere, or they can return to its successor.
+		case s == nil:
+			s = &server{address: listed.Gossip, started: listed.Started, lastContact: now}
+			discovered = true
 		}
-		listed[m.ID] = m
-		if m.Started.After(newest[m.Gossip]) {
-			newest[m.Gossip] = m.Started
-		}
-	}
-	// A server that was restarted at the same address is reachable, whatever became of its previous process.
-	isReplaced := func(address netip.AddrPort, started time.Time) bool { return newest[address].After(started) }
-	for id, m := range listed {
-		if id == t.opts.Self || hasShutDown(m) || isReplaced(m.Gossip, m.Started) {
-			delete(t.servers, id)
-			continue
-		}
-		if t.servers[id] == nil {
-			t.servers[id], discovered = &server{address: m.Gossip, started: m.Started, lastContact: now}, true
-		}
-		if m.Liveness == fleet.Alive {
-			alive = append(alive, m)
+		current[listed.ID] = s
+		if listed.IsRunning() {
+			alive = append(alive, listed.Member)
 		} else {
-			t.servers[id].answered = false
+			s.answered = false
 		}
 	}
-	// Gossip may forget a dead server sooner than its Envoys stop mattering.
-	maps.DeleteFunc(t.servers, func(id uuid.UUID, s *server) bool {
-		return listed[id] == nil &&
-			(s.missingEnvoys() == 0 || now.Sub(s.lastContact) >= retention || isReplaced(s.address, s.started))
-	})
+	t.servers = current
 	return alive, discovered
-}
-
-func hasShutDown(m *fleet.Member) bool {
-	return m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining
 }
 
 // adopt adds a client that has vanished here or at another server, unless it is known to have returned. The caller

@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
@@ -40,6 +41,7 @@ type testServer struct {
 	*missing.Tracker
 	fleet  *testFleet
 	ledger *ledger.Ledger
+	roster *roster.Roster
 	stop   func()
 
 	// The remaining fields are guarded by testFleet.mu.
@@ -69,8 +71,16 @@ func (f *testFleet) start(host byte, restored map[string]*ledger.Vanished) *test
 		Gossip: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, host}), 7946),
 	}}
 	s.ledger.SetMachines(s.member.Gossip.Addr(), nil)
+	s.roster = roster.New(roster.Options{
+		Self: s.member.ID, Members: f.members,
+		IsDismissed: func(address netip.AddrPort, lastContact time.Time) bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return f.dismissed.Covers(string(status.KindServerUnreachable), "", address.String(), lastContact)
+		},
+	})
 	s.Tracker = missing.New(missing.Options{
-		Self: s.member.ID, Members: f.members, Ask: f.ask, ListClients: f.listClients, Ledger: s.ledger,
+		Self: s.member.ID, Roster: s.roster, Ask: f.ask, ListClients: f.listClients, Ledger: s.ledger,
 		Flags: map[string]string{"--near": fmt.Sprint(host)}, Restored: restored, Logger: slog.New(slog.DiscardHandler),
 		Dismissed: func() dismissal.Set {
 			f.mu.Lock()
@@ -382,8 +392,8 @@ func TestUnreachableServerBlocksWaitsWhileItsEnvoysAreMissing(t *testing.T) {
 				}
 				expectGaps(t, c.want, c.isAnyMissing, a)
 				// An operator must be able to dismiss whatever blocks a wait.
-				if b.forgotten && len(a.WithOutages(nil)) != 1 {
-					t.Errorf("the status lists the servers %+v", a.WithOutages(nil))
+				if b.forgotten && len(a.roster.Servers()) != 1 {
+					t.Errorf("the status lists the servers %+v", a.roster.Servers())
 				}
 			})
 		})

@@ -6,12 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
-	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
@@ -55,45 +53,36 @@ func (g Gaps) Warning() string {
 
 // Gaps returns the missing clients of a service. An empty name selects the clients that subscribe to routes.
 func (t *Tracker) Gaps(service string) (gaps Gaps) {
-	now, dismissed, members := time.Now(), t.opts.Dismissed(), t.opts.Members()
-	add := func(kind status.Kind, name string, since time.Time, blocks bool, text string) {
-		if gaps.Any = true; blocks && !dismissed.Covers(string(kind), "", name, since) {
+	now, dismissed, servers := time.Now(), t.opts.Dismissed(), t.opts.Roster.Servers()
+	add := func(kind status.Kind, name string, blocks bool, text string) {
+		gaps.Any = true
+		if blocks {
 			gaps.Blocking = append(gaps.Blocking, Gap{text, client.Subject{Kind: string(kind), Name: name}})
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.cutOff {
-		if service == "" && c.Routes || service != "" && c.Uses(service) {
-			add(status.KindClientCutOff, c.Name(), c.Since, status.IsCutOffProblem(c.Vanished, now),
+		if (service == "" && c.Routes) || (service != "" && c.Uses(service)) {
+			isDismissed := dismissed.Covers(string(status.KindClientCutOff), "", c.Name(), c.Since)
+			add(status.KindClientCutOff, c.Name(), status.IsCutOffProblem(c.Vanished, now) && !isDismissed,
 				c.Describe()+" is cut off")
 		}
 	}
-	for id, s := range t.servers {
-		// A server that is alive reports its own clients' acknowledgements, and one that has shut down has sent them
-		// elsewhere.
-		i, listed := fleet.FindMember(members, id)
-		if listed && (members[i].Liveness == fleet.Alive || hasShutDown(members[i])) {
+	for _, listed := range servers {
+		s := t.servers[listed.ID]
+		// An active server reports its own clients' acknowledgements, and the others have sent them elsewhere.
+		isUnreachable := listed.State == roster.Lost || listed.State == roster.Dismissed
+		if s == nil || !isUnreachable || s.missingEnvoys() == 0 {
 			continue
 		}
-		if n := s.missingEnvoys(); n > 0 {
-			add(status.KindServerUnreachable, s.address.String(), s.lastContact,
-				now.Sub(s.lastContact) < status.MissingProblemPeriod,
-				fmt.Sprintf("EDS server %s is unreachable, and %s not connected to another server",
-					s.address, plural.Phrase(n, "Envoy that used it has", "Envoys that used it have")))
-		}
+		add(status.KindServerUnreachable, s.address.String(),
+			listed.State == roster.Lost && now.Sub(s.lastContact) < status.MissingProblemPeriod,
+			fmt.Sprintf("EDS server %s is unreachable, and %s not connected to another server",
+				s.address, plural.Phrase(s.missingEnvoys(), "Envoy that used it has", "Envoys that used it have")))
 	}
 	slices.SortFunc(gaps.Blocking, func(a, b Gap) int { return strings.Compare(a.Text, b.Text) })
 	return gaps
-}
-
-// IsDismissed reports whether an operator has dismissed the current outage of another EDS server.
-func (t *Tracker) IsDismissed(id uuid.UUID) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	s := t.servers[id]
-	return s != nil && !s.answered &&
-		t.opts.Dismissed().Covers(string(status.KindServerUnreachable), "", s.address.String(), s.lastContact)
 }
 
 // CutOff returns the clients that have timed out and are not connected to any server, oldest first.
@@ -112,24 +101,6 @@ func (t *Tracker) CutOff() (list []ledger.Vanished) {
 		return strings.Compare(a.Name(), b.Name())
 	})
 	return list
-}
-
-// WithOutages returns servers with the time of the last contact filled in for those that are unreachable. It adds the
-// servers that gossip has forgotten but that still block waits, so that an operator can see and dismiss them.
-func (t *Tracker) WithOutages(servers []status.Server) []status.Server {
-	members := t.opts.Members()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for id, s := range t.servers {
-		_, listed := fleet.FindMember(members, id)
-		switch i := slices.IndexFunc(servers, func(known status.Server) bool { return known.ID == id }); {
-		case i >= 0 && !servers[i].Reached:
-			servers[i].LastContact = s.lastContact
-		case i < 0 && !listed && s.missingEnvoys() > 0 && time.Since(s.lastContact) < status.MissingProblemPeriod:
-			servers = append(servers, status.Server{ID: id, Address: s.address.String(), LastContact: s.lastContact})
-		}
-	}
-	return servers
 }
 
 // Flags returns the flags of the other servers that respond and that report them.

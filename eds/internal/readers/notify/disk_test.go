@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/internal/database"
 )
 
@@ -43,7 +43,7 @@ func TestNotificationsAreSentWhileAWriteIsHungAndSavedAfterwards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, disk, transport := reopened(t, path, db), hungDisk{db, make(chan struct{})}, new(countingTransport)
 		n.DB, n.config().client.Transport = disk, transport
-		n.Members = func() []*fleet.Member { return nil }
+		n.Servers = func() roster.List { return nil }
 		n.Status = func(time.Time) client.Status {
 			if n.sees("web"); transport.requests.Load() > 0 {
 				n.sees("web", "pay") // This problem begins once the first notification is waiting to be written.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/database"
@@ -39,7 +40,7 @@ type Options struct {
 	Server  string // This server's name in notifications.
 	Fleet   string
 	Status  func(now time.Time) client.Status // Must include every problem.
-	Members func() []*fleet.Member
+	Servers func() roster.List
 	// Sends a request to another EDS server, whose Notifier handles it in Answer, and returns the response.
 	QueryPeer  func(ctx context.Context, server *fleet.Member, question []byte) ([]byte, error)
 	Sent       func(err error) // Called after each attempt to send a message.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
@@ -285,8 +286,8 @@ func TestServersTellEachOtherWhatWasSent(t *testing.T) {
 	if !second.tracker.notifications[emptyServiceState("web").fingerprint()].isFiring() || len(second.tracker.peers) != 1 || len(first.tracker.peers) != 1 {
 		t.Errorf("the other one knows %+v", second.tracker.notifications)
 	}
-	first.Members = func() []*fleet.Member {
-		return []*fleet.Member{{ID: first.Self, Role: fleet.RoleEDS, Liveness: fleet.Alive}, {ID: second.Self, Role: fleet.RoleEDS, Liveness: fleet.Dead}}
+	first.Servers = func() roster.List {
+		return roster.Of(first.Self, []*fleet.Member{{ID: first.Self, Role: fleet.RoleEDS, Liveness: fleet.Alive}, {ID: second.Self, Role: fleet.RoleEDS, Liveness: fleet.Dead}})
 	}
 	if list := first.refreshPeers(); len(list) > 0 || len(first.tracker.peers) > 0 {
 		t.Errorf("%v is asked, and what %v saw counts, though it is dead", list, first.tracker.peers)

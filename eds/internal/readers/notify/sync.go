@@ -51,11 +51,9 @@ func (n *Notifier) syncLoop(ctx context.Context) {
 // refreshPeers returns the other live EDS servers, and forgets the observations of those that are gone.
 func (n *Notifier) refreshPeers() (list []*fleet.Member) {
 	alive := make(map[uuid.UUID]bool)
-	for _, m := range n.Members() {
-		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" && m.ID != n.Self {
-			list = append(list, m)
-			alive[m.ID] = true
-		}
+	list = n.Servers().Running()
+	for _, m := range list {
+		alive[m.ID] = true
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

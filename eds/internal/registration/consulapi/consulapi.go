@@ -32,6 +32,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -54,6 +55,7 @@ type Store interface {
 
 // Options are the dependencies of an Agent.
 type Options struct {
+	Roster              *roster.Roster
 	Self                uuid.UUID
 	Snapshot            func() *registry.Snapshot
 	Store               Store
@@ -139,7 +141,7 @@ func (a *Agent) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case snap := <-a.snapshots:
-			a.turn.Store(new(turnOf(a.opts.Self, snap)))
+			a.turn.Store(new(a.opts.Roster.Servers().Turn(a.opts.Self)))
 			checks.update(ctx, snap)
 		case now := <-tick.C:
 			down = a.reap(now, down)

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -103,20 +101,6 @@ func (m *monitor) stop(key probe.Key) {
 // sameDefinition reports whether a result of one check is also valid for the other.
 func sameDefinition(a, b check) bool {
 	return a.ID == b.ID && a.Interval == b.Interval && reflect.DeepEqual(a.Run, b.Run)
-}
-
-// turnOf returns the position of self among the live EDS servers.
-func turnOf(self uuid.UUID, snap *registry.Snapshot) healthcheck.Turn {
-	turn := healthcheck.Turn{Count: 1}
-	for _, m := range snap.Members {
-		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == self {
-			continue
-		}
-		if turn.Count++; slices.Compare(m.ID[:], self[:]) < 0 {
-			turn.Index++
-		}
-	}
-	return turn
 }
 
 // checkRunner runs one check of one endpoint repeatedly, and writes changes of its status to the registration. While

@@ -34,7 +34,7 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
 			key := ep.Key()
-			reg, rec, isDown := a.reapable(snap, ep)
+			reg, rec, isDown := a.reapable(ep)
 			if !isDown {
 				continue
 			}
@@ -57,7 +57,7 @@ func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]d
 
 // reapable returns an endpoint's record, and whether this server should count the endpoint as down. That requires it to
 // be out of service because of a failed check, and no other live server to be responsible for its registration.
-func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint) (reg regstore.Registration, rec record, ok bool) {
+func (a *Agent) reapable(ep *registry.Endpoint) (reg regstore.Registration, rec record, ok bool) {
 	switch ep.State {
 	case registry.StateDead, registry.StateRefusing, registry.StateUnhealthy, registry.StateHanging, registry.StateSilent:
 		// These are the states that a failed check leads to.
@@ -69,7 +69,7 @@ func (a *Agent) reapable(snap *registry.Snapshot, ep *registry.Endpoint) (reg re
 	}
 	// The server that received the last request is responsible for the registration, as long as that server is alive.
 	renewal, _ := a.opts.Store.Renewal(ep.Key())
-	if other, exists := snap.Member(renewal.Server); exists && other.ID != a.opts.Self && other.Liveness == fleet.Alive {
+	if other, exists := a.opts.Roster.Servers().Find(renewal.Server); exists && other.IsRunning() {
 		return reg, rec, false
 	}
 	reg, member, rec, ok := a.recordAt(ep.Key())

@@ -24,6 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
@@ -58,6 +59,7 @@ type Store interface {
 // Options are the dependencies of a Tracker.
 type Options struct {
 	Store       Store
+	Roster      *roster.Roster
 	ServiceAcks func(service string) ledger.ServiceAcks
 	// Signaled when clients have acknowledged an update.
 	Acked    <-chan struct{}
@@ -211,9 +213,9 @@ func (t *Tracker) Run(ctx context.Context) {
 		case now := <-tick.C:
 			t.markLostEndpoints(now)
 		case snap := <-t.latest:
-			if now := liveServers(snap); !maps.Equal(now, servers) {
-				servers = now
-				t.Store.SetLiveServers(now)
+			if running := idsOf(t.Roster.Servers().Running()); !maps.Equal(running, servers) {
+				servers = running
+				t.Store.SetLiveServers(running)
 			}
 			t.applySnapshot(snap)
 		}
@@ -264,14 +266,12 @@ func (t *Tracker) markLostEndpoints(now time.Time) {
 	}
 }
 
-func liveServers(snap *registry.Snapshot) map[uuid.UUID]bool {
-	alive := make(map[uuid.UUID]bool)
-	for _, m := range snap.Members {
-		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == "" {
-			alive[m.ID] = true
-		}
+func idsOf(servers []*fleet.Member) map[uuid.UUID]bool {
+	ids := make(map[uuid.UUID]bool)
+	for _, m := range servers {
+		ids[m.ID] = true
 	}
-	return alive
+	return ids
 }
 
 // notifyAll updates every Watch.

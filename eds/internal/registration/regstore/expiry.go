@@ -96,7 +96,7 @@ func (s *Store) Run(ctx context.Context) {
 	}
 }
 
-// SetLiveServers tells the store which EDS servers are alive. A registration's stamp (its version timestamp) identifies
+// SetLiveServers tells the store which other EDS servers are alive. A registration's stamp (its version timestamp) identifies
 // the server that receives its renewals. While that server is alive, only it expires the lease. Otherwise any server
 // may.
 func (s *Store) SetLiveServers(alive map[uuid.UUID]bool) {

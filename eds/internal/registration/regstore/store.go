@@ -79,7 +79,7 @@ type Store struct {
 	suspects        map[*entry]bool     // The entries that are suspected. See suspicion.go.
 	refused         []probe.Key         // Endpoints that DrainRefusals has not returned yet.
 	lastSweep       time.Time
-	// EDS servers that are alive according to gossip. The map is replaced, never modified.
+	// The other EDS servers that are alive according to gossip. The map is replaced, never modified.
 	liveServers map[uuid.UUID]bool
 }
 

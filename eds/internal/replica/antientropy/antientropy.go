@@ -12,7 +12,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,10 +78,9 @@ type Replicator[R Record] struct {
 	resync        latest.Signal
 
 	// Only Run uses the fields below.
-	address netip.AddrPort // This server's gossip address.
-	peers   map[uuid.UUID]*peer[R]
-	sent    chan sendResult
-	warned  map[string]time.Time
+	peers  map[uuid.UUID]*peer[R]
+	sent   chan sendResult
+	warned map[string]time.Time
 }
 
 // message is a received message and its sender.
@@ -104,10 +102,10 @@ func New[R Record](opts Options[R]) *Replicator[R] {
 	}
 }
 
-// SetMembers updates the list of gossip members. It never blocks. Calls must not be concurrent, and the slice must not
-// be modified afterwards.
-func (s *Replicator[R]) SetMembers(members []*fleet.Member) {
-	s.members.Put(members)
+// SetPeers updates the list of the other EDS servers to replicate with. It never blocks. Calls must not be concurrent,
+// and the slice must not be modified afterwards.
+func (s *Replicator[R]) SetPeers(servers []*fleet.Member) {
+	s.members.Put(servers)
 }
 
 // Receive queues a message from another EDS server. It never blocks: if the inbox is full, the message is dropped and
@@ -154,7 +152,7 @@ func (s *Replicator[R]) Run(ctx context.Context) {
 		behind := int32(0)
 		for _, p := range s.peers {
 			s.sendNext(ctx, &sending, p)
-			if !p.synced && !s.isPredecessor(p) {
+			if !p.synced {
 				behind++
 			}
 		}
@@ -174,12 +172,6 @@ func (s *Replicator[R]) Resync() { s.resync.Set() }
 func (s *Replicator[R]) updatePeers(members []*fleet.Member) {
 	alive := make(map[uuid.UUID]bool)
 	for _, m := range members {
-		if m.ID == s.Self {
-			s.address = m.Gossip
-		}
-		if m.Role != fleet.RoleEDS || m.Liveness != fleet.Alive || m.Quarantine != "" || m.ID == s.Self {
-			continue
-		}
 		alive[m.ID] = true
 		if p := s.peers[m.ID]; p != nil {
 			p.member = m
@@ -193,12 +185,6 @@ func (s *Replicator[R]) updatePeers(members []*fleet.Member) {
 			delete(s.peers, id)
 		}
 	}
-}
-
-// isPredecessor reports whether p had this server's address before. Such a peer has exited, although gossip takes a few
-// seconds to notice.
-func (s *Replicator[R]) isPredecessor(p *peer[R]) bool {
-	return s.address.IsValid() && p.member.Gossip == s.address
 }
 
 // startComparison sends our digest to p, if it is our turn. In each pair, the server with the higher ID starts.

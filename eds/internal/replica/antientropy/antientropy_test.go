@@ -19,6 +19,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
 )
@@ -136,8 +137,12 @@ func (w *cluster) meet(see bool) {
 			}
 			members = append(members, new(m))
 		}
-		s.sharer.SetMembers(members)
+		s.setMembers(members)
 	}
+}
+
+func (s *server) setMembers(members []*fleet.Member) {
+	s.sharer.SetPeers(roster.Of(s.member.ID, members).Running())
 }
 
 // override stores n overrides whose names begin with name.
@@ -317,11 +322,11 @@ func TestServerThatSeesTheOtherFirstWaitsForIt(t *testing.T) {
 			w.mu.Lock()
 			w.cut = false
 			w.mu.Unlock()
-			first.sharer.SetMembers(members)
+			first.setMembers(members)
 			time.Sleep(700 * time.Millisecond)
 			first.override(t, first.member.ID.String(), 1)
-			a.sharer.SetMembers(members)
-			b.sharer.SetMembers(members)
+			a.setMembers(members)
+			b.setMembers(members)
 			list, _ := first.Active()
 			w.agree(len(list), 2*time.Second)
 		}

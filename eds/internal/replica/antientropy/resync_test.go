@@ -47,7 +47,7 @@ func TestServerDoesNotWaitForTheOneThatItReplaces(t *testing.T) {
 			self, crashed := s.member, s.member
 			crashed.ID = uuid.New()
 			self.Gossip, crashed.Gossip = netip.MustParseAddrPort("10.0.0.1:7946"), netip.MustParseAddrPort(address)
-			s.sharer.SetMembers([]*fleet.Member{&self, &crashed})
+			s.setMembers([]*fleet.Member{&self, &crashed})
 			synctest.Wait()
 			if s.sharer.IsBehind() != behind {
 				t.Errorf("a server of before at %s is waited for: %t, want %t", address, !behind, behind)
