@@ -1,11 +1,11 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
@@ -18,7 +18,7 @@ type shutdownPhase int
 const (
 	phaseServing     shutdownPhase = iota // Starting or running normally.
 	phaseDraining                         // Still running, but Envoys have been told to send no new requests.
-	phaseTerminating                      // SIGTERM has been sent.
+	phaseTerminating                      // The stop signal has been sent.
 	phaseKilled                           // SIGKILL has been sent.
 )
 
@@ -26,8 +26,8 @@ const (
 // supervisor's goroutine uses it.
 //
 // While the program runs, the attempt checks its health and publishes the result. A graceful shutdown drains the
-// endpoint, sends SIGTERM, and sends SIGKILL if the program has not exited within StopTimeout. Each SIGTERM or SIGINT
-// to this process skips ahead: the first starts the drain, the second sends SIGTERM, and the third SIGKILL.
+// endpoint, sends StopSignal, and sends SIGKILL if the program has not exited within StopTimeout. Each SIGTERM or
+// SIGINT to this process skips ahead: the first starts the drain, the second sends StopSignal, and the third SIGKILL.
 type attempt struct {
 	*supervisor
 	process
@@ -40,7 +40,7 @@ type attempt struct {
 	startHung   bool      // Whether the start timed out and the program should be restarted.
 	fatalErr    error     // If set, the reason why the program was stopped and will not be restarted.
 
-	// startTimer limits the time until the first check passes, and killTimer the time from SIGTERM to SIGKILL.
+	// startTimer limits the time until the first check passes, and killTimer the time from StopSignal to SIGKILL.
 	startTimer, killTimer *time.Timer
 	startDrain            func()        // Starts the drain in the background.
 	drained               chan struct{} // Closed when the drain has finished.
@@ -66,7 +66,7 @@ func (a *attempt) run(ctx context.Context) exitStatus {
 	}
 
 	a.startTimer, a.killTimer = time.NewTimer(a.opts.StartTimeout), time.NewTimer(a.opts.StopTimeout)
-	a.killTimer.Stop() // advance starts it when it sends SIGTERM.
+	a.killTimer.Stop() // advance starts it when it sends StopSignal.
 	defer a.startTimer.Stop()
 	defer a.killTimer.Stop()
 	for stop := ctx.Done(); ; {
@@ -124,7 +124,7 @@ func (a *attempt) advance(phase shutdownPhase) {
 	case phase == phaseTerminating:
 		a.stopChecks()
 		a.opts.Logger.Info("stopping the program", "pid", a.pid())
-		a.signal(syscall.SIGTERM)
+		a.signal(cmp.Or(a.opts.StopSignal, DefaultStopSignal))
 		a.killTimer.Reset(a.opts.StopTimeout)
 	case phase == phaseKilled:
 		a.stopChecks()

@@ -32,6 +32,7 @@ const (
 	DefaultHealthTimeout  = 500 * time.Millisecond
 	DefaultStartTimeout   = 30 * time.Second
 	DefaultStopTimeout    = 10 * time.Second
+	DefaultStopSignal     = syscall.SIGTERM
 )
 
 // addressCheckTimeout limits the check for another process that already uses the address.
@@ -66,9 +67,10 @@ type Options struct {
 	Program               []string // A path or a name to look up in PATH, followed by the arguments.
 	Stdin, Stdout, Stderr *os.File // The program's standard streams. Nil means /dev/null.
 
-	DrainTimeout     time.Duration // Time to wait for nested Register calls to drain. Zero does not wait.
-	StopTimeout      time.Duration // Time between SIGTERM and SIGKILL. The default is DefaultStopTimeout.
-	RestartOnFailure bool          // Whether to restart the program when it exits with a non-zero code.
+	DrainTimeout     time.Duration  // Time to wait for nested Register calls to drain. Zero does not wait.
+	StopSignal       syscall.Signal // Asks the program to exit. The default is DefaultStopSignal.
+	StopTimeout      time.Duration  // Time between StopSignal and SIGKILL. The default is DefaultStopTimeout.
+	RestartOnFailure bool           // Whether to restart the program when it exits with a non-zero code.
 
 	// Signals are forwarded to the program, except for SIGTERM and SIGINT. The first of those starts a graceful
 	// shutdown, like cancelling the context. The second ends the drain early, and the third kills the program. Signals
@@ -80,7 +82,7 @@ type Options struct {
 // will not be restarted. If a signal killed it, the code is 128 plus the signal number. When Run returns an error, the
 // code is 127 if the program does not exist, 126 if it cannot be executed, and 1 otherwise.
 //
-// When ctx is done, Run drains the endpoint and any nested Register calls, sends SIGTERM, and sends SIGKILL after
+// When ctx is done, Run drains the endpoint and any nested Register calls, sends StopSignal, and sends SIGKILL after
 // StopTimeout. By the time it returns, it has left the gossip pool and the program's process group is empty.
 //
 // The program and its exec checks get ROLLCALL_ID (the member's ID), ROLLCALL_SERVICE, ROLLCALL_ADDRESS and

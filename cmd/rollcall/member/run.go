@@ -37,8 +37,8 @@ the foreground. Two failed checks in a row make it unhealthy, and one success ma
 healthy again. EDS servers get the health from this process and do not check the program
 themselves.
 
-On SIGTERM or SIGINT, rollcall drains the endpoint before it sends SIGTERM to the program,
-so no request is lost. A second signal ends the drain early, and a third kills the
+On SIGTERM or SIGINT, rollcall drains the endpoint before it sends --stop-signal to the
+program, so no request is lost. A second signal ends the drain early, and a third kills the
 program. SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGALRM, SIGCONT and SIGWINCH are forwarded.
 rollcall exits with the program's exit code.
 
@@ -86,8 +86,11 @@ The health check is one of:
 	manager.add(fs)
 	fs.StringArrayVar(&program, "program", nil,
 		"the program and its arguments, one per flag, instead of after --; a list in the --config file")
+	opts.StopSignal = run.DefaultStopSignal
+	fs.Var((*stopSignalValue)(&opts.StopSignal), "stop-signal",
+		"signal that asks the program to exit after the drain, such as SIGINT for PostgreSQL")
 	cli.ShutdownTimeoutVar(fs, &opts.StopTimeout, run.DefaultStopTimeout,
-		"how long the program has to exit after the drain, between SIGTERM and SIGKILL")
+		"how long the program has to exit after the drain, between --stop-signal and SIGKILL")
 	cli.AliasVar(fs, &opts.StopTimeout, "stop-timeout", "shutdown-timeout", "former name of --shutdown-timeout")
 	_ = fs.MarkDeprecated("stop-timeout", "use --shutdown-timeout")
 	cli.ChoiceVar(fs, &restart, "restart", "never",
