@@ -82,14 +82,14 @@ func TestEdgeServesHostsOfItsCertificatesAndNamesTheCaller(t *testing.T) {
 		{"", get + wiki, "200"},
 		{"", get + "192.0.2.1", "404"},
 		{shop, "GET /private HTTP/1.1\r\nHost: " + shop, "403"},
-		{shop, "POST /a.B/C HTTP/1.1\r\nContent-Length: 0\r\nContent-Type: application/grpc-web+proto\r\nHost: " + shop, "200 192.0.2.7 https application/grpc"},
+		{shop, "POST /a.B/C HTTP/1.1\r\nContent-Length: 0\r\nContent-Type: application/grpc-web+proto\r\nHost: " + shop, "200 192.0.2.7 https application/grpc-web+proto"},
 		{shop, get + shop + strings.Repeat("\r\nA: b", 401), "431"},
 		{shop, get + wiki, "421"},
 		{shop, get + "inside", "421"},
 		{"", get + "inside", "421"},
 		{wiki, get + "inside:.apps.example.test", "4"},
 	} {
-		if got, err := c.balanced(testContext(t, waitTimeout), named(tt.name), tt.request); err != nil || !strings.HasPrefix(got, tt.want) || strings.Contains(got, "grpc-web") {
+		if got, err := c.balanced(testContext(t, waitTimeout), named(tt.name), tt.request); err != nil || !strings.HasPrefix(got, tt.want) {
 			t.Errorf("%.80q at %q: %q, %v, want %q", tt.request, tt.name, got, err, tt.want)
 		}
 	}

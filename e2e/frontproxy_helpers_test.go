@@ -207,9 +207,9 @@ func (f *frontProxy) appURL() string {
 
 // receivedRequest is what a proxiedApp reports about a request.
 type receivedRequest struct {
-	URI, Host, Remote string
-	Header            http.Header
-	BodySize          int64
+	URI, Host, Remote, Proto string
+	Header                   http.Header
+	BodySize                 int64
 }
 
 // proxiedApp is an application that speaks HTTP/1.1 and HTTP/2, and never closes an idle connection.
@@ -261,6 +261,8 @@ func (app *proxiedApp) serve(testCtx context.Context, w http.ResponseWriter, r *
 		case <-app.release:
 		case <-testCtx.Done():
 		}
+	case "/a.B/C": // Envoy discards a response to gRPC that has another content type.
+		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 	case "/large-header":
 		w.Header().Set("Link", strings.Repeat("x", 50<<10))
 	case "/cookies":
@@ -269,7 +271,7 @@ func (app *proxiedApp) serve(testCtx context.Context, w http.ResponseWriter, r *
 		}
 	}
 	size, _ := io.Copy(io.Discard, r.Body)
-	_ = json.NewEncoder(w).Encode(receivedRequest{r.RequestURI, r.Host, r.RemoteAddr, r.Header, size})
+	_ = json.NewEncoder(w).Encode(receivedRequest{r.RequestURI, r.Host, r.RemoteAddr, r.Proto, r.Header, size})
 }
 
 // awaitHeld waits until n requests have arrived at /hold.

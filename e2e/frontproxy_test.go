@@ -72,6 +72,7 @@ var applicationChecks = []struct {
 	}},
 	{"Envoy closes idle connections to the application", checkIdleConnectionIsClosed},
 	{"stalled uploads", checkStalledUploads},
+	{"a memory limit", checkMemoryLimit},
 	{"1200 concurrent requests", checkConcurrentRequests},
 }
 
@@ -126,10 +127,11 @@ func checkStalledUploads(t *testing.T, f *frontProxy) {
 		uploads.Go(func() { _, _ = readProxiedResponse(client.Do(req)) })
 	}
 	awaitStall(t, &sent)
-	if grown := f.envoyMemory(t) - memory; f.kind == httpsListener && grown > 16<<20 {
+	// Each upload holds about 2.5 MiB: its window, as much again for a retry, and some smaller buffers.
+	if grown := f.envoyMemory(t) - memory; f.kind == httpsListener && grown > 80<<20 {
 		t.Errorf("one outside connection makes Envoy use %d MiB", grown>>20)
 	}
-	const size = 32 << 20 // Over HTTPS, this exceeds the connection's window, so Envoy must replenish it.
+	const size = 64 << 20 // Over HTTPS, this exceeds the connection's window, so Envoy must replenish it.
 	body := io.LimitReader(countingZeros{new(atomic.Int64)}, size)
 	got := mustFunc(readProxiedResponse(client.Post(f.appURL(), "", body)))(t).received(t)
 	if further := f.connected.Load() - connections; got.BodySize != size || further != 0 {
@@ -189,10 +191,10 @@ func TestListenerFlagsWorkOnEveryListener(t *testing.T) {
 	forEachListener(t, func(t *testing.T, kind listenerKind) {
 		f := newFrontProxy(t, kind, "--proxy-protocol", "--access-log", "--grpc-web",
 			"--trusted-proxies", "192.0.2.0/28,192.0.2.7/28,::/0")
-		got := f.exchange(t, getApp+forgedHeaders+"\r\nX-Forwarded-For: 198.51.100.1").received(t).Header
+		got := f.exchange(t, getApp+forgedHeaders+"\r\nX-Forwarded-For: 198.51.100.1\r\nX-Request-Id: 7").received(t).Header
 		for name, want := range map[string]string{
 			"X-Forwarded-Proto": "https", "X-Forwarded-Host": "forged", "X-Forwarded-Prefix": "/forged",
-			"X-Forwarded-For": "198.51.100.1,192.0.2.7", "X_Forwarded_Host": "",
+			"X-Forwarded-For": "198.51.100.1,192.0.2.7", "X_Forwarded_Host": "", "X-Request-Id": "7",
 		} {
 			if got.Get(name) != want {
 				t.Errorf("from a trusted proxy, %s is %q, want %q", name, got.Get(name), want)
@@ -203,10 +205,8 @@ func TestListenerFlagsWorkOnEveryListener(t *testing.T) {
 		scheme, _, _ := strings.Cut(f.appURL(), ":")
 		assertForgeriesRemoved(t, f.exchange(t, getApp+forgedHeaders).received(t).Header, "192.0.2.99", scheme)
 
-		translated := f.exchange(t,
-			"POST /a.B/C HTTP/1.1\r\nContent-Length: 0\r\nContent-Type: application/grpc-web+proto\r\nHost: "+appHost)
-		if contentType := translated.Header.Get("Content-Type"); !strings.HasPrefix(contentType, "application/grpc-web") {
-			t.Errorf("a gRPC-Web request is answered with %q", contentType)
+		if got := f.exchange(t, grpcWebCall+appHost).received(t).Header.Get("Content-Type"); got != grpcWebType {
+			t.Errorf("a gRPC-Web request reaches a service that speaks HTTP/1.1 as %q", got)
 		}
 		f.awaitLogLine(f.process, "POST", "/a.B/C", "192.0.2.99")
 	})

@@ -11,8 +11,6 @@ import (
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-	overloadv3 "github.com/envoyproxy/go-control-plane/envoy/config/overload/v3"
-	connectionsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/resource_monitors/downstream_connections/v3"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/structpb"
 	"sigs.k8s.io/yaml"
@@ -22,10 +20,6 @@ import (
 
 // backendCluster is the name of the first service's cluster in every bootstrap that lists services.
 const backendCluster = "service_backend"
-
-// maxConnections limits an Envoy's downstream connections. Without a limit Envoy logs a warning, and a flood of
-// connections could use up its file descriptors.
-const maxConnections = 50_000
 
 // Bootstrap returns a YAML bootstrap that makes Envoy serve o.Services with endpoints from the EDS servers. The output
 // is deterministic. The error joins all problems found in o.
@@ -151,15 +145,6 @@ func clusterName(i int, service string) string {
 		return backendCluster
 	}
 	return service
-}
-
-func (b *builder) overloadManager() *overloadv3.OverloadManager {
-	return &overloadv3.OverloadManager{ResourceMonitors: []*overloadv3.ResourceMonitor{{
-		Name: "envoy.resource_monitors.global_downstream_max_connections",
-		ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: b.Any(
-			&connectionsv3.DownstreamConnectionsConfig{MaxActiveDownstreamConnections: maxConnections},
-		)},
-	}}}
 }
 
 func socketAddress(addr netip.AddrPort) *corev3.Address {

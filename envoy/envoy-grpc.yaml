@@ -143,7 +143,12 @@ static_resources:
                           ignore_case: true
               status_code: 501
           normalize_path: true
+          preserve_external_request_id: true
           request_headers_timeout: 10s
+          request_id_extension:
+            typed_config:
+              '@type': type.googleapis.com/envoy.extensions.request_id.uuid.v3.UuidRequestIdConfig
+              pack_trace_reason: false
           route_config:
             name: services
             virtual_hosts:

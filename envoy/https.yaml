@@ -145,7 +145,7 @@ static_resources:
                     header:
                       key: strict-transport-security
                       value: max-age=31536000
-          # --grpc-web. Browsers cannot speak gRPC itself.
+          # --grpc-web. Browsers cannot speak gRPC itself. The routes turn this filter off for services that do not speak HTTP/2.
           - name: envoy.filters.http.grpc_web
             typed_config:
               '@type': type.googleapis.com/envoy.extensions.filters.http.grpc_web.v3.GrpcWeb
@@ -219,9 +219,9 @@ static_resources:
             - ignore_case: true
               prefix: TLS/
           http2_protocol_options:
-            # These windows limit the memory for one connection, and leave room for other requests while 23 uploads stall.
-            initial_connection_window_size: 6291456
-            initial_stream_window_size: 131072
+            # An upload sends at most one stream window per round trip. The connection has room for other requests while 23 uploads stall.
+            initial_connection_window_size: 50331648
+            initial_stream_window_size: 1048576
             max_concurrent_streams: 250
           # Envoy's own 403 becomes 501 for an unsupported upgrade. For another host it becomes 421, which makes a browser reconnect.
           local_reply_config:
@@ -427,8 +427,8 @@ static_resources:
             - ignore_case: true
               prefix: TLS/
           http2_protocol_options:
-            initial_connection_window_size: 6291456
-            initial_stream_window_size: 131072
+            initial_connection_window_size: 50331648
+            initial_stream_window_size: 1048576
             max_concurrent_streams: 250
           local_reply_config:
             mappers:

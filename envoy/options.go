@@ -100,7 +100,12 @@ type Options struct {
 	// forwarding headers of other callers are replaced or removed. If the list is empty, an HTTPS listener trusts no
 	// caller, and a plain HTTP listener passes most of these headers on.
 	TrustedProxies []netip.Prefix
-	GRPCWeb        bool // Whether to accept gRPC-Web requests from browsers.
+	// GRPCWeb converts gRPC-Web requests to gRPC for the services that speak HTTP/2. It has no effect without Dynamic.
+	GRPCWeb bool
+
+	// MemoryLimit is the memory that is available to Envoy, in bytes. Once its heap has reached half of that, an Envoy
+	// with HTTPS resets the requests that buffer the most data. Zero means no limit.
+	MemoryLimit uint64
 
 	RefreshDelay time.Duration // Interval between REST polls, from MinRefreshDelay to an hour. Envoy adds jitter.
 

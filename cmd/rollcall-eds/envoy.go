@@ -161,6 +161,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 		return cli.Usage(err)
 	}
 	defer watcher.close()
+	flags.opts.MemoryLimit = availableMemory() // "envoy bootstrap" leaves this out, because its output may be copied.
 	if r.opts.Bootstrap, err = flags.bootstrap(c.Flags()); err != nil {
 		return err
 	}
@@ -319,7 +320,8 @@ func (b *bootstrapFlags) add(fs *pflag.FlagSet) {
 		"expect a load balancer's PROXY protocol header on every connection")
 	cli.NetworksVar(fs, &b.opts.TrustedProxies, "trusted-proxies",
 		"networks of the load balancers whose X-Forwarded-* headers are trusted, such as 10.0.0.0/24")
-	fs.BoolVar(&b.opts.GRPCWeb, "grpc-web", false, "accept gRPC-Web requests from browsers")
+	fs.BoolVar(&b.opts.GRPCWeb, "grpc-web", false,
+		"convert gRPC-Web requests from browsers to gRPC, for services with the protocol h2 (requires --dynamic)")
 	b.https.add(fs)
 }
 
@@ -410,6 +412,7 @@ func (b *bootstrapFlags) warnAboutIgnoredFlags(fs *pflag.FlagSet, out io.Writer)
 		{"connect-timeout", b.opts.Dynamic, fmt.Sprintf("has no effect on endpoints with --dynamic, because the "+
 			"EDS servers set their timeout to %s; it still applies to connections to the EDS servers",
 			envoy.DefaultEndpointConnectTimeout)},
+		{"grpc-web", !b.opts.Dynamic, "has no effect without --dynamic, because Envoy then speaks only HTTP/1.1 to endpoints"},
 		{"refresh-delay", b.opts.API != envoy.REST, "has no effect without --api rest"},
 		{"acme", !b.https.https.Redirect.IsValid(), "has no effect without --redirect"},
 		{"server", b.https.dir == "", "has no effect without --tls-dir: use --eds to choose the EDS servers"},

@@ -32,3 +32,19 @@ func Socket(host string, port uint16) *corev3.Address {
 		PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(port)},
 	}}}
 }
+
+// The levels of socket options on Linux.
+const (
+	solSocket  = 1
+	ipprotoTCP = 6
+)
+
+// socketOption returns a socket option for which Envoy has no setting. level and name are its numbers on Linux.
+func socketOption(description string, level, name, value int64) *corev3.SocketOption {
+	return &corev3.SocketOption{
+		Description: description,
+		Level:       level,
+		Name:        name,
+		Value:       &corev3.SocketOption_IntValue{IntValue: value},
+	}
+}

@@ -9,6 +9,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	headersv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/header_mutation/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	uuidv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/request_id/uuid/v3"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
@@ -26,6 +27,9 @@ const (
 func (b *Builder) handleForwardingHeaders(manager *hcmv3.HttpConnectionManager, l Listener, fromTrustedProxy bool) {
 	// Without this setting, Envoy would take any caller's address from X-Forwarded-For.
 	manager.UseRemoteAddress = wrapperspb.Bool(true)
+	if !l.Public || fromTrustedProxy {
+		b.keepRequestID(manager)
+	}
 	if !l.Public && len(l.TrustedProxies) == 0 {
 		return
 	}
@@ -51,6 +55,16 @@ func (b *Builder) handleForwardingHeaders(manager *hcmv3.HttpConnectionManager, 
 		setHeader("x-real-ip", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%", corev3.HeaderValueOption_ADD_IF_ABSENT))
 	b.prependFilter(manager, "rollcall.forwarding_headers",
 		&headersv3.HeaderMutation{Mutations: &headersv3.Mutations{RequestMutations: mutations}})
+}
+
+// keepRequestID passes on a caller's X-Request-Id, by which services match their logs. A request without one still gets
+// one.
+func (b *Builder) keepRequestID(manager *hcmv3.HttpConnectionManager) {
+	manager.PreserveExternalRequestId = true // With use_remote_address, Envoy takes every caller for an external one.
+	// By default, Envoy stores its tracing decision in the version digit of a UUID, even if it does not trace.
+	manager.RequestIdExtension = &hcmv3.RequestIDExtension{
+		TypedConfig: b.Any(&uuidv3.UuidRequestIdConfig{PackTraceReason: wrapperspb.Bool(false)}),
+	}
 }
 
 // spellings returns name, followed by every variant that has underscores in place of some hyphens. Envoy 1.36 cannot

@@ -20,8 +20,11 @@ func TestEndpointTimeoutsFitLinuxAndCommonServers(t *testing.T) {
 func TestOnlyOutsideCallersGetLowerLimits(t *testing.T) {
 	var b Builder
 	public := b.connectionManager(Listener{Public: true}, Site{}, false)
-	if window := public.GetHttp2ProtocolOptions().GetInitialConnectionWindowSize().GetValue(); window == 0 || window > 8<<20 {
+	if window := public.GetHttp2ProtocolOptions().GetInitialConnectionWindowSize().GetValue(); window == 0 || window > 48<<20 {
 		t.Errorf("an outside connection has a window of %d bytes", window)
+	}
+	if window := public.GetHttp2ProtocolOptions().GetInitialStreamWindowSize().GetValue(); window < 1<<20 {
+		t.Errorf("an outside caller can upload only %d bytes per round trip", window)
 	}
 	plain := b.connectionManager(Listener{}, Site{}, false)
 	if plain.GetHttp2ProtocolOptions().GetMaxConcurrentStreams() != nil || plain.GetCommonHttpProtocolOptions().GetIdleTimeout() != nil {

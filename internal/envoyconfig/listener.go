@@ -121,21 +121,12 @@ func (b *Builder) addListenerFilter(listener *listenerv3.Listener, name string, 
 }
 
 // callerKeepalive returns the socket options that close a connection a minute after its caller has vanished. Accepted
-// connections inherit them. Envoy 1.36 has no setting for this, so the options are given by their numbers on Linux.
+// connections inherit them. Envoy 1.36 has no setting for this.
 func callerKeepalive() []*corev3.SocketOption {
-	const solSocket, ipprotoTCP = 1, 6
-	option := func(description string, level, name, value int64) *corev3.SocketOption {
-		return &corev3.SocketOption{
-			Description: description,
-			Level:       level,
-			Name:        name,
-			Value:       &corev3.SocketOption_IntValue{IntValue: value},
-		}
-	}
 	return []*corev3.SocketOption{
-		option("SO_KEEPALIVE", solSocket, 9, 1),
-		option("TCP_KEEPIDLE", ipprotoTCP, 4, 30),
-		option("TCP_KEEPINTVL", ipprotoTCP, 5, 10),
-		option("TCP_KEEPCNT", ipprotoTCP, 6, 3),
+		socketOption("SO_KEEPALIVE", solSocket, 9, 1),
+		socketOption("TCP_KEEPIDLE", ipprotoTCP, 4, 30),
+		socketOption("TCP_KEEPINTVL", ipprotoTCP, 5, 10),
+		socketOption("TCP_KEEPCNT", ipprotoTCP, 6, 3),
 	}
 }

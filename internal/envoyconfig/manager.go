@@ -44,7 +44,8 @@ const (
 	// streamWindow equals Envoy's default. A smaller one would slow down uploads and prevent retries of large requests.
 	streamWindow = 16 << 20
 	// publicStreamWindow is smaller, because the windows determine how much one outside connection can make Envoy buffer.
-	publicStreamWindow = 128 << 10
+	// An upload sends at most one window per round trip, so it is no smaller than in Go's HTTP/2 server.
+	publicStreamWindow = 1 << 20
 	// streamsPerConnectionWindow lets 23 uploads stall without delaying other requests on their connection. Envoy
 	// replenishes the connection's window only once half of it has been consumed, so they may fill only the other half.
 	streamsPerConnectionWindow = 48
@@ -86,8 +87,8 @@ func (b *Builder) connectionManager(l Listener, site Site, fromTrustedProxy bool
 	}
 	b.handleForwardingHeaders(manager, l, fromTrustedProxy)
 	b.selectByHeader(manager, l.Subsets)
-	if l.GRPCWeb {
-		b.prependFilter(manager, "envoy.filters.http.grpc_web", &grpcwebv3.GrpcWeb{})
+	if l.GRPCWeb && l.Routes == nil { // Only the EDS servers' routes can lead to a service that speaks HTTP/2.
+		b.prependFilter(manager, grpcWebFilter, &grpcwebv3.GrpcWeb{})
 	}
 	if l.HSTS > 0 {
 		b.addHSTS(manager, l.HSTS)

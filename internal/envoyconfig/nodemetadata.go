@@ -35,7 +35,7 @@ type ListenerSettings struct {
 	DualStack     bool // Accept IPv4 connections too, if the address is [::].
 	AccessLog     bool // Log each request to standard output.
 	ProxyProtocol bool // Take the caller's address from a PROXY protocol header.
-	GRPCWeb       bool // Translate gRPC-Web requests to gRPC.
+	GRPCWeb       bool // Translate gRPC-Web requests to gRPC for the services that speak HTTP/2.
 
 	// TrustedProxies lists the networks whose forwarding headers are trusted. If it is not empty, the forwarding
 	// headers of all other callers are not trusted.

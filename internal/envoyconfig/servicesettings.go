@@ -10,7 +10,6 @@ import (
 	sessionv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/stateful_session/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	cookiev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/http/stateful_session/cookie/v3"
-	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	httptypev3 "github.com/envoyproxy/go-control-plane/envoy/type/http/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -75,20 +74,5 @@ func LimitRetries(c *clusterv3.Cluster) {
 	limits.MaxRetries, limits.RetryBudget = nil, &clusterv3.CircuitBreakers_Thresholds_RetryBudget{
 		BudgetPercent:       &typev3.Percent{Value: retryBudgetPercent},
 		MinRetryConcurrency: wrapperspb.UInt32(minRetryBudget),
-	}
-}
-
-// UseTLS makes Envoy connect to a cluster's endpoints with TLS. It does not verify their certificates, because endpoints
-// are known only by their addresses.
-func (b *Builder) UseTLS(c *clusterv3.Cluster) {
-	c.TransportSocket = &corev3.TransportSocket{
-		Name: "envoy.transport_sockets.tls",
-		ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: b.Any(&tlsv3.UpstreamTlsContext{
-			CommonTlsContext: &tlsv3.CommonTlsContext{
-				// As a client, Envoy offers only TLS 1.2 by default.
-				TlsParams:     &tlsv3.TlsParameters{TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3},
-				AlpnProtocols: []string{"http/1.1"},
-			},
-		})},
 	}
 }

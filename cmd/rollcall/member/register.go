@@ -37,7 +37,7 @@ The health check can be /path, a URL, tcp, grpc or exec:COMMAND. See rollcall ru
 
 To register an endpoint on another machine, start the EDS servers with --allow-address for
 it, because a member cannot prove that it owns another machine's address.`,
-		Example: `  rollcall register --service db --address 10.0.0.9:5432 --health tcp
+		Example: `  rollcall register --service cache --address 10.0.0.9:6379 --health tcp
   rollcall register --service legacy --address 10.0.0.9:80 --health /status --join 10.0.0.5 --gossip-key-file gossip.key`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -16,16 +16,17 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
-// virtualHost holds an encoded virtual host and the rules that it was built from.
+// virtualHost holds an encoded virtual host and the inputs that it was built from.
 type virtualHost struct {
 	name     string
 	rules    []route.Rule // In the same order as in route.Table.
+	http2    []string     // The targets of the rules that speak HTTP/2.
 	resource *Resource    // Nil if Envoy would reject every rule.
 }
 
 // buildHosts builds the virtual hosts for rules, which are sorted by host name. It takes unchanged virtual hosts from
-// the reusable list, which is an earlier result.
-func (bld *builder) buildHosts(reusable []*virtualHost, rules []route.Rule) []*virtualHost {
+// the reusable list, which is an earlier result. services is sorted by name.
+func (bld *builder) buildHosts(reusable []*virtualHost, rules []route.Rule, services []*service) []*virtualHost {
 	var next []*virtualHost
 	for len(rules) > 0 {
 		name, n := rules[0].Host, 1
@@ -35,14 +36,28 @@ func (bld *builder) buildHosts(reusable []*virtualHost, rules []route.Rule) []*v
 		pos, known := slices.BinarySearchFunc(reusable, name, func(h *virtualHost, name string) int {
 			return strings.Compare(h.name, name)
 		})
-		if known && slices.EqualFunc(reusable[pos].rules, rules[:n], sameRouting) {
+		http2 := http2Targets(rules[:n], services)
+		if known && slices.EqualFunc(reusable[pos].rules, rules[:n], sameRouting) && slices.Equal(reusable[pos].http2, http2) {
 			next = append(next, reusable[pos])
 		} else {
-			next = append(next, bld.buildHost(name, rules[:n]))
+			next = append(next, bld.buildHost(name, rules[:n], http2))
 		}
 		rules = rules[n:]
 	}
 	return next
+}
+
+// http2Targets returns the services that the rules lead to and that speak HTTP/2. services is sorted by name.
+func http2Targets(rules []route.Rule, services []*service) (names []string) {
+	for i := range rules {
+		for _, target := range rules[i].To {
+			pos, known := slices.BinarySearchFunc(services, target.Service, (*service).compare)
+			if known && services[pos].protocol == fleet.ProtocolH2 {
+				names = append(names, target.Service)
+			}
+		}
+	}
+	return names
 }
 
 // sameRouting reports whether two rules produce the same Envoy routes.
@@ -52,7 +67,7 @@ func sameRouting(a, b route.Rule) bool {
 
 // buildHost builds a virtual host. Envoy accepts or rejects all virtual hosts together, so any rule that it would
 // reject is omitted.
-func (bld *builder) buildHost(name string, rules []route.Rule) *virtualHost {
+func (bld *builder) buildHost(name string, rules []route.Rule, http2 []string) *virtualHost {
 	virtual, clusters := &routev3.VirtualHost{Name: name, Domains: []string{name}}, []string(nil)
 	for _, r := range rules {
 		if err := bld.validateRule(r); err != nil {
@@ -67,7 +82,9 @@ func (bld *builder) buildHost(name string, rules []route.Rule) *virtualHost {
 			clusters = append(clusters, t.Service)
 		}
 	}
-	built := &virtualHost{name: name, rules: slices.Clone(rules)} // Cloning avoids retaining the rest of the route table.
+	bld.RestrictGRPCWeb(virtual, func(service string) bool { return slices.Contains(http2, service) })
+	// Cloning avoids retaining the rest of the route table.
+	built := &virtualHost{name: name, rules: slices.Clone(rules), http2: http2}
 	if len(virtual.GetRoutes()) > 0 {
 		built.resource = newHostResource(name, len(rules), bld.encode(virtual))
 		built.resource.Clusters = slices.Compact(slices.Sorted(slices.Values(clusters)))

@@ -85,7 +85,8 @@ func (t *Table) Next(snap *registry.Snapshot) (*Table, error) {
 	markRouteSettings(all, snap.Routes)
 	next.fetchTimeout = fetchTimeout(len(all), t.fetchTimeout)
 	bld := builder{options: t.options, fetchTimeout: next.fetchTimeout}
-	next.services, next.hosts = bld.buildServices(t.services, all), bld.buildHosts(t.hosts, rules)
+	next.services = bld.buildServices(t.services, all)
+	next.hosts = bld.buildHosts(t.hosts, rules, next.services)
 	fillResourceSets(next)
 	if snap.Routes != nil && snap.Routes.Public != nil {
 		next.public = next.withRules(snap.Routes.Public.Rules)
@@ -101,7 +102,7 @@ func (t *Table) Public() *Table { return cmp.Or(t.public, t) }
 func (t *Table) withRules(rules []route.Rule) *Table {
 	other := &Table{options: t.options, fetchTimeout: t.fetchTimeout, services: t.services}
 	// Any errors were already reported when t was built.
-	other.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
+	other.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules, t.services)
 	return fillResourceSets(other)
 }
 
@@ -141,7 +142,7 @@ func (t *Table) Filter(mayRead func(service string) bool) *Table {
 		}
 	}
 	// Any errors were already reported when t was built.
-	filtered.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules)
+	filtered.hosts = (&builder{options: t.options}).buildHosts(t.hosts, rules, t.services)
 	if t.public != nil {
 		filtered.public = t.public.Filter(mayRead)
 	}
