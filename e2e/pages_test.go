@@ -52,13 +52,20 @@ var pageCommands = map[string]map[string]string{
 
 		"rollcall run --service myservice --port 9000 --health / -- python3 -m http.server 9000": "TestProgramsPageRunsItsPrograms",
 
+		"rollcall run --service site --port 8000 --health /healthz -- " +
+			"gunicorn --bind 127.0.0.1:8000 mysite.wsgi": "TestLongDjangoWithProductionSettingsIsServedUnderRun",
+		"docker run -d -p 8000 --label rollcall.service=site " +
+			"--label rollcall.health=/healthz my/site": "TestLongDjangoWithProductionSettingsIsServedInAContainer",
+		"rollcall register --service db --address 10.0.0.9:3306 " +
+			`--health 'exec:mariadb --defaults-file=check.cnf -e "SELECT 1"'`: "TestLongMariaDBDoesNotBlockTheManualsHealthCheck",
+
 		"go mod init example.org/hello":                                       "TestProgramsPageRunsItsPrograms",
 		"go mod edit -replace github.com/rollcall-fleet/rollcall=../rollcall": "TestProgramsPageRunsItsPrograms",
 		"go mod tidy": "TestProgramsPageRunsItsPrograms",
 		"go run .":    "TestProgramsPageRunsItsPrograms",
 
-		"rollcall register --service db --address 10.0.0.9:5432 --health tcp": "TestProgramOfAnotherMachineIsRegistered",
-		"rollcall eds --allow-address 10.0.0.9":                               "TestProgramOfAnotherMachineIsRegistered",
+		"rollcall register --service cache --address 10.0.0.9:6379 --health tcp": "TestProgramOfAnotherMachineIsRegistered",
+		"rollcall eds --allow-address 10.0.0.9":                                  "TestProgramOfAnotherMachineIsRegistered",
 
 		`curl -X PUT 127.0.0.1:8080/register/shop/127.0.0.1:9000 -d '{"health":"/healthz"}'`: "TestProgramsPageRegistersByRequests",
 		"curl -X DELETE '127.0.0.1:8080/register/shop/127.0.0.1:9000?wait=acked'":            "TestProgramsPageRegistersByRequests",

@@ -130,16 +130,16 @@ func TestMachinesWithKeysOfTheirOwn(t *testing.T) {
 func TestProgramOfAnotherMachineIsRegistered(t *testing.T) {
 	t.Parallel()
 	m := newReadmeHosts(t, "10.0.0.5", "10.0.0.9")
-	db := m.startOn("10.0.0.9", "python3 -m http.server 5432 --bind 10.0.0.9")
+	cache := m.startOn("10.0.0.9", "python3 -m http.server 6379 --bind 10.0.0.9")
 	api := m.api("10.0.0.5")
 	if err := m.startOn("10.0.0.5", m.line("rollcall eds --allow-address")).Await(testContext(t, waitTimeout), api.Ready); err != nil {
 		t.Fatal(err)
 	}
 	p := m.startOn("10.0.0.5", m.line("rollcall register"))
-	m.awaitEndpoint(p, api, "db", m.addr("10.0.0.9"))
-	db.Kill()
+	m.awaitEndpoint(p, api, "cache", m.addr("10.0.0.9"))
+	cache.Kill()
 	err := p.Await(testContext(t, waitTimeout), func(ctx context.Context) error {
-		s, err := api.Service(ctx, "db")
+		s, err := api.Service(ctx, "cache")
 		if err == nil && len(s.Hosts) > 0 && s.Hosts[0].Served {
 			err = fmt.Errorf("it is still served: %+v", s.Hosts)
 		}

@@ -32,6 +32,9 @@ if [ "${1:-}" = long ]; then
 	need lego lego
 	need pebble pebble
 	need iptables iptables
+	# Unlike mariadb-server, these packages start no database on this machine.
+	need mariadbd mariadb-server-core
+	need mariadb mariadb-client-core
 	# The tests start Docker engines of their own, so it is unpacked into the cache instead of being installed.
 	"$(dirname "$0")/fetch-docker.sh" >/dev/null
 	command -v micromamba >/dev/null || echo "no micromamba: install it for the tests with Traefik, Compose and a Prometheus that reads Consul" >&2
