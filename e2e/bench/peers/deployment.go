@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -51,6 +52,7 @@ type deployment struct {
 	endpoints []*endpoint
 	processes []*localfleet.Process
 	client    *localfleet.Client // Sends requests through the proxy.
+	trusted   *x509.CertPool     // Verifies the certificate in tlsDir. Nil if the proxy serves plain HTTP.
 }
 
 // newDeployment creates the machines. The caller must call close.

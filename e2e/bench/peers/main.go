@@ -25,7 +25,7 @@ const trialTimeout = 2 * time.Minute
 func main() {
 	trials := flag.Int("trials", 3, "trials for each row that depends on the moment of a fault, 1 or more")
 	rowPattern := flag.String("rows", "", "measure only the rows whose name matches this regular expression: "+
-		"crash, rolling, hang, slow, machine, throughput")
+		"crash, rolling, hang, slow, machine, upload, download, throughput")
 	stackPattern := flag.String("stacks", "", "measure only the stacks whose name matches this regular expression: "+
 		"rollcall, envoy, rollcall-full-scan, rollcall-tcp, traefik, traefik-p2c, caddy, caddy-least, haproxy, "+
 		"haproxy-least")
@@ -62,7 +62,7 @@ func run(ctx context.Context, trials int, rowPattern, stackPattern string) error
 	for _, s := range stacks {
 		result := stackResult{stack: s, samples: make(samples)}
 		for _, r := range rows {
-			if ctx.Err() != nil || s.onlyRow != "" && s.onlyRow != r.name {
+			if ctx.Err() != nil || !s.isMeasuredIn(r) {
 				continue
 			}
 			began := time.Now()
@@ -111,6 +111,11 @@ func runTrial(ctx context.Context, tools tools, s stack, r row, results samples)
 		return err
 	}
 	defer func() { err = errors.Join(err, d.close()) }()
+	if r.https {
+		if err := d.useHTTPS(); err != nil {
+			return err
+		}
+	}
 	if err := d.startAll(ctx, r.slowEndpoint); err != nil {
 		return err
 	}

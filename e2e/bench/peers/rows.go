@@ -29,6 +29,7 @@ type row struct {
 	name         string // The name for -rows.
 	once         bool   // One trial is enough, because it already covers many requests or many restarts.
 	slowEndpoint bool   // The first endpoint is 60 times slower than the others.
+	https        bool   // The proxy terminates TLS. Only the stacks in httpsStacks are measured.
 	trial        func(ctx context.Context, d *deployment, results samples) error
 }
 
@@ -39,6 +40,8 @@ func allRows() []row {
 		{name: "hang", trial: hangEndpoint},
 		{name: "slow", once: true, slowEndpoint: true, trial: measureSlowShare},
 		{name: "machine", trial: loseMachine},
+		{name: "upload", once: true, https: true, trial: measureUpload},
+		{name: "download", once: true, https: true, trial: measureDownload},
 		{name: "throughput", once: true, trial: measureThroughput},
 	}
 }

@@ -22,6 +22,16 @@ type stack struct {
 	onlyRow       string // If set, the stack is measured in this row only.
 }
 
+// httpsStacks lists the stacks that are measured over HTTPS. A balancing policy does not affect a single transfer.
+var httpsStacks = []string{"rollcall", "traefik"}
+
+func (s stack) isMeasuredIn(r row) bool {
+	if r.https {
+		return slices.Contains(httpsStacks, s.name)
+	}
+	return s.onlyRow == "" || s.onlyRow == r.name
+}
+
 // driver operates a stack as its users would.
 type driver interface {
 	// start starts the proxy and the control plane.
@@ -70,8 +80,11 @@ func (r rollcall) start(ctx context.Context, d *deployment) error {
 	if err := eds.Await(ctx, d.api(localfleet.DefaultAddresses().HTTP).Ready); err != nil {
 		return err
 	}
-	_, err = d.spawn(proxyMachine, "rollcall",
-		"envoy", "run", "--dynamic", "--listen", proxyAddr, "--envoy", d.tools.paths["envoy"])
+	args = []string{"envoy", "run", "--dynamic", "--listen", proxyAddr, "--envoy", d.tools.paths["envoy"]}
+	if d.trusted != nil {
+		args = append(args, "--tls-dir", tlsDir)
+	}
+	_, err = d.spawn(proxyMachine, "rollcall", args...)
 	return err
 }
 
@@ -121,12 +134,21 @@ func (consulTraefik) start(ctx context.Context, d *deployment) error {
 	}); err != nil {
 		return err
 	}
-	_, err = d.spawn(proxyMachine, "traefik", "--entrypoints.web.address="+proxyAddr,
+	args := []string{
+		"--entrypoints.web.address=" + proxyAddr,
 		"--global.checkNewVersion=false", "--global.sendAnonymousUsage=false",
 		"--serversTransport.forwardingTimeouts.dialTimeout=500ms", "--providers.providersThrottleDuration=100ms",
-		"--providers.consulCatalog.watch=true", "--providers.consulCatalog.refreshInterval=1s")
+		"--providers.consulCatalog.watch=true", "--providers.consulCatalog.refreshInterval=1s",
+	}
+	if d.trusted != nil {
+		args = append(args, "--entrypoints.web.http.tls=true", "--providers.file.filename=tls.yaml")
+		return startWithConfig(d, "tls.yaml", traefikCertificate, "traefik", args...)
+	}
+	_, err = d.spawn(proxyMachine, "traefik", args...)
 	return err
 }
+
+const traefikCertificate = "tls: {certificates: [{certFile: " + certificateFile + ", keyFile: " + keyFile + "}]}"
 
 const consulRegistration = `{
 	"Name": %[1]q, "ID": "%[3]d", "Address": %[2]q, "Port": %[3]d,

@@ -18,6 +18,8 @@ const (
 	columnSlow
 	columnMachine
 	columnThroughput
+	columnUpload
+	columnDownload
 	columnStallReport // Only one stack has this figure, so it is printed below the table.
 )
 
@@ -38,9 +40,18 @@ func (c column) describe() (heading, format string) {
 		return "Lost with a machine", "%.0f"
 	case columnThroughput:
 		return "Requests/s", "%.0f"
+	case columnUpload:
+		return "HTTPS upload", "%.1f MB/s"
+	case columnDownload:
+		return "HTTPS download", "%.1f MB/s"
 	default:
 		return "Hang reported after", "%.0f s"
 	}
+}
+
+// isSpeed reports whether higher values are better.
+func (c column) isSpeed() bool {
+	return c == columnThroughput || c == columnUpload || c == columnDownload
 }
 
 // samples holds the results of a stack's trials.
@@ -61,7 +72,7 @@ func (s samples) cell(c column) string {
 	}
 	_, format := c.describe()
 	median, worst := fmt.Sprintf(format, s.median(c)), fmt.Sprintf(format, slices.Max(s[c]))
-	if c == columnThroughput {
+	if c.isSpeed() {
 		worst = fmt.Sprintf(format, slices.Min(s[c]))
 	}
 	if worst == median {
@@ -100,6 +111,12 @@ func printTable(w io.Writer, results []stackResult) error {
 	if ours, bare := byName["rollcall"], byName["envoy"]; ours[columnThroughput] != nil && bare[columnThroughput] != nil {
 		fmt.Fprintf(&b, "\nrollcall's configuration reaches %.0f%% of the throughput of the hand-written Envoy.\n",
 			100*ours.median(columnThroughput)/bare.median(columnThroughput))
+	}
+	for _, c := range []column{columnUpload, columnDownload} {
+		if ours, theirs := byName["rollcall"], byName["traefik"]; ours[c] != nil && theirs[c] != nil {
+			heading, _ := c.describe()
+			fmt.Fprintf(&b, "\n%s: rollcall reaches %.2f of Traefik's speed.\n", heading, ours.median(c)/theirs.median(c))
+		}
 	}
 	if cell := byName["rollcall-tcp"].cell(columnStallReport); cell != "" {
 		fmt.Fprintf(&b, "\nWith `--health tcp`, the hung endpoint stays in service, and `rollcall status` reports it "+

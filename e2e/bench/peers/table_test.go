@@ -31,3 +31,16 @@ func TestThroughputWithFailedRequestsIsRejected(t *testing.T) {
 		t.Error("a run with failed requests was accepted")
 	}
 }
+
+func TestTableComparesTransferSpeedsWithTraefik(t *testing.T) {
+	var out strings.Builder
+	err := printTable(&out, []stackResult{
+		{stack{name: "rollcall"}, samples{columnUpload: {9, 8, 12}}},
+		{stack{name: "traefik"}, samples{columnUpload: {10}}},
+	})
+	for _, want := range []string{"| 9.0 MB/s (8.0 MB/s) |", "HTTPS upload: rollcall reaches 0.90 of Traefik's speed."} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("got error %v and table\n%s\nwant %q in it", err, &out, want)
+		}
+	}
+}

@@ -1,5 +1,6 @@
 // Command app is the application behind every proxy in the comparison with other stacks. It answers each request with
-// its process ID, and takes a fixed time for requests to /work. Like many applications, it exits at once on SIGTERM.
+// its process ID, and takes a fixed time for requests to /work. It also has /upload and /download for large bodies.
+// Like many applications, it exits at once on SIGTERM.
 package main
 
 import (
@@ -12,6 +13,8 @@ import (
 	"time"
 )
 
+const maxDownload = 256 << 20
+
 func main() {
 	addr := flag.String("listen", "127.0.0.1:9000", "address to listen on")
 	workTime := flag.Duration("work", 5*time.Millisecond, "how long a request to /work takes")
@@ -21,8 +24,16 @@ func main() {
 		Addr:              *addr,
 		ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			_, _ = io.Copy(io.Discard, r.Body) // The benchmark sees a broken request as a failure.
-			if r.URL.Path == "/work" {
+			received, _ := io.Copy(io.Discard, r.Body) // The benchmark sees a broken request as a failure.
+			switch r.URL.Path {
+			case "/upload":
+				fmt.Fprint(w, received)
+				return
+			case "/download":
+				size, _ := strconv.Atoi(r.URL.Query().Get("size"))
+				_, _ = w.Write(make([]byte, min(max(size, 0), maxDownload)))
+				return
+			case "/work":
 				time.Sleep(*workTime)
 			}
 			_, _ = io.WriteString(w, pid)
