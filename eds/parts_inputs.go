@@ -65,6 +65,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 			return known && snap.Serves(m)
 		},
 		Combine:     consulapi.Combine,
+		Maintenance: consulapi.MaintenanceOf,
 		RestoreWait: joinserver.RejoinPeriod,
 		Unreadable:  base.unreadableRecords.Add,
 		Logger:      base.opts.Logger,

@@ -133,6 +133,11 @@ type Registered struct {
 	// Unconfirmed is true if the endpoint's machine was unreachable and no agent has reported on it since. After a reboot,
 	// its port may belong to another container.
 	Unconfirmed bool `json:"Unconfirmed,omitempty"`
+
+	// InMaintenance is true if the endpoint is unhealthy on purpose, because Consul's maintenance mode is on.
+	// MaintenanceReason is the reason that was given, and may be empty.
+	InMaintenance     bool   `json:"InMaintenance,omitempty"`
+	MaintenanceReason string `json:"MaintenanceReason,omitempty"`
 }
 
 // ProbeKind is the kind of health check that EDS servers may use for an endpoint.

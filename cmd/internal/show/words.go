@@ -35,7 +35,7 @@ var stateDescriptions = map[string]string{
 
 // operatorCausePrefixes are how the API's causes start when an operator keeps an endpoint out of service, whatever its
 // health.
-var operatorCausePrefixes = []string{"drained", "excluded", causeNotInList}
+var operatorCausePrefixes = []string{"drained", "excluded", "in maintenance", causeNotInList}
 
 const causeNotInList = "not in the list" // The endpoint is not in the service's pinned list.
 

@@ -213,6 +213,8 @@ func memberCandidate(m *fleet.Member, key probe.Key, e probe.Evidence) *candidat
 		Started:  m.Started,
 		Crashes:  crashesOf(m),
 		basis:    p.basis,
+
+		maintenanceReason: maintenanceReasonOf(m),
 	}
 	var settings *fleet.HTTPSettings
 	if m.Settings != (fleet.HTTPSettings{}) {

@@ -41,6 +41,8 @@ func (s Service) Cause(ep *Endpoint) string {
 		return "drained" + attribution(o)
 	case o != nil && o.State == override.Exclude:
 		return "excluded" + attribution(o)
+	case ep.IsInMaintenance():
+		return ep.describeMaintenance()
 	case s.isExcludedBySplit(ep) && !ep.IsDown():
 		return s.describeShare(ep)
 	case o != nil && o.State == override.Force:
@@ -101,6 +103,9 @@ func (ep *Endpoint) describeEvidence() string {
 	case StateHealthy:
 		return "it answers"
 	case StateUnhealthy:
+		if ep.maintenanceReason != nil {
+			return ep.describeMaintenance()
+		}
 		if ep.basis == basisSelfReported {
 			return "it reports that it is unhealthy"
 		}
@@ -159,7 +164,7 @@ func (ep *Endpoint) describeEvidence() string {
 
 // HasCriticalConsulCheck reports whether ep is unhealthy because a check of its Consul registration is critical.
 func (ep *Endpoint) HasCriticalConsulCheck() bool {
-	return ep.State == StateUnhealthy && ep.basis == basisConsulCheck
+	return ep.State == StateUnhealthy && ep.basis == basisConsulCheck && ep.maintenanceReason == nil
 }
 
 // IsDown reports whether ep should be serving but cannot, because it does not answer or is unhealthy.
@@ -183,7 +188,7 @@ func (s Service) IsOutOnPurpose(ep *Endpoint) bool {
 		return false
 	case ep.State == StateDraining, ep.State == StateLeft:
 		return true
-	case o != nil && (o.State == override.Drain || o.State == override.Exclude):
+	case o != nil && (o.State == override.Drain || o.State == override.Exclude), ep.IsInMaintenance():
 		return true
 	default:
 		return s.isExcludedBySplit(ep) || s.Mode == override.Pin && ep.Source == Gossip

@@ -137,6 +137,8 @@ type Endpoint struct {
 	Override *override.Override
 
 	basis stateBasis // Why the endpoint is in State.
+	// The reason for Consul's maintenance mode, which may be empty. Nil if the mode is off.
+	maintenanceReason *string
 }
 
 // Key returns the key under which the prober and the stores know ep.

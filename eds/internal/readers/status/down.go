@@ -41,13 +41,14 @@ func latestDownTime(list []downEndpoint) time.Time {
 	return slices.MaxFunc(list, func(a, b downEndpoint) int { return a.Since.Compare(b.Since) }).Since
 }
 
-// isExcludedByOperator reports whether e is out of service because an operator drained or excluded it, or pinned the
-// service to a list that does not include it.
+// isExcludedByOperator reports whether e is out of service because an operator drained or excluded it, put it into
+// maintenance, or pinned the service to a list that does not include it.
 func isExcludedByOperator(s *registry.Service, e *registry.Endpoint) bool {
 	if e.Served {
 		return false
 	}
 	o := e.Override
-	return o != nil && (o.State == override.Drain || o.State == override.Exclude) ||
-		s.Mode == override.Pin && e.Source == registry.Gossip
+	isTakenOut := o != nil && (o.State == override.Drain || o.State == override.Exclude)
+	isNotPinned := s.Mode == override.Pin && e.Source == registry.Gossip
+	return isTakenOut || isNotPinned || e.IsInMaintenance()
 }

@@ -74,6 +74,7 @@ func findAll(in Input) statusBuilder {
 	s.checkZones(in)
 	s.checkDNSGaps(in.DNS)
 	s.checkOverrides(in)
+	s.checkMaintenance(in.Snapshot)
 	s.reportSharedCauses(in)
 	s.checkCrashLoops(in.Snapshot)
 	s.checkLostAgents(in)
@@ -211,13 +212,13 @@ func describeEmptyService(now time.Time, svc registry.Service, known int) string
 		return text
 	}
 	since := roundDuration(now.Sub(svc.OutSince))
-	switch svc.Last.State {
-	case registry.StateLeft:
+	switch state := svc.Last.State; {
+	case state == registry.StateLeft:
 		return text + fmt.Sprintf("; the last endpoint, %s, shut down %s ago", svc.Last.Addr, since)
-	case registry.StateDraining:
+	case state == registry.StateDraining:
 		return text + fmt.Sprintf("; the last endpoint, %s, began to shut down %s ago", svc.Last.Addr, since)
-	case registry.StateHealthy, registry.StateUnprobed:
-		// The endpoint works, so an operator must have taken it out.
+	case state == registry.StateHealthy, state == registry.StateUnprobed, svc.Last.IsInMaintenance():
+		// If the endpoint works, an operator must have taken it out.
 		return text + fmt.Sprintf("; the last endpoint, %s, has been out of service for %s: %s",
 			svc.Last.Addr, since, svc.Cause(svc.Last))
 	}

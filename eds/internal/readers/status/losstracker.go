@@ -209,7 +209,9 @@ func splitOffDrained(
 		return lost, nil
 	}
 	for _, e := range s.Endpoints {
-		if e.State != registry.StateHealthy || !isExcludedByOperator(s, e) || slices.Contains(removed, e.Addr) {
+		// Maintenance makes a running endpoint unhealthy, whatever its checks say.
+		isRunning := e.State == registry.StateHealthy || (e.State == registry.StateUnhealthy && e.IsInMaintenance())
+		if !isRunning || !isExcludedByOperator(s, e) || slices.Contains(removed, e.Addr) {
 			continue
 		}
 		i := slices.Index(lost, e.Addr)

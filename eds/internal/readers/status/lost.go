@@ -51,7 +51,7 @@ func findLostEndpoints(in Input) (all []lostEndpoint) {
 		}
 		serving[svc.Name] = svc
 		for _, e := range svc.Endpoints {
-			if !e.Served && e.Override == nil && e.IsDown() &&
+			if !e.Served && e.Override == nil && !e.IsInMaintenance() && e.IsDown() &&
 				e.State != registry.StateLying && svc.EndpointsAt(e.Addr)[0] == e {
 				all = append(all, lostEndpoint{svc.Name, downReason(&svc, e), e.Addr, e.Since})
 			}

@@ -74,7 +74,7 @@ func withFixtures(t *testing.T, n int, f func(servers []*fixture)) {
 }
 
 func startFixture(t *testing.T, self uuid.UUID, db database.Transactor) *fixture {
-	store, err := regstore.New(regstore.Options{Self: self, DB: db, Combine: Combine, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+	store, err := regstore.New(regstore.Options{Self: self, DB: db, Combine: Combine, Maintenance: MaintenanceOf, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -110,6 +110,19 @@ func recordOf(r regstore.Registration) (rec record, err error) {
 	return rec, err
 }
 
+// MaintenanceOf reports whether a registration is in maintenance mode, and why. Every EDS server needs it for
+// regstore.Options, even one that does not serve Consul's API, because each reports on all endpoints.
+func MaintenanceOf(r regstore.Registration) (reason string, isOn bool) {
+	if r.ViaAgent { // An agent's note is not a record.
+		return "", false
+	}
+	rec, err := recordOf(r)
+	if err != nil || rec.Maintenance == nil {
+		return "", false
+	}
+	return *rec.Maintenance, true
+}
+
 // health returns the endpoint's health according to its checks, and whether one of them has a warning. If the only
 // fault is that checks time out, the endpoint is hanging, and keeps its traffic if no other endpoint responds.
 func (r *record) health() (health fleet.Health, hasWarning bool) {

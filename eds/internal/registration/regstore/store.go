@@ -41,6 +41,8 @@ type Options struct {
 	IsServed func(id uuid.UUID) bool
 	// Combine merges two versions of a registration that has parts. If it is nil, one version wins as a whole.
 	Combine CombineFunc
+	// Maintenance reads from a registration's Lease whether it is in maintenance mode, and why. It may be nil.
+	Maintenance func(Registration) (reason string, isOn bool)
 	// Random returns a random number below n. The store never calls it concurrently. Nil means rand.Uint32N.
 	Random func(n uint32) uint32
 	// RestoreWait is how long agents have to confirm the registrations from a backup. See restored.go.
@@ -310,6 +312,9 @@ func (s *Store) put(now time.Time, r Registration) error {
 		return err
 	}
 	m.Registered.Unconfirmed = outage.awaitsAgent || r.endedUnconfirmed()
+	if m.Endpoint.Health == fleet.Unhealthy && s.opts.Maintenance != nil {
+		m.Registered.MaintenanceReason, m.Registered.InMaintenance = s.opts.Maintenance(r)
+	}
 	if prev != nil {
 		s.unindexNames(prev)
 		if prev.member.Equal(m) {

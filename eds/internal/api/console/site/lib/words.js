@@ -79,7 +79,7 @@ export function causeOf(host) {
 const marks = { up: '●', failing: '◐', down: '✕', out: '⊘' }
 const answering = ['healthy', 'unprobed']
 const leaving = ['draining', 'left', 'unknown'] // unknown: in the history, of one that no longer exists
-const ordered = /^(drained|excluded|not in the list)/ // causes by which operators keep an endpoint out, whether it answers or not
+const ordered = /^(drained|excluded|in maintenance|not in the list)/ // causes by which operators keep an endpoint out, whether it answers or not
 const failingFrom = { share: 0.1, rate: 5 } // requests a second
 
 // conditionOf says how an endpoint, or what its history has of it, is: up, failing (it gets requests, and something is
