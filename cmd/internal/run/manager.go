@@ -37,6 +37,9 @@ func (m Manager) extendStartTimeout(startTimeout time.Duration) {
 
 // reportStatus reports the registration's readiness and status until ctx is done. A slow Envoy must never get a healthy
 // program stopped, so after the timeout the service is reported as ready anyway, and the status says what is missing.
+//
+// From then on it also reports whether the EDS servers have accepted the endpoint, until they have. That never delays
+// readiness, because a machine must be able to boot while the EDS servers are down.
 func (m Manager) reportStatus(ctx context.Context, member registration) {
 	if m.Manager == nil {
 		return
@@ -45,10 +48,15 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 	if m.Serving {
 		started = member.Ready()
 	}
-	timeout, tick := time.NewTimer(m.Timeout), time.NewTicker(statusInterval)
+	timeout := time.NewTimer(m.Timeout)
 	defer timeout.Stop()
-	defer tick.Stop()
-	for lastStatus := ""; ; {
+	var (
+		servers    acceptance
+		isOverdue  bool
+		lastStatus string
+		verdict    string // The last notification about acceptance. Empty until readiness has been reported.
+	)
+	for {
 		s := member.Status()
 		if line := statusLine(s); line != lastStatus {
 			m.Notify(systemd.Status(line))
@@ -57,15 +65,27 @@ func (m Manager) reportStatus(ctx context.Context, member registration) {
 		if len(s.Draining) > 0 {
 			m.Notify(systemd.ExtendTimeout(timeoutExtension))
 		}
+		next := verdict
+		switch hasStarted := started == nil; {
+		case hasStarted && verdict != systemd.Serving:
+			next = servers.judge(s, time.Now(), isOverdue)
+		case !hasStarted && isOverdue:
+			next = systemd.NotServing
+		}
+		if next != verdict {
+			m.Notify(systemd.Ready, next)
+			verdict = next
+		}
+		interval := statusInterval
+		if verdict == systemd.Pending {
+			interval = acceptanceInterval
+		}
 		select {
 		case <-started:
-			m.Notify(systemd.Ready, systemd.Serving)
 			started = nil
 		case <-timeout.C:
-			if started != nil {
-				m.Notify(systemd.Ready, systemd.NotServing)
-			}
-		case <-tick.C:
+			isOverdue = true
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return
 		}
@@ -81,6 +101,8 @@ func statusLine(s upstream.Status) string {
 		return problem
 	case s.Ready:
 		return "in service"
+	case len(s.Unlinked) == s.EDSServers:
+		return "no EDS server has accepted the endpoint: check that TCP and UDP to " + s.Gossip.String() + " are allowed"
 	default:
 		return "waiting for the first Envoy to have the endpoint"
 	}

@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -32,6 +33,11 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 	waits := upstream.Status{Health: fleet.Healthy, Joined: true, EDSServers: 1}
 	serves, drains := waits, waits
 	serves.Ready, drains.Draining = true, []string{"envoy-7 still has it"}
+	unlinked, rejected := waits, waits
+	unlinked.Gossip = netip.MustParseAddrPort("10.0.0.7:7951")
+	unlinked.Unlinked = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:7946")}
+	rejected.Refused = "no UDP"
+	const unaccepted = "STATUS=no EDS server has accepted the endpoint: check that TCP and UDP to 10.0.0.7:7951 are allowed"
 	for name, tt := range map[string]struct {
 		member  stubRegistration
 		serving bool
@@ -42,6 +48,8 @@ func TestStartedMeansWhatTheOperatorSays(t *testing.T) {
 		"in service":               {stubRegistration{joined: done, ready: done, status: serves}, true, time.Hour, []string{"STATUS=in service", "READY=1", "ERRNO=0"}},
 		"in service, but too slow": {stubRegistration{joined: done, ready: never, status: waits}, true, time.Millisecond, []string{"STATUS=waiting for the first Envoy to have the endpoint", "READY=1", "ERRNO=110"}},
 		"not in service yet":       {stubRegistration{joined: done, ready: never, status: waits}, true, time.Hour, []string{"STATUS=waiting for the first Envoy to have the endpoint"}},
+		"not accepted yet":         {stubRegistration{joined: done, ready: never, status: unlinked}, false, time.Hour, []string{unaccepted, "READY=1", "ERRNO=115"}},
+		"rejected":                 {stubRegistration{joined: done, ready: never, status: rejected}, false, time.Hour, []string{"STATUS=an EDS server refuses the endpoint: no UDP", "READY=1", "ERRNO=111"}},
 		"drains":                   {stubRegistration{joined: never, status: drains}, false, time.Hour, []string{"STATUS=drains: envoy-7 still has it", "EXTEND_TIMEOUT_USEC=10000000"}},
 	} {
 		t.Run(name, func(t *testing.T) {

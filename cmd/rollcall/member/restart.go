@@ -19,11 +19,12 @@ func newRollingRestart() *cobra.Command {
 		Use:   "rolling-restart UNIT...",
 		Short: "Restart systemd units one at a time",
 		Long: `Restarts the matching services in name order, waiting for each to start before restarting
-the next. A service counts as started once it has joined the gossip pool. If the
-configuration file of rollcall@NAME has "ready: serving", it must also be in service.
+the next. An application under rollcall run or rollcall register must also be accepted by an
+EDS server within its ready-timeout. If its configuration file has "ready: serving", it
+must be in service on every Envoy too.
 
-If a restart fails, the command stops so that the remaining services keep running, and
-prints how to continue.
+If a restart fails or an EDS server rejects the application, the command stops so that the
+remaining services keep running, and prints how to continue.
 
 UNIT may contain *, ? and [], as with systemctl. It matches running and failed units.`,
 		Example: "  rollcall rolling-restart 'rollcall@web*'\n  rollcall rolling-restart 'rollcall@*' --dry-run",

@@ -73,11 +73,15 @@ const (
 	Ready    = "READY=1"
 	Stopping = "STOPPING=1"
 	Alive    = "WATCHDOG=1"
+)
 
-	// NotServing is sent with Ready by a process that has started but does not receive traffic yet. The error number is
-	// ETIMEDOUT, and systemctl status shows it until Serving is sent.
-	NotServing = "ERRNO=110"
+// These notifications are sent with Ready, and tell [Restart] whether a process that has started can receive traffic.
+// systemctl status shows the error number until Serving is sent.
+const (
 	Serving    = "ERRNO=0"
+	Pending    = "ERRNO=115" // EINPROGRESS: it is not known yet. Another of these notifications will follow.
+	NotServing = "ERRNO=110" // ETIMEDOUT: what the process was waiting for has not happened in time.
+	Rejected   = "ERRNO=111" // ECONNREFUSED: an EDS server has rejected the process.
 )
 
 // WatchdogTicker returns a channel that ticks whenever Alive should be sent, and a function that stops it. The channel

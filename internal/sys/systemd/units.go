@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Services returns the sorted names of the running or failed services that match any of the patterns, which are
@@ -29,17 +30,56 @@ func Services(ctx context.Context, patterns ...string) ([]string, error) {
 	return names, err
 }
 
-// Restart restarts a unit and waits until it has started. It returns an error if the unit reports [NotServing].
+const (
+	pendingInterval = 100 * time.Millisecond
+	// maxPending only matters for a unit that misbehaves, because rollcall's units have a timeout of their own.
+	maxPending = 10 * time.Minute
+)
+
+// Restart restarts a unit, and waits until it has started and no longer reports [Pending]. It returns an error unless
+// the unit then reports [Serving], as does any unit that reports nothing.
 func Restart(ctx context.Context, unit string) error {
 	if _, err := systemctl(ctx, "restart", "--", unit); err != nil {
 		return err
 	}
-	errno, err := systemctl(ctx, "show", "--value", "-p", "StatusErrno", "--", unit)
-	if err != nil || errno == "0" {
+	first, err := readState(ctx, unit)
+	state := first
+	deadline := time.Now().Add(maxPending)
+	for err == nil && state.verdict == Pending && time.Now().Before(deadline) {
+		time.Sleep(pendingInterval) // If ctx is done, the next query fails.
+		state, err = readState(ctx, unit)
+		// systemd clears the error number when it restarts a unit, which would look like success.
+		hasExited := state.pid != first.pid || state.pid == "0"
+		if err == nil && hasExited {
+			return fmt.Errorf("it has exited before an EDS server accepted it: see journalctl -u %s", unit)
+		}
+	}
+	if err != nil || state.verdict == Serving {
 		return err
 	}
-	status, err := systemctl(ctx, "show", "--value", "-p", "StatusText", "--", unit)
-	return errors.Join(err, fmt.Errorf("it runs, but does not serve yet: %s", status))
+	return fmt.Errorf("it runs, but does not serve yet: %s", state.status)
+}
+
+// unitState is what a unit's main process has reported.
+type unitState struct {
+	pid     string // "0" if the unit has no main process.
+	verdict string // A notification such as Serving.
+	status  string
+}
+
+func readState(ctx context.Context, unit string) (state unitState, err error) {
+	output, err := systemctl(ctx, "show", "-p", "MainPID,StatusErrno,StatusText", "--", unit)
+	for line := range strings.Lines(output) {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(line), "="); name {
+		case "MainPID":
+			state.pid = value
+		case "StatusErrno":
+			state.verdict = "ERRNO=" + value
+		case "StatusText":
+			state.status = value
+		}
+	}
+	return state, err
 }
 
 // systemctl runs the command instead of using D-Bus, so that the operator's setup for it applies and the error messages
