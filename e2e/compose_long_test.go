@@ -37,7 +37,7 @@ func TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest(t *testing.T) {
 	for name, text := range map[string]string{
 		"compose.yaml": twoReplicas,
 		"up.sh":        asDocker + "docker compose up --detach",
-		"replace.sh":   asDocker + codeBlockWith(t, containersPage, "sh", "--compose"),
+		"replace.sh":   asDocker + "export ROLLCALL_SETTLE=1s\n" + codeBlockWith(t, containersPage, "sh", "--compose"),
 	} {
 		must(t, 0, os.WriteFile(filepath.Join(s.home, name), []byte(text), 0o600))
 	}

@@ -51,7 +51,7 @@ func TestContainersAreReplacedWithoutAFailedRequest(t *testing.T) {
 	m := newReadmeHosts(t, eds, machine, reports, silent)
 	for name, text := range map[string]string{
 		"replace.sh":      m.renames.Replace(replacing),
-		"update.sh":       strings.Replace(replaceLine, " -- ", " --settle 0s -- ", 1),                                                 // The drain must meet the slow requests.
+		"update.sh":       strings.Replace(m.renames.Replace(replaceLine), " -- ", " --settle 0s -- ", 1),                              // The drain must meet the slow requests.
 		"containers.conf": "[containers]\ncgroups = \"disabled\"\n[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"file\"\n", // a machine may lack the capability for an engine's groups
 		"storage.conf":    "[storage]\ndriver = \"vfs\"\nrunroot = \"/run/containers\"\ngraphroot = \"/var/lib/containers\"\n",
 	} {

@@ -13,21 +13,24 @@ import (
 
 const (
 	containersPage = "docs/containers.md"
-	replaceLine    = "rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2"
+	shopLabels     = "--label rollcall.service=shop --label rollcall.health=/healthz"
+	replaceLine    = "rollcall replace shop -- docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop:2"
 )
 
 // containersCommands maps each command in docs/containers.md to the test that runs it.
 var containersCommands = map[string]string{
 	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key": "TestContainersRegisterByTheirLabels",
-	"docker run -d -p 8080 --label rollcall.service=shop my/shop": "TestContainersRegisterByTheirLabels",
+	"docker run -d -p 10.0.0.7::8080 " + shopLabels + " my/shop":  "TestContainersRegisterByTheirLabels",
 
 	"rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key --check": "TestContainersRegisterByTheirLabels",
 
 	replaceLine:                       "TestContainersAreReplacedWithoutAFailedRequest",
 	"rollcall replace shop --compose": "TestLongReplicasOfComposeAreReplacedWithoutAFailedRequest",
 
-	"for machine in web-1 web-2; do":              "TestLongManualUpdatesMachinesInTurn",
-	`ssh "$machine" ` + replaceLine + " || break": "TestLongManualUpdatesMachinesInTurn",
+	"for address in 10.0.0.7 10.0.0.8; do": "TestLongManualUpdatesMachinesInTurn",
+	"code=0":                               "TestLongManualUpdatesMachinesInTurn",
+	`ssh -tt "$address" rollcall replace shop -- docker run -d -p "${address}::8080" ` + shopLabels + " my/shop:2 || code=$?": "TestLongManualUpdatesMachinesInTurn",
+	`[ "$code" = 0 ] || [ "$code" = 5 ] || exit "$code"`:                                                                      "TestManualsLoopSucceedsOnlyIfEveryMachineWasUpdated",
 	"done": "TestLongManualUpdatesMachinesInTurn",
 
 	"docker run -d --name rollcall-agent --restart always --network host --pid host --user 0 --read-only -v /var/run:/var/run:ro -v /etc/rollcall:/etc/rollcall rollcall:1.2.3 agent --join 10.0.0.5 --gossip-key-file /etc/rollcall/gossip.key": "TestLongAgentRunsInAContainer",
@@ -59,6 +62,11 @@ systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0
 	return h
 }
 
+// onEngineAddress adapts a command of the manual to the machine of newEngine.
+func onEngineAddress(command string) string {
+	return strings.ReplaceAll(command, "10.0.0.7", "10.0.0.5")
+}
+
 // awaitInService waits until a service has so many endpoints in service.
 func (h *host) awaitInService(service string, endpoints int) {
 	h.t.Helper()
@@ -70,7 +78,7 @@ func TestContainersRegisterByTheirLabels(t *testing.T) {
 	h := newEngine(t)
 	const in, run, end = "cd /root; ", "docker run -d --name shop-1 -p 9001:8080 --label rollcall.service=shop my/shop", "docker rm --force --time 0 "
 	h.sh(in + "systemd-run --quiet --same-dir --unit agent " + commandsStarting(t, containersPage, "rollcall agent")[0])
-	h.sh(in + commandsStarting(t, containersPage, "docker run")[0])
+	h.sh(in + onEngineAddress(commandsStarting(t, containersPage, "docker run")[0]))
 	h.awaitInService("shop", 1)
 	h.sh(end + "--latest")
 	h.awaitInService("shop", 0)

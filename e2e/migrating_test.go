@@ -53,7 +53,7 @@ func TestLabelsTranslatedFromTraefikCreateTheRoute(t *testing.T) {
 systemd-run --quiet -E ROLLCALL_DATA_DIR=/root/data rollcall eds --gossip 10.0.0.5:7946 \
 	--gossip-key-file /root/gossip.key --route-policy /root/routes.yaml
 systemd-run --quiet --unit agent rollcall agent --join 10.0.0.5 --gossip-key-file /root/gossip.key`)
-	h.sh(commandsStarting(t, migratingPage, "docker run")[0])
+	h.sh(onEngineAddress(commandsStarting(t, migratingPage, "docker run")[0]))
 	h.awaitInService("shop", 1)
 	list := commandsStarting(t, migratingPage, "rollcall routes")[0]
 	h.sh("until " + list + " | grep -q shop.example.org; do sleep 0.05; done")

@@ -3,11 +3,14 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -131,14 +134,16 @@ func TestLongReplaceIsUndoneIfRequestsToTheNewContainerFail(t *testing.T) {
 	f.awaitImages("2", 0)
 }
 
-// The test's ssh function runs the command locally, so both names stand for the same machine.
+// The test's ssh function runs the command locally, so both addresses stand for the same machine. The second run has
+// a settling time of its own.
 func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 	t.Parallel()
 	f := newContainerFleet(t, "docker")
 	f.sh(runShop + "my/shop:1")
 	f.awaitEndpoints(1)
 	loads := faults.Loads{localfleet.StartLoad(testContext(t, 3*waitTimeout), f.client.WithPost(), 50)}
-	script := "ssh() { shift; \"$@\"; }\n" + codeBlockWith(t, containersPage, "sh", "ssh ")
+	loop := strings.ReplaceAll(codeBlockWith(t, containersPage, "sh", "ssh "), "10.0.0.8", fleetMachine)
+	script := `ssh() { shift 2; "$@" && export ROLLCALL_SETTLE=1s; }` + "\n" + f.renames.Replace(loop)
 	must(t, 0, os.WriteFile(filepath.Join(f.home, "update.sh"), []byte(script), 0o600))
 	output := f.exits(0, "sh update.sh")
 	f.awaitImages("2", 0)
@@ -151,7 +156,33 @@ func TestLongManualUpdatesMachinesInTurn(t *testing.T) {
 		text = strings.Join(slices.Compact(strings.Split(text, "\n")), "\n")
 		return regexp.MustCompile(`[a-z]+_[a-z]+\d?`).ReplaceAllString(text, "NAME")
 	}
-	if want := normalise(printed(t, containersPage, replaceLine).text); normalise(output) != want+want {
-		t.Errorf("the loop prints:\n%s\nwant this twice:\n%s", output, want)
+	first := normalise(printed(t, containersPage, replaceLine).text)
+	if want := first + strings.Replace(first, "for 20s", "for 1s", 1); normalise(output) != want {
+		t.Errorf("the loop prints:\n%s\nwant:\n%s", output, want)
 	}
+}
+
+// The last drain is completed in spite of the interruption, but a loop over machines must not take that for success.
+func TestLongReplaceFailsIfItIsInterruptedDuringTheLastDrain(t *testing.T) {
+	t.Parallel()
+	f := newContainerFleet(t, "docker")
+	f.sh(runShop + "my/shop:1")
+	f.awaitEndpoints(1)
+	ctx, endRequest := context.WithCancel(t.Context())
+	var request sync.WaitGroup
+	defer request.Wait()
+	defer endRequest()
+	request.Go(func() { f.client.WithPost().WithPath("/1h").Get(ctx) })
+	must(t, 0, localfleet.Eventually(testContext(t, waitTimeout), func(ctx context.Context) error {
+		if active, err := f.admin.ActiveRequests(ctx, localfleet.Backend); active == 0 {
+			return errors.Join(err, errors.New("no request is in flight"))
+		}
+		return nil
+	}))
+	p := f.typeCommand("rollcall replace shop --settle 0s --drain-timeout 1m -- " + runShop + "my/shop:2")
+	awaitLog(t, p, "[1/1] draining")
+	must(t, 0, syscall.Kill(childOf(t, p.PID()), syscall.SIGINT))
+	endRequest()
+	assertMentions(t, awaitExit(t, p, 1), "interrupted, but all containers")
+	f.awaitImages("2", 0)
 }

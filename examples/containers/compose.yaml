@@ -17,7 +17,8 @@ services:
     image: python:3.13-slim
     command: [python3, -m, http.server, "8000"]
     stop_signal: SIGINT # As a container's first process, Python ignores SIGTERM.
-    ports: ["8000"] # The engine publishes this on any free port of the machine.
+    # The engine publishes this on a free port, and only on the machine's private address.
+    ports: ["${PRIVATE_IP:?the private address of this machine}::8000"]
     labels:
       rollcall.service: "" # An empty value means the name of the Compose service, web.
       rollcall.health: /
@@ -26,7 +27,7 @@ services:
     image: python:3.13-slim
     command: [python3, -m, http.server, "8000"]
     stop_signal: SIGINT
-    ports: ["8000"]
+    ports: ["${PRIVATE_IP}::8000"]
     labels:
       rollcall.service: shop-api
       rollcall.health: /

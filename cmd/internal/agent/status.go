@@ -34,6 +34,8 @@ type ContainerStatus struct {
 	// Failing describes how requests to one of its endpoints fail, according to the EDS server. Such an endpoint is
 	// usually still in service.
 	Failing string `json:"failing,omitempty"`
+	// Warning says why its health check may pass too early. It is usually empty.
+	Warning string `json:"warning,omitempty"`
 }
 
 func (c controlHandler) handleStatus(w http.ResponseWriter, _ *http.Request) {
@@ -68,6 +70,7 @@ func (c controlHandler) handleContainerStatus(w http.ResponseWriter, r *http.Req
 		return
 	}
 	for _, e := range endpoints {
+		status.Warning = cmp.Or(status.Warning, e.CheckWarning())
 		// The server is also queried about an endpoint that is out of service, because it may have ejected the endpoint
 		// for its failing requests.
 		rollout, err := c.table.server.Load().rollout(r.Context(), e.Member.Service, e.Member.Endpoint.Addr)

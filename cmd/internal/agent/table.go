@@ -238,6 +238,9 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 		return ep
 	}
 	logger := t.opts.Logger.With("container", e.Container)
+	if warning := e.CheckWarning(); warning != "" {
+		logger.Warn("container may get requests too early", "reason", warning)
+	}
 	t.watchers.Go(func() {
 		if t.isOutOfReach(ctx, e) {
 			logger.Info("this machine cannot reach the container's address; the EDS servers will check it", "address", checkAddr)
@@ -247,7 +250,7 @@ func (t *endpointTable) startChecks(e containers.Endpoint) *localEndpoint {
 			t.changed.Set()
 			return
 		}
-		run.Watch(ctx, e.Member.Service, checkAddr, check,
+		run.Watch(ctx, e.Member.Service, checkAddr, seeThroughForwarder(e, check),
 			t.nextCheckDelay, logger, func(health fleet.Health, why error) {
 				t.mu.Lock()
 				defer t.mu.Unlock()

@@ -48,7 +48,7 @@ Use --check to see which containers would be served and at which addresses, and 
 others would not.`,
 		Example: `  rollcall agent --join 10.0.0.5 --gossip-key-file gossip.key
   rollcall agent --check
-  docker run -d -p 8080 --label rollcall.service=shop my/shop`,
+  docker run -d -p 10.0.0.7::8080 --label rollcall.service=shop --label rollcall.health=/healthz my/shop`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o, stop, err := flags.options(c.Context())
@@ -273,6 +273,9 @@ func endpointNotes(machine netip.Addr, e containers.Endpoint) string {
 	}
 	if e.Warning != "" {
 		all = append(all, e.Warning)
+	}
+	if warning := e.CheckWarning(); warning != "" {
+		all = append(all, warning)
 	}
 	if addr := e.Member.Endpoint.Addr.Addr(); addr != machine.Unmap() {
 		all = append(all, fmt.Sprintf("address is not this machine's: EDS servers need --allow-address with %s or "+

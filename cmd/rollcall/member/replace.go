@@ -17,8 +17,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 )
 
-// defaultSettle is long enough to catch an application that crashes on its first requests.
-const defaultSettle = 5 * time.Second
+const (
+	// defaultSettle is long enough to catch an application that crashes on its first requests.
+	defaultSettle = 5 * time.Second
+	// defaultFirstSettle is long enough for an EDS server to report a release that fails all its requests.
+	defaultFirstSettle = 20 * time.Second
+)
 
 func newReplace() *cobra.Command {
 	var (
@@ -33,34 +37,38 @@ until it has been in service on every Envoy for --settle, and then drains and st
 container. At the end, the command removes the old containers. If the service has no
 container on this machine, the command starts one.
 
-COMMAND must start one container in the background, without a fixed port or name. With
---compose, the new containers come from the Compose file in the current directory. Labels
+COMMAND must start one container in the background, without a fixed port or name. Labels
 are not copied from the old containers, so repeat all of them.
+
+With --compose, the new containers come from the Compose file in the current directory, or
+from the files in COMPOSE_FILE. The command refuses a change that cannot be made one
+container at a time, and says what to run instead.
 
 If a new container exits, is refused, or is not in service within --start-timeout, the
 command shows the end of its log, removes it, and leaves the remaining old containers
 running. After Ctrl-C, it completes or undoes the current step.
 
 The update also fails if the EDS server reports that requests to a new container fail. That
-requires traffic through an Envoy, and can take longer than the default --settle. To allow
-enough time, use --settle 20s.
+requires traffic through an Envoy, and takes up to 15s.
 
 Exit codes:
   0  all containers were replaced
   1  a new container failed, the command was interrupted, or the agent, the engine or
      the Compose file is not available
-  2  the command line is wrong, no engine was found, or the containers have a fixed port
-     or name; nothing was changed
+  2  the command line is wrong, no engine was found, or the update was refused, for
+     example because of a fixed port; nothing was changed
   4  another rollcall replace is running for the service
   5  all containers were replaced, but one still had requests after --drain-timeout`,
-		Example: "  rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2\n" +
+		Example: "  rollcall replace shop -- docker run -d -p 10.0.0.7::8080 \\\n" +
+			"    --label rollcall.service=shop --label rollcall.health=/healthz my/shop:2\n" +
 			"  rollcall replace shop --compose",
 		Args: cli.NArgs(1, -1),
 		RunE: func(c *cobra.Command, args []string) error {
 			o.Service, o.Command, o.Out, o.ErrOut = args[0], args[1:], c.OutOrStdout(), c.ErrOrStderr()
 			if c.ArgsLenAtDash() == 0 || compose == (len(o.Command) > 0) {
 				return cli.Usage(errors.New("give the service, and then either --compose or a command after --, " +
-					"as in: rollcall replace shop -- docker run -d -p 8080 --label rollcall.service=shop my/shop:2"))
+					"as in: rollcall replace shop -- docker run -d -p 10.0.0.7::8080 --label rollcall.service=shop " +
+					"--label rollcall.health=/healthz my/shop:2"))
 			}
 			if err := replace.CheckCommand(o.Command); err != nil {
 				return cli.Usage(err)
@@ -72,6 +80,11 @@ Exit codes:
 			if err := resolveStopOptions(c, &o.Stop); err != nil {
 				return err
 			}
+			o.Args = os.Args[1:]
+			o.FirstSettle = defaultFirstSettle
+			if c.Flags().Changed("settle") {
+				o.FirstSettle = o.Settle
+			}
 			return runReplace(c, o)
 		},
 	}
@@ -79,7 +92,8 @@ Exit codes:
 	addStopFlags(c.Flags(), &o.Stop)
 	c.Flags().BoolVar(&compose, "compose", false, "start the new containers from the Compose file in the current directory")
 	c.Flags().DurationVar(&o.Settle, "settle", defaultSettle,
-		"how long a new container must stay in service before an old one is stopped")
+		"how long each new container must stay in service before an old one is stopped; unless you set this, the "+
+			"first must stay for "+defaultFirstSettle.String())
 	c.Flags().BoolVar(&o.IgnoreFailingRequests, "ignore-failing-requests", false,
 		"continue even if requests to a new container fail, for example while a database is down")
 	return c
@@ -109,7 +123,7 @@ func runReplace(c *cobra.Command, o replace.Options) error {
 	signal.Notify(brokenPipes, syscall.SIGPIPE)
 	defer signal.Stop(brokenPipes)
 	switch err := replace.Run(ctx, o); {
-	case errors.Is(err, replace.ErrNoOverlap):
+	case errors.Is(err, replace.ErrRefused):
 		return cli.Usage(err)
 	case errors.Is(err, replace.ErrBusy):
 		return cli.ExitError{Code: cli.ExitConflict, Cause: err}

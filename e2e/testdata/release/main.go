@@ -4,6 +4,7 @@
 //	exit   prints an error and exits after half a second, without having listened
 //	hang   prints a line and never listens
 //	check  exits with 0, for use as a HEALTHCHECK
+//	write  creates the file in its second argument and exits, for use as a hook
 //
 // With any other argument, it responds on port 8080 after the delay in the request's path, such as /2s. The body is
 // the ID of the process, and the header X-Release has the argument. The status is 500 if the argument is "fail".
@@ -27,6 +28,11 @@ func main() {
 	case "hang":
 		log.Print("waiting for the database")
 		time.Sleep(time.Hour)
+	case "write":
+		if err := os.WriteFile(os.Args[2], []byte("written"), 0o600); err != nil {
+			log.Fatal(err)
+		}
+		return
 	case "check":
 		return
 	}

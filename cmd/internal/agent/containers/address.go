@@ -106,7 +106,7 @@ func (m machineNetwork) resolveAddrs(
 			return netip.AddrPortFrom(n.addr(), port), direct, nil
 		}
 	}
-	return addr, direct, c.unpublishedError(port)
+	return addr, direct, c.unpublishedError(m.addr, port)
 }
 
 // resolveInNetwork is resolveAddrs for a network given by a label, which asserts that other machines can reach it.
@@ -201,7 +201,13 @@ func (m machineNetwork) publishedAddr(port uint16, bindings []portBinding) (neti
 		elsewhere = append(elsewhere, net.JoinHostPort(b.HostIP, b.HostPort))
 	}
 	return netip.AddrPort{}, fmt.Errorf("port %d is published only at %s, but other machines reach this one at %s: "+
-		"publish it there, for example with -p %[1]d", port, strings.Join(elsewhere, " and "), m.addr)
+		"publish it there, for example with -p %s", port, strings.Join(elsewhere, " and "), m.addr, publishFlag(m.addr, port))
+}
+
+// publishFlag returns the value of -p that publishes a container port on any free port of one address. Without the
+// address, the port would also be open on a public one.
+func publishFlag(machine netip.Addr, port uint16) string {
+	return net.JoinHostPort(machine.String(), ":"+strconv.Itoa(int(port)))
 }
 
 var (
@@ -220,15 +226,15 @@ func (c *container) hasUDPPort() bool {
 func (c *container) isSwarmTask() bool { return c.Config.Labels["com.docker.swarm.task.id"] != "" }
 
 // unpublishedError explains how to fix a port that other machines cannot reach.
-func (c *container) unpublishedError(port uint16) error {
+func (c *container) unpublishedError(machine netip.Addr, port uint16) error {
 	switch {
 	// Docker accepts -p for a container in an --internal network, and silently publishes nothing.
 	case len(c.HostConfig.PortBindings[portKey(port)]) > 0:
 		return fmt.Errorf("the engine has not published port %d although it was asked to, which happens in an "+
 			"--internal network: connect the container to a network that is not internal", port)
 	case len(c.NetworkSettings.Ports[strconv.Itoa(int(port))+"/udp"]) > 0:
-		return fmt.Errorf("port %d is published only for UDP, but rollcall registers only TCP ports: add -p %[1]d/tcp "+
-			"if the application accepts TCP connections there", port)
+		return fmt.Errorf("port %d is published only for UDP, but rollcall registers only TCP ports: add -p %s/tcp "+
+			"if the application accepts TCP connections there", port, publishFlag(machine, port))
 	case c.isSwarmTask():
 		return errSwarmIngress
 	}
@@ -239,6 +245,6 @@ func (c *container) unpublishedError(port uint16) error {
 				"rollcall.port to the container port", port, inside)
 		}
 	}
-	return fmt.Errorf("port %d of the container is not published: add -p %[1]d, or set the label rollcall.network "+
-		"to a network that other machines can reach", port)
+	return fmt.Errorf("port %d of the container is not published: add -p %s, or set the label rollcall.network "+
+		"to a network that other machines can reach", port, publishFlag(machine, port))
 }

@@ -36,6 +36,7 @@ type container struct {
 	} `json:"Config"`
 	HostConfig struct {
 		NetworkMode string `json:"NetworkMode"`
+		Runtime     string `json:"Runtime"` // Such as "runc".
 		// The ports that the user asked to publish, whether or not the engine could do so.
 		PortBindings  map[string][]portBinding `json:"PortBindings"`
 		AutoRemove    bool                     `json:"AutoRemove"`
@@ -43,6 +44,7 @@ type container struct {
 			Name string `json:"Name"`
 		} `json:"RestartPolicy"`
 	} `json:"HostConfig"`
+	Mounts          []mount `json:"Mounts"`
 	NetworkSettings struct {
 		// Keys look like "8080/tcp". An unpublished port has no bindings.
 		Ports    map[string][]portBinding `json:"Ports"`
@@ -58,9 +60,17 @@ type portBinding struct {
 
 // network holds a container's addresses in one network.
 type network struct {
-	IPAddress         string `json:"IPAddress"`
-	GlobalIPv6Address string `json:"GlobalIPv6Address"`
-	Gateway           string `json:"Gateway"`
+	IPAddress         string   `json:"IPAddress"`
+	GlobalIPv6Address string   `json:"GlobalIPv6Address"`
+	Gateway           string   `json:"Gateway"`
+	MACAddress        string   `json:"MacAddress"`
+	Aliases           []string `json:"Aliases"`
+}
+
+// mount is a volume or a directory of the machine that a container can access.
+type mount struct {
+	Name        string `json:"Name"` // The name of a volume. Empty for other mounts.
+	Destination string `json:"Destination"`
 }
 
 func (c *container) name() string { return strings.TrimPrefix(c.Name, "/") }

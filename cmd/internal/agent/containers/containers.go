@@ -2,7 +2,7 @@
 // It uses the Docker API, which Podman also implements, over the engine's Unix socket or plain TCP.
 //
 // Access to that socket is equivalent to root on the machine, so the package only makes three read-only requests: GET
-// /events, /containers/json and /containers/ID/json. It keeps only names, labels, state, addresses and ports.
+// /events, /containers/json and /containers/ID/json. It keeps only names, labels, state, addresses, ports and mounts.
 //
 // The watcher is level-triggered: an event only causes the container to be read again, so late, duplicate or reordered
 // events are harmless. Two facts come from elsewhere. Only an event reveals that a container was told to stop, and the
@@ -62,6 +62,8 @@ type Endpoint struct {
 
 	// Warning describes a mistake in the labels that does not prevent the registration. It is usually empty.
 	Warning string
+
+	forwarding forwarding
 }
 
 // ID returns the ID of the endpoint's container.

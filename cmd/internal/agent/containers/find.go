@@ -22,6 +22,15 @@ type Info struct {
 	Restarts      int    // How often its restart policy has started it again.
 	RestartPolicy string // Such as "always".
 	AutoRemove    bool   // Whether the engine removes it when it exits.
+	Paused        bool
+	Networks      map[string]Attachment // By the name of the network.
+	Volumes       map[string]string     // The name of each volume, by the path at which it is mounted.
+}
+
+// Attachment describes a container's place in one network.
+type Attachment struct {
+	Addresses []string // Its IP and MAC addresses, some of which may be empty.
+	Aliases   []string
 }
 
 // validReference matches a valid container name or ID prefix.
@@ -43,6 +52,16 @@ func Find(ctx context.Context, socket, name string) (info Info, known bool, err 
 	case c.ID == "":
 		return info, false, fmt.Errorf("the container engine at %s returned no details for container %s", socket, name)
 	}
+	networks := make(map[string]Attachment)
+	for name, n := range c.NetworkSettings.Networks {
+		networks[name] = Attachment{[]string{n.IPAddress, n.GlobalIPv6Address, n.MACAddress}, n.Aliases}
+	}
+	volumes := make(map[string]string)
+	for _, m := range c.Mounts {
+		if m.Name != "" {
+			volumes[m.Destination] = m.Name
+		}
+	}
 	return Info{
 		ID:          c.ID,
 		Name:        c.name(),
@@ -55,6 +74,9 @@ func Find(ctx context.Context, socket, name string) (info Info, known bool, err 
 		Restarts:      c.RestartCount,
 		RestartPolicy: c.HostConfig.RestartPolicy.Name,
 		AutoRemove:    c.HostConfig.AutoRemove,
+		Paused:        c.State.Paused,
+		Networks:      networks,
+		Volumes:       volumes,
 	}, true, nil
 }
 

@@ -8,5 +8,6 @@ import (
 
 // The field names must match those of the container engine's API.
 func TestEncodedStructsKeepTheirFormat(t *testing.T) {
-	golden.Formats(t, "testdata/structs.golden", golden.JSON, container{}, portBinding{}, network{}, containerSummary{}, event{})
+	golden.Formats(t, "testdata/structs.golden", golden.JSON, container{}, portBinding{}, network{}, mount{},
+		containerSummary{}, event{})
 }

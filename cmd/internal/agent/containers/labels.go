@@ -327,6 +327,7 @@ func (spec serviceSpec) endpoint(c *container, m machineNetwork) (Endpoint, erro
 	if e.Member.Endpoint.Addr, e.DirectAddr, err = m.resolveAddrs(c, spec.port, spec.network); err != nil {
 		return e, err
 	}
+	e.forwarding = spec.findForwarding(c, e)
 	e.NotReadyReason = c.notReadyReason(e.Health)
 	e.Ready = e.NotReadyReason == ""
 	announced := e.Member

@@ -39,17 +39,26 @@ func requestFailure(fresh containers.Info, status agent.ContainerStatus) contain
 }
 
 // awaitInService waits until every client has acknowledged the new container's endpoints, and the container has then
-// stayed in service for Options.Settle. If it drops out of service meanwhile, the wait starts again, up to the start
+// stayed in service for the settling time. If it drops out of service meanwhile, the wait starts again, up to the start
 // timeout. Failing requests end the wait at once, because callers see those failures.
 func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, stepPrefix string) error {
 	began, printed := time.Now(), ""
 	var settlingSince time.Time
+	hasWarned := false
+	settle := r.Settle
+	if len(r.done) == 0 {
+		settle = r.FirstSettle
+	}
 	for {
 		// The queries are not cancelled, so that an interruption is never mistaken for a failure.
 		if err := r.checkAllRunning(context.WithoutCancel(ctx), fresh); err != nil {
 			return err
 		}
 		status, now := r.queryAgents(context.WithoutCancel(ctx), fresh.ID), time.Now()
+		if status.Warning != "" && !hasWarned {
+			hasWarned = true
+			r.printf("%s warning about %s: %s", stepPrefix, fresh.Name, status.Warning)
+		}
 		reason := status.Reason
 		if reason == "" {
 			r.lastServed = fresh.ID
@@ -77,8 +86,8 @@ func (r *replacer) awaitInService(ctx context.Context, fresh containers.Info, st
 		case settlingSince.IsZero():
 			settlingSince, printed = now, ""
 			r.printf("%s %s is in service%s; watching it for %s",
-				stepPrefix, fresh.Name, describeClients(status.Clients), r.Settle)
-		case now.Sub(settlingSince) >= r.Settle:
+				stepPrefix, fresh.Name, describeClients(status.Clients), settle)
+		case now.Sub(settlingSince) >= settle:
 			return nil
 		}
 		if backoff.Sleep(ctx, pollInterval) != nil {

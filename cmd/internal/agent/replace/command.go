@@ -26,11 +26,15 @@ const (
 // commandStarter starts each container with the user's command.
 type commandStarter struct{ Options }
 
-func (s commandStarter) manages(containers.Info) bool { return true }
-
-func (s commandStarter) checkOverlap(containers.Info) error {
+func (s commandStarter) plan(_ context.Context, running, _ []containers.Info) (plan, error) {
+	if len(running) == 0 {
+		return plan{steps: make([]containers.Info, 1)}, nil
+	}
 	run, _ := parseRunCommand(s.Command)
-	return run.checkOverlap()
+	if err := run.checkOverlap(); err != nil {
+		return plan{}, refuseOverlap(err)
+	}
+	return plan{steps: running}, nil
 }
 
 // containerID matches the line that docker run -d prints.
@@ -83,19 +87,25 @@ func (o Options) runAndFindCreated(
 
 // runCommand runs a command against the chosen engine, and returns its standard output.
 func (o Options) runCommand(ctx context.Context, command []string) ([]byte, error) {
+	cmd := o.newCommand(ctx, command)
+	var output limitedBuffer
+	cmd.Stdout, cmd.Stderr = &output, o.ErrOut
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return output.data.Bytes(), fmt.Errorf("%s failed: %w", strings.Join(command[:min(len(command), 2)], " "), err)
+	}
+	return output.data.Bytes(), nil
+}
+
+// newCommand prepares a command that uses the chosen engine.
+func (o Options) newCommand(ctx context.Context, command []string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...) // #nosec G204 -- Running the user's command is the purpose.
 	host := o.Stop.Engine
 	if !strings.Contains(host, "://") {
 		host = "unix://" + host
 	}
 	cmd.Env = append(os.Environ(), "DOCKER_HOST="+host, "DOCKER_CONTEXT=", "DOCKER_TLS=", "DOCKER_TLS_VERIFY=")
-	var output limitedBuffer
-	cmd.Stdout, cmd.Stderr = &output, o.ErrOut
 	cmd.Cancel, cmd.WaitDelay = func() error { return nil }, interruptGracePeriod
-	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return output.data.Bytes(), fmt.Errorf("%s failed: %w", strings.Join(command[:min(len(command), 2)], " "), err)
-	}
-	return output.data.Bytes(), nil
+	return cmd
 }
 
 // limitedBuffer keeps the first maxOutputBytes that are written to it.

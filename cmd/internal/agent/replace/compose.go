@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,24 +17,8 @@ import (
 // composeStarter starts each container by scaling up its service in the Compose project of the current directory.
 type composeStarter struct {
 	Options
-	program []string // "docker compose" or "docker-compose".
-	project composeProject
-}
-
-// composeProject holds the relevant parts of the output of docker compose config.
-type composeProject struct {
-	Name     string                    `json:"name"`
-	Services map[string]composeService `json:"services"`
-}
-
-type composeService struct {
-	Labels        map[string]string `json:"labels"`
-	ContainerName string            `json:"container_name"`
-	NetworkMode   string            `json:"network_mode"`
-	Ports         []struct {
-		Target    int `json:"target"`
-		Published any `json:"published"` // A string, or a number in early releases. Nil if the engine picks the port.
-	} `json:"ports"`
+	program []string       // "docker compose" or "docker-compose".
+	project composeProject // Set by plan.
 }
 
 func newComposeStarter(ctx context.Context, o Options) (*composeStarter, error) {
@@ -45,79 +29,132 @@ func newComposeStarter(ctx context.Context, o Options) (*composeStarter, error) 
 		}
 		s.program = []string{"docker-compose"}
 	}
-	output, err := o.runCommand(ctx, s.command("config", "--format", "json"))
-	if err == nil {
-		err = json.Unmarshal(output, &s.project)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the Compose file of the current directory: %w", err)
-	}
 	return s, nil
 }
 
 func (s *composeStarter) command(args ...string) []string { return slices.Concat(s.program, args) }
 
-func (s *composeStarter) manages(c containers.Info) bool {
-	_, isDefined := s.project.Services[c.Labels[containers.ComposeServiceLabel]]
-	return isDefined && c.Labels[containers.ComposeProjectLabel] == s.project.Name
+func (s *composeStarter) plan(ctx context.Context, running, stopped []containers.Info) (plan, error) {
+	selection, err := readComposeSelection()
+	if err != nil {
+		return plan{}, err
+	}
+	// The origin is checked even if the project cannot be read, because a file that is left out may be the cause.
+	readErr := s.readProject(ctx)
+	previous := running
+	if len(running) == 0 {
+		previous = stopped
+	}
+	warnings, err := selection.checkOrigin(s.project.Name, previous, shellWords(append([]string{"rollcall"}, s.Args...)))
+	if err != nil {
+		return plan{}, refuse(err)
+	}
+	if readErr != nil {
+		return plan{}, readErr
+	}
+	upCommand := selection.prefix(nil) + strings.Join(s.command("up", "-d"), " ")
+	p, err := s.project.plan(s.Service, running, stopped, upCommand)
+	if err != nil {
+		return plan{}, err
+	}
+	for name, old := range byComposeService(existing(p.steps)) {
+		output, err := s.dryRun(ctx, name)
+		if err != nil {
+			return plan{}, err
+		}
+		if err := checkDryRun(output, old); err != nil {
+			return plan{}, refuse(suggestOutage(err, upCommand))
+		}
+	}
+	p.notes = append(warnings, p.notes...)
+	return p, nil
 }
 
-func (s *composeStarter) checkOverlap(old containers.Info) error {
-	service := s.project.Services[old.Labels[containers.ComposeServiceLabel]]
-	if service.ContainerName != "" {
-		return fmt.Errorf("only one container can have the name %s: remove container_name", service.ContainerName)
+func (s *composeStarter) readProject(ctx context.Context) error {
+	output, err := s.runCommand(ctx, s.command("config", "--format", "json"))
+	if err == nil {
+		err = json.Unmarshal(output, &s.project)
 	}
-	if service.NetworkMode == "host" {
-		return errors.New("with network_mode: host, both would listen on the same port: publish the port instead")
-	}
-	for _, port := range service.Ports {
-		if port.Published != nil && isFixedPort(fmt.Sprint(port.Published), "") {
-			return fmt.Errorf("the ports entry %v:%d publishes a fixed port, which only one container can have: "+
-				"write \"%[2]d\", so that the engine picks a free port", port.Published, port.Target)
-		}
+	if err != nil {
+		return fmt.Errorf("read the Compose file of the current directory: %w", err)
 	}
 	return nil
 }
 
-// serviceName returns the service in the Compose file whose labels register the rollcall service. If there is none, the
-// labels may come from the image, so the service with the same name is used.
-func (s *composeStarter) serviceName() (string, error) {
-	names := slices.Sorted(maps.Keys(s.project.Services))
-	for _, name := range names {
-		labels := map[string]string{containers.ComposeServiceLabel: name}
-		maps.Copy(labels, s.project.Services[name].Labels)
-		if slices.Contains(containers.ServicesOf(labels), s.Service) {
-			return name, nil
-		}
+// These match lines of Compose's plain progress output.
+var (
+	stopsContainer = regexp.MustCompile(`Container (\S+) +Stopp`)
+	removesNetwork = regexp.MustCompile(`Network (\S+) +Remov`)
+)
+
+// dryRun returns Compose's account of what it would do to add a container to a service.
+func (s *composeStarter) dryRun(ctx context.Context, name string) (string, error) {
+	// The image is left out, because a dry run cannot reach every registry that the engine can.
+	args, err := s.scaleUpArgs(ctx, name, "--dry-run", "--no-start", "--no-build", "--pull=never")
+	if err != nil {
+		return "", err
 	}
-	if slices.Contains(names, s.Service) {
-		return s.Service, nil
-	}
-	return "", fmt.Errorf("none of the services in the Compose file (%s) has the label rollcall.service=%s",
-		strings.Join(names, ", "), s.Service)
+	cmd := s.newCommand(ctx, args)
+	cmd.Env = append(cmd.Env, "COMPOSE_PROGRESS=plain", "COMPOSE_ANSI=never")
+	var output limitedBuffer
+	cmd.Stdout, cmd.Stderr = &output, &output
+	// A failure is no reason to refuse. Early releases of Compose have no dry run, and they never recreate a network. Any
+	// other failure is reported by the first step.
+	_ = cmd.Run()
+	return output.data.String(), nil
 }
 
-func (s *composeStarter) start(ctx context.Context, old containers.Info) (ids []string, err error) {
-	name := old.Labels[containers.ComposeServiceLabel]
-	if name == "" {
-		if name, err = s.serviceName(); err != nil {
-			return nil, err
+// checkDryRun returns an error if Compose would stop an old container in order to create a new one. It does so when it
+// has to recreate a network, in spite of --no-recreate.
+func checkDryRun(text string, old []containers.Info) error {
+	for _, stopped := range stopsContainer.FindAllStringSubmatch(text, -1) {
+		if !slices.ContainsFunc(old, func(c containers.Info) bool { return c.Name == stopped[1] }) {
+			continue
 		}
+		if network := removesNetwork.FindStringSubmatch(text); network != nil {
+			return fmt.Errorf("the network %s has changed, and Compose would stop all containers to recreate it", network[1])
+		}
+		return fmt.Errorf("a network or volume has changed, and Compose would stop %s to recreate it", stopped[1])
 	}
-	isReplica := func(c containers.Summary) bool {
+	return nil
+}
+
+// isReplica returns a function that reports whether Compose counts a container towards the scale of a service.
+func (s *composeStarter) isReplica(name string) func(containers.Summary) bool {
+	return func(c containers.Summary) bool {
 		return c.Labels[containers.ComposeProjectLabel] == s.project.Name &&
 			c.Labels[containers.ComposeServiceLabel] == name && !c.OneOff
 	}
+}
+
+// scaleUpArgs returns the command that adds one container to a service. Compose counts stopped containers too.
+func (s *composeStarter) scaleUpArgs(ctx context.Context, name string, flags ...string) ([]string, error) {
 	all, err := containers.All(ctx, s.Stop.Engine)
 	if err != nil {
 		return nil, err
 	}
-	// Compose counts stopped containers as replicas too, and would start them. So Compose only creates the new
-	// container, and the engine's API starts it.
+	isReplica := s.isReplica(name)
 	replicas := len(slices.DeleteFunc(all, func(c containers.Summary) bool { return !isReplica(c) }))
-	ids, err = s.runAndFindCreated(ctx, s.command("up", "--no-start", "--no-deps", "--no-recreate",
-		"--scale", fmt.Sprintf("%s=%d", name, replicas+1), name), isReplica)
-	if err != nil || len(ids) != 1 || ctx.Err() != nil {
+	scale := fmt.Sprintf("%s=%d", name, replicas+1)
+	return slices.Concat(s.command("up"), flags, []string{"--no-deps", "--no-recreate", "--scale", scale, name}), nil
+}
+
+// start lets Compose start the new container only if the service needs that, because Compose starts the stopped
+// containers too. Otherwise Compose creates the container and the engine starts it, so that the old containers can be
+// kept for going back.
+func (s *composeStarter) start(ctx context.Context, old containers.Info) (ids []string, err error) {
+	name := old.Labels[containers.ComposeServiceLabel]
+	startsWithCompose := s.project.needsStartStep(name)
+	mode := "--no-start"
+	if startsWithCompose {
+		mode = "--detach"
+	}
+	args, err := s.scaleUpArgs(ctx, name, mode)
+	if err != nil {
+		return nil, err
+	}
+	ids, err = s.runAndFindCreated(ctx, args, s.isReplica(name))
+	if startsWithCompose || err != nil || len(ids) != 1 || ctx.Err() != nil {
 		return ids, err
 	}
 	return ids, stop.Start(context.WithoutCancel(ctx), s.Stop.Engine, ids[0])

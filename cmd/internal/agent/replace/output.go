@@ -3,6 +3,8 @@ package replace
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
@@ -65,28 +67,20 @@ func (r *replacer) printState(ctx context.Context, remaining []containers.Info) 
 		if s.old.ID == "" {
 			continue
 		}
-		if s.fresh.ID == "" {
-			r.printf("already stopped, and now without a replacement: %s", s.old.Name)
-		} else {
-			r.printf("already replaced: %s by %s", s.old.Name, s.fresh.Name)
-		}
-		if s.old.AutoRemove {
-			r.printf("%s was started with --rm, so to go back, run rollcall replace with the previous image", s.old.Name)
+		r.printf("already replaced: %s by %s", s.old.Name, s.fresh.Name)
+		if s.old.AutoRemove || r.plan.removesEarly {
+			r.printf("%s has been removed, so to go back, run rollcall replace with the previous image", s.old.Name)
 			continue
 		}
-		if stopped = append(stopped, s.old); s.fresh.ID != "" {
-			fresh = append(fresh, s.fresh)
-		}
+		stopped = append(stopped, s.old)
+		fresh = append(fresh, s.fresh)
 	}
 	if len(stopped) == 0 {
 		return
 	}
 	program := r.engineProgram()
-	rollback := fmt.Sprintf("%s start %s", program, namesOf(stopped, " "))
-	if len(fresh) > 0 {
-		rollback += fmt.Sprintf(" && rollcall stop %[1]s && %[2]s rm %[1]s", namesOf(fresh, " "), program)
-	}
-	r.printf("to bring the old containers back, run: %s", rollback)
+	r.printf("to bring the old containers back, run: %[1]s start %[2]s && rollcall stop %[3]s && %[1]s rm %[3]s",
+		program, namesOf(stopped, " "), namesOf(fresh, " "))
 	r.printf("to discard them instead, run: %s rm %s", program, namesOf(stopped, " "))
 }
 
@@ -108,4 +102,18 @@ func (r *replacer) printLeftovers(ctx context.Context) {
 				c.Name, r.engineProgram())
 		}
 	}
+}
+
+// plainWord matches a word that a shell leaves unchanged.
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// shellWords joins words into a line that a shell splits into the same words.
+func shellWords(words []string) string {
+	quoted := slices.Clone(words)
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+	}
+	return strings.Join(quoted, " ")
 }

@@ -4,7 +4,11 @@
 // Each step starts a new container, waits until every client has acknowledged it and it has stayed in service for a
 // settling time, and then drains and stops an old one. Until that drain begins, a failure or an interruption undoes the
 // step. Once it has begun, an interruption lets the step finish. The old containers are removed only after the last
-// step, so that they can be started again if a step fails or a new container of an earlier step turns unhealthy.
+// step, so that they can be started again if a step fails or a new container of an earlier step turns unhealthy. The
+// exception is a service that Compose must start, because Compose would start the old containers too.
+//
+// With Compose, a run either ends with the containers that docker compose up would create, or refuses before it changes
+// anything.
 //
 // Like package stop, it acts on the engine with the permissions of the calling user, and only queries the agent.
 package replace
@@ -17,7 +21,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sort"
 	"strings"
 	"syscall"
 	"time"
@@ -35,11 +38,15 @@ type Options struct {
 	// Command starts one new container, such as docker run -d. If it is empty, the Compose file in the current directory
 	// describes the new containers.
 	Command []string
+	// Args are the arguments of rollcall itself, for messages that say how to repeat the run.
+	Args []string
 	// Stop has the engine, the agents and the timeouts. Its StartTimeout limits the wait for each new container.
 	Stop   stop.Options
 	Settle time.Duration // How long a new container must stay in service before an old one is stopped.
-	Out    io.Writer     // Receives a line for each step.
-	ErrOut io.Writer     // Receives the standard error of the commands that start containers.
+	// FirstSettle takes the place of Settle in the first step, where a bad release is most likely to show.
+	FirstSettle time.Duration
+	Out         io.Writer // Receives a line for each step.
+	ErrOut      io.Writer // Receives the standard error of the commands that start containers.
 	// IgnoreFailingRequests accepts new containers whose requests fail. During an outage of something that the service
 	// depends on, no image could be deployed otherwise.
 	IgnoreFailingRequests bool
@@ -48,8 +55,8 @@ type Options struct {
 // Errors that callers can test for.
 var (
 	ErrBusy = errors.New("another rollcall replace is running for this service on this machine: wait until it has finished")
-	// ErrNoOverlap is wrapped if a new container could not run alongside an old one.
-	ErrNoOverlap = errors.New("a new container cannot run alongside an old one")
+	// ErrRefused is wrapped if the containers cannot be replaced one at a time, or not with these settings.
+	ErrRefused = errors.New("nothing was changed")
 	// ErrUndrained is wrapped if every container was replaced, but a drain timed out.
 	ErrUndrained = errors.New("clients may still have had requests in flight")
 )
@@ -59,23 +66,23 @@ const logLines = 20
 
 // starter creates the new containers.
 type starter interface {
-	// manages reports whether an existing container of the service is one that the starter can replace.
-	manages(c containers.Info) bool
-	// checkOverlap returns an error that says why two containers could not run at once.
-	checkOverlap(old containers.Info) error
-	// start starts the replacement for old, which is the zero value if the service has no container. It returns the IDs
+	// plan decides what to do with the service's containers, which are in the order of their starts.
+	plan(ctx context.Context, running, stopped []containers.Info) (plan, error)
+	// start starts the replacement for old, which is an entry of plan.steps. It returns the IDs
 	// of the containers that it has created, even if it fails.
 	start(ctx context.Context, old containers.Info) (ids []string, err error)
 }
 
-// swap is a completed step. Its old container is the zero value if the service had none.
+// swap is a completed step. Its old container has no ID if the step has added a missing one.
 type swap struct{ old, fresh containers.Info }
 
 // replacer holds the state of one run.
 type replacer struct {
 	Options
 	starter    starter
+	plan       plan
 	done       []swap
+	keptFor    string   // The ID of an old container that stopped unexpectedly, and whose replacement was therefore kept.
 	undrained  []string // Describes each drain that timed out.
 	lastServed string   // The ID of the last new container that an agent has reported as in service.
 }
@@ -97,21 +104,39 @@ func Run(ctx context.Context, o Options) error {
 			return err
 		}
 	}
-	old, err := r.plan(ctx)
-	if err != nil {
+	if err := r.makePlan(ctx); err != nil {
 		return err
 	}
-	steps := old
-	if len(old) == 0 {
-		steps = make([]containers.Info, 1)
+	if err := r.runSteps(ctx); err != nil {
+		return err
 	}
-	for i, c := range steps {
-		if err := r.step(ctx, c, fmt.Sprintf("[%d/%d]", i+1, len(steps))); err != nil {
-			r.printState(context.WithoutCancel(ctx), old[min(i, len(old)):])
+	err = r.finish(ctx)
+	// A script that updates several machines must not go on to the next one after Ctrl-C.
+	isComplete := err == nil || errors.Is(err, ErrUndrained)
+	if isComplete && ctx.Err() != nil {
+		return fmt.Errorf("%w, but all containers on this machine have been replaced", errInterrupted)
+	}
+	return err
+}
+
+// runSteps runs the steps of the plan, and stops at the first that fails.
+func (r *replacer) runSteps(ctx context.Context) error {
+	uninterrupted := context.WithoutCancel(ctx)
+	if r.plan.removesEarly {
+		if err := r.remove(uninterrupted, r.plan.stale); err != nil {
 			return err
 		}
 	}
-	return r.finish(ctx)
+	for i, old := range r.plan.steps {
+		err := r.step(ctx, old, fmt.Sprintf("[%d/%d]", i+1, len(r.plan.steps)))
+		if err == nil && r.plan.removesEarly {
+			err = r.remove(uninterrupted, existing(r.plan.steps[i:i+1]))
+		}
+		if err != nil {
+			return errors.Join(err, r.abandon(uninterrupted))
+		}
+	}
+	return nil
 }
 
 // lockService prevents a second run for the service until the result is closed. The lock is an abstract Unix socket,
@@ -142,56 +167,6 @@ func (r *replacer) checkAgent(ctx context.Context) error {
 		}
 	}
 	return problem
-}
-
-// plan returns the containers to replace, oldest first, once it has checked that they can be replaced.
-func (r *replacer) plan(ctx context.Context) (old []containers.Info, err error) {
-	running, err := r.serviceContainers(ctx, true)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range running {
-		if !r.starter.manages(c) {
-			r.printf("%s is left alone, because this Compose project has not created it", c.Name)
-			continue
-		}
-		if err := r.starter.checkOverlap(c); err != nil {
-			return nil, fmt.Errorf("nothing was changed, because %w: %w", ErrNoOverlap, err)
-		}
-		old = append(old, c)
-	}
-	if len(old) == 0 {
-		r.printf("%s has no container to replace on this machine, so one will be started", r.Service)
-	} else {
-		r.printf("replacing %s of %s: %s", plural.Count(len(old), "container"), r.Service, namesOf(old, ", "))
-	}
-	return old, nil
-}
-
-// serviceContainers returns either the active or the stopped containers of the service, in the order of their starts.
-func (r *replacer) serviceContainers(ctx context.Context, active bool) (list []containers.Info, err error) {
-	all, err := containers.All(ctx, r.Stop.Engine)
-	if err != nil {
-		return nil, err
-	}
-	for _, summary := range all {
-		if summary.Active != active || !slices.Contains(containers.ServicesOf(summary.Labels), r.Service) {
-			continue
-		}
-		c, known, err := r.find(ctx, summary.ID)
-		if err != nil {
-			return nil, err
-		}
-		if known {
-			list = append(list, c)
-		}
-	}
-	sort.Slice(list, func(i, j int) bool {
-		_, a := containers.SplitInstance(list[i].Instance)
-		_, b := containers.SplitInstance(list[j].Instance)
-		return a.Before(b)
-	})
-	return list, nil
 }
 
 // errInterrupted is the reason for undoing a step when the context is done.
@@ -225,7 +200,7 @@ func (r *replacer) step(ctx context.Context, old containers.Info, stepPrefix str
 		err = r.awaitEarlierInService(ctx, stepPrefix)
 	}
 	if err == nil && old.ID != "" {
-		err = r.retire(uninterrupted, old, fresh, stepPrefix)
+		err = r.retire(uninterrupted, old, stepPrefix, fresh)
 	}
 	if err != nil {
 		return errors.Join(err, r.undo(uninterrupted, old, ids, err, stepPrefix))
@@ -279,10 +254,11 @@ func checkSameApplication(old, fresh containers.Info) error {
 }
 
 // retire drains and stops an old container. It leaves the container in service if a new one fails during the drain.
-func (r *replacer) retire(ctx context.Context, old, fresh containers.Info, stepPrefix string) error {
+// fresh is the new container of the current step, if there is one.
+func (r *replacer) retire(ctx context.Context, old containers.Info, stepPrefix string, fresh ...containers.Info) error {
 	r.printf("%s draining %s", stepPrefix, old.Name)
 	o := r.stopOptions(stepPrefix)
-	o.BeforeStop = func(ctx context.Context) error { return r.checkAllRunning(ctx, fresh) }
+	o.BeforeStop = func(ctx context.Context) error { return r.checkAllRunning(ctx, fresh...) }
 	result, err := stop.Container(ctx, o, old.ID)
 	if err != nil && !errors.Is(err, stop.ErrNoSuchContainer) {
 		return fmt.Errorf("%s was not stopped: %w", old.Name, err)
@@ -302,36 +278,52 @@ func (r *replacer) stopOptions(stepPrefix string) stop.Options {
 	return o
 }
 
-// finish removes the old containers, so that a restart policy cannot bring them back. It keeps them unless all new
-// containers are in service. An interruption only ends the wait for that.
+// finish drains the surplus and removes the old containers, so that a restart policy cannot bring them back. It keeps
+// them unless all new containers are in service. An interruption only ends the wait for that.
 func (r *replacer) finish(interruptible context.Context) error {
 	ctx := context.WithoutCancel(interruptible)
-	if err := r.awaitEarlierInService(interruptible, "[last]"); err != nil {
-		err = errors.Join(err, r.undo(ctx, containers.Info{}, nil, err, "[last]"))
-		r.printState(ctx, nil)
-		return err
+	err := r.awaitEarlierInService(interruptible, "[last]")
+	for _, c := range r.plan.surplus {
+		if err == nil {
+			err = r.retire(ctx, c, "[last]")
+		}
 	}
-	var errs []error
-	var fresh []containers.Info
+	if err != nil {
+		undoErr := r.undo(ctx, containers.Info{}, nil, err, "[last]")
+		return errors.Join(err, undoErr, r.abandon(ctx))
+	}
+	var old, fresh []containers.Info
 	for _, s := range r.done {
-		if fresh = append(fresh, s.fresh); s.old.ID == "" {
-			continue
-		}
-		// A restart policy may have started it again, if it was between two runs when its step tried to stop it.
-		_, err := stop.Container(ctx, r.stopOptions("[last]"), s.old.ID)
-		if err == nil || errors.Is(err, stop.ErrNoSuchContainer) {
-			err = stop.Remove(ctx, r.Stop.Engine, s.old.ID)
-		}
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s was replaced, but not removed: %w", s.old.Name, err))
-			continue
-		}
-		r.printf("removed %s", s.old.Name)
+		old = append(old, s.old)
+		fresh = append(fresh, s.fresh)
 	}
+	obsolete := r.plan.surplus
+	if !r.plan.removesEarly {
+		obsolete = slices.Concat(existing(old), obsolete, r.plan.stale)
+	}
+	err = r.remove(ctx, obsolete)
 	r.printLeftovers(ctx)
 	r.printf("%s is now served by %s", r.Service, namesOf(fresh, ", "))
-	if len(errs) == 0 && len(r.undrained) > 0 {
+	if err == nil && len(r.undrained) > 0 {
 		return fmt.Errorf("%w after %s: %s", ErrUndrained, r.Stop.DrainTimeout, strings.Join(r.undrained, "; "))
+	}
+	return err
+}
+
+// remove removes containers that the service no longer needs, but not their volumes.
+func (r *replacer) remove(ctx context.Context, obsolete []containers.Info) error {
+	var errs []error
+	for _, c := range obsolete {
+		// A restart policy may have started it again, if it was between two runs when its step tried to stop it.
+		_, err := stop.Container(ctx, r.stopOptions("[last]"), c.ID)
+		if err == nil || errors.Is(err, stop.ErrNoSuchContainer) {
+			err = stop.Remove(ctx, r.Stop.Engine, c.ID)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("%s was replaced, but not removed: %w", c.Name, err))
+			continue
+		}
+		r.printf("removed %s", c.Name)
 	}
 	return errors.Join(errs...)
 }

@@ -26,6 +26,7 @@ func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, 
 		if oldHasStopped && !hasFailed {
 			if c, _, err := r.find(ctx, id); c.Running || err != nil {
 				r.printf("%s keeping %s, because %s may no longer be running", stepPrefix, cmp.Or(c.Name, id), old.Name)
+				r.keptFor = old.ID
 				continue
 			}
 		}
@@ -53,6 +54,54 @@ func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, step
 		}
 	}
 	return r.discard(ctx, failed.ID, true, stepPrefix)
+}
+
+// abandon ends a run that has failed. It restarts the old containers that the service still needs, and prints the state.
+//
+// Those are the containers without a replacement. They may have stopped because the command that starts a new
+// container has stopped them, or because their replacement has failed after their step.
+func (r *replacer) abandon(ctx context.Context) error {
+	remaining := existing(r.plan.steps[min(len(r.done), len(r.plan.steps)):])
+	r.done = slices.DeleteFunc(r.done, func(s swap) bool {
+		isUndone := s.fresh.ID == "" && s.old.ID != ""
+		if isUndone {
+			remaining = append(remaining, s.old)
+		}
+		return isUndone
+	})
+	// The surplus is only meant to stop after the last step.
+	if len(r.done) < len(r.plan.steps) {
+		remaining = append(remaining, r.plan.surplus...)
+	}
+	var errs []error
+	for _, old := range remaining {
+		if old.Running && old.ID != r.keptFor {
+			errs = append(errs, r.restart(ctx, old))
+		}
+	}
+	r.printState(ctx, remaining)
+	return errors.Join(errs...)
+}
+
+// restart starts an old container again if it has stopped. It first reconnects the container to the networks that it
+// had, because Compose disconnects a container when it recreates a network.
+func (r *replacer) restart(ctx context.Context, old containers.Info) error {
+	now, known, err := r.find(ctx, old.ID)
+	if err != nil || !known || now.Running {
+		return nil // printState reports a container that the engine does not confirm as running.
+	}
+	var errs []error
+	for name, network := range old.Networks {
+		if _, isConnected := now.Networks[name]; !isConnected {
+			errs = append(errs, stop.Connect(ctx, r.Stop.Engine, old.ID, name, network.Aliases))
+		}
+	}
+	errs = append(errs, stop.Start(ctx, r.Stop.Engine, old.ID))
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("the old container %s has stopped, and could not be restored: %w", old.Name, err)
+	}
+	r.printf("restarted %s, which had stopped", old.Name)
+	return nil
 }
 
 // isRunning reports whether the engine confirms that a container is running.

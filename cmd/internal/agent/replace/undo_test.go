@@ -115,7 +115,7 @@ func TestServingContainerIsLeftRunningIfItCannotBeDrained(t *testing.T) {
 	}))
 	defer dyingAgent.Close()
 	r.Stop.Agents = []string{"tcp://" + dyingAgent.Listener.Addr().String()}
-	r.starter, r.Settle = fixedStarter{ids: []string{"new"}}, time.Hour
+	r.starter, r.FirstSettle = fixedStarter{ids: []string{"new"}}, time.Hour
 	err := r.step(t.Context(), containers.Info{ID: "old", Name: "old", Running: true}, "[1/1]")
 	if err == nil || !strings.Contains(err.Error(), "new was left running") || removed() != "" {
 		t.Errorf("it removed %q and returned %v", removed(), err)

@@ -1,14 +1,18 @@
 package stop
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 )
 
 const (
@@ -23,11 +27,36 @@ func Start(ctx context.Context, engine, id string) error {
 	defer cancel()
 	resp, err := send(ctx, engine, http.MethodPost, "/containers/"+id+"/start", nil)
 	if err != nil {
-		return fmt.Errorf("start the new container: %w", err)
+		return fmt.Errorf("start the container: %w", err)
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusNoContent && resp.StatusCode != http.StatusNotModified {
-		return fmt.Errorf("the container engine could not start the new container: %s", errorMessage(resp))
+		return fmt.Errorf("the container engine could not start the container: %s", errorMessage(resp))
+	}
+	return nil
+}
+
+// Connect connects a container to a network, in which it has the given DNS aliases.
+func Connect(ctx context.Context, engine, id, network string, aliases []string) error {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	body, err := json.Marshal(map[string]any{"Container": id, "EndpointConfig": map[string]any{"Aliases": aliases}})
+	if err != nil {
+		return err
+	}
+	address := "http://localhost/networks/" + url.PathEscape(network) + "/connect"
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := containers.Transport(engine).RoundTrip(req)
+	if err != nil {
+		return fmt.Errorf("connect it to the network %s: %w", network, err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("the container engine could not connect it to the network %s: %s", network, errorMessage(resp))
 	}
 	return nil
 }
