@@ -59,9 +59,9 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 		return nil, err
 	}
 	controllers := newControllers(base, cluster, stores, evidence)
-	acks := newAcks(base, readers)
+	acks := newAcks(base, cluster, evidence, readers)
 	registrars := newRegistration(base, cluster, stores, evidence, acks)
-	waiters := newWaiters(base, cluster, stores, readers, acks, registrars, evidence.fleetClients)
+	waiters := newWaiters(base, cluster, stores, readers, acks, registrars)
 	revocation := newRevocation(base, cluster, stores)
 	reporting, err := openStatus(base, cluster, stores, evidence, readers, registrars, revocation)
 	if err != nil {

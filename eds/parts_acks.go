@@ -1,6 +1,7 @@
 package eds
 
 import (
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/consul"
@@ -13,6 +14,7 @@ import (
 // ackParts provides what clients have acknowledged (ACKed), so that a draining endpoint or an operator can wait until a
 // change has reached all of them.
 type ackParts struct {
+	barrier      barrier.Barrier
 	xdsAcks      func(service string) ledger.ServiceAcks
 	consulDrains *consul.DrainTracker // Nil unless Consul's API is enabled.
 
@@ -20,8 +22,9 @@ type ackParts struct {
 	ackedForMembers, ackedForOperators, ackedForApps latest.Signal
 }
 
-func newAcks(base *baseParts, readers *readerParts) *ackParts {
+func newAcks(base *baseParts, cluster *clusterParts, evidence *evidenceParts, readers *readerParts) *ackParts {
 	acks := &ackParts{
+		barrier:           barrier.Barrier{Roster: cluster.roster.Servers, Missing: evidence.fleetClients.Gaps},
 		xdsAcks:           readers.discovery.ServiceAcks,
 		ackedForMembers:   latest.NewSignal(),
 		ackedForOperators: latest.NewSignal(),
@@ -53,16 +56,15 @@ func newWaiters(
 	readers *readerParts,
 	acks *ackParts,
 	registrars *registrationParts,
-	clients *fleetClients,
 ) *waiterParts {
 	sendReceipt := func(m *fleet.Member, r fleet.Receipt) error {
-		// A missing Envoy must not delay the stop, because it may be gone for good.
-		if r.State == fleet.ReceiptGone {
-			r.Warning = clients.Gaps(m.Service).Warning()
-		}
 		if m.Registered != (fleet.Registered{}) {
 			registrars.apps.RecordReceipt(m, r)
 			return nil
+		}
+		// A member waits for a lost server by itself, but only the servers know which Envoys are missing.
+		if r.State == fleet.ReceiptGone {
+			r.Warning = acks.barrier.Missing(m.Service).Warning()
 		}
 		return cluster.pool.SendReceipt(m, r)
 	}
@@ -76,12 +78,7 @@ func newWaiters(
 		StampOf:     stores.overrides.StampOf,
 		Acked:       acks.ackedForOperators,
 	})
-	ackWaiter := await.New(await.Options{
-		Local:   localAcks,
-		Roster:  cluster.roster.Servers,
-		Ask:     cluster.pool.Ask,
-		Missing: func(service string) []string { return clients.Gaps(service).Phrases(true) },
-	})
+	ackWaiter := await.New(await.Options{Barrier: acks.barrier, Local: localAcks, Ask: cluster.pool.Ask})
 	return &waiterParts{
 		ackTimes:  ackTimes,
 		receipts:  receipts,

@@ -7,26 +7,10 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
-	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 )
-
-// fleetAcks returns a function that reports which clients, of all EDS servers, have acknowledged an endpoint.
-func fleetAcks(
-	local *ackParts,
-	otherServers *peers.Peers,
-) func(ctx context.Context, service string, addr netip.AddrPort) ledger.AckStatus {
-	return func(ctx context.Context, service string, addr netip.AddrPort) ledger.AckStatus {
-		status := local.xdsAcks(service).StatusAt(addr)
-		for _, remote := range otherServers.Acks(ctx, []string{service}, nil) {
-			status = remote.Services[service].AckAt(addr).Add(status)
-		}
-		return status
-	}
-}
 
 func newOutageWatcher(
 	base *baseParts,

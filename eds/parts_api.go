@@ -52,6 +52,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		ServiceAcks:         p.discovery.ServiceAcks,
 		RouteAcks:           p.discovery.RouteAckStatus,
 		ClusterAcks:         p.discovery.ClusterAckStatus,
+		Barrier:             p.barrier,
 		FleetClients:        p.fleetClients,
 		WaitForAcks:         p.ackWaiter.Wait,
 		PreviewAssignment:   p.discovery.Preview,

@@ -22,6 +22,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/api"
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
@@ -100,11 +101,11 @@ func Start(t testing.TB, members ...*fleet.Member) *Server {
 		RouteAcks:          discovery.RouteAckStatus,
 		RefusesConnections: func(context.Context, netip.AddrPort) bool { return false },
 		PreviewAssignment:  discovery.Preview,
-		WaitForAcks: func(context.Context, await.Question, time.Duration) (bool, int, []string) {
+		WaitForAcks: func(context.Context, await.Question, time.Duration) barrier.Result {
 			if behind := s.behind.Load(); behind != nil {
-				return false, 0, *behind
+				return barrier.Result{Behind: *behind}
 			}
-			return true, int(s.clients.Load()), nil
+			return barrier.Result{Outcome: barrier.Confirmed, Acked: int(s.clients.Load())}
 		},
 		Losses:              func() status.Losses { return status.Losses{} },
 		CertReports:         new(certreports.Table),

@@ -29,11 +29,8 @@ func startRegistration(
 		Accepts:     func(context.Context, netip.AddrPort) bool { return true },
 		CheckNow:    func(probe.Key) {},
 		HeldSlots:   connlimit.New(lifecycle.DefaultMaxHeld, lifecycle.DefaultMaxHeld),
-		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus {
-			return lifecycle.DrainStatus{Drained: true}
-		},
-		Audit:  audit,
-		Logger: slog.New(slog.DiscardHandler),
+		Audit:       audit,
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 	runUntilCleanup(t, loop.registrations.Run)
 	runUntilCleanup(t, tracker.Run)

@@ -6,9 +6,9 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
-	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 )
@@ -20,14 +20,15 @@ type fleetAcks struct {
 	load   loadstats.Loads
 	local  ledger.ServiceAcks
 	remote []peers.ServiceAcks
-	gaps   missing.Gaps // The clients whose acknowledgements are unknown, because no server can reach them.
+	gaps   barrier.Gaps // The clients whose acknowledgements are unknown, because no server can reach them.
 }
 
 // collectAcks queries the other EDS servers, and combines their ACK state for each service with this server's.
 func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[string]fleetAcks {
-	all, peerAcks := make(map[string]fleetAcks, len(services)), a.Peers.Acks(ctx, services, nil)
+	peerAcks, unanswered := a.Peers.Acks(ctx, services, nil)
+	all := make(map[string]fleetAcks, len(services))
 	for _, name := range services {
-		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name), gaps: a.gaps(name)}
+		acks := fleetAcks{load: a.Loads.Loads(name), local: a.ServiceAcks(name), gaps: a.Barrier.Gaps(name, unanswered...)}
 		for _, peerState := range peerAcks {
 			if s, ok := peerState.Services[name]; ok {
 				acks.remote, acks.load = append(acks.remote,
@@ -37,14 +38,6 @@ func (a *apiHandler) collectAcks(ctx context.Context, services ...string) map[st
 		all[name] = acks
 	}
 	return all
-}
-
-// gaps returns the missing clients of a service, or of the routes if the name is empty.
-func (a *apiHandler) gaps(service string) missing.Gaps {
-	if a.FleetClients == nil {
-		return missing.Gaps{}
-	}
-	return a.FleetClients.Gaps(service)
 }
 
 // clientCount returns the number of clients that subscribe to the service.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/api/console"
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
 	"github.com/rollcall-fleet/rollcall/eds/internal/joinserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
@@ -114,7 +115,9 @@ type Options struct {
 	// RouteAcks returns which clients have acknowledged a route.
 	RouteAcks func(r fleet.Route) ledger.AckStatus
 	// WaitForAcks waits until the clients of all EDS servers have acknowledged a change.
-	WaitForAcks func(ctx context.Context, q await.Question, timeout time.Duration) (acked bool, by int, behind []string)
+	WaitForAcks func(ctx context.Context, q await.Question, timeout time.Duration) barrier.Result
+	// Barrier knows the clients whose acknowledgements no server can report.
+	Barrier barrier.Barrier
 	// PreviewAssignment returns the version that a service's assignment would have, and how many clients would receive
 	// it.
 	PreviewAssignment func(registry.Service) (version string, clients int)

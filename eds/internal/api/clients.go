@@ -10,16 +10,12 @@ import (
 	"strconv"
 
 	"github.com/rollcall-fleet/rollcall/client"
-	"github.com/rollcall-fleet/rollcall/eds/internal/peers/missing"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
 
 // FleetClients knows about the xDS clients of all EDS servers.
 type FleetClients interface {
-	// Gaps returns the clients of a service that no server can reach. An empty name selects the clients that subscribe
-	// to routes.
-	Gaps(service string) missing.Gaps
 	// ClientsElsewhere returns the number of clients of the other servers.
 	ClientsElsewhere() int
 	// ListElsewhere returns the other servers' clients that match the query, and the gossip addresses of the servers

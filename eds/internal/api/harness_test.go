@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
@@ -135,7 +136,7 @@ func newRig(t testing.TB) *rig {
 	r := &rig{hub: hub, TB: t, registry: reg, store: store, disk: disk, discovery: discovery, clients: connected}
 	programs := lifecycle.New(lifecycle.Options{
 		Store: registrations, ServiceAcks: discovery.ServiceAcks, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(2, 1),
-		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} }, Audit: store.RecordEvent, Logger: logger,
+		Audit: store.RecordEvent, Logger: logger,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var saving sync.WaitGroup
@@ -162,11 +163,14 @@ func newRig(t testing.TB) *rig {
 		}},
 		Loads:    reports,
 		Registry: reg, Overrides: store, Discovery: discovery,
-		ServiceAcks: discovery.ServiceAcks, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) (bool, int, []string) {
+		ServiceAcks: discovery.ServiceAcks, PreviewAssignment: discovery.Preview, WaitForAcks: func(_ context.Context, q await.Question, _ time.Duration) barrier.Result {
 			r.asking.Lock()
 			defer r.asking.Unlock()
 			r.asked = append(r.asked, q)
-			return r.behind == nil, 2, r.behind
+			if r.behind != nil {
+				return barrier.Result{Acked: 2, Behind: r.behind}
+			}
+			return barrier.Result{Outcome: barrier.Confirmed, Acked: 2}
 		},
 		RefusesConnections: func(_ context.Context, addr netip.AddrPort) bool { return addr.Port() == 9 }, Events: hub.Subscribe, Keys: &fakeKeyring{}, OnLimitReached: func(string) {},
 		TimeSeries: timeseries.New(timeseries.Options{TakeRequests: reports.DrainCounts, Servers: func() []*fleet.Member { return nil }, SaveOutages: func(map[string]client.Outage) {}, MaxFailed: 0.1}),
@@ -243,7 +247,9 @@ func (fakePeers) Reports(context.Context) ([]status.Report, []client.Server, err
 
 func (fakePeers) LegacyServers() []string { return nil }
 
-func (fakePeers) Acks(context.Context, []string, []string) []peers.Acks { return nil }
+func (fakePeers) Acks(context.Context, []string, []string) ([]peers.Acks, []*fleet.Member) {
+	return nil, nil
+}
 
 func (fakePeers) Holders(context.Context, string, netip.AddrPort) ledger.Holders {
 	return ledger.Holders{}

@@ -27,7 +27,7 @@ func (a *apiHandler) viewRoutes(ctx context.Context, rules ...route.Rule) []clie
 	for i, r := range rules {
 		names[i] = r.String()
 	}
-	others := a.Peers.Acks(ctx, nil, names)
+	others, _ := a.Peers.Acks(ctx, nil, names)
 	for i, r := range rules {
 		ackStatus := a.RouteAcks(r.Route)
 		for _, o := range others {

@@ -20,8 +20,8 @@ import (
 type Peers interface {
 	// Servers returns the last known state of each server that has been polled.
 	Servers() []status.Server
-	// Acks returns each server's ACK state for the given services and routes.
-	Acks(ctx context.Context, services, routes []string) []peers.Acks
+	// Acks returns each server's ACK state for the given services and routes, and the servers that did not answer.
+	Acks(ctx context.Context, services, routes []string) (all []peers.Acks, unanswered []*fleet.Member)
 	// Holders returns which of the other servers' clients have the endpoint, if each client receives only a subset.
 	Holders(ctx context.Context, service string, addr netip.AddrPort) ledger.Holders
 	// Reports returns the other servers' status reports, and lists the servers that did not respond.

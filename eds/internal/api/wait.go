@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/peers/await"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
@@ -131,12 +132,13 @@ func (a *apiHandler) waitForAll(r *http.Request, deadline time.Time, questions [
 	group.SetLimit(maxConcurrentWaits)
 	for _, q := range questions {
 		group.Go(func() error {
-			acked, clients, behind := a.WaitForAcks(r.Context(), q, time.Until(deadline))
+			result := a.WaitForAcks(r.Context(), q, time.Until(deadline))
 			mu.Lock()
 			defer mu.Unlock()
-			v.Acked, v.By = v.Acked && acked, max(v.By, clients)
-			v.ConnectedOnly = v.ConnectedOnly || a.gaps(q.Service).Any
-			for _, client := range behind {
+			v.Acked = v.Acked && result.Outcome == barrier.Confirmed
+			v.By = max(v.By, result.Acked)
+			v.ConnectedOnly = v.ConnectedOnly || result.Gaps.Any
+			for _, client := range result.WaitingFor() {
 				if !slices.Contains(v.Behind, client) {
 					v.Behind = append(v.Behind, client)
 				}

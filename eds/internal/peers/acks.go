@@ -124,9 +124,11 @@ func (src Sources) holders(q request) (h ledger.Holders) {
 	return h
 }
 
-// Acks fetches the other servers' ACK state for the given services and routes.
-func (p *Peers) Acks(ctx context.Context, services, routes []string) []Acks {
-	return queryPeers[Acks](ctx, p, request{Type: "acks", Services: services, Routes: routes})
+// Acks fetches the other servers' ACK state for the given services and routes. It also returns the servers that should
+// have answered and did not.
+func (p *Peers) Acks(ctx context.Context, services, routes []string) (all []Acks, unanswered []*fleet.Member) {
+	servers := slices.DeleteFunc(p.Roster().Running(), p.isLegacy)
+	return queryServers[Acks](ctx, p, servers, request{Type: "acks", Services: services, Routes: routes})
 }
 
 // Holders asks the other servers which of their clients have been sent an endpoint. With an aperture, each client gets
@@ -139,22 +141,40 @@ func (p *Peers) Holders(ctx context.Context, service string, addr netip.AddrPort
 	return all
 }
 
-// queryPeers sends req to the other servers in parallel, and returns the responses that arrive within
-// clientQueryTimeout. It skips unreachable servers, and older releases that do not support the request.
-func queryPeers[T any](ctx context.Context, p *Peers, req request) (responses []T) {
+// queryPeers calls queryServers for the running servers, except those of older releases that do not support the request.
+func queryPeers[T any](ctx context.Context, p *Peers, req request) []T {
+	responses, _ := queryServers[T](ctx, p, slices.DeleteFunc(p.Roster().Running(), p.isLegacy), req)
+	return responses
+}
+
+// queryServers sends req to the servers in parallel, and returns the responses that arrive within clientQueryTimeout. It
+// does not wait for servers that are known to be unreachable.
+func queryServers[T any](
+	ctx context.Context,
+	p *Peers,
+	servers []*fleet.Member,
+	req request,
+) (responses []T, unanswered []*fleet.Member) {
 	ctx, cancel := context.WithTimeout(ctx, clientQueryTimeout) // The wait for a slot counts too.
 	defer cancel()
 	if p.ackSlots.Acquire(ctx, 1) != nil {
-		return nil
+		return nil, servers
 	}
 	defer p.ackSlots.Release(1)
-	servers := slices.DeleteFunc(p.Roster().Expected(), func(m *fleet.Member) bool {
-		return p.isUnreachable(m) || p.isLegacy(m)
-	})
-	for r := range peerquery.All[T](ctx, p.Ask, servers, clientQueryTimeout, req) {
-		if r.Err == nil {
-			responses = append(responses, r.Value)
+	var reachable []*fleet.Member
+	for _, m := range servers {
+		if p.isUnreachable(m) {
+			unanswered = append(unanswered, m)
+		} else {
+			reachable = append(reachable, m)
 		}
 	}
-	return responses
+	for r := range peerquery.All[T](ctx, p.Ask, reachable, clientQueryTimeout, req) {
+		if r.Err == nil {
+			responses = append(responses, r.Value)
+		} else {
+			unanswered = append(unanswered, r.Server)
+		}
+	}
+	return responses, unanswered
 }

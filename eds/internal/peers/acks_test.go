@@ -27,7 +27,7 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	out := []ledger.Publication{{Service: "web", Changes: []ledger.Change{{Addr: leaves, Removed: true}}}}
 	acked := func(when string, endpoint netip.AddrPort, want string) {
 		t.Helper()
-		all := p.here.Acks(t.Context(), []string{"web"}, []string{"shop/api"})
+		all, _ := p.here.Acks(t.Context(), []string{"web"}, []string{"shop/api"})
 		if len(all) != 1 || all[0].Services["web"].Clients != 1 || all[0].Services["web"].Load.Requests != 5 || all[0].Routes["shop/api"].Total != 3 {
 			t.Fatalf("%s: %+v", when, all)
 		}
@@ -49,12 +49,13 @@ func TestClientsOfAnotherServerCount(t *testing.T) {
 	acked("once it knows", leaves, "1/1 []")
 	acked("once it knows", stays, "1/1 []")
 	p.here.known[p.member.ID] = &peer{Server: status.Server{Reached: true, IsLegacy: true}}
-	if asked := p.asked.Load(); len(p.here.Acks(t.Context(), []string{"web"}, nil)) != 0 || p.asked.Load() != asked {
+	asked := p.asked.Load()
+	if all, unanswered := p.here.Acks(t.Context(), []string{"web"}, nil); len(all)+len(unanswered) != 0 || p.asked.Load() != asked {
 		t.Error("a server of an earlier release is waited for")
 	}
 	delete(p.here.known, p.member.ID)
 	p.silent.Store(true)
-	if all := p.here.Acks(t.Context(), []string{"web"}, nil); len(all) != 0 {
+	if all, unanswered := p.here.Acks(t.Context(), []string{"web"}, nil); len(all) != 0 || len(unanswered) != 1 {
 		t.Errorf("a silent server says %+v", all)
 	}
 }

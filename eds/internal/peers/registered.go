@@ -2,12 +2,16 @@ package peers
 
 import (
 	"context"
+	"errors"
+	"net/netip"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 const (
@@ -15,14 +19,13 @@ const (
 	// Time allowed for one round of asking whether clients have stopped using an endpoint.
 	drainQueryTimeout = 2 * time.Second
 
-	// maxConcurrentDrainQueries limits the number of endpoints for which RemoteDrainStatus runs at once. The other
-	// server may hold each query for a second while it waits for its clients, and it handles only 256 concurrent
-	// requests of all kinds.
+	// maxConcurrentDrainQueries limits the calls of DrainStatusAt that run at once. The other server may hold each
+	// query for a second while it waits for its clients, and it handles only 256 concurrent requests of all kinds.
 	maxConcurrentDrainQueries = 64
 )
 
 // RegisteredEndpoints answers other servers' questions about endpoints that registered over HTTP. Peers.AskToReach and
-// Peers.RemoteDrainStatus send these questions.
+// Peers.DrainStatusAt send these questions.
 type RegisteredEndpoints interface {
 	// CanReach reports whether the endpoint's port accepts a connection from this server.
 	CanReach(ctx context.Context, endpoint probe.Key) bool
@@ -56,35 +59,40 @@ func (p *Peers) AskToReach(ctx context.Context, endpoint probe.Key) regstore.Sec
 	return opinion
 }
 
-// RemoteDrainStatus asks all other servers whether their clients have stopped using an endpoint that is deregistering.
-// The result is Drained only if all of them say so. Otherwise its Behind field is a message that says what the drain is
-// waiting for.
-func (p *Peers) RemoteDrainStatus(ctx context.Context, endpoint probe.Key) lifecycle.DrainStatus {
+// DrainStatusAt asks another server whether its clients have stopped using an endpoint that is deregistering. The error
+// is a phrase about that server.
+func (p *Peers) DrainStatusAt(ctx context.Context, server *fleet.Member, endpoint probe.Key) (lifecycle.DrainStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, drainQueryTimeout) // The wait for a slot counts too.
 	defer cancel()
 	// Acquire fails once ctx is done, even if a slot is free. Trying first ensures that the message below is only
 	// returned if all slots really are in use.
 	if !p.drainSlots.TryAcquire(1) && p.drainSlots.Acquire(ctx, 1) != nil {
-		return lifecycle.DrainStatus{
-			Behind: "other EDS servers: not queried yet, because many endpoints are deregistering",
-		}
+		return lifecycle.DrainStatus{}, errors.New("not queried yet, because many endpoints are deregistering")
 	}
 	defer p.drainSlots.Release(1)
-	combined := lifecycle.DrainStatus{Drained: true}
 	req := request{Type: "gone", ID: endpoint.ID, Addr: endpoint.Addr}
-	for r := range peerquery.All[lifecycle.DrainStatus](ctx, p.Ask, p.Roster().Running(), drainQueryTimeout, req) {
-		switch {
-		case r.Empty: // An empty response comes from an older release, whose clients never had the endpoint.
-		case !combined.Drained: // The first server that is behind is the one that is reported.
-		case r.Err != nil:
-			combined = lifecycle.DrainStatus{Behind: "EDS server at " + r.Server.Gossip.String() + ": no answer"}
-		// UnconfirmedClients have removed the endpoint but may still have requests in flight. The caller has to
-		// wait for their connections.
-		case r.Value.Drained:
-			combined.UnconfirmedClients = append(combined.UnconfirmedClients, r.Value.UnconfirmedClients...)
-		default:
-			combined = r.Value
-		}
+	switch r := peerquery.One[lifecycle.DrainStatus](ctx, p.Ask, server, drainQueryTimeout, req); {
+	case r.Empty: // An empty response comes from an older release, whose clients never had the endpoint.
+		return lifecycle.DrainStatus{Drained: true}, nil
+	case r.Err != nil:
+		return lifecycle.DrainStatus{}, errNoAnswer
+	default:
+		return r.Value, nil
 	}
-	return combined
+}
+
+var errNoAnswer = errors.New("no answer")
+
+// AckAt asks another server how many of its clients have acknowledged the state of a registered endpoint. The error is a
+// phrase about that server.
+func (p *Peers) AckAt(ctx context.Context, server *fleet.Member, service string, addr netip.AddrPort) (ledger.AckStatus, error) {
+	if p.isLegacy(server) { // Its clients never get the endpoint.
+		return ledger.AckStatus{}, nil
+	}
+	responses, _ := queryServers[Acks](ctx, p, []*fleet.Member{server}, request{Type: "acks", Services: []string{service}})
+	if len(responses) == 0 {
+		return ledger.AckStatus{}, errNoAnswer
+	}
+	ack := responses[0].Services[service].AckAt(addr)
+	return ack.Add(ledger.AckStatus{InService: ack.InService}), nil
 }

@@ -37,7 +37,8 @@ func TestManyEndpointsThatLeaveLeaveRoomForOtherQuestions(t *testing.T) {
 		var waiting sync.WaitGroup
 		for port := range 500 {
 			waiting.Go(func() {
-				if p.RemoteDrainStatus(t.Context(), probe.Key{Addr: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(port+1))}).Drained {
+				endpoint := probe.Key{Addr: netip.AddrPortFrom(netip.IPv6Loopback(), uint16(port+1))}
+				if status, _ := p.DrainStatusAt(t.Context(), p.Alive()[0], endpoint); status.Drained {
 					gone.Add(1)
 				}
 			})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
@@ -105,17 +106,17 @@ var (
 )
 
 // pool is the first of servers, which asks the others.
-func pool(t *testing.T, servers ...*server) *Pool {
+func pool(t *testing.T, servers ...*server) testPool {
 	t.Helper()
 	p := New(Options{
 		Local: servers[0].Local,
-		Roster: func() roster.List {
+		Barrier: barrier.Barrier{Roster: func() roster.List {
 			var members []*fleet.Member
 			for _, s := range servers {
 				members = append(members, s.member)
 			}
 			return roster.Of(servers[0].member.ID, members)
-		},
+		}},
 		Ask: func(ctx context.Context, m *fleet.Member, q []byte) ([]byte, error) {
 			i := slices.IndexFunc(servers, func(s *server) bool { return s.member == m })
 			if servers[i].Local == nil {
@@ -126,7 +127,14 @@ func pool(t *testing.T, servers ...*server) *Pool {
 		},
 	})
 	t.Cleanup(p.Close)
-	return p
+	return testPool{p}
+}
+
+type testPool struct{ *Pool }
+
+func (p testPool) Wait(ctx context.Context, q Question, timeout time.Duration) (acked bool, by int, behind []string) {
+	result := p.Pool.Wait(ctx, q, timeout)
+	return result.Outcome == barrier.Confirmed, result.Acked, result.WaitingFor()
 }
 
 func TestWaitEndsWhenTheClientsOfAllServersHaveAcknowledged(t *testing.T) {
@@ -197,7 +205,7 @@ func TestWaitForTheClientsOfAServerThatEnded(t *testing.T) {
 			t.Errorf("acked %v, behind %q", acked, names)
 		}
 		acked, _, _ := p.Wait(t.Context(), question(), 10*time.Second)
-		if took := time.Since(began); !acked || took < reconnectGracePeriod || took > reconnectGracePeriod+2*minPollInterval+envoyWorkerDelay {
+		if took := time.Since(began); !acked || took < 4*time.Second || took > 4225*time.Millisecond {
 			t.Errorf("acked %v after %v", acked, took)
 		}
 	})

@@ -1,7 +1,9 @@
 // Package await waits until the xDS clients of all EDS servers have acknowledged a change. The HTTP API uses it for
 // writes with wait=acked.
 //
-// Each server answers for its own clients (see Local), and Pool long-polls the other servers over the gossip transport.
+// Each server answers for its own clients (see Local), Pool long-polls the other servers over the gossip transport, and
+// package barrier combines the answers.
+//
 // A wait is for a state of specific endpoints rather than for a version, because the next unrelated change would
 // replace the version.
 package await
@@ -16,6 +18,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
@@ -59,6 +62,10 @@ type Answer struct {
 	AckedClients int      `json:"by,omitempty"`     // The number of clients that have acknowledged.
 	Behind       []string `json:"behind,omitempty"` // Node IDs of some clients that have not.
 	Reason       string   `json:"reason,omitempty"` // Any other reason why Acked is false.
+}
+
+func (a Answer) forBarrier() barrier.Answer {
+	return barrier.Answer{Done: a.Acked, Acked: a.AckedClients, Behind: a.Behind, Reason: a.Reason}
 }
 
 // addLagging adds node IDs to Behind, without duplicates and up to maxBehind.
@@ -128,6 +135,11 @@ func decodeQuestion(b []byte) (Question, error) {
 		return q, fmt.Errorf("the question is about %d addresses: want at most %d", n, maxAddresses)
 	}
 	return q, nil
+}
+
+func (q Question) withHold(hold time.Duration) Question {
+	q.Hold = hold.Milliseconds()
+	return q
 }
 
 // holdDuration returns q.Hold as a duration, limited to maxHold.

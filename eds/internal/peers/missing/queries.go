@@ -7,57 +7,20 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
-// maxListed limits the entries that Gaps.Phrases lists individually.
-const maxListed = 10
-
-// Gap is a cut-off Envoy, or an unreachable EDS server with Envoys, that keeps a wait from succeeding.
-type Gap struct {
-	Text    string         // A phrase such as "Envoy edge-2 at 10.0.0.7 is cut off".
-	Dismiss client.Subject // The finding whose dismissal ends the gap.
-}
-
-// Gaps describes the clients that may lack a change although every connected client has acknowledged it.
-type Gaps struct {
-	Blocking []Gap // Sorted by text.
-	// Whether any client is missing, including those that are too old, dismissed, or of a kind that does not block.
-	Any bool
-}
-
-// Phrases describes the blocking gaps, optionally with the command that dismisses each.
-func (g Gaps) Phrases(withCommand bool) (phrases []string) {
-	for _, gap := range g.Blocking[:min(len(g.Blocking), maxListed)] {
-		if withCommand {
-			gap.Text += " (to stop waiting for it: " + status.DismissCommand(gap.Dismiss) + ")"
-		}
-		phrases = append(phrases, gap.Text)
-	}
-	if more := len(g.Blocking) - maxListed; more > 0 {
-		phrases = append(phrases, fmt.Sprintf("%d more are cut off or unreachable", more))
-	}
-	return phrases
-}
-
-// Warning returns the text for an application that is being stopped in spite of the gaps, or "" if there are none.
-func (g Gaps) Warning() string {
-	if len(g.Blocking) == 0 {
-		return ""
-	}
-	return "requests may still arrive: " + strings.Join(g.Phrases(false), "; ")
-}
-
 // Gaps returns the missing clients of a service. An empty name selects the clients that subscribe to routes.
-func (t *Tracker) Gaps(service string) (gaps Gaps) {
+func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 	now, dismissed, servers := time.Now(), t.opts.Dismissed(), t.opts.Roster.Servers()
-	add := func(kind status.Kind, name string, blocks bool, text string) {
+	add := func(gap barrier.Gap, blocks bool) {
 		gaps.Any = true
 		if blocks {
-			gaps.Blocking = append(gaps.Blocking, Gap{text, client.Subject{Kind: string(kind), Name: name}})
+			gaps.Blocking = append(gaps.Blocking, gap)
 		}
 	}
 	t.mu.Lock()
@@ -65,8 +28,10 @@ func (t *Tracker) Gaps(service string) (gaps Gaps) {
 	for _, c := range t.cutOff {
 		if (service == "" && c.Routes) || (service != "" && c.Uses(service)) {
 			isDismissed := dismissed.Covers(string(status.KindClientCutOff), "", c.Name(), c.Since)
-			add(status.KindClientCutOff, c.Name(), status.IsCutOffProblem(c.Vanished, now) && !isDismissed,
-				c.Describe()+" is cut off")
+			add(barrier.Gap{
+				Text:    c.Describe() + " is cut off",
+				Dismiss: client.Subject{Kind: string(status.KindClientCutOff), Name: c.Name()},
+			}, status.IsCutOffProblem(c.Vanished, now) && !isDismissed)
 		}
 	}
 	for _, listed := range servers {
@@ -76,12 +41,13 @@ func (t *Tracker) Gaps(service string) (gaps Gaps) {
 		if s == nil || !isUnreachable || s.missingEnvoys() == 0 {
 			continue
 		}
-		add(status.KindServerUnreachable, s.address.String(),
-			listed.State == roster.Lost && now.Sub(s.lastContact) < status.MissingProblemPeriod,
-			fmt.Sprintf("EDS server %s is unreachable, and %s not connected to another server",
-				s.address, plural.Phrase(s.missingEnvoys(), "Envoy that used it has", "Envoys that used it have")))
+		add(barrier.Gap{
+			Text: fmt.Sprintf("EDS server %s is unreachable, and %s not connected to another server",
+				s.address, plural.Phrase(s.missingEnvoys(), "Envoy that used it has", "Envoys that used it have")),
+			Dismiss: client.Subject{Kind: string(status.KindServerUnreachable), Name: s.address.String()},
+			Server:  listed.ID,
+		}, listed.State == roster.Lost && now.Sub(s.lastContact) < status.MissingProblemPeriod)
 	}
-	slices.SortFunc(gaps.Blocking, func(a, b Gap) int { return strings.Compare(a.Text, b.Text) })
 	return gaps
 }
 

@@ -284,9 +284,7 @@ func (a *agent) onDraining(e agentproto.Entry) {
 func (a *agent) reportDrain(ctx context.Context, key probe.Key, e agentproto.Entry) {
 	var last agentproto.Reply
 	for {
-		waitCtx, cancel := context.WithTimeout(ctx, drainProgressInterval)
-		drain := a.Tracker.WaitReportedDrained(waitCtx, key)
-		cancel()
+		drain := a.Tracker.WaitReportedDrained(ctx, key, drainProgressInterval)
 		if ctx.Err() != nil {
 			return
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
@@ -84,8 +85,10 @@ type Options struct {
 	// Signaled after a gossip key was removed. Agents that do not reconnect with a remaining key lose their
 	// registrations.
 	KeyRemoved <-chan struct{}
-	// Reports which clients, of all EDS servers, have acknowledged an endpoint.
-	FleetAcks func(ctx context.Context, service string, addr netip.AddrPort) ledger.AckStatus
+	Barrier    barrier.Barrier
+	// LocalAcks and AckAt report which clients of this and of another EDS server have acknowledged an endpoint.
+	LocalAcks func(service string) ledger.ServiceAcks
+	AckAt     func(ctx context.Context, server *fleet.Member, service string, addr netip.AddrPort) (ledger.AckStatus, error)
 	// Networks in which an agent may register addresses other than its own.
 	Allow []netip.Prefix
 	// Limit on the endpoints of one agent.

@@ -54,7 +54,7 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 		r := &fixture{T: t, store: store, said: make(chan agentproto.Reply, 100)}
 		follower := lifecycle.New(lifecycle.Options{
 			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}), LocalAddr: home,
-			HeldSlots: connlimit.New(2, 1), PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
+			HeldSlots: connlimit.New(2, 1),
 		})
 		r.Server = New(Options{
 			Store: store, Tracker: follower, MaxEndpoints: 2, Logger: logger, CheckNow: func(probe.Key) {},

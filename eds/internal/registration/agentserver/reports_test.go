@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
@@ -57,8 +58,10 @@ func TestReportOmitsContainersThatAreRegisteredAndEndsWithTheConnection(t *testi
 
 func TestAgentLearnsWhichClientsLackItsOwnEndpoint(t *testing.T) {
 	withFixture(t, func(r *fixture) {
-		r.FleetAcks = func(context.Context, string, netip.AddrPort) ledger.AckStatus {
-			return ledger.AckStatus{InService: true, NumAcked: 1, Total: 2, Behind: []string{"edge-2"}}
+		r.Barrier.Roster = func() roster.List { return roster.List{{Member: new(fleet.Member), State: roster.Active}} }
+		r.LocalAcks = func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }
+		r.AckAt = func(context.Context, *fleet.Member, string, netip.AddrPort) (ledger.AckStatus, error) {
+			return ledger.AckStatus{InService: true, NumAcked: 1, Total: 2, Behind: []string{"edge-2"}}, nil
 		}
 		ask := func(from netip.Addr) (rollout agentproto.Rollout) {
 			req := httptest.NewRequest(http.MethodGet, agentproto.RolloutPath+"?service=shop&addr="+address.String(), nil)

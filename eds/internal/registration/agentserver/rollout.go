@@ -1,13 +1,18 @@
 package agentserver
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/netip"
+	"time"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
@@ -29,14 +34,58 @@ func (s *Server) serveRollout(w http.ResponseWriter, r *http.Request) {
 		rollout = agentproto.Rollout{Cause: err.Error()}
 	}
 	if rollout.Served {
-		acks := s.FleetAcks(r.Context(), service, addr)
-		rollout.Clients, rollout.Behind = acks.Total, acks.Behind
-		if acks.InService { // Otherwise the acknowledgements are for an update that did not include the endpoint.
-			rollout.Acked = acks.NumAcked
-		}
+		addProgress(&rollout, s.checkAcks(r.Context(), service, addr))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(rollout) // It fails only if the agent has disconnected.
+}
+
+// checkAcks asks all EDS servers whether their clients have an endpoint. It does not wait, because the agent polls.
+func (s *Server) checkAcks(ctx context.Context, service string, addr netip.AddrPort) barrier.Result {
+	return s.Barrier.Wait(ctx, barrier.Query{
+		Service: service,
+		OnGap:   barrier.WaitForNoGap,
+		Local: func(context.Context, time.Duration) barrier.Answer {
+			return rolloutAnswer(s.LocalAcks(service).StatusAt(addr))
+		},
+		Remote: func(ctx context.Context, server *fleet.Member, _ time.Duration) barrier.Answer {
+			acks, err := s.AckAt(ctx, server, service, addr)
+			if err != nil {
+				return barrier.Answer{Reason: err.Error()}
+			}
+			return rolloutAnswer(acks)
+		},
+	}, 0)
+}
+
+func rolloutAnswer(acks ledger.AckStatus) barrier.Answer {
+	answer := barrier.Answer{Total: acks.Total, Behind: acks.Behind}
+	if acks.InService { // Otherwise the acknowledgements are for an update that did not include the endpoint.
+		answer.Acked = acks.NumAcked
+	}
+	answer.Done = answer.Acked == answer.Total
+	return answer
+}
+
+// addProgress fills in the clients of a rollout. Agents of all releases wait while Acked is below Clients, so whatever
+// else must keep the old container running counts as a client that is behind:
+//
+//	Result                                            The old container
+//	pending                                           stays
+//	no client has the endpoint, and some are missing  stays, because those clients may have no other endpoint
+//	some client has it, and others are missing        is drained, and the drain warns of the missing clients
+//	confirmed, even by no client at all               is drained
+func addProgress(rollout *agentproto.Rollout, result barrier.Result) {
+	rollout.Acked = result.Acked
+	rollout.Clients = result.Total
+	switch {
+	case result.Outcome == barrier.Pending:
+		rollout.Clients = max(result.Total+len(result.Reasons), result.Acked+1)
+		rollout.Behind = result.WaitingFor()
+	case result.Outcome == barrier.ConfirmedExceptGaps && result.Acked == 0:
+		rollout.Clients = len(result.Gaps.Blocking)
+		rollout.Behind = result.Gaps.Phrases(true)
+	}
 }
 
 // decisionAbout returns the registry's current decision about the endpoint of a service at addr.

@@ -1,9 +1,20 @@
 package agentserver
 
 import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/agentproto"
 )
 
 func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
@@ -25,6 +36,47 @@ func TestAgentLearnsThatRequestsToItsEndpointFail(t *testing.T) {
 		s.current.Store(&registry.Snapshot{Services: []registry.Service{{Name: "shop", Endpoints: []*registry.Endpoint{ep}}}})
 		if got := s.decisionAbout("shop", address); got.Failing != tt.want || got.Served != tt.served {
 			t.Errorf("%s: got %+v, want the verdict %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestRolloutIsIncompleteWhileOnlyMissingClientsCouldUseTheEndpoint(t *testing.T) {
+	const cutOff, silent = "Envoy edge is cut off", "no answer"
+	for name, tt := range map[string]struct {
+		connected          int
+		isCutOff, isSilent bool
+		wantBehind         string
+	}{
+		"there is no Envoy":                {},
+		"the only Envoy is cut off":        {isCutOff: true, wantBehind: cutOff},
+		"one of two Envoys is cut off":     {connected: 1, isCutOff: true},
+		"the other server does not answer": {isSilent: true, wantBehind: silent},
+	} {
+		s := New(Options{
+			Barrier: barrier.Barrier{
+				Roster: func() roster.List {
+					return roster.List{{Member: &fleet.Member{ID: uuid.UUID{2}}, State: roster.Active}}
+				},
+				Missing: func(string) (gaps barrier.Gaps) {
+					if tt.isCutOff {
+						gaps.Blocking = []barrier.Gap{{Text: cutOff}}
+					}
+					return gaps
+				},
+			},
+			LocalAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} },
+			AckAt: func(context.Context, *fleet.Member, string, netip.AddrPort) (ledger.AckStatus, error) {
+				if tt.isSilent {
+					return ledger.AckStatus{}, errors.New(silent)
+				}
+				return ledger.AckStatus{InService: true, NumAcked: tt.connected, Total: tt.connected}, nil
+			},
+		})
+		var got agentproto.Rollout
+		addProgress(&got, s.checkAcks(t.Context(), "shop", address))
+		agentWaits := got.Acked < got.Clients
+		if agentWaits != (tt.wantBehind != "") || !strings.HasSuffix(strings.Join(got.Behind, ""), tt.wantBehind) {
+			t.Errorf("%s: got %+v, want to wait for %q", name, got, tt.wantBehind)
 		}
 	}
 }

@@ -81,8 +81,7 @@ func startFixture(t *testing.T, self uuid.UUID, db database.Transactor) *fixture
 	r := &fixture{T: t, store: store, disk: db}
 	follower := lifecycle.New(lifecycle.Options{
 		Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, CheckNow: func(probe.Key) {}, HeldSlots: connlimit.New(1, 1),
-		PeerDrainStatus: func(context.Context, probe.Key) lifecycle.DrainStatus { return lifecycle.DrainStatus{Drained: true} },
-		Audit:           func(d override.AuditEvent) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
+		Audit: func(d override.AuditEvent) error { r.noted = append(r.noted, d); return nil }, Logger: slog.New(slog.DiscardHandler),
 	})
 	refuses := func(service string, by fleet.Registered) string {
 		if service == "keyed" && !by.Named {

@@ -1,10 +1,10 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +15,6 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/sender"
 	"github.com/rollcall-fleet/rollcall/fleet"
-	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/sys/openconns"
 )
 
@@ -77,8 +76,7 @@ type DrainStatus struct {
 	Behind  string `json:"behind,omitempty"` // Describes what the drain is still waiting for.
 	// Clients whose load reports cannot rule out requests in flight. Only set if Drained is.
 	UnconfirmedClients []openconns.Clients `json:"unsure,omitempty"`
-	// Describes the missing clients that were not waited for. Every server tracks them itself, so the field is not sent
-	// to other servers.
+	// Describes the missing clients that were not waited for. Only the result for all servers has it.
 	Warning string `json:"-"`
 }
 
@@ -87,9 +85,8 @@ type DrainStatus struct {
 const UnobservedGracePeriod = 5 * time.Second
 
 const (
-	localDrainTimeout = time.Second           // How long LocalDrainStatus waits for the drain to finish.
-	drainPollInterval = 50 * time.Millisecond // Delay before all servers are queried again.
-	maxReceipts       = 10_000                // Above this number, the receipts of departed endpoints are deleted.
+	localDrainTimeout = time.Second // How long LocalDrainStatus waits for the drain to finish.
+	maxReceipts       = 10_000      // Above this number, the receipts of departed endpoints are deleted.
 )
 
 // RecordReceipt stores a drain receipt, which says whether this server's clients have stopped using m. Members of the
@@ -126,24 +123,37 @@ func (t *Tracker) LocalDrainStatus(ctx context.Context, endpoint probe.Key) Drai
 		r, next := t.receipts[endpoint.ID], t.receiptArrived
 		m, known := t.snap.Member(endpoint.ID)
 		t.mu.Unlock()
-		switch {
-		case known && m.Liveness == fleet.Left:
-			return DrainStatus{Drained: true, Warning: r.Warning}
-		case r.State == fleet.ReceiptGone && r.Behind != "":
-			// In a final receipt, Behind lists the machines of the clients whose load reports are inconclusive.
-			return DrainStatus{
-				Drained:            true,
-				UnconfirmedClients: []openconns.Clients{{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}},
-				Warning:            r.Warning,
-			}
-		case r.State == fleet.ReceiptGone:
-			return DrainStatus{Drained: true, Warning: r.Warning}
+		if known && m.Liveness == fleet.Left {
+			return DrainStatus{Drained: true}
+		}
+		status := DrainStatus{Behind: r.Behind}
+		if r.State == fleet.ReceiptGone {
+			status = t.statusFromFinalReceipt(endpoint, r)
+		}
+		if status.Drained {
+			return status
 		}
 		select {
 		case <-next:
 		case <-ctx.Done():
-			return DrainStatus{Drained: t.isForgotten(endpoint), Behind: r.Behind}
+			status.Drained = t.isForgotten(endpoint)
+			return status
 		}
+	}
+}
+
+// statusFromFinalReceipt returns what a final receipt says, unless a client has connected since, such as one of a lost
+// server. Another receipt follows once that client has finished too.
+func (t *Tracker) statusFromFinalReceipt(endpoint probe.Key, r fleet.Receipt) DrainStatus {
+	acks := t.ServiceAcks(t.serviceOf(endpoint)).StatusAt(endpoint.Addr)
+	switch {
+	case acks.Total > r.Clients || (!acks.InService && !acks.Acked()):
+		return DrainStatus{Behind: cmp.Or(strings.Join(acks.Behind, ", "), "a client that has just connected")}
+	case r.Behind != "": // In a final receipt, Behind lists the machines of the clients whose load reports are inconclusive.
+		unconfirmed := openconns.Clients{Server: t.LocalAddr, Machines: fleet.Machines(r.Behind)}
+		return DrainStatus{Drained: true, UnconfirmedClients: []openconns.Clients{unconfirmed}}
+	default:
+		return DrainStatus{Drained: true}
 	}
 }
 
@@ -154,65 +164,6 @@ func (t *Tracker) isForgotten(endpoint probe.Key) bool {
 	_, known := t.snap.Member(endpoint.ID)
 	active, _ := t.Store.Status(endpoint)
 	return !known && !active
-}
-
-// WaitDrained waits until no client of any EDS server has a request in flight to a draining endpoint, or until ctx is
-// done. If the load reports are inconclusive, it watches the endpoint's open connections when the endpoint is on this
-// machine, and otherwise waits for UnobservedGracePeriod.
-func (t *Tracker) WaitDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
-	host := hostos.From(ctx)
-	conns := host.Connections(endpoint.Addr)
-	isLocal := host.HasAddr(endpoint.Addr.Addr())
-	graceEnd := time.Now().Add(UnobservedGracePeriod)
-	for {
-		drain := t.WaitReportedDrained(ctx, endpoint)
-		if !drain.Drained {
-			return drain
-		}
-		waitingFor := ""
-		switch {
-		case len(drain.UnconfirmedClients) == 0: // The load reports are conclusive, so the wait is over.
-		case isLocal:
-			waitingFor = strings.Join(conns.WaitReasons(drain.UnconfirmedClients), "; ")
-		case time.Now().Before(graceEnd):
-			waitingFor = "requests may be in flight: only an EDS server on the program's machine sees its connections"
-		}
-		if waitingFor == "" {
-			t.Store.MarkLeft(endpoint)
-			return DrainStatus{Drained: true, Warning: drain.Warning}
-		}
-		select {
-		case <-time.After(drainPollInterval):
-		case <-ctx.Done():
-			return DrainStatus{Behind: waitingFor}
-		}
-	}
-}
-
-// WaitReportedDrained waits until no client of any EDS server reports a request in flight to a draining endpoint, or
-// until ctx is done. The result lists the clients with inconclusive reports in UnconfirmedClients.
-func (t *Tracker) WaitReportedDrained(ctx context.Context, endpoint probe.Key) DrainStatus {
-	for {
-		others := make(chan DrainStatus, 1)
-		go func() { others <- t.PeerDrainStatus(ctx, endpoint) }()
-		local := t.LocalDrainStatus(ctx, endpoint)
-		remote := <-others
-		switch {
-		case local.Drained && remote.Drained:
-			unsure := slices.Concat(local.UnconfirmedClients, remote.UnconfirmedClients)
-			// Servers respond in any order.
-			slices.SortFunc(unsure, func(a, b openconns.Clients) int { return a.Server.Compare(b.Server) })
-			return DrainStatus{Drained: true, UnconfirmedClients: unsure, Warning: local.Warning}
-		case ctx.Err() != nil && local.Drained:
-			return remote
-		case ctx.Err() != nil:
-			return local
-		}
-		select {
-		case <-time.After(drainPollInterval):
-		case <-ctx.Done():
-		}
-	}
 }
 
 // CanReach reports whether an endpoint is registered and accepts a connection from this server.

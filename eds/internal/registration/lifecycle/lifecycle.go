@@ -1,6 +1,7 @@
 // Package lifecycle connects registered endpoints with the registry's decisions about them. The HTTP API, Consul's API
 // and the agent server use it to tell an application whether its endpoint is served, and to wait for a drain. It also
-// ends the registrations of endpoints that are dead or have been unreachable for a long time.
+// completes the drains that nobody waits for, and ends the registrations of endpoints that are dead or have been
+// unreachable for a long time.
 //
 // If a firewall blocks an endpoint's port for one EDS server, the endpoint stays in service as long as another server
 // reaches it, or the only server has an open request from the application. Applications are told to renew every 10
@@ -19,6 +20,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/override"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
@@ -52,6 +54,8 @@ type Store interface {
 	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
 	Hold(endpoint probe.Key) (release func())
 	End(d regstore.Deregistration) (regstore.Registration, regstore.Outcome, error)
+	Drains() []regstore.Registration
+	ServiceOf(endpoint probe.Key) string
 	Suspects() []probe.Key
 	RecordSecondOpinion(endpoint probe.Key, opinion regstore.SecondOpinion)
 }
@@ -70,9 +74,10 @@ type Options struct {
 	LocalAddr netip.Addr // This server's gossip IP address.
 	// Asks the other EDS servers to connect to an endpoint.
 	AskPeers func(ctx context.Context, endpoint probe.Key) regstore.SecondOpinion
-	// Queries the drain status at the other EDS servers.
-	PeerDrainStatus func(ctx context.Context, endpoint probe.Key) DrainStatus
-	Audit           func(override.AuditEvent) error // Writes an entry to the audit log.
+	Barrier  barrier.Barrier
+	// Queries the drain status at another EDS server.
+	DrainStatusAt func(ctx context.Context, server *fleet.Member, endpoint probe.Key) (DrainStatus, error)
+	Audit         func(override.AuditEvent) error // Writes an entry to the audit log.
 	// How long an endpoint may be unreachable before its registration ends.
 	LostAfter time.Duration
 	Logger    *slog.Logger
@@ -202,6 +207,7 @@ func (t *Tracker) Run(ctx context.Context) {
 	defer background.Wait()
 	background.Go(func() { t.auditLoop(ctx) })
 	background.Go(func() { t.suspectLoop(ctx) })
+	background.Go(func() { t.completeDrainsLoop(ctx) })
 	servers := map[uuid.UUID]bool{}
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()

@@ -12,9 +12,11 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/database/databasetest"
@@ -30,6 +32,8 @@ type fixture struct {
 	evidence map[probe.Key]probe.Evidence
 	key      probe.Key
 	others   atomic.Pointer[DrainStatus] // what the other EDS servers say
+	peer     atomic.Pointer[roster.Server]
+	clients  *ledger.Ledger
 	checked  int
 }
 
@@ -43,10 +47,13 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 		}
 		r := &fixture{t: t, store: store, registry: registry.New(registry.Options{}), evidence: map[probe.Key]probe.Evidence{}}
 		r.others.Store(&DrainStatus{Drained: true})
+		r.peer.Store(&roster.Server{Member: &fleet.Member{ID: uuid.UUID{2}}, State: roster.Active})
+		r.clients = ledger.New(10, 10)
 		r.Tracker = New(Options{
-			Store: store, ServiceAcks: func(string) ledger.ServiceAcks { return ledger.ServiceAcks{} }, Acked: make(chan struct{}),
+			Store: store, ServiceAcks: r.clients.ServiceAcks, Acked: make(chan struct{}),
 			Accepts: func(context.Context, netip.AddrPort) bool { return true }, CheckNow: func(probe.Key) { r.checked++ }, HeldSlots: connlimit.New(2, 1),
-			PeerDrainStatus: func(context.Context, probe.Key) DrainStatus { return *r.others.Load() }, LostAfter: time.Hour,
+			DrainStatusAt: func(context.Context, *fleet.Member, probe.Key) (DrainStatus, error) { return *r.others.Load(), nil }, LostAfter: time.Hour,
+			Barrier: barrier.Barrier{Roster: func() roster.List { return roster.List{*r.peer.Load()} }}, Logger: slog.New(slog.DiscardHandler),
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup

@@ -84,6 +84,19 @@ func (s *Store) recordEnd(now time.Time, e *entry, d Deregistration) {
 	s.markUnsaved(e.Addr)
 }
 
+// Drains returns the draining registrations that this server has to complete: those whose deregistration it received, and
+// those of servers that are no longer running.
+func (s *Store) Drains() (list []Registration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for e := range s.draining {
+		if e.Stamp.Server == s.opts.Self || !s.liveServers[e.Stamp.Server] {
+			list = append(list, e.Registration)
+		}
+	}
+	return list
+}
+
 // MarkLeft completes a deregistration, once no client has a request in flight to the endpoint.
 func (s *Store) MarkLeft(endpoint probe.Key) {
 	s.mu.Lock()

@@ -40,6 +40,7 @@ func New(opts Options) (*Store, error) {
 		openRequests:    make(map[probe.Key]int),
 		openInstances:   make(map[instanceKey]int),
 		suspects:        make(map[*entry]bool),
+		draining:        make(map[*entry]bool),
 		activeByMachine: make(map[netip.Addr]int),
 		sessions:        make(map[agentKey]*session),
 	}
@@ -122,7 +123,7 @@ func (s *Store) sweep(now time.Time) {
 		elsewhere := e.Stamp.Server != s.opts.Self && s.liveServers[e.Stamp.Server] // That server tracks the lease.
 		switch {
 		case e.State == Leaving && now.Sub(e.Since) > maxDrainTime && !elsewhere:
-			// Nobody waited for the drain to finish.
+			// Some client has not finished its requests in all that time.
 			changes[addr] = func() { s.setState(now, e, Left) }
 		case e.State.isEnded():
 			if ago := now.Sub(e.Since); ago > tombstoneRetention {

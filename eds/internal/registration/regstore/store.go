@@ -79,6 +79,7 @@ type Store struct {
 	openRequests    map[probe.Key]int   // Number of long-lived requests to this server, by endpoint. See Hold.
 	openInstances   map[instanceKey]int // The same, by instance. See HoldInstance.
 	suspects        map[*entry]bool     // The entries that are suspected. See suspicion.go.
+	draining        map[*entry]bool     // The entries in the state Leaving.
 	refused         []probe.Key         // Endpoints that DrainRefusals has not returned yet.
 	lastSweep       time.Time
 	// The other EDS servers that are alive according to gossip. The map is replaced, never modified.
@@ -247,6 +248,16 @@ func (s *Store) ChangedAt(endpoint probe.Key) (time.Time, bool) {
 	return time.Time{}, false
 }
 
+// ServiceOf returns the service of an endpoint, or "" if there is no registration.
+func (s *Store) ServiceOf(endpoint probe.Key) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entryOf(endpoint); e != nil {
+		return e.member.Service
+	}
+	return ""
+}
+
 // IsActive reports whether service has a registration at addr that has not ended.
 func (s *Store) IsActive(service string, addr netip.AddrPort) bool {
 	s.mu.Lock()
@@ -359,13 +370,18 @@ func (s *Store) setListed(e *entry, listed bool) {
 	s.changed.Set()
 }
 
-// updateTotals adds e to the counters and the indexes of agent sessions and suspects if delta is 1, and removes it if
-// delta is -1. The caller holds mu.
+// updateTotals adds e to the counters and the indexes of agent sessions, suspects and drains if delta is 1, and
+// removes it if delta is -1. The caller holds mu.
 func (s *Store) updateTotals(e *entry, delta int) {
 	if delta > 0 && e.isSuspected() {
 		s.suspects[e] = true
 	} else {
 		delete(s.suspects, e)
+	}
+	if delta > 0 && e.State == Leaving {
+		s.draining[e] = true
+	} else {
+		delete(s.draining, e)
 	}
 	if e.ViaAgent {
 		s.indexSession(e, delta)

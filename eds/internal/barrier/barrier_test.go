@@ -1,0 +1,141 @@
+package barrier_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/barrier"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// situation is a fleet in which every connected client has the change, and something happened at the time began.
+type situation struct {
+	state      roster.State // Of the other server.
+	isAbsent   bool
+	strandsFor time.Duration // How long an Envoy of the other server takes to reach this one.
+	isCutOff   bool          // Whether some Envoy is cut off.
+
+	began  time.Time
+	rounds int
+}
+
+func (s *situation) barrier() barrier.Barrier {
+	s.began = time.Now()
+	other := roster.Server{Member: &fleet.Member{ID: uuid.UUID{2}}, State: s.state, StoppedAt: s.began, Absent: s.isAbsent}
+	return barrier.Barrier{
+		Roster: func() roster.List { return roster.List{other} },
+		Missing: func(string) (gaps barrier.Gaps) {
+			if time.Since(s.began) < s.strandsFor {
+				gaps.Blocking = append(gaps.Blocking, barrier.Gap{Text: "stranded", Server: other.ID})
+			}
+			if s.isCutOff {
+				gaps.Blocking = append(gaps.Blocking, barrier.Gap{Text: "cut off"})
+			}
+			return gaps
+		},
+	}
+}
+
+func (s *situation) query(policy barrier.GapPolicy) barrier.Query {
+	return barrier.Query{
+		OnGap: policy,
+		Local: func(context.Context, time.Duration) barrier.Answer {
+			s.rounds++
+			return barrier.Answer{Done: true}
+		},
+		Remote: func(context.Context, *fleet.Member, time.Duration) barrier.Answer { return barrier.Answer{Done: true} },
+	}
+}
+
+func TestEachPolicyWaitsForItsGaps(t *testing.T) {
+	type ending struct {
+		outcome barrier.Outcome
+		seconds int
+	}
+	const timeout = 60
+	atOnce, afterReconnect := ending{barrier.Confirmed, 0}, ending{barrier.Confirmed, 4}
+	exceptAtOnce, never := ending{barrier.ConfirmedExceptGaps, 0}, ending{barrier.Pending, timeout}
+	for name, tt := range map[string]struct {
+		situation
+		all, failover, none ending
+	}{
+		"nothing is missing":     {situation{state: roster.Active}, atOnce, atOnce, atOnce},
+		"an Envoy is cut off":    {situation{state: roster.Active, isCutOff: true}, never, exceptAtOnce, exceptAtOnce},
+		"a server is leaving":    {situation{state: roster.Leaving}, afterReconnect, afterReconnect, exceptAtOnce},
+		"a server has left":      {situation{state: roster.Left}, afterReconnect, afterReconnect, exceptAtOnce},
+		"a server was restarted": {situation{state: roster.Replaced}, afterReconnect, afterReconnect, exceptAtOnce},
+		"a server was revoked":   {situation{state: roster.Revoked}, afterReconnect, afterReconnect, exceptAtOnce},
+		"a server is lost":       {situation{state: roster.Lost}, afterReconnect, afterReconnect, exceptAtOnce},
+		"a server was dismissed": {situation{state: roster.Dismissed}, atOnce, atOnce, atOnce},
+		"a server is absent":     {situation{state: roster.Lost, isAbsent: true}, atOnce, atOnce, atOnce},
+		"a lost server's Envoy moves slowly": {situation{state: roster.Lost, strandsFor: 9 * time.Second},
+			ending{barrier.Confirmed, 9}, ending{barrier.Confirmed, 9}, exceptAtOnce},
+		"a lost server's Envoy stays": {situation{state: roster.Lost, strandsFor: time.Hour},
+			never, ending{barrier.ConfirmedExceptGaps, 20}, exceptAtOnce},
+	} {
+		for policy, want := range map[barrier.GapPolicy]ending{
+			barrier.WaitForAllGaps: tt.all, barrier.WaitForFailover: tt.failover, barrier.WaitForNoGap: tt.none,
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				s := tt.situation
+				result := s.barrier().Wait(t.Context(), s.query(policy), timeout*time.Second)
+				if got := (ending{result.Outcome, int(time.Since(s.began).Seconds())}); got != want {
+					t.Errorf("%s, policy %d: got %+v, want %+v", name, policy, got, want)
+				}
+				hasWarning, hasReasons := result.Gaps.Warning() != "", len(result.WaitingFor()) > 0
+				if hasWarning != (want.outcome != barrier.Confirmed) || hasReasons != (want.outcome == barrier.Pending) {
+					t.Errorf("%s, policy %d: the result is %+v", name, policy, result)
+				}
+				if s.rounds > 3 {
+					t.Errorf("%s, policy %d: the servers were asked %d times", name, policy, s.rounds)
+				}
+			})
+		}
+	}
+}
+
+func TestServerThatIsLostDuringTheLastRoundIsWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		other := roster.Server{Member: &fleet.Member{ID: uuid.UUID{2}}, State: roster.Active}
+		s, answers := new(situation), 0
+		q := s.query(barrier.WaitForFailover)
+		q.Remote = func(context.Context, *fleet.Member, time.Duration) barrier.Answer {
+			answers++
+			if answers == 2 {
+				other.State = roster.Lost
+				other.StoppedAt = time.Now()
+			}
+			return barrier.Answer{Done: true}
+		}
+		result := barrier.Barrier{Roster: func() roster.List { return roster.List{other} }}.Wait(t.Context(), q, time.Minute)
+		if waited := time.Since(other.StoppedAt); result.Outcome != barrier.Confirmed || answers != 2 || waited < 4*time.Second {
+			t.Errorf("%v after the loss, the result is %+v", waited, result)
+		}
+	})
+}
+
+func TestInterruptedWaitIsNeverConfirmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &situation{state: roster.Active}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		result := s.barrier().Wait(ctx, s.query(barrier.WaitForFailover), time.Minute)
+		if result.Outcome != barrier.Pending || len(result.WaitingFor()) == 0 {
+			t.Errorf("after one round the result is %+v", result)
+		}
+	})
+}
+
+func TestServerThatDoesNotAnswerIsAGapForACallerThatCannotWait(t *testing.T) {
+	for state, want := range map[roster.State]int{roster.Active: 1, roster.Dismissed: 0} {
+		b := (&situation{state: state}).barrier()
+		if gaps := b.Gaps("web", b.Roster()[0].Member); len(gaps.Blocking) != want {
+			t.Errorf("%s: the gaps are %+v", state, gaps)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package barrier
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/eds/internal/readers/status"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+// These times equal those for which a draining gossip member waits. See package upstream.
+const (
+	// reconnectTime is how long the clients of a stopped EDS server may take to connect to another one. Until then, no
+	// server knows which endpoints they have.
+	reconnectTime = 4 * time.Second
+	// slowFailoverTime limits a drain's wait for the Envoys of a lost server. An Envoy with a slow keepalive, or none,
+	// takes longer than reconnectTime.
+	slowFailoverTime = 20 * time.Second
+)
+
+// maxListed limits the entries that Gaps.Phrases lists individually.
+const maxListed = 10
+
+// GapPolicy says for which gaps a caller waits:
+//
+//	Gap                                       WaitForAllGaps    WaitForFailover    WaitForNoGap
+//	a server has just stopped                 4 s               4 s                no
+//	a lost server's Envoys have not moved     while it lasts    20 s               no
+//	an Envoy is cut off                       while it lasts    no                 no
+type GapPolicy int
+
+// The values of GapPolicy.
+const (
+	WaitForAllGaps GapPolicy = iota
+	WaitForFailover
+	WaitForNoGap
+)
+
+// Gap is a cut-off Envoy, or an EDS server that cannot answer for its clients.
+type Gap struct {
+	Text    string         // A phrase such as "Envoy edge-2 at 10.0.0.7 is cut off".
+	Dismiss client.Subject // The finding whose dismissal ends the gap. Zero if there is none.
+	Server  uuid.UUID      // The server that the gap is about. Zero for a cut-off Envoy.
+
+	failoverEnd time.Time // Until when the clients can be expected to reach another server.
+}
+
+// Gaps describes the clients that may lack a change although every connected client has acknowledged it.
+type Gaps struct {
+	Blocking []Gap
+	// Whether any client is missing, including those that are too old, dismissed, or of a kind that does not block.
+	Any bool
+}
+
+// Gaps returns the current gaps of a service, sorted by text. An empty name selects the clients that subscribe to routes.
+// A caller that has queried the other servers itself passes those that did not answer.
+func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
+	now := time.Now()
+	if b.Missing != nil {
+		gaps = b.Missing(service)
+	}
+	for _, s := range b.servers() { // The roster is read last, so that it knows of every loss that Missing reports.
+		i := slices.IndexFunc(gaps.Blocking, func(gap Gap) bool { return gap.Server == s.ID })
+		reconnectEnd := s.StoppedAt.Add(reconnectTime)
+		switch {
+		case s.Absent || s.State == roster.Dismissed:
+		case i >= 0:
+			gaps.Blocking[i].failoverEnd = s.StoppedAt.Add(slowFailoverTime)
+		case s.State != roster.Active && now.Before(reconnectEnd):
+			gaps.Blocking = append(gaps.Blocking, Gap{
+				Text:        serverName(s.Member) + ": it stopped, and its clients may not have reconnected to another server yet",
+				Server:      s.ID,
+				failoverEnd: reconnectEnd,
+			})
+		case s.State == roster.Active && slices.ContainsFunc(unanswered, func(m *fleet.Member) bool { return m.ID == s.ID }):
+			gaps.Blocking = append(gaps.Blocking, Gap{Text: serverName(s.Member) + ": no answer", Server: s.ID})
+		}
+	}
+	slices.SortFunc(gaps.Blocking, func(a, b Gap) int { return strings.Compare(a.Text, b.Text) })
+	return gaps
+}
+
+// holdingUp returns the gaps for which a caller with the given policy still waits.
+func (g Gaps) holdingUp(policy GapPolicy, now time.Time) (waitedFor Gaps) {
+	for _, gap := range g.Blocking {
+		if policy == WaitForAllGaps || (policy == WaitForFailover && now.Before(gap.failoverEnd)) {
+			waitedFor.Blocking = append(waitedFor.Blocking, gap)
+		}
+	}
+	return waitedFor
+}
+
+// Phrases describes the blocking gaps, optionally with the command that dismisses each.
+func (g Gaps) Phrases(withCommand bool) (phrases []string) {
+	for _, gap := range g.Blocking[:min(len(g.Blocking), maxListed)] {
+		if withCommand && gap.Dismiss.Kind != "" {
+			gap.Text += " (to stop waiting for it: " + status.DismissCommand(gap.Dismiss) + ")"
+		}
+		phrases = append(phrases, gap.Text)
+	}
+	if more := len(g.Blocking) - maxListed; more > 0 {
+		phrases = append(phrases, fmt.Sprintf("%d more are cut off or unreachable", more))
+	}
+	return phrases
+}
+
+// Warning returns the text for an application that is being stopped in spite of the gaps, or "" if there are none.
+func (g Gaps) Warning() string {
+	if len(g.Blocking) == 0 {
+		return ""
+	}
+	return "requests may still arrive: " + strings.Join(g.Phrases(false), "; ")
+}

@@ -1,0 +1,77 @@
+package lifecycle
+
+import (
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/fleet"
+)
+
+func (r *fixture) recordFinalReceipt(unconfirmedMachines string) {
+	r.RecordReceipt(&fleet.Member{ID: r.key.ID}, fleet.Receipt{State: fleet.ReceiptGone, Behind: unconfirmedMachines})
+}
+
+func (r *fixture) hasLeft() bool { return len(r.store.Drains()) == 0 }
+
+func TestServerCompletesADrainAfterItsRequestHasGivenUp(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.others.Store(&DrainStatus{Behind: "envoy-2"})
+		gaveUp := r.leave(time.Second)
+		r.recordFinalReceipt("*")
+		<-gaveUp
+		time.Sleep(time.Minute)
+		if r.hasLeft() {
+			r.t.Fatal("the drain is complete although a client is behind")
+		}
+		r.others.Store(&DrainStatus{Drained: true})
+		time.Sleep(2 * completionInterval)
+		if !r.hasLeft() {
+			r.t.Error("the drain is not complete")
+		}
+	})
+}
+
+func TestServerLeavesInconclusiveDrainsToTheAgent(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		req := regstore.Request{
+			Member:   fleet.Member{Service: "shop", Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.7:9001"), Weight: 1}, Probe: fleet.Probe{Kind: fleet.ProbeTCP}},
+			By:       fleet.Registered{By: "10.0.0.7"},
+			ViaAgent: true,
+		}
+		id, _, err := r.store.Put(req)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.key.ID = id
+		r.store.DeregisterInstance(req)
+		r.recordFinalReceipt("*")
+		time.Sleep(time.Minute)
+		if r.hasLeft() {
+			r.t.Fatal("the drain is complete although only the agent can see the connections")
+		}
+		r.recordFinalReceipt("")
+		time.Sleep(2 * completionInterval)
+		if !r.hasLeft() {
+			r.t.Error("the drain is not complete although the load reports are conclusive")
+		}
+	})
+}
+
+func TestDrainWaitsForAClientThatArrivesFromALostServer(t *testing.T) {
+	withFixture(t, func(r *fixture) {
+		r.peer.Store(&roster.Server{Member: r.peer.Load().Member, State: roster.Lost, StoppedAt: time.Now()})
+		done := r.leave(time.Minute)
+		r.recordFinalReceipt("")
+		time.Sleep(2 * time.Second)
+		moved, _ := r.clients.Open(ledger.TransportADS, "10.0.1.1:1", time.Now())
+		r.clients.RecordRequest(moved, "edge-2", false, time.Now())
+		moved.Acks.Subscribe([]string{"shop"})
+		if status := <-done; status.Drained || status.Behind != "edge-2" || r.hasLeft() {
+			r.t.Errorf("the receipt from before the client arrived has led to %+v", status)
+		}
+	})
+}
