@@ -46,6 +46,8 @@ type ServerEvidence struct {
 	ByService map[string][]Evidence `json:"said,omitempty"`
 	// The machines that the clients run on, or just two if there are more.
 	Machines []netip.Addr `json:"machines"`
+	// The endpoints that have a failure streak or a penalty by these clients' reports. Older releases do not send this.
+	Streaks EndpointSet `json:"streaks,omitempty"`
 }
 
 // Endpoints returns the endpoints that the evidence is about.
@@ -79,7 +81,22 @@ func (s ServerEvidence) Truncated() ServerEvidence {
 		}
 		left -= len(evidence)
 	}
-	return ServerEvidence{sent, s.Machines}
+	return ServerEvidence{ByService: sent, Machines: s.Machines, Streaks: s.Streaks.truncated()}
+}
+
+// truncated returns at most maxSharedEndpoints of the endpoints, or nil if there are none.
+func (set EndpointSet) truncated() EndpointSet {
+	if len(set) == 0 {
+		return nil
+	}
+	kept, left := make(EndpointSet), maxSharedEndpoints
+	for _, service := range slices.Sorted(maps.Keys(set)) {
+		if n := min(left, len(set[service])); n > 0 {
+			kept[service] = set[service][:n]
+			left -= n
+		}
+	}
+	return kept
 }
 
 // Evidence returns evidence by service. It covers the requested endpoints, and any other endpoint for which all

@@ -61,13 +61,16 @@ type Detector struct {
 	verdicts  atomic.Pointer[map[string][]loadstats.Verdict]
 	penalized atomic.Pointer[map[string][]probe.Key]
 	onStreak  atomic.Pointer[map[string][]probe.Key]
-	changed   latest.Signal
+	// The streaks that this server has found in its own clients' reports, which the other servers ask for.
+	localStreaks atomic.Pointer[loadstats.EndpointSet]
+	changed      latest.Signal
 
 	// The following fields are owned by Run.
 	soleMachineSince time.Time                        // Since when all clients have been on one machine. Zero if they are not.
 	lastPeerQuery    time.Time                        // When the other servers were last queried.
 	penalties        map[string]map[probe.Key]penalty // Suspected and penalized endpoints, by service.
 	streaks          map[string]map[probe.Key]streak  // Endpoints that have failed a request lately, by service.
+	peerStreaks      loadstats.EndpointSet            // The streaks that the other servers listed when they were last queried.
 }
 
 // New returns a Detector with no verdicts.
@@ -76,6 +79,7 @@ func New(opts Options) *Detector {
 	d.verdicts.Store(new(map[string][]loadstats.Verdict))
 	d.penalized.Store(new(map[string][]probe.Key))
 	d.onStreak.Store(new(map[string][]probe.Key))
+	d.localStreaks.Store(new(loadstats.EndpointSet))
 	return d
 }
 
@@ -88,7 +92,11 @@ func (d *Detector) Changed() <-chan struct{} { return d.changed }
 
 // LocalReports returns what this server's clients report, covering at least the given endpoints.
 func (d *Detector) LocalReports(about loadstats.EndpointSet) loadstats.ServerEvidence {
-	return loadstats.ServerEvidence{ByService: d.Reports(d.withSuspects(about)), Machines: d.Machines()}
+	return loadstats.ServerEvidence{
+		ByService: d.Reports(d.withSuspects(about)),
+		Machines:  d.Machines(),
+		Streaks:   *d.localStreaks.Load(),
+	}
 }
 
 // withSuspects returns the given endpoints plus this server's current outliers and guarded endpoints.
@@ -131,6 +139,7 @@ func (d *Detector) update(ctx context.Context, now time.Time) {
 		var others []loadstats.ServerEvidence
 		others, allAnswered = d.QueryPeers(ctx, about)
 		perServer, d.lastPeerQuery = append(perServer, others...), now
+		d.setPeerStreaks(others)
 	}
 	reports, machines := make(map[string][]loadstats.Evidence), []netip.Addr(nil)
 	for _, evidence := range perServer {

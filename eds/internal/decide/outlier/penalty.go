@@ -20,10 +20,11 @@ const (
 	minRequests = 5
 )
 
-// RequestCounts is the part of loadstats.Table that penalties are based on.
+// RequestCounts is the part of loadstats.Table that penalties and streaks are based on.
 type RequestCounts interface {
 	Traffic(now time.Time) map[string]loadstats.Traffic
 	Completed(service string, now time.Time) map[netip.AddrPort]loadstats.Completed
+	Loads(service string) loadstats.Loads
 	FailsForMostMachines(service string, addr netip.AddrPort, now time.Time) bool
 }
 
@@ -34,7 +35,8 @@ type RequestCounts interface {
 // endpoints for failures that all of them share, whereas a penalty requires that the other endpoints do clearly better.
 //
 // A penalty takes no endpoint out of service and must begin within seconds, so each EDS server decides from its own
-// clients' reports, without querying the others.
+// clients' reports, without querying the others. The others treat it as a failure streak, because it may rest on the
+// reports of a single machine.
 type PenaltyOptions struct {
 	Counts        RequestCounts // If it is nil, no endpoint is penalized.
 	DefaultPolicy string        // The load balancing policy of services that have none of their own.
@@ -51,6 +53,8 @@ type penalty struct {
 	failed uint64    // The endpoint's total number of failed requests at the last update.
 	until  time.Time // When the penalty ends. Zero if the failures have been seen only once.
 }
+
+func (p penalty) hasBegun() bool { return !p.until.IsZero() }
 
 // Penalties returns the penalized endpoints by service. The map is never modified. It is replaced before Changed is
 // signalled.
@@ -137,7 +141,8 @@ func failsFarMore(endpoint, others loadstats.Requests) bool {
 func activePenalties(s registry.Service, states map[probe.Key]penalty) (keys []probe.Key) {
 	served := 0
 	for ep := range s.EachServed() {
-		if served++; !states[ep.Key()].until.IsZero() {
+		served++
+		if states[ep.Key()].hasBegun() {
 			keys = append(keys, ep.Key())
 		}
 	}

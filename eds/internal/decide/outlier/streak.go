@@ -3,6 +3,7 @@ package outlier
 import (
 	"maps"
 	"math"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 // round robin, which costs little if the endpoint turns out to be fine.
 //
 // Streaks are measured in requests instead of in seconds, with a cumulative sum (CUSUM), so they work at any request rate.
+//
+// An Envoy often sends its load reports to one EDS server and gets its endpoints from another, so each server also
+// applies the streaks that the others have found. It passes on only its own, or a streak would keep itself alive.
 
 const (
 	// Each failure adds 1 to an endpoint's score, and each success subtracts this. The score therefore rises only while
@@ -49,31 +53,49 @@ type streak struct {
 // Changed is signalled.
 func (d *Detector) Streaks() map[string][]probe.Key { return *d.onStreak.Load() }
 
-// updateStreaks starts and ends streaks according to the latest load reports.
+// updateStreaks starts and ends streaks according to the latest load reports. It must run after updatePenalties.
 func (d *Detector) updateStreaks(now time.Time) {
 	if d.Penalty.Counts == nil {
 		return
 	}
 	traffic := d.Penalty.Counts.Traffic(now)
 	states := make(map[string]map[probe.Key]streak)
+	local := make(loadstats.EndpointSet)
 	onStreak := make(map[string][]probe.Key)
 	for _, s := range d.Snapshot().Services {
-		hasFailures := traffic[s.Name].Requests.Failed > 0 || len(d.streaks[s.Name]) > 0
-		if !hasFailures || !s.MayPenalize(d.Penalty.DefaultPolicy) {
+		failsHere := traffic[s.Name].Requests.Failed > 0 || len(d.streaks[s.Name]) > 0
+		failsElsewhere := len(d.peerStreaks[s.Name]) > 0
+		if (!failsHere && !failsElsewhere) || !s.MayPenalize(d.Penalty.DefaultPolicy) {
 			continue
 		}
 		states[s.Name] = d.nextStreaks(s, now)
-		if keys := activeStreaks(s, states[s.Name]); len(keys) > 0 {
-			onStreak[s.Name] = keys
+		if addrs := d.activeStreaks(s, states[s.Name]); len(addrs) > 0 {
+			local[s.Name] = addrs
+		}
+		for ep := range s.EachServed() {
+			if slices.Contains(local[s.Name], ep.Addr) || slices.Contains(d.peerStreaks[s.Name], ep.Addr) {
+				onStreak[s.Name] = append(onStreak[s.Name], ep.Key())
+			}
 		}
 	}
 	if len(onStreak) > 0 && !d.Penalty.HasDynamicEnvoys() {
 		clear(onStreak)
 	}
 	d.streaks = states
+	d.localStreaks.Store(&local)
 	if !maps.EqualFunc(onStreak, d.Streaks(), slices.Equal) {
 		d.onStreak.Store(&onStreak)
 		d.changed.Set()
+	}
+}
+
+// setPeerStreaks records the streaks that the other servers have found.
+func (d *Detector) setPeerStreaks(others []loadstats.ServerEvidence) {
+	d.peerStreaks = make(loadstats.EndpointSet)
+	for _, other := range others {
+		for service, addrs := range other.Streaks {
+			d.peerStreaks[service] = append(d.peerStreaks[service], addrs...)
+		}
 	}
 }
 
@@ -130,19 +152,28 @@ func (s streak) advancedTo(total loadstats.Requests, now time.Time) streak {
 	return s
 }
 
-// activeStreaks returns the endpoints of s that have a streak. It returns none if all endpoints fail, because no policy
-// can help then.
-func activeStreaks(s registry.Service, states map[probe.Key]streak) (keys []probe.Key) {
+// activeStreaks returns the endpoints of s that have a streak and that least request may favour. A penalty counts as a
+// streak, because it applies only on this server. The result is empty if all endpoints fail, because no policy can help
+// then.
+func (d *Detector) activeStreaks(s registry.Service, states map[probe.Key]streak) (addrs []netip.AddrPort) {
+	loads := d.Penalty.Counts.Loads(s.Name)
+	var served, inFlight uint64
 	allFail := true
 	for ep := range s.EachServed() {
-		st := states[ep.Key()]
-		allFail = allFail && st.score >= minStreakScore
-		if st.active {
-			keys = append(keys, ep.Key())
-		}
+		served++
+		inFlight += loads.At(ep.Addr).Active
+		allFail = allFail && states[ep.Key()].score >= minStreakScore
 	}
 	if allFail {
 		return nil
 	}
-	return keys
+	for ep := range s.EachServed() {
+		fails := states[ep.Key()].active || d.penalties[s.Name][ep.Key()].hasBegun()
+		// An endpoint whose requests time out gets fewer of them from least request than it would from round robin.
+		failsSlowly := ep.Held || loads.At(ep.Addr).Active*served > inFlight
+		if fails && !failsSlowly {
+			addrs = append(addrs, ep.Addr)
+		}
+	}
+	return addrs
 }

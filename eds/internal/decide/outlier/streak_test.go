@@ -1,10 +1,14 @@
 package outlier
 
 import (
+	"context"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/loadstats"
 )
 
 func (m *trafficModel) hasStreak(i int) bool {
@@ -81,6 +85,52 @@ func TestServiceWhoseEndpointsAllFailAFewRequestsKeepsLeastRequest(t *testing.T)
 				t.Errorf("%d endpoints that fail %v of %d requests per second used round robin for %d of %d s",
 					tt.endpoints, share, tt.rate, n, seconds)
 			}
+		}
+	}
+}
+
+func TestStreakAppliesOnAServerThatGetsNoReports(t *testing.T) {
+	reported, other := newTrafficModel(3, 1), newTrafficModel(3, 1)
+	reported.Penalty.HasDynamicEnvoys = func() bool { return false }
+	other.rate = 0
+	for m, peer := range map[*trafficModel]*trafficModel{reported: other, other: reported} {
+		m.Reports = m.table.Evidence
+		m.Machines = func() []netip.Addr { return nil }
+		m.QueryPeers = func(_ context.Context, about loadstats.EndpointSet) ([]loadstats.ServerEvidence, bool) {
+			return []loadstats.ServerEvidence{peer.LocalReports(about).Truncated()}, true
+		}
+	}
+	playBoth := func(seconds int) {
+		for range seconds {
+			for _, m := range []*trafficModel{reported, other} {
+				m.play(1)
+				m.update(t.Context(), m.now)
+			}
+		}
+	}
+	reported.failures[0] = 1
+	playBoth(10)
+	if !other.hasStreak(0) || len(other.Penalties()) > 0 {
+		t.Errorf("the other server has the streaks %v and the penalties %v", other.Streaks(), other.Penalties())
+	}
+	reported.failures[0] = 0
+	playBoth(20)
+	if len(other.Streaks()) > 0 {
+		t.Errorf("after the recovery, the other server has the streaks %v", other.Streaks())
+	}
+}
+
+func TestEndpointWhoseRequestsTimeOutHasNoStreak(t *testing.T) {
+	m := newTrafficModel(3, 1)
+	for second := range 20 {
+		m.now = m.now.Add(time.Second)
+		m.clients[0].Report([]loadstats.ServiceReport{{Name: "web", Targets: []loadstats.TargetCount{
+			{Target: loadstats.Target{Addr: m.service.Endpoints[0].Addr}, Count: loadstats.Count{Done: 1, Failed: 1, Active: 2}},
+			{Target: loadstats.Target{Addr: m.service.Endpoints[1].Addr}, Count: loadstats.Count{Done: 1, Active: 1}},
+		}}}, m.now)
+		m.updateStreaks(m.now)
+		if m.hasStreak(0) {
+			t.Fatalf("it has a streak after %d s", second)
 		}
 	}
 }
