@@ -217,6 +217,9 @@ func runGeneratedBootstrap(
 	watcher *certWatcher,
 	out io.Writer,
 ) error {
+	if o.Dynamic { // The other bootstraps use round robin, which needs no flag.
+		opts.Bootstrap = withRuntimeFlags(ctx, opts.Bootstrap, opts.Path)
+	}
 	startupCtx, endStartup := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
