@@ -15,9 +15,8 @@ import (
 // oldestEnvoy is the oldest version that README.md names.
 const oldestEnvoy = "1.36.2"
 
-// onEachEnvoy runs a test with the oldest and the newest Envoy that are supported, over each
-// transport that has clusters and routes.
-func onEachEnvoy(t *testing.T, test func(t *testing.T, path string, api envoy.API)) {
+// fetchOldestEnvoy downloads oldestEnvoy unless it is in the cache, and returns its path.
+func fetchOldestEnvoy(t *testing.T) string {
 	fetch := exec.CommandContext(t.Context(), "../scripts/fetch-envoy.sh", oldestEnvoy)
 	fetch.Stdout, fetch.Stderr = t.Output(), t.Output()
 	must(t, 0, fetch.Run())
@@ -25,7 +24,13 @@ func onEachEnvoy(t *testing.T, test func(t *testing.T, path string, api envoy.AP
 	if cache == "" {
 		cache = filepath.Join(mustFunc(os.UserCacheDir())(t), "rollcall")
 	}
-	for version, path := range map[string]string{envoy.Version: envoyPath, oldestEnvoy: filepath.Join(cache, "envoy-"+oldestEnvoy, "envoy")} {
+	return filepath.Join(cache, "envoy-"+oldestEnvoy, "envoy")
+}
+
+// onEachEnvoy runs a test with the oldest and the newest Envoy that are supported, over each
+// transport that has clusters and routes.
+func onEachEnvoy(t *testing.T, test func(t *testing.T, path string, api envoy.API)) {
+	for version, path := range map[string]string{envoy.Version: envoyPath, oldestEnvoy: fetchOldestEnvoy(t)} {
 		for _, api := range []envoy.API{envoy.ADS, envoy.DeltaADS} {
 			t.Run(version+" "+string(api), func(t *testing.T) {
 				t.Parallel()

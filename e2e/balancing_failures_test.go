@@ -1,0 +1,213 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+)
+
+func TestFailingEndpointOfAQuietServiceGetsNoMoreThanItsShare(t *testing.T) {
+	t.Parallel()
+	t.Run("one EDS server", func(t *testing.T) {
+		t.Parallel()
+		h := newHarness(t)
+		h.eds()
+		h.dynamicEnvoy(envoy.DeltaADS)
+		assertQuietServiceSwitchesToRoundRobin(t, h)
+	})
+	// Envoy opens its streams in turn, so its endpoints come from one server and its load reports go to the other.
+	t.Run("two EDS servers", func(t *testing.T) {
+		t.Parallel()
+		f := newMixedFleet(t, binary)
+		f.startServer(1, binary)
+		f.dynamicEnvoy(envoy.DeltaADS, "--eds", f.at[1].XDS)
+		assertQuietServiceSwitchesToRoundRobin(t, f.harness)
+	})
+}
+
+func assertQuietServiceSwitchesToRoundRobin(t *testing.T, h *harness) {
+	shop := h.newBalancedService("shop")
+	shop.caller = shop.caller.WithTimeout(5 * waitTimeout)
+	endpoints := shop.addEndpoints(0, untagged(2)...)
+	shop.sendInTurn(1, "/stream") // Least request now sends 7 of 8 requests to the other endpoint.
+	failing := endpoints[0]
+	if failing.requests.Load() > 0 {
+		failing = endpoints[1]
+	}
+	failing.fails.Store(true)
+
+	began := time.Now()
+	h.eventually("Envoy has the weight of a failure streak", func(ctx context.Context) error {
+		shop.sendInTurn(1, "/")
+		time.Sleep(time.Second) // This sets the rate of the requests.
+		clusters, err := localfleet.NewAPI(h.Addresses.Admin).Expect(ctx, http.StatusOK, http.MethodGet, "/clusters", "")
+		if err == nil && !strings.Contains(clusters, failing.addr.String()+"::weight::99\n") {
+			err = fmt.Errorf("rollcall why says %q", shop.balancingRule(failing))
+		}
+		return err
+	})
+	t.Logf("Envoy switched to round robin after %s", time.Since(began))
+	const requests = 100
+	if failed := shop.sendInTurn(requests, "/"); failed > requests/2+1 {
+		t.Errorf("%d of %d requests failed, want half", failed, requests)
+	}
+}
+
+func TestRetryLeavesAZoneWhoseEndpointsAreAllLost(t *testing.T) {
+	t.Parallel()
+	assertRetryLeavesALostZone(t, envoyPath, envoy.DeltaADS)
+}
+
+// assertRetryLeavesALostZone lists more dead endpoints in the Envoy's zone than a request has attempts. They have no
+// health check, so they stay in service, as if the guard held them.
+func assertRetryLeavesALostZone(t *testing.T, envoyBinary string, api envoy.API) {
+	for _, mode := range []string{"dynamic", "service"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			h := newHarness(t)
+			h.Options.Envoy = envoyBinary
+			h.eds("--near", "zone", "--subset-keys", "version")
+			zones := map[string]string{startNumberedEndpoint(t, 0).String(): "us/a"}
+			for _, zone := range []string{"eu/a", "eu/a", "eu/a", "eu/a", "eu/a", "eu/b"} {
+				zones[localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))] = zone
+			}
+			h.request(http.StatusCreated, http.MethodPost, "/edsservice/"+h.Service+"?wait=acked", inZones(zones))
+			if mode == "dynamic" {
+				h.dynamicEnvoy(api, "--region", "eu", "--zone", "a")
+			} else {
+				h.envoy(api, "--region", "eu", "--zone", "a")
+			}
+			h.awaitProxied(h.Service, "/", http.StatusOK, "0")
+			for range 20 {
+				if a := h.Client.WithHost(h.Service).WithPost().Get(t.Context()); a.Status != http.StatusOK {
+					t.Fatalf("a request failed with status %d, body %q, error %v", a.Status, a.Body, a.Err)
+				}
+			}
+		})
+	}
+}
+
+func TestFullScanSpreadsSimultaneousRequests(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--lb-policy", "full_scan")
+	h.dynamicEnvoy(envoy.DeltaADS)
+	model := h.newBalancedService("model")
+	endpoints := model.addEndpoints(0, untagged(4)...)
+
+	// All requests use one connection, and so one of Envoy's threads.
+	conn := mustFunc(net.Dial("tcp", h.Addresses.Listener))(t)
+	defer conn.Close()
+	var frames, headers bytes.Buffer
+	frames.WriteString(http2.ClientPreface)
+	framer := http2.NewFramer(&frames, nil)
+	must(t, 0, framer.WriteSettings())
+	encoder := hpack.NewEncoder(&headers)
+	streamID := uint32(1)
+	for _, burst := range []int{1, 1, 1, 9} {
+		for range burst {
+			headers.Reset()
+			for name, value := range map[string]string{":method": "GET", ":scheme": "http", ":authority": "model", ":path": "/stream"} {
+				must(t, 0, encoder.WriteField(hpack.HeaderField{Name: name, Value: value}))
+			}
+			must(t, 0, framer.WriteHeaders(http2.HeadersFrameParam{
+				StreamID: streamID, BlockFragment: headers.Bytes(), EndStream: true, EndHeaders: true,
+			}))
+			streamID += 2
+		}
+		mustFunc(io.Copy(conn, &frames))(t)
+		for range burst {
+			select {
+			case <-model.held:
+			case <-time.After(waitTimeout):
+				t.Fatal("a request has not arrived")
+			}
+		}
+	}
+	for _, e := range endpoints {
+		if got := e.requests.Load(); got != 3 {
+			t.Errorf("%s has %d of 12 requests, want 3", e.addr, got)
+		}
+	}
+}
+
+func TestEnvoyGetsOnlyTheRuntimeFlagsThatItHas(t *testing.T) {
+	t.Parallel()
+	assertNoUnknownRuntimeFlag(t, envoyPath, envoy.DeltaADS)
+}
+
+func assertNoUnknownRuntimeFlag(t *testing.T, envoyBinary string, api envoy.API) {
+	h := newHarness(t)
+	h.Options.Envoy = envoyBinary
+	h.eds()
+	p := h.dynamicEnvoy(api)
+	awaitLog(t, p, "Envoy takes requests")
+	if log := p.Log(); strings.Contains(log, "reloadable_features") {
+		t.Errorf("Envoy complains about a runtime flag:\n%s", log)
+	}
+}
+
+func TestRetryBudgetHasRoomForTheRequestsOfACrashedEndpoint(t *testing.T) {
+	t.Parallel()
+	const requests = 90
+	// All first attempts lose their connections at once. The retries are held, so that all are active together.
+	var arrived, retried atomic.Int64
+	allArrived, allRetried, release := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	awaitAll := func(n int64, all chan struct{}) {
+		if n == requests {
+			close(all)
+		}
+		select {
+		case <-all:
+		case <-release:
+		}
+	}
+	app := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/" {
+			return
+		}
+		if n := arrived.Add(1); n <= requests {
+			awaitAll(n, allArrived)
+			panic(http.ErrAbortHandler)
+		}
+		awaitAll(retried.Add(1), allRetried)
+	}))
+	t.Cleanup(app.Close)
+	h := newHarness(t)
+	h.eds()
+	h.send(http.StatusOK, http.MethodPut, "/register/reports/"+app.Listener.Addr().String(), `{"health":"none","retry_on":[503]}`)
+	h.dynamicEnvoy(envoy.DeltaADS)
+	h.awaitProxied("reports", "/", http.StatusOK, "")
+
+	releaseAll := sync.OnceFunc(func() { close(release) })
+	caller := h.Client.WithHost("reports").WithPath("/work").WithTimeout(waitTimeout)
+	var failed atomic.Int64
+	var sending sync.WaitGroup
+	for range requests {
+		sending.Go(func() {
+			if caller.Get(t.Context()).Status != http.StatusOK {
+				failed.Add(1)
+				releaseAll()
+			}
+		})
+	}
+	sending.Wait()
+	if n := failed.Load(); n > 0 {
+		t.Errorf("%d of %d requests failed", n, requests)
+	}
+}
