@@ -76,7 +76,10 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 	b.addListeners(boot)
 	boot.StaticResources.Listeners = append(boot.StaticResources.Listeners, b.tcpListeners()...)
 	if b.HTTPS != nil && b.HTTPS.Redirect.IsValid() {
-		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, acmeCluster(b.HTTPS.Challenges))
+		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, b.acmeCluster())
+	}
+	if b.HTTPS != nil && b.HTTPS.SecretsSocket != "" {
+		boot.StaticResources.Clusters = append(boot.StaticResources.Clusters, b.sdsCluster())
 	}
 	if b.Dynamic {
 		boot.DynamicResources.CdsConfig = b.edsConfig()

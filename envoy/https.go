@@ -28,6 +28,10 @@ type HTTPS struct {
 	// listener forwards ACME challenges to Challenges, which defaults to DefaultChallenges.
 	Redirect, Challenges netip.AddrPort
 
+	// SecretsSocket is the optional path of a Unix socket on which the caller runs an SDS server. The Followed field of
+	// each certificate is then the name of a secret there, instead of the path of a file.
+	SecretsSocket string
+
 	HSTS time.Duration // How long browsers should use only HTTPS for a host. Zero sends no HSTS header.
 
 	// These have the same effect as the fields of Options with the same names, which also apply to plain HTTP.
@@ -40,7 +44,8 @@ type Certificate struct {
 	Names      []string
 	Chain, Key string // Paths of PEM files, which Envoy reads at startup.
 	// Followed is the optional path of a file, written with CertificateFile, that Envoy watches and reloads. It
-	// replaces Chain and Key.
+	// replaces Chain and Key. Each such file takes two inotify instances, of which Linux allows a user 128 by default,
+	// and Envoy aborts when they run out. Use HTTPS.SecretsSocket for more than 50 certificates.
 	Followed string
 
 	// OtherNames lists further names that the certificate covers, but for which Envoy presents another certificate.
@@ -144,8 +149,7 @@ func (b *builder) terminateTLS(c Certificate) *corev3.TransportSocket {
 			common.TlsCertificates = append(common.TlsCertificates,
 				&tlsv3.TlsCertificate{CertificateChain: fileSource(c.Chain), PrivateKey: fileSource(c.Key)})
 		} else {
-			common.TlsCertificateSdsSecretConfigs = append(common.TlsCertificateSdsSecretConfigs,
-				&tlsv3.SdsSecretConfig{Name: certificateSecret, SdsConfig: watchedFileSource(c.Followed)})
+			common.TlsCertificateSdsSecretConfigs = append(common.TlsCertificateSdsSecretConfigs, b.secretSource(c.Followed))
 		}
 	}
 	return &corev3.TransportSocket{

@@ -1,10 +1,10 @@
 package envoy
 
 import (
-	"net/netip"
 	"time"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -16,7 +16,8 @@ import (
 const (
 	challengePath    = "/.well-known/acme-challenge/" // See RFC 8555, section 8.3.
 	challengeCluster = "acme challenge"               // The space prevents a collision with a service name.
-	challengeTimeout = time.Second                    // Connect timeout.
+
+	staticConnectTimeout = time.Second
 )
 
 // DefaultChallenges is the default value of HTTPS.Challenges: the address at which certbot or lego responds to ACME
@@ -67,19 +68,20 @@ func redirectRouteWithPort(httpsPort uint32) *routev3.Route {
 }
 
 // acmeCluster returns the cluster for the process that responds to ACME challenges.
-func acmeCluster(addr netip.AddrPort) *clusterv3.Cluster {
+func (b *builder) acmeCluster() *clusterv3.Cluster {
+	return staticCluster(challengeCluster, socketAddress(b.HTTPS.Challenges))
+}
+
+// staticCluster returns a cluster with one endpoint.
+func staticCluster(name string, address *corev3.Address) *clusterv3.Cluster {
 	return &clusterv3.Cluster{
-		Name:                 challengeCluster,
+		Name:                 name,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
-		ConnectTimeout:       durationpb.New(challengeTimeout),
-		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: challengeCluster,
+		ConnectTimeout:       durationpb.New(staticConnectTimeout),
+		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: name,
 			Endpoints: []*endpointv3.LocalityLbEndpoints{{
 				LbEndpoints: []*endpointv3.LbEndpoint{
-					{
-						HostIdentifier: &endpointv3.LbEndpoint_Endpoint{
-							Endpoint: &endpointv3.Endpoint{Address: socketAddress(addr)},
-						},
-					},
+					{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: address}}},
 				},
 			}}},
 	}

@@ -1,26 +1,26 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"maps"
+	"net"
 	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
+	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
@@ -37,106 +37,92 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 	if h.dir == "" {
 		return nil, nil
 	}
-	dir, dirLock, err := makeLockedTempDir("rollcall-https-*")
+	dir, err := makePrivateDir("rollcall-https-*")
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for Envoy's listeners: %w", err)
 	}
-	w := &certWatcher{
-		logger:      new(cli.LogFlags).Logger(),
-		dir:         dir,
-		dirLock:     dirLock,
-		written:     make(map[string]string),
-		secretPaths: make(map[string]string),
-		stop:        func() {},
+	w := &certWatcher{logger: new(cli.LogFlags).Logger(), dir: dir, secrets: sds.New(), stop: func() {}}
+	if w.secretsSocket, err = dir.listen("secrets"); err != nil {
+		w.close()
+		return nil, fmt.Errorf("open a socket for Envoy's certificates: %w", err)
 	}
 	w.certificates = certdir.New(string(h.dir), w.logger)
-	o.HTTPS, o.Followed.Listeners = &h.https, w.listenersPath()
+	h.https.SecretsSocket = w.secretsSocket.Addr().String()
+	o.HTTPS = &h.https
+	o.Followed.Listeners = w.listenersPath()
 	return w, nil
-}
-
-// makeLockedTempDir creates a temporary directory and locks it until dirLock is closed. systemd-tmpfiles removes old
-// directories unless they are locked (see Age in tmpfiles.d(5)), and Envoy would miss the next certificate renewal if
-// the directory were recreated.
-func makeLockedTempDir(pattern string) (dir string, dirLock *os.File, err error) {
-	if dir, err = os.MkdirTemp("", pattern); err != nil {
-		return "", nil, err
-	}
-	if dirLock, err = os.Open(dir); err != nil {
-		return "", nil, errors.Join(err, os.Remove(dir))
-	}
-	_ = syscall.Flock(int(dirLock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) // #nosec G115 -- descriptors are small; some file systems have no locks
-	return dir, dirLock, nil
 }
 
 // certWatcher lets `rollcall envoy run` renew and add HTTPS certificates without restarting Envoy.
 //
-// Envoy cannot scan a directory, but it can reload its listeners and certificates from files in xDS format. So the
-// watcher polls --tls-dir and writes those files to a temporary directory: one for each certificate, and one for the
-// listeners. It also collects problems, such as an expired certificate, and reports them to an EDS server for `rollcall
-// status`.
+// Envoy cannot scan a directory. So the watcher polls --tls-dir, serves the certificates to Envoy by SDS, and writes the
+// listeners that use them to a file that Envoy reloads. It also collects problems, such as an expired certificate, and
+// reports them to an EDS server for `rollcall status`.
 type certWatcher struct {
 	certificates        *certdir.Dir
 	logger              *slog.Logger
-	dir                 string            // Temporary directory that holds the xDS files.
-	dirLock             *os.File          // Protects dir from systemd-tmpfiles while it is open.
-	written             map[string]string // Last content written, by path.
-	secretPaths         map[string]string // Path of each generated secret file, by its source file in --tls-dir.
-	startedWithoutCerts bool              // Whether --tls-dir had no certificate at startup.
-	admin               atomic.Value      // Address of Envoy's admin interface, set once Envoy is ready.
-	stop                func()            // Stops the goroutines that start launched.
+	dir                 *privateDir // Holds the listeners' file and the socket.
+	secrets             *sds.Server
+	secretsSocket       net.Listener
+	listeners           []byte       // The content that was last written to the listeners' file.
+	startedWithoutCerts bool         // Whether there was no certificate at startup.
+	admin               atomic.Value // Address of Envoy's admin interface, set once Envoy is ready.
+	stop                func()       // Stops the goroutines that start launched.
 }
 
 // listenersPath returns the file from which Envoy loads its listeners.
-func (w *certWatcher) listenersPath() string { return filepath.Join(w.dir, "listeners.json") }
+func (w *certWatcher) listenersPath() string { return filepath.Join(w.dir.path, "listeners.json") }
 
-// writeFiles writes the files whose content has changed. Certificates come first, because the listeners refer to them.
-func (w *certWatcher) writeFiles(o envoy.Options) error {
-	var errs []error
-	put := func(path string, content []byte, err error) {
-		if err == nil && w.written[path] != string(content) {
-			err = replaceFile(path, content)
-		}
-		if err != nil {
-			errs = append(errs, err)
-			return
-		}
-		w.written[path] = string(content)
-	}
+// updateEnvoy passes the current certificates to Envoy. The secrets come first, because the listeners refer to them.
+func (w *certWatcher) updateEnvoy(o envoy.Options) error {
+	secrets := make(map[string]sds.Secret)
 	https := *o.HTTPS
 	https.Certificates = envoyCertificates(w.certificates.Sites(), func(c certdir.Certificate) envoy.Certificate {
-		secretPath := w.secretPaths[c.File]
-		if secretPath == "" {
-			// Each certificate gets its own directory, because Envoy watches the whole directory.
-			secretPath = filepath.Join(w.dir, strconv.Itoa(len(w.secretPaths)+1), "certificate.json")
-			w.secretPaths[c.File] = secretPath
-		}
-		content, err := envoy.CertificateFile(secretPath, c.Chain, c.ResolvedKey)
-		put(secretPath, content, err)
-		return envoy.Certificate{Followed: secretPath}
+		// The name stays the same over a renewal. Envoy would otherwise drain the connections that use the certificate.
+		secrets[c.File] = sds.Secret{Chain: c.Chain, Key: c.PrivateKey}
+		return envoy.Certificate{Followed: c.File}
 	})
+	w.secrets.Set(secrets)
 	o.HTTPS = &https
-	content, err := envoy.Listeners(o)
-	put(w.listenersPath(), content, err)
-	return errors.Join(errs...)
+	listeners, err := envoy.Listeners(o)
+	if err != nil || bytes.Equal(listeners, w.listeners) {
+		return err
+	}
+	if err := replaceFile(w.listenersPath(), listeners); err != nil {
+		return err
+	}
+	w.listeners = listeners
+	return nil
 }
 
-// start writes the files and keeps them up to date until close is called. It reports certificate problems to one of the
-// EDS server APIs that apis returns.
+// start passes the certificates to Envoy, and keeps them up to date until close is called. It reports certificate
+// problems to one of the EDS server APIs that apis returns.
 func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []string) error {
 	if w == nil {
 		return nil
 	}
 	w.certificates.Scan(time.Now())
 	w.startedWithoutCerts = len(w.certificates.Certificates()) == 0
-	if err := w.writeFiles(o); err != nil {
+	if err := w.updateEnvoy(o); err != nil {
 		return err
 	}
+	// Envoy drains after ctx is done, and would log a warning for each certificate if the SDS server had stopped by then.
+	untilClosed, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := w.secrets.Serve(untilClosed, w.secretsSocket); err != nil {
+			w.logger.Error("cannot pass certificates to Envoy; restart it", "err", err)
+		}
+	})
 	problems := latest.New[[]client.CertificateProblem]()
 	wg.Go(func() { w.watch(ctx, o, problems.Put) })
 	wg.Go(func() { (&certProblemReporter{servers: apis, envoy: o, logger: w.logger}).run(ctx, problems) })
-	w.stop = func() { cancel(); wg.Wait() }
+	w.stop = func() {
+		cancel()
+		stopServing()
+		wg.Wait()
+	}
 	return nil
 }
 
@@ -146,7 +132,10 @@ func (w *certWatcher) close() {
 		return
 	}
 	w.stop()
-	if err := errors.Join(os.RemoveAll(w.dir), w.dirLock.Close()); err != nil {
+	if w.secretsSocket != nil {
+		_ = w.secretsSocket.Close() // It is already closed if the watcher was started.
+	}
+	if err := w.dir.remove(); err != nil {
 		w.logger.Warn("could not remove Envoy's temporary files", "err", err)
 	}
 }
@@ -215,7 +204,7 @@ func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		}
 		problems := w.certificates.LoggedProblems()
 		if dirty {
-			if err := w.writeFiles(o); err != nil { // The disk may be full, for example. The next poll retries.
+			if err := w.updateEnvoy(o); err != nil { // The disk may be full, for example. The next poll retries.
 				w.logger.Error("could not pass changed certificates to Envoy", "err", err)
 				problems["--tls-dir"] = "could not pass changed certificates to Envoy: " + err.Error()
 			} else {
@@ -230,6 +219,9 @@ func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 			}
 		}
 		maps.Copy(problems, envoyProblems)
+		for _, name := range w.secrets.Rejected() {
+			problems[name] = "Envoy has rejected it, and says why in its log"
+		}
 		if current := sortedProblems(problems); !slices.Equal(current, reported) {
 			reported = current
 			report(current)

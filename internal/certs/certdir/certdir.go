@@ -9,6 +9,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/rsa"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -25,25 +26,22 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 )
 
-const (
-	// renewalGrace is how long files may be missing or mismatched before that is treated as real, because a renewal may
-	// be in progress.
-	renewalGrace = 30 * time.Second
+// renewalGrace is how long files may be missing or mismatched before that is treated as real, because a renewal may be
+// in progress.
+const renewalGrace = 30 * time.Second
 
-	// expiryWarning is the remaining validity below which a certificate is reported. ACME clients renew much earlier: a
-	// month before expiry, or with a third of the lifetime left.
-	expiryWarning = 3 * 24 * time.Hour
-)
+// expiryLayout includes the time of day, because some certificates are valid for only a few hours.
+const expiryLayout = "2006-01-02 at 15:04 MST"
 
 // Certificate is a usable certificate with its key.
 type Certificate struct {
-	File, Key string // The paths at which the certificate and its key were found.
-	Chain     []byte // The chain as normalized PEM.
-	// Key with symlinks resolved, so that it still matches Chain after a renewal changes the link.
-	ResolvedKey string
-	Names       []string  // Lower-case host names, including wildcards such as *.example.org.
-	CoversIP    bool      // Whether the certificate is also valid for an IP address.
-	NotAfter    time.Time // When the certificate expires.
+	File, Key  string    // The paths at which the certificate and its key were found.
+	Chain      []byte    // The chain as normalized PEM.
+	PrivateKey []byte    // The key that was checked against Chain, as PEM. The file may have changed since.
+	Names      []string  // Lower-case host names, including wildcards such as *.example.org.
+	CoversIP   bool      // Whether the certificate is also valid for an IP address.
+	NotBefore  time.Time // When the certificate becomes valid.
+	NotAfter   time.Time // When the certificate expires.
 
 	isRSA bool // Whether the key is an RSA key. Otherwise it is an ECDSA key.
 }
@@ -216,7 +214,7 @@ func (e *entry) refresh(waitForStable bool) (changed bool) {
 	if e.isRead, e.err = true, err; err != nil {
 		return false
 	}
-	changed = e.current == nil || !bytes.Equal(e.current.Chain, next.Chain) || e.current.ResolvedKey != next.ResolvedKey
+	changed = e.current == nil || !bytes.Equal(e.current.Chain, next.Chain)
 	e.current = next
 	return changed
 }
@@ -245,9 +243,9 @@ func (e *entry) check(now time.Time) error {
 		return fmt.Errorf("it cannot be used: %w", e.err)
 	case now.After(e.current.NotAfter):
 		return fmt.Errorf("it expired on %s, and clients reject it: renew it",
-			e.current.NotAfter.UTC().Format(time.DateOnly))
-	case e.current.NotAfter.Sub(now) < expiryWarning:
-		return fmt.Errorf("it expires on %s: renew it", e.current.NotAfter.UTC().Format(time.DateOnly))
+			e.current.NotAfter.UTC().Format(expiryLayout))
+	case now.After(certs.WarnFrom(e.current.NotBefore, e.current.NotAfter)):
+		return fmt.Errorf("it expires on %s: renew it", e.current.NotAfter.UTC().Format(expiryLayout))
 	}
 	return nil
 }
@@ -271,7 +269,7 @@ func (p pair) read() (*Certificate, error) {
 		return nil, errors.New("its key type is not supported by Envoy: " +
 			"want RSA with 2048 bits or more, or ECDSA with P-256, P-384 or P-521")
 	}
-	return p.certificate(key, loaded)
+	return p.certificate(loaded)
 }
 
 // envoySupportsKey reports whether Envoy can load a certificate with this key. One unsupported certificate would make
@@ -286,13 +284,18 @@ func envoySupportsKey(public crypto.PublicKey) bool {
 	return false
 }
 
-func (p pair) certificate(key string, loaded tls.Certificate) (*Certificate, error) {
+func (p pair) certificate(loaded tls.Certificate) (*Certificate, error) {
+	key, err := x509.MarshalPKCS8PrivateKey(loaded.PrivateKey)
+	if err != nil {
+		return nil, err
+	}
 	c := &Certificate{
-		File:        p.cert,
-		Key:         p.key,
-		ResolvedKey: key,
-		CoversIP:    len(loaded.Leaf.IPAddresses) > 0,
-		NotAfter:    loaded.Leaf.NotAfter,
+		File:       p.cert,
+		Key:        p.key,
+		PrivateKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}),
+		NotBefore:  loaded.Leaf.NotBefore,
+		CoversIP:   len(loaded.Leaf.IPAddresses) > 0,
+		NotAfter:   loaded.Leaf.NotAfter,
 	}
 	_, c.isRSA = loaded.Leaf.PublicKey.(*rsa.PublicKey)
 	for _, der := range loaded.Certificate {

@@ -194,7 +194,12 @@ func TestWhatCannotBeUsedIsNamedWithItsCause(t *testing.T) {
 	ca, dir := newAuthority(t), t.TempDir()
 	at := func(file string) string { return filepath.Join(dir, file) }
 	ca.issue(at("ended.crt"), at("ended.key"), -time.Hour, "ended.test")
-	ca.issue(at("soon.crt"), at("soon.key"), time.Hour, "soon.test")
+	chain, key, err := ca.Issue(certs.Leaf{Hosts: []string{"soon.test"}, Validity: time.Hour, Backdate: 24 * time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, at("soon.crt"), chain)
+	write(t, at("soon.key"), key)
 	ca.issue(at("lone.crt"), at("lone.txt"), 0, "lone.test")
 	ca.issue(at("client.crt"), at("client.key"), 0)
 	ca.issue(at("other.crt"), at("other.key"), 0, "other.test")

@@ -1,0 +1,78 @@
+//go:build long
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/localfleet"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/prereq"
+)
+
+// withFewInotifyInstances runs rollcall in a user namespace that has Linux's default limit on inotify instances. Its
+// temporary directory is too long for the path of a socket.
+const withFewInotifyInstances = `#!/bin/sh
+export TMPDIR="$TMPDIR/$(printf %%0110d 0)"
+mkdir -p "$TMPDIR"
+exec unshare --user --map-root-user sh -ec 'echo 128 >/proc/sys/user/max_inotify_instances; exec "$@"' sh %s "$@"
+`
+
+func TestLongEnvoyServesAThousandCertificates(t *testing.T) {
+	prereq.Program(t, "unshare", "util-linux")
+	if out, err := exec.CommandContext(t.Context(), "../scripts/fetch-envoy.sh", oldestEnvoy).CombinedOutput(); err != nil {
+		t.Fatalf("fetch Envoy %s: %v: %s", oldestEnvoy, err, out)
+	}
+	cache := os.Getenv("ROLLCALL_CACHE")
+	if cache == "" {
+		cache = filepath.Join(mustFunc(os.UserCacheDir())(t), "rollcall")
+	}
+	for name, path := range map[string]string{"newest": envoyPath, "oldest": filepath.Join(cache, "envoy-"+oldestEnvoy, "envoy")} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			h.Options.Envoy = path
+			h.EnvoyRunner = filepath.Join(t.TempDir(), "runner")
+			must(t, 0, writeScript(h.EnvoyRunner, fmt.Appendf(nil, withFewInotifyInstances, binary)))
+			c := h.https()
+			var hosts []string
+			for i := range 1000 {
+				hosts = append(hosts, fmt.Sprintf("h%d.example.test", i))
+				c.issue(hosts[i])
+			}
+			h.eds()
+			h.upstream("--service", "shop", "--route", hosts[0])
+			started := time.Now()
+			h.dynamicEnvoy(envoy.DeltaADS, "--tls-dir", c.live())
+			for _, host := range hosts {
+				c.awaitCertificate(host, host, nil)
+			}
+			t.Logf("all hosts were served %s after the start", time.Since(started))
+
+			client := c.asks(hosts[0])
+			c.eventually("the shop", func(ctx context.Context) error { return client.Get(ctx).Failure() })
+			before := c.awaitCertificate(hosts[0], hosts[0], nil)
+			load := localfleet.StartLoad(testContext(t, 3*waitTimeout), client, 100)
+			c.issue(hosts[0])
+			c.awaitCertificate(hosts[0], hosts[0], before)
+			started = time.Now()
+			c.issue("new.example.test")
+			c.awaitCertificate("new.example.test", "new.example.test", nil)
+			t.Logf("a further host was served after %s", time.Since(started))
+			t.Logf("%d requests were answered", len(h.assertNoFailures(load)))
+
+			dump := mustFunc(exec.CommandContext(t.Context(), "curl", "-sS",
+				"http://"+h.Addresses.Admin+"/config_dump?resource=dynamic_active_secrets").Output())(t)
+			const redacted, pemStart = "W3JlZGFjdGVkXQ==", "LS0tLS1CRUdJTiBQUklWQVRF" // "[redacted]" and "-----BEGIN PRIVATE"
+			if !strings.Contains(string(dump), redacted) || strings.Contains(string(dump), pemStart) {
+				t.Errorf("Envoy's configuration dump does not hide the keys: %.2000s", dump)
+			}
+		})
+	}
+}
