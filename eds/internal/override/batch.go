@@ -129,15 +129,23 @@ func (b *batch) stage(change recordChange) {
 	}
 }
 
-// save writes the batch to disk, if it has any changes.
+// save writes the batch to disk, together with the records that earlier batches could not save.
 func (b *batch) save() error {
-	if len(b.changes) == 0 && len(b.audit) == 0 && b.highestEvicted == b.store.highestEvicted {
+	var changes []recordChange
+	for key := range b.store.unsaved {
+		r := b.store.records.Get(key)
+		isRemoved := r.Stamp.IsZero()
+		r.Key = key
+		changes = append(changes, recordChange{record: r, remove: isRemoved})
+	}
+	changes = append(changes, b.changes...)
+	if len(changes) == 0 && len(b.audit) == 0 && b.highestEvicted == b.store.highestEvicted {
 		return nil
 	}
 	log := b.store.auditLog
 	err := b.store.db.Update(func(tx *bbolt.Tx) error {
 		bk := tx.Bucket(bucket)
-		for _, change := range b.changes {
+		for _, change := range changes {
 			if change.remove {
 				if err := bk.Delete(diskKey(change.Key)); err != nil {
 					return err
@@ -160,6 +168,7 @@ func (b *batch) save() error {
 	})
 	if err == nil {
 		b.store.auditLog = log
+		b.store.unsaved = nil
 	}
 	return err
 }

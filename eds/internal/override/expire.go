@@ -16,6 +16,9 @@ const (
 	maxPurgedPerWrite         = 500
 )
 
+// saveRetryInterval is how often Run tries to save the changes that a failing disk has left only in memory.
+const saveRetryInterval = time.Second
+
 // Run expires overrides and purges old tombstones until ctx is done. It notices a change of the wall clock within
 // wallClockPollInterval. Overrides expire even if the disk fails.
 func (s *Store) Run(ctx context.Context) {
@@ -29,13 +32,17 @@ func (s *Store) Run(ctx context.Context) {
 		case <-timer.C:
 			s.expireAndLog()
 		}
-		timer.Reset(s.untilExpiry())
+		wait := s.untilExpiry()
+		if s.hasUnsaved() {
+			wait = min(wait, saveRetryInterval)
+		}
+		timer.Reset(wait)
 	}
 }
 
-// expireAndLog calls Expire and logs any disk error.
+// expireAndLog calls Expire and logs a disk error, unless an earlier one has been reported and is being retried.
 func (s *Store) expireAndLog() {
-	if err := s.Expire(); err != nil {
+	if err := s.Expire(); err != nil && !s.hasUnsaved() {
 		s.logger.Warn("could not record expired overrides in the audit: check the disk of --data-dir", "err", err)
 	}
 }

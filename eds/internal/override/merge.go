@@ -13,7 +13,7 @@ import (
 // in the error and do not prevent the others from being stored.
 //
 // If the disk write fails, the error is replica.ErrUnwritten and the overrides still take effect in memory, because the
-// server that the operator used has already confirmed them.
+// server that the operator used has already confirmed them. Run saves them when the disk works again.
 func (s *Store) Merge(others []Override) ([]Override, error) {
 	var accepted []Override
 	var rejected []error

@@ -84,7 +84,7 @@ type Store struct {
 	clocksAgree func(within time.Duration) bool
 	clockLead   func() (lead time.Duration, hasPeers bool)
 	changed     latest.Signal
-	expiryMoved latest.Signal // Signaled when the next expiry moves earlier.
+	expiryMoved latest.Signal // Signaled when the next expiry moves earlier, or a change has to be saved again.
 
 	unreadable func(kind string)
 	skipped    skippedKeys
@@ -97,6 +97,8 @@ type Store struct {
 	clock          replica.Clock // Changing it also requires mu.
 	auditLog       auditLog
 	highestEvicted replica.Stamp // The highest evicted stamp. See evict.go.
+	// The keys of best-effort changes that are only in memory. The next batch that is saved includes them.
+	unsaved map[Key]bool
 
 	mu          sync.RWMutex // Guards the fields below. Only the holder of writeMu changes the records.
 	records     replica.Map[Key, record]

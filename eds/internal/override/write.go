@@ -60,7 +60,8 @@ func (s *Store) commit(queue []*pendingWrite) {
 		ends[i] = len(b.changes)
 	}
 	if err := b.save(); err != nil {
-		b = s.newBatch() // Start over, so that overrides still expire when the disk fails.
+		b = s.newBatch()           // Start over, so that overrides still expire when the disk fails.
+		expiries := len(b.changes) // These need not be saved later, because a restart repeats them.
 		for i, w := range queue {
 			// Replaces any earlier error, which may have depended on a change that was not stored.
 			w.err = fmt.Errorf("store the override: %w", err)
@@ -69,6 +70,7 @@ func (s *Store) commit(queue []*pendingWrite) {
 			}
 			ends[i] = len(b.changes)
 		}
+		s.markUnsaved(b.changes[expiries:])
 	}
 	baseRevision := s.publish(b)
 	for _, o := range b.expired {
@@ -81,6 +83,24 @@ func (s *Store) commit(queue []*pendingWrite) {
 	for i, w := range queue {
 		w.revision = baseRevision + uint64(min(ends[i], len(b.changes)))
 	}
+}
+
+// markUnsaved has Run save changes once the disk works again. Other servers will not send them a second time, because
+// this server has them. The caller holds writeMu.
+func (s *Store) markUnsaved(changes []recordChange) {
+	for _, change := range changes {
+		if s.unsaved == nil {
+			s.unsaved = make(map[Key]bool)
+		}
+		s.unsaved[change.Key] = true
+		s.expiryMoved.Set()
+	}
+}
+
+func (s *Store) hasUnsaved() bool {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	return len(s.unsaved) > 0
 }
 
 // newBatch starts a batch, which first expires overrides and corrects stamps.
