@@ -95,7 +95,7 @@ func withoutBody(check func(context.Context) error) func(context.Context) (func(
 // prove that the program accepts new ones.
 func checkHTTP(url string, config *tls.Config) func(context.Context) (func(), error) {
 	client := &http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true, TLSClientConfig: config},
+		Transport:     &http.Transport{DialContext: hostos.Dial, DisableKeepAlives: true, TLSClientConfig: config},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return func(ctx context.Context) (func(), error) {
@@ -121,7 +121,7 @@ func (e statusError) Error() string { return e.url + " answers " + e.status }
 
 func checkTCP(addr netip.AddrPort) func(context.Context) error {
 	return func(ctx context.Context) error {
-		conn, err := hostos.From(ctx).Dial(ctx, "tcp", addr.String())
+		conn, err := hostos.Dial(ctx, "tcp", addr.String())
 		if err != nil {
 			return err
 		}

@@ -28,6 +28,8 @@ type Simulator interface {
 	RemoteAddrs(endpoint netip.AddrPort) ([]netip.AddrPort, error)
 	// DiskError returns the error with which writes to the disk currently fail, or nil.
 	DiskError() error
+	// ForbidRealDials returns a context with which net.Dialer does not connect.
+	ForbidRealDials(parent context.Context) context.Context
 }
 
 // OS is the operating system on which a process runs. The zero value is the real one.
@@ -49,7 +51,7 @@ func (o OS) Context(parent context.Context) context.Context {
 	if o.sim == nil {
 		return parent
 	}
-	return context.WithValue(parent, contextKey{}, o)
+	return context.WithValue(o.sim.ForbidRealDials(parent), contextKey{}, o)
 }
 
 // IsSimulated reports whether o is not the real operating system.
@@ -69,6 +71,11 @@ func (o OS) Dial(ctx context.Context, network, address string) (net.Conn, error)
 		return o.sim.Dial(ctx, network, address)
 	}
 	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+// Dial connects on the OS that ctx carries.
+func Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return From(ctx).Dial(ctx, network, address)
 }
 
 // DialTLS opens a TCP connection with d. A simulated OS ignores d.NetDialer, so the caller must limit ctx.
