@@ -2,7 +2,7 @@
 # the other targets.
 
 .PHONY: demo release test test-all check test-long test-clients compat build envoy setup lint bench bench-against \
-	bench-peers bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots soak
+	bench-peers bench-fanout bench-gossip bench-dns bench-agents fuzz audit assumptions screenshots soak sim
 
 demo: build envoy
 	bin/rollcall demo $(ARGS)
@@ -120,6 +120,13 @@ bench-dns:
 # ip, nft, iptables and podman. To repeat a run, pass for example ARGS="-seed 7 -duration 10m".
 soak: build envoy
 	ROLLCALL_E2E_BIN=$(abspath $(BIN)) scripts/as-built.sh go run ./e2e/soak $(ARGS)
+
+# Applies random faults to simulated fleets in virtual time, with new seeds, for DURATION of real time. To repeat a seed,
+# pass for example ARGS="-seed 7".
+DURATION ?= 5m
+
+sim:
+	scripts/as-built.sh go test -v -count=1 -vet=off -timeout 0 ./cmd/internal/sim -duration $(DURATION) $(ARGS)
 
 # Regenerates the console's screenshots from a real fleet, which runs for half an hour to fill the charts.
 screenshots: setup envoy

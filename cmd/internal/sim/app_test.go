@@ -1,0 +1,207 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/upstream"
+)
+
+// appKind is the way in which an application registers.
+type appKind string
+
+const (
+	withLibrary    appKind = "upstream"  // It uses package upstream, and so is a member of the gossip pool.
+	withRegistrar  appKind = "registrar" // A member announces it on its behalf, as `rollcall register` does.
+	inContainer    appKind = "container" // The machine's agent registers it.
+	renewing       appKind = "renewing"  // It repeats PUT /register.
+	holding        appKind = "holding"   // It keeps PUT /register?hold=true open.
+	throughAgent   appKind = "relayed"   // It repeats PUT /register at its machine's agent.
+	registeredOnce appKind = "once"      // A deployment script sends one PUT /register.
+	throughConsul  appKind = "consul"    // It registers through Consul's API, and renews a TTL check.
+)
+
+const (
+	firstAppPort = 9000
+	healthPath   = "/healthz"
+)
+
+// slot is an application that a machine is meant to run, like a systemd unit.
+type slot struct {
+	machine *machine
+	kind    appKind
+	service string
+	app     *app   // The latest run.
+	retired []*app // Earlier runs that have deregistered but still listen.
+}
+
+// app is one run of an application.
+type app struct {
+	*slot
+	number    int
+	addr      netip.AddrPort
+	process   *process
+	startedAt time.Time
+
+	registration *upstream.Registration // Nil unless it is or has a member of the gossip pool.
+	// registering is cancelled when the application stops renewing its registration.
+	registering     context.Context
+	stopRegistering context.CancelFunc
+	nextServer      int       // The server that it tries first.
+	registeredAt    time.Time // When a server first acknowledged a registration request.
+	servedAt        time.Time // When an Envoy first added it.
+	// write is the latest acknowledged registration or deregistration.
+	write write
+
+	// isSteady means that the fleet had converged with this application in service, and that nothing has happened to the
+	// application, its machine or its overrides since.
+	isSteady   bool
+	isStopping bool
+	requests   map[*call]bool // The requests that it is working on.
+	useAtStop  *use           // Only for inContainer: how Envoys used it when the engine stopped it.
+}
+
+func (a *app) String() string { return fmt.Sprintf("%s %s (%s)", a.service, a.addr, a.kind) }
+
+func (k appKind) usesHTTP() bool { return k != withLibrary && k != withRegistrar && k != inContainer }
+
+func (a *app) isRunning() bool { return a != nil && a.process.isRunning() }
+
+// versionAt returns the tag by which splits divide a service. It depends on the port, so an Envoy's assignment shows it.
+func versionAt(addr netip.AddrPort) string { return strconv.Itoa(int(addr.Port() % 2)) }
+
+func (m *machine) isPortFree(port uint16) bool {
+	listens := func(a *app) bool { return a.isRunning() && a.addr.Port() == port }
+	return !slices.ContainsFunc(m.slots, func(s *slot) bool {
+		return listens(s.app) || slices.ContainsFunc(s.retired, listens)
+	})
+}
+
+func (m *machine) lowestFreePort() uint16 {
+	port := uint16(firstAppPort)
+	for !m.isPortFree(port) {
+		port++
+	}
+	return port
+}
+
+// startApp does nothing if the slot is taken, the machine is off or the port is in use.
+func (w *world) startApp(s *slot, port uint16) {
+	m := s.machine
+	if s.app.isRunning() || m.isOff || !m.isPortFree(port) {
+		return
+	}
+	a := &app{
+		slot:       s,
+		number:     len(w.apps) + 1,
+		addr:       m.at(port),
+		startedAt:  time.Now(),
+		nextServer: w.jitter.IntN(len(w.servers)),
+		requests:   make(map[*call]bool),
+	}
+	a.process = w.newProcess(m, a.String())
+	a.registering, a.stopRegistering = context.WithCancel(a.process.ctx)
+	s.app = a
+	w.apps = append(w.apps, a)
+	w.tracef("%s starts", a)
+	lis, err := a.process.net.Listen("tcp", a.addr.String())
+	w.must(err)
+	var handler http.Handler = w.appHandler(a)
+	switch a.kind {
+	case withLibrary:
+		w.joinPool(a, lis)
+		handler = a.registration.Handler(handler)
+	case withRegistrar:
+		w.joinPool(a, lis)
+	case inContainer:
+		m.engine.add(a)
+	case throughConsul:
+		w.spawn(func() { w.keepConsulCheckPassing(a) })
+	default:
+		w.spawn(func() { w.keepRegistered(a) })
+	}
+	w.serve(lis, handler)
+}
+
+func (w *world) joinPool(a *app, lis net.Listener) {
+	settings := w.settings(a.machine)
+	service := upstream.Service{Name: a.service, Tags: map[string]string{"version": versionAt(a.addr)}}
+	opts := []upstream.Option{
+		upstream.WithHealthPath(healthPath),
+		upstream.WithSeeds(w.gossipSeeds(nil)...),
+		upstream.WithGossip(a.machine.at(uint16(20000 + a.number))),
+		upstream.WithKeyFile(settings.Get("gossip-key-file")),
+		upstream.WithEDSKeyFile(settings.Get("eds-pub")),
+		upstream.WithLogger(a.process.logger),
+	}
+	var err error
+	if a.kind == withRegistrar {
+		a.registration, err = upstream.RegisterEndpoint(a.process.ctx, a.addr, service, opts...)
+	} else {
+		a.registration, err = upstream.Register(a.process.ctx, lis, service, opts...)
+	}
+	w.must(err)
+	w.goroutines.Go(func() {
+		<-a.process.ctx.Done()
+		_ = a.registration.Close()
+	})
+}
+
+// endApp ends the process at once.
+func (w *world) endApp(a *app) {
+	if !a.isRunning() {
+		return
+	}
+	w.tracef("%s exits", a)
+	a.process.kill()
+	if a.kind == inContainer {
+		a.machine.engine.remove(a)
+	}
+}
+
+// stopApp drains an application in the way that the manual prescribes for its kind, and ends it.
+func (w *world) stopApp(a *app) {
+	w.tracef("%s begins to stop", a)
+	a.isStopping = true
+	switch a.kind {
+	case withLibrary, withRegistrar:
+		w.leavePool(a)
+	case inContainer:
+		w.stopContainer(a)
+	default:
+		w.deregister(a)
+	}
+	w.endApp(a)
+}
+
+func (w *world) leavePool(a *app) {
+	warnings := a.process.warnings.Load()
+	var err error
+	w.blocking(func() { err = a.registration.Drain(a.process.ctx) })
+	isClean := err == nil && a.process.warnings.Load() == warnings && a.isRunning()
+	w.tracef("the drain of %s ends: %s, confirmed: %t", a, outcome(err), isClean)
+	if isClean {
+		w.drainWasConfirmed(a, w.useOf(a))
+	}
+	w.blocking(func() { _ = a.registration.Close() })
+}
+
+// retireApp deregisters an application but leaves its port open, so that only the deregistration keeps requests away.
+func (w *world) retireApp(a *app) {
+	w.tracef("%s deregisters, and keeps running", a)
+	a.isStopping = true
+	if !w.deregister(a) {
+		w.endApp(a)
+		return
+	}
+	if a.slot.app == a {
+		a.slot.app = nil
+		a.retired = append(a.retired, a)
+	}
+}

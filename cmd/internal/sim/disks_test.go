@@ -1,0 +1,77 @@
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// write says where an acknowledged request is certain to be stored.
+type write struct {
+	// holders starts with the server that acknowledged the request, because the others get it asynchronously. It is all
+	// servers once the fleet has converged, and is empty if no server is certain to have it.
+	holders []*server
+	at      time.Time
+}
+
+// newWrite records a request that was acknowledged just now. by is nil if an agent chose the server. isDoubtful is set
+// if the response does not promise that the request was stored, for example because it has a warning.
+func (w *world) newWrite(by *server, isDoubtful bool) write {
+	if by == nil || isDoubtful {
+		return write{at: time.Now()}
+	}
+	return write{holders: []*server{by}, at: time.Now()}
+}
+
+// forget removes a holder, and reports whether it was the last one.
+func (wr *write) forget(s *server) bool {
+	wr.holders = slices.DeleteFunc(slices.Clone(wr.holders), func(holder *server) bool { return holder == s })
+	return len(wr.holders) == 0
+}
+
+// loseDisk gives a server that is not running an empty data directory, and lowers the expectations accordingly.
+func (w *world) loseDisk(s *server) {
+	w.tracef("%s has lost its data", s.machine.name)
+	s.dataDir = w.newDataDir()
+	w.round.diskLostAt = time.Now()
+	w.round.lostDisks = append(w.round.lostDisks, s)
+	hasLostAll := len(w.round.lostDisks) == len(w.servers)
+	for _, r := range w.operator.records {
+		if r.write.forget(s) {
+			r.possible = append(r.possible, r.settled)
+		}
+		if hasLostAll {
+			r.possible = append(r.possible, absent)
+		}
+	}
+	for _, a := range w.apps {
+		a.write.forget(s)
+	}
+}
+
+func (r *round) hasLostDiskSince(t time.Time) bool { return !r.diskLostAt.Before(t) }
+
+// expectBackup lowers the expectations for a restore, which returns the records to the time of the backup.
+func (w *world) expectBackup() {
+	for _, r := range w.operator.records {
+		if value, existed := w.backup.values[r]; existed {
+			r.possible = append(r.possible, value)
+		}
+	}
+}
+
+// repeatLostWrites does what the manual asks of users whose servers have lost data: applications that do not renew are
+// deployed again, and revocations are repeated.
+func (w *world) repeatLostWrites() {
+	for _, a := range w.apps {
+		isRenewed := a.kind != registeredOnce && !a.isStopping
+		mayBeLost := !a.write.at.IsZero() && len(a.write.holders) == 0
+		if mayBeLost && !isRenewed {
+			w.endApp(a)
+		}
+	}
+	for _, m := range w.machines {
+		if m.isRevoked && len(w.round.lostDisks) > 0 {
+			w.revoke(m)
+		}
+	}
+}

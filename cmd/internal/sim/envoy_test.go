@@ -1,0 +1,373 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
+	"github.com/rollcall-fleet/rollcall/internal/testutil/simnet"
+	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
+)
+
+const (
+	clusterType   = "type.googleapis.com/envoy.config.cluster.v3.Cluster"
+	endpointsType = "type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment"
+	routesType    = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration"
+)
+
+// These are the settings in the bootstrap that `rollcall envoy` writes.
+const (
+	xdsConnectTimeout = 500 * time.Millisecond
+	pingInterval      = 2 * time.Second
+	pingTimeout       = time.Second
+	minReconnectDelay = 200 * time.Millisecond
+	maxReconnectDelay = 2 * time.Second
+)
+
+// maxApplyDelay is how long Envoy's main thread may take to apply an update.
+const maxApplyDelay = 20 * time.Millisecond
+
+// envoy is a model of Envoy 1.40. A dynamic one gets its clusters and routes over delta ADS. The others have static
+// clusters, and use state-of-the-world ADS.
+type envoy struct {
+	machine   *machine
+	isDynamic bool
+	*envoyRun // The latest run.
+}
+
+// envoyRun is the state that an Envoy loses when it restarts. It survives the loss of a connection.
+type envoyRun struct {
+	process  *process
+	clusters map[string]cluster           // By service.
+	routes   map[string]string            // The service for each host name.
+	versions map[string]map[string]string // By type and name. State-of-the-world has one version, with the name "".
+	load     map[target]*load
+
+	nextServer int // The position of the round robin, which discovery and load reports share.
+	// source is the run of a server that it last received a response from. May be nil.
+	source *process
+	// disconnectedAt is when its stream to source ended, or zero while that stream is open.
+	disconnectedAt time.Time
+}
+
+// cluster holds the weight of each endpoint in an assignment. The weight is zero if the endpoint is not healthy.
+type cluster map[netip.AddrPort]uint32
+
+func (c cluster) healthy() []netip.AddrPort {
+	addrs := slices.SortedFunc(maps.Keys(c), netip.AddrPort.Compare)
+	return filter(addrs, func(addr netip.AddrPort) bool { return c[addr] > 0 })
+}
+
+func (e *envoy) String() string { return e.machine.name }
+
+func (e *envoy) isRunning() bool { return e.envoyRun != nil && e.process.isRunning() }
+
+func (e *envoy) routesTo(service string, addr netip.AddrPort) bool {
+	return e.isRunning() && e.clusters[service][addr] > 0
+}
+
+func (w *world) startEnvoy(of *envoy) {
+	w.tracef("the Envoy on %s starts", of)
+	of.envoyRun = &envoyRun{
+		process:    w.newProcess(of.machine, of.machine.name),
+		clusters:   make(map[string]cluster),
+		versions:   map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
+		load:       make(map[target]*load),
+		nextServer: w.jitter.IntN(len(w.servers)),
+	}
+	e := new(*of) // The goroutines of this run must not see the next one.
+	w.spawn(func() { w.discover(e) })
+	w.spawn(func() { w.reportLoad(e) })
+	w.spawn(func() { w.sendRequests(e) })
+}
+
+func (e *envoy) node() *corev3.Node {
+	metadata, _ := structpb.NewStruct(object{"rollcall": object{"panic_threshold": 0}})
+	version := &corev3.BuildVersion{Version: &typev3.SemanticVersion{MajorNumber: 1, MinorNumber: 40}}
+	return &corev3.Node{
+		Id:                   e.machine.name,
+		Cluster:              "rollcall",
+		Metadata:             metadata,
+		UserAgentName:        "envoy",
+		UserAgentVersionType: &corev3.Node_UserAgentBuildVersion{UserAgentBuildVersion: version},
+	}
+}
+
+// xdsConn is a connection to an EDS server. Its context is cancelled when a ping times out.
+type xdsConn struct {
+	*grpc.ClientConn
+	ctx    context.Context
+	server *process
+}
+
+// withNextServer connects to the next server, and calls use unless that fails.
+func (w *world) withNextServer(e *envoy, use func(xdsConn)) {
+	s := w.servers[e.nextServer%len(w.servers)]
+	e.nextServer++
+	ctx, cancel := context.WithCancel(e.process.ctx)
+	defer cancel()
+	addr := s.machine.at(xdsPort).String()
+	var conn net.Conn
+	var err error
+	w.blocking(func() {
+		dialCtx, cancel := context.WithTimeout(ctx, xdsConnectTimeout)
+		defer cancel()
+		conn, err = e.process.net.Dial(dialCtx, "tcp", addr)
+	})
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	w.goroutines.Go(func() {
+		defer cancel()
+		keepAlive(ctx, conn.(*simnet.Conn))
+	})
+	security := insecure.NewCredentials()
+	if w.hasCA {
+		security = credentials.NewTLS(w.tlsConfig(e.machine))
+	}
+	client, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(security), grpc.WithDisableRetry(),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }))
+	w.must(err)
+	defer w.blocking(func() { _ = client.Close() })
+	use(xdsConn{client, ctx, s.process})
+}
+
+// keepAlive returns when a ping times out. It pings below gRPC, whose own pings are at least 10 s apart.
+func keepAlive(ctx context.Context, conn *simnet.Conn) {
+	const margin = 10 * time.Millisecond
+	for backoff.Sleep(ctx, pingInterval) == nil {
+		conn.Probe()
+		if backoff.Sleep(ctx, pingTimeout) != nil || conn.StalledFor() > pingTimeout-margin {
+			return
+		}
+	}
+}
+
+// discover reconnects with jittered exponential backoff, which any response resets.
+func (w *world) discover(e *envoy) {
+	for limit := time.Duration(0); ; {
+		w.withNextServer(e, func(conn xdsConn) {
+			if e.isDynamic {
+				w.followDelta(e, conn)
+			} else {
+				w.followStateOfTheWorld(e, conn)
+			}
+		})
+		if e.source != nil && e.disconnectedAt.IsZero() {
+			w.tracef("%s has lost %s", e, e.source.name)
+			e.disconnectedAt = time.Now()
+			limit = 0
+		}
+		limit = backoff.Next(limit, minReconnectDelay, maxReconnectDelay)
+		if !w.sleepUnlessDone(e.process.ctx, w.jitter.between(0, limit)) {
+			return
+		}
+	}
+}
+
+// receive waits for the next response, and for the time that Envoy takes to get to it.
+func receive[Response any](w *world, e *envoy, conn xdsConn, recv func() (Response, error)) (resp Response, err error) {
+	w.blocking(func() { resp, err = recv() })
+	if err != nil {
+		return resp, err
+	}
+	w.sleep(w.jitter.between(0, maxApplyDelay))
+	if e.source == nil || !e.disconnectedAt.IsZero() {
+		w.tracef("%s follows %s", e, conn.server.name)
+	}
+	e.source = conn.server
+	e.disconnectedAt = time.Time{}
+	return resp, e.process.ctx.Err()
+}
+
+func (w *world) followStateOfTheWorld(e *envoy, conn xdsConn) {
+	var stream discoveryv3.AggregatedDiscoveryService_StreamAggregatedResourcesClient
+	var err error
+	w.blocking(func() {
+		stream, err = discoveryv3.NewAggregatedDiscoveryServiceClient(conn).StreamAggregatedResources(conn.ctx)
+	})
+	if err != nil {
+		return
+	}
+	for node, nonce := e.node(), ""; ; node = nil {
+		// If sending fails, receiving does too.
+		_ = stream.Send(&discoveryv3.DiscoveryRequest{
+			Node:          node,
+			TypeUrl:       endpointsType,
+			ResourceNames: services,
+			VersionInfo:   e.versions[endpointsType][""],
+			ResponseNonce: nonce,
+		})
+		resp, err := receive(w, e, conn, stream.Recv)
+		if err != nil {
+			return
+		}
+		w.applyAssignments(e, resp.GetResources()...)
+		e.versions[endpointsType][""] = resp.GetVersionInfo()
+		nonce = resp.GetNonce()
+	}
+}
+
+func (w *world) followDelta(e *envoy, conn xdsConn) {
+	var stream discoveryv3.AggregatedDiscoveryService_DeltaAggregatedResourcesClient
+	var err error
+	w.blocking(func() {
+		stream, err = discoveryv3.NewAggregatedDiscoveryServiceClient(conn).DeltaAggregatedResources(conn.ctx)
+	})
+	if err != nil {
+		return
+	}
+	node := e.node()
+	send := func(r *discoveryv3.DeltaDiscoveryRequest) {
+		r.Node = node
+		node = nil
+		_ = stream.Send(r) // If sending fails, receiving does too.
+	}
+	subscribe := func(typeURL string, names ...string) {
+		send(&discoveryv3.DeltaDiscoveryRequest{
+			TypeUrl: typeURL, ResourceNamesSubscribe: names, InitialResourceVersions: e.versions[typeURL],
+		})
+	}
+	subscribe(clusterType)
+	if len(e.clusters) > 0 {
+		subscribe(endpointsType, slices.Collect(maps.Keys(e.clusters))...)
+	}
+	subscribe(routesType, envoyconfig.RoutesName)
+	for {
+		resp, err := receive(w, e, conn, stream.Recv)
+		if err != nil {
+			return
+		}
+		added, removed := w.applyDelta(e, resp)
+		if len(added)+len(removed) > 0 {
+			send(&discoveryv3.DeltaDiscoveryRequest{
+				TypeUrl: endpointsType, ResourceNamesSubscribe: added, ResourceNamesUnsubscribe: removed,
+			})
+		}
+		send(&discoveryv3.DeltaDiscoveryRequest{TypeUrl: resp.GetTypeUrl(), ResponseNonce: resp.GetNonce()})
+	}
+}
+
+// applyDelta returns the names of the clusters that it has added and removed. Like Envoy, it ignores the removal of
+// endpoints or routes.
+func (w *world) applyDelta(e *envoy, resp *discoveryv3.DeltaDiscoveryResponse) (added, removed []string) {
+	typeURL := resp.GetTypeUrl()
+	for _, resource := range resp.GetResources() {
+		name := resource.GetName()
+		_, hasCluster := e.clusters[name]
+		switch {
+		case typeURL == clusterType && !hasCluster:
+			e.clusters[name] = nil
+			added = append(added, name)
+		case typeURL == endpointsType && !hasCluster:
+			continue
+		case typeURL == endpointsType:
+			w.applyAssignments(e, resource.GetResource())
+		case typeURL == routesType:
+			w.applyRoutes(e, resource.GetResource())
+		}
+		e.versions[typeURL][name] = resource.GetVersion()
+	}
+	if typeURL != clusterType {
+		return nil, nil
+	}
+	for _, name := range resp.GetRemovedResources() {
+		w.setClusters(e, map[string]cluster{name: nil})
+		delete(e.clusters, name)
+		delete(e.versions[clusterType], name)
+		delete(e.versions[endpointsType], name)
+	}
+	return added, resp.GetRemovedResources()
+}
+
+// applyAssignments applies the assignments that share one version.
+func (w *world) applyAssignments(e *envoy, resources ...*anypb.Any) {
+	update := make(map[string]cluster)
+	for _, resource := range resources {
+		var assignment endpointv3.ClusterLoadAssignment
+		w.must(resource.UnmarshalTo(&assignment))
+		update[assignment.GetClusterName()] = clusterOf(&assignment)
+	}
+	w.setClusters(e, update)
+}
+
+func clusterOf(assignment *endpointv3.ClusterLoadAssignment) cluster {
+	next := make(cluster)
+	for _, locality := range assignment.GetEndpoints() {
+		for _, endpoint := range locality.GetLbEndpoints() {
+			socket := endpoint.GetEndpoint().GetAddress().GetSocketAddress()
+			addr := netip.AddrPortFrom(netip.MustParseAddr(socket.GetAddress()), uint16(socket.GetPortValue()))
+			next[addr] = 0
+			if endpoint.GetHealthStatus() <= corev3.HealthStatus_HEALTHY {
+				next[addr] = max(endpoint.GetLoadBalancingWeight().GetValue(), 1)
+			}
+		}
+	}
+	return next
+}
+
+func (w *world) setClusters(e *envoy, update map[string]cluster) {
+	var removed []target
+	growth := 0
+	for service, next := range update {
+		growth += len(next.healthy()) - len(e.clusters[service].healthy())
+		for _, addr := range w.setCluster(e, service, next) {
+			removed = append(removed, target{service, addr})
+		}
+	}
+	for _, t := range removed {
+		w.endpointWasRemoved(e, t, -growth)
+	}
+}
+
+func (w *world) setCluster(e *envoy, service string, next cluster) (removed []netip.AddrPort) {
+	previous := e.clusters[service]
+	e.clusters[service] = next
+	added := filter(next.healthy(), func(addr netip.AddrPort) bool { return previous[addr] == 0 })
+	removed = filter(previous.healthy(), func(addr netip.AddrPort) bool { return next[addr] == 0 })
+	change := ""
+	for _, addr := range added {
+		change += fmt.Sprint(" +", addr)
+		if a := w.latestAppAt(target{service, addr}); a.servedAt.IsZero() {
+			a.servedAt = time.Now()
+		}
+	}
+	for _, addr := range removed {
+		change += fmt.Sprint(" -", addr)
+	}
+	if change != "" {
+		w.tracef("%s gets from %s: %s%s", e, e.source.name, service, change)
+	}
+	return removed
+}
+
+func (w *world) applyRoutes(e *envoy, resource *anypb.Any) {
+	var config routev3.RouteConfiguration
+	w.must(resource.UnmarshalTo(&config))
+	e.routes = make(map[string]string)
+	for _, host := range config.GetVirtualHosts() {
+		for _, route := range host.GetRoutes() {
+			if service := route.GetRoute().GetCluster(); service != "" {
+				e.routes[host.GetName()] = service
+			}
+		}
+	}
+	w.tracef("%s gets from %s: %s is routed to %q", e, e.source.name, routedHost, e.routes[routedHost])
+}

@@ -1,0 +1,61 @@
+package sim
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/joinclient"
+)
+
+var services = []string{"shop", "cart"}
+
+// buildFleet creates the machines. Any six consecutive seeds cover every number of servers, with and without the CA.
+func (w *world) buildFleet() {
+	w.hasCA = w.seed%2 == 0
+	for i := range 1 + int(w.seed%3) {
+		m := w.addMachine(fmt.Sprint("eds-", i+1), 1+i, joinclient.EDS)
+		m.server = &server{machine: m, dataDir: w.newDataDir()}
+		w.servers = append(w.servers, m.server)
+	}
+	if w.plan.chance(0.4) {
+		w.addApps(w.servers[0].machine, inContainer, inContainer)
+	}
+	w.addApps(w.addMachine("web-1", 11, joinclient.Upstream), inContainer, inContainer, throughAgent)
+	w.addApps(w.addMachine("web-2", 12, joinclient.Upstream), withLibrary, withRegistrar, renewing, holding)
+	w.addApps(w.addMachine("web-3", 13, joinclient.Upstream), throughConsul, throughConsul, registeredOnce)
+	for i := range 2 {
+		m := w.addMachine(fmt.Sprint("edge-", i+1), 21+i, joinclient.Envoy)
+		m.envoy = &envoy{machine: m, isDynamic: i == 0 || w.plan.chance(0.5)}
+		w.envoys = append(w.envoys, m.envoy)
+	}
+	w.operator = newOperator(w.addMachine("laptop", 31, joinclient.Operator))
+}
+
+// addApps gives a machine one application of each kind. They belong to the services in turn.
+func (w *world) addApps(m *machine, kinds ...appKind) {
+	for _, kind := range kinds {
+		s := &slot{machine: m, kind: kind, service: services[len(w.slots)%len(services)]}
+		m.slots = append(m.slots, s)
+		w.slots = append(w.slots, s)
+		m.hasAgent = m.hasAgent || kind == inContainer
+	}
+}
+
+func (w *world) startFleet() {
+	for i, m := range w.machines {
+		isFounder := i == 0
+		if w.hasCA && !isFounder {
+			w.join(m)
+		}
+		if w.hasCA && isFounder {
+			w.startServer(m.server)
+			w.sleep(5 * time.Second) // The server lets its own machine join.
+		}
+		w.boot(m, 0)
+	}
+}
+
+func (w *world) describeFleet() string {
+	return fmt.Sprintf("EDS servers: %d, own CA: %t, containers on eds-1: %t",
+		len(w.servers), w.hasCA, w.servers[0].machine.hasAgent)
+}

@@ -1,0 +1,270 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/client"
+)
+
+// This file holds the product's promises. The models call the functions below when something happens that a promise is
+// about. Each exception is one that the manual states.
+
+// invariant is a promise, in the words of a user.
+type invariant struct{ promise string }
+
+var waitsAreTrue = &invariant{"When a wait reports success without a warning, no Envoy still uses the old state. " +
+	"After such a drain, no request is in flight at the endpoint, so you can stop the application."}
+
+// waitWasConfirmed is called when --wait succeeds for all Envoys, and not only for the connected ones.
+func (w *world) waitWasConfirmed(r *record, value string, sentAt time.Time) {
+	w.count("waits that were confirmed")
+	for _, e := range w.envoys {
+		if e.isRunning() && e.source != nil && !r.isApplied(e, value) {
+			w.report(violation{
+				invariant: waitsAreTrue, envoy: e, record: r, since: sentAt,
+				text: fmt.Sprintf("%s does not yet have %s as %s", e, r.name, value),
+			})
+		}
+	}
+}
+
+// drainWasConfirmed is called when an application is told, without a warning, that it may exit.
+func (w *world) drainWasConfirmed(a *app, u use) {
+	w.count("drains that were confirmed: " + string(a.kind))
+	// "If no other EDS server is available within 4 s, the drain ends then" (docs/internals/deciding.md).
+	if a.registration != nil && a.registration.EDSServers() == 0 {
+		return
+	}
+	// "Requests may also be cut off if your only EDS server failed just before the drain" (docs/traffic.md).
+	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
+		return
+	}
+	for _, e := range u.routing {
+		w.report(violation{invariant: waitsAreTrue, envoy: e, app: a, text: fmt.Sprintf("%s still routes to %s", e, a)})
+	}
+	// An application with the library finishes its own requests after the drain, as Registration.Serve does.
+	if a.kind == withLibrary {
+		return
+	}
+	for _, e := range u.inFlight {
+		w.report(violation{
+			invariant: waitsAreTrue, envoy: e, app: a, isInFlight: true,
+			text: fmt.Sprintf("%s has a request in flight at %s", e, a),
+		})
+	}
+}
+
+// hasKeptRunning reports whether a server runs, and is not still recovering from a start in this round.
+func (w *world) hasKeptRunning(s *server) bool {
+	isRecovering := func(f *fault) bool { return f.isActive() || time.Since(f.endedAt) < f.recovery }
+	hasRestarted := s.startedAt.After(w.round.beganAt) && slices.ContainsFunc(w.faultsOf(s.machine), isRecovering)
+	return s.process.isRunning() && !hasRestarted
+}
+
+var healthyEndpointsStay = &invariant{"A fault of one EDS server or its network removes no healthy endpoint from an " +
+	"Envoy, so it costs your callers nothing."}
+
+// endpointWasRemoved is called when an Envoy stops routing to an endpoint. shortfall is how many fewer endpoints the
+// Envoy has after the whole update.
+func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
+	a := w.latestAppAt(t)
+	isHealthy := a.isAvailable() && a.isSteady && !w.mayBeDrained(t)
+	affectedServers := filter(w.servers, func(s *server) bool { return len(w.faultsOf(s.machine)) > 0 })
+	if !isHealthy || len(affectedServers) > 1 {
+		return
+	}
+	// A server that has lost all data only waits until it knows as many endpoints as the Envoy, served or not, and only for
+	// as long as applications need to renew their registrations (docs/failure.md, "Start and return").
+	hasLostAll := len(w.round.lostDisks) == len(w.servers)
+	if hasLostAll && (shortfall <= w.countOutOfService() || a.kind == registeredOnce) {
+		return
+	}
+	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/security.md).
+	if a.kind == inContainer && !a.machine.agent.isRunning() && w.round.has("revocation") {
+		return
+	}
+	w.report(violation{
+		invariant: healthyEndpointsStay, envoy: e, app: a,
+		text: fmt.Sprintf("%s has removed %s from %s", e.source.name, a, e),
+	})
+}
+
+// countOutOfService counts the endpoints that a server may have learned of in this round, but rightly does not serve.
+func (w *world) countOutOfService() int {
+	return len(filter(w.apps, func(a *app) bool {
+		hasRun := a.isRunning() || a.process.endedAt.After(w.round.beganAt)
+		return hasRun && (!a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine))
+	}))
+}
+
+func (w *world) isHarmed(m *machine) bool {
+	return slices.ContainsFunc(w.faultsOf(m), func(f *fault) bool { return f.harmsApps })
+}
+
+// faultsOf returns the faults of this round that have begun, and that affect a machine.
+func (w *world) faultsOf(m *machine) []*fault {
+	return filter(w.round.faults, func(f *fault) bool { return f.affects(m) && !f.beganAt.IsZero() })
+}
+
+var requestsReachTheirService = &invariant{"A request for one service never reaches an application of another, " +
+	"beyond the time that rollcall needs to notice that a port has changed hands."}
+
+// noticeTime is twice the longest time in docs/failure.md, "What is seen, and how fast".
+const noticeTime = 5 * time.Second
+
+// leaseTime is how long an HTTP registration keeps others from its address after its last renewal.
+const leaseTime = 30 * time.Second
+
+// requestHasArrived is called when an application receives a request from an Envoy.
+func (w *world) requestHasArrived(c *call, receiver *app) {
+	if c.service == receiver.service {
+		return
+	}
+	w.count("requests that reached another service")
+	previous := w.latestAppAt(c.target)
+	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
+	for _, f := range w.round.faults {
+		// An Envoy keeps its last endpoints until a server that knows the fleet can reach it (docs/failure.md).
+		if f.recovery > 0 {
+			isNoticeable = isNoticeable && !f.isActive()
+			noticeableAt = latestOf(noticeableAt, f.endedAt.Add(f.recovery))
+		}
+	}
+	if isNoticeable && c.sentAt.Sub(noticeableAt) > noticeTime {
+		w.report(violation{
+			invariant: requestsReachTheirService, envoy: c.envoy, app: previous,
+			text: fmt.Sprintf("%s has sent a request for %s to %s", c.envoy, previous, receiver),
+		})
+	}
+}
+
+// takeoverNoticeableAt returns when rollcall could first know that the next application has the previous one's port.
+//
+//	The previous one was         rollcall knows
+//	An upstream                  At once, because its health check identifies the process.
+//	A container, before a boot   At once, because it trusts no port after a reboot (docs/containers.md).
+//	Any other container          When the machine's agent runs.
+//	Anything else                When it has accepted the next one, for which a lease may have to expire. Until then, the
+//	                             health check passes (docs/programs.md).
+func (w *world) takeoverNoticeableAt(previous, next *app) (at time.Time, isNoticeable bool) {
+	m := next.machine
+	switch {
+	case previous.kind == withLibrary:
+		return next.startedAt, true
+	case previous.kind == inContainer && previous.startedAt.Before(m.bootedAt):
+		return next.startedAt, true
+	case previous.kind == inContainer:
+		return latestOf(next.startedAt, m.agentStartedAt), m.agent.isRunning() && !m.isRevoked
+	case next.kind.usesHTTP():
+		return next.registeredAt, !next.registeredAt.IsZero()
+	case previous.kind.usesHTTP():
+		return latestOf(next.servedAt, next.startedAt.Add(leaseTime)), !next.servedAt.IsZero()
+	default:
+		return next.servedAt, !next.servedAt.IsZero()
+	}
+}
+
+var writesAreKept = &invariant{"A write that was acknowledged is not lost, and a deleted record does not return, " +
+	"unless every disk that held it was lost."}
+
+var fleetConverges = &invariant{"After the faults end, every server and Envoy converges on what is really running, " +
+	"without your help."}
+
+// recoveryLimit is twice the longest recovery in the manual, which follows a restore.
+const recoveryLimit = 2 * afterRestore
+
+// findDifference returns the first way in which the fleet has not recovered yet. If there is none, it returns the values
+// of the operator's records. It is a violation only if it outlasts recoveryLimit.
+func (w *world) findDifference() (values map[*record]string, difference *violation) {
+	differs := func(i *invariant, format string, args ...any) (map[*record]string, *violation) {
+		return nil, &violation{invariant: i, text: fmt.Sprintf(format, args...)}
+	}
+	for _, s := range w.servers {
+		own, err := w.readRecords(s)
+		if err != nil {
+			return differs(fleetConverges, "%s does not answer: %v", s.machine.name, err)
+		}
+		for r, value := range own {
+			if !slices.Contains(r.possible, value) {
+				return differs(writesAreKept, "%s has %s as %s instead of %s", s.machine.name, r.name, value, r.possible)
+			}
+		}
+		if values != nil && !maps.Equal(own, values) {
+			return differs(fleetConverges, "%s has other overrides than %s", s.machine.name, w.servers[0].machine.name)
+		}
+		values = own
+	}
+	for _, e := range w.envoys {
+		for r, value := range values {
+			if !r.isApplied(e, value) {
+				return differs(fleetConverges, "%s does not have %s as %s", e, r.name, value)
+			}
+		}
+		for _, service := range services {
+			if v := w.compareEndpoints(e.String(), service, e.clusters[service].healthy(), values); v != nil {
+				return nil, v
+			}
+		}
+	}
+	for _, s := range w.servers {
+		for _, service := range services {
+			served, err := w.readServed(s, service)
+			if err != nil {
+				return differs(fleetConverges, "%s does not list %s: %v", s.machine.name, service, err)
+			}
+			if v := w.compareEndpoints(s.machine.name, service, served, values); v != nil {
+				return nil, v
+			}
+		}
+	}
+	return values, w.findFalseAlarm()
+}
+
+// serverHasExited is called when a server exits although nothing has stopped it.
+func (w *world) serverHasExited(s *server, err error) {
+	w.report(violation{invariant: fleetConverges, text: fmt.Sprintf("%s has exited: %v", s.machine.name, err)})
+}
+
+var statusIsTrue = &invariant{"`rollcall status` reports a lasting outage, and returns to \"all is well\" once the " +
+	"fleet has healed, so you can page on it."}
+
+// isAboutThePresent is false for the two problems that report an event for ten minutes (docs/alerts.md): the loss of a
+// third of a service, and a registration that has replaced another.
+func isAboutThePresent(p client.Seen) bool {
+	reportsEvent := p.Kind == "part" || p.Kind == "replaced"
+	return !reportsEvent || time.Since(p.Since) > 10*time.Minute
+}
+
+// outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
+// reports the outage.
+func (w *world) outageHasLasted(f *fault) {
+	var verdict client.Verdict
+	s, err := w.operate(request{method: "GET", path: "/verdict", into: &verdict})
+	if err != nil {
+		return
+	}
+	w.count("outages for which the status was checked")
+	if !slices.ContainsFunc(verdict.Problems, isAboutThePresent) {
+		w.report(violation{invariant: statusIsTrue, fault: f, server: s, text: s.machine.name + " says that all is well"})
+	}
+}
+
+// findFalseAlarm is called when the fleet has converged.
+func (w *world) findFalseAlarm() *violation {
+	for _, s := range w.servers {
+		var verdict client.Verdict
+		if err := w.ask(s, "/verdict", &verdict); err != nil {
+			return &violation{invariant: statusIsTrue, text: fmt.Sprintf("%s has no status: %v", s.machine.name, err)}
+		}
+		for _, p := range filter(verdict.Problems, isAboutThePresent) {
+			return &violation{
+				invariant: statusIsTrue, server: s, problem: p.Finding,
+				text: fmt.Sprintf("%s still reports the problem %q: %s", s.machine.name, p.Kind, p.Text),
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,47 @@
+package sim
+
+import "slices"
+
+// knownViolation is a fault of the product that has been confirmed against the manual, but has not been fixed. It is
+// counted in the summary, and does not fail the test. Delete its entry together with the fault.
+type knownViolation struct {
+	name       string
+	invariants []*invariant
+	// matches must be narrow, because it hides every other fault that it matches.
+	matches func(*world, violation) bool
+}
+
+var knownViolations = []knownViolation{
+	{
+		name:       "the drain of a registration ignores a server that was just lost",
+		invariants: []*invariant{waitsAreTrue},
+		matches: func(w *world, v violation) bool {
+			isRegistration := v.app != nil && v.app.registration == nil
+			return isRegistration && slices.ContainsFunc(w.faultsOf(v.envoy.source.machine), (*fault).losesServer)
+		},
+	},
+	{
+		name:       "a server that is cut off briefly declares its agent's machine vanished",
+		invariants: []*invariant{healthyEndpointsStay},
+		matches: func(w *world, v violation) bool {
+			return v.app.kind == inContainer && w.trace.hasLogged(w.round.beganAt,
+				"agent stopped responding", "address="+v.app.machine.addr.String()+" ", "vanished=true")
+		},
+	},
+	{
+		name:       "a member of the gossip pool does not displace the overdue HTTP registration at its address",
+		invariants: []*invariant{requestsReachTheirService, fleetConverges},
+		matches: func(w *world, v violation) bool {
+			isTakenByMember := func(s *slot) bool {
+				return s.app.isRunning() && s.app.registration != nil && s.app.addr == v.app.addr
+			}
+			hasDied := v.app != nil && v.app.kind.usesHTTP() && !v.app.isRunning()
+			return hasDied && slices.ContainsFunc(w.slots, isTakenByMember)
+		},
+	},
+}
+
+// losesServer reports whether gossip may declare a server on one of the victims dead.
+func (f *fault) losesServer() bool {
+	return slices.Contains([]string{"kill", "power-cut", "lost-disk", "partition", "bad-network"}, f.kind)
+}

@@ -1,0 +1,101 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var (
+	seedFlag     = flag.Uint64("seed", 0, "run only this seed")
+	durationFlag = flag.Duration("duration", 0, "run new seeds for this long")
+	faultsFlag   = flag.String("faults", "", "use only these kinds of fault, separated by commas")
+	strictFlag   = flag.Bool("strict", false, "fail on known violations too")
+)
+
+const (
+	fixedSeeds      = 36
+	fixedShortSeeds = 3
+	roundsPerSeed   = 6
+	// realTimeLimit ends a seed whose virtual time has stopped. That happens if a goroutine waits for a mutex whose
+	// holder waits for time to pass.
+	realTimeLimit = 5 * time.Minute
+)
+
+func TestFleetKeepsItsPromises(t *testing.T) {
+	// Few goroutines are runnable at any moment of virtual time, so a second processor would only spin.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer debug.SetGCPercent(debug.SetGCPercent(400))
+	total := &tally{counts: make(map[string]int)}
+	began := time.Now()
+	switch {
+	case *seedFlag != 0:
+		runSeed(t, *seedFlag, total)
+	case *durationFlag > 0:
+		for time.Since(began) < *durationFlag {
+			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total)
+		}
+	case testing.Short():
+		for seed := range uint64(fixedShortSeeds) {
+			runSeed(t, seed+1, total)
+		}
+	default:
+		for seed := range uint64(fixedSeeds) {
+			runSeed(t, seed+1, total)
+		}
+	}
+	fmt.Print(total.summary(time.Since(began)))
+}
+
+func runSeed(t *testing.T, seed uint64, total *tally) {
+	watchdog := time.AfterFunc(realTimeLimit, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %d has not finished after %s of real time", seed, realTimeLimit))
+	})
+	defer watchdog.Stop()
+	dir := newDiskDir(t)
+	defer os.RemoveAll(dir)
+	var w *world
+	t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w = newWorld(t, seed, dir, total)
+			w.run()
+		})
+	})
+}
+
+// newDiskDir returns a directory for the machines' disks. It is in memory if possible, because waiting for fsync would
+// take most of the real time.
+func newDiskDir(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "rollcall-sim-")
+	if err != nil {
+		return t.TempDir()
+	}
+	return dir
+}
+
+// tally counts what all seeds have done, which shows that the invariants were put to the test.
+type tally struct {
+	seeds, faults int
+	fleetTime     time.Duration
+	counts        map[string]int
+}
+
+func (t *tally) summary(realTime time.Duration) string {
+	var b strings.Builder
+	for _, what := range slices.Sorted(maps.Keys(t.counts)) {
+		fmt.Fprintf(&b, "%8d  %s\n", t.counts[what], what)
+	}
+	fmt.Fprintf(&b, "%d seeds, %d faults, %s of fleet time in %s\n",
+		t.seeds, t.faults, t.fleetTime.Round(time.Second), realTime.Round(time.Second))
+	return b.String()
+}
