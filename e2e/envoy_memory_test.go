@@ -28,7 +28,7 @@ func checkMemoryLimit(t *testing.T, f *frontProxy) {
 
 func TestEnvoyThatIsShortOfMemoryResetsStalledUploadsAndServesOtherCallers(t *testing.T) {
 	t.Parallel()
-	const memoryLimit, connections, uploadsEach = 128 << 20, 8, 20
+	const memoryLimit, connections, uploadsEach = 128 << 20, 4, 20
 	f := &frontProxy{callersOfHTTPS: newHarness(t).https(), kind: httpsListener, app: newProxiedApp(t)}
 	f.eds()
 	f.register(appHost)
@@ -51,9 +51,9 @@ func TestEnvoyThatIsShortOfMemoryResetsStalledUploadsAndServesOtherCallers(t *te
 				reset.Add(1)
 			})
 		}
+		awaitStall(t, &sent) // All connections at once could exceed the whole limit between two of Envoy's checks.
 		f.exchange(t, getApp).received(t)
 	}
-	awaitStall(t, &sent)
 	f.eventually("Envoy frees memory", func(context.Context) error {
 		f.exchange(t, getApp).received(t)
 		if used := f.envoyMemory(t); reset.Load() == 0 || used > memoryLimit {

@@ -43,7 +43,8 @@ func (l *delayedLink) wrap(remote net.Conn) net.Conn {
 	local, inner := net.Pipe()
 	l.copying.Go(func() {
 		<-l.ctx.Done()
-		_, _ = inner.Close(), remote.Close()
+		_ = inner.Close()
+		_ = remote.Close()
 	})
 	l.forward(remote, inner)
 	l.forward(inner, remote)

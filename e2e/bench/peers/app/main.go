@@ -27,7 +27,7 @@ func main() {
 			received, _ := io.Copy(io.Discard, r.Body) // The benchmark sees a broken request as a failure.
 			switch r.URL.Path {
 			case "/upload":
-				fmt.Fprint(w, received)
+				_, _ = io.WriteString(w, strconv.FormatInt(received, 10))
 				return
 			case "/download":
 				size, _ := strconv.Atoi(r.URL.Query().Get("size"))
