@@ -102,6 +102,27 @@ func assertRetryLeavesALostZone(t *testing.T, envoyBinary string, api envoy.API)
 	}
 }
 
+func TestTCPConnectionsLeaveAZoneWhoseEndpointsAreAllLost(t *testing.T) {
+	t.Parallel()
+	h := newHarness(t)
+	h.eds("--near", "zone")
+	zones := map[string]string{startNumberedEndpoint(t, 0).String(): "us/a"}
+	for range 2 {
+		zones[localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))] = "eu/a"
+	}
+	h.request(http.StatusCreated, http.MethodPost, "/edsservice/cache?wait=acked", inZones(zones))
+	port := localfleet.LoopbackAddr(mustFunc(localfleet.FreePort())(t))
+	h.dynamicEnvoy(envoy.DeltaADS, "--region", "eu", "--zone", "a", "--tcp", port+"=cache")
+	h.eventually("a connection reaches the other region", func(ctx context.Context) error {
+		if a := localfleet.NewClient(port, false).Get(ctx); a.Status != http.StatusOK {
+			return fmt.Errorf("status %d, error %v", a.Status, a.Err)
+		}
+		return nil
+	})
+	// This Envoy's clusters differ from those of the others, which must not make it seem to be behind.
+	h.rollcall("lb-policy", "cache", "round_robin", "--wait")
+}
+
 func TestFullScanSpreadsSimultaneousRequests(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)

@@ -97,6 +97,7 @@ func (b *builder) bootstrap() *bootstrapv3.Bootstrap {
 //     remain listed as unhealthy until its requests finish, so that Envoy keeps reporting them.
 //   - listen and listener, with Dynamic, give the address and the settings of the listener that the servers supply.
 //   - public, with HTTPS, says that the callers are outsiders, and so asks for only the routes that they may use.
+//   - tcp, with TCP, lists the services to which it forwards connections.
 //   - endpoint_metadata, with LeanEndpoints, lists the endpoint metadata that it uses.
 //   - hostname, with HostName, tells operators where this Envoy runs.
 func (b *builder) nodeMetadata() *structpb.Struct {
@@ -120,6 +121,7 @@ func (b *builder) nodeMetadata() *structpb.Struct {
 		}
 		fields["endpoint_metadata"] = used
 	}
+	b.declareTCPServices(fields)
 	metadata, err := structpb.NewStruct(map[string]any{"rollcall": fields})
 	b.Err = errors.Join(b.Err, err)
 	return metadata

@@ -6,8 +6,11 @@ import (
 	"net/netip"
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 )
 
 // TCPListener is a port on which Envoy forwards each connection to an endpoint of a service, without interpreting it.
@@ -51,6 +54,23 @@ func overlap(a, b netip.AddrPort) bool {
 		return ip == other || ip == netip.IPv6Unspecified() || ip == netip.IPv4Unspecified() && other.Is4()
 	}
 	return a.Port() == b.Port() && (covers(a.Addr(), b.Addr()) || covers(b.Addr(), a.Addr()))
+}
+
+// declareTCPServices adds the services of Options.TCP to rollcall's settings in the node's metadata, so that the EDS
+// servers send clusters that suit them. It adds nothing if the list is too long, because the other settings matter more.
+func (b *builder) declareTCPServices(settings map[string]any) {
+	if len(b.TCP) == 0 {
+		return
+	}
+	var services []any
+	for _, l := range b.TCP {
+		services = append(services, l.Service)
+	}
+	settings[envoyconfig.NodeTCP] = services
+	metadata, err := structpb.NewStruct(map[string]any{"rollcall": settings})
+	if err != nil || proto.Size(metadata) > envoyconfig.MaxNodeSettingsBytes {
+		delete(settings, envoyconfig.NodeTCP)
+	}
 }
 
 // tcpListeners returns the listeners for Options.TCP. They are part of the bootstrap, so they work with EDS servers of

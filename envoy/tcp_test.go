@@ -1,6 +1,7 @@
 package envoy
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -11,6 +12,19 @@ func tcpTo(service string, addrs ...string) (listeners []TCPListener) {
 		listeners = append(listeners, TCPListener{Address: netip.MustParseAddrPort(addr), Service: service})
 	}
 	return listeners
+}
+
+func TestNodeListsItsTCPServicesUnlessThatWouldCostItsOtherSettings(t *testing.T) {
+	for services, wantListed := range map[int]int{2: 2, 300: 0} {
+		o := Options{API: DeltaADS, Dynamic: true}
+		for i := range services {
+			o.TCP = append(o.TCP, tcpTo(fmt.Sprint("database-shard-", i), fmt.Sprint("127.0.0.1:", 20000+i))...)
+		}
+		settings := parsedBootstrap(t, o).GetNode().GetMetadata().GetFields()["rollcall"].GetStructValue().GetFields()
+		if listed := len(settings["tcp"].GetListValue().GetValues()); listed != wantListed || settings["listen"] == nil {
+			t.Errorf("with %d services, the settings are %v", services, settings)
+		}
+	}
 }
 
 func TestInvalidTCPListenersAreRejected(t *testing.T) {

@@ -20,7 +20,13 @@ const (
 	// them. Such an Envoy does not ask for a RouteConfiguration with another name, because an older EDS server would
 	// then send it no routes.
 	NodePublic = "public"
+	// NodeTCP lists the services to which the Envoy forwards TCP connections.
+	NodeTCP = "tcp"
 )
+
+// MaxNodeSettingsBytes limits the encoded size of rollcall's settings in a node's metadata. EDS servers ignore all the
+// settings of a node that exceeds it.
+const MaxNodeSettingsBytes = 4 << 10
 
 // NodeHostName is the key, among rollcall's settings in a node's metadata, of the host name of the Envoy's machine. EDS
 // servers only display it.

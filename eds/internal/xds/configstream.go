@@ -116,6 +116,7 @@ func (s *stream) watchConfig(
 		s.warnIfGRPCServer(sel.names)
 	case routing.ClusterURL:
 		s.client.AllClusters.Store(sel.all)
+		s.config.setTCPServices(tcpServicesOf(node))
 	case routing.RoutesURL:
 		s.warnUnknownRoutes(sel.names)
 		if nodeSetting(node, envoyconfig.NodePublic).GetBoolValue() {
@@ -128,6 +129,14 @@ func (s *stream) watchConfig(
 		storePrepared(config)
 		applyRequest(config)
 	}, send), nil
+}
+
+// tcpServicesOf returns the services to which a node forwards TCP connections, according to its metadata.
+func tcpServicesOf(node *corev3.Node) (services []string) {
+	for _, value := range nodeSetting(node, envoyconfig.NodeTCP).GetListValue().GetValues() {
+		services = append(services, value.GetStringValue())
+	}
+	return slices.Compact(slices.Sorted(slices.Values(services)))
 }
 
 // declaresCallers reports whether a node's metadata declares its callers to be outsiders or insiders. A node that

@@ -31,6 +31,7 @@ type configSubscriber struct {
 	policy          Policy      // If nil, the client may read every service.
 	listeners       routing.Set // The listeners requested in the node's metadata.
 	isPublic        bool        // True if the node's metadata says that its callers are outsiders.
+	tcpServices     []string    // The services to which the node forwards TCP connections.
 	subscriptions   [len(configTypes)]configSubscription
 	fullTable       *routing.Table
 	visibleTable    *routing.Table // The part of fullTable that the client may read.
@@ -72,6 +73,13 @@ func (s *configSubscriber) setListeners(listeners routing.Set) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.listeners = listeners
+}
+
+// setTCPServices must be called before the client is first sent its clusters.
+func (s *configSubscriber) setTCPServices(services []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.tcpServices = services
 }
 
 // setPublic limits the client to the routes that outside callers may use.
@@ -147,7 +155,7 @@ func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSub
 	case !sub.all:
 		sub.want = s.resourcesByName(sub.selection, table, s.accessCheck(), sub.want)
 	case sub.typeURL == routing.ClusterURL:
-		sub.want = s.visibleTable.Clusters
+		sub.want = s.visibleTable.ClustersForwardingTCP(s.tcpServices)
 	default:
 		sub.want = s.listeners
 	}

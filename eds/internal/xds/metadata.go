@@ -14,7 +14,7 @@ import (
 
 const (
 	metadataKey        = "rollcall" // The key in a node's metadata that holds its settings for rollcall.
-	maxMetadataBytes   = 4 << 10    // Maximum size of those settings in bytes.
+	maxMetadataBytes   = envoyconfig.MaxNodeSettingsBytes
 	fieldStructEntries = protowire.Number(1)
 	fieldMapKey        = protowire.Number(1) // The key of a map entry.
 )

@@ -47,6 +47,8 @@ type settings struct {
 	near zoneaware.Scope
 	// Whether a route to the service has a timeout, or retries on status codes. See markRouteSettings.
 	hasTimeout, retriesOnStatus bool
+	// Whether Envoy ejects unreachable endpoints under every policy. See ClustersForwardingTCP.
+	ejects bool
 }
 
 func settingsOf(s *registry.Service) settings {
@@ -111,6 +113,9 @@ func (bld *builder) buildService(s settings) *service {
 	}
 	if cmp.Or(s.near, bld.options.Near).IsEnabled() {
 		envoyconfig.EnableLocalityWeights(cluster)
+	}
+	if s.ejects {
+		envoyconfig.EjectUnreachableEndpoints(cluster)
 	}
 	envoyconfig.EnableSubsets(cluster, bld.options.Subsets)
 	policy := cmp.Or(s.policy, bld.options.Policy)

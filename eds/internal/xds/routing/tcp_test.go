@@ -1,0 +1,25 @@
+package routing
+
+import (
+	"testing"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/zoneaware"
+)
+
+func TestOnlyServicesThatAreForwardedAsTCPEjectForZonePreference(t *testing.T) {
+	ejecting := func(clusters Set) (names []string) {
+		for _, r := range clusters.Resources {
+			if read(t, r, new(clusterv3.Cluster)).GetOutlierDetection() != nil {
+				names = append(names, r.Name)
+			}
+		}
+		return names
+	}
+	forwarded := []string{"cache", "unknown"}
+	near := after(t, New(Options{Near: zoneaware.Zone}), "api", "cache", "web")
+	equal(t, "with near", ejecting(near.ClustersForwardingTCP(forwarded)), "cache")
+	equal(t, "for other Envoys", ejecting(near.Clusters))
+	equal(t, "without near", ejecting(after(t, New(Options{}), "cache").ClustersForwardingTCP(forwarded)))
+}
