@@ -251,7 +251,7 @@ func TestRetryLeavesAnEndpointThatRefusesConnections(t *testing.T) {
 func TestOnlyAnEndpointThatFailsAloneLosesTraffic(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	h.eds("--near", "zone") // This turns on Envoy's own outlier detection, which must not eject anything either.
+	h.eds("--lb-policy", "full_scan") // This turns on Envoy's own outlier detection, which must not eject anything either.
 	h.dynamicEnvoy(envoy.DeltaADS)
 	shop, brokenPath, noDatabase := h.newBalancedService("shop"), h.newBalancedService("path"), h.newBalancedService("db")
 	const workTime = 20 * time.Millisecond

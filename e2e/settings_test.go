@@ -251,7 +251,7 @@ func TestPrefixIsStrippedOnlyFromRoutesThatHaveOne(t *testing.T) {
 func TestRequestTimeoutCutsNoEarlierRequestAndEjectsNoEndpoint(t *testing.T) {
 	t.Parallel()
 	h := newHarness(t)
-	h.eds("--near", "zone") // This turns on Envoy's outlier detection.
+	h.eds("--lb-policy", "full_scan") // This turns on Envoy's outlier detection.
 	h.dynamicEnvoy(envoy.DeltaADS)
 	apps := h.registerApps("reports", 2, "")
 	h.awaitHealthyCount("reports", 2)
