@@ -18,6 +18,8 @@ func TestSitesPageCommandsAreCovered(t *testing.T) {
 	const sites, wireGuard = "TestLongSitesServeTheirOwnRequestsWhileTheLinkIsCut", "TestFleetRunsOverWireGuard"
 	assertCommandsCovered(t, sitesPage, commandsOf(t, sitesPage), map[string]string{
 		"rollcall eds --ip 10.0.0.5 --near region":              sites,
+		"rollcall eds --ip 10.0.0.5":                            sites,
+		"rollcall eds":                                          sites,
 		"rollcall invite --role eds --from 10.1.0.5":            sites,
 		"rollcall join 10.0.0.5 TOKEN --region us":              sites,
 		"rollcall eds --near region":                            sites,

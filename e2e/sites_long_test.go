@@ -43,10 +43,12 @@ func newTwoSites(t *testing.T) twoSites {
 	line := func(prefix string) string { return commandsStarting(t, sitesPage, prefix)[0] }
 	joinEU, joinUS := line("rollcall join 10.0.0.5 TOKEN --region eu"), line("rollcall join 10.0.0.5 TOKEN --region us")
 
-	s.startFirstServer(euServer, line("rollcall eds --ip 10.0.0.5"))
+	servers := commandsStarting(t, sitesPage, "rollcall eds") // The first two commands have no --near.
+	eu := s.startFirstServer(euServer, servers[0])
 	s.script(euServer, line("rollcall join --region eu"))
 	s.joinWithToken(usServer, joinUS, s.script(euServer, line("rollcall invite --role eds")+" --yes"))
-	awaitLog(t, s.startOn(usServer, line("rollcall eds --near")), "gossip has settled")
+	us := s.startOn(usServer, servers[1])
+	awaitLog(t, us, "gossip has settled")
 	s.joinWithToken(euEdge, joinEU, s.script(euServer, "rollcall invite --role envoy"))
 	for i, host := range slices.Concat(euWebs, usWebs) {
 		join := joinUS
@@ -65,6 +67,10 @@ func newTwoSites(t *testing.T) twoSites {
 		})
 	}
 	delete(s.hostByID, "")
+	must(t, 0, eu.Stop(testContext(t, waitTimeout)))
+	awaitLog(t, s.startOn(euServer, line("rollcall eds --ip 10.0.0.5 --near")), "gossip has settled")
+	must(t, 0, us.Stop(testContext(t, waitTimeout)))
+	awaitLog(t, s.startOn(usServer, line("rollcall eds --near")), "gossip has settled")
 	s.awaitServed(euServer, 5)
 	s.awaitServed(usServer, 5)
 	return s
