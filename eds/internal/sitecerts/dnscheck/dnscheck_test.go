@@ -1,0 +1,62 @@
+package dnscheck_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"path"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts/dnscheck"
+)
+
+func TestCheckNamesTheAddressThatIsWrong(t *testing.T) {
+	envoy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Host == "shop.example.test" {
+			fmt.Fprint(w, path.Base(r.URL.Path)+".thumbprint")
+		}
+	}))
+	defer envoy.Close()
+	other := httptest.NewServer(http.NotFoundHandler())
+	defer other.Close()
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		switch address {
+		case "10.0.0.1:80", "10.0.0.2:80":
+			return new(net.Dialer).DialContext(ctx, network, envoy.Listener.Addr().String())
+		case "10.0.0.8:80":
+			return new(net.Dialer).DialContext(ctx, network, other.Listener.Addr().String())
+		case "[fd00::1]:80":
+			return nil, syscall.ENETUNREACH
+		}
+		return nil, syscall.ECONNREFUSED
+	}
+	for listed, want := range map[string]string{
+		"10.0.0.2 10.0.0.1": "",
+		"fd00::1 10.0.0.1":  "",
+		"fd00::1":           "DNS lists fd00::1, where port 80 does not answer",
+		"fd00::9 10.0.0.1":  "DNS lists fd00::9, where port 80 does not answer",
+		"10.0.0.1 10.0.0.9": "DNS lists 10.0.0.9, where port 80 does not answer",
+		"10.0.0.8":          "DNS lists 10.0.0.8, where port 80 is not an Envoy of this fleet with --https",
+		"":                  "the name is not in DNS",
+	} {
+		lookup := func(context.Context, string, string) (addresses []netip.Addr, err error) {
+			for text := range strings.FieldsSeq(listed) {
+				addresses = append(addresses, netip.MustParseAddr(text))
+			}
+			if addresses == nil {
+				err = &net.DNSError{IsNotFound: true}
+			}
+			return addresses, err
+		}
+		got := dnscheck.Checker{Thumbprint: "thumbprint", Lookup: lookup, Dial: dial}.Check(t.Context(), "shop.example.test")
+		if got.Problem != want || got.IsNotInDNS != (listed == "") || !slices.IsSortedFunc(got.Addresses, netip.Addr.Compare) {
+			t.Errorf("for %q, the result is %+v, want %q", listed, got, want)
+		}
+	}
+}

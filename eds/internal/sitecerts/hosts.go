@@ -1,0 +1,47 @@
+package sitecerts
+
+import (
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/eds/internal/override/route"
+)
+
+// isPublicCA reports whether the CA at a directory URL is known to certify only names on the internet.
+func isPublicCA(directory string) bool {
+	u, err := url.Parse(directory)
+	return err == nil && strings.HasSuffix(u.Hostname(), ".letsencrypt.org")
+}
+
+// isPrivateName reports whether host is below a domain that is reserved, or commonly used, for private networks.
+func isPrivateName(host string) bool {
+	topLevel := host[strings.LastIndex(host, ".")+1:]
+	return slices.Contains([]string{
+		"arpa", "consul", "corp", "example", "home", "internal", "invalid", "lan", "local", "localdomain", "localhost", "test",
+	}, topLevel)
+}
+
+// certifiableHosts returns the sorted hosts that have a route on the HTTPS listeners, and that the CA at directory could
+// certify with an HTTP challenge. A service's own name is left out, because it is meant for internal callers, and a
+// certificate would publish it and make it reachable from outside.
+func certifiableHosts(table *route.Table, directory string) (hosts []string) {
+	if table == nil {
+		return nil
+	}
+	if table.Public != nil {
+		table = table.Public
+	}
+	isPublic := isPublicCA(directory)
+	for _, rule := range table.Rules {
+		_, notIP := netip.ParseAddr(rule.Host)
+		isDomain := notIP != nil && strings.Contains(rule.Host, ".") && !strings.ContainsAny(rule.Host, "*_")
+		isRefused := isPublic && isPrivateName(rule.Host)
+		if isDomain && !isRefused && rule.Source != route.ServiceName {
+			hosts = append(hosts, rule.Host)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
