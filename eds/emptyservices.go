@@ -43,7 +43,7 @@ func (t *emptyServiceTracker) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case snap := <-t.latest:
-			if snap.Ready() {
+			if snap.Knowledge.MayServe() {
 				empty := t.current.Load().Observe(time.Now(), previous, snap)
 				t.current.Store(&empty)
 				t.store.Update(empty)

@@ -26,7 +26,7 @@ type rotationPool struct {
 }
 
 // Settled implements joinserver.Pool.
-func (p rotationPool) Settled() bool { return p.feed.Snapshot().Settled }
+func (p rotationPool) Settled() bool { return p.feed.Snapshot().Knowledge.HasSettled() }
 
 // ListKeys implements joinserver.Pool.
 func (p rotationPool) ListKeys(ctx context.Context, skip map[uuid.UUID]bool) map[uuid.UUID][]string {

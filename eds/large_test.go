@@ -16,7 +16,7 @@ func TestFiftyUpstreamsJoinAndLeave(t *testing.T) {
 	db := openTestDB(t)
 	play(t, func(t *testing.T, w *world) {
 		s := w.eds(gossip.Options{}, db)
-		if !s.Snapshot().Settled {
+		if !s.Snapshot().Knowledge.HasSettled() {
 			synctest.Wait()
 		}
 		var fleet []*gossip.Pool

@@ -64,11 +64,11 @@ func TestRestartedPartitionedServerServesNothing(t *testing.T) {
 		w.isolate(bind)
 		second := w.eds(gossip.Options{Bind: bind}, db)
 		time.Sleep(65 * time.Minute) // longer than the server waits for remembered members
-		if second.Snapshot().Settled {
+		if second.Snapshot().Knowledge.HasSettled() {
 			t.Error("it speaks of a fleet that it does not hear")
 		}
 		w.reconnect(bind)
-		w.within(20*time.Second, "all are served", func() bool { return second.Snapshot().Settled && served(second.Snapshot()) == 3 })
+		w.within(20*time.Second, "all are served", func() bool { return second.Snapshot().Knowledge.HasSettled() && served(second.Snapshot()) == 3 })
 	})
 }
 
@@ -118,7 +118,9 @@ func TestOverrideOfAProcessEndsWhenItLeavesOrWasDeadForAnHour(t *testing.T) {
 		a := w.eds(gossip.Options{}, db1)
 		b := w.eds(gossip.Options{Seeds: []string{a.pool.Self().Gossip.String()}}, db2)
 		stays, leaves, dies := w.upstream(a.pool), w.upstream(a.pool), w.upstream(a.pool)
-		w.within(20*time.Second, "all are there", func() bool { return alive(a.Snapshot()) == 5 && alive(b.Snapshot()) == 5 && b.Snapshot().Settled })
+		w.within(20*time.Second, "all are there", func() bool {
+			return alive(a.Snapshot()) == 5 && alive(b.Snapshot()) == 5 && b.Snapshot().Knowledge.HasSettled()
+		})
 		hosts := make(map[*gossip.Pool]string)
 		for _, p := range []*gossip.Pool{stays, leaves, dies} {
 			hosts[p] = p.Self().ID.String()

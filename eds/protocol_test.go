@@ -39,7 +39,7 @@ func TestServiceKeepsItsProtocolWhileTheServerRestarts(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		s.stop()
 		s = w.eds(gossip.Options{Seeds: []string{next.Self().Gossip.String()}}, db)
-		w.within(30*time.Second, "the server has settled", func() bool { return s.Snapshot().Settled })
+		w.within(30*time.Second, "the server has settled", func() bool { return s.Snapshot().Knowledge.HasSettled() })
 		if time.Sleep(10 * time.Second); !s.serves(next) {
 			t.Errorf("in service are %v, want %s", s.Snapshot().InService(), next.Self().ID)
 		}

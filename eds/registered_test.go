@@ -53,7 +53,7 @@ func TestProgramThatAnswersIsServedHoweverLateItsHeartbeatIs(t *testing.T) {
 			first.heartbeat(t, programs[len(programs)-1])
 		}
 		all := func(s *node) func() bool {
-			return func() bool { return s.Snapshot().Settled && served(s.Snapshot()) == n }
+			return func() bool { return s.Snapshot().Knowledge.HasSettled() && served(s.Snapshot()) == n }
 		}
 		w.within(5*time.Second, "they are served", all(first))
 		first.forget()

@@ -28,7 +28,7 @@ func TestStateOfAnEndpointIsAsOldAsBeforeARestart(t *testing.T) {
 		bind := first.pool.Self().Gossip
 		first.stop()
 		second := w.eds(gossip.Options{Bind: bind}, db)
-		w.within(11*time.Second, "it is served again", func() bool { return second.Snapshot().Settled && served(second.Snapshot()) == 1 })
+		w.within(11*time.Second, "it is served again", func() bool { return second.Snapshot().Knowledge.HasSettled() && served(second.Snapshot()) == 1 })
 		if _, h := second.only(); !h.Since.Equal(before.Since) || !h.Started.Equal(before.Started) {
 			t.Errorf("it is %s since %v, started %v; before the restart %v and %v", h.State, h.Since, h.Started, before.Since, before.Started)
 		}
@@ -51,7 +51,7 @@ func TestServiceWhoseOnlyEndpointDiedIsKnownForAnHourAndOverARestart(t *testing.
 		bind := first.pool.Self().Gossip
 		first.stop()
 		second := w.eds(gossip.Options{Bind: bind}, db)
-		w.within(11*time.Second, "it settles", func() bool { return second.Snapshot().Settled })
+		w.within(11*time.Second, "it settles", func() bool { return second.Snapshot().Knowledge.HasSettled() })
 		now, _ := second.only()
 		if now.Last == nil || now.Last.Addr != before.Last.Addr || now.Last.State != before.Last.State || !now.OutSince.Equal(before.OutSince) {
 			t.Errorf("after a restart the last endpoint is %+v since %v, before it was %+v since %v", now.Last, now.OutSince, before.Last, before.OutSince)
@@ -99,11 +99,11 @@ func TestRestartedServerServesNothingShorterThanTheTruth(t *testing.T) {
 		time.Sleep(time.Second)
 
 		second := w.eds(gossip.Options{Bind: bind}, db)
-		w.within(11*time.Second, "it settles", func() bool { return second.Snapshot().Settled })
+		w.within(11*time.Second, "it settles", func() bool { return second.Snapshot().Knowledge.HasSettled() })
 		second.mu.Lock()
 		defer second.mu.Unlock()
 		for _, snap := range second.snapshot {
-			if snap.Settled && served(snap) < 10 {
+			if snap.Knowledge.HasSettled() && served(snap) < 10 {
 				t.Errorf("a settled snapshot has %d of 10 endpoints", served(snap))
 			}
 		}
@@ -130,7 +130,7 @@ func TestRestartedServerSettlesSoonAlthoughUpstreamsStop(t *testing.T) {
 			w.kill(p)
 			time.Sleep(250 * time.Millisecond)
 		}
-		if !second.Snapshot().Settled {
+		if !second.Snapshot().Knowledge.HasSettled() {
 			t.Error("3 s after its start the server has not settled")
 		}
 	})

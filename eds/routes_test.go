@@ -46,10 +46,10 @@ func TestServerThatStartsLaterKnowsWhoHadARouteFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := w.eds(gossip.Options{Seeds: []string{second.Self().Gossip.String()}}, db2)
-		w.within(20*time.Second, "the second server has settled", func() bool { return b.Snapshot().Settled })
+		w.within(20*time.Second, "the second server has settled", func() bool { return b.Snapshot().Knowledge.HasSettled() })
 		a.stop()
 		c := w.eds(gossip.Options{Seeds: []string{second.Self().Gossip.String()}}, db3)
-		w.within(30*time.Second, "the third server has settled", func() bool { return c.Snapshot().Settled })
+		w.within(30*time.Second, "the third server has settled", func() bool { return c.Snapshot().Knowledge.HasSettled() })
 		for name, s := range map[string]*node{"first": a, "second": b, "third": c} {
 			if got := s.has("shop.example.org"); got != "web" {
 				t.Errorf("at the %s server %q has the host, want web", name, got)
@@ -68,7 +68,7 @@ func TestIncumbentKeepsItsRouteWhileBothServersRestart(t *testing.T) {
 		first := w.routes(w.join(w.serving(w.addr()), gossip.Options{}), "web", host)
 		start := func(i int) {
 			servers[i] = w.eds(gossip.Options{Seeds: []string{first.Self().Gossip.String()}}, dbs[i])
-			w.within(30*time.Second, "the server has settled", func() bool { return servers[i].Snapshot().Settled })
+			w.within(30*time.Second, "the server has settled", func() bool { return servers[i].Snapshot().Knowledge.HasSettled() })
 		}
 		have := func(when, service string) {
 			t.Helper()

@@ -92,12 +92,12 @@ func TestNewServerServesNothingBeforeItKnowsTheOverrides(t *testing.T) {
 		}
 		w.within(time.Second, "one is served", func() bool { return served(a.Snapshot()) == 1 })
 		b := w.eds(gossip.Options{Seeds: []string{a.pool.Self().Gossip.String()}}, db2)
-		w.within(20*time.Second, "it is settled", func() bool { return b.Snapshot().Settled })
+		w.within(20*time.Second, "it is settled", func() bool { return b.Snapshot().Knowledge.HasSettled() })
 		time.Sleep(time.Second)
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		for _, snap := range b.snapshot {
-			if n := served(snap); snap.Settled && n != 1 {
+			if n := served(snap); snap.Knowledge.HasSettled() && n != 1 {
 				t.Fatalf("it serves %d", n)
 			}
 		}

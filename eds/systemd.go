@@ -65,7 +65,7 @@ func notifySystemd(ctx context.Context, loop *decide.Loop, clients *ledger.Ledge
 
 // statusLine summarizes the server's state in one line.
 func statusLine(snap *registry.Snapshot, count ledger.Count) string {
-	if !snap.Settled {
+	if !snap.Knowledge.HasSettled() {
 		return "waiting for gossip to settle before answering clients"
 	}
 	served, clients := 0, 0

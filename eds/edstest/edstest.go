@@ -242,7 +242,7 @@ func (f *fakeLoop) Preview(_ context.Context, active []override.Override) (befor
 	before = f.Snapshot()
 	after, _ = registry.New(registry.Options{}).Decide(registry.Input{
 		Now:       time.Now(),
-		Settled:   before.Settled,
+		Settled:   before.Knowledge.HasSettled(),
 		Members:   f.allMembers(),
 		Overrides: active,
 	})

@@ -23,7 +23,7 @@ type unknownName struct {
 // unknownNameWarnings returns warnings about names in a declared state that this server does not know. Services and
 // selectors come first, because there may be many addresses.
 func unknownNameWarnings(snap *registry.Snapshot, wanted []override.Override) (warnings []string) {
-	if !snap.Settled { // The server has not discovered the whole fleet yet.
+	if !snap.Knowledge.MayDenyExistence() { // The server has not discovered the whole fleet yet.
 		return nil
 	}
 	all := slices.Concat(unknownServices(snap, wanted), unmatchedSelectors(snap, wanted), unknownAddresses(snap, wanted))

@@ -26,7 +26,7 @@ func viewGuard(g *registry.Guard) *client.Guard {
 // that a network fault is the likelier explanation.
 func (a *apiHandler) listGuards(w http.ResponseWriter, _ *http.Request) error {
 	snap := a.Registry.Snapshot()
-	v := client.Guards{Isolated: snap.Isolated, Guards: make(map[string]client.Guard)}
+	v := client.Guards{Isolated: snap.Knowledge.IsIsolated(), Guards: make(map[string]client.Guard)}
 	for _, s := range snap.Services {
 		if s.Guard != nil {
 			v.Guards[s.Name] = *viewGuard(s.Guard)

@@ -13,7 +13,7 @@ func TestGuardIsShownAndEndsWhenConfirmed(t *testing.T) {
 	r := newRig(t)
 	snap := r.registry.Snapshot()
 	snap.Services[0].Guard = &registry.Guard{Since: start, Until: start.Add(10 * time.Minute), Held: 6}
-	snap.Isolated = true
+	snap.Knowledge = registry.Conditions{Settled: true, Isolated: true}.Knowledge()
 	r.registry.stale, r.registry.guarded = snap, "myservice"
 
 	want := `"guard":{"since":"2026-01-02T03:04:05Z","until":"2026-01-02T03:14:05Z","held":6}`

@@ -9,7 +9,7 @@ func healthz(w http.ResponseWriter, _ *http.Request) error { return writeText(w,
 
 // readyz returns 503 until the server has settled, which means that it has finished discovering the fleet.
 func (a *apiHandler) readyz(w http.ResponseWriter, _ *http.Request) error {
-	if !a.Registry.Snapshot().Ready() {
+	if !a.Registry.Snapshot().Knowledge.MayServe() {
 		return problemf(http.StatusServiceUnavailable,
 			"gossip has not settled, so the list of endpoints may be incomplete")
 	}

@@ -100,7 +100,7 @@ func (a *apiHandler) resolveProcess(
 		ref.aliases = []override.Key{{Service: k.Service, Endpoint: ref.endpoint.Addr.String()}}
 	}
 	if _, overridden := a.Overrides.Get(k.ID()); !ref.known && !overridden {
-		if !snap.Settled { // This server is still discovering the gossip pool's members after its start.
+		if !snap.Knowledge.MayDenyExistence() { // This server is still discovering the gossip pool's members after its start.
 			return ref, problemf(http.StatusServiceUnavailable,
 				"gossip has not settled, so it is unknown whether %s exists: try again", k.Name())
 		}

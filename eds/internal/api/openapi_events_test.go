@@ -69,7 +69,7 @@ func TestEventsHaveTheFormInTheDocument(t *testing.T) {
 	r.ask(200, "PATCH", hostByID, `{"state":"drain","load_balancing_weight":5,"expires_in":"1h","reason":"disk"}`)
 	r.must(201, "POST", "/edsservice/myservice", payload)
 	held := *r.registry.Snapshot()
-	held.Isolated, held.Services = true, slices.Clone(held.Services)
+	held.Knowledge, held.Services = registry.Conditions{Settled: true, Isolated: true}.Knowledge(), slices.Clone(held.Services)
 	held.Services[0].Guard = &registry.Guard{Since: start, Until: start.Add(time.Hour), Held: 1}
 	seen := make(map[events.Kind]int)
 	synctest.Test(t, func(t *testing.T) {

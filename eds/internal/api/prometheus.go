@@ -49,7 +49,7 @@ func (a *apiHandler) prometheusTargets(w http.ResponseWriter, r *http.Request) e
 		return err
 	}
 	snap := a.Registry.Snapshot()
-	if !snap.Ready() {
+	if !snap.Knowledge.MayServe() {
 		return problemf(http.StatusServiceUnavailable,
 			"gossip has not settled, so the list of endpoints may be incomplete")
 	}

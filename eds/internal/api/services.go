@@ -105,7 +105,7 @@ func (a *apiHandler) viewHost(s registry.Service, h *registry.Endpoint, acks fle
 // markUnsettled adds a header that warns that the response may be incomplete, if the server is still discovering the
 // fleet.
 func markUnsettled(w http.ResponseWriter, snap *registry.Snapshot) {
-	if !snap.Settled {
+	if !snap.Knowledge.MayDenyExistence() {
 		w.Header().Set(fleet.UnsettledHeader, "true")
 	}
 }
@@ -269,7 +269,7 @@ func (a *apiHandler) requireService(name string) (registry.Service, error) {
 	if _, ok := snap.Refusals()[name]; ok {
 		return emptyService(name), nil
 	}
-	if !snap.Settled {
+	if !snap.Knowledge.MayDenyExistence() {
 		return registry.Service{}, problemf(http.StatusServiceUnavailable,
 			"gossip has not settled, so it is unknown whether service %q exists: try again", name)
 	}

@@ -43,18 +43,18 @@ const (
 // line, even if nothing changes. It is zero if no line is delayed.
 func (l *changeLogger) logChanges(now time.Time, prevSnap, nextSnap *registry.Snapshot) (due time.Time) {
 	switch {
-	case nextSnap.Settled && !prevSnap.Settled:
+	case nextSnap.Knowledge.HasSettled() && !prevSnap.Knowledge.HasSettled():
 		l.logger.Info("gossip has settled", "members", len(nextSnap.Members), "services", len(nextSnap.Services))
-	case !nextSnap.Settled:
+	case !nextSnap.Knowledge.HasSettled():
 		return time.Time{}
 	}
 	switch {
-	case nextSnap.Isolated && !prevSnap.Isolated:
+	case nextSnap.Knowledge.IsIsolated() && !prevSnap.Knowledge.IsIsolated():
 		l.logger.Error("no endpoint answers: this server may be partitioned; keeping all endpoints in service")
-	case prevSnap.Isolated && !nextSnap.Isolated:
+	case prevSnap.Knowledge.IsIsolated() && !nextSnap.Knowledge.IsIsolated():
 		l.logger.Info("endpoints answer again")
 	}
-	if nextSnap.Routes != prevSnap.Routes || !prevSnap.Settled {
+	if nextSnap.Routes != prevSnap.Routes || !prevSnap.Knowledge.HasSettled() {
 		l.logRouteConflicts(now, nextSnap.Routes)
 	}
 	for _, s := range nextSnap.Services {

@@ -23,7 +23,7 @@ type logRecorder struct {
 }
 
 func newLogRecorder() *logRecorder {
-	n := &logRecorder{before: &registry.Snapshot{Settled: true}}
+	n := &logRecorder{before: &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}}
 	n.changeLogger = changeLogger{probeRound: 3 * time.Second, guardLogDue: make(map[string]time.Time), conflicts: make(map[route.Conflict]time.Time), logger: slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
@@ -39,7 +39,7 @@ func newLogRecorder() *logRecorder {
 func (n *logRecorder) of(at time.Time, s registry.Service) (log string, due time.Time) {
 	n.log.Reset()
 	s.Name = "web"
-	now := &registry.Snapshot{Settled: true, Services: []registry.Service{s}}
+	now := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{s}}
 	due = n.logChanges(at, n.before, now)
 	n.before = now
 	return n.log.String(), due
@@ -96,7 +96,7 @@ func TestClaimThatIsNotFollowedIsLoggedOnce(t *testing.T) {
 	at := time.Unix(1e9, 0)
 	decided := func(conflicts ...route.Conflict) string {
 		n.log.Reset()
-		now := &registry.Snapshot{Settled: true, Routes: &route.Table{Conflicts: conflicts}}
+		now := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Routes: &route.Table{Conflicts: conflicts}}
 		n.logChanges(at, n.before, now)
 		n.before = now
 		return n.log.String()

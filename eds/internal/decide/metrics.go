@@ -38,8 +38,8 @@ func (f *Feed) Metrics() prometheus.Collector {
 }
 
 func writeMetrics(w metric.Writer, snap *registry.Snapshot) {
-	w.Gauge(descSettled, boolToFloat(snap.Settled))
-	w.Gauge(descIsolated, boolToFloat(snap.Isolated))
+	w.Gauge(descSettled, boolToFloat(snap.Knowledge.HasSettled()))
+	w.Gauge(descIsolated, boolToFloat(snap.Knowledge.IsIsolated()))
 	w.Gauge(descConflicts, float64(len(snap.Routes.Conflicts)))
 	members, quarantined := map[[2]string]int{}, 0
 	for _, m := range snap.Members {

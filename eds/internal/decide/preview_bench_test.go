@@ -20,7 +20,11 @@ func BenchmarkPreview(b *testing.B) {
 	c := newLargePool(members)
 	discovery := xds.New(xds.Options{})
 	l := newLoop(b, Options{Pool: c, Prober: c, Overrides: store,
-		Feed: NewFeed(func(s *registry.Snapshot) { settled := *s; settled.Settled = true; discovery.Update(&settled) })}, c.members)
+		Feed: NewFeed(func(s *registry.Snapshot) {
+			settled := *s
+			settled.Knowledge = registry.Conditions{Settled: true}.Knowledge()
+			discovery.Update(&settled)
+		})}, c.members)
 	l.decide()
 	poll := httptest.NewRequest("POST", "/v3/discovery:endpoints", strings.NewReader(`{"node":{"id":"n"},"resource_names":["myservice"]}`))
 	discovery.ServeRESTv3(httptest.NewRecorder(), poll)

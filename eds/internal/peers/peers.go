@@ -237,7 +237,7 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
 	} else {
 		other.failedPolls = 0
 		snap := p.Snapshot()
-		other.compareDigests(s, p.digest.get(snap), snap.Settled)
+		other.compareDigests(s, p.digest.get(snap), snap.Knowledge.HasSettled())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -291,7 +291,7 @@ func (p *Peers) Servers() []status.Server {
 		switch other := p.known[s.ID]; {
 		case s.IsExpected() && other != nil && other.polled:
 			state = other.Server
-		case s.Absent && p.Snapshot().Settled:
+		case s.Absent && p.Snapshot().Knowledge.HasSettled():
 			state = status.Server{ID: s.ID, Address: s.Gossip.String()}
 		default:
 			continue

@@ -20,7 +20,7 @@ const priorStatesTimeout = time.Minute
 // the Snapshot has settled, meaning that this server has finished discovering the fleet.
 func statesOf(snap *registry.Snapshot) registry.PriorStates {
 	states := make(registry.PriorStates)
-	if !snap.Settled {
+	if !snap.Knowledge.HasSettled() {
 		return states
 	}
 	for _, svc := range snap.Services {

@@ -163,7 +163,7 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 			snap := p.Snapshot()
 			return encode(peerState{
 				Digest:               p.digest.get(snap),
-				Settled:              snap.Settled,
+				Settled:              snap.Knowledge.HasSettled(),
 				Now:                  time.Now().UnixMilli(),
 				API:                  p.API,
 				XDS:                  p.XDS,

@@ -42,9 +42,9 @@ type Options struct {
 // callers must not modify them afterwards.
 type Input struct {
 	Now time.Time // Must not be earlier than in the previous call.
-	// The server has finished discovering the gossip pool after its start. See Snapshot.Settled.
+	// The server has finished discovering the gossip pool after its start. See Conditions.Settled.
 	Settled   bool
-	Paused    bool   // See Snapshot.Paused.
+	Paused    bool   // See Conditions.Paused.
 	Revision  uint64 // The revision of Overrides.
 	Members   []*fleet.Member
 	Overrides []override.Override // Sorted by key, without duplicates.
@@ -150,8 +150,6 @@ func (r *Registry) Decide(in Input) (*Snapshot, time.Time) {
 
 func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
 	snap := &Snapshot{
-		Settled:  in.Settled,
-		Paused:   in.Paused,
 		Revision: in.Revision,
 		Members:  r.withForgottenMembers(in.Members),
 	}
@@ -164,7 +162,7 @@ func (r *Registry) decideOnce(in Input) (*Snapshot, time.Time) {
 		r.updateSilences(svc)
 	}
 	r.updateIsolation(in, services)
-	snap.Isolated = r.isolated
+	snap.Knowledge = Conditions{Settled: in.Settled, Paused: in.Paused, Isolated: r.isolated}.Knowledge()
 	due := earliestDeadline{now: in.Now}
 	snap.Services = make([]Service, 0, len(services))
 	for _, svc := range services {

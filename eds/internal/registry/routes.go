@@ -144,7 +144,7 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	// Resolve favours the service that had a route in the previous table. While this server is still discovering
 	// members at startup, that would favour whichever member it happens to find first, so each attempt starts again
 	// from the first table.
-	if !r.last.Settled {
+	if !r.last.Knowledge.HasSettled() {
 		previous = r.initialRoutes
 	}
 	table := route.Resolve(route.Input{

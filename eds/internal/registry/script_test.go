@@ -293,7 +293,7 @@ func (s *script) want(words []string) {
 	case "guard":
 		equal("guard", svc.Guard != nil, words[1] == "on")
 	case "isolated":
-		equal("isolated", s.snap.Isolated, words[1] == "on")
+		equal("isolated", s.snap.Knowledge.IsIsolated(), words[1] == "on")
 	case "weight":
 		h, _ := s.endpoint(words[1])
 		equal("weight of "+words[1], h.Weight, words[2])
@@ -343,5 +343,5 @@ func (s *script) String() string {
 			fmt.Fprintf(&b, "  %s %s served %v held %v\n", nameOf(h), h.State, h.Served, h.Held)
 		}
 	}
-	return fmt.Sprintf("%sisolated %v, due in %v", &b, s.snap.Isolated, s.due.Sub(s.in.Now))
+	return fmt.Sprintf("%sisolated %v, due in %v", &b, s.snap.Knowledge.IsIsolated(), s.due.Sub(s.in.Now))
 }

@@ -32,19 +32,10 @@ const (
 // Snapshot is this EDS server's view of all services at one moment. It is immutable, so any goroutine may read it for
 // as long as it likes.
 type Snapshot struct {
-	// Settled is false after startup while gossip may not have found all members yet. Until it is true, Services must
-	// not be sent to clients.
-	Settled bool
-
-	// Paused is true after this process was suspended, until it has caught up on what it missed.
-	Paused bool
+	Knowledge Knowledge // What may be concluded from the Snapshot.
 
 	// Revision is the revision of the override store that the Snapshot reflects.
 	Revision uint64
-
-	// Isolated is true while endpoints have stopped answering and this server reaches none at all. No endpoint is
-	// removed for silence during that time, however long it lasts.
-	Isolated bool
 
 	Services []Service       // Sorted by name.
 	Members  []*fleet.Member // Sorted by ID. Includes quarantined and departed members.
@@ -53,9 +44,6 @@ type Snapshot struct {
 	// table changes.
 	Routes *route.Table
 }
-
-// Ready reports whether s may be sent to clients.
-func (s *Snapshot) Ready() bool { return s.Settled && !s.Paused }
 
 // Service corresponds to one EDS resource. It lists the endpoints under a name, whether each one is served, and why.
 type Service struct {

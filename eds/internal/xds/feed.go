@@ -84,7 +84,7 @@ func (f *configFeed) latestTable() *routing.Table {
 
 // update hands a snapshot to the feed. It never blocks.
 func (f *configFeed) update(snap *registry.Snapshot) {
-	if !snap.Ready() {
+	if !snap.Knowledge.MayServe() {
 		f.suspended.Store(true)
 	}
 	f.newest.Store(snap)
@@ -155,7 +155,7 @@ func (f *configFeed) run(ctx context.Context) {
 // applySnapshot builds the table for a snapshot and makes it current. It reports whether there may be something new to
 // send.
 func (f *configFeed) applySnapshot(snap *registry.Snapshot) (hasNews bool) {
-	if !snap.Ready() {
+	if !snap.Knowledge.MayServe() {
 		f.suspended.Store(true)
 		return false
 	}

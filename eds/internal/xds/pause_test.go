@@ -13,7 +13,7 @@ import (
 // paused is a snapshot of a server that has not heard yet what it missed.
 func paused(services ...registry.Service) *registry.Snapshot {
 	snap := settled(services...)
-	snap.Paused = true
+	snap.Knowledge = registry.Conditions{Settled: true, Paused: true}.Knowledge()
 	return snap
 }
 

@@ -56,9 +56,9 @@ func snapshotWithRoutes(services []registry.Service, previousRoutes *route.Table
 		routeInputs[i] = route.Service{Name: services[i].Name, Alive: true}
 	}
 	return &registry.Snapshot{
-		Settled:  true,
-		Services: services,
-		Routes:   route.Resolve(route.Input{Now: time.Now(), Services: routeInputs, Previous: previousRoutes}),
+		Knowledge: registry.Conditions{Settled: true}.Knowledge(),
+		Services:  services,
+		Routes:    route.Resolve(route.Input{Now: time.Now(), Services: routeInputs, Previous: previousRoutes}),
 	}
 }
 

@@ -214,7 +214,7 @@ func (m *Members) Run(ctx context.Context) {
 		}
 		// Discard a Snapshot that may be incomplete, and one that has been written. Keep it for a retry if the write
 		// failed.
-		if !snap.Settled || snap.Isolated || m.replace(m.membersToSave(snap)) {
+		if !snap.Knowledge.MayForget() || m.replace(m.membersToSave(snap)) {
 			snap = nil
 		}
 		throttle = time.After(saveInterval)
@@ -228,7 +228,7 @@ func (m *Members) flush(pending *registry.Snapshot) {
 	case pending = <-m.latest:
 	default:
 	}
-	if pending != nil && pending.Settled && !pending.Isolated {
+	if pending != nil && pending.Knowledge.MayForget() {
 		m.replace(m.membersToSave(pending))
 	}
 }

@@ -30,7 +30,7 @@ func testMember(n byte) *fleet.Member {
 }
 
 func poolOf(settled bool, members ...*fleet.Member) *registry.Snapshot {
-	return &registry.Snapshot{Settled: settled, Members: members}
+	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: settled}.Knowledge(), Members: members}
 }
 
 // onDisk are the last bytes of the ids of the members that the next start recalls.

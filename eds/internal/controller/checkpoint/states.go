@@ -100,7 +100,7 @@ func (s *States) Run(ctx context.Context) {
 		case <-retry:
 		}
 		retry = nil
-		if snap.Settled && !snap.Isolated && !s.write(statesOf(snap)) {
+		if snap.Knowledge.MayForget() && !s.write(statesOf(snap)) {
 			retry = time.After(saveInterval)
 		}
 		select {

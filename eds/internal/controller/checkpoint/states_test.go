@@ -41,7 +41,7 @@ func TestStatesAreWrittenOnceTheDiskHasRoomAgain(t *testing.T) {
 		var running sync.WaitGroup
 		running.Go(func() { s.Run(ctx) })
 		id := uuid.UUID{7}
-		s.Update(&registry.Snapshot{Settled: true, Services: []registry.Service{{Name: "web", Endpoints: []*registry.Endpoint{{ID: id, State: registry.StateHealthy}}}}})
+		s.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{{Name: "web", Endpoints: []*registry.Endpoint{{ID: id, State: registry.StateHealthy}}}}})
 		time.Sleep(10 * saveInterval) // nothing changes meanwhile
 		cancel()
 		running.Wait()

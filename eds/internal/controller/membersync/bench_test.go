@@ -16,7 +16,7 @@ import (
 
 // largeSnapshot is a settled fleet with n endpoints in service.
 func largeSnapshot(n int) *registry.Snapshot {
-	snap, web := &registry.Snapshot{Settled: true}, registry.Service{Name: "web"}
+	snap, web := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}, registry.Service{Name: "web"}
 	for i := range n {
 		m := &fleet.Member{ID: uuid.New(), Role: fleet.RoleUpstream, Service: web.Name, Revision: 1, Liveness: fleet.Alive}
 		m.Endpoint = fleet.Endpoint{Addr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}), 80), Weight: 1, Health: fleet.Healthy}

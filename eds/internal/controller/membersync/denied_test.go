@@ -40,7 +40,7 @@ func newDenialFixtureWith(t *testing.T, send func(*fleet.Member, fleet.Receipt) 
 
 func (d denialFixture) members(ms ...*fleet.Member) {
 	fleet.SortMembers(ms)
-	d.Update(&registry.Snapshot{Settled: true, Members: ms})
+	d.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Members: ms})
 }
 
 func refused(port uint16) fleet.Member {

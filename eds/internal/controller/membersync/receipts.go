@@ -185,7 +185,7 @@ func (r *Receipts) Run(ctx context.Context) {
 			}
 			continue
 		}
-		if snap.Settled {
+		if snap.Knowledge.HasSettled() {
 			process(ctx, snap, time.Now())
 		}
 		select {

@@ -48,7 +48,7 @@ func (c *Claims) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case snap := <-c.latest:
-			if !snap.Settled || snap.Isolated || snap.Routes == table {
+			if !snap.Knowledge.MayForget() || snap.Routes == table {
 				continue
 			}
 			// The startup delay counts from the first usable Snapshot.

@@ -41,7 +41,7 @@ func TestWhoHasAContestedRouteStaysRecorded(t *testing.T) {
 				t.Errorf("after %s it has %q, want %q", time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)), got.String(), want)
 			}
 		}
-		c.Update(&registry.Snapshot{Settled: true, Routes: &route.Table{Holders: []route.Holder{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "web"}}}})
+		c.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Routes: &route.Table{Holders: []route.Holder{{Route: fleet.Route{Host: "h", Prefix: "/"}, Service: "web"}}}})
 		time.Sleep(claimsStartupDelay - time.Second)
 		has("")
 		for range 40 {

@@ -61,7 +61,7 @@ func (r *Orphans) Run(ctx context.Context) {
 			continue
 		case <-tick.C:
 		}
-		if !snap.Settled || snap.Isolated {
+		if !snap.Knowledge.MayForget() {
 			continue
 		}
 		for _, o := range r.findOrphans(snap, time.Now()) {

@@ -86,7 +86,7 @@ func (r *Ramps) Run(ctx context.Context) {
 		case snap = <-r.latest:
 		case <-tick.C:
 		}
-		if snap.Settled {
+		if snap.Knowledge.HasSettled() {
 			r.advanceAll(snap)
 		}
 	}
@@ -122,7 +122,7 @@ func (r *Ramps) advance(snap *registry.Snapshot, ramp override.Ramp, pos split.P
 		Course:         ramp.Course,
 		RolledBack:     ramp.Rollback != nil,
 		Acked:          func() bool { all := r.Rollout(ramp.Service); return all.NumAcked == all.Total },
-		PeersReachable: func() bool { return !snap.Isolated && r.PeersReachable() },
+		PeersReachable: func() bool { return !snap.Knowledge.IsIsolated() && r.PeersReachable() },
 	}
 	if pos.Step != split.RolledBack && !obs.RolledBack {
 		obs.AbortReason = r.abortReason(snap, ramp)

@@ -182,7 +182,7 @@ func resolveProtocols(
 			continue
 		}
 		s, known := observed.Snapshot.Find(service)
-		known = known && observed.Snapshot.Settled
+		known = known && observed.Snapshot.Knowledge.HasSettled()
 		groups[service] = new([len(protocols)]protocolGroup)
 		groups[service][protocolIndex(s.Protocol)].incumbent = known
 		for _, e := range s.Endpoints {
@@ -195,7 +195,7 @@ func resolveProtocols(
 	for _, m := range members {
 		if byProtocol := groups[m.Service]; byProtocol != nil && m.Role == fleet.RoleUpstream && m.Quarantine == "" {
 			own := &byProtocol[protocolIndex(m.Protocol)]
-			own.incumbent = own.incumbent || !observed.Snapshot.Settled && observed.PriorStates[m.ID].Served
+			own.incumbent = own.incumbent || !observed.Snapshot.Knowledge.HasSettled() && observed.PriorStates[m.ID].Served
 			own.add(m, observed.rank(m, endpoints[m.ID]))
 		}
 	}

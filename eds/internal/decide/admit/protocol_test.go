@@ -66,7 +66,7 @@ func seenOf(members []*fleet.Member, how []string, spoke string) (seen Observati
 			seen.Evidence[key] = probe.Evidence{Verdict: probe.Silent}
 		}
 	}
-	seen.Snapshot = &registry.Snapshot{Settled: spoke != "", Services: []registry.Service{service}}
+	seen.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: spoke != ""}.Knowledge(), Services: []registry.Service{service}}
 	return seen
 }
 

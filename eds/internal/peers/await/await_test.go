@@ -67,7 +67,7 @@ func newServer(t *testing.T, id byte) *server {
 	go func() { defer close(done); s.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-done })
 	s.receive(stamp)
-	s.Update(&registry.Snapshot{Settled: true, Revision: 1})
+	s.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Revision: 1})
 	return s
 }
 
@@ -165,7 +165,9 @@ func TestWaitNamesWhatIsBehind(t *testing.T) {
 		"an endpoint still served":      {set: func(b *server) { b.set(drained, served) }, want: "EDS server 02000000-0000-0000-0000-000000000000 at 10.0.0.2:7946: 10.0.0.7:8081 is still served"},
 		"an endpoint about to leave":    {set: func(b *server) { b.set(drained, leaves) }, want: "is still served"},
 		"a server without the override": {set: func(b *server) { b.receive(replica.Stamp{Wall: 4}) }, want: "it has not received the override"},
-		"a server that shows another":   {set: func(b *server) { b.Update(&registry.Snapshot{Settled: true}) }, want: "it has not received the override"},
+		"a server that shows another": {set: func(b *server) {
+			b.Update(&registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()})
+		}, want: "it has not received the override"},
 		"a server that has not settled": {set: func(b *server) { b.Update(&registry.Snapshot{Revision: 1}) }, want: "it has not settled"},
 		"a server of an earlier version, or one that is dead": {set: func(*server) {}, more: old,
 			want: "EDS server 03000000-0000-0000-0000-000000000000 at invalid AddrPort: no answer"},

@@ -115,7 +115,7 @@ func (l *Local) currentState(key subject) (ackState, <-chan struct{}) {
 	if !ok {
 		state.snap = l.snap.Load() // Load this first, so that the ACK state is at least as new.
 		switch {
-		case !state.snap.Settled:
+		case !state.snap.Knowledge.HasSettled():
 		case key.route != "":
 			r, _ := fleet.ParseRoute(key.route) // decodeQuestion has validated the route.
 			state.resource = l.Route(r)
@@ -143,7 +143,7 @@ func (l *Local) Ask(ctx context.Context, q Question) Answer {
 		}
 		var a Answer
 		switch {
-		case !state.snap.Settled:
+		case !state.snap.Knowledge.HasSettled():
 			a.Reason = "it has not settled"
 		case !received || state.snap.Revision < revision:
 			a.Reason = "it has not received the override"

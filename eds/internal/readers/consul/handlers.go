@@ -189,7 +189,7 @@ func (s *Server) awaitVersion(
 		return version, errNoService
 	case key.kind == 0 && err != nil:
 		return version, &apiError{http.StatusBadRequest, err.Error()}
-	case !snap.Settled, !s.opts.Snapshot().Ready(): // An empty list would cause an outage.
+	case !snap.Knowledge.HasSettled(), !s.opts.Snapshot().Knowledge.MayServe(): // An empty list would cause an outage.
 		return version, errNoLeader
 	}
 	reader := s.readers.recordQuery(r, cmp.Or(version.service, key.service), q)
@@ -232,7 +232,7 @@ const serfAlive = 1
 // handleLeader reports this server as the leader once it is ready.
 func (s *Server) handleLeader(w http.ResponseWriter, _ *http.Request) {
 	address := ""
-	if s.opts.Snapshot().Ready() {
+	if s.opts.Snapshot().Knowledge.MayServe() {
 		address = s.opts.Address
 	}
 	encode(marshal(address, 1), false).write(w)

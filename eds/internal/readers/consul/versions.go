@@ -145,7 +145,7 @@ func (t *versionTable) advanceAndGetAckWait(now time.Time) time.Duration {
 // advance compares the latest Snapshot with the previous one, and creates new versions. The caller must hold mu.
 func (t *versionTable) advance() {
 	snap := t.snapshot()
-	if snap == t.current || !snap.Ready() {
+	if snap == t.current || !snap.Knowledge.MayServe() {
 		return
 	}
 	at, first := time.Now(), t.index == 0

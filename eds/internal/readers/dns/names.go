@@ -51,7 +51,7 @@ func (z *zone) assignLabels(snap *registry.Snapshot, owners map[string]string) m
 		}
 	}
 	// Until the server has settled (finished discovering the fleet), the owner may simply not be known yet.
-	if z.owners = owners; snap.Settled {
+	if z.owners = owners; snap.Knowledge.MayDenyExistence() {
 		z.owners = ownersOf(snap, byLabel, owners)
 	}
 	return byLabel

@@ -100,7 +100,7 @@ const maxLabelLen = 62
 
 // newZone builds the zone for a Snapshot, reusing unchanged services from the previous zone.
 func (d domain) newZone(snap *registry.Snapshot, previous *zone) *zone {
-	z := &zone{ready: snap.Ready(), domain: d, services: make(map[string]*service, len(snap.Services))}
+	z := &zone{ready: snap.Knowledge.MayServe(), domain: d, services: make(map[string]*service, len(snap.Services))}
 	byLabel := z.assignLabels(snap, previous.owners)
 	for i := range snap.Services {
 		s := &snap.Services[i]

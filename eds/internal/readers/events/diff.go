@@ -37,8 +37,8 @@ func diffSnapshots(was, current *registry.Snapshot) []pendingEvent {
 	})
 	// An isolated server reaches no endpoint and keeps all of them in service, which is reported as a guard without a
 	// service.
-	if was.Isolated != current.Isolated {
-		pending = append(pending, pendingEvent{KindGuard, Guard{Change: addedOrRemoved(current.Isolated)}})
+	if was.Knowledge.IsIsolated() != current.Knowledge.IsIsolated() {
+		pending = append(pending, pendingEvent{KindGuard, Guard{Change: addedOrRemoved(current.Knowledge.IsIsolated())}})
 	}
 	return pending
 }

@@ -26,8 +26,8 @@ func diffSnapshots(was, current *registry.Snapshot) []client.StateChange {
 		list = append(list, serviceChange(a, b, endpoints)...)
 		list = append(list, guardChange(a, b)...)
 	})
-	if was.Isolated != current.Isolated {
-		list = append(list, isolationChange(current.Isolated))
+	if was.Knowledge.IsIsolated() != current.Knowledge.IsIsolated() {
+		list = append(list, isolationChange(current.Knowledge.IsIsolated()))
 	}
 	return list
 }

@@ -92,7 +92,7 @@ func (h *History) Run(ctx context.Context) {
 			}
 			return
 		case snap := <-h.latest:
-			if snap.Settled {
+			if snap.Knowledge.HasSettled() {
 				h.Record(snap, time.Now())
 			}
 		case err := <-h.writeDone:

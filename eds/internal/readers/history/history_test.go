@@ -42,7 +42,7 @@ func healthy(n, id byte) *registry.Endpoint { return endpoint(n, id, registry.St
 func dead(n, id byte) *registry.Endpoint { return endpoint(n, id, registry.StateDead, false) }
 
 func web(endpoints ...*registry.Endpoint) *registry.Snapshot {
-	return &registry.Snapshot{Settled: true, Services: []registry.Service{{Name: "web", Endpoints: endpoints}}}
+	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: []registry.Service{{Name: "web", Endpoints: endpoints}}}
 }
 
 func openDB(t testing.TB, path string) *bbolt.DB {
@@ -92,7 +92,7 @@ func TestChangesOfStateAreKept(t *testing.T) {
 	guarded := web(healthy(1, 1))
 	guarded.Services[0].Guard = &registry.Guard{Held: 1}
 	isolated := web(healthy(1, 1))
-	isolated.Isolated = true
+	isolated.Knowledge = registry.Conditions{Settled: true, Isolated: true}.Knowledge()
 	for name, tt := range map[string]struct {
 		was, now *registry.Snapshot
 		want     []string

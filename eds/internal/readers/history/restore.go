@@ -34,7 +34,7 @@ func (entries lastEntries) snapshot(current *registry.Snapshot) *registry.Snapsh
 		}
 		switch {
 		case e.Kind == KindGuard && e.Service == "":
-			was.Isolated = e.State == Active
+			was.Knowledge = registry.Conditions{Isolated: e.State == Active}.Knowledge()
 		case e.Kind == KindGuard && e.State == Active:
 			serviceNamed(e.Service).Guard = &registry.Guard{}
 		case e.Kind == KindEndpoint:

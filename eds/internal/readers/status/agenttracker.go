@@ -122,7 +122,7 @@ func (t *AgentTracker) Missing() map[string]netip.AddrPort {
 // Observe updates the records and returns the lost agents, sorted by machine.
 func (t *AgentTracker) Observe(in AgentEvidence) []LostAgent {
 	// A server that is starting, was paused or is cut off draws no new conclusions.
-	reliable := in.Snapshot.Ready() && !in.Snapshot.Isolated
+	reliable := in.Snapshot.Knowledge.MayConcludeDeath()
 	if !reliable || t.reliableSince.IsZero() {
 		t.reliableSince = in.Now
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/dismissal"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
@@ -181,7 +182,7 @@ func TestLostAgentsAreTracked(t *testing.T) {
 			f.expectAfter(time.Hour)
 		},
 		"an isolated server draws no conclusion": func(f *agentFleet, agent *fleet.Member) {
-			f.in.Snapshot.Isolated = true
+			f.in.Snapshot.Knowledge = registry.Conditions{Settled: true, Isolated: true}.Knowledge()
 			f.kill(agent)
 			f.expectAfter(time.Hour)
 		},

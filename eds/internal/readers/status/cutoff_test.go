@@ -17,7 +17,7 @@ var outageBegan = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // severityOf returns "problem", "note" or "", and the first finding of a kind.
 func severityOf(in Input, kind Kind) (string, client.Finding) {
-	in.Snapshot = &registry.Snapshot{Settled: true}
+	in.Snapshot = &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}
 	s := Evaluate(in)
 	isKind := func(f client.Finding) bool { return f.Kind == string(kind) }
 	if i := slices.IndexFunc(s.Problems, isKind); i >= 0 {
@@ -84,7 +84,7 @@ func TestDifferentFlagsAreANoteAndAfterFiveMinutesAProblem(t *testing.T) {
 func TestDismissedServerDisappearsFromTheVerdictWhoeverReportsIt(t *testing.T) {
 	const address = "10.0.0.3:7946"
 	in := Input{
-		Now: outageBegan, Server: client.Server{ID: "2"}, Snapshot: &registry.Snapshot{Settled: true},
+		Now: outageBegan, Server: client.Server{ID: "2"}, Snapshot: &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()},
 		Servers: []Server{{Address: address, LastContact: outageBegan}},
 	}
 	earlierRelease := Report{Status: client.Status{

@@ -32,7 +32,7 @@ func Evaluate(in Input) client.Status { return findAll(in).Status }
 func findAll(in Input) statusBuilder {
 	s := statusBuilder{causes: findCauses(in.Snapshot)}
 	s.Server, s.Version = in.Server, in.Version
-	s.Settled, s.Isolated = in.Snapshot.Settled, in.Snapshot.Isolated
+	s.Settled, s.Isolated = in.Snapshot.Knowledge.HasSettled(), in.Snapshot.Knowledge.IsIsolated()
 	s.checkSelf(in)
 	subscribers := countSubscribers(in.Envoys)
 	refusals := in.Snapshot.Refusals()

@@ -38,7 +38,7 @@ func service(name string, endpoints ...*registry.Endpoint) registry.Service {
 }
 
 func settled(services ...registry.Service) *registry.Snapshot {
-	return &registry.Snapshot{Settled: true, Services: services}
+	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: services}
 }
 
 // serviceWithOutlier returns a service with an endpoint on which clients' requests fail.
@@ -113,7 +113,7 @@ func TestFindings(t *testing.T) {
 	}{
 		{"all is well", Input{Snapshot: settled(service("web", good)), Envoys: []ledger.Envoy{follower}}, "", ""},
 		{"not settled", Input{Snapshot: &registry.Snapshot{}}, "unsettled: just started", ""},
-		{"cut off", Input{Snapshot: &registry.Snapshot{Settled: true, Isolated: true}}, "isolated: may be cut off", ""},
+		{"cut off", Input{Snapshot: &registry.Snapshot{Knowledge: registry.Conditions{Settled: true, Isolated: true}.Knowledge()}}, "isolated: may be cut off", ""},
 		{"a dead service with an Envoy", Input{Snapshot: settled(service("web", dead)), Envoys: []ledger.Envoy{follower}}, "empty: web: 0 of 1 endpoint in service; the last endpoint, 10.0.0.2:80, has been down for 12s: its ports refuse connections; 1 Envoy asks for it", ""},
 		{"a service with an empty pin", Input{Snapshot: settled(pinned)}, "", "unused: web: 0 of 1 endpoint in service; the last endpoint, 10.0.0.1:80, has been out of service for 12s: not in the list pinned by ann; no Envoy of this server asks for it"},
 		{"a dead service without an Envoy", Input{Snapshot: settled(service("web", dead))}, "", "unused: no Envoy of this server asks for it"},
@@ -214,7 +214,7 @@ func TestEachProblemIsNamedToWhomWantsAll(t *testing.T) {
 // It is asked whether it is what it says, which takes a moment.
 func TestMemberThatHasJustJoinedIsNotRefusedYet(t *testing.T) {
 	m := &fleet.Member{ID: uuid.UUID{7}, Role: fleet.RoleUpstream, Service: "web", Liveness: fleet.Alive, Since: now, Quarantine: "it has not answered yet"}
-	snap := &registry.Snapshot{Settled: true, Members: []*fleet.Member{m}}
+	snap := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Members: []*fleet.Member{m}}
 	for after, want := range map[time.Duration]int{time.Second: 0, admissionGracePeriod: 1} {
 		if s := Evaluate(Input{Now: now.Add(after), Snapshot: snap}); len(s.Problems) != want || s.Refused != 1 {
 			t.Errorf("after %s: %+v", after, s.Problems)

@@ -76,7 +76,7 @@ func (l Losses) Departed(s *registry.Service, now time.Time) (list []*registry.E
 
 // Observe compares snap with the previous Snapshot and returns the current losses.
 func (t *LossTracker) Observe(now time.Time, snap *registry.Snapshot) Losses {
-	if !snap.Ready() || snap.Isolated {
+	if !snap.Knowledge.MayConcludeDeath() {
 		return t.losses
 	}
 	lost := maps.Clone(t.losses.ByService) // Copy on write, because readers may still hold the previous map.

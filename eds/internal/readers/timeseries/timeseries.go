@@ -81,7 +81,7 @@ func (store *Store) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case snap := <-store.latest:
-			if snap.Settled {
+			if snap.Knowledge.HasSettled() {
 				store.Observe(snap, time.Now())
 			}
 		case <-next.C:

@@ -204,7 +204,7 @@ func TestHourOfManyServicesTakesLittleMemory(t *testing.T) {
 		snap.Services = append(snap.Services, registrytest.Service(name, "10.0.0.1:80"))
 		requests[name], counts[name] = loadstats.Requests{Done: 70_000, Failed: 7}, loadstats.Requests{Done: 1 << 40, Failed: 1 << 30}
 	}
-	snap.Settled = true
+	snap.Knowledge = registry.Conditions{Settled: true}.Knowledge()
 	encoded, peers := encode(peerResponse{Points: 1, Counts: counts}), []*fleet.Member{{ID: uuid.New()}, {ID: uuid.New()}}
 	before := heapInUse()
 	f := New(Options{

@@ -30,7 +30,7 @@ type downtime struct {
 // downtime of each endpoint.
 func (a *Agent) reap(now time.Time, prev map[probe.Key]downtime) map[probe.Key]downtime {
 	snap, evidence, next := a.opts.Snapshot(), a.opts.Evidence(), make(map[probe.Key]downtime)
-	cannotJudge := !snap.Ready() || snap.Isolated || a.opts.WasPaused(now.Add(-reapInterval))
+	cannotJudge := !snap.Knowledge.MayConcludeDeath() || a.opts.WasPaused(now.Add(-reapInterval))
 	for _, s := range snap.Services {
 		for ep := range s.Each() {
 			key := ep.Key()

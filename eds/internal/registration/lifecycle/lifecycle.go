@@ -260,7 +260,7 @@ func (t *Tracker) markLostEndpoints(now time.Time) {
 	t.forgetUnready(now)
 	t.mu.Unlock()
 	// If this server is still starting or is cut off from the fleet, an unreachable endpoint proves nothing.
-	if !snap.Ready() || snap.Isolated {
+	if !snap.Knowledge.MayConcludeDeath() {
 		return
 	}
 	for _, s := range snap.Services {

@@ -60,7 +60,7 @@ func Varied() registry.Service {
 
 // Settled returns a Snapshot of a server whose view of the gossip pool has settled.
 func Settled(services ...registry.Service) *registry.Snapshot {
-	return &registry.Snapshot{Settled: true, Services: services, Routes: routes(services)}
+	return &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge(), Services: services, Routes: routes(services)}
 }
 
 // routes returns a table in which each service is routed by its own name.

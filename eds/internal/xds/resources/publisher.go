@@ -76,7 +76,7 @@ func (p *Publisher) Update(snap *registry.Snapshot) {
 	now := time.Now()
 	p.Cache.recordEndpointCounts(snap, now)
 	touched := p.applySnapshot(snap, now)
-	p.settled, p.ready = snap.Settled, snap.Ready()
+	p.settled, p.ready = snap.Knowledge.HasSettled(), snap.Knowledge.MayServe()
 	p.publish(touched)
 	p.finishDepartures(now) // Endpoints of a service without subscribers are removed immediately.
 }

@@ -20,7 +20,7 @@ func BenchmarkAcknowledgementOfManyThatLeave(b *testing.B) {
 	defer p.Close()
 	items := make([]ledger.Item, 1000)
 	names := make([]string, len(items))
-	before, after := &registry.Snapshot{Settled: true}, &registry.Snapshot{Settled: true}
+	before, after := &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}, &registry.Snapshot{Knowledge: registry.Conditions{Settled: true}.Knowledge()}
 	for i := range items {
 		names[i] = fmt.Sprintf("service-%04d", i)
 		items[i].Name = names[i]

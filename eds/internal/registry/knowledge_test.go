@@ -1,0 +1,22 @@
+package registry
+
+import "testing"
+
+func TestWhatAServerMayConcludeUnderEachCondition(t *testing.T) {
+	type answers struct{ serve, denyExistence, forget, concludeDeath bool }
+	for conditions, want := range map[Conditions]answers{
+		{}:                              {},
+		{Paused: true}:                  {},
+		{Isolated: true}:                {},
+		{Paused: true, Isolated: true}:  {},
+		{Settled: true}:                 {serve: true, denyExistence: true, forget: true, concludeDeath: true},
+		{Settled: true, Paused: true}:   {denyExistence: true, forget: true},
+		{Settled: true, Isolated: true}: {serve: true, denyExistence: true},
+		{Settled: true, Paused: true, Isolated: true}: {denyExistence: true},
+	} {
+		k := conditions.Knowledge()
+		if got := (answers{k.MayServe(), k.MayDenyExistence(), k.MayForget(), k.MayConcludeDeath()}); got != want {
+			t.Errorf("%+v: got %+v, want %+v", conditions, got, want)
+		}
+	}
+}
