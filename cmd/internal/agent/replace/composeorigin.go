@@ -120,15 +120,19 @@ func (s composeSelection) checkOrigin(project string, old []containers.Info, rer
 		return project != "" && c.Labels[containers.ComposeProjectLabel] == project
 	}
 	// A user who chooses the files of a project that already has containers has chosen that project.
-	hasChosenProject := s.chosen[projectVariable] != "" || (s.chosen[filesVariable] != "" && slices.ContainsFunc(old, isOwn))
+	hasOwn := slices.ContainsFunc(old, isOwn)
+	hasChosenProject := s.chosen[projectVariable] != "" || (s.chosen[filesVariable] != "" && hasOwn)
 	for _, c := range old {
-		isNeighbor := !isOwn(c) && !hasChosenProject && s.isProjectDir(c.Labels[dirLabel])
+		other := c.Labels[containers.ComposeProjectLabel]
+		// If each release has a new directory, a forgotten -p starts a project that is named after that directory.
+		hasLostName := !hasOwn && isNamedAfter(project, s.dir) && other != "" && !isNamedAfter(other, c.Labels[dirLabel])
+		isMeant := s.isProjectDir(c.Labels[dirLabel]) || hasLostName
+		isNeighbor := !isOwn(c) && !hasChosenProject && isMeant
 		if !isOwn(c) && !isNeighbor {
 			continue
 		}
 		m := s.compareFiles(c)
 		if isNeighbor {
-			other := c.Labels[containers.ComposeProjectLabel]
 			m.variables[projectVariable] = other
 			if project != "" {
 				m.reasons = append(m.reasons, fmt.Sprintf("in the project %s, but this run would use %s", other, project))
@@ -173,6 +177,15 @@ func (s composeSelection) compareFiles(c containers.Info) originMismatch {
 		m.variables[envFilesVariable] = cmp.Or(s.join(filterByExistence(envFiles, true), ","), os.DevNull)
 	}
 	return m
+}
+
+// notInProjectName matches what Compose drops from a directory's name to make it a project's name.
+var notInProjectName = regexp.MustCompile(`[^a-z0-9_-]`)
+
+// isNamedAfter reports whether a project has the name that Compose gives by default to the project in dir.
+func isNamedAfter(project, dir string) bool {
+	name := notInProjectName.ReplaceAllString(strings.ToLower(filepath.Base(dir)), "")
+	return project == strings.TrimLeft(name, "_-")
 }
 
 // isProjectDir reports whether a container that was started in dir was started from this run's directory.

@@ -10,10 +10,11 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 )
 
-// The run takes place in the directory "new", with the project "site". "~" stands for the parent of that directory.
+// The run takes place in the directory "new". "~" stands for the parent of that directory.
 func TestRunMustUseWhatTheOldContainersWereStartedWith(t *testing.T) {
 	for name, tt := range map[string]struct {
 		existing               string // Files in addition to new/compose.yaml, separated by spaces.
+		runProject             string // The default is "site".
 		dotEnv, variable       string
 		project, dir           string // The old container's labels. The defaults are this run's.
 		files, envFiles        string
@@ -55,8 +56,10 @@ func TestRunMustUseWhatTheOldContainersWereStartedWith(t *testing.T) {
 			variable: "COMPOSE_FILE=compose.yaml", project: "prod",
 			wantError: "run: COMPOSE_FILE=compose.yaml COMPOSE_PROJECT_NAME=prod RERUN",
 		},
-		"other project elsewhere": {project: "prod", dir: "~/old", files: "~/old/prod.yaml"},
-		"project chosen":          {variable: "COMPOSE_PROJECT_NAME=site", project: "prod"},
+		"other project elsewhere":          {project: "prod", dir: "~/old", files: "~/old/prod.yaml"},
+		"name forgotten in a new release":  {runProject: "new", project: "prod", dir: "~/old", wantError: "COMPOSE_PROJECT_NAME=prod "},
+		"projects named after directories": {runProject: "new", project: "old1", dir: "~/Old.1"},
+		"project chosen":                   {variable: "COMPOSE_PROJECT_NAME=site", project: "prod"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()
@@ -87,7 +90,7 @@ func TestRunMustUseWhatTheOldContainersWereStartedWith(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			warnings, err := selection.checkOrigin("site", []containers.Info{old}, "RERUN")
+			warnings, err := selection.checkOrigin(cmp.Or(tt.runProject, "site"), []containers.Info{old}, "RERUN")
 			assertText(t, "error", errorText(err), expand(tt.wantError))
 			assertText(t, "warning", strings.Join(warnings, "\n"), tt.wantWarning)
 		})
