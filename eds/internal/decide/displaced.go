@@ -46,7 +46,8 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 			// Since is when gossip declared the lost member dead, which may be some time after it died.
 			startedLater := m.Started.After(plan.member.Started) &&
 				m.Started.After(plan.member.Since.Add(-maxGossipDetectionTime))
-			if startedLater && !plan.abandoned && m.Service != plan.member.Service && !isRestartedRegistrar(m, plans) {
+			isOtherService := m.Service != plan.member.Service
+			if startedLater && !plan.abandoned && isOtherService && !isRestartedRegistrar(m, plan.member, plans) {
 				plan.abandoned = true
 				displaced = append(displaced, plan)
 			}
@@ -55,11 +56,15 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	return displaced
 }
 
-// isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address. In
-// that case, its application already had the address.
-func isRestartedRegistrar(m *fleet.Member, plans []probePlan) bool {
+// isRestartedRegistrar reports whether m has replaced an earlier registrar of the same service at the same address, which
+// ran alongside the lost one. In that case, its application already had the address. Gossip remembers members for an
+// hour, so an earlier one may also be a previous owner of the port, which proves nothing.
+func isRestartedRegistrar(m, lost *fleet.Member, plans []probePlan) bool {
 	return slices.ContainsFunc(plans, func(plan probePlan) bool {
 		before := plan.member
-		return before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr && before.Started.Before(m.Started)
+		isPredecessor := before.Service == m.Service && before.Endpoint.Addr == m.Endpoint.Addr &&
+			before.Started.Before(m.Started)
+		ranAlongside := before.Liveness == fleet.Alive || before.Since.After(lost.Started)
+		return isPredecessor && ranAlongside && before.Probe.OnBehalf
 	})
 }

@@ -76,3 +76,23 @@ func TestLostRegistrarStaysWhereTheOtherOneOfItsProgramIsRestarted(t *testing.T)
 		t.Error("a live endpoint is given up")
 	}
 }
+
+func TestLostRegistrarYieldsToAServiceThatHadItsPortBefore(t *testing.T) {
+	start, lost := time.Unix(500, 0), time.Unix(1000, 0)
+	member := func(n byte, service string, live fleet.Liveness, started, since time.Time) *fleet.Member {
+		return &fleet.Member{
+			ID: uuid.UUID{n}, Role: fleet.RoleUpstream, Service: service, Liveness: live, Since: since, Started: started,
+			Endpoint: fleet.Endpoint{Addr: netip.MustParseAddrPort("10.0.0.1:80"), Health: fleet.Healthy},
+			Probe:    fleet.Probe{Kind: fleet.ProbeTCP, OnBehalf: true},
+		}
+	}
+	previousOwner := member(1, "other", fleet.Left, start.Add(-time.Minute), start.Add(-time.Second))
+	old := member(2, "old", fleet.Dead, start, lost)
+	successor := member(3, "other", fleet.Alive, lost, lost)
+	good := map[probe.Key]probe.Evidence{probe.KeyOf(old): {Verdict: probe.Good, Probed: true, Since: start}}
+	var kept targetSet
+	kept.update(lost, []*fleet.Member{previousOwner, old, successor}, nil, good)
+	if kept.finalEvidence[probe.KeyOf(old)].Verdict != probe.Replaced {
+		t.Error("the lost registrar keeps the address")
+	}
+}
