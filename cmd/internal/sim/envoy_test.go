@@ -58,6 +58,7 @@ type envoyRun struct {
 	routes   map[string]string            // The service for each host name.
 	versions map[string]map[string]string // By type and name. State-of-the-world has one version, with the name "".
 	load     map[target]*load
+	addedAt  map[target]time.Time
 
 	nextServer int // The position of the round robin, which discovery and load reports share.
 	// source is the run of a server that it last received a response from. May be nil.
@@ -89,6 +90,7 @@ func (w *world) startEnvoy(of *envoy) {
 		clusters:   make(map[string]cluster),
 		versions:   map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
 		load:       make(map[target]*load),
+		addedAt:    make(map[target]time.Time),
 		nextServer: w.jitter.IntN(len(w.servers)),
 	}
 	e := new(*of) // The goroutines of this run must not see the next one.
@@ -333,7 +335,7 @@ func (w *world) setClusters(e *envoy, update map[string]cluster) {
 		}
 	}
 	for _, t := range removed {
-		w.endpointWasRemoved(e, t, -growth)
+		w.endpointWasRemoved(e, t, -growth-w.countOutOfService(slices.Collect(maps.Keys(update))))
 	}
 }
 
@@ -345,6 +347,7 @@ func (w *world) setCluster(e *envoy, service string, next cluster) (removed []ne
 	change := ""
 	for _, addr := range added {
 		change += fmt.Sprint(" +", addr)
+		e.addedAt[target{service, addr}] = time.Now()
 		if a := w.latestAppAt(target{service, addr}); a.servedAt.IsZero() {
 			a.servedAt = time.Now()
 		}

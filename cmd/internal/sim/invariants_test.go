@@ -68,7 +68,7 @@ var healthyEndpointsStay = &invariant{"A fault of one EDS server or its network 
 	"Envoy, so it costs your callers nothing."}
 
 // endpointWasRemoved is called when an Envoy stops routing to an endpoint. shortfall is how many fewer endpoints the
-// Envoy has after the whole update.
+// Envoy has after the whole update, beyond those that are rightly out of service.
 func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	a := w.latestAppAt(t)
 	isHealthy := a.isAvailable() && a.isSteady && !w.mayBeDrained(t)
@@ -79,7 +79,7 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	// A server that has lost all data only waits until it knows as many endpoints as the Envoy, served or not, and only for
 	// as long as applications need to renew their registrations (docs/failure.md, "Start and return").
 	hasLostAll := len(w.round.lostDisks) == len(w.servers)
-	if hasLostAll && (shortfall <= w.countOutOfService() || a.kind == registeredOnce) {
+	if hasLostAll && (shortfall <= 0 || a.kind == registeredOnce) {
 		return
 	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/security.md).
@@ -93,10 +93,12 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 }
 
 // countOutOfService counts the endpoints that a server may have learned of in this round, but rightly does not serve.
-func (w *world) countOutOfService() int {
+func (w *world) countOutOfService(services []string) int {
+	// A restored server with the fleet's CA does not count dead endpoints, so it sends no fewer (docs/backup.md).
+	countsDead := !w.hasCA || !w.round.has("restore")
 	return len(filter(w.apps, func(a *app) bool {
-		hasRun := a.isRunning() || a.process.endedAt.After(w.round.beganAt)
-		return hasRun && (!a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine))
+		isCounted := a.isRunning() || (countsDead && a.process.endedAt.After(w.round.beganAt))
+		return isCounted && slices.Contains(services, a.service) && (!a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine))
 	}))
 }
 
@@ -126,9 +128,12 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	w.count("requests that reached another service")
 	previous := w.latestAppAt(c.target)
 	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
+	// A restored server hands out no container's port before the agent has confirmed it (docs/backup.md).
+	isFromBackup := w.round.has("restore") && previous.kind == inContainer &&
+		c.envoy.addedAt[c.target].After(latestOf(receiver.startedAt, w.servers[0].startedAt))
 	for _, f := range w.round.faults {
 		// An Envoy keeps its last endpoints until a server that knows the fleet can reach it (docs/failure.md).
-		if f.recovery > 0 {
+		if f.recovery > 0 && !isFromBackup {
 			isNoticeable = isNoticeable && !f.isActive()
 			noticeableAt = latestOf(noticeableAt, f.endedAt.Add(f.recovery))
 		}
@@ -231,11 +236,22 @@ func (w *world) serverHasExited(s *server, err error) {
 var statusIsTrue = &invariant{"`rollcall status` reports a lasting outage, and returns to \"all is well\" once the " +
 	"fleet has healed, so you can page on it."}
 
-// isAboutThePresent is false for the two problems that report an event for ten minutes (docs/alerts.md): the loss of a
-// third of a service, and a registration that has replaced another.
-func isAboutThePresent(p client.Seen) bool {
-	reportsEvent := p.Kind == "part" || p.Kind == "replaced"
-	return !reportsEvent || time.Since(p.Since) > 10*time.Minute
+// isAboutAFault is false for the problems that a healed fleet may rightly have (docs/alerts.md).
+func (w *world) isAboutAFault(p client.Seen) bool {
+	switch p.Kind {
+	case "part", "replaced": // These report an event for ten minutes.
+		return time.Since(p.Since) > 10*time.Minute
+	case "version", "split": // The applications may have come back with only one version.
+		versions := make(map[string]bool)
+		for _, s := range w.slots {
+			if s.service == p.Service && s.app.isAvailable() && !s.machine.isRevoked && !w.mayBeDrained(s.app.target()) {
+				versions[versionAt(s.app.addr)] = true
+			}
+		}
+		return len(versions) > 1
+	default:
+		return true
+	}
 }
 
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
@@ -247,7 +263,7 @@ func (w *world) outageHasLasted(f *fault) {
 		return
 	}
 	w.count("outages for which the status was checked")
-	if !slices.ContainsFunc(verdict.Problems, isAboutThePresent) {
+	if !slices.ContainsFunc(verdict.Problems, w.isAboutAFault) {
 		w.report(violation{invariant: statusIsTrue, fault: f, server: s, text: s.machine.name + " says that all is well"})
 	}
 }
@@ -259,7 +275,7 @@ func (w *world) findFalseAlarm() *violation {
 		if err := w.ask(s, "/verdict", &verdict); err != nil {
 			return &violation{invariant: statusIsTrue, text: fmt.Sprintf("%s has no status: %v", s.machine.name, err)}
 		}
-		for _, p := range filter(verdict.Problems, isAboutThePresent) {
+		for _, p := range filter(verdict.Problems, w.isAboutAFault) {
 			return &violation{
 				invariant: statusIsTrue, server: s, problem: p.Finding,
 				text: fmt.Sprintf("%s still reports the problem %q: %s", s.machine.name, p.Kind, p.Text),

@@ -13,14 +13,6 @@ type knownViolation struct {
 
 var knownViolations = []knownViolation{
 	{
-		name:       "the drain of a registration ignores a server that was just lost",
-		invariants: []*invariant{waitsAreTrue},
-		matches: func(w *world, v violation) bool {
-			isRegistration := v.app != nil && v.app.registration == nil
-			return isRegistration && slices.ContainsFunc(w.faultsOf(v.envoy.source.machine), (*fault).losesServer)
-		},
-	},
-	{
 		name:       "a server that is cut off briefly declares its agent's machine vanished",
 		invariants: []*invariant{healthyEndpointsStay},
 		matches: func(w *world, v violation) bool {
@@ -39,9 +31,4 @@ var knownViolations = []knownViolation{
 			return hasDied && slices.ContainsFunc(w.slots, isTakenByMember)
 		},
 	},
-}
-
-// losesServer reports whether gossip may declare a server on one of the victims dead.
-func (f *fault) losesServer() bool {
-	return slices.Contains([]string{"kill", "power-cut", "lost-disk", "partition", "bad-network"}, f.kind)
 }

@@ -64,7 +64,13 @@ func (w *world) startServer(s *server) {
 			opts.Machines = w.machineOptions(m, p)
 		}
 		var err error
-		w.blocking(func() { err = eds.Run(p.ctx, opts) })
+		for delay := time.Duration(0); w.sleepUnlessDone(p.ctx, delay); delay = time.Second {
+			isDiskFull := p.net.DiskError() != nil
+			w.blocking(func() { err = eds.Run(p.ctx, opts) })
+			if !isDiskFull { // A server may refuse to start on a full disk. Its service manager then tries again.
+				break
+			}
+		}
 		if p.ctx.Err() == nil {
 			w.serverHasExited(s, err)
 		}

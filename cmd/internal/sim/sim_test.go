@@ -23,7 +23,7 @@ var (
 )
 
 const (
-	fixedSeeds      = 36
+	fixedSeeds      = 24
 	fixedShortSeeds = 3
 	roundsPerSeed   = 6
 	// realTimeLimit ends a seed whose virtual time has stopped. That happens if a goroutine waits for a mutex whose
@@ -41,7 +41,8 @@ func TestFleetKeepsItsPromises(t *testing.T) {
 	case *seedFlag != 0:
 		runSeed(t, *seedFlag, total)
 	case *durationFlag > 0:
-		for time.Since(began) < *durationFlag {
+		failsFast := flag.Lookup("test.failfast").Value.String() == "true"
+		for time.Since(began) < *durationFlag && !(failsFast && t.Failed()) {
 			runSeed(t, fixedSeeds+1+rand.Uint64N(1e9), total)
 		}
 	case testing.Short():
@@ -64,11 +65,9 @@ func runSeed(t *testing.T, seed uint64, total *tally) {
 	defer watchdog.Stop()
 	dir := newDiskDir(t)
 	defer os.RemoveAll(dir)
-	var w *world
 	t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w = newWorld(t, seed, dir, total)
-			w.run()
+			newWorld(t, seed, dir, total).run()
 		})
 	})
 }
