@@ -55,6 +55,7 @@ type fault struct {
 	begin, end func()
 
 	victims []*machine // The machines that it affects.
+	cutFrom []*machine // For a partition: the machines that the victim cannot exchange packets with.
 	// stopsProcesses is set if it stops or starts processes on its victims. Two such faults never share a victim.
 	stopsProcesses bool
 	// harmsApps is set if the applications on its victims may rightly be taken out of service.
@@ -225,6 +226,7 @@ func planPartition(w *world, f *fault) bool {
 	if len(far) < len(others) {
 		farText = namesOf(far)
 	}
+	f.cutFrom = far
 	direction := pick(w.plan, []string{"to and from", "to and from", "to", "from"})
 	f.text = fmt.Sprintf("%s loses all packets %s %s", m.name, direction, farText)
 	f.victims = []*machine{m}

@@ -82,6 +82,9 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	if hasLostAll && (shortfall <= 0 || a.kind == registeredOnce) {
 		return
 	}
+	if w.looksSilentTo(e.source.machine, a) {
+		return
+	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/security.md).
 	if a.kind == inContainer && !a.machine.agent.isRunning() && w.round.has("revocation") {
 		return
@@ -89,6 +92,18 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 	w.report(violation{
 		invariant: healthyEndpointsStay, envoy: e, app: a,
 		text: fmt.Sprintf("%s has removed %s from %s", e.source.name, a, e),
+	})
+}
+
+// looksSilentTo reports whether a server must take an application for dead (docs/failure.md, "When an endpoint does not
+// answer"): it reaches neither the application nor any other server, but at least half of the service.
+func (w *world) looksSilentTo(observer *machine, a *app) bool {
+	return slices.ContainsFunc(w.faultsOf(observer), func(f *fault) bool {
+		isCut := func(m *machine) bool { return slices.Contains(f.cutFrom, m) }
+		hasWitness := slices.ContainsFunc(w.servers, func(s *server) bool { return s.machine != observer && !isCut(s.machine) })
+		all := filter(w.slots, func(s *slot) bool { return s.service == a.service })
+		unreachable := filter(all, func(s *slot) bool { return isCut(s.machine) })
+		return isCut(a.machine) && !hasWitness && 2*len(unreachable) <= len(all)
 	})
 }
 

@@ -21,6 +21,22 @@ var knownViolations = []knownViolation{
 		},
 	},
 	{
+		name:       "a server trusts the ports of its own machine's containers after a reboot",
+		invariants: []*invariant{requestsReachTheirService},
+		matches: func(_ *world, v violation) bool {
+			m := v.app.machine
+			return v.app.kind == inContainer && m.server != nil && v.app.startedAt.Before(m.bootedAt) && !m.agent.isRunning()
+		},
+	},
+	{
+		name:       "a restored server without the fleet's CA lets the backup's dead endpoints stand in for live ones",
+		invariants: []*invariant{healthyEndpointsStay},
+		matches: func(w *world, v violation) bool {
+			isNewerThanBackup := v.app.startedAt.After(w.backup.madeAt)
+			return w.round.has("restore") && !w.hasCA && isNewerThanBackup
+		},
+	},
+	{
 		name:       "a member of the gossip pool does not displace the overdue HTTP registration at its address",
 		invariants: []*invariant{requestsReachTheirService, fleetConverges},
 		matches: func(w *world, v violation) bool {

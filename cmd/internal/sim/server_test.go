@@ -127,6 +127,7 @@ func (w *world) stopServer(s *server) {
 // backup is an archive of the first server's data.
 type backup struct {
 	archive []byte
+	madeAt  time.Time
 	values  map[*record]string // The operator's records at that time.
 }
 
@@ -136,7 +137,7 @@ func (w *world) makeBackup() {
 	dir := w.servers[0].dataDir
 	w.blocking(func() { err = eds.Backup(context.Background(), &archive, dir) })
 	w.must(err)
-	w.backup = &backup{archive: archive.Bytes(), values: make(map[*record]string)}
+	w.backup = &backup{archive: archive.Bytes(), madeAt: time.Now(), values: make(map[*record]string)}
 	for _, r := range w.operator.records {
 		w.backup.values[r] = r.settled
 	}
