@@ -53,7 +53,7 @@ func listenNested(logger *slog.Logger) *nestedRegistrations {
 	listener, err := net.Listen("unix", "@rollcall-run-"+uuid.NewString())
 	if err != nil {
 		logger.Warn("cannot open the socket for rollcall register within the program; its endpoints will be "+
-			"drained only after the program gets SIGTERM", "err", err)
+			"drained only after the program gets its stop signal", "err", err)
 		return nil
 	}
 	return newNestedRegistrations(listener)
@@ -170,7 +170,7 @@ func connectToParent(logger *slog.Logger) *parentRun {
 	conn, err := net.DialTimeout("unix", address, handshakeTimeout) // #nosec G704 -- The address comes from rollcall run.
 	if err != nil {
 		logger.Warn("rollcall run, which started this program, does not answer; this endpoint will be drained only "+
-			"after the program gets SIGTERM", "err", err)
+			"after the program gets its stop signal", "err", err)
 		return parent
 	}
 	parent.conn = conn
