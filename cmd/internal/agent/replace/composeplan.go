@@ -39,7 +39,10 @@ func (p composeProject) plan(service string, running, stopped []containers.Info,
 			return plan{}, err
 		}
 		result.addSteps(name, p.Services[name], old)
-		result.warnOfAnonymousVolumes(p.Services[name], old)
+		// Another service of the file, such as a migration that has finished, gets no new container and so keeps its own.
+		stale := slices.DeleteFunc(byComposeService(stopped)[name], func(c containers.Info) bool { return !p.owns(c) })
+		result.stale = append(result.stale, stale...)
+		result.warnOfAnonymousVolumes(p.Services[name], slices.Concat(old, stale))
 		if p.needsStartStep(name) {
 			result.removesEarly = true
 		}
@@ -48,7 +51,6 @@ func (p composeProject) plan(service string, running, stopped []containers.Info,
 		result.note("Compose must start these containers itself, so each old one is removed at the end of its step; " +
 			"to go back, deploy the old image")
 	}
-	result.stale = slices.DeleteFunc(slices.Clone(stopped), func(c containers.Info) bool { return !p.owns(c) })
 	return result, nil
 }
 

@@ -88,3 +88,34 @@ func TestWhatCannotOverlapIsRefusedUnlessNothingRuns(t *testing.T) {
 		}
 	}
 }
+
+// stoppedContainer returns a container of a service in a Compose project.
+func stoppedContainer(project, service string) containers.Info {
+	name := project + "-" + service + "-1"
+	return containers.Info{ID: name, Name: name, Labels: map[string]string{
+		containers.ComposeProjectLabel: project, containers.ComposeServiceLabel: service,
+	}}
+}
+
+func TestOnlyStoppedContainersOfTheReplacedServiceAreRemoved(t *testing.T) {
+	project := composeProject{Name: "site", Services: map[string]composeService{"shop": {}, "migrate": {}}}
+	stopped := []containers.Info{
+		stoppedContainer("site", "migrate"), stoppedContainer("site", "shop"), stoppedContainer("other", "shop"),
+	}
+	p, err := project.plan("shop", nil, stopped, "docker compose up -d")
+	if got := namesOf(p.stale, ", "); err != nil || got != "site-shop-1" {
+		t.Errorf("it removes %q, and the error is %v", got, err)
+	}
+}
+
+func TestAnonymousVolumeOfAStoppedContainerGetsAWarning(t *testing.T) {
+	project := composeProject{Name: "site", Services: map[string]composeService{"shop": {}}}
+	volume := strings.Repeat("a", 64)
+	crashed := stoppedContainer("site", "shop")
+	crashed.Volumes = map[string]string{"/data": volume}
+	p, err := project.plan("shop", nil, []containers.Info{crashed}, "docker compose up -d")
+	if err != nil {
+		t.Fatal(err)
+	}
+	assertText(t, "note", strings.Join(p.notes, "\n"), "anonymous volume "+volume)
+}
