@@ -47,8 +47,8 @@ func (r *Orphans) Update(snap *registry.Snapshot) {
 	r.latest.Put(snap)
 }
 
-// Run checks for orphaned overrides every second until ctx is done. It revokes nothing before gossip has settled or
-// while this server may be partitioned.
+// Run checks for orphaned overrides every second until ctx is done. It revokes nothing while a missing process may be
+// this server's own fault.
 func (r *Orphans) Run(ctx context.Context) {
 	snap := &registry.Snapshot{}
 	tick := time.NewTicker(orphanCheckInterval)
@@ -61,7 +61,7 @@ func (r *Orphans) Run(ctx context.Context) {
 			continue
 		case <-tick.C:
 		}
-		if !snap.Knowledge.MayForget() {
+		if !snap.Knowledge.MayConcludeDeath() {
 			continue
 		}
 		for _, o := range r.findOrphans(snap, time.Now()) {
