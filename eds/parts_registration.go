@@ -99,6 +99,7 @@ func newRegistration(
 		Tracker:             apps,
 		RegistrationService: service,
 		CheckNow:            func(endpoint probe.Key) { evidence.prober.Check(endpoint, true) },
+		CheckOwnNetwork:     agentserver.OwnNetworkCheck(cluster.pool),
 		MachineReachable:    isMachineUp,
 		WasPaused:           evidence.prober.PausedSince,
 		Barrier:             acks.barrier,

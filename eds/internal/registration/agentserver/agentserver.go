@@ -80,6 +80,8 @@ type Options struct {
 	CheckNow func(endpoint probe.Key)
 	// Reports whether an agent's machine responds at all.
 	MachineReachable func(ctx context.Context, agent uuid.UUID, ports []netip.AddrPort) bool
+	// Checks this server's own network by contacting anyone who is not on the agent's machine.
+	CheckOwnNetwork func(ctx context.Context, machine netip.Addr) NetworkState
 	// Reports whether this process has been paused since the given time.
 	WasPaused func(since time.Time) bool
 	// Signaled after a gossip key was removed. Agents that do not reconnect with a remaining key lose their

@@ -59,6 +59,7 @@ func withFixture(t *testing.T, f func(r *fixture)) {
 		r.Server = New(Options{
 			Store: store, Tracker: follower, MaxEndpoints: 2, Logger: logger, CheckNow: func(probe.Key) {},
 			RegistrationService: &registration.Service{Store: store, Probe: func(context.Context, fleet.Member) error { return nil }},
+			CheckOwnNetwork:     func(context.Context, netip.Addr) NetworkState { return NetworkWorks },
 			WasPaused:           func(time.Time) bool { return false },
 		})
 		ctx, cancel := context.WithCancel(t.Context())

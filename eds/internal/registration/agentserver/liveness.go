@@ -25,6 +25,16 @@ const (
 	reauthTimeout        = 30 * time.Second       // Time for agents to reconnect after a gossip key was removed.
 )
 
+// NetworkState is the result of Options.CheckOwnNetwork.
+type NetworkState int
+
+// The values of NetworkState.
+const (
+	NetworkUnknown NetworkState = iota // There is nobody to contact.
+	NetworkWorks                       // Somebody has answered.
+	NetworkFails                       // Nobody has answered, so this server may be the one that is cut off.
+)
+
 // Conn is the connection of an agent.
 type Conn interface {
 	// Heard returns the agent's member ID and the time when it last sent data.
@@ -44,9 +54,9 @@ func WithConn(ctx context.Context, c net.Conn) context.Context {
 // Run tells agents whether their new endpoints are served, and acts as a failure detector for agents, until ctx is
 // done. The detector is needed because a connection stays open when the machine at its other end dies.
 //
-// When an agent has sent nothing for agentTimeout, this server probes its machine. If nothing responds, the machine has
-// vanished and all EDS servers start checking the agent's endpoints at once. Otherwise the agent gets until
-// extendedAgentTimeout.
+// When an agent has sent nothing for agentTimeout, this server probes its machine. If nothing there responds while
+// others do, the machine has vanished and all EDS servers start checking the agent's endpoints at once. Otherwise the
+// agent gets until extendedAgentTimeout.
 func (s *Server) Run(ctx context.Context) {
 	tick := time.NewTicker(livenessInterval)
 	defer tick.Stop()
@@ -76,7 +86,7 @@ func (s *Server) Run(ctx context.Context) {
 					a.reportDecisions(snap)
 				}
 			})
-			for _, a := range s.markTimedOut(now) {
+			for _, a := range s.markTimedOut(now, snap.Knowledge) {
 				probing.Go(func() { a.handleTimeout(ctx) })
 			}
 		}
@@ -93,9 +103,9 @@ func (s *Server) forEachAgent(do func(*agent)) {
 }
 
 // markTimedOut marks the agents that have just timed out as unreachable and returns them. It also restores those that
-// respond again. If many agents are quiet at once or this process was paused, the fault is probably here, so the longer
-// timeout applies.
-func (s *Server) markTimedOut(now time.Time) (timedOut []*agent) {
+// respond again. If many agents are quiet at once, or this server may not conclude that anything has died, the fault is
+// probably here, so the longer timeout applies.
+func (s *Server) markTimedOut(now time.Time, knowledge registry.Knowledge) (timedOut []*agent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// quiet counts the agents that have sent nothing for agentTimeout. Many means more than one, and more than a
@@ -116,7 +126,7 @@ func (s *Server) markTimedOut(now time.Time) (timedOut []*agent) {
 			}
 		}
 	}
-	if quiet > max(1, len(s.agents)/4) || s.WasPaused(now.Add(-agentTimeout)) {
+	if quiet > max(1, len(s.agents)/4) || !knowledge.MayConcludeDeath() || s.WasPaused(now.Add(-agentTimeout)) {
 		kept := timedOut[:0]
 		for _, a := range timedOut {
 			if now.Sub(a.lastReceived()) > extendedAgentTimeout {
@@ -174,9 +184,8 @@ func (a *agent) lastReceived() time.Time {
 func (a *agent) handleTimeout(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, machineProbeTimeout)
 	defer cancel()
-	id, _ := a.conn.Heard()
-	vanished := !a.MachineReachable(ctx, id, a.samplePorts())
-	if ago := time.Since(a.lastReceived()); ago <= agentTimeout || !vanished && ago <= extendedAgentTimeout {
+	vanished := a.hasMachineVanished(ctx)
+	if ago := time.Since(a.lastReceived()); ago <= agentTimeout || (!vanished && ago <= extendedAgentTimeout) {
 		a.Server.mu.Lock()
 		defer a.Server.mu.Unlock()
 		a.unreachable, a.machineSeenAt = false, time.Now()
@@ -190,6 +199,24 @@ func (a *agent) handleTimeout(ctx context.Context) {
 	a.Server.mu.Lock()
 	defer a.Server.mu.Unlock()
 	a.unreachable = true // Set even if the agent has responded meanwhile, so that handleRecovery runs afterwards.
+}
+
+// hasMachineVanished reports whether the agent's machine does not respond although this server's network works. Both
+// are checked at once, so that an outage that ends meanwhile affects both. If there is nobody else to contact, only the
+// length of the silence tells a lost machine from a hiccup.
+func (a *agent) hasMachineVanished(ctx context.Context) bool {
+	network := make(chan NetworkState, 1)
+	go func() { network <- a.CheckOwnNetwork(ctx, a.machineIP) }()
+	id, _ := a.conn.Heard()
+	isReachable := a.MachineReachable(ctx, id, a.samplePorts())
+	switch state := <-network; {
+	case isReachable || state == NetworkFails:
+		return false
+	case state == NetworkWorks:
+		return true
+	default:
+		return time.Since(a.lastReceived()) > extendedAgentTimeout
+	}
 }
 
 // samplePorts returns a few endpoints at the machine's own IP address. Its kernel responds on each of them, unless a
