@@ -159,6 +159,8 @@ type Registration struct {
 	// Earlier lists the gossip addresses of EDS servers that run a release without HTTP registration. Their Envoys do
 	// not receive the endpoint.
 	Earlier []string `json:"earlier,omitempty"`
+	// Warning is set if the EDS server cannot write to its disk. The endpoint is served all the same.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Deregistration is the response to an application that deregisters an endpoint over HTTP.

@@ -2540,6 +2540,7 @@ components:
         expires_in_s: { type: integer, description: The number of seconds after which the registration is overdue unless it is renewed. }
         servers: { type: array, items: { type: string }, description: The addresses of the EDS servers that accept registrations. }
         earlier: { type: array, items: { type: string }, description: EDS servers whose release does not support HTTP registration. Their Envoys do not receive this endpoint. }
+        warning: { type: string, description: Present if this EDS server cannot write to its disk and may forget the registration when it restarts. }
     Deregistration:
       type: object
       additionalProperties: false

@@ -28,6 +28,7 @@ import (
 // Registrations is the store of endpoints that applications register over HTTP.
 type Registrations interface {
 	WaitSaved(ctx context.Context, addr netip.AddrPort)
+	IsSaveFailing() bool
 	Renew(endpoint probe.Key) (terms regstore.LeaseTerms, active bool)
 	HoldInstance(addr netip.AddrPort, instance string) (release func())
 	Renewal(endpoint probe.Key) (regstore.Renewal, bool)
@@ -163,6 +164,10 @@ func (a *apiHandler) viewRegistration(
 	}
 	if !state.Served {
 		v.Cause = state.Cause
+	}
+	if a.Registrations.IsSaveFailing() { // An error status would make many applications exit.
+		v.Warning = "this EDS server cannot write to its disk, so it may forget the registration when it restarts: " +
+			"keep renewing it, and see rollcall status"
 	}
 	if state.Acked.Of > 0 {
 		v.Acked = &state.Acked

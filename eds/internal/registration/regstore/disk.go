@@ -61,6 +61,13 @@ func (s *Store) WaitSaved(ctx context.Context, addr netip.AddrPort) {
 	}
 }
 
+// IsSaveFailing reports whether the last write has failed. The store keeps working from memory, and retries.
+func (s *Store) IsSaveFailing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.isSaveFailing
+}
+
 // saveLoop writes changes to disk until ctx is done. Addresses that could not be written are retried with every later
 // write.
 func (s *Store) saveLoop(ctx context.Context) {
@@ -89,9 +96,9 @@ func (s *Store) saveLoop(ctx context.Context) {
 
 // save writes the changed addresses and those that failed before. It returns the addresses that failed this time, and
 // logs only the first of consecutive failures.
-func (s *Store) save(failed map[netip.AddrPort]bool) map[netip.AddrPort]bool {
+func (s *Store) save(failed map[netip.AddrPort]bool) (stillFailed map[netip.AddrPort]bool) {
 	addrs, put, deleteKeys := s.beginWrite(failed)
-	defer s.endWrite()
+	defer func() { s.endWrite(len(stillFailed) > 0) }()
 	if len(addrs) == 0 {
 		return nil
 	}
@@ -132,9 +139,10 @@ func (s *Store) beginWrite(
 }
 
 // endWrite wakes the requests that are waiting for the current write.
-func (s *Store) endWrite() {
+func (s *Store) endWrite(hasFailed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.isSaveFailing = hasFailed
 	close(s.saving.done)
 	s.saving = pendingWrite{}
 }

@@ -35,9 +35,16 @@ func TestRegistrationsAreSavedOnceThereIsRoomAgain(t *testing.T) {
 	withStoreOn(t, disk, func(t *testing.T, s *Store) {
 		disk.full.Store(true)
 		id := put(t, s, newRequest("shop", "alice", ""))
+		s.WaitSaved(t.Context(), addr)
+		if !s.IsSaveFailing() {
+			t.Error("the request does not learn that its write has failed")
+		}
 		time.Sleep(time.Minute)
 		disk.full.Store(false)
 		time.Sleep(3 * time.Second)
+		if s.IsSaveFailing() {
+			t.Error("the failure is still reported after a successful write")
+		}
 		if m := onlyMember(t, open(t, disk, 2)); m.ID != id { // it was killed
 			t.Errorf("after a crash it is %+v", m)
 		}

@@ -76,6 +76,7 @@ type Store struct {
 	members         memberList          // Active and recently ended registrations.
 	unsaved         pendingWrite        // The next disk write.
 	saving          pendingWrite        // The disk write in progress, if any.
+	isSaveFailing   bool                // The last disk write failed.
 	openRequests    map[probe.Key]int   // Number of long-lived requests to this server, by endpoint. See Hold.
 	openInstances   map[instanceKey]int // The same, by instance. See HoldInstance.
 	suspects        map[*entry]bool     // The entries that are suspected. See suspicion.go.
