@@ -2,6 +2,7 @@ package roster
 
 import (
 	"bytes"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -78,6 +79,11 @@ func (l List) members(include func(Server) bool) (members []*fleet.Member) {
 		}
 	}
 	return members
+}
+
+// HasSameStates reports whether both lists have the same servers in the same states.
+func (l List) HasSameStates(other List) bool {
+	return slices.EqualFunc(l, other, func(a, b Server) bool { return a.ID == b.ID && a.State == b.State })
 }
 
 // Find returns the server with the given ID.

@@ -136,12 +136,21 @@ func (a *Agent) Run(ctx context.Context) {
 	tick := time.NewTicker(reapInterval)
 	defer tick.Stop()
 	var down map[probe.Key]downtime
+	var adoptedFor roster.List // The servers at the last call of adoptTTLs.
+	hasAdopted := false
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case snap := <-a.snapshots:
-			a.turn.Store(new(a.opts.Roster.Servers().Turn(a.opts.Self)))
+			servers := a.opts.Roster.Servers()
+			a.turn.Store(new(servers.Turn(a.opts.Self)))
+			isAdoptionDue := !hasAdopted || !servers.HasSameStates(adoptedFor)
+			if isAdoptionDue && snap.Knowledge.MayDenyExistence() {
+				a.adoptTTLs(servers)
+				adoptedFor = servers
+				hasAdopted = true
+			}
 			checks.update(ctx, snap)
 		case now := <-tick.C:
 			down = a.reap(now, down)

@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
@@ -65,15 +66,19 @@ func withFixtures(t *testing.T, n int, f func(servers []*fixture)) {
 		dbs = append(dbs, databasetest.New(t))
 	}
 	synctest.Test(t, func(t *testing.T) {
+		var members []*fleet.Member
+		for i := range dbs {
+			members = append(members, &fleet.Member{ID: uuid.UUID{byte(i + 1)}, Role: fleet.RoleEDS, Liveness: fleet.Alive})
+		}
 		var servers []*fixture
 		for i, db := range dbs {
-			servers = append(servers, startFixture(t, uuid.UUID{byte(i + 1)}, db))
+			servers = append(servers, startFixture(t, members[i].ID, db, members...))
 		}
 		f(servers)
 	})
 }
 
-func startFixture(t *testing.T, self uuid.UUID, db database.Transactor) *fixture {
+func startFixture(t *testing.T, self uuid.UUID, db database.Transactor, members ...*fleet.Member) *fixture {
 	store, err := regstore.New(regstore.Options{Self: self, DB: db, Combine: Combine, Maintenance: MaintenanceOf, ListEndedFor: time.Hour, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
@@ -92,6 +97,7 @@ func startFixture(t *testing.T, self uuid.UUID, db database.Transactor) *fixture
 	service := &registration.Service{Store: store, Tracker: follower}
 	logger := slog.New(slog.NewTextHandler(&r.log, nil))
 	r.Agent = New(Options{
+		Roster:              roster.New(roster.Options{Self: self, Members: func() []*fleet.Member { return members }}),
 		RegistrationService: service, Self: self, Snapshot: r.decide, Store: store, Tracker: follower, DenyReason: refuses, LocalAddr: netip.MustParseAddr("10.0.0.7"), Allow: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")},
 		Dial: r.dial, LookupHost: lookUpTestHost, Evidence: r.evidence, WasPaused: func(time.Time) bool { return r.paused.Load() },
 		Incidents: registration.NewIncidents(logger), Logger: logger,

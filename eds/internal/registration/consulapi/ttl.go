@@ -3,10 +3,16 @@ package consulapi
 import (
 	"maps"
 	"net/netip"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
+	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
 )
 
 // ttlScanInterval limits how often the countdowns of one machine are examined, because it may have thousands.
@@ -14,8 +20,8 @@ const ttlScanInterval = 100 * time.Millisecond
 
 // ttlTable tracks the TTL checks whose updates arrive at this server. A local Consul agent knows that a missing update
 // is the application's fault, but here the network may be the cause. A TTL therefore expires only at a moment when this
-// server receives a request or a heartbeat from the same machine. The table is not saved, so a restarted server expires
-// nothing until it has received an update. It is safe for concurrent use.
+// server receives a request or a heartbeat from the same machine. The table is not saved, so the countdowns of a server
+// that has stopped begin anew (see adoptTTLs). It is safe for concurrent use.
 type ttlTable struct {
 	mu       sync.Mutex
 	machines map[netip.Addr]*machineTTLs
@@ -30,6 +36,20 @@ type countdown struct {
 	ttl     time.Duration
 	updated time.Time // The last update from the application.
 	start   time.Time // Later than updated if the countdown was restarted because updates may have been lost.
+	// The updates went to a server that has stopped. The times are zero until the machine is in contact with this one.
+	isAdopted bool
+}
+
+// adopt gives a check a countdown that starts at the next contact with its machine, unless it has one.
+func (t *ttlTable) adopt(machine netip.Addr, checkID string, ttl time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.machines[machine] == nil {
+		t.machines[machine] = &machineTTLs{byCheckID: make(map[string]*countdown)}
+	}
+	if checks := t.machines[machine].byCheckID; checks[checkID] == nil {
+		checks[checkID] = &countdown{ttl: ttl, isAdopted: true}
+	}
 }
 
 // renew starts the countdown of a check.
@@ -67,7 +87,11 @@ func (t *ttlTable) isOverdue(machine netip.Addr, checkID string, now time.Time) 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := t.machines[machine]
-	return m != nil && m.byCheckID[checkID] != nil && now.Sub(m.byCheckID[checkID].updated) > m.byCheckID[checkID].ttl
+	if m == nil || m.byCheckID[checkID] == nil {
+		return false
+	}
+	c := m.byCheckID[checkID]
+	return !c.updated.IsZero() && now.Sub(c.updated) > c.ttl
 }
 
 // isRunning reports whether a check has a countdown.
@@ -82,7 +106,7 @@ func (t *ttlTable) recordContact(
 	machine netip.Addr,
 	now time.Time,
 	wasPaused func(since time.Time) bool,
-) (expired []string) {
+) (expired map[string]*countdown) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m := t.machines[machine]
@@ -94,17 +118,21 @@ func (t *ttlTable) recordContact(
 		return nil
 	}
 	m.lastScan = now
+	expired = make(map[string]*countdown)
 	for id, c := range m.byCheckID {
 		// The machine may have been cut off, in which case the update is about to arrive. The countdown is restarted
 		// only once for this reason, because such gaps are normal on a machine whose other applications have longer
 		// TTLs.
 		mayHaveBeenCutOff := now.Sub(silentSince) > c.ttl && c.start.Equal(c.updated)
 		switch {
+		case c.updated.IsZero():
+			c.updated = now
+			c.start = now
 		case now.Sub(c.start) <= c.ttl:
 		case mayHaveBeenCutOff || wasPaused(c.start):
 			c.start = now
 		default:
-			expired = append(expired, id)
+			expired[id] = c
 			delete(m.byCheckID, id)
 		}
 	}
@@ -127,12 +155,45 @@ func (a *Agent) receivesUpdates(key probe.Key) bool {
 	return known && renewal.Server == a.opts.Self
 }
 
+// adoptTTLs takes over the TTL checks whose updates went to a server that has stopped, such as this server's previous
+// process. Without a countdown they would keep passing for ever. Run calls it when the set of servers changes.
+func (a *Agent) adoptTTLs(servers roster.List) {
+	for _, reg := range a.opts.Store.List("") {
+		if !lacksReceiver(reg, a.opts.Self, servers) {
+			continue
+		}
+		owner, _, _ := strings.Cut(reg.Names[0], " ") // See serviceLeaseName.
+		machine, addrErr := netip.ParseAddr(owner)
+		rec, recordErr := recordOf(reg)
+		if addrErr != nil || recordErr != nil {
+			continue
+		}
+		for _, c := range rec.Checks {
+			if !c.isProbed() && c.Status != critical {
+				a.ttls.adopt(machine, c.ID, c.TTL)
+			}
+		}
+	}
+}
+
+// lacksReceiver reports whether no running server receives the updates of a registration. A server that is lost may only
+// be cut off, and may be receiving them all the while.
+func lacksReceiver(reg regstore.Registration, self uuid.UUID, servers roster.List) bool {
+	if reg.State == regstore.Overdue { // The stamp is that of whichever server noticed it.
+		return !slices.ContainsFunc(servers, func(s roster.Server) bool { return s.State == roster.Lost })
+	}
+	receiver, known := servers.Find(reg.Stamp.Server)
+	mayBeReceiving := known && (receiver.IsRunning() || receiver.State == roster.Lost)
+	return reg.Stamp.Server != self && !mayBeReceiving
+}
+
 // expireTTLs records that something has arrived from a machine, and makes its expired TTL checks critical.
 func (a *Agent) expireTTLs(machine netip.Addr, heardAt time.Time) {
-	for _, id := range a.ttls.recordContact(machine, heardAt, a.opts.WasPaused) {
+	for id, c := range a.ttls.recordContact(machine, heardAt, a.opts.WasPaused) {
 		reg, _, known := a.opts.Store.Find(checkLeaseName(machine, id))
 		key := probe.Key{ID: reg.ID, Addr: reg.Addr}
-		if !known || !a.receivesUpdates(key) {
+		isResponsible := a.receivesUpdates(key) || (c.isAdopted && lacksReceiver(reg, a.opts.Self, a.opts.Roster.Servers()))
+		if !known || !isResponsible {
 			continue
 		}
 		a.amend(key, func(rec *record) bool {
