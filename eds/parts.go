@@ -45,7 +45,7 @@ func newParts(opts Options, stops *stopper) (*parts, error) {
 	if err != nil {
 		return nil, err
 	}
-	stores, err := openStores(base, cluster)
+	stores, err := openStores(stops.host, base, cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -3,14 +3,31 @@ package eds
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
+
+func ownMachine(host hostos.OS, base *baseParts, cluster *clusterParts) regstore.OwnMachine {
+	return regstore.OwnMachine{
+		HasAddr: host.HasAddr,
+		IsAgentRunning: func() bool {
+			return slices.ContainsFunc(cluster.pool.Members(), func(m *fleet.Member) bool {
+				return m.Role == fleet.RoleAgent && m.Liveness == fleet.Alive && host.HasAddr(m.Gossip.Addr())
+			})
+		},
+		PeerConfirms: func(ctx context.Context, r regstore.Registration) bool {
+			return cluster.otherServers.KeptWatching(ctx, base.remembered, r)
+		},
+	}
+}
 
 func newOutageWatcher(
 	base *baseParts,

@@ -78,6 +78,7 @@ func (p *parts) peerComponents(apiHandler http.Handler) []component {
 			Observations: p.outliers.LocalReports,
 			Report:       func(now time.Time) status.Report { return status.ReportOf(p.statusInput(now)) },
 			Registered:   p.apps,
+			HasAgent:     p.registrations.HasAgent,
 			API:          apiHandler,
 			ServiceAcks:  p.discovery.ServiceAcks,
 			Loads:        p.loadReports.Loads,

@@ -19,6 +19,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 	"github.com/rollcall-fleet/rollcall/internal/util/metric"
 )
@@ -33,7 +34,7 @@ type storeParts struct {
 	registrationReplicator *antientropy.Replicator[regstore.Registration]
 }
 
-func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
+func openStores(host hostos.OS, base *baseParts, cluster *clusterParts) (*storeParts, error) {
 	overrides, err := override.NewStore(base.db, override.Options{
 		MaxActive:   base.opts.Access.Overrides,
 		Reserved:    base.opts.Trust.Reserved,
@@ -67,6 +68,7 @@ func openStores(base *baseParts, cluster *clusterParts) (*storeParts, error) {
 		Combine:     consulapi.Combine,
 		Maintenance: consulapi.MaintenanceOf,
 		RestoreWait: joinserver.RejoinPeriod,
+		OwnMachine:  ownMachine(host, base, cluster),
 		Unreadable:  base.unreadableRecords.Add,
 		Logger:      base.opts.Logger,
 	})
@@ -213,7 +215,7 @@ func newDecisionLoop(
 		Remembered:    base.remembered,
 		Departed:      base.departed,
 		ForgetAfter:   base.opts.Forget,
-		SettleAfter:   stores.registrations.RestoreChecked(),
+		SettleAfter:   stores.registrations.ContainersChecked(),
 		ProbeInterval: base.opts.ProbeInterval,
 		Store:         base.memberStore.Update,
 		Feed:          base.feed,

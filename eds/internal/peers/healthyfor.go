@@ -4,13 +4,16 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/peerquery"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
+	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // healthyForMillis answers a "healthy_for" request: for how long this server has found an endpoint healthy without
@@ -27,6 +30,30 @@ func healthyForMillis(snap *registry.Snapshot, id uuid.UUID, now time.Time) int6
 		}
 	}
 	return 0
+}
+
+// KeptWatching reports whether one of the given servers, which were running before this one restarted, still runs and
+// vouches for an agent's registration. A server whose machine has rebooted does not count, because it has a new ID.
+//
+// The server vouches if it finds the endpoint healthy, or if it holds the agent's connection, which also covers
+// containers that are drained or unhealthy.
+func (p *Peers) KeptWatching(ctx context.Context, before []*fleet.Member, r regstore.Registration) bool {
+	survivors := slices.DeleteFunc(p.Roster().Running(), func(m *fleet.Member) bool {
+		return !slices.ContainsFunc(before, func(earlier *fleet.Member) bool { return earlier.ID == m.ID })
+	})
+	req := request{Type: "has_agent", ID: r.ID, Addr: r.Addr}
+	for reply := range peerquery.All[bool](ctx, p.Ask, survivors, reachTimeout, req) {
+		if reply.Value {
+			return true
+		}
+	}
+	req.Type = "healthy_for"
+	for reply := range peerquery.All[int64](ctx, p.Ask, survivors, reachTimeout, req) {
+		if reply.Value > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // AnyReachedThroughout reports whether another server has found a registered endpoint healthy for the whole of the

@@ -35,6 +35,7 @@ import (
 //   - "acks": what its clients have acknowledged
 //   - "holders": which of its clients have been sent an endpoint
 //   - "reaches": whether it can connect to an endpoint
+//   - "has_agent": whether the agent of an endpoint is connected to it
 //   - "gone": whether its clients have stopped using a draining endpoint
 //   - "polls": which versions some REST clients have reported to it
 //   - "api": a proxied request to its HTTP API
@@ -51,7 +52,7 @@ type request struct {
 	Routes   []string `json:"routes,omitempty"`   // For "acks", as HOST[/PREFIX].
 	Pollers  []string `json:"pollers,omitempty"`  // For "polls": the IDs of REST clients.
 
-	ID   uuid.UUID      `json:"id,omitzero"`   // For "reaches", "healthy_for" and "gone": the registered process.
+	ID   uuid.UUID      `json:"id,omitzero"`   // For "reaches", "healthy_for", "has_agent" and "gone": the registered process.
 	Addr netip.AddrPort `json:"addr,omitzero"` // The endpoint's address.
 }
 
@@ -143,6 +144,7 @@ type Sources struct {
 	Loads        func(service string) loadstats.Loads
 	RouteAcks    func(r fleet.Route) ledger.AckStatus // Which clients have acknowledged a route.
 	Registered   RegisteredEndpoints
+	HasAgent     func(endpoint probe.Key) bool // Whether the agent of an endpoint is connected to this server.
 	// The API without access control, because the requesting server has already authorized the caller.
 	API http.Handler
 
@@ -182,6 +184,8 @@ func (p *Peers) Handler(sources Sources) func(context.Context, []byte) ([]byte, 
 			return encode(sources.holders(q)), true
 		case "reaches":
 			return encode(sources.Registered.CanReach(ctx, probe.Key{ID: q.ID, Addr: q.Addr})), true
+		case "has_agent":
+			return encode(sources.HasAgent(probe.Key{ID: q.ID, Addr: q.Addr})), true
 		case "healthy_for":
 			return encode(healthyForMillis(p.Snapshot(), q.ID, time.Now())), true
 		case "gone":

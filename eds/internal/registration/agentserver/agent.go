@@ -325,6 +325,7 @@ func (a *agent) onListComplete() {
 			a.Store.MarkExited(probe.Key{ID: r.ID, Addr: r.Addr})
 		}
 	}
+	a.Store.ConfirmAgent(a.registrar, a.engine)
 }
 
 // isStillRunning reports whether the process that r registered is still running. A process that drained and came back

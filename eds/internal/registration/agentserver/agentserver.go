@@ -68,6 +68,7 @@ type Store interface {
 	IsActive(service string, addr netip.AddrPort) bool
 	ChangedAt(endpoint probe.Key) (changed time.Time, known bool)
 	AgentRegistrations(registrar string, engine json.RawMessage) []regstore.Registration
+	ConfirmAgent(registrar string, engine json.RawMessage)
 	LatestSession(registrar string, engine json.RawMessage) (latest int64)
 }
 

@@ -44,6 +44,14 @@ func (s *Store) LatestSession(machine string, engine json.RawMessage) int64 {
 	return s.sessions[agentKey{machine, string(engine)}].latest()
 }
 
+// HasAgent reports whether the agent that registered an endpoint is connected to this server and responds.
+func (s *Store) HasAgent(endpoint probe.Key) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entryOf(endpoint)
+	return e != nil && e.ViaAgent && e.State == Renewed && s.openRequests[endpoint] > 0
+}
+
 // AgentRegistrations returns an agent's registrations that have not been deregistered, in no particular order.
 func (s *Store) AgentRegistrations(machine string, engine json.RawMessage) (list []Registration) {
 	s.mu.Lock()

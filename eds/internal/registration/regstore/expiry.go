@@ -76,6 +76,7 @@ func New(opts Options) (*Store, error) {
 	if err := s.loadRestoreWait(); err != nil {
 		return nil, err
 	}
+	s.loadStartWait()
 	return s, nil
 }
 
@@ -85,6 +86,7 @@ func (s *Store) Run(ctx context.Context) {
 	defer writing.Wait()
 	writing.Go(func() { s.saveLoop(ctx) })
 	writing.Go(func() { s.checkRestored(ctx) })
+	writing.Go(func() { s.checkOwnMachine(ctx) })
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	for {

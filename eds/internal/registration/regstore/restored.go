@@ -72,15 +72,6 @@ func (s *Store) loadRestoreWait() error {
 	return nil
 }
 
-// RestoreChecked returns a channel that is closed once Members has no active registration that an agent made before a
-// restore and has not confirmed since. It returns nil if the Store had none to begin with.
-func (s *Store) RestoreChecked() <-chan struct{} {
-	if s.restore == nil {
-		return nil
-	}
-	return s.restore.done
-}
-
 // checkRestored waits for the agents after a restore, and then deletes the record of the restore.
 func (s *Store) checkRestored(ctx context.Context) {
 	if s.restore == nil {
@@ -120,13 +111,13 @@ func (s *Store) awaitAgents(ctx context.Context) error {
 func (s *Store) countRestored() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pruneRestored()
+	s.pruneConfirmed(s.restore.sessions)
 	return len(s.restore.sessions)
 }
 
-// pruneRestored forgets the restored registrations that are confirmed or inactive. The caller holds mu.
-func (s *Store) pruneRestored() {
-	maps.DeleteFunc(s.restore.sessions, func(endpoint probe.Key, session int64) bool {
+// pruneConfirmed deletes the registrations that are inactive or that a later session has repeated. The caller holds mu.
+func (s *Store) pruneConfirmed(sessions map[probe.Key]int64) {
+	maps.DeleteFunc(sessions, func(endpoint probe.Key, session int64) bool {
 		e := s.entryOf(endpoint)
 		return !e.isActive() || e.Session != session
 	})
@@ -136,7 +127,7 @@ func (s *Store) pruneRestored() {
 func (s *Store) endRestored() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.pruneRestored()
+	s.pruneConfirmed(s.restore.sessions)
 	for endpoint := range s.restore.sessions {
 		s.endUnconfirmed(s.entryOf(endpoint))
 	}

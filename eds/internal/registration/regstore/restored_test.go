@@ -52,10 +52,10 @@ func withBackupOf(t *testing.T, req Request, f func(t *testing.T, db database.Tr
 
 func awaitsAgents(s *Store) bool {
 	select {
-	case <-s.RestoreChecked():
+	case <-s.ContainersChecked():
 		return false
 	default:
-		return s.RestoreChecked() != nil
+		return s.ContainersChecked() != nil
 	}
 }
 
@@ -94,7 +94,7 @@ func TestRestoredRegistrationEndsIfItsAgentStaysAway(t *testing.T) {
 	withBackupOf(t, agentRequest(), func(t *testing.T, db database.Transactor, _ probe.Key) {
 		s, _ := startStore(t, db)
 		start := time.Now()
-		<-s.RestoreChecked()
+		<-s.ContainersChecked()
 		if waited := time.Since(start); waited != testRestoreWait+restoreGracePeriod {
 			t.Errorf("the wait took %s", waited)
 		}
@@ -119,7 +119,7 @@ func TestRestartWaitsForAgentsOnlyIfTheRestoreWasNotChecked(t *testing.T) {
 		req := agentRequest()
 		req.Session++
 		put(t, s, req)
-		<-s.RestoreChecked()
+		<-s.ContainersChecked()
 		stop()
 		if s, _ = startStore(t, db); awaitsAgents(s) {
 			t.Error("an ordinary restart waits for the agents")

@@ -47,6 +47,7 @@ type Options struct {
 	Random func(n uint32) uint32
 	// RestoreWait is how long agents have to confirm the registrations from a backup. See restored.go.
 	RestoreWait time.Duration
+	OwnMachine  OwnMachine // If it is zero, the containers on this machine are trusted after a start.
 	Logger      *slog.Logger
 }
 
@@ -63,6 +64,7 @@ type Store struct {
 	saveWanted    latest.Signal // Signaled when a request is waiting for the next disk write.
 	refusalsReady latest.Signal
 	restore       *restoreWait // Nil unless the database comes from a backup.
+	start         startWait
 
 	mu              sync.Mutex // Guards the fields below.
 	clock           replica.Clock
