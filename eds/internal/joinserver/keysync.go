@@ -206,7 +206,7 @@ func (h *Handler) queryPeer(ctx context.Context, api string) (response joinclien
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxPeerResponseSize))
-	if resp.StatusCode == http.StatusForbidden && bytes.Contains(b, []byte(errRevokedServer.Error())) {
+	if resp.StatusCode == http.StatusForbidden && saysServerIsRevoked(b) {
 		return response, errRevokedServer
 	}
 	if resp.StatusCode != http.StatusOK {

@@ -1,12 +1,15 @@
 package joinserver
 
 import (
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/problem"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
@@ -16,8 +19,21 @@ import (
 // and accepts no new ones, so that Envoys, agents and renewals move to the other servers. None of this stops somebody
 // who has stolen the server, because it has the CA's key.
 
-// errRevokedServer is part of the protocol between servers, because queryPeer looks for its text in a response.
+// revokedServerType is the type of the problem document with which a server rejects a revoked one.
+const revokedServerType = "urn:rollcall:revoked-server"
+
+// errRevokedServer must keep its text for release 0.3.0, which neither sends nor reads revokedServerType.
 var errRevokedServer = errors.New("the machine of this EDS server was revoked")
+
+// saysServerIsRevoked reports whether the body of a 403 from another server means that this one is revoked.
+func saysServerIsRevoked(body []byte) bool {
+	var p client.Problem
+	if json.Unmarshal(body, &p) != nil {
+		return false
+	}
+	isFromEarlierRelease := strings.Contains(p.Detail, errRevokedServer.Error())
+	return p.Type == revokedServerType || isFromEarlierRelease
+}
 
 // isRevokedServer reports whether the EDS server with the given ip:port runs on a revoked machine.
 func (h *Handler) isRevokedServer(address string) bool {
@@ -70,7 +86,9 @@ func (h *Handler) machinesOfServer(server Machine) (machines []*Machine, err err
 	for _, addr := range append([]netip.Addr{server.Address}, server.Addresses...) {
 		revoked, others := roster.owners(now, addr, now, isServerMachine)
 		if len(revoked) > 0 && len(others) == 0 {
-			return nil, problem.Errorf(http.StatusForbidden, "%v", errRevokedServer)
+			rejection := problem.Errorf(http.StatusForbidden, "%v", errRevokedServer)
+			rejection.Type = revokedServerType
+			return nil, rejection
 		}
 		machines = append(machines, others...)
 	}

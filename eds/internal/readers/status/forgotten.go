@@ -8,7 +8,6 @@ import (
 
 	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
-	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // maxEmptyServices limits EmptyServices. The service that has been empty for longest is dropped first.
@@ -79,14 +78,16 @@ func (s *statusBuilder) checkForgottenServices(in Input, subscribers map[string]
 			in.Dismissed.Covers(string(KindEmpty), name, "", e.RetirableSince) {
 			continue
 		}
-		askedBy := "a route leads to it"
+		text := fmt.Sprintf("%s: no endpoint in service for %s", name, roundDuration(in.Now.Sub(e.Since)))
 		if clients > 0 {
-			askedBy = plural.Phrase(clients, "Envoy asks for", "Envoys ask for") + " it"
+			text = s.withSubscribers(text, clients)
+		} else {
+			text += "; a route leads to it"
 		}
 		s.addProblem(KindEmpty, client.Finding{
 			Service: name,
 			Since:   e.Since,
-			Text:    fmt.Sprintf("%s: no endpoint in service for %s; %s", name, roundDuration(in.Now.Sub(e.Since)), askedBy),
+			Text:    text,
 			Command: "rollcall history " + shellQuote(name),
 			Then:    "rollcall retire " + shellQuote(name),
 			Dismiss: client.Subject{Kind: string(KindEmpty), Service: name},

@@ -5,7 +5,6 @@ import (
 	"hash/crc32"
 	"maps"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +32,8 @@ type Report struct {
 	HasWildcard bool `json:"asked_all,omitempty"`
 	// The machines that the server cannot reach. Nil if there are too many, or if it runs an earlier release.
 	Reach *Reachability `json:"reach,omitempty"`
+	// The wording for the whole fleet of the findings that mention the server's own clients, by their text.
+	FleetTexts map[string]string `json:"fleet_texts,omitempty"`
 
 	// The remaining fields are not sent to peers, so they are set only in the local server's report.
 	now              time.Time
@@ -56,6 +57,12 @@ func ReportOf(in Input) Report {
 		causes:           found.causes,
 		dismissed:        in.Dismissed,
 		dismissedServers: findDismissedServers(in),
+	}
+	r.FleetTexts = make(map[string]string)
+	for _, f := range slices.Concat(r.Problems, r.Notes) {
+		if text, differs := found.fleetTexts[f.Text]; differs {
+			r.FleetTexts[f.Text] = text
+		}
 	}
 	for _, t := range in.Traffic {
 		r.Requests += t.Rate
@@ -291,10 +298,6 @@ type findingSet struct {
 	gossipAddrs map[string]string // Gossip addresses by server ID.
 }
 
-// subscriberSuffix matches the end of the text of a KindEmpty finding. Servers of different releases match each other's
-// texts, so this wording must not change.
-var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
-
 // perServerKinds are the kinds of problems that concern the reporting server itself. They are not merged, because two
 // servers can have the same problem independently.
 var perServerKinds = []Kind{
@@ -314,10 +317,10 @@ func (set *findingSet) add(r Report, found []client.Finding) {
 			f.Text = "EDS server " + r.GossipAddr + ": " + f.Text
 		case kind == KindServerUnreachable:
 			f.Text = unreachableText(f.Name)
-		case kind == KindEmpty: // Each server counts only its own clients, so drop the number.
-			f.Text = subscriberSuffix.ReplaceAllString(f.Text, "; Envoys ask for it")
-		case kind == KindUnused:
-			f.Text = strings.Replace(f.Text, " of this server", "", 1)
+		case r.FleetTexts[f.Text] != "":
+			f.Text = r.FleetTexts[f.Text]
+		case len(r.FleetTexts) == 0:
+			f.Text = fleetTextOfEarlierRelease(f)
 		}
 		if i := slices.IndexFunc(set.list, func(s client.Seen) bool {
 			return isSameFinding(s.Finding, f) || set.isMirrorFinding(s, r, f)
@@ -359,13 +362,11 @@ func unreachableText(address string) string {
 	return "EDS server " + address + " does not respond: it is down or cut off from the network"
 }
 
-// isSameFinding reports whether two findings are about the same thing. Findings from older releases have no Name, so
-// their text is searched for it.
+// isSameFinding reports whether two findings are about the same thing.
 func isSameFinding(a, b client.Finding) bool {
 	if isOverflowSummary(&a) && isOverflowSummary(&b) && a.Because != b.Because {
 		return false
 	}
-	return a.Kind == b.Kind && a.Service == b.Service &&
-		(a.Name == b.Name || a.Name == "" && strings.Contains(a.Text, b.Name) ||
-			b.Name == "" && strings.Contains(b.Text, a.Name))
+	hasSameName := a.Name == b.Name || mentionsInEarlierRelease(a, b.Name) || mentionsInEarlierRelease(b, a.Name)
+	return a.Kind == b.Kind && a.Service == b.Service && hasSameName
 }

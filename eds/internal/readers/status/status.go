@@ -22,6 +22,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
+	"github.com/rollcall-fleet/rollcall/internal/util/plural"
 )
 
 // Input is everything that Evaluate needs to know about this server and the fleet.
@@ -200,4 +201,21 @@ const (
 type statusBuilder struct {
 	client.Status
 	causes causeIndex
+	// For each text that mentions this server's own clients, the text for a verdict on all servers.
+	fleetTexts map[string]string
+}
+
+// withEnding returns text with an ending about this server's clients, and records the ending for the whole fleet.
+func (s *statusBuilder) withEnding(text, own, fleetWide string) string {
+	if s.fleetTexts == nil {
+		s.fleetTexts = make(map[string]string)
+	}
+	s.fleetTexts[text+own] = text + fleetWide
+	return text + own
+}
+
+// withSubscribers ends a text with the number of clients that ask for a service. Each server counts only its own
+// clients, so the text for the whole fleet has no number.
+func (s *statusBuilder) withSubscribers(text string, clients int) string {
+	return s.withEnding(text, "; "+plural.Phrase(clients, "Envoy asks for", "Envoys ask for")+" it", "; Envoys ask for it")
 }

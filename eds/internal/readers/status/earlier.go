@@ -1,0 +1,31 @@
+package status
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/rollcall-fleet/rollcall/client"
+)
+
+// This file is the only place that interprets the English text of a finding. It exists for the reports of earlier
+// releases, which lack the fields that say the same. Do not add to it: send a field instead.
+
+// subscriberSuffix matches the end of the text of a KindEmpty finding.
+var subscriberSuffix = regexp.MustCompile(`; \d+ Envoys? asks? for it$`)
+
+// fleetTextOfEarlierRelease stands in for Report.FleetTexts, which releases up to 0.3.0 do not send.
+func fleetTextOfEarlierRelease(f client.Finding) string {
+	switch Kind(f.Kind) {
+	case KindEmpty:
+		return subscriberSuffix.ReplaceAllString(f.Text, "; Envoys ask for it")
+	case KindUnused:
+		return strings.Replace(f.Text, " of this server", "", 1)
+	default:
+		return f.Text
+	}
+}
+
+// mentionsInEarlierRelease stands in for Finding.Name, which the first releases do not send.
+func mentionsInEarlierRelease(f client.Finding, name string) bool {
+	return f.Name == "" && strings.Contains(f.Text, name)
+}
