@@ -133,7 +133,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		return nil, Mistake{err}
 	}
 	reach := newReachChecker(cluster.pool, base.fdBudget, func(ctx context.Context, endpoint probe.Key) bool {
-		return isRegisteredAlive(ctx, endpoint, stores.registrations, cluster.otherServers)
+		return cluster.otherServers.IsRegisteredAlive(ctx, endpoint, stores.registrations)
 	})
 	probeTimes := probe.NewDurationMetric()
 	prober := probe.New(probe.Options{
@@ -142,7 +142,7 @@ func newEvidence(base *baseParts, cluster *clusterParts, stores *storeParts) (*e
 		Ping:                reach.ping,
 		Challenge:           reach.challenge,
 		ChallengeIndirectly: reach.challengeIndirectly,
-		ReachedByPeer:       reachedByPeer(cluster.otherServers),
+		ReachedByPeer:       cluster.otherServers.ReachedByPeer(),
 		Stream:              reach.openHealthStream,
 		OnProbe:             probeTimes.Add,
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/agentserver"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/consulapi"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/limit/connlimit"
 )
@@ -54,7 +55,11 @@ func newRegistration(
 		// Limits the registration requests that applications keep open, in total and per address.
 		HeldSlots: connlimit.New(base.opts.Access.Held, base.opts.Access.Connections/2),
 	})
-	service := &registration.Service{Store: stores.registrations, Tracker: apps, Probe: evidence.reach.checkOnce}
+	service := &registration.Service{
+		Store:   stores.registrations,
+		Tracker: apps,
+		Probe:   func(ctx context.Context, m fleet.Member) error { return probe.CheckOnce(ctx, base.fdBudget.Dial, m) },
+	}
 	incidents := registration.NewIncidents(base.opts.Logger)
 	service.Incidents = incidents
 	var consulAgent *consulapi.Agent

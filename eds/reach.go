@@ -2,27 +2,17 @@ package eds
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"fmt"
-	"io"
-	"net/http"
 	"net/netip"
-	"strings"
 	"syscall"
 
 	"github.com/google/uuid"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/controller/membersync"
-	"github.com/rollcall-fleet/rollcall/eds/internal/peers"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe/descriptors"
-	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
-	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
-	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 // reachChecker performs the network checks that find out whether members and endpoints are reachable. Its connections
@@ -77,45 +67,6 @@ func (r reachChecker) challengeIndirectly(ctx context.Context, t probe.Target, e
 	}
 	defer r.relays.inFlight.Release(1)
 	return r.pool.Elsewhere(ctx, &fleet.Member{ID: t.ID, Gossip: t.Gossip}, r.relays.choose(t.Gossip.Addr(), evidence))
-}
-
-// isRegisteredAlive reports whether the application of a registered endpoint is alive although its port refuses
-// connections from this server. The refusal may come from a firewall, unless the endpoint is on this machine. The
-// application counts as alive if another EDS server reaches it or, if no other server has tried, if it still keeps its
-// registration request open. The other servers' answer is recorded in the store, so that a refusal which they have not
-// confirmed ends the registration only at this server.
-func isRegisteredAlive(
-	ctx context.Context,
-	endpoint probe.Key,
-	registrations *regstore.Store,
-	otherServers *peers.Peers,
-) bool {
-	if hostos.From(ctx).HasAddr(endpoint.Addr.Addr()) {
-		return false
-	}
-	opinion := otherServers.AskToReach(ctx, endpoint)
-	if ctx.Err() == nil {
-		registrations.RecordSecondOpinion(endpoint, opinion)
-	}
-	_, requestIsOpen := registrations.Status(endpoint)
-	return opinion == regstore.Reached || opinion != regstore.NotReached && requestIsOpen
-}
-
-// maxTimeoutQueries limits the concurrent queries to other servers about endpoints that time out. All endpoints of a
-// lost machine time out at once, and another server handles only 256 concurrent requests of all kinds.
-const maxTimeoutQueries = 64
-
-// reachedByPeer returns a function that reports whether another EDS server can connect to a registered endpoint. An
-// open registration request is no evidence here, because it stays open when its machine loses power.
-func reachedByPeer(otherServers *peers.Peers) func(context.Context, probe.Target) bool {
-	slots := semaphore.NewWeighted(maxTimeoutQueries)
-	return func(ctx context.Context, t probe.Target) bool {
-		if slots.Acquire(ctx, 1) != nil {
-			return false
-		}
-		defer slots.Release(1)
-		return otherServers.AskToReach(ctx, t.Key) == regstore.Reached
-	}
 }
 
 // isMachineUp reports whether there is any sign of life from an agent's machine. A response from its kernel on the
@@ -245,57 +196,4 @@ type budgetedStream struct {
 func (s budgetedStream) Close() error {
 	defer s.release()
 	return s.Stream.Close()
-}
-
-// checkOnce performs one health check of an endpoint that the prober does not watch yet.
-func (r reachChecker) checkOnce(ctx context.Context, m fleet.Member) error {
-	if m.Probe.Kind == fleet.ProbeNone {
-		return nil
-	}
-	addr := m.Endpoint.Addr.String()
-	conn, err := r.fdBudget.Dial(ctx, "tcp", addr)
-	switch {
-	case errors.Is(err, syscall.ECONNREFUSED) && !m.Endpoint.Addr.Addr().IsLoopback():
-		return fmt.Errorf("%s refuses connections: "+
-			"the application must listen on this address or on all interfaces, not only on 127.0.0.1", addr)
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return fmt.Errorf("%s refuses connections", addr)
-	case err != nil:
-		return fmt.Errorf("%s did not accept a connection in time", addr)
-	case m.Probe.Kind == fleet.ProbeTCP:
-		return conn.Close()
-	}
-	defer conn.Close()
-	if end, ok := ctx.Deadline(); ok {
-		_ = conn.SetDeadline(end) // This cannot fail on an open connection.
-	}
-	if m.Protocol == fleet.ProtocolHTTPS {
-		if conn, err = healthcheck.StartTLS(ctx, conn); err != nil {
-			return fmt.Errorf("%s did not complete a TLS handshake, which the protocol https requires", addr)
-		}
-	}
-	return checkHTTPHealth(conn, addr, m.Probe.Path)
-}
-
-// checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
-// contains neither text from the application nor the query string, which may hold a secret.
-func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
-	resp, err := healthcheck.Get(conn, addr, path, "rollcall-probe")
-	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError {
-		return fmt.Errorf("cannot send a request to %s", addr)
-	}
-	safePath, _, _ := strings.Cut(path, "?")
-	scheme := "http"
-	if _, isTLS := conn.(*tls.Conn); isTLS {
-		scheme = "https"
-	}
-	if err != nil {
-		return fmt.Errorf("GET %s://%s%s did not respond in time", scheme, addr, safePath)
-	}
-	defer healthcheck.DrainBody(resp)
-	if !healthcheck.Healthy(resp) {
-		return fmt.Errorf("GET %s://%s%s answers %s", scheme,
-			addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
-	}
-	return nil
 }

@@ -149,7 +149,7 @@ func TestRegisteredProgramWhosePortRefusesHasASecondWitness(t *testing.T) {
 		if tt.held {
 			release = store.Hold(endpoint)
 		}
-		if lives := isRegisteredAlive(t.Context(), endpoint, store, others); lives != tt.lives {
+		if lives := others.IsRegisteredAlive(t.Context(), endpoint, store); lives != tt.lives {
 			t.Errorf("%+v: it lives: %t", tt, lives)
 		}
 		release()

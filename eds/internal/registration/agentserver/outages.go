@@ -14,6 +14,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/probe"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/regstore"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/util/backoff"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
@@ -325,4 +326,34 @@ func (w *OutageWatcher) askForProof(
 		}
 	}
 	return proven, complete
+}
+
+// AgentAnswers reports whether the last agent that had started on a machine by the given time still responds. It tries
+// UDP and TCP at once, and returns when ctx is done at the latest.
+func AgentAnswers(ctx context.Context, pool Pool, machine string, runningAt time.Time) bool {
+	var agent *fleet.Member
+	for _, m := range pool.Members() {
+		if m.Role == fleet.RoleAgent && m.Gossip.Addr().String() == machine && !m.Started.After(runningAt) &&
+			(agent == nil || m.Started.After(agent.Started)) {
+			agent = m
+		}
+	}
+	if agent == nil {
+		return false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	vouched := make(chan bool)
+	go func() {
+		ok := pool.Vouch(ctx, agent)
+		if ok {
+			cancel()
+		}
+		vouched <- ok
+	}()
+	pinged := pool.Ping(ctx, agent.ID, agent.Gossip)
+	if pinged {
+		cancel()
+	}
+	return <-vouched || pinged
 }

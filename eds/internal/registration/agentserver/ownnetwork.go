@@ -15,11 +15,12 @@ import (
 // maxNetworkWitnesses is how many members are pinged to check this server's network.
 const maxNetworkWitnesses = 3
 
-// Pool is the part of the gossip pool that OwnNetworkCheck uses.
+// Pool is the part of the gossip pool that this package uses.
 type Pool interface {
 	Self() fleet.Member
 	Members() []*fleet.Member
 	Ping(ctx context.Context, id uuid.UUID, addr netip.AddrPort) bool
+	Vouch(ctx context.Context, m *fleet.Member) bool
 }
 
 // OwnNetworkCheck returns a function for Options.CheckOwnNetwork that pings a few members of the pool.

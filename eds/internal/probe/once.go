@@ -1,0 +1,69 @@
+package probe
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"syscall"
+
+	"github.com/rollcall-fleet/rollcall/fleet"
+	"github.com/rollcall-fleet/rollcall/internal/healthcheck"
+)
+
+// CheckOnce performs one health check of an endpoint that no Prober watches yet.
+func CheckOnce(ctx context.Context, dial func(ctx context.Context, network, addr string) (net.Conn, error), m fleet.Member) error {
+	if m.Probe.Kind == fleet.ProbeNone {
+		return nil
+	}
+	addr := m.Endpoint.Addr.String()
+	conn, err := dial(ctx, "tcp", addr)
+	switch {
+	case errors.Is(err, syscall.ECONNREFUSED) && !m.Endpoint.Addr.Addr().IsLoopback():
+		return fmt.Errorf("%s refuses connections: "+
+			"the application must listen on this address or on all interfaces, not only on 127.0.0.1", addr)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return fmt.Errorf("%s refuses connections", addr)
+	case err != nil:
+		return fmt.Errorf("%s did not accept a connection in time", addr)
+	case m.Probe.Kind == fleet.ProbeTCP:
+		return conn.Close()
+	}
+	defer conn.Close()
+	if end, ok := ctx.Deadline(); ok {
+		_ = conn.SetDeadline(end) // This cannot fail on an open connection.
+	}
+	if m.Protocol == fleet.ProtocolHTTPS {
+		if conn, err = healthcheck.StartTLS(ctx, conn); err != nil {
+			return fmt.Errorf("%s did not complete a TLS handshake, which the protocol https requires", addr)
+		}
+	}
+	return checkHTTPHealth(conn, addr, m.Probe.Path)
+}
+
+// checkHTTPHealth sends one health check over conn. Users with the viewer role can read its error, so the error
+// contains neither text from the application nor the query string, which may hold a secret.
+func checkHTTPHealth(conn io.ReadWriter, addr, path string) error {
+	resp, err := healthcheck.Get(conn, addr, path, "rollcall-probe")
+	if _, isSendError := errors.AsType[*healthcheck.SendError](err); isSendError {
+		return fmt.Errorf("cannot send a request to %s", addr)
+	}
+	safePath, _, _ := strings.Cut(path, "?")
+	scheme := "http"
+	if _, isTLS := conn.(*tls.Conn); isTLS {
+		scheme = "https"
+	}
+	if err != nil {
+		return fmt.Errorf("GET %s://%s%s did not respond in time", scheme, addr, safePath)
+	}
+	defer healthcheck.DrainBody(resp)
+	if !healthcheck.Healthy(resp) {
+		return fmt.Errorf("GET %s://%s%s answers %s", scheme,
+			addr, safePath, strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))))
+	}
+	return nil
+}
