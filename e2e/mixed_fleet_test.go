@@ -183,6 +183,7 @@ func (f *mixedFleet) registerByConsul(api *localfleet.API) mixedEndpoint {
 
 // mixedAgent is an agent with a container engine of its own.
 type mixedAgent struct {
+	process *localfleet.Process
 	engine  *fakeEngine
 	api     *localfleet.API // Relays registrations to an EDS server.
 	control *localfleet.API // Accepts the drain requests of `rollcall stop`.
@@ -193,7 +194,7 @@ func (f *mixedFleet) startAgent(rollcall string) mixedAgent {
 	f.t.Helper()
 	engine, port := startFakeEngine(f.t), mustFunc(localfleet.FreePort())(f.t)
 	f.Binary = rollcall
-	f.command(f.t.TempDir(), "agent", "--joined", "none", "--join", f.Addresses.Gossip, "--fleet", f.Pool,
+	process := f.command(f.t.TempDir(), "agent", "--joined", "none", "--join", f.Addresses.Gossip, "--fleet", f.Pool,
 		"--gossip", "127.0.0.1:0", "--name", fmt.Sprint("machine-", port), "--containers", engine.socket,
 		"--http", localfleet.LoopbackAddr(port), "--consul")
 	api := localfleet.NewAPI(localfleet.LoopbackAddr(port))
@@ -206,7 +207,7 @@ func (f *mixedFleet) startAgent(rollcall string) mixedAgent {
 	control := localfleet.NewAPIVia("agent", func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", fmt.Sprintf("@rollcall-agent-%x", hash[:8]))
 	})
-	return mixedAgent{engine: engine, api: api, control: control}
+	return mixedAgent{process: process, engine: engine, api: api, control: control}
 }
 
 // startContainer starts an application that the agent discovers as a container.
