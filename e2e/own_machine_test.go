@@ -37,7 +37,7 @@ func TestRunningServerConfirmsTheContainersOnARestartedServersMachine(t *testing
 			agent := f.startAgent(binary)
 			f.startServer(1, other)
 			container := f.startContainer(agent)
-			f.awaitCommandAt(1, 0, "hosts "+f.Service, "healthy")
+			f.eventually("the other server serves the container", responds(f.api[1], "/edsservice/"+f.Service, `"state":"healthy"`))
 			agent.process.Kill()
 
 			f.Binary = binary

@@ -150,7 +150,7 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		})
 		switch n := subscribers[svc.Name]; {
 		case n.total == 0:
-			f.Text += "; no Envoy of this server asks for it"
+			f.Text = s.withEnding(f.Text, "; no Envoy of this server asks for it", "; no Envoy asks for it")
 		case isStarting(in, &svc, n.byName > 0 || isRouteTarget(in.Overrides, svc.Name)):
 			starting++
 			f.Text = svc.Name + ": it has just registered, and gets no traffic until its Consul checks pass"
@@ -159,9 +159,9 @@ func (s *statusBuilder) checkEmptyServices(in Input, subscribers map[string]subs
 		// All endpoints shut down on purpose, and clients only receive the service because they subscribe to all
 		// services.
 		case n.byName == 0 && hasShutDown(&svc) && !isRouteTarget(in.Overrides, svc.Name):
-			f.Text += "; no Envoy of this server asks for it by name"
+			f.Text = s.withEnding(f.Text, "; no Envoy of this server asks for it by name", "; no Envoy asks for it by name")
 		default:
-			f.Text += fmt.Sprintf("; %s it", plural.Phrase(n.total, "Envoy asks for", "Envoys ask for"))
+			f.Text = s.withSubscribers(f.Text, n.total)
 			f.Because = s.causes.keyForService(svc.Name)
 			s.addProblem(KindEmpty, f)
 			continue

@@ -319,7 +319,7 @@ func (set *findingSet) add(r Report, found []client.Finding) {
 			f.Text = unreachableText(f.Name)
 		case r.FleetTexts[f.Text] != "":
 			f.Text = r.FleetTexts[f.Text]
-		default:
+		case len(r.FleetTexts) == 0:
 			f.Text = fleetTextOfEarlierRelease(f)
 		}
 		if i := slices.IndexFunc(set.list, func(s client.Seen) bool {
