@@ -199,6 +199,16 @@ func TestLongReplaceKeepsWhatTheComposeFileDoesNotDescribe(t *testing.T) {
 	assertMentions(t, output, "someone may have used --scale", "anonymous volume "+volume)
 	f.awaitImages("2 2", 0)
 	f.sh("docker volume inspect " + volume)
+
+	// After a change of the label, the running containers no longer belong to the service.
+	const (
+		rename       = `sed -i "s/rollcall.service: [^,]*/rollcall.service: store/" compose.yaml`
+		replaceStore = "rollcall replace store --compose --settle 0s"
+	)
+	assertMentions(t, p.exits(0, rename+"\n"+replaceStore), "shop-shop-3 is not replaced and keeps running")
+	p.exits(0, "docker rm -f shop-shop-5")
+	must(t, 0, os.WriteFile(filepath.Join(f.home, p.name, "compose.override.yaml"), []byte(otherMTU), 0o644))
+	assertMentions(t, p.exits(2, replaceStore), "_default has changed")
 }
 
 func TestLongFailedReplaceRestartsTheContainersThatComposeStopped(t *testing.T) {

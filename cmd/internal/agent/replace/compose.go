@@ -57,7 +57,19 @@ func (s *composeStarter) plan(ctx context.Context, running, stopped []containers
 	if err != nil {
 		return plan{}, err
 	}
-	for name, old := range byComposeService(existing(p.steps)) {
+	for name, steps := range byComposeService(p.steps) {
+		unregistered, err := s.unregisteredReplicas(ctx, name)
+		if err != nil {
+			return plan{}, err
+		}
+		for _, c := range unregistered {
+			p.note("warning: %s is not replaced and keeps running, because its labels do not register it as %s; "+
+				"to remove it afterwards, run: rollcall stop %[1]s && docker rm %[1]s", c.Name, s.Service)
+		}
+		old := append(existing(steps), unregistered...)
+		if len(old) == 0 {
+			continue
+		}
 		output, err := s.dryRun(ctx, name)
 		if err != nil {
 			return plan{}, err
@@ -68,6 +80,30 @@ func (s *composeStarter) plan(ctx context.Context, running, stopped []containers
 	}
 	p.notes = append(warnings, p.notes...)
 	return p, nil
+}
+
+// unregisteredReplicas returns the running containers of a service in the Compose file that do not belong to the rollcall
+// service, because the label rollcall.service has been added or changed since they were started.
+func (s *composeStarter) unregisteredReplicas(ctx context.Context, name string) (list []containers.Info, err error) {
+	all, err := containers.All(ctx, s.Stop.Engine)
+	if err != nil {
+		return nil, err
+	}
+	isReplica := s.isReplica(name)
+	for _, summary := range all {
+		isRegistered := slices.Contains(containers.ServicesOf(summary.Labels), s.Service)
+		if !summary.Active || !isReplica(summary) || isRegistered {
+			continue
+		}
+		c, known, err := containers.Find(ctx, s.Stop.Engine, summary.ID)
+		if err != nil {
+			return nil, err
+		}
+		if known {
+			list = append(list, c)
+		}
+	}
+	return list, nil
 }
 
 func (s *composeStarter) readProject(ctx context.Context) error {
