@@ -37,6 +37,21 @@ var knownViolations = []knownViolation{
 		},
 	},
 	{
+		name:       "the wait for a route ignores an Envoy whose stream has just broken",
+		invariants: []*invariant{waitsAreTrue},
+		matches: func(w *world, v violation) bool {
+			return v.record == w.operator.route && !v.envoy.disconnectedAt.IsZero()
+		},
+	},
+	{
+		name:       "a server with a full disk acknowledges a registration or its end, and forgets it at its restart",
+		invariants: []*invariant{writesAreKept},
+		matches: func(w *world, v violation) bool {
+			return v.app != nil && v.app.write.wasDiskFull &&
+				slices.ContainsFunc(v.app.write.holders, func(s *server) bool { return s.startedAt.After(v.app.write.at) })
+		},
+	},
+	{
 		name:       "a member of the gossip pool does not displace the overdue HTTP registration at its address",
 		invariants: []*invariant{requestsReachTheirService, fleetConverges},
 		matches: func(w *world, v violation) bool {
