@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"net/http"
 	"slices"
 	"time"
 )
@@ -37,6 +38,7 @@ func (w *world) loseDisk(s *server) {
 	w.round.diskLostAt = time.Now()
 	w.round.lostDisks = append(w.round.lostDisks, s)
 	hasLostAll := len(w.round.lostDisks) == len(w.servers)
+	w.hasEverLostAll = w.hasEverLostAll || hasLostAll
 	for _, r := range w.operator.records {
 		if r.write.forget(s) {
 			r.possible = append(r.possible, r.settled)
@@ -58,6 +60,14 @@ func (w *world) expectBackup() {
 		if value, existed := w.backup.values[r]; existed {
 			r.possible = append(r.possible, value)
 		}
+	}
+}
+
+// confirmLoss runs `rollcall confirm` if the problem is one that asks for it, because the revocations may be lost.
+func (w *world) confirmLoss(problemKind string) {
+	if w.hasEverLostAll && (problemKind == "restored" || problemKind == "revocations_lost") {
+		_, err := w.operate(request{method: http.MethodPost, path: "/dismissals", body: object{"kind": problemKind}})
+		w.tracef("the operator confirms %s: %s", problemKind, outcome(err))
 	}
 }
 

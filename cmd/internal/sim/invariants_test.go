@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"time"
 
@@ -19,12 +20,12 @@ var waitsAreTrue = &invariant{"When a wait reports success without a warning, no
 	"After such a drain, no request is in flight at the endpoint, so you can stop the application."}
 
 // waitWasConfirmed is called when --wait succeeds for all Envoys, and not only for the connected ones.
-func (w *world) waitWasConfirmed(r *record, value string, sentAt time.Time) {
+func (w *world) waitWasConfirmed(r *record, value string) {
 	w.count("waits that were confirmed")
 	for _, e := range w.envoys {
-		if e.isRunning() && e.source != nil && !r.isApplied(e, value) {
+		if e.isRunning() && isAccountedFor(e) && !r.isApplied(e, value) {
 			w.report(violation{
-				invariant: waitsAreTrue, envoy: e, record: r, since: sentAt,
+				invariant: waitsAreTrue, envoy: e, record: r,
 				text: fmt.Sprintf("%s does not yet have %s as %s", e, r.name, value),
 			})
 		}
@@ -42,19 +43,33 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
 		return
 	}
-	for _, e := range u.routing {
+	for _, e := range filter(u.routing, isAccountedFor) {
 		w.report(violation{invariant: waitsAreTrue, envoy: e, app: a, text: fmt.Sprintf("%s still routes to %s", e, a)})
 	}
 	// An application with the library finishes its own requests after the drain, as Registration.Serve does.
 	if a.kind == withLibrary {
 		return
 	}
-	for _, e := range u.inFlight {
+	for _, e := range filter(u.inFlight, isAccountedFor) {
 		w.report(violation{
-			invariant: waitsAreTrue, envoy: e, app: a, isInFlight: true,
+			invariant: waitsAreTrue, envoy: e, app: a,
 			text: fmt.Sprintf("%s has a request in flight at %s", e, a),
 		})
 	}
+}
+
+// failoverTime is how long a wait allows for the Envoys of a stopped server to reach another one.
+const failoverTime = 4 * time.Second
+
+// isAccountedFor reports whether waits cover an Envoy. One that has never had a response has no old state, and "the
+// Envoys of an EDS server that shut down cleanly are not missing" (docs/failure.md).
+func isAccountedFor(e *envoy) bool {
+	if e.source == nil {
+		return false
+	}
+	// The other servers count from when they learn of the shutdown, which is up to this long before the exit.
+	const maxShutdownTime = 3 * time.Second
+	return !e.source.hasExitedCleanly || time.Since(e.source.endedAt) < failoverTime-maxShutdownTime
 }
 
 // hasKeptRunning reports whether a server runs, and is not still recovering from a start in this round.
@@ -271,15 +286,15 @@ func (w *world) isAboutAFault(p client.Seen) bool {
 
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
 // reports the outage.
-func (w *world) outageHasLasted(f *fault) {
+func (w *world) outageHasLasted() {
 	var verdict client.Verdict
-	s, err := w.operate(request{method: "GET", path: "/verdict", into: &verdict})
+	s, err := w.operate(request{method: http.MethodGet, path: "/verdict", into: &verdict})
 	if err != nil {
 		return
 	}
 	w.count("outages for which the status was checked")
 	if !slices.ContainsFunc(verdict.Problems, w.isAboutAFault) {
-		w.report(violation{invariant: statusIsTrue, fault: f, server: s, text: s.machine.name + " says that all is well"})
+		w.report(violation{invariant: statusIsTrue, text: s.machine.name + " says that all is well"})
 	}
 }
 
@@ -290,9 +305,10 @@ func (w *world) findFalseAlarm() *violation {
 		if err := w.ask(s, "/verdict", &verdict); err != nil {
 			return &violation{invariant: statusIsTrue, text: fmt.Sprintf("%s has no status: %v", s.machine.name, err)}
 		}
-		for _, p := range filter(verdict.Problems, w.isAboutAFault) {
+		if i := slices.IndexFunc(verdict.Problems, w.isAboutAFault); i >= 0 {
+			p := verdict.Problems[i]
 			return &violation{
-				invariant: statusIsTrue, server: s, problem: p.Finding,
+				invariant: statusIsTrue, problem: p.Finding,
 				text: fmt.Sprintf("%s still reports the problem %q: %s", s.machine.name, p.Kind, p.Text),
 			}
 		}

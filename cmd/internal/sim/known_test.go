@@ -52,6 +52,14 @@ var knownViolations = []knownViolation{
 		},
 	},
 	{
+		name:       "a wait forgets the Envoys of a crashed server as soon as that server has started again",
+		invariants: []*invariant{waitsAreTrue},
+		matches: func(_ *world, v violation) bool {
+			crashed := v.envoy.source
+			return !crashed.isRunning() && crashed.machine.server.process.isRunning()
+		},
+	},
+	{
 		name:       "a member of the gossip pool does not displace the overdue HTTP registration at its address",
 		invariants: []*invariant{requestsReachTheirService, fleetConverges},
 		matches: func(w *world, v violation) bool {

@@ -92,13 +92,14 @@ type process struct {
 	machine *machine
 	net     *simnet.Process
 	// ctx carries the simulated operating system. It is cancelled when the process is asked to stop, or is killed.
-	ctx       context.Context
-	terminate context.CancelFunc
-	logger    *slog.Logger
-	exited    <-chan struct{} // Nil unless the process was started with runProcess.
-	endedAt   time.Time
-	isDead    atomic.Bool
-	warnings  atomic.Int64 // The number of warnings that it has logged.
+	ctx              context.Context
+	terminate        context.CancelFunc
+	logger           *slog.Logger
+	exited           <-chan struct{} // Nil unless the process was started with runProcess.
+	endedAt          time.Time
+	hasExitedCleanly bool // It has ended, and was not killed.
+	isDead           atomic.Bool
+	warnings         atomic.Int64 // The number of warnings that it has logged.
 }
 
 func (w *world) newProcess(m *machine, name string) *process {
@@ -118,6 +119,7 @@ func (w *world) runProcess(m *machine, name string, main func(*process)) *proces
 	p.exited = w.spawn(func() {
 		defer p.kill()
 		main(p)
+		p.hasExitedCleanly = p.isRunning()
 	})
 	return p
 }

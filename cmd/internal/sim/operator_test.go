@@ -174,7 +174,7 @@ func (w *world) setRecord(r *record, value string, waits bool) {
 		r.possible = []string{value}
 	}
 	if waited.Acked && !waited.ConnectedOnly {
-		w.waitWasConfirmed(r, value, sentAt)
+		w.waitWasConfirmed(r, value)
 	}
 }
 

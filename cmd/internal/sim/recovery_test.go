@@ -27,6 +27,8 @@ func (w *world) awaitRecovery() {
 		case time.Since(began) > recoveryLimit:
 			w.report(*difference)
 			w.hasStopped = true // The next round could not tell its own violations from this one.
+		default:
+			w.confirmLoss(difference.problem.Kind)
 		}
 		w.sleep(max(time.Second, time.Since(began)/10))
 	}

@@ -118,7 +118,7 @@ func (w *world) applyFault(f *fault) {
 	f.begin()
 	w.sleep(f.duration)
 	if f.isOutage && f.duration >= lastingFault {
-		w.outageHasLasted(f)
+		w.outageHasLasted()
 	}
 	if f.end != nil {
 		w.tracef("REPAIR %s", f)

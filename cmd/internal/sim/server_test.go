@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"time"
@@ -168,8 +167,7 @@ func (w *world) finishRestore() {
 		}
 	}
 	if w.hasCA {
-		_, err := w.operate(request{method: http.MethodPost, path: "/dismissals", body: object{"kind": "restored"}})
-		w.tracef("the operator confirms the restore: %s", outcome(err))
+		w.confirmLoss("restored")
 	}
 	for _, s := range w.servers[1:] {
 		if w.hasCA {

@@ -121,23 +121,22 @@ func (w *world) appHandler(a *app) http.HandlerFunc {
 
 // use describes how Envoys use an application at one moment.
 type use struct {
-	at       time.Time
 	routing  []*envoy // They may send it new requests.
 	inFlight []*envoy // They wait for it to answer a request.
 }
 
 func (w *world) useOf(a *app) use {
-	u := use{at: time.Now()}
+	var u use
 	u.routing = filter(w.envoys, func(e *envoy) bool { return e.routesTo(a.service, a.addr) })
 	for c := range a.requests {
-		if c.target == a.target() && c.envoy.isRunning() && w.isAwaited(c) {
+		if c.target == a.target() && c.envoy.isRunning() && c.isAwaited() {
 			u.inFlight = append(u.inFlight, c.envoy)
 		}
 	}
 	return u
 }
 
-func (w *world) isAwaited(c *call) bool { return time.Since(c.sentAt) < callTimeout }
+func (c *call) isAwaited() bool { return time.Since(c.sentAt) < callTimeout }
 
 // reportLoad uses the next server of the round robin, which need not be the one that the Envoy gets its endpoints from.
 func (w *world) reportLoad(e *envoy) {

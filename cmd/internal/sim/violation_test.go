@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"time"
 
 	"github.com/rollcall-fleet/rollcall/client"
 )
@@ -13,14 +12,10 @@ type violation struct {
 	invariant *invariant
 	text      string
 
-	envoy      *envoy
-	app        *app
-	server     *server
-	record     *record
-	fault      *fault
-	problem    client.Finding
-	since      time.Time // When the wait began.
-	isInFlight bool      // A drain has missed a request in flight.
+	envoy   *envoy
+	app     *app
+	record  *record
+	problem client.Finding
 }
 
 // report fails the test unless the violation is a known one. Only a seed's first failure is printed.

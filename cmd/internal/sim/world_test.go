@@ -38,12 +38,13 @@ type world struct {
 	slots    []*slot
 	operator *operator
 
-	apps       []*app           // Every application that has ever been started, oldest first.
-	calls      map[string]*call // The calls that Envoys are waiting for, by path.
-	lastCall   int
-	backup     *backup
-	round      round
-	hasStopped bool // A violation has ended this seed, or it is being shut down.
+	apps           []*app           // Every application that has ever been started, oldest first.
+	calls          map[string]*call // The calls that Envoys are waiting for, by path.
+	lastCall       int
+	backup         *backup
+	round          round
+	hasEverLostAll bool // All servers have lost their data in one round.
+	hasStopped     bool // A violation has ended this seed, or it is being shut down.
 }
 
 func newWorld(t *testing.T, seed uint64, dir string, total *tally) *world {
