@@ -29,6 +29,20 @@ var knownViolations = []knownViolation{
 		},
 	},
 	{
+		name:       "a reboot goes unnoticed while the server that the machine's agent was connected to is away",
+		invariants: []*invariant{requestsReachTheirService},
+		matches: func(w *world, v violation) bool {
+			m := v.app.machine
+			wasAway := func(s *server) bool {
+				return slices.ContainsFunc(w.faultsOf(s.machine), func(f *fault) bool {
+					return f.recovery > 0 && f.beganAt.Before(m.bootedAt)
+				})
+			}
+			isUnconfirmed := v.app.kind == inContainer && v.app.startedAt.Before(m.bootedAt) && !m.agent.isRunning()
+			return isUnconfirmed && m.server == nil && slices.ContainsFunc(w.servers, wasAway)
+		},
+	},
+	{
 		name:       "a restored server without the fleet's CA lets the backup's dead endpoints stand in for live ones",
 		invariants: []*invariant{healthyEndpointsStay},
 		matches: func(w *world, v violation) bool {
