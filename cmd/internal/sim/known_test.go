@@ -13,22 +13,6 @@ type knownViolation struct {
 
 var knownViolations = []knownViolation{
 	{
-		name:       "a server that is cut off briefly declares its agent's machine vanished",
-		invariants: []*invariant{healthyEndpointsStay},
-		matches: func(w *world, v violation) bool {
-			return v.app.kind == inContainer && w.trace.hasLogged(w.round.beganAt,
-				"agent stopped responding", "address="+v.app.machine.addr.String()+" ", "vanished=true")
-		},
-	},
-	{
-		name:       "a server trusts the ports of its own machine's containers after a reboot",
-		invariants: []*invariant{requestsReachTheirService},
-		matches: func(_ *world, v violation) bool {
-			m := v.app.machine
-			return v.app.kind == inContainer && m.server != nil && v.app.startedAt.Before(m.bootedAt) && !m.agent.isRunning()
-		},
-	},
-	{
 		name:       "a reboot goes unnoticed while the server that the machine's agent was connected to is away",
 		invariants: []*invariant{requestsReachTheirService},
 		matches: func(w *world, v violation) bool {
@@ -58,10 +42,10 @@ var knownViolations = []knownViolation{
 		},
 	},
 	{
-		name:       "a server with a full disk acknowledges a registration or its end, and forgets it at its restart",
+		name:       "a server with a full disk acknowledges a deregistration, and forgets it at its restart",
 		invariants: []*invariant{writesAreKept},
 		matches: func(w *world, v violation) bool {
-			return v.app != nil && v.app.write.wasDiskFull &&
+			return v.app != nil && v.app.isStopping && v.app.write.wasDiskFull &&
 				slices.ContainsFunc(v.app.write.holders, func(s *server) bool { return s.startedAt.After(v.app.write.at) })
 		},
 	},

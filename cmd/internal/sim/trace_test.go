@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -45,16 +44,6 @@ func (t *trace) format(since time.Time, withLogs bool) string {
 		}
 	}
 	return b.String()
-}
-
-// hasLogged reports whether a process has logged a line with all the given parts since the given time.
-func (t *trace) hasLogged(since time.Time, parts ...string) bool {
-	for line := range strings.Lines(t.format(since, true)) {
-		if !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(line, part) }) {
-			return true
-		}
-	}
-	return false
 }
 
 // save writes the whole trace to a new file, and returns its name.
