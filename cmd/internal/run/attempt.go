@@ -128,7 +128,8 @@ func (a *attempt) advance(phase shutdownPhase) {
 		a.killTimer.Reset(a.opts.StopTimeout)
 	case phase == phaseKilled:
 		a.stopChecks()
-		a.opts.Logger.Warn("program is still running: killing it", "pid", a.pid())
+		a.opts.Logger.Warn("program is still running: killing it; if it needs another signal or more time, "+
+			"set --stop-signal or --shutdown-timeout", "pid", a.pid())
 		a.kill()
 	}
 }
