@@ -26,7 +26,7 @@ func (r *rejoiner) logJoinResult(t joinTarget, err error, outcomes map[string]st
 	case t.seed == "":
 		r.log.Info("joined a lost member again", "gossip", t.addr, "others", r.members.countOthers())
 	case r.members.countOthers() == 0:
-		r.logSeedOutcome(t.String(), slog.LevelInfo, "it is this process itself", outcomes)
+		r.logSeedOutcome(t.String(), slog.LevelInfo, "it is shutting down, or it is this process itself", outcomes)
 	default:
 		r.logSeedOutcome(t.String(), slog.LevelInfo, outcomeJoined, outcomes)
 	}
