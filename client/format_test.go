@@ -18,6 +18,6 @@ func TestEncodedStructsKeepTheirFormat(t *testing.T) {
 		ServiceOverview{}, ZoneOverview{}, Problem{}, Mistake{}, auditPage{}, Routes{}, Route{}, RouteConflict{},
 		Selected{}, Split{}, Step{}, Ramp{}, Shared{}, Group{}, Status{}, You{}, Server{}, Finding{}, Peer{}, Services{},
 		Endpoints{}, Followers{}, InForce{}, Why{}, Holders{}, Probe{}, Gossip{}, Behind{}, Rule{}, Timeline{}, Outage{},
-		Mark{}, Verdict{}, Seen{}, Traffic{}, Waited{}, Subject{}, Dismissal{}, FollowerList{},
+		Mark{}, Verdict{}, Seen{}, Traffic{}, Waited{}, Subject{}, Dismissal{}, FollowerList{}, SiteCertificate{},
 	)
 }

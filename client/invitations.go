@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 )
 
@@ -29,7 +30,11 @@ func (i Invite) AuthorityProof() (string, error) {
 		return "", errors.New(`the file "authority" in the machine directory is damaged`)
 	}
 	mac := hmac.New(sha256.New, secrets.Seed)
-	mac.Write([]byte("invite eds " + i.From))
+	purpose := "invite eds "
+	if i.HTTPS && !strings.EqualFold(i.Role, "eds") {
+		purpose = "invite https "
+	}
+	mac.Write([]byte(purpose + i.From))
 	return hex.EncodeToString(mac.Sum(nil)), nil
 }
 
@@ -43,6 +48,7 @@ type OpenInvitation struct {
 	UsedBy    []string  `json:"used_by"`              // The names of the machines that have used it.
 	From      string    `json:"ip_address,omitempty"` // The address of the only machine that may use it, if any.
 	Until     time.Time `json:"until"`
+	HTTPS     bool      `json:"https,omitzero"` // See Invite.HTTPS.
 }
 
 // OpenInvitations lists the invitations of all EDS servers that can still be used.

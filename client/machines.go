@@ -25,7 +25,8 @@ type Machine struct {
 	Left time.Time `json:"left,omitzero"` // When it ran `rollcall leave`, or zero.
 	// KnowsGossipKey is true for a revoked machine until the EDS servers have removed the gossip keys that it has.
 	KnowsGossipKey bool `json:"knows_gossip_key,omitzero"`
-	You            bool `json:"you,omitzero"` // The request was made with this machine's certificate.
+	You            bool `json:"you,omitzero"`   // The request was made with this machine's certificate.
+	HTTPS          bool `json:"https,omitzero"` // An invitation has allowed it to receive the sites' private keys.
 }
 
 // Invite holds the parameters with which Client.Invite creates an Invitation.
@@ -35,8 +36,10 @@ type Invite struct {
 	Uses int    `json:"uses,omitempty"` // Defaults to 1.
 	// The IP address of the only machine that may use it. Empty means any.
 	From string `json:"ip_address,omitempty"`
-	// For the role eds: the contents of the file "authority" in an EDS server's machine directory, which only root and
-	// the server's user can read. The client sends only a proof that it has them (see AuthorityProof).
+	// HTTPS allows the machine to receive the private keys of the automatic certificates. The role eds includes that.
+	HTTPS bool `json:"https,omitzero"`
+	// For the role eds and for HTTPS: the contents of the file "authority" in an EDS server's machine directory, which only
+	// root and the server's user can read. The client sends only a proof that it has them (see AuthorityProof).
 	Authority string `json:"-"`
 }
 

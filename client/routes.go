@@ -29,6 +29,8 @@ type Route struct {
 
 	// NotOnHTTPS says why HTTPS listeners do not serve the route, and how to allow it. It is empty if they do.
 	NotOnHTTPS string `json:"not_on_https,omitempty"`
+	// Certificate is the host's automatic certificate. Only Client.Routes sets it, and only if the host has or needs one.
+	Certificate *SiteCertificate `json:"certificate,omitempty"`
 
 	fleet.HTTPSettings // The settings that apply to all requests of the route.
 	// SettingsNote says how the settings apply if the route is split between services that differ.

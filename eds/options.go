@@ -54,6 +54,8 @@ type Options struct {
 	Debug    netip.AddrPort // Loopback address for pprof and channelz. The zero value disables them.
 	DNS      DNS
 
+	AutoHTTPS AutoHTTPS
+
 	ProbeInterval time.Duration // The time between two probes of an endpoint, from 100 ms to 1 minute.
 	// If more than this share (up to 1) of a service stops answering at once, the guard keeps those endpoints in
 	// service. Negative disables the guard.
@@ -264,7 +266,7 @@ func (o Options) Check() error {
 		errs = append(errs, opterr.Errorf("%s has an empty name: want the names of static clusters, such as collector",
 			opterr.Name("Reserved")))
 	}
-	return errors.Join(append(errs, checkSubsets(o.Subsets), checkNear(o.Near), checkTraces(o), o.DNS.check())...)
+	return errors.Join(append(errs, checkSubsets(o.Subsets), checkNear(o.Near), checkTraces(o), o.DNS.check(), o.checkAutoHTTPS())...)
 }
 
 // CheckFiles validates the files that o refers to. Its error lists everything that Run would reject, and also expired
@@ -279,7 +281,8 @@ func (o Options) CheckFiles() error {
 					c.Flag, c.File, c.NotAfter.UTC().Format(time.RFC3339)))
 		}
 	}
-	err = errors.Join(err, admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))
+	_, rootsErr := o.AutoHTTPS.roots()
+	err = errors.Join(err, rootsErr, admit.CheckFiles(o.Trust.ServiceKeys, o.Trust.RoutePolicy))
 	if o.Notifications != "" {
 		_, _, checkErr := notify.Files(o.Notifications)
 		err = errors.Join(err, checkErr)

@@ -64,6 +64,7 @@ func (p *parts) newAPI(components []component) (http.Handler, error) {
 		Keys:                p.revocation.newKeyring(),
 		JoinServer:          p.joinHandler,
 		CertReports:         p.access.edgeCerts,
+		SiteCerts:           p.siteCerts,
 		OnLimitReached:      p.access.countRefusal,
 		Metrics:             promhttp.HandlerFor(metrics, promhttp.HandlerOpts{}),
 		Logger:              p.opts.Logger,

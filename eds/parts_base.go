@@ -16,6 +16,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica/antientropy"
 	"github.com/rollcall-fleet/rollcall/eds/internal/roster"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/gossip"
 	"github.com/rollcall-fleet/rollcall/internal/config/opterr"
@@ -130,6 +131,7 @@ type clusterParts struct {
 	topics         *antientropy.Mux
 	joinHandler    *joinserver.Handler // Nil unless machines join by invitation.
 	joinComponents []component
+	siteCerts      *sitecerts.Manager // Nil unless this server orders certificates.
 }
 
 // openCluster opens the gossip pool and registers its shutdown with stops. The pool is only joined once all components
@@ -180,7 +182,7 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 	})
 	topics := antientropy.NewMux(pool.Share)
 	joinHandler, joinComponents := openJoinHandler(base, selfAddrs, servers, otherServers, topics)
-	return &clusterParts{
+	cluster := &clusterParts{
 		pool:           pool,
 		roster:         servers,
 		rosterSaving:   rosterSaving,
@@ -188,5 +190,6 @@ func openCluster(base *baseParts, stops *stopper) (*clusterParts, error) {
 		topics:         topics,
 		joinHandler:    joinHandler,
 		joinComponents: joinComponents,
-	}, nil
+	}
+	return cluster, cluster.openSiteCerts(base, stops)
 }

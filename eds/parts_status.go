@@ -80,6 +80,7 @@ func openStatus(
 			Clones:           clonedMachines(cluster.joinHandler, now),
 			Restore:          base.restoreStatus(),
 			EdgeCertProblems: base.access.edgeCerts.Problems(now),
+			SiteCerts:        cluster.siteCerts.Findings(now),
 			JoinedMachines:   revocation.machineStatus(now),
 
 			RejectedRegistrations: rejected,

@@ -33,7 +33,7 @@ func (o Options) sharedFlags() map[string]string {
 	if o.Guard >= 0 {
 		guard = fmt.Sprint(o.Guard)
 	}
-	return map[string]string{
+	flags := map[string]string{
 		"--allow-address":  set(networks),
 		"--aperture":       fmt.Sprint(o.Aperture),
 		"--believe-envoys": fmt.Sprint(o.BelieveEnvoys),
@@ -51,4 +51,9 @@ func (o Options) sharedFlags() map[string]string {
 		"--subset-keys":    set(subsets),
 		"--xds-policy":     presence(o.Access.Policy),
 	}
+	// A server that orders no certificates conflicts with none that does.
+	if o.AutoHTTPS.Directory != "" {
+		flags["--acme-directory"] = o.AutoHTTPS.Directory
+	}
+	return flags
 }

@@ -62,6 +62,7 @@ type Report struct {
 	PublicIP        netip.Addr // This machine's address behind 1:1 NAT, or the zero value.
 	PreviousAddress netip.Addr // The address that Address has replaced, or the zero value.
 	HasLostAddress  bool       // Whether Address no longer belongs to this machine.
+	GainedHTTPS     bool       // Whether the invitation has allowed the machine to receive the sites' private keys.
 }
 
 // maxClockSkew is the clock difference above which the user is warned. Smaller differences are harmless, because
@@ -307,6 +308,7 @@ func (resp Response) report(server, address string) Report {
 		Address:           address,
 		SeenAddress:       client.Printable(resp.Address),
 		UnreachableReason: client.Printable(resp.UnreachableReason),
+		GainedHTTPS:       resp.GrantsHTTPS,
 	}
 	if !resp.Now.IsZero() {
 		r.ClockSkew = time.Since(resp.Now)

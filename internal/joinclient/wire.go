@@ -85,7 +85,9 @@ func (i Invitation) Trusts(der []byte) bool {
 
 // Request is the body of a join or renewal request.
 type Request struct {
-	Secret string `json:"secret,omitempty"` // The invitation's secret, in unpadded URL-safe base64.
+	// The invitation's secret, in unpadded URL-safe base64. In a renewal, it asks for the permission that an invitation
+	// with --https grants.
+	Secret string `json:"secret,omitempty"`
 	// A PEM certificate request, signed with the machine's key. Empty if the certificate does not need renewal.
 	CSR  string `json:"csr,omitempty"`
 	Name string `json:"name,omitempty"` // The requested machine name, such as its host name.
@@ -126,6 +128,8 @@ type Response struct {
 	Recovering bool `json:"recovering,omitempty"`
 	// The IP addresses of the EDS servers whose machines are revoked. A machine removes them from its list.
 	RevokedServers []netip.Addr `json:"revoked_servers,omitempty"`
+	// The request's invitation has allowed the machine to receive the sites' private keys.
+	GrantsHTTPS bool `json:"grants_https,omitempty"`
 	// All known EDS servers, starting with the one to contact first.
 	Servers []Server  `json:"servers"`
 	Now     time.Time `json:"now"` // The time on the server's clock.

@@ -37,10 +37,12 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/registration/lifecycle"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
 	"github.com/rollcall-fleet/rollcall/eds/internal/replica"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/eds/internal/web/middleware"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
+	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/limit/logthrottle"
 )
@@ -137,6 +139,7 @@ type Options struct {
 	History        func(history.Query) []client.StateChange    // History returns state changes, newest first.
 	TimeSeries     *timeseries.Store                           // Each service's statistics for the last hour.
 	CertReports    *certreports.Table                          // Certificate problems reported by the Envoys' machines.
+	SiteCerts      *sitecerts.Manager                          // Nil unless this server orders certificates, which requires JoinServer.
 	Keys           Keyring
 	JoinServer     *joinserver.Handler // JoinServer admits new machines. It is nil if this server has no CA.
 	Metrics        http.Handler        // The handler of GET /metrics.
@@ -225,6 +228,9 @@ func newRouter(opts Options) *mux.Router {
 	get("/members", a.listMembers)
 	get("/clients", a.listClients)
 	on(http.MethodPut, middleware.CertificatesPath, a.reportCertificates)
+	on(http.MethodPost, sitekeys.Path, a.requireAutoHTTPS(a.sendSiteKeys))
+	get("/certificates", a.requireAutoHTTPS(a.listSiteCertificates))
+	on(http.MethodPost, "/certificates/{host}/renew", a.requireAutoHTTPS(a.renewSiteCertificate))
 	get("/keys", a.listKeys)
 	on(http.MethodPost, "/keys", a.addKey)
 	on(http.MethodPut, "/keys/{fingerprint:[0-9a-f]+}", a.useKey)

@@ -23,7 +23,8 @@ import (
 )
 
 // requireAuthorityProof returns an error unless the caller has shown that it can read the CA's key. An invitation with
-// the role eds hands out that key, so a certificate or a token is not enough to create such an invitation.
+// the role eds hands out that key, and one with the permission HTTPS the sites' keys, so a certificate or a token is not
+// enough to create either.
 func (a *apiHandler) requireAuthorityProof(r *http.Request, invite client.Invite) error {
 	invite.Authority = string(a.JoinServer.Authority.Export())
 	want, err := invite.AuthorityProof()
@@ -31,8 +32,12 @@ func (a *apiHandler) requireAuthorityProof(r *http.Request, invite client.Invite
 		return err
 	}
 	if subtle.ConstantTimeCompare([]byte(r.Header.Get(client.AuthorityProofHeader)), []byte(want)) != 1 {
-		return problemf(http.StatusForbidden, "an invitation with the role eds grants access to the key of the fleet's CA: "+
-			"run `rollcall invite` of this release on an EDS server's machine, as root or as the server's user")
+		reason := "an invitation with the role eds grants access to the key of the fleet's CA"
+		if invite.HTTPS {
+			reason = "an invitation with --https grants access to the sites' private keys"
+		}
+		return problemf(http.StatusForbidden,
+			"%s: run `rollcall invite` of this release on an EDS server's machine, as root or as the server's user", reason)
 	}
 	return nil
 }
@@ -46,6 +51,7 @@ func (a *apiHandler) viewInvitation(i joinserver.Invitation) client.OpenInvitati
 		Uses:      i.MaxUses,
 		UsedBy:    []string{},
 		Until:     i.ExpiresAt.Truncate(time.Second),
+		HTTPS:     i.HTTPS,
 	}
 	for _, u := range i.Uses {
 		v.UsedBy = append(v.UsedBy, u.Name)

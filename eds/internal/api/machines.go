@@ -45,6 +45,7 @@ func viewMachine(m joinserver.Machine) client.Machine {
 		Left:       m.LeftAt,
 
 		KnowsGossipKey: m.AwaitsRotation(),
+		HTTPS:          m.HTTPS,
 	}
 	if !m.RevokedAt.IsZero() {
 		v.Revoked = &m.RevokedAt
@@ -80,6 +81,8 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		CreatorKey: joinserver.CallerKey(r),
 		MaxUses:    cmp.Or(req.Uses, 1),
 	}
+	// The role eds includes the permission. Its invitation must not be used up by a machine that has already joined.
+	invitation.HTTPS = req.HTTPS && invitation.Role != joinclient.EDS
 	ttl := joinserver.DefaultInvitationTTL
 	if invitation.Role == joinclient.EDS {
 		ttl = joinserver.MaxEDSInvitationTTL
@@ -98,7 +101,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 	if err := invitation.Check(ttl); err != nil {
 		return problemf(http.StatusBadRequest, "%v", err)
 	}
-	if invitation.Role == joinclient.EDS {
+	if invitation.Role == joinclient.EDS || invitation.HTTPS {
 		if err := a.requireAuthorityProof(r, req); err != nil {
 			return err
 		}
@@ -108,7 +111,7 @@ func (a *apiHandler) invite(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	a.Logger.Info("machine invited by an operator",
-		"invitation", invitation.ID, "role", invitation.Role, "actor", actor, "remote", r.RemoteAddr)
+		"invitation", invitation.ID, "role", invitation.Role, "https", invitation.HTTPS, "actor", actor, "remote", r.RemoteAddr)
 	if err := a.Overrides.RecordEvent(override.AuditEvent{
 		Action: override.MachineInvited,
 		Key:    invitation.ID,

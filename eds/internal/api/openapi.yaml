@@ -1756,7 +1756,8 @@ paths:
           description: >-
             Required for the role `eds`, which receives the key of the fleet's CA. It proves that the caller can read the
             JSON file `authority` in an EDS server's machine directory. The value is the hexadecimal HMAC-SHA256 of
-            `invite eds IP_ADDRESS`, keyed with the base64-decoded field `eds` of that file.
+            `invite eds IP_ADDRESS`, keyed with the base64-decoded field `eds` of that file. With `https` and another role, it is
+            required too, and the text is `invite https IP_ADDRESS`.
           schema: { type: string }
       requestBody:
         content:
@@ -1969,7 +1970,95 @@ paths:
             application/problem+json:
               schema: { $ref: "#/components/schemas/Problem" }
 
+  /certificates:
+    get:
+      tags: [fleet]
+      operationId: listSiteCertificates
+      summary: List the hosts that have or need an automatic certificate
+      responses:
+        "200":
+          description: The hosts, sorted by name.
+          content:
+            application/json:
+              schema:
+                type: object
+                additionalProperties: false
+                required: [certificates]
+                properties:
+                  certificates: { type: array, items: { $ref: "#/components/schemas/SiteCertificate" } }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "404": { $ref: "#/components/responses/NoAutoHTTPS" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
+
+  /certificates/{host}/renew:
+    post:
+      tags: [fleet]
+      operationId: renewSiteCertificate
+      summary: Order a host's automatic certificate now
+      description: The response does not wait for the order. `GET /certificates` shows its result.
+      parameters:
+        - { name: host, in: path, required: true, schema: { type: string }, example: shop.example.org }
+      responses:
+        "202":
+          description: The order was requested. The body describes the current certificate.
+          content:
+            application/json:
+              schema: { $ref: "#/components/schemas/SiteCertificate" }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "404": { $ref: "#/components/responses/NoAutoHTTPS" }
+        "409":
+          description: The CA has asked for a pause with `Retry-After`.
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
+
   /clients/certificates:
+    post:
+      tags: [fleet]
+      operationId: fetchSiteKeys
+      summary: Fetch the automatic certificates and their keys
+      description: >-
+        Only `rollcall envoy run --https` and other EDS servers use this. It requires the certificate of a machine that may
+        receive the keys, and a header that binds the request to its TLS connection.
+      requestBody:
+        content:
+          application/json:
+            schema: { type: object }
+            example: {}
+      responses:
+        "200":
+          description: The certificates that have changed since the caller's last request.
+          content:
+            application/json:
+              schema: { type: object }
+        "400": { $ref: "#/components/responses/BadRequest" }
+        "401": { $ref: "#/components/responses/Unauthorized" }
+        "403": { $ref: "#/components/responses/Forbidden" }
+        "404": { $ref: "#/components/responses/NoAutoHTTPS" }
+        "413": { $ref: "#/components/responses/TooLarge" }
+        "415": { $ref: "#/components/responses/UnsupportedMediaType" }
+        "421": { $ref: "#/components/responses/Misdirected" }
+        "429": { $ref: "#/components/responses/TooManyRequests" }
+        "500": { $ref: "#/components/responses/Failed" }
+        "503":
+          description: This EDS server cannot tell yet whether the machine was revoked.
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
+        "507":
+          description: Too many Envoys run on the machine.
+          content:
+            application/problem+json:
+              schema: { $ref: "#/components/schemas/Problem" }
     put:
       tags: [fleet]
       operationId: reportCertificates
@@ -2334,6 +2423,11 @@ components:
             resource_names: [myservice]
 
   responses:
+    NoAutoHTTPS:
+      description: This EDS server does not run with `--auto-https`, or the host gets no automatic certificate.
+      content:
+        application/problem+json:
+          schema: { $ref: "#/components/schemas/Problem" }
     NoMachines:
       description: Machines cannot join, because this EDS server has no certificate authority of its own. See `--ip`.
       content:
@@ -2557,6 +2651,7 @@ components:
         for: { type: string, description: How long the token is valid., default: 1h }
         uses: { type: integer, minimum: 1, maximum: 1000, default: 1 }
         ip_address: { type: string, description: The IP address of the only machine that may use the token. Required when you invite an EDS server. }
+        https: { type: boolean, description: Lets the machine receive the private keys of the automatic certificates. }
 
     Invitation:
       type: object
@@ -2581,6 +2676,7 @@ components:
         created_by: { type: string }
         uses: { type: integer, description: How many machines may use the token in total. }
         used_by: { type: array, items: { type: string }, description: The names of the machines that have used it. }
+        https: { type: boolean, description: True if its machines may receive the sites' private keys. }
         ip_address: { type: string, description: The IP address of the only machine that may use the token. }
         until: { type: string, format: date-time }
 
@@ -2599,6 +2695,7 @@ components:
         revoked: { type: string, format: date-time }
         revoked_by: { type: string }
         left: { type: string, format: date-time, description: When the machine ran `rollcall leave`. }
+        https: { type: boolean, description: True if an invitation has allowed the machine to receive the sites' private keys. }
         knows_gossip_key: { type: boolean, description: "True if the machine is revoked, but still knows a gossip key that the pool accepts." }
         you: { type: boolean, description: True if the request was made with this machine's certificate. }
 
@@ -2909,7 +3006,7 @@ components:
       properties:
         kind:
           type: string
-          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, exposed, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
+          enum: [unsettled, isolated, restored, disk, descriptors, file, expired, empty, guard, lying, stalled, partition, split, refused, rejected, replaced, conflict, behind, refusing, denied, silent, cut_off, flags, disagrees, clock, expiring, unsent, name_taken, zone, machine, crash_loop, no_agent, no_engine, unconfirmed, drain_missed, container, same_name, version, pin, drain, ramp, part, failing, https, site_certificate, exposed, cloned, lost, unused, leaves_zone, no_zone, no_name, dns_cut, late, ends_soon, without_end, unasked, ca_ends, revoking, rotation_held, revocations_lost, machine_expiring, unready]
         service: { type: string }
         text: { type: string, description: A human-readable description. }
         command: { type: string, description: A command that shows more detail. }
@@ -3629,6 +3726,26 @@ components:
         The weight of each service. A service's share of the requests is its weight divided by the sum of the weights.
       additionalProperties: { type: integer, minimum: 1, maximum: 65535 }
 
+    SiteCertificate:
+      type: object
+      description: The automatic certificate of a host. `serial`, `valid_from` and `expires` are absent until it has one.
+      additionalProperties: false
+      required: [host, envoys]
+      properties:
+        host: { type: string }
+        serial: { type: string, description: In hexadecimal. }
+        valid_from: { type: string, format: date-time }
+        expires: { type: string, format: date-time }
+        next_order: { type: string, format: date-time, description: The earliest time for the next order. Absent if no Envoy needs the certificate. }
+        ordering: { type: boolean, description: "True if an order is running, or an operator has asked for one." }
+        envoys:
+          type: object
+          description: How many Envoys need the certificate (`of`), and how many of them have fetched the current one (`have`).
+          properties:
+            have: { type: integer }
+            of: { type: integer }
+        last_error: { type: string, description: Why the host has not got its next certificate. }
+
     Route:
       type: object
       description: >-
@@ -3646,6 +3763,7 @@ components:
           description: >-
             Where the route comes from. An operator set it, the service's members signed it, `--route-policy` allows it,
             a member claimed it, or the host is the name of the service.
+        certificate: { $ref: "#/components/schemas/SiteCertificate" }
         not_on_https:
           type: string
           description: Why HTTPS listeners do not serve the route, and how to allow it. Absent if they serve it.

@@ -78,8 +78,8 @@ func (a *apiHandler) listRoutes(w http.ResponseWriter, r *http.Request) error {
 			Reason:  c.Reason,
 		}
 	}
-	return writeJSON(w, http.StatusOK,
-		map[string]any{"routes": a.viewRoutes(r.Context(), table.Rules...), "conflicts": conflicts})
+	routes := a.addSiteCertificates(a.viewRoutes(r.Context(), table.Rules...))
+	return writeJSON(w, http.StatusOK, map[string]any{"routes": routes, "conflicts": conflicts})
 }
 
 // routeTable returns a Snapshot's routes. The table is empty until the decision loop has published its first Snapshot.

@@ -149,8 +149,11 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	}
 	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
 	m.InviterKey, m.SeenAt = invitation.CreatorKey, m.JoinedAt
+	m.HTTPS = invitation.HTTPS
 	h.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
-	return h.respond(w, r, requester{Machine: m, public: public, port: request.Port, grant: grantAtJoin(m.Role, request)})
+	return h.respond(w, r, requester{
+		Machine: m, public: public, port: request.Port, grant: grantAtJoin(m.Role, request), gainsHTTPS: m.HTTPS,
+	})
 }
 
 // Renew handles a renewal request, which is authenticated by the machine's certificate. It issues a new certificate if
@@ -193,6 +196,11 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 		h.Restore.recordClaim(m, request.KeysVersion, time.Now())
 	}
 	req := requester{Machine: m, public: public, isServer: isServer}
+	if request.Secret != "" && !isServer {
+		if req.Machine, req.gainsHTTPS, err = h.grantHTTPS(m, request.Secret); err != nil {
+			return err
+		}
+	}
 	if err := grantAtRenewal(w, r, request, &req); err != nil {
 		return err
 	}
@@ -287,6 +295,8 @@ type requester struct {
 	port     uint16           // The port for the reachability test, or 0 to skip it.
 	isServer bool             // The request is from an EDS server process, not from the machine that it runs on.
 	grant    authorityGrant
+	// The request has redeemed an invitation with the permission HTTPS.
+	gainsHTTPS bool
 }
 
 // respond sends the credentials that the machine's role allows. If a certificate was requested, it signs one and
@@ -301,6 +311,8 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		EDSPublic: h.EDSPublic,
 		Servers:   h.activeServers(),
 		Now:       time.Now().UTC(),
+
+		GrantsHTTPS: req.gainsHTTPS,
 	}
 	if req.public != nil {
 		leaf := certs.Leaf{Name: m.Name, ID: spiffeID(m.Role, m.Name, shortKey(m.Key)), Unit: req.grant.unit}

@@ -31,6 +31,8 @@ type Invitation struct {
 	Uses       []Use           `json:"Used"`
 	// Who cancelled the invitation, if anyone. Cancelling also sets ExpiresAt, which is all that earlier releases read.
 	CancelledBy string `json:"CancelledBy,omitempty"`
+	// Whether the machines that use it may receive the sites' private keys.
+	HTTPS bool `json:"HTTPS,omitempty"`
 }
 
 // Use records that a machine has redeemed an invitation.

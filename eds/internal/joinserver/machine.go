@@ -47,6 +47,8 @@ type Machine struct {
 	LeftAt          time.Time `json:"Left,omitzero"` // When it ran `rollcall leave`. A later renewal clears this.
 	// When this record was created from the machine's certificate, by a server that did not know the machine.
 	AdoptedAt time.Time `json:"Adopted,omitzero"`
+	// Whether it may receive the sites' private keys. Only revoking the machine takes that back.
+	HTTPS bool `json:"HTTPS,omitempty"`
 }
 
 // IsRevoked reports whether the machine has been revoked.
@@ -103,6 +105,10 @@ func (m *Machine) inherit(older Machine) (changed bool) {
 	}
 	if older.Invitation != "" && m.Invitation == "" { // m was made from the machine's certificate.
 		m.Invitation, m.JoinedAt, m.AdoptedAt, changed = older.Invitation, older.JoinedAt, older.AdoptedAt, true
+	}
+	if older.HTTPS && !m.HTTPS {
+		m.HTTPS = true
+		changed = true
 	}
 	if older.InviterKey != "" && m.InviterKey == "" {
 		m.InviterKey, changed = older.InviterKey, true

@@ -262,6 +262,7 @@ func (s *Store) Upsert(m Machine) (Machine, error) {
 	s.lockForChange()
 	defer s.unlockAfterChange()
 	prev, known := s.machines.Lookup(m.Key)
+	m.HTTPS = m.HTTPS || prev.HTTPS
 	switch {
 	case prev.IsRevoked():
 		return prev, nil

@@ -155,8 +155,11 @@ func (in hostInput) allowedAt() time.Time {
 	}
 	limit, step := maxFailuresPerHour, max(a.Step, 1)
 	// An order is likely to fail while the check does. Such orders are rarer, and leave room for one after the correction.
-	if in.check != nil && in.check.Problem != "" {
+	isUnlikely := in.check != nil && in.check.Problem != ""
+	if isUnlikely {
 		limit--
+	}
+	if isUnlikely && a.Phase == phaseFailed { // An order that was interrupted says nothing about the host.
 		step++
 	}
 	at := in.retryAfter()

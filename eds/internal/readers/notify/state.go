@@ -66,6 +66,7 @@ var alertRules = map[status.Kind]alertRule{
 	status.KindClonedMachine:     {"RollcallMachineCloned", "warning", time.Minute},
 	status.KindExposed:           {"RollcallInternalServiceExposed", "critical", time.Minute},
 	status.KindEdgeCert:          {"RollcallEnvoyCertificate", "warning", time.Minute},
+	status.KindSiteCert:          {"RollcallSiteCertificate", "warning", 5 * time.Minute},
 	status.KindServerUnreachable: {"RollcallServerSilent", "warning", time.Minute},
 	status.KindServerDisagrees:   {"RollcallServersDisagree", "warning", 30 * time.Second},
 	status.KindFlagsDiffer:       {"RollcallServerFlagsDiffer", "warning", time.Minute},

@@ -61,6 +61,7 @@ func findAll(in Input) statusBuilder {
 	s.checkDeniedClients(in.Envoys)
 	s.checkExposure(in)
 	s.checkEdgeCertificates(in.EdgeCertProblems)
+	s.checkSiteCertificates(in.SiteCerts)
 	s.checkClones(in.Clones)
 	s.checkServers(in.Snapshot, in.Servers)
 	s.checkFlags(in)

@@ -18,7 +18,7 @@ var kindOrder = []Kind{
 	KindEmpty, KindGuarded, KindPartialLoss, KindFailing, KindRefused, KindRouteConflict, KindDNSNameTaken,
 	KindFailsRequests, KindStalled, KindPartition,
 	KindAgentLost, KindEngineLost, KindClonedMachine,
-	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert,
+	KindClientCutOff, KindClientNACK, KindClientBehind, KindClientDenied, KindEdgeCert, KindSiteCert,
 	KindCertExpired, KindServerUnreachable, KindUnsettled, KindServerDisagrees, KindFlagsDiffer,
 	KindRevocationsLost, KindRotationHeld, KindMachineExpiring,
 	KindRestored, KindDisk, KindChecksSkipped, KindFile, KindClockSkew, KindCertExpiring, KindNotifyFailed,

@@ -20,6 +20,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/certreports"
 	"github.com/rollcall-fleet/rollcall/eds/internal/readers/dns"
 	"github.com/rollcall-fleet/rollcall/eds/internal/registry"
+	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
 	"github.com/rollcall-fleet/rollcall/internal/config/reload"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -49,6 +50,7 @@ type Input struct {
 	Restore        *Restore // Nil unless a restore of this server is unconfirmed.
 	// Problems with edge certificates, which are those that Envoys present to callers over HTTPS.
 	EdgeCertProblems []certreports.Problem
+	SiteCerts        []sitecerts.Finding // The hosts whose automatic certificate is missing or overdue.
 	// The machine keys that are in use on several machines at once.
 	Clones []Clone
 	// Why the last notification could not be sent. Empty if it was sent.
@@ -163,6 +165,9 @@ const (
 	KindClientCutOff Kind = "cut_off"
 	// EDS servers were started with different flags. It is only a note at first, to allow for a rolling change.
 	KindFlagsDiffer Kind = "flags"
+
+	// A host's automatic certificate is missing or overdue. It is only a note at first.
+	KindSiteCert Kind = "site_certificate"
 
 	KindChecksSkipped Kind = "descriptors"  // This server has too few file descriptors for its health checks.
 	KindCrashLoop     Kind = "crash_loop"   // An application keeps crashing, and "rollcall run" keeps restarting it.

@@ -30,6 +30,7 @@ var overflowSummaries = map[Kind]struct{ what, command string }{
 	KindClonedMachine:     {"machines share their key with a copy", "rollcall machines"},
 	KindExposed:           {"Envoys or EDS servers may expose internal services", "rollcall clients"},
 	KindEdgeCert:          {"certificate problems are listed in the Envoy logs", ""},
+	KindSiteCert:          {"hosts have a problem with their automatic certificate", "rollcall certs list"},
 	KindFailsRequests:     {"endpoints fail all requests even though their health checks pass", "rollcall hosts"},
 	KindStalled:           {"endpoints finish no requests even though their health checks pass", "rollcall hosts"},
 	KindPartition:         {"endpoints fail requests from one zone only", "rollcall hosts"},

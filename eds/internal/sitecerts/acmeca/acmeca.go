@@ -14,6 +14,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/sitecerts"
+	"github.com/rollcall-fleet/rollcall/internal/sys/hostos"
 )
 
 const requestTimeout = 20 * time.Second
@@ -45,9 +47,13 @@ func New(directory string, roots *x509.CertPool, secret []byte) (*CA, error) {
 		return nil, fmt.Errorf("derive the key of the ACME account: %w", err)
 	}
 	return &CA{directory: directory, accountKey: key, transport: &http.Transport{
-		Proxy:           http.ProxyFromEnvironment,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
-		IdleConnTimeout: 30 * time.Second,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return hostos.From(ctx).Dial(ctx, network, address)
+		},
+		TLSHandshakeTimeout: requestTimeout,
+		Proxy:               http.ProxyFromEnvironment,
+		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
+		IdleConnTimeout:     30 * time.Second,
 	}}, nil
 }
 

@@ -30,6 +30,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/fleet"
 	"github.com/rollcall-fleet/rollcall/internal/agentproto/regapi"
 	"github.com/rollcall-fleet/rollcall/internal/auth"
+	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 	"github.com/rollcall-fleet/rollcall/internal/limit/fairsem"
 	"github.com/rollcall-fleet/rollcall/internal/limit/ratelimit"
@@ -393,9 +394,9 @@ func isHealth(path string) bool { return path == "/healthz" || path == "/readyz"
 // compare is too long for a URL.
 const ComparePath = "/diff/"
 
-// CertificatesPath is where an Envoy's machine reports certificate problems. The request does not affect traffic, so
-// viewers may send it.
-const CertificatesPath = "/clients/certificates"
+// CertificatesPath is where an Envoy's machine reports certificate problems, and fetches automatic certificates. Viewers
+// may use it, because a report does not affect traffic, and the handler decides who gets a key.
+const CertificatesPath = sitekeys.Path
 
 // IsChange reports whether r is an operator's write, or registers or deregisters an endpoint.
 func IsChange(r *http.Request) bool {

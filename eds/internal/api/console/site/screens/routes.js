@@ -5,6 +5,7 @@ import { h } from '../lib/dom.js'
 import { link } from '../lib/route.js'
 import { age, httpSettingsOf, moment, sharesOf } from '../lib/words.js'
 import { may } from './actions.js'
+import { certificateColumns } from './certificates.js'
 import { commandOf } from './commands.js'
 import { end } from './overrides.js'
 import { plan } from './plan.js'
@@ -19,6 +20,7 @@ const servicesOf = (r) => (r.service ? [r.service] : Object.keys(r.services))
 export function routes(app) {
   const { value, problem } = app.ask('routes')
   if (value?.routes.some(({ clients }) => clients.have < clients.of)) app.ask('routes', 1000)
+  else if (value?.routes.some((r) => r.certificate)) app.ask('routes', 5000)
   return [
     h('h1', {}, 'Routes'),
     h('div', { class: 'tools' }, may(app) && h('button', { onclick: () => edit(app) }, 'Set a route')),
@@ -29,6 +31,7 @@ export function routes(app) {
         ['Service', (r) => servicesOf(r).map((name, i) => [i > 0 && ', ', h('span', { class: 'phrase' }, h('a', { href: link(['services', name]), 'data-row': i === 0 }, name), r.services && ` (weight ${r.services[name]})`)]), 'text'],
         ['Source', (r) => (r.override?.actor ? `${r.override.actor} (operator)` : claims[r.source]), 'text'],
         ['Settings', (r) => [httpSettingsOf(r).join(', '), r.settings_note].filter(Boolean).join('; '), 'text long'],
+        ...certificateColumns(value?.routes ?? [], app.now),
         ['Acknowledged', (r) => acked({ acked: r.clients }), 'wide'],
         ['Expires', (r) => r.override?.until && h('span', { title: moment(r.override.until) }, 'in ' + age(app.now, r.override.until))],
         ['Reason', (r) => r.override?.reason, 'text long'],
