@@ -26,6 +26,7 @@ type server struct {
 	dataDir   string
 	process   *process // The latest run.
 	startedAt time.Time
+	autoHTTPS eds.AutoHTTPS // Zero except in the simulation of automatic HTTPS.
 }
 
 func (w *world) newDataDir() string {
@@ -61,6 +62,7 @@ func (w *world) startServer(s *server) {
 		}
 		if w.hasCA {
 			opts.Machines = w.machineOptions(m, p)
+			opts.AutoHTTPS = s.autoHTTPS
 		}
 		var err error
 		for delay := time.Duration(0); w.sleepUnlessDone(p.ctx, delay); delay = time.Second {
