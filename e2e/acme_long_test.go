@@ -87,7 +87,7 @@ func TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy(t *testing.T) {
 	wildcard := strings.NewReplacer("--standalone", "--manual --preferred-challenges dns --manual-auth-hook set-txt", "shop.example.org", "'*.apps.example.org'")
 	h.getsCertificates(lines[0], wildcard.Replace(lines[0]), lines[1]+" --force-renewal --no-random-sleep-on-renew")
 
-	line := commandsStarting(t, httpsPage, "rollcall envoy run")[0]
+	line := commandsStarting(t, httpsPage, "rollcall envoy run --dynamic --listen")[0]
 	h.sh("systemctl stop rollcall-envoy")
 	if said := h.sh("! runuser -u rollcall-envoy -G rollcall -g rollcall-envoy -- env PATH=/usr/local/bin:$PATH " + line + " 2>&1"); !strings.Contains(said, "needs permission to use ports below 1024") {
 		t.Errorf("without the unit it says %s", said)

@@ -30,12 +30,14 @@ const httpsPage = "docs/https.md"
 
 func TestCommandsForHTTPSAreCovered(t *testing.T) {
 	t.Parallel()
+	const automatic = "TestLongAutomaticHTTPSWorksWithTwoEnvoys"
 	by := make(map[string]string)
 	for prefix, test := range map[string]string{
-		"rollcall envoy run": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "systemctl": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy",
-		"rollcall route": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy",
-		"openssl":        "TestFirewallTableListsEveryPortThatAFleetUses",
-		"certbot":        "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "runuser": "TestLongLegoGetsAndRenewsCertificatesThroughEnvoy",
+		"rollcall envoy run --dynamic --listen": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "systemctl": "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy",
+		"rollcall route": automatic, "rollcall eds": automatic, "rollcall invite": automatic, "rollcall certs": automatic,
+		"rollcall envoy run --dynamic --https": automatic,
+		"openssl":                              "TestFirewallTableListsEveryPortThatAFleetUses",
+		"certbot":                              "TestLongCertbotGetsAndRenewsCertificatesThroughEnvoy", "runuser": "TestLongLegoGetsAndRenewsCertificatesThroughEnvoy",
 	} {
 		for _, line := range commandsStarting(t, httpsPage, prefix) {
 			by[line] = test

@@ -29,6 +29,8 @@ systemd-run --quiet rollcall upstream -p 0 --service web --az eu-1b; systemd-run
 			line += " 2>&1 | grep 'no guard is active'"
 		case line == "rollcall machines": // This fleet has certificates from another CA, so no machine can join it.
 			line += " 2>&1 | grep 'has no CA of its own'"
+		case line == "rollcall certs list": // For the same reason, it cannot order certificates.
+			line += " 2>&1 | grep 'does not order certificates'"
 		case strings.HasPrefix(line, "rollcall drain --zone"): // at a terminal it asks
 			line += " --yes"
 		case strings.HasPrefix(line, "rollcall unpin"):

@@ -28,9 +28,16 @@ type HTTPS struct {
 	// listener forwards ACME challenges to Challenges, which defaults to DefaultChallenges.
 	Redirect, Challenges netip.AddrPort
 
+	// ChallengesSocket is the optional path of a Unix socket that replaces Challenges.
+	ChallengesSocket string
+
 	// SecretsSocket is the optional path of a Unix socket on which the caller runs an SDS server. The Followed field of
 	// each certificate is then the name of a secret there, instead of the path of a file.
 	SecretsSocket string
+
+	// DiscardForwardedFor removes the addresses that an untrusted caller has put into X-Forwarded-For. Otherwise Envoy keeps
+	// them, and appends the caller's address.
+	DiscardForwardedFor bool
 
 	HSTS time.Duration // How long browsers should use only HTTPS for a host. Zero sends no HSTS header.
 
@@ -123,6 +130,7 @@ func (b *builder) httpsListeners() (all []*listenerv3.Listener) {
 func (b *builder) tlsListener() *listenerv3.Listener {
 	l := b.mainListener("https")
 	l.Public, l.HSTS = true, b.HTTPS.HSTS
+	l.DiscardForwardedFor = b.HTTPS.DiscardForwardedFor
 	var allNames []string
 	for _, c := range b.HTTPS.Certificates {
 		if allNames = append(allNames, c.Names...); len(c.Names) > 0 {

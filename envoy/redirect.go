@@ -69,6 +69,9 @@ func redirectRouteWithPort(httpsPort uint32) *routev3.Route {
 
 // acmeCluster returns the cluster for the process that responds to ACME challenges.
 func (b *builder) acmeCluster() *clusterv3.Cluster {
+	if b.HTTPS.ChallengesSocket != "" {
+		return staticCluster(challengeCluster, unixAddress(b.HTTPS.ChallengesSocket))
+	}
 	return staticCluster(challengeCluster, socketAddress(b.HTTPS.Challenges))
 }
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/envoyconfig"
 	"github.com/rollcall-fleet/rollcall/internal/util/sanitize"
 )
@@ -34,11 +34,13 @@ type certCoverage struct {
 	reported      []string // Hosts without a certificate, as last logged.
 	tooManyRoutes bool     // Whether there are more than maxComparedRoutes routes.
 	logger        *slog.Logger
+	// isAutomatic reports whether the EDS servers order a host's certificate, and so report on it. It may be nil.
+	isAutomatic func(host string) bool
 }
 
 // report returns the hosts without a certificate, and logs them whenever the list changes.
-func (cov *certCoverage) report(ctx context.Context, admin string, certificates []certdir.Certificate) []string {
-	hosts, err := cov.uncoveredHosts(ctx, admin, certificates)
+func (cov *certCoverage) report(ctx context.Context, admin string, certified sitekeys.Names) []string {
+	hosts, err := cov.uncoveredHosts(ctx, admin, certified)
 	if err != nil || slices.Equal(hosts, cov.reported) { // An unresponsive Envoy is reported elsewhere.
 		return cov.reported
 	}
@@ -54,7 +56,7 @@ func (cov *certCoverage) report(ctx context.Context, admin string, certificates 
 func (cov *certCoverage) uncoveredHosts(
 	ctx context.Context,
 	admin string,
-	certificates []certdir.Certificate,
+	certified sitekeys.Names,
 ) ([]string, error) {
 	stat := "http.http.rds." + envoyconfig.RoutesName + ".version_text"
 	version, err := httpGet(ctx, "http://"+admin+"/stats?filter="+stat)
@@ -75,15 +77,8 @@ func (cov *certCoverage) uncoveredHosts(
 			}
 		}
 	}
-	hasCert := make(map[string]bool)
-	for _, c := range certificates {
-		for _, name := range c.Names {
-			hasCert[name] = true
-		}
-	}
 	return slices.DeleteFunc(slices.Clone(cov.hosts), func(host string) bool {
-		_, parent, _ := strings.Cut(host, ".")
-		return hasCert[host] || hasCert["*."+parent]
+		return certified.Covers(host) || (cov.isAutomatic != nil && cov.isAutomatic(host))
 	}), nil
 }
 

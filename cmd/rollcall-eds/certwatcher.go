@@ -24,6 +24,7 @@ import (
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 	"github.com/rollcall-fleet/rollcall/internal/sys/atomicfile"
 	"github.com/rollcall-fleet/rollcall/internal/util/latest"
 )
@@ -31,10 +32,10 @@ import (
 // certPollInterval is how often --tls-dir is scanned for changes.
 const certPollInterval = time.Second
 
-// newCertWatcher creates the watcher for --tls-dir and points o at the files that it will write. Without --tls-dir it
-// returns nil, which is a valid watcher that does nothing.
-func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
-	if h.dir == "" {
+// newCertWatcher creates the watcher for --https and --tls-dir, and points o at the files that it will write. Without those
+// flags it returns nil, which is a valid watcher that does nothing. apis returns the EDS servers' API addresses.
+func (h *httpsFlags) newCertWatcher(o *envoy.Options, apis func() []string) (*certWatcher, error) {
+	if !h.isEnabled() {
 		return nil, nil
 	}
 	dir, err := makePrivateDir("rollcall-https-*")
@@ -46,6 +47,13 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 		w.close()
 		return nil, fmt.Errorf("open a socket for Envoy's certificates: %w", err)
 	}
+	if h.isAuto {
+		if w.auto, err = openAutoCerts(*o, apis, dir, w.logger); err != nil {
+			w.close()
+			return nil, err
+		}
+		h.https.ChallengesSocket = w.auto.challenges.Addr().String()
+	}
 	w.certificates = certdir.New(string(h.dir), w.logger)
 	h.https.SecretsSocket = w.secretsSocket.Addr().String()
 	o.HTTPS = &h.https
@@ -55,11 +63,14 @@ func (h *httpsFlags) newCertWatcher(o *envoy.Options) (*certWatcher, error) {
 
 // certWatcher lets `rollcall envoy run` renew and add HTTPS certificates without restarting Envoy.
 //
-// Envoy cannot scan a directory. So the watcher polls --tls-dir, serves the certificates to Envoy by SDS, and writes the
+// The watcher polls --tls-dir and receives the automatic certificates. It serves both kinds to Envoy by SDS, and writes the
 // listeners that use them to a file that Envoy reloads. It also collects problems, such as an expired certificate, and
 // reports them to an EDS server for `rollcall status`.
 type certWatcher struct {
 	certificates        *certdir.Dir
+	auto                *autoCerts // Nil without --https.
+	preferred           []string   // With --https, the names for which --tls-dir takes precedence.
+	hasCerts            bool       // Whether Envoy was last given any certificate.
 	logger              *slog.Logger
 	dir                 *privateDir // Holds the listeners' file and the socket.
 	secrets             *sds.Server
@@ -73,6 +84,19 @@ type certWatcher struct {
 // listenersPath returns the file from which Envoy loads its listeners.
 func (w *certWatcher) listenersPath() string { return filepath.Join(w.dir.path, "listeners.json") }
 
+// scan reads --tls-dir, and reports whether Envoy needs an update.
+func (w *certWatcher) scan(now time.Time) (changed bool) {
+	changed = w.certificates.Scan(now)
+	if w.auto == nil {
+		return changed
+	}
+	own := w.certificates.Certificates()
+	w.auto.SetOwnNames(selfSuppliedNames(own, now))
+	before := w.preferred
+	w.preferred = preferredNames(own, now)
+	return changed || !slices.Equal(before, w.preferred)
+}
+
 // updateEnvoy passes the current certificates to Envoy. The secrets come first, because the listeners refer to them.
 func (w *certWatcher) updateEnvoy(o envoy.Options) error {
 	secrets := make(map[string]sds.Secret)
@@ -82,6 +106,11 @@ func (w *certWatcher) updateEnvoy(o envoy.Options) error {
 		secrets[c.File] = sds.Secret{Chain: c.Chain, Key: c.PrivateKey}
 		return envoy.Certificate{Followed: c.File}
 	})
+	if w.auto != nil {
+		preferred := sitekeys.NewNames(w.preferred)
+		https.Certificates = addAutoCertificates(https.Certificates, preferred, w.auto.Certificates(), secrets)
+	}
+	w.hasCerts = len(https.Certificates) > 0
 	w.secrets.Set(secrets)
 	o.HTTPS = &https
 	listeners, err := envoy.Listeners(o)
@@ -101,11 +130,11 @@ func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []
 	if w == nil {
 		return nil
 	}
-	w.certificates.Scan(time.Now())
-	w.startedWithoutCerts = len(w.certificates.Certificates()) == 0
+	w.scan(time.Now())
 	if err := w.updateEnvoy(o); err != nil {
 		return err
 	}
+	w.startedWithoutCerts = !w.hasCerts
 	// Envoy drains after ctx is done, and would log a warning for each certificate if the SDS server had stopped by then.
 	untilClosed, stopServing := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithCancel(ctx)
@@ -115,6 +144,9 @@ func (w *certWatcher) start(ctx context.Context, o envoy.Options, apis func() []
 			w.logger.Error("cannot pass certificates to Envoy; restart it", "err", err)
 		}
 	})
+	if w.auto != nil {
+		wg.Go(func() { w.auto.run(ctx, o.HTTPS.Challenges, w.logger) })
+	}
 	problems := latest.New[[]client.CertificateProblem]()
 	wg.Go(func() { w.watch(ctx, o, problems.Put) })
 	wg.Go(func() { (&certProblemReporter{servers: apis, envoy: o, logger: w.logger}).run(ctx, problems) })
@@ -134,6 +166,9 @@ func (w *certWatcher) close() {
 	w.stop()
 	if w.secretsSocket != nil {
 		_ = w.secretsSocket.Close() // It is already closed if the watcher was started.
+	}
+	if w.auto != nil {
+		_ = w.auto.challenges.Close() // So is this one.
 	}
 	if err := w.dir.remove(); err != nil {
 		w.logger.Warn("could not remove Envoy's temporary files", "err", err)
@@ -159,6 +194,8 @@ func (w *certWatcher) onEnvoyReady(ctx context.Context, admin string, o envoy.Op
 	switch {
 	case strings.Contains(list, "https::"):
 		return "https://" + o.Listener.String(), nil
+	case w.startedWithoutCerts && w.auto != nil:
+		return fmt.Sprintf("https://%s once a host has a certificate", o.Listener), nil
 	case w.startedWithoutCerts:
 		return fmt.Sprintf("https://%s once --tls-dir has a certificate", o.Listener), nil
 	}
@@ -194,15 +231,27 @@ func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 		pollsUntilCheck int  // Polls left until Envoy's state is checked again.
 		envoyProblems   map[string]string
 		reported        []client.CertificateProblem
+		fetched         <-chan struct{} // Nil without --https.
+		autoProblem     string
 	)
+	if w.auto != nil {
+		fetched = w.auto.Changed()
+		coverage.isAutomatic = func(host string) bool { return w.auto.Thumbprint(host) != "" }
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			dirty = w.certificates.Scan(now) || dirty
+			dirty = w.scan(now) || dirty
+		case <-fetched:
+			dirty = true
 		}
 		problems := w.certificates.LoggedProblems()
+		autoProblem = w.checkAuto(autoProblem)
+		if autoProblem != "" {
+			problems["--https"] = autoProblem
+		}
 		if dirty {
 			if err := w.updateEnvoy(o); err != nil { // The disk may be full, for example. The next poll retries.
 				w.logger.Error("could not pass changed certificates to Envoy", "err", err)
@@ -229,6 +278,18 @@ func (w *certWatcher) watch(ctx context.Context, o envoy.Options, report func([]
 	}
 }
 
+// checkAuto returns the current problem with the automatic certificates, and logs it if there was none before.
+func (w *certWatcher) checkAuto(previous string) string {
+	if w.auto == nil {
+		return ""
+	}
+	problem := w.auto.Problem(time.Now())
+	if problem != "" && previous == "" {
+		w.logger.Warn("automatic certificates need attention", "err", problem)
+	}
+	return problem
+}
+
 // findEnvoyProblems compares Envoy's listeners and routes with the certificates. It returns the problems by flag or
 // host name, and logs only new ones.
 func (w *certWatcher) findEnvoyProblems(
@@ -238,10 +299,10 @@ func (w *certWatcher) findEnvoyProblems(
 	coverage *certCoverage,
 	previous map[string]string,
 ) map[string]string {
-	problems, certificates := make(map[string]string), w.certificates.Certificates()
+	problems := make(map[string]string)
 	// The listener opens only once it has a certificate, and by then another process may have taken its port.
 	if list, err := httpGet(ctx, "http://"+admin+"/listeners"); err == nil &&
-		len(certificates) > 0 && !strings.Contains(list, "https::") {
+		w.hasCerts && !strings.Contains(list, "https::") {
 		if problems["--listen"] = listenerError("--listen", o.Listener).Error(); previous["--listen"] == "" {
 			w.logger.Error("Envoy is not accepting HTTPS requests; fix the error and restart it",
 				"err", problems["--listen"])
@@ -250,10 +311,24 @@ func (w *certWatcher) findEnvoyProblems(
 	if !o.Dynamic {
 		return problems
 	}
-	for _, host := range coverage.report(ctx, admin, certificates) {
+	for _, host := range coverage.report(ctx, admin, w.certifiedNames()) {
 		problems[host] = "the host has a route but no certificate, so callers are rejected"
 	}
 	return problems
+}
+
+// certifiedNames returns the names in all certificates that Envoy has.
+func (w *certWatcher) certifiedNames() sitekeys.Names {
+	var names []string
+	for _, c := range w.certificates.Certificates() {
+		names = append(names, c.Names...)
+	}
+	if w.auto != nil {
+		for _, c := range w.auto.Certificates() {
+			names = append(names, c.Host)
+		}
+	}
+	return sitekeys.NewNames(names)
 }
 
 // sortedProblems returns the problems sorted by name, which puts flags and file paths before hosts.

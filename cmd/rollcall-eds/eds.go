@@ -75,6 +75,7 @@ type edsFlags struct {
 	pool    member.PoolFlags
 	access  accessFlags
 	trust   edsTrustFlags
+	acme    acmeFlags
 	logs    cli.LogFlags
 	strict  bool
 	ip      netip.Addr
@@ -137,6 +138,7 @@ func (e *edsFlags) add(fs *pflag.FlagSet) {
 	e.access.add(fs)
 	addDNSFlags(fs, &opts.DNS)
 	e.trust.add(fs)
+	e.acme.add(fs)
 	e.logs.Add(fs)
 }
 
@@ -154,6 +156,9 @@ func (e *edsFlags) options(fs *pflag.FlagSet) (opts eds.Options, stop func(), er
 	}
 	opts.Subsets = parseSubsets(e.subsets)
 	otelEnv{os.Getenv, opts.Logger.Warn}.apply(&opts)
+	if err := e.acme.apply(fs, &opts); err != nil {
+		return opts, nil, err
+	}
 	if err := checkEDSOptions(&opts); err != nil {
 		return opts, nil, err
 	}
@@ -251,6 +256,7 @@ var edsFlagByOption = map[string]string{
 	"Forget": "--forget", "Subsets": "--subset-keys", "Near": "--near", "LBPolicy": "--lb-policy",
 	"Aperture": "--aperture", "Reserved": "--reserved-names",
 	"DNS": "--dns", "Domain": "--dns-domain",
+	"AutoHTTPS": "--auto-https", "Directory": "--acme-directory", "RootsFile": "--acme-ca",
 }
 
 // checkEDSOptions validates the individual flags. It also translates zero values, because 0 selects the default in

@@ -55,6 +55,9 @@ service is reachable by using its name as the Host header.`,
     --tls-ca ca.pem --tls-cert envoy.pem --tls-key envoy-key.pem`,
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
+			if flags.https.isAuto {
+				return cli.Usage(errors.New("--https needs a process that fetches the certificates: use rollcall envoy run"))
+			}
 			if certErr := flags.https.loadCertsOnce(&flags.opts); certErr != nil {
 				fmt.Fprintf(c.ErrOrStderr(), "rollcall: %v\n", certErr)
 			}
@@ -70,6 +73,7 @@ service is reachable by using its name as the Host header.`,
 		},
 	}
 	flags.add(c.Flags())
+	c.Flags().Lookup("https").Hidden = true // It exists here only to be refused with a reason.
 	c.Flags().BoolVar(&flags.opts.LeanEndpoints, "lean-endpoints", false,
 		"omit endpoint metadata that this bootstrap does not use, such as IDs for a custom access log; cuts "+
 			"Envoy's cost of updating a large service to a quarter")
@@ -77,8 +81,8 @@ service is reachable by using its name as the Host header.`,
 }
 
 // envoyRunCommand holds the flags of `rollcall envoy run` and implements the command. It generates a bootstrap, which
-// is Envoy's startup configuration file, and runs Envoy with it as a child process. With --tls-dir, a certWatcher runs
-// alongside.
+// is Envoy's startup configuration file, and runs Envoy with it as a child process. With --https or --tls-dir, a
+// certWatcher runs alongside.
 type envoyRunCommand struct {
 	flags      bootstrapFlags
 	opts       envoy.RunOptions
@@ -102,6 +106,7 @@ On SIGTERM or SIGINT, Envoy refuses new connections and exits once the requests 
 have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 		Example: `  rollcall envoy run
   rollcall envoy run --dynamic
+  rollcall envoy run --dynamic --https
   rollcall envoy run --dynamic --tcp 127.0.0.1:6379=cache
   rollcall envoy run --dynamic --listen :443 --redirect :80 --tls-dir /etc/letsencrypt/live
   rollcall envoy run --api rest --refresh-delay 100ms --listen 127.0.0.1:10001 --admin 127.0.0.1:9902`,
@@ -117,7 +122,7 @@ have finished, or after --shutdown-timeout. A second signal stops it at once.`,
 	c.Flags().StringVar(&r.envoyPath, "envoy", "", "path to the Envoy binary")
 	cli.MarkPathFlag(c.Flags(), "envoy")
 	c.Flags().StringSliceVar(&r.apiServers, "server", nil,
-		"EDS server APIs to report --tls-dir problems to, for rollcall status (default: those of the joined "+
+		"EDS server APIs to fetch certificates from and to report their problems to (default: those of the joined "+
 			"fleet or, without --eds, "+client.DefaultServer+")")
 	cli.CheckVar(c.Flags(), &r.check)
 	cli.ShutdownTimeoutVar(c.Flags(), &r.opts.DrainTimeout, defaultEnvoyDrainTimeout,
@@ -146,6 +151,10 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 		exposure.Address{Flag: "--admin", Addr: flags.opts.Admin.Addr(), AuthHint: adminAuthHint}); err != nil {
 		return cli.Usage(err)
 	}
+	if err := flags.https.applyAuto(c.Flags(), &flags.opts); err != nil {
+		return err
+	}
+	apis := func() []string { return apiAddresses(flags.opts, r.apiServers, c.Flags().Changed("server")) }
 	remove, err := flags.normalizePEMFiles(r.check, warn)
 	defer remove()
 	if err != nil {
@@ -155,7 +164,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 	if r.check {
 		err = flags.https.loadCertsOnce(&flags.opts)
 	} else {
-		watcher, err = flags.https.newCertWatcher(&flags.opts)
+		watcher, err = flags.https.newCertWatcher(&flags.opts, apis)
 	}
 	if err != nil {
 		return cli.Usage(err)
@@ -165,9 +174,7 @@ func (r *envoyRunCommand) run(c *cobra.Command) (err error) {
 	if r.opts.Bootstrap, err = flags.bootstrap(c.Flags()); err != nil {
 		return err
 	}
-	if err := watcher.start(c.Context(), flags.opts, func() []string {
-		return apiAddresses(flags.opts, r.apiServers, c.Flags().Changed("server"))
-	}); err != nil {
+	if err := watcher.start(c.Context(), flags.opts, apis); err != nil {
 		return err
 	}
 	return r.start(c, watcher)
@@ -418,7 +425,7 @@ func (b *bootstrapFlags) warnAboutIgnoredFlags(fs *pflag.FlagSet, out io.Writer)
 		{"grpc-web", !b.opts.Dynamic, "has no effect without --dynamic, because Envoy then speaks only HTTP/1.1 to endpoints"},
 		{"refresh-delay", b.opts.API != envoy.REST, "has no effect without --api rest"},
 		{"acme", !b.https.https.Redirect.IsValid(), "has no effect without --redirect"},
-		{"server", b.https.dir == "", "has no effect without --tls-dir: use --eds to choose the EDS servers"},
+		{"server", !b.https.isEnabled(), "has no effect without --tls-dir: use --eds to choose the EDS servers"},
 		{"insecure", fs.Changed("bootstrap"), "has no effect with --bootstrap, whose admin address is not checked"},
 	} {
 		if f.isIgnored && fs.Changed(f.name) {

@@ -12,6 +12,7 @@ var edsFlagGroups = []cli.FlagGroup{
 		"probe-interval", "guard", "guard-hold", "max-failed", "believe-envoys",
 		"lb-policy", "near", "subset-keys", "lean-endpoints", "aperture", "forget", "reserved-names",
 	}},
+	{Title: "Automatic HTTPS:", Flags: []string{"auto-https", "acme-directory", "acme-ca"}},
 	{Title: "DNS and Consul's API:", Flags: []string{"dns", "dns-domain", "dns-zone", "consul", "consul-http"}},
 	{Title: "Authentication and permissions:", Flags: []string{
 		"gossip-key-file", "allow-cidr", "allow-address", "eds-key", "eds-pub", "service-keys", "route-policy",

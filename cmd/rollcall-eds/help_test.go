@@ -62,7 +62,7 @@ func TestEveryFlagOfAnEDSServerIsInAGroupOfItsHelp(t *testing.T) {
 			titles = append(titles, line)
 		}
 	}
-	if len(titles) != 8 || titles[len(titles)-1] != "Limits:\n" || !slices.Contains(titles, "Examples:\n") {
+	if len(titles) != 9 || titles[len(titles)-1] != "Limits:\n" || !slices.Contains(titles, "Examples:\n") {
 		t.Errorf("its parts are %q", titles)
 	}
 }

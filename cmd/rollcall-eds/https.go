@@ -19,8 +19,9 @@ import (
 
 // httpsFlags holds the flags of Envoy's HTTPS listener.
 type httpsFlags struct {
-	dir   certDirFlag
-	https envoy.HTTPS
+	isAuto bool // The value of --https.
+	dir    certDirFlag
+	https  envoy.HTTPS
 }
 
 // certDirFlag is the value of --tls-dir. It lists the files in the directory, so that their permissions get checked.
@@ -45,31 +46,36 @@ func (c *certDirFlag) ReferencedFiles() (files []cli.File) {
 	return files
 }
 
-// requireTLSDir returns an error if an HTTPS flag is set without --tls-dir.
+// isEnabled reports whether Envoy serves HTTPS.
+func (h *httpsFlags) isEnabled() bool { return h.isAuto || h.dir != "" }
+
+// requireTLSDir returns an error if an HTTPS flag is set without --tls-dir or --https.
 func (h *httpsFlags) requireTLSDir(fs *pflag.FlagSet) error {
 	httpsSet := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(httpsFlags).add(httpsSet)
 	var ignored []string
 	httpsSet.VisitAll(func(f *pflag.Flag) {
-		if h.dir == "" && f.Name != "tls-dir" && fs.Changed(f.Name) {
+		if !h.isEnabled() && f.Name != "tls-dir" && f.Name != "https" && fs.Changed(f.Name) {
 			ignored = append(ignored, "--"+f.Name)
 		}
 	})
 	if len(ignored) > 0 {
-		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: set it to the certificate directory",
+		return cli.Usage(fmt.Errorf("%s has no effect without --tls-dir: set it to the certificate directory, or use --https",
 			strings.Join(ignored, ", ")))
 	}
 	return nil
 }
 
 func (h *httpsFlags) add(fs *pflag.FlagSet) {
+	fs.BoolVar(&h.isAuto, "https", false, "serve HTTPS on port 443 and redirect port 80, with the certificates that EDS "+
+		"servers with --auto-https obtain; implies --dynamic")
 	fs.Var(&h.dir, "tls-dir", "serve HTTPS with the certificates in this directory, as written by certbot, lego or "+
 		"Kubernetes")
 	cli.MarkPathFlag(fs, "tls-dir")
 	cli.ListenerVar(fs, &h.https.Redirect, "redirect", "",
-		"address on which to redirect HTTP to HTTPS, such as :80 (requires --tls-dir)")
+		"address on which to redirect HTTP to HTTPS, such as :80 (requires --https or --tls-dir)")
 	fs.DurationVar(&h.https.HSTS, "hsts", 0, "how long browsers should use only HTTPS for a host, such as 365d "+
-		"(requires --tls-dir)")
+		"(requires --https or --tls-dir)")
 	cli.AddrPortVar(fs, &h.https.Challenges, "acme", envoy.DefaultChallenges,
 		"address of certbot or lego, to which ACME challenges that arrive at --redirect are forwarded")
 }
@@ -77,6 +83,9 @@ func (h *httpsFlags) add(fs *pflag.FlagSet) {
 // loadCertsOnce adds the current certificates to o as static files, which Envoy reads only at startup. The error lists
 // the certificates that cannot be used.
 func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
+	if h.isEnabled() {
+		o.HTTPS = &h.https
+	}
 	if h.dir == "" {
 		return nil
 	}
@@ -85,7 +94,6 @@ func (h *httpsFlags) loadCertsOnce(o *envoy.Options) error {
 	h.https.Certificates = envoyCertificates(found.Sites(), func(c certdir.Certificate) envoy.Certificate {
 		return envoy.Certificate{Chain: c.File, Key: c.Key}
 	})
-	o.HTTPS = &h.https
 	if err := found.Err(); err != nil {
 		return fmt.Errorf("--tls-dir: %w", err)
 	}

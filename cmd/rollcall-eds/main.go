@@ -20,5 +20,5 @@ func newRoot() *cobra.Command {
 	edsCommands := []*cobra.Command{
 		newEDS(), newEnvoy(), newGRPC(), newDemo(), newHealthcheck(), newSecurity(), newBackup(), newRestore(),
 	}
-	return cli.Root(slices.Concat(edsCommands, member.Commands(), operator.Commands(), setup.Commands())...)
+	return cli.Root(slices.Concat(edsCommands, member.Commands(), operator.Commands(), setup.Commands(operator.CertsCommands()...))...)
 }

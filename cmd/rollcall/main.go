@@ -42,7 +42,7 @@ func main() {
 }
 
 func newRoot() *cobra.Command {
-	commands := slices.Concat(member.Commands(), operator.Commands(), setup.Commands())
+	commands := slices.Concat(member.Commands(), operator.Commands(), setup.Commands(operator.CertsCommands()...))
 	for name := range cli.EDSCommands {
 		commands = append(commands, placeholderCommand(name))
 	}

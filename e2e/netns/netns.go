@@ -212,26 +212,28 @@ func (n *Net) nft(ctx context.Context, i int, rules string) error {
 
 // Dialer returns a dial function that connects from host i. The connections can be used from any goroutine.
 func (n *Net) Dialer(i int) func(ctx context.Context, network, address string) (net.Conn, error) {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		type result struct {
-			conn net.Conn
-			err  error
-		}
-		done := make(chan result, 1)
-		go func() {
-			// Never unlock the thread: it stays in the host's namespace, so Go must discard it instead of reusing it.
-			runtime.LockOSThread()
-			if err := enterNamespace(n.Namespace(i)); err != nil {
-				done <- result{err: err}
-				return
-			}
-			var d net.Dialer
-			conn, err := d.DialContext(ctx, network, address)
-			done <- result{conn, err}
-		}()
-		r := <-done
-		return r.conn, r.err
+	return func(ctx context.Context, network, address string) (conn net.Conn, err error) {
+		err = n.Within(i, func() (err error) {
+			conn, err = new(net.Dialer).DialContext(ctx, network, address)
+			return err
+		})
+		return conn, err
 	}
+}
+
+// Within calls f on host i. The sockets that f opens stay on that host, and can be used from any goroutine.
+func (n *Net) Within(i int, f func() error) error {
+	done := make(chan error, 1)
+	go func() {
+		// Never unlock the thread: it stays in the host's namespace, so Go must discard it instead of reusing it.
+		runtime.LockOSThread()
+		if err := enterNamespace(n.Namespace(i)); err != nil {
+			done <- err
+			return
+		}
+		done <- f()
+	}()
+	return <-done
 }
 
 func enterNamespace(namespace string) error {

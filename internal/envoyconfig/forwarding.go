@@ -49,6 +49,10 @@ func (b *Builder) handleForwardingHeaders(manager *hcmv3.HttpConnectionManager, 
 	for _, name := range remove {
 		mutations = append(mutations, &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: name}})
 	}
+	if l.DiscardForwardedFor && !fromTrustedProxy {
+		mutations = append(mutations, setHeader("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%",
+			corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD))
+	}
 	// X-Forwarded-Port is not set, because Envoy's own port is often not the one that the caller connected to.
 	mutations = append(mutations,
 		setHeader("x-forwarded-host", "%REQ(:AUTHORITY)%", corev3.HeaderValueOption_ADD_IF_ABSENT),

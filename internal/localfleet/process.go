@@ -41,6 +41,9 @@ type Process struct {
 // Start starts c in a new process group, so that Ctrl-C in the terminal reaches only this process, which can then stop
 // its children in order.
 func Start(c Command) (*Process, error) {
+	if err := checkLocalCA(c); err != nil {
+		return nil, fmt.Errorf("start %s: %w", c.Name, err)
+	}
 	log, err := os.OpenFile(c.LogFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("log of %s: %w", c.Name, err)

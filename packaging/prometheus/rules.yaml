@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not hear another EDS server'
           runbook: docs/alerts.md#rollcallserversilent
+      - alert: RollcallSiteCertificate
+        expr: 'max by (host) (rollcall_site_certificate_remaining_ratio) < 0.2'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The certificate of {{ $labels.host }} is missing or has not been renewed'
+          runbook: docs/alerts.md#rollcallsitecertificate
       - alert: RollcallServerNotSettled
         expr: 'rollcall_settled == 0'
         for: 1m

@@ -168,3 +168,13 @@ tests:
         exp_alerts:
           - exp_labels: {job: rollcall, severity: warning}
             exp_annotations: {summary: 'A machine that is in use is not renewing its certificate', runbook: 'docs/alerts.md#rollcallmachinecertificateexpiring'}
+  - interval: 1m
+    input_series:
+      - {series: 'rollcall_site_certificate_remaining_ratio{instance="a",host="shop.example.org"}', values: '0.1x30'}
+      - {series: 'rollcall_site_certificate_remaining_ratio{instance="a",host="cart.example.org"}', values: '0.3x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: RollcallSiteCertificate
+        exp_alerts:
+          - exp_labels: {host: shop.example.org, severity: warning}
+            exp_annotations: {summary: 'The certificate of shop.example.org is missing or has not been renewed', runbook: 'docs/alerts.md#rollcallsitecertificate'}

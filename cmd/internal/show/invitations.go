@@ -17,7 +17,7 @@ func Invitations(w io.Writer, now time.Time, invitations []client.OpenInvitation
 	}
 	t := newTable("ID", "ROLE", "USED", "FROM", "EXPIRES", "BY", "SERVER")
 	for _, i := range invitations {
-		t.addRow(i.ID, i.Role, fmt.Sprintf("%d of %d", len(i.UsedBy), i.Uses), cmp.Or(i.From, "anywhere"),
+		t.addRow(i.ID, describeRole(i.Role, i.HTTPS), fmt.Sprintf("%d of %d", len(i.UsedBy), i.Uses), cmp.Or(i.From, "anywhere"),
 			i.Until.In(now.Location()).Format(time.DateTime), i.CreatedBy, i.Server)
 	}
 	_, err := t.WriteTo(w)

@@ -20,9 +20,17 @@ func Machines(w io.Writer, now time.Time, machines []client.Machine) error {
 		case m.Until.Before(now):
 			until = "expired on " + until
 		}
-		t.addRow(m.Name, m.Role, m.Address, m.Joined.In(now.Location()).Format(time.DateTime),
+		t.addRow(m.Name, describeRole(m.Role, m.HTTPS), m.Address, m.Joined.In(now.Location()).Format(time.DateTime),
 			m.Invitation, until, m.Key[:min(8, len(m.Key))])
 	}
 	_, err := t.WriteTo(w)
 	return err
+}
+
+// describeRole marks the role of a machine that may receive the sites' private keys.
+func describeRole(role string, hasHTTPS bool) string {
+	if hasHTTPS {
+		return role + "+https"
+	}
+	return role
 }

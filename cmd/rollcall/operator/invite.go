@@ -35,10 +35,14 @@ The role determines what the machine may do:
   operator  change what is served; meant for a person's machine
   eds       run another EDS server; receives the key of the fleet's CA
 
+With --https, the machine may also receive the private keys of the automatic
+certificates. A machine that has already joined can use such an invitation too.
+
 Only root or the server's own user on an EDS server's machine can invite a
-machine with the role eds.`,
+machine with the role eds or with --https.`,
 		Example: `  rollcall invite
   rollcall invite --role operator
+  rollcall invite --role envoy --https
   rollcall invite --uses 20 --for 1d
   rollcall invite --role eds --from 10.0.0.6`,
 		Args: cli.NoArgs,
@@ -46,15 +50,16 @@ machine with the role eds.`,
 			if validFor != 0 {
 				invite.For = validFor.String()
 			}
-			if invite.Role == string(joinclient.EDS) {
+			isForServer := invite.Role == string(joinclient.EDS)
+			if isForServer || invite.HTTPS {
 				authority, err := machineDir().Authority()
 				if err != nil {
-					return fmt.Errorf("only root or the EDS server's user can invite another EDS server: %w", err)
+					return fmt.Errorf("only root or the EDS server's user can invite another EDS server, or use --https: %w", err)
 				}
 				invite.Authority = string(authority)
 			}
 			// Without --from or the CA's key there is nothing to confirm, because the server rejects the request.
-			if invite.Authority != "" && invite.From != "" && !yes {
+			if isForServer && invite.Authority != "" && invite.From != "" && !yes {
 				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA and will be "+
 					"able to admit other machines", true /* requireYes */); err != nil {
 					return err
@@ -69,6 +74,9 @@ machine with the role eds.`,
 				flags.warn(fmt.Sprintf("run this on the other machine, until %s; role %s, uses: %d",
 					invitation.Until.In(now.Location()).Format("15:04:05 on 2006-01-02"),
 					invitation.Role, invitation.Uses))
+				if invite.HTTPS {
+					flags.warn("whoever uses this invitation can fetch the sites' private keys")
+				}
 				_, err := fmt.Fprintf(w, "rollcall join %s %s\n",
 					strings.TrimSuffix(invitation.Server, ":8080"), invitation.Token)
 				return err
@@ -85,6 +93,7 @@ machine with the role eds.`,
 	fs.DurationVar(&validFor, "for", 0, "how long the token is valid (default 1h; 10m for an EDS server)")
 	fs.IntVar(&invite.Uses, "uses", 1, "how many machines may use the token")
 	fs.StringVar(&invite.From, "from", "", "IP address of the only machine that may use the token")
+	fs.BoolVar(&invite.HTTPS, "https", false, "let the machine receive the sites' private keys, for rollcall envoy run --https")
 	fs.BoolVar(&yes, "yes", false, "skip the confirmation before giving another machine the CA's key")
 	flags.addActorFlag(fs)
 	return c

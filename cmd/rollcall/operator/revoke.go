@@ -98,6 +98,9 @@ func (r *revokeCommand) warnAboutAftermath(revocation client.Revocation) {
 		r.warn(m.Name + " had the key of the fleet's CA, so whoever controls it can admit other machines: " +
 			"if it was stolen, see docs/security.md#replacing-the-ca")
 	}
+	if m.HTTPS {
+		r.warn(m.Name + " had the sites' private keys, which the EDS servers will replace: see rollcall certs list")
+	}
 	aftermath := revocation.Aftermath
 	if aftermath == nil {
 		return

@@ -10,15 +10,16 @@ import (
 	"github.com/rollcall-fleet/rollcall/internal/certs"
 )
 
-func newCerts() *cobra.Command {
+func newCerts(subcommands []*cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:     "certs",
-		Short:   "Create certificates for trying out TLS",
-		Example: "  rollcall certs init --dir certs",
+		Short:   "List and renew the sites' certificates, or create some for trying out TLS",
+		Example: "  rollcall certs list\n  rollcall certs init --dir certs",
 		Args:    cli.NoArgs,
 		RunE:    cli.Help,
 	}
 	c.AddCommand(newCertsInit())
+	c.AddCommand(subcommands...)
 	return c
 }
 

@@ -36,6 +36,9 @@ stored in /etc/rollcall/machine for root and in ~/.config/rollcall/machine for o
 users. From then on, all rollcall commands on this machine use them by default. If the
 certificate has expired, a new invitation replaces it.
 
+A machine that has already joined can redeem an invitation with --https. It keeps its role,
+and may then receive the sites' private keys.
+
 --region and --zone save the machine's location, which its upstreams, agent, Envoys and gRPC
 applications then use by default. To change the location, --address or --public-ip later,
 run rollcall join with only those flags, and then restart those processes.
@@ -81,6 +84,13 @@ checking that the server belongs to this fleet. Running Envoys switch to it too.
 func joinMachine(c *cobra.Command, o joinclient.Options) error {
 	dir, out := cli.MachineDir(c), c.OutOrStdout()
 	r, err := dir.Join(c.Context(), o)
+	if errors.Is(err, joinclient.ErrJoined) {
+		if err := dir.GainHTTPS(c.Context(), o.Server, o.Token); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintln(out, gainedHTTPS+"\nNext: "+runEnvoyWithHTTPS)
+		return err
+	}
 	if err != nil {
 		return err
 	}
@@ -92,7 +102,7 @@ func joinMachine(c *cobra.Command, o joinclient.Options) error {
 					"command always runs here as root\n", renewTimer, err)
 		}
 	}
-	return printNextStep(out, r.Role)
+	return printNextStep(out, r)
 }
 
 // renewMachine renews the credentials of a machine that has joined, and saves the server, addresses and location in o.
@@ -131,6 +141,12 @@ func renewMachine(c *cobra.Command, o joinclient.Options) error {
 	return nil
 }
 
+// What is printed after an invitation with --https.
+const (
+	gainedHTTPS       = "This machine may receive the sites' private keys."
+	runEnvoyWithHTTPS = "rollcall envoy run --dynamic --https"
+)
+
 // roleDescriptions says what a machine with each role may do. Each text completes the sentence "it ...".
 var roleDescriptions = map[joinclient.Role]string{
 	joinclient.Upstream: "can register endpoints and read the fleet's state",
@@ -145,6 +161,9 @@ func printJoinReport(out io.Writer, r joinclient.Report, o joinclient.Options) {
 		r.Name, r.Address, r.Fleet, r.Role, roleDescriptions[r.Role])
 	fmt.Fprintf(out, "Its certificate is valid until %s and will be renewed before then.\n",
 		r.CertExpiry.Format(time.DateOnly))
+	if r.GainedHTTPS {
+		fmt.Fprintln(out, gainedHTTPS)
+	}
 	if o.Location != (joinclient.Location{}) {
 		fmt.Fprintf(out, "Its location is %s.\n", formatLocation(o.Location))
 	}
@@ -206,15 +225,18 @@ func formatClockSkew(ahead time.Duration) string {
 }
 
 // printNextStep suggests the command to run next.
-func printNextStep(out io.Writer, role joinclient.Role) error {
+func printNextStep(out io.Writer, r joinclient.Report) error {
 	lines := map[joinclient.Role]string{
 		joinclient.Upstream: "rollcall upstream -p 8081", joinclient.Envoy: "rollcall envoy run --dynamic",
 		joinclient.EDS: "rollcall eds", joinclient.Operator: "rollcall status",
 	}
-	if _, err := exec.LookPath("envoy"); role == joinclient.Envoy && err != nil && os.Getenv("ENVOY") == "" {
+	if r.GainedHTTPS {
+		lines[joinclient.Envoy] = runEnvoyWithHTTPS
+	}
+	if _, err := exec.LookPath("envoy"); r.Role == joinclient.Envoy && err != nil && os.Getenv("ENVOY") == "" {
 		fmt.Fprintln(out, "There is no Envoy on the PATH. To install it, see "+
 			"https://www.envoyproxy.io/docs/envoy/latest/start/install. The packaged unit rollcall-envoy runs it.")
 	}
-	_, err := fmt.Fprintln(out, "Next: "+lines[role])
+	_, err := fmt.Fprintln(out, "Next: "+lines[r.Role])
 	return err
 }

@@ -4,7 +4,7 @@ package setup
 
 import "github.com/spf13/cobra"
 
-// Commands returns the commands of this package.
-func Commands() []*cobra.Command {
-	return []*cobra.Command{newKeygen(), newCerts(), newJoin(), newLeave()}
+// Commands returns the commands of this package. certsCommands become further subcommands of `rollcall certs`.
+func Commands(certsCommands ...*cobra.Command) []*cobra.Command {
+	return []*cobra.Command{newKeygen(), newCerts(certsCommands), newJoin(), newLeave()}
 }

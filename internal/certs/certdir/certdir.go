@@ -77,7 +77,7 @@ type problem struct {
 	logged bool
 }
 
-// New returns a Dir for path. Call Scan to read it.
+// New returns a Dir for path. Call Scan to read it. With an empty path, it has no certificates and no problems.
 func New(path string, logger *slog.Logger) *Dir {
 	return &Dir{
 		path:     path,
@@ -115,6 +115,9 @@ func (d *Dir) Certificates() (all []Certificate) {
 // Scan reads the files that have changed, and reports whether the result of Certificates or Sites has changed. It logs
 // problems immediately on the first scan, and after that only if they outlast renewalGrace.
 func (d *Dir) Scan(now time.Time) (changed bool) {
+	if d.path == "" {
+		return false
+	}
 	pairs, problems := findPairs(d.path)
 	found := make(map[string]bool, len(pairs))
 	for _, p := range pairs {

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
+	"github.com/rollcall-fleet/rollcall/envoy"
+	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
+	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
+)
+
+// Every line has --check or fails before anything starts, so no CA is contacted.
+func TestMistakesWithAutomaticHTTPSAreRefused(t *testing.T) {
+	const local = "eds --check --joined none --auto-https --acme-directory https://127.0.0.1:1/dir"
+	for line, want := range map[string]string{
+		local: "requires the fleet's own CA",
+		local + " --ip 127.0.0.1 --acme-directory http://127.0.0.1:1/dir": `--acme-directory is "http://127.0.0.1:1/dir": want an https URL`,
+		local + " --ip 127.0.0.1 --acme-directory=":                       "--acme-directory is empty",
+		local + " --ip 127.0.0.1 --acme-ca " + writeTestFile(t, "text"):   "--acme-ca",
+		"envoy bootstrap --https":                                         "use rollcall envoy run",
+		"envoy run --check --joined none --https":                         "has joined the fleet",
+		"envoy run --check --joined none --https --service shop":          "instead of --service",
+	} {
+		if _, err := invoke(t, strings.Fields(line)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s returns %v, want %q", line, err, want)
+		}
+	}
+}
+
+func TestOwnCertificatesTakePrecedenceWhileTheyAreValid(t *testing.T) {
+	now := time.Now()
+	var own []certdir.Certificate
+	var sites []envoy.Certificate
+	var automatic []sitekeys.Certificate
+	for _, c := range []struct {
+		name string
+		left time.Duration
+	}{{"valid.test", 48 * time.Hour}, {"*.apps.test", 48 * time.Hour}, {"ending.test", time.Minute}, {"expired.test", -time.Minute}} {
+		own = append(own, certdir.Certificate{Names: []string{c.name}, NotBefore: now.AddDate(0, -1, 0), NotAfter: now.Add(c.left)})
+		sites = append(sites, envoy.Certificate{Names: []string{c.name}, Followed: "file"})
+		automatic = append(automatic, sitekeys.Certificate{Host: strings.Replace(c.name, "*", "wiki", 1)})
+	}
+	secrets := make(map[string]sds.Secret)
+	var got []string
+	for _, c := range addAutoCertificates(sites, sitekeys.NewNames(preferredNames(own, now)), automatic, secrets) {
+		_, isAutomatic := secrets[c.Followed]
+		got = append(got, fmt.Sprint(c.Names, isAutomatic))
+	}
+	if want := []string{"[valid.test] false", "[*.apps.test] false", "[ending.test] false", "[expired.test] true"}; !slices.Equal(got, want) {
+		t.Errorf("Envoy gets %q, want %q", got, want)
+	}
+	if got, want := selfSuppliedNames(own, now), []string{"valid.test", "*.apps.test"}; !slices.Equal(got, want) {
+		t.Errorf("the names that need no order are %q, want %q", got, want)
+	}
+}
