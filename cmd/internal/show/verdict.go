@@ -68,7 +68,7 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	printLine("overrides  %d, %d expiring within an hour, %d without expiry",
 		v.Overrides.InForce, v.Overrides.EndingSoon, v.Overrides.WithoutEnd)
 	unreachable := ""
-	if n := len(v.Unheard); n > 0 {
+	if n := countSilentServers(v); n > 0 {
 		unreachable = fmt.Sprintf(", %d of which did not answer", n)
 	}
 	printLine("servers    %s (%s) and %s%s",
@@ -78,6 +78,21 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	}
 	_, err := w.Write(b.Bytes())
 	return err
+}
+
+// countSilentServers returns how many of the other EDS servers did not answer. Verdict.Unheard has only those that were
+// asked, which leaves out a server that is known to be gone.
+func countSilentServers(v client.Verdict) int {
+	silent := make(map[string]bool)
+	for _, server := range v.Unheard {
+		silent[server.Address] = true
+	}
+	for _, peer := range v.Servers {
+		if !peer.Reached {
+			silent[peer.Address] = true
+		}
+	}
+	return len(silent)
 }
 
 // findingGroup is a finding together with the findings that it causes.

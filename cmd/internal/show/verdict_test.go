@@ -40,3 +40,20 @@ func TestFirstLineOfAVerdictSaysWhatIsWrong(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdictCountsEachSilentServerOnce(t *testing.T) {
+	var v client.Verdict
+	v.Servers = []client.Peer{
+		{Address: "10.0.0.2:7946", Reached: true},
+		{Address: "10.0.0.3:7946"},
+		{Address: "10.0.0.4:7946"}, // It is remembered from before a restart, and so was not asked.
+	}
+	v.Unheard = []client.Server{{Address: "10.0.0.3:7946"}}
+	var b strings.Builder
+	if err := Verdict(&b, v); err != nil {
+		t.Fatal(err)
+	}
+	if want := "3 others, 2 of which did not answer\n"; !strings.Contains(b.String(), want) {
+		t.Errorf("%s lacks %q", b.String(), want)
+	}
+}
