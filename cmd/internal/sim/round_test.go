@@ -71,9 +71,6 @@ func (w *world) planFaults() (faults []*fault) {
 			kinds = append(kinds, slices.Repeat([]faultKind{kind}, kind.weight)...)
 		}
 	}
-	if len(kinds) == 0 {
-		w.t.Fatalf("-faults is %q: want names from faultKinds in faults_test.go", *faultsFlag)
-	}
 	wanted := 1 + w.plan.IntN(2)
 	for attempt := 0; len(faults) < wanted && attempt < 20; attempt++ {
 		kind := pick(w.plan, kinds)

@@ -32,6 +32,7 @@ const (
 )
 
 func TestFleetKeepsItsPromises(t *testing.T) {
+	requireKnownFaults(t)
 	// Few goroutines are runnable at any moment of virtual time, so a second processor would only spin.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
@@ -55,6 +56,22 @@ func TestFleetKeepsItsPromises(t *testing.T) {
 		}
 	}
 	fmt.Print(total.summary(time.Since(began)))
+}
+
+// requireKnownFaults ends the test if -faults has a misspelled name, which would otherwise go untested without notice.
+func requireKnownFaults(t *testing.T) {
+	if *faultsFlag == "" {
+		return
+	}
+	var known []string
+	for _, kind := range faultKinds {
+		known = append(known, kind.name)
+	}
+	for name := range strings.SplitSeq(*faultsFlag, ",") {
+		if !slices.Contains(known, name) {
+			t.Fatalf("-faults has %q: want one of %s", name, strings.Join(known, ", "))
+		}
+	}
 }
 
 func runSeed(t *testing.T, seed uint64, total *tally) {
