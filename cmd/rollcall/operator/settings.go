@@ -48,7 +48,7 @@ func newPolicy() *cobra.Command {
 		`Sets the load balancing policy that Envoys with --dynamic use for a service:
   adaptive       the least busy of three random endpoints
   full_scan      the least busy of all endpoints, for slow applications that
-                 handle one request at a time
+                 handle one request at a time; do not use it for WebSockets
   round_robin    each endpoint in turn
   least_request  the less busy of two endpoints, with Envoy's own defaults
   random         any endpoint, regardless of weights
@@ -69,7 +69,10 @@ location:
   zone    those in the client's zone, then those in its region
   region  those in the client's region
   off     no preference
-  auto    use the --near setting of the EDS servers`,
+  auto    use the --near setting of the EDS servers
+
+Give every endpoint a location first. Endpoints without one count as far away,
+so the few that have one could get all of the requests.`,
 		"  rollcall near payments zone\n  rollcall near payments off --for 1h --reason \"zone a is slow\"")
 }
 
