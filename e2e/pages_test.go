@@ -54,7 +54,7 @@ var pageCommands = map[string]map[string]string{
 
 		"rollcall run --service site --port 8000 --health /healthz -- " +
 			"gunicorn --bind 127.0.0.1:8000 mysite.wsgi": "TestLongDjangoWithProductionSettingsIsServedUnderRun",
-		"docker run -d -p 8000 --label rollcall.service=site " +
+		"docker run -d -p 10.0.0.7::8000 --label rollcall.service=site " +
 			"--label rollcall.health=/healthz my/site": "TestLongDjangoWithProductionSettingsIsServedInAContainer",
 		"rollcall register --service db --address 10.0.0.9:3306 " +
 			`--health 'exec:mariadb --defaults-file=check.cnf -e "SELECT 1"'`: "TestLongMariaDBDoesNotBlockTheManualsHealthCheck",
