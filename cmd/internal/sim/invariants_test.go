@@ -101,7 +101,8 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 		return
 	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/security.md).
-	if a.kind == inContainer && !a.machine.agent.isRunning() && w.round.has("revocation") {
+	isRotatingKey := !w.revokedAt.IsZero() && time.Since(w.revokedAt) < maxRotationTime+agentReconnectLimit
+	if a.kind == inContainer && !a.machine.agent.isRunning() && isRotatingKey {
 		return
 	}
 	w.report(violation{
@@ -286,7 +287,11 @@ func (w *world) isAboutAFault(p client.Seen) bool {
 
 // outageHasLasted is called shortly before the end of a lasting outage. A command that gets no answer fails, which also
 // reports the outage.
-func (w *world) outageHasLasted() {
+func (w *world) outageHasLasted(f *fault) {
+	// The status "remembers what the servers have observed before" (docs/failure.md), unless they have all lost their data.
+	if len(w.round.lostDisks) == len(w.servers) {
+		return
+	}
 	var verdict client.Verdict
 	s, err := w.operate(request{method: http.MethodGet, path: "/verdict", into: &verdict})
 	if err != nil {
@@ -294,7 +299,7 @@ func (w *world) outageHasLasted() {
 	}
 	w.count("outages for which the status was checked")
 	if !slices.ContainsFunc(verdict.Problems, w.isAboutAFault) {
-		w.report(violation{invariant: statusIsTrue, text: s.machine.name + " says that all is well"})
+		w.report(violation{invariant: statusIsTrue, fault: f, text: s.machine.name + " says that all is well"})
 	}
 }
 

@@ -1,6 +1,9 @@
 package sim
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // knownViolation is a fault of the product that has been confirmed against the manual, but has not been fixed. It is
 // counted in the summary, and does not fail the test. Delete its entry together with the fault.
@@ -55,6 +58,34 @@ var knownViolations = []knownViolation{
 		matches: func(_ *world, v violation) bool {
 			crashed := v.envoy.source
 			return !crashed.isRunning() && crashed.machine.server.process.isRunning()
+		},
+	},
+	{
+		name:       "the status forgets a cut-off Envoy if its server restarts",
+		invariants: []*invariant{statusIsTrue},
+		matches: func(w *world, v violation) bool {
+			if v.fault == nil || v.fault.victims[0].envoy == nil {
+				return false
+			}
+			source := v.fault.victims[0].envoy.source
+			return source != nil && !source.isRunning()
+		},
+	},
+	{
+		name:       "the 5 s for unobserved requests count from the deregistration, although an Envoy gets it late",
+		invariants: []*invariant{waitsAreTrue},
+		matches: func(_ *world, v violation) bool {
+			isOnlyInFlight := v.app != nil && !v.envoy.routesTo(v.app.service, v.app.addr)
+			return isOnlyInFlight && v.app.kind.usesHTTP() && time.Since(v.app.deregisteringSince) >= 5*time.Second
+		},
+	},
+	{
+		name:       "a restarted server repeats an old key removal, and so removes the containers of an absent agent",
+		invariants: []*invariant{healthyEndpointsStay},
+		matches: func(w *world, v violation) bool {
+			hasJustStarted := func(s *server) bool { return time.Since(s.startedAt) < 2*agentReconnectLimit }
+			isWithoutAgent := v.app.kind == inContainer && !v.app.machine.agent.isRunning()
+			return isWithoutAgent && !w.revokedAt.IsZero() && slices.ContainsFunc(w.servers, hasJustStarted)
 		},
 	},
 	{

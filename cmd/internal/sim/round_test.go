@@ -22,6 +22,9 @@ type round struct {
 // agentReconnectLimit is how long after the rotation of the gossip key the servers remove the containers of absent agents.
 const agentReconnectLimit = 30 * time.Second
 
+// maxRotationTime is how long after a revocation the servers may remove the old gossip key (docs/security.md).
+const maxRotationTime = 2 * time.Minute
+
 func (r *round) has(kind string) bool {
 	return slices.ContainsFunc(r.faults, func(f *fault) bool { return f.kind == kind })
 }
@@ -115,7 +118,7 @@ func (w *world) applyFault(f *fault) {
 	f.begin()
 	w.sleep(f.duration)
 	if f.isOutage && f.duration >= lastingFault {
-		w.outageHasLasted()
+		w.outageHasLasted(f)
 	}
 	if f.end != nil {
 		w.tracef("REPAIR %s", f)

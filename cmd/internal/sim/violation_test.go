@@ -14,6 +14,7 @@ type violation struct {
 
 	envoy   *envoy
 	app     *app
+	fault   *fault
 	record  *record
 	problem client.Finding
 }

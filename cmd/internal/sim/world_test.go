@@ -43,8 +43,9 @@ type world struct {
 	lastCall       int
 	backup         *backup
 	round          round
-	hasEverLostAll bool // All servers have lost their data in one round.
-	hasStopped     bool // A violation has ended this seed, or it is being shut down.
+	revokedAt      time.Time // When a machine was last revoked.
+	hasEverLostAll bool      // All servers have lost their data in one round.
+	hasStopped     bool      // A violation has ended this seed, or it is being shut down.
 }
 
 func newWorld(t *testing.T, seed uint64, dir string, total *tally) *world {
