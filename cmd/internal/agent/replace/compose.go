@@ -62,6 +62,9 @@ func (s *composeStarter) plan(ctx context.Context, running, stopped []containers
 		if err != nil {
 			return plan{}, err
 		}
+		if err := s.project.checkUnregistered(s.Service, name, unregistered, upCommand); err != nil {
+			return plan{}, err
+		}
 		for _, c := range unregistered {
 			p.note("warning: %s is not replaced and keeps running, because its labels do not register it as %s; "+
 				"to remove it afterwards, run: rollcall stop %[1]s && docker rm %[1]s", c.Name, s.Service)

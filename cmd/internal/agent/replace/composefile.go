@@ -76,9 +76,7 @@ func (p composeProject) owns(c containers.Info) bool {
 func (p composeProject) serviceName(service string) (string, error) {
 	names := slices.Sorted(maps.Keys(p.Services))
 	for _, name := range names {
-		labels := map[string]string{containers.ComposeServiceLabel: name}
-		maps.Copy(labels, p.Services[name].Labels)
-		if slices.Contains(containers.ServicesOf(labels), service) {
+		if slices.Contains(p.registersAs(name), service) {
 			return name, nil
 		}
 	}
@@ -87,6 +85,13 @@ func (p composeProject) serviceName(service string) (string, error) {
 	}
 	return "", fmt.Errorf("none of the services in the Compose file (%s) has the label rollcall.service=%s",
 		strings.Join(names, ", "), service)
+}
+
+// registersAs returns the rollcall services that a service's labels in the Compose file name.
+func (p composeProject) registersAs(name string) []string {
+	labels := map[string]string{containers.ComposeServiceLabel: name}
+	maps.Copy(labels, p.Services[name].Labels)
+	return containers.ServicesOf(labels)
 }
 
 // needsStartStep reports whether Compose does more to start a container of the service than the engine does. It copies

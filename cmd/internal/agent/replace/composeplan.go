@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/rollcall-fleet/rollcall/cmd/internal/agent/containers"
 	"github.com/rollcall-fleet/rollcall/internal/util/plural"
@@ -83,6 +84,26 @@ func (p composeProject) checkReplaceable(name string, old []containers.Info, upC
 		}
 	}
 	return nil
+}
+
+// checkUnregistered returns a refusal if no new container should be started alongside the running containers of a service
+// in the Compose file whose labels do not register them as the rollcall service. If the file lacks the label too, the
+// user has most likely given the wrong name, and the new container could be a second database on the same volume.
+func (p composeProject) checkUnregistered(service, name string, unregistered []containers.Info, upCommand string) error {
+	if len(unregistered) == 0 {
+		return nil
+	}
+	registersAs := p.registersAs(name)
+	switch {
+	case slices.Contains(registersAs, service):
+		return p.checkReplaceable(name, unregistered, upCommand)
+	case len(registersAs) > 0:
+		return refuse(fmt.Errorf("the Compose file registers %s as %s: give that name to rollcall replace instead of %s",
+			name, strings.Join(registersAs, " and "), service))
+	default:
+		reason := fmt.Errorf("neither %s nor the Compose file has the label rollcall.service=%s", unregistered[0].Name, service)
+		return refuse(suggestOutage(reason, upCommand+" "+name))
+	}
 }
 
 func suggestOutage(reason error, upCommand string) error {

@@ -119,3 +119,26 @@ func TestAnonymousVolumeOfAStoppedContainerGetsAWarning(t *testing.T) {
 	}
 	assertText(t, "note", strings.Join(p.notes, "\n"), "anonymous volume "+volume)
 }
+
+func TestContainerWithoutTheLabelGetsNoUnsafeNeighbour(t *testing.T) {
+	const stopFirst = `,"deploy":{"update_config":{"order":"stop-first"}},"volumes":[{"type":"volume","target":"/data"}]`
+	for settings, want := range map[string]string{
+		``:                                   "run: docker compose up -d db",
+		`"labels":{"rollcall.service":"pg"}`: "registers db as pg",
+		`"labels":{"rollcall.service":"db"}`: "",
+		`"labels":{"rollcall.service":"db"}` + stopFirst: "write to /data",
+	} {
+		var project composeProject
+		if err := json.Unmarshal([]byte(`{"name":"site","services":{"db":{`+settings+`}}}`), &project); err != nil {
+			t.Fatal(err)
+		}
+		err := project.checkUnregistered("db", "db", []containers.Info{{Name: "site-db-1"}}, "docker compose up -d")
+		assertText(t, "error", errorText(err), want)
+		if err != nil && !errors.Is(err, ErrRefused) {
+			t.Errorf("%v is not a refusal", err)
+		}
+		if err := project.checkUnregistered("db", "db", nil, "docker compose up -d"); err != nil {
+			t.Errorf("the first start with {%s} fails: %v", settings, err)
+		}
+	}
+}
