@@ -103,7 +103,7 @@ func (w *world) startApp(s *slot, port uint16) {
 		number:     len(w.apps) + 1,
 		addr:       m.at(port),
 		startedAt:  time.Now(),
-		nextServer: w.jitter.IntN(len(w.servers)),
+		nextServer: m.dice.IntN(len(w.servers)),
 		requests:   make(map[*call]bool),
 	}
 	a.process = w.newProcess(m, a.String())

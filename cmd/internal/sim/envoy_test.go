@@ -91,7 +91,7 @@ func (w *world) startEnvoy(of *envoy) {
 		versions:   map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
 		load:       make(map[target]*load),
 		addedAt:    make(map[target]time.Time),
-		nextServer: w.jitter.IntN(len(w.servers)),
+		nextServer: of.machine.dice.IntN(len(w.servers)),
 	}
 	e := new(*of) // The goroutines of this run must not see the next one.
 	w.spawn(func() { w.discover(e) })
@@ -178,7 +178,7 @@ func (w *world) discover(e *envoy) {
 			limit = 0
 		}
 		limit = backoff.Next(limit, minReconnectDelay, maxReconnectDelay)
-		if !w.sleepUnlessDone(e.process.ctx, w.jitter.between(0, limit)) {
+		if !w.sleepUnlessDone(e.process.ctx, e.machine.dice.between(0, limit)) {
 			return
 		}
 	}

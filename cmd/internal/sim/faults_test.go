@@ -200,7 +200,7 @@ func planFleetReboot(w *world, f *fault) bool {
 		var boots []<-chan struct{}
 		for _, m := range f.victims {
 			boots = append(boots, w.spawn(func() {
-				w.sleep(w.jitter.between(0, 10*time.Second))
+				w.sleep(m.dice.between(0, 10*time.Second))
 				w.boot(m, 0)
 			}))
 		}

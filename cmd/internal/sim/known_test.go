@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"time"
+
+	"github.com/rollcall-fleet/rollcall/internal/testutil/simnet"
 )
 
 // knownViolation is a fault of the product that has been confirmed against the manual, but has not been fixed. It is
@@ -86,6 +88,32 @@ var knownViolations = []knownViolation{
 			hasJustStarted := func(s *server) bool { return time.Since(s.startedAt) < 2*agentReconnectLimit }
 			isWithoutAgent := v.app.kind == inContainer && !v.app.machine.agent.isRunning()
 			return isWithoutAgent && !w.revokedAt.IsZero() && slices.ContainsFunc(w.servers, hasJustStarted)
+		},
+	},
+	{
+		name:       "a load report that the network has delayed counts as one made after the drain",
+		invariants: []*invariant{waitsAreTrue},
+		matches: func(w *world, v violation) bool {
+			delaysReports := func(f *fault) bool {
+				isOnThePath := f.victims[0] == v.envoy.machine || f.victims[0].server != nil
+				isRecent := f.isActive() || time.Since(f.endedAt) < 2*simnet.MaxRetransmitDelay
+				return (f.kind == "partition" || f.kind == "bad-network") && isOnThePath && isRecent
+			}
+			isOnlyInFlight := v.app != nil && !v.envoy.routesTo(v.app.service, v.app.addr)
+			return isOnlyInFlight && slices.ContainsFunc(w.round.faults, delaysReports)
+		},
+	},
+	{
+		name:       "an overdue HTTP registration keeps a member's address in service after that member has drained",
+		invariants: []*invariant{waitsAreTrue},
+		matches: func(w *world, v violation) bool {
+			if v.app == nil || v.app.registration == nil {
+				return false
+			}
+			earlier := filter(w.apps, func(a *app) bool { return a.addr == v.app.addr && a.number < v.app.number })
+			return slices.ContainsFunc(earlier, func(a *app) bool {
+				return a.kind.usesHTTP() && a.service == v.app.service && !a.isStopping
+			})
 		},
 	},
 	{

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -20,6 +21,10 @@ type machine struct {
 	net  *simnet.Machine
 	role joinclient.Role
 	dir  joinclient.Dir // Empty unless the fleet has its own CA.
+
+	// dice makes the machine's own choices, such as the order of its applications at a boot. They then do not depend on
+	// how goroutines were scheduled, so a seed plays out in nearly the same way each time.
+	dice dice
 
 	server   *server // May be nil.
 	envoy    *envoy  // May be nil.
@@ -39,6 +44,7 @@ type machine struct {
 func (w *world) addMachine(name string, lastByte int, role joinclient.Role) *machine {
 	addr := netip.AddrFrom4([4]byte{198, 51, 100, byte(lastByte)})
 	m := &machine{name: name, addr: addr, net: w.net.AddMachine(addr), role: role}
+	m.dice = dice{rand.New(rand.NewPCG(w.seed, 100+uint64(lastByte)))}
 	if w.hasCA {
 		m.dir = joinclient.Dir(filepath.Join(w.dir, name))
 	}
@@ -67,7 +73,7 @@ func (w *world) boot(m *machine, agentDelay time.Duration) {
 	if m.hasAgent {
 		w.startEngine(m)
 	}
-	for _, i := range w.jitter.Perm(len(m.slots)) {
+	for _, i := range m.dice.Perm(len(m.slots)) {
 		w.startApp(m.slots[i], m.lowestFreePort())
 	}
 	if m.hasAgent {

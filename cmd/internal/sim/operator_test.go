@@ -183,7 +183,7 @@ func (w *world) setRecord(r *record, value string, waits bool) {
 func (w *world) operate(r request) (last *server, err error) {
 	command := w.newProcess(w.operator.machine, "rollcall")
 	defer command.kill()
-	for _, i := range w.jitter.Perm(len(w.servers)) {
+	for _, i := range w.operator.machine.dice.Perm(len(w.servers)) {
 		r.server = w.servers[i]
 		err = w.call(command, r)
 		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {

@@ -28,7 +28,7 @@ type world struct {
 	// plan draws the fleet, the faults and the activities. Only the main goroutine uses it, and how often does not depend
 	// on the outcome of a round, so a seed always has the same plan.
 	plan dice
-	// jitter draws everything else.
+	// jitter draws the callers' requests and the time that an Envoy takes for an update.
 	jitter dice
 
 	hasCA    bool
