@@ -119,6 +119,22 @@ func TestServerThatIsLostDuringTheLastRoundIsWaitedFor(t *testing.T) {
 	})
 }
 
+func TestLateRestartOfACrashedServerHoldsUpAWaitButNoDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		crashed := &fleet.Member{ID: uuid.UUID{2}, Liveness: fleet.Dead, Since: time.Now().Add(-time.Minute)}
+		b := barrier.Barrier{Roster: func() roster.List {
+			return roster.List{{Member: crashed, State: roster.Replaced, StoppedAt: time.Now()}}
+		}}
+		for policy, want := range map[barrier.GapPolicy]barrier.Outcome{
+			barrier.WaitForAllGaps: barrier.Pending, barrier.WaitForFailover: barrier.ConfirmedExceptGaps,
+		} {
+			if got := b.Wait(t.Context(), new(situation).query(policy), 0); got.Outcome != want {
+				t.Errorf("policy %d: the result is %+v", policy, got)
+			}
+		}
+	})
+}
+
 func TestInterruptedWaitIsNeverConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &situation{state: roster.Active}

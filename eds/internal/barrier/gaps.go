@@ -73,10 +73,14 @@ func (b Barrier) Gaps(service string, unanswered ...*fleet.Member) (gaps Gaps) {
 		case i >= 0:
 			gaps.Blocking[i].failoverEnd = s.StoppedAt.Add(slowFailoverTime)
 		case s.State != roster.Active && now.Before(reconnectEnd):
+			failoverEnd := reconnectEnd
+			if s.Liveness == fleet.Dead && reconnectEnd.Sub(s.Since) > slowFailoverTime { // Its successor came late.
+				failoverEnd = s.Since.Add(slowFailoverTime)
+			}
 			gaps.Blocking = append(gaps.Blocking, Gap{
 				Text:        serverName(s.Member) + ": it stopped, and its clients may not have reconnected to another server yet",
 				Server:      s.ID,
-				failoverEnd: reconnectEnd,
+				failoverEnd: failoverEnd,
 			})
 		case s.State == roster.Active && slices.ContainsFunc(unanswered, func(m *fleet.Member) bool { return m.ID == s.ID }):
 			gaps.Blocking = append(gaps.Blocking, Gap{Text: serverName(s.Member) + ": no answer", Server: s.ID})

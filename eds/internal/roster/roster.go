@@ -213,12 +213,14 @@ func (r *Roster) classify(now time.Time, m, successor *fleet.Member) Server {
 		if h.revokedAt.IsZero() {
 			h.revokedAt = now
 		}
-		s.stoppedNoLaterThan(h.revokedAt)
+		if !isDead || h.revokedAt.Before(m.Since) {
+			s.StoppedAt = h.revokedAt
+		}
 	case m.Liveness == fleet.Left:
 		s.State = Left
 	case successor != nil:
 		s.State = Replaced
-		s.stoppedNoLaterThan(successor.Since)
+		s.StoppedAt = successor.Since // Clients that know no other server can reconnect only from then on.
 	case m.Endpoint.Health == fleet.Draining:
 		s.State = Leaving
 	case isDead && r.opts.HasLeft(m.Gossip.Addr()):
@@ -232,13 +234,6 @@ func (r *Roster) classify(now time.Time, m, successor *fleet.Member) Server {
 		s.StoppedAt = time.Time{}
 	}
 	return s
-}
-
-// stoppedNoLaterThan corrects StoppedAt for a server that gossip may not have declared dead by the time t.
-func (s *Server) stoppedNoLaterThan(t time.Time) {
-	if s.Liveness == fleet.Alive || t.Before(s.StoppedAt) {
-		s.StoppedAt = t
-	}
 }
 
 // historyOf returns the history of m, and starts one if m is new. The caller holds mu.

@@ -235,6 +235,17 @@ func TestRevokedServerIsOnlyToldOfItsRevocation(t *testing.T) {
 	})
 }
 
+func TestClientsOfACrashedServerReconnectFromTheStartOfItsSuccessor(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.kill(2)
+		time.Sleep(10 * time.Second)
+		w.start(3, 2)
+		if got := w.Servers()[0].StoppedAt; !got.Equal(time.Now()) {
+			t.Errorf("they are said to have been reconnecting for %v", time.Since(got))
+		}
+	})
+}
+
 func TestSavedServersAreLimited(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		for id := byte(3); id < 120; id++ {

@@ -36,7 +36,8 @@ const (
 type Server struct {
 	*fleet.Member
 	State State
-	// When this server noticed that the other one had stopped serving clients. Zero while it is Active.
+	// When this server noticed that the other one had stopped serving clients, or had been replaced. Zero while it is
+	// Active.
 	StoppedAt time.Time
 	// When the server last responded, or was discovered if it never has. A dismissal refers to this time.
 	LastContact time.Time
