@@ -167,7 +167,8 @@ type Registration struct {
 type Deregistration struct {
 	Acked  bool   `json:"acked"`            // No client has a request in flight to it or will send another.
 	Behind string `json:"behind,omitempty"` // Describes the clients that may still use it.
-	// Warning describes the cut-off Envoys and unreachable EDS servers that were not waited for.
+	// Warning describes the cut-off Envoys and unreachable EDS servers that were not waited for, and says
+	// if the EDS server cannot write to its disk.
 	Warning string `json:"warning,omitempty"`
 }
 

@@ -2642,7 +2642,7 @@ components:
       properties:
         acked: { type: boolean, description: True if no client has a request in flight to the endpoint. }
         behind: { type: string, description: The clients that may still have requests in flight. }
-        warning: { type: string, description: Lists the cut-off Envoys and unreachable EDS servers that the request did not wait for. }
+        warning: { type: string, description: Lists the cut-off Envoys and unreachable EDS servers that the request did not wait for. Also says if this EDS server cannot write to its disk. }
     Invite:
       type: object
       additionalProperties: false

@@ -235,10 +235,17 @@ func (a *apiHandler) deregister(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := extendDeadline(w, r, time.Now().Add(wait))
 	defer cancel()
 	drainStatus := a.Lifecycle.WaitDrained(ctx, endpoint)
+	var warnings []string
+	if drainStatus.Warning != "" {
+		warnings = append(warnings, drainStatus.Warning)
+	}
+	if a.Registrations.IsSaveFailing() {
+		warnings = append(warnings, "this EDS server cannot write to its disk, so it may forget the deregistration when it restarts")
+	}
 	return writeJSON(w, http.StatusOK, client.Deregistration{
 		Acked:   drainStatus.Drained,
 		Behind:  drainStatus.Behind,
-		Warning: drainStatus.Warning,
+		Warning: strings.Join(warnings, "; "),
 	})
 }
 
