@@ -160,7 +160,7 @@ func (w *world) requestHasArrived(c *call, receiver *app) {
 	previous := w.latestAppAt(c.target)
 	noticeableAt, isNoticeable := w.takeoverNoticeableAt(previous, receiver)
 	// A restored server hands out no container's port before the agent has confirmed it (docs/backup.md).
-	isFromBackup := w.round.has("restore") && previous.kind == inContainer &&
+	isFromBackup := w.round.has("restore") && w.backup.containers[c.target] &&
 		c.envoy.addedAt[c.target].After(latestOf(receiver.startedAt, w.servers[0].startedAt))
 	for _, f := range w.round.faults {
 		// An Envoy keeps its last endpoints until a server that knows the fleet can reach it (docs/failure.md).

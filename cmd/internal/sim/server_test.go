@@ -130,6 +130,8 @@ type backup struct {
 	archive []byte
 	madeAt  time.Time
 	values  map[*record]string // The operator's records at that time.
+	// The endpoints that were containers at that time. The same service and address may be of another kind later.
+	containers map[target]bool
 }
 
 func (w *world) makeBackup() {
@@ -138,7 +140,15 @@ func (w *world) makeBackup() {
 	dir := w.servers[0].dataDir
 	w.blocking(func() { err = eds.Backup(context.Background(), &archive, dir) })
 	w.must(err)
-	w.backup = &backup{archive: archive.Bytes(), madeAt: time.Now(), values: make(map[*record]string)}
+	w.backup = &backup{
+		archive:    archive.Bytes(),
+		madeAt:     time.Now(),
+		values:     make(map[*record]string),
+		containers: make(map[target]bool),
+	}
+	for _, s := range w.slots {
+		w.backup.containers[s.app.target()] = s.kind == inContainer
+	}
 	for _, r := range w.operator.records {
 		w.backup.values[r] = r.settled
 	}
