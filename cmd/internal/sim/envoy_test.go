@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -344,19 +345,19 @@ func (w *world) setCluster(e *envoy, service string, next cluster) (removed []ne
 	e.clusters[service] = next
 	added := filter(next.healthy(), func(addr netip.AddrPort) bool { return previous[addr] == 0 })
 	removed = filter(previous.healthy(), func(addr netip.AddrPort) bool { return next[addr] == 0 })
-	change := ""
+	var changes []string
 	for _, addr := range added {
-		change += fmt.Sprint(" +", addr)
+		changes = append(changes, "+"+addr.String())
 		e.addedAt[target{service, addr}] = time.Now()
 		if a := w.latestAppAt(target{service, addr}); a.servedAt.IsZero() {
 			a.servedAt = time.Now()
 		}
 	}
 	for _, addr := range removed {
-		change += fmt.Sprint(" -", addr)
+		changes = append(changes, "-"+addr.String())
 	}
-	if change != "" {
-		w.tracef("%s gets from %s: %s%s", e, e.source.name, service, change)
+	if len(changes) > 0 {
+		w.tracef("%s gets from %s: %s %s", e, e.source.name, service, strings.Join(changes, " "))
 	}
 	return removed
 }
