@@ -45,7 +45,7 @@ func (t *Table) ConfirmedIdle(e DrainingEndpoint) map[Reporter]bool {
 // confirmsIdle reports whether c's last report shows no request in flight to e. The caller holds mu.
 func (c *Client) confirmsIdle(e DrainingEndpoint) bool {
 	clientStats := c.services[e.Service]
-	if c.counting != ByEndpoint || !c.lastReport.After(e.QuietSince) || clientStats == nil {
+	if c.counting != ByEndpoint || !c.currentAt.After(e.QuietSince) || clientStats == nil {
 		return false
 	}
 	for _, perClient := range clientStats.targets {

@@ -52,7 +52,7 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 			waitStart = c.joined
 		}
 		// Skip a client whose recent report shows no request in flight, and one whose report is overdue.
-		reported := c.lastReport.After(e.QuietSince)
+		reported := c.currentAt.After(e.QuietSince)
 		if reported && (stats == nil || stats.byClient[c] == nil || stats.byClient[c].active == 0) ||
 			!reported && now.Sub(waitStart) > reportTimeout {
 			continue

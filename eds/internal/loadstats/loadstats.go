@@ -107,6 +107,7 @@ type Client struct {
 	joined      time.Time
 	reportSeq   uint32    // Number of reports so far.
 	lastReport  time.Time // Zero before the first report.
+	currentAt   time.Time // When the last report arrived that was not part of a backlog.
 	fastUntil   time.Time // Until when the client reports at FastInterval. Zero if it does not.
 	services    map[string]*clientServiceStats
 }
@@ -159,6 +160,19 @@ func (t *Table) Join(
 func (c *Client) Report(report []ServiceReport, now time.Time) {
 	c.table.mu.Lock()
 	defer c.table.mu.Unlock()
+	c.currentAt = now
+	c.addReport(report, now)
+}
+
+// ReportFromBacklog is like Report for a report that was queued behind another one, for example while the network
+// stalled. It may have been made long ago, so it cannot show that the requests to a draining endpoint have finished.
+func (c *Client) ReportFromBacklog(report []ServiceReport, now time.Time) {
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	c.addReport(report, now)
+}
+
+func (c *Client) addReport(report []ServiceReport, now time.Time) {
 	period := Interval
 	if c.reportSeq++; c.reportSeq > 1 {
 		period = now.Sub(c.lastReport)

@@ -113,13 +113,17 @@ type loadReporter struct {
 	requestInterval func(every time.Duration)
 	client          *loadstats.Client // Nil until the client has sent its node.
 	lastMessage     time.Time         // When the client last sent a message.
+	hasReported     bool
+	isBacklog       bool // That message closely followed a report.
 	loadReport
 }
 
 // throttle delays a client that reports much more often than requested, because processing reports takes time from all
-// other clients.
+// other clients. The same happens to reports that the network has held up and then delivers together.
 func (r *loadReporter) throttle(ctx context.Context) {
-	if early := time.Until(r.lastMessage.Add(loadstats.FastInterval / 2)); early > 0 {
+	early := time.Until(r.lastMessage.Add(loadstats.FastInterval / 2))
+	r.isBacklog = early > 0 && r.hasReported
+	if early > 0 {
 		select {
 		case <-ctx.Done():
 		case <-time.After(early):
@@ -138,7 +142,13 @@ func (r *loadReporter) receive(b mem.Buffer) error {
 		// Read the clock before the snapshot that filters the report, because Idle draws conclusions from what a report
 		// lacks.
 		now := time.Now()
-		r.client.Report(r.server.filterReport(r.id, r.services), now)
+		report := r.server.filterReport(r.id, r.services)
+		if r.isBacklog {
+			r.client.ReportFromBacklog(report, now)
+		} else {
+			r.client.Report(report, now)
+		}
+		r.hasReported = true
 		r.release()
 		return nil
 	}
