@@ -44,14 +44,16 @@ type groupCache struct {
 // have acknowledged its current version, or its removal. A client is not counted if it neither has nor should have the
 // virtual host, for example because the access policy hides the route's services from it.
 func (s *Server) RouteAckStatus(r fleet.Route) ledger.AckStatus {
-	return s.configAckStatus(r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState { return c.virtualHosts })
+	return s.configAckStatus("routes", r.Host, s.feed.hasNewestRoutes(), func(c *clientGroup) typeState {
+		return c.virtualHosts
+	})
 }
 
 // ClusterAckStatus is like RouteAckStatus, for everything that holds the settings of a service: its cluster, and the
 // virtual hosts that route to it.
 func (s *Server) ClusterAckStatus(service string) ledger.AckStatus {
 	tableIsCurrent := s.feed.hasNewestCluster(service) && s.feed.hasNewestRoutes()
-	return s.configAckStatus(service, tableIsCurrent, func(c *clientGroup) typeState {
+	return s.configAckStatus("clusters", service, tableIsCurrent, func(c *clientGroup) typeState {
 		state := c.clusters
 		if c.hasOutdatedRouteTo(service) {
 			state.has = routing.Set{} // The client is behind, whichever cluster it has.
@@ -72,15 +74,15 @@ func (g *clientGroup) hasOutdatedRouteTo(service string) bool {
 	})
 }
 
-// configAckStatus counts the clients that have the desired version of the named cluster or virtual host. stateOf
-// selects which of the two types is meant.
+// configAckStatus counts the clients that have the desired version of the named cluster or virtual host. typeName
+// and stateOf select which of the two types is meant.
 //
 // The desired versions come from the routing table, which is built in the background and may lag behind the latest
 // snapshot. tableIsCurrent says whether the table already has the newest version of the resource. If it does not, every
 // subscriber counts as behind. Callers compute tableIsCurrent before this function reads the groups, so the groups
 // cannot come from an older table than the one that was checked.
 func (s *Server) configAckStatus(
-	resourceName string,
+	typeName, resourceName string,
 	tableIsCurrent bool,
 	stateOf func(*clientGroup) typeState,
 ) ledger.AckStatus {
@@ -99,8 +101,26 @@ func (s *Server) configAckStatus(
 		}
 		status.Total += len(group.clients)
 	}
+	for _, c := range s.ledger.BrokenEnvoys(typeName) {
+		status.Total++
+		if tableIsCurrent && hasWholeTable(c, s.feed.latestTable()) {
+			status.NumAcked++
+		} else {
+			behind = append(behind, c)
+		}
+	}
 	status.Behind = s.ledger.Nodes(behind)
 	return status
+}
+
+// hasWholeTable reports whether a client has acknowledged all the clusters and routes in a table, as far as it subscribes
+// to them. Once its stream has closed, only the version of each whole type is known, and not that of each resource.
+func hasWholeTable(c *ledger.Account, table *routing.Table) bool {
+	isCurrent := func(typeName string, want routing.Set) bool {
+		version, subscribed := c.Acks.AckedVersionOf(typeName)
+		return !subscribed || version == want.Version
+	}
+	return isCurrent("clusters", table.Clusters) && isCurrent("routes", table.Hosts)
 }
 
 // ServiceAcks returns a snapshot from which the AckStatus of each endpoint of a service can be read. A client that gets

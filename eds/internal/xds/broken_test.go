@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rollcall-fleet/rollcall/eds/internal/xds/ledger"
+	"github.com/rollcall-fleet/rollcall/eds/internal/xds/routing"
+	"github.com/rollcall-fleet/rollcall/fleet"
 )
 
 // opened is a stream of a node that asked for "web" and acknowledged it as of seq.
@@ -76,4 +78,46 @@ func TestStreamThatBreaksDuringADepartureIsWaitedFor(t *testing.T) {
 			t.Error("what left after it broke is not known to it")
 		}
 	})
+}
+
+func TestRoutesAndClustersWaitForAnEnvoyWhoseStreamHasBroken(t *testing.T) {
+	for _, returns := range []bool{false, true} {
+		withFeed(t, func(t *testing.T, s *Server, open func() *envoy) {
+			expect := func(when, service string, acked, total int) {
+				t.Helper()
+				synctest.Wait()
+				route := s.RouteAckStatus(fleet.Route{Host: service, Prefix: "/"})
+				for _, st := range []ledger.AckStatus{route, s.ClusterAckStatus(service)} {
+					if st.NumAcked != acked || st.Total != total {
+						t.Errorf("%s: %d of %d have acknowledged, want %d of %d", when, st.NumAcked, st.Total, acked, total)
+					}
+				}
+			}
+			connect := func() *envoy {
+				e := open()
+				e.answer(t, routing.ClusterURL, false)
+				e.answer(t, routing.RoutesURL, false)
+				return e
+			}
+			updates(s, "a")
+			e := connect()
+			time.Sleep(time.Second)
+			s.ledger.Close(e.client, true, time.Now())
+			s.feed.removeSubscriber(e.configSubscriber)
+			expect("nothing has changed", "a", 1, 1)
+			updates(s, "a", "b")
+			expect("it has missed a change", "b", 0, 1)
+			if returns {
+				connect()
+				expect("it has reconnected", "b", 1, 1)
+				return
+			}
+			<-s.ledger.Acked()
+			time.Sleep(comeBack)
+			expect("it has not returned", "b", 0, 0)
+			if len(s.ledger.Acked()) == 0 {
+				t.Error("nothing wakes a wait when the Envoy no longer counts")
+			}
+		})
+	}
 }

@@ -193,8 +193,8 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 	acceptedBefore := sub.accepted.Version
 	next, ok := sub.planNext(want, mustWait)
 	if sub.accepted.Version != acceptedBefore {
-		// The client connected with the desired version. No response or ACK may follow to update the ACK counts.
-		s.feed.noteProgress()
+		// The client connected with the desired version. No response or ACK may follow to update the ledger.
+		s.updateLedger(sub)
 	}
 	s.trackRouteDelay(sub, delayed, now)
 	switch {

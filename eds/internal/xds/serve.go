@@ -203,11 +203,11 @@ func (s *Server) removeStream(st *stream) {
 	s.startupStreams.remove(st)
 	s.authorizer.removeStream(st)
 	s.cache.RemoveWatcher(st.watcher)
-	if st.config != nil {
-		s.feed.removeSubscriber(&st.config.configSubscriber)
-	}
 	if who, last := s.ledger.Close(st.client, !st.closedByClient.Load(), time.Now()); last {
 		s.logClient(slog.LevelInfo, "client disconnected", who, "broke", !st.closedByClient.Load())
+	}
+	if st.config != nil { // The ledger counts the stream as broken by now, so no wait can miss it.
+		s.feed.removeSubscriber(&st.config.configSubscriber)
 	}
 	s.publisher.CheckDeparturesSoon()
 }

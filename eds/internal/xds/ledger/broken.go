@@ -47,19 +47,23 @@ func (l *Ledger) Close(c *Account, broke bool, now time.Time) (who Identity, las
 	if len(l.broken) < maxBroken {
 		c.brokeAt = now
 		l.broken = append(l.broken, c)
+		time.AfterFunc(c.grace(), l.progressed.Set) // A wait may depend on nothing but this client.
 	}
 	return who, last
 }
 
-// brokenClients returns the progress of the clients whose stream for name broke and that have not reconnected.
-// connectTimes holds the connection times of the current subscribers, by node ID. A client that connected after a
-// stream of its node broke replaces exactly one broken stream, because several Envoys may share a node ID. The caller
-// must hold mu.
-func (l *Ledger) brokenClients(name string, connectTimes map[string][]time.Time, now time.Time) (list []clientProgress) {
+// brokenClients returns the clients whose stream broke recently, that subscribed to something, and that have not
+// reconnected. connectTimes holds the connection times of its current subscribers, by node ID. A client that connected
+// after a stream of its node broke replaces exactly one broken stream, because several Envoys may share a node ID. The
+// caller must hold mu.
+func (l *Ledger) brokenClients(
+	subscribes func(*Account) bool,
+	connectTimes map[string][]time.Time,
+	now time.Time,
+) (list []*Account) {
 	// Start with the newest, because a client that connected after it could replace any of the streams.
 	for _, b := range slices.Backward(l.broken) {
-		seq, parts, subscribed := b.Acks.progress(name)
-		if !subscribed || b.isPastGrace(now) {
+		if b.isPastGrace(now) || !subscribes(b) {
 			continue
 		}
 		times := connectTimes[b.node]
@@ -67,19 +71,42 @@ func (l *Ledger) brokenClients(name string, connectTimes map[string][]time.Time,
 			connectTimes[b.node] = slices.Delete(times, i, i+1)
 			continue
 		}
-		list = append(list, b.progressAt(seq, parts))
+		list = append(list, b)
 	}
 	return list
 }
 
-// isPastGrace reports whether the grace period of a broken stream is over.
-func (c *Account) isPastGrace(now time.Time) bool {
-	limit := reconnectGrace
-	if c.Redirected.Load() {
-		limit = redirectGrace
+// BrokenEnvoys returns the Envoys whose stream for a resource type (see TypeProgress) broke recently, and that have not
+// reconnected.
+func (l *Ledger) BrokenEnvoys(typeName string) []*Account {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	subscribes := func(c *Account) bool {
+		_, subscribed := c.Acks.AckedVersionOf(typeName)
+		return subscribed && !c.Proxyless.Load()
 	}
-	return now.Sub(c.brokeAt) >= limit
+	now := time.Now()
+	if len(l.brokenClients(subscribes, nil, now)) == 0 { // This saves a pass over all streams.
+		return nil
+	}
+	connectTimes := make(map[string][]time.Time)
+	for c := range l.streams {
+		if subscribes(c) {
+			connectTimes[c.node] = append(connectTimes[c.node], c.connectedAt)
+		}
+	}
+	return l.brokenClients(subscribes, connectTimes, now)
 }
+
+// grace returns how long a broken stream still counts as a client.
+func (c *Account) grace() time.Duration {
+	if c.Redirected.Load() {
+		return redirectGrace
+	}
+	return reconnectGrace
+}
+
+func (c *Account) isPastGrace(now time.Time) bool { return now.Sub(c.brokeAt) >= c.grace() }
 
 // sharesName reports whether the two clients subscribe to at least one common name.
 func (a *Acks) sharesName(other *Acks) bool {

@@ -267,7 +267,15 @@ func (l *Ledger) subscriberProgress(name string) []clientProgress {
 	for c := range l.ackingClients(now) {
 		add(c)
 	}
-	return append(list, l.brokenClients(name, connectTimes, now)...)
+	subscribes := func(c *Account) bool {
+		_, subscribed := c.Acks.lookupSeq(name)
+		return subscribed
+	}
+	for _, c := range l.brokenClients(subscribes, connectTimes, now) {
+		seq, parts, _ := c.Acks.progress(name)
+		list = append(list, c.progressAt(seq, parts))
+	}
+	return list
 }
 
 // hasRoom reports whether another client fits. If the table is full, it first removes expired REST clients.

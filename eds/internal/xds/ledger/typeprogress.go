@@ -35,3 +35,16 @@ func (a *Acks) SetTypeProgress(k TypeProgress) {
 	}
 	a.types[i] = k
 }
+
+// AckedVersionOf returns the version of a resource type that the client has acknowledged, and whether it subscribes to
+// that type.
+func (a *Acks) AckedVersionOf(typeName string) (version string, subscribed bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range a.types {
+		if t.Name == typeName {
+			return t.Acked, true
+		}
+	}
+	return "", false
+}
