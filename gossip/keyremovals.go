@@ -1,7 +1,9 @@
 package gossip
 
 import (
+	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -9,12 +11,18 @@ import (
 	"github.com/rollcall-fleet/rollcall/gossip/internal/message"
 )
 
+// lockOutTime is longer than an EDS server takes to find out which members and agents a removed key has locked out.
+const lockOutTime = time.Minute
+
 // keyRemovalLog records the gossip keys that an operator removed while this process was running. An EDS server repeats
 // them to peers that were down or partitioned at the time, because those peers may remember members that have since
 // been locked out.
 type keyRemovalLog struct {
-	keys     []Fingerprint      // The most recent removals, at most maxKeyringSize.
-	informed map[uuid.UUID]bool // Live EDS servers that know about all of the removals.
+	keys     []Fingerprint           // The most recent removals, at most maxKeyringSize.
+	informed map[uuid.UUID]time.Time // Live EDS servers that know about all of the removals, and since when.
+	// The gossip addresses of the servers that have been informed for lockOutTime. They are not told again after a
+	// restart, because they would take every agent that happens to be stopped at that time for one that is locked out.
+	finished map[netip.AddrPort]bool
 
 	lastNonce uuid.UUID      // Nonce of the query for the last key. An answer to it acknowledges the whole list.
 	answers   chan KeyAnswer // Receives the answers to lastNonce.
@@ -28,26 +36,32 @@ func newKeyRemovalLog() *keyRemovalLog {
 func (r *keyRemovalLog) add(key Fingerprint, servers []*fleet.Member) {
 	r.keys = append(r.keys, key)
 	r.keys = r.keys[max(0, len(r.keys)-maxKeyringSize):]
-	r.informed = make(map[uuid.UUID]bool)
+	r.informed = make(map[uuid.UUID]time.Time)
+	r.finished = make(map[netip.AddrPort]bool)
 	for _, m := range servers {
-		r.informed[m.ID] = true
+		r.informed[m.ID] = time.Now()
 	}
 }
 
 // refreshUninformed processes the acknowledgements that have arrived, and returns those of the liveServers that have
 // not yet acknowledged the removals. It forgets the acknowledgements of all other servers, so a server that was lost
-// and has returned is informed again.
+// before it had finished is informed again when it returns.
 func (r *keyRemovalLog) refreshUninformed(liveServers []*fleet.Member) (uninformed []*fleet.Member) {
 	for len(r.answers) > 0 {
-		r.informed[(<-r.answers).Member] = true
+		r.informed[(<-r.answers).Member] = time.Now()
 	}
 	informed := r.informed
-	r.informed = make(map[uuid.UUID]bool, len(liveServers))
+	r.informed = make(map[uuid.UUID]time.Time, len(liveServers))
 	for _, m := range liveServers {
-		if informed[m.ID] {
-			r.informed[m.ID] = true
-		} else {
+		since, isInformed := informed[m.ID]
+		switch {
+		case r.finished[m.Gossip]:
+		case !isInformed:
 			uninformed = append(uninformed, m)
+		case time.Since(since) >= lockOutTime:
+			r.finished[m.Gossip] = true
+		default:
+			r.informed[m.ID] = since
 		}
 	}
 	return uninformed

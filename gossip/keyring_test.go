@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -263,6 +264,28 @@ func TestARemovalIsRepeatedUntilTheServerAnswers(t *testing.T) {
 			t.Error("it is asked again after its answer")
 		}
 	})
+}
+
+func TestARemovalIsRepeatedToARestartedServerOnlyIfItHadNoTimeToAct(t *testing.T) {
+	for uptime, wantRepeat := range map[time.Duration]bool{lockOutTime / 2: true, 2 * lockOutTime: false} {
+		synctest.Test(t, func(t *testing.T) {
+			old := bytes.Repeat([]byte{1}, 32)
+			other := &fleet.Member{ID: uuid.New(), Gossip: netip.MustParseAddrPort("192.0.2.2:7946")}
+			log := newKeyRemovalLog()
+			log.add(FingerprintOf(old), []*fleet.Member{other})
+			time.Sleep(uptime)
+			log.refreshUninformed([]*fleet.Member{other})
+			log.refreshUninformed(nil)
+			restarted := []*fleet.Member{{ID: uuid.New(), Gossip: other.Gossip}}
+			if isRepeated := len(log.refreshUninformed(restarted)) > 0; isRepeated != wantRepeat {
+				t.Errorf("after %s, the removal is repeated: %t, want %t", uptime, isRepeated, wantRepeat)
+			}
+			log.add(FingerprintOf(bytes.Repeat([]byte{2}, 32)), nil)
+			if len(log.refreshUninformed(restarted)) == 0 {
+				t.Error("the server is not told of the next removal, which it has missed")
+			}
+		})
+	}
 }
 
 func TestAKeyringFollowsItsFile(t *testing.T) {
