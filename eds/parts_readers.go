@@ -103,7 +103,7 @@ func newXDSServer(
 		CutExpired:      base.opts.Access.CutExpired,
 		MaxLongPolls:    max(1, base.opts.Access.Connections/2), // Each long poll occupies a connection.
 		PriorsEnd:       base.extendTrustAfterRestore(trustClientsDeadline),
-		Restored:        base.restoreMonitor().Unconfirmed() != nil,
+		Restored:        stores.registrations.IsRestored() || base.restoreMonitor().Unconfirmed() != nil,
 		Subsets:         base.opts.Subsets,
 		Lean:            base.opts.LeanEndpoints,
 		Aperture:        base.opts.Aperture,
