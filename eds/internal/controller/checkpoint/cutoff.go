@@ -11,7 +11,7 @@ import (
 const UnreadableClient = "client"
 
 // NewCutOffClients returns a Map for the xDS clients that timed out and have not reconnected, so that the server still
-// reports them after a restart.
+// reports them after a restart. It also has the Envoys that a crash would cut off.
 func NewCutOffClients(db database.Transactor, unreadable func(kind string), logger *slog.Logger) *Map[*ledger.Vanished] {
 	return newMap(db, database.Table[*ledger.Vanished]{Bucket: "cut-off"}, UnreadableClient, unreadable, logger)
 }

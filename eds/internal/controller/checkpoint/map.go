@@ -89,14 +89,17 @@ func (m *Map[V]) Load() (map[string]V, error) {
 // Update passes the current map to Run. It never blocks, and the map must not be modified afterwards.
 func (m *Map[V]) Update(all map[string]V) { m.latest.Put(all) }
 
-// Run saves each update until ctx is done.
+// Run saves each update until ctx is done, including one that is waiting at that time.
 func (m *Map[V]) Run(ctx context.Context) {
 	var current map[string]V
 	var retry <-chan time.Time // Set after a failed write.
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			if len(m.latest) == 0 {
+				return
+			}
+			current = <-m.latest
 		case current = <-m.latest:
 		case <-retry:
 		}

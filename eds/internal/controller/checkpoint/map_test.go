@@ -33,3 +33,17 @@ func TestNamesOutliveARestartAlsoAfterAFullDisk(t *testing.T) {
 		}
 	})
 }
+
+func TestLastUpdateIsSavedAtShutdown(t *testing.T) {
+	db := databasetest.New(t)
+	stopped, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, name := range []string{"a", "b", "c", "d", "e", "f", "g", "h"} { // A select picks a ready case at random.
+		n := NewNames(db, func(string) {}, slog.New(slog.DiscardHandler))
+		n.Update(map[string]string{"web": name})
+		n.Run(stopped)
+		if got, err := n.Load(); err != nil || got["web"] != name {
+			t.Fatalf("%v, %v is on disk, want %q", err, got, name)
+		}
+	}
+}

@@ -182,6 +182,9 @@ func (t *Tracker) confirm(ctx context.Context, asked []ledger.Vanished, allAnswe
 		if c == nil || c.confirmed || !allAnswered && now.Sub(c.learned) < confirmTimeout {
 			continue
 		}
+		if c.AfterCrash && now.Sub(c.learned) < reconnectTimeout {
+			continue
+		}
 		c.confirmed = true
 		level := slog.LevelInfo
 		if v.Kind == ledger.KindEnvoy {

@@ -4,6 +4,9 @@
 //   - Its connection timed out, and it has not reconnected to any server. It is then called cut off.
 //   - Its EDS server is unreachable, and it has not moved to another one.
 //
+// A server also saves its connected Envoys. If it crashes and starts again, they count as cut off until they reconnect,
+// because the server is then no longer unreachable, and has never seen their connections time out.
+//
 // One message between the servers covers both cases (see exchange.go). Every server adopts the others' cut-off clients,
 // so that they are not forgotten with the server that noticed them, and so that waits, drains and the status need no
 // further query. Each server drops a client when any server reports that it has returned, and the ledgers remember
@@ -41,6 +44,10 @@ const (
 	// How long to wait before reporting a cut-off client if some server has not said whether the client has moved
 	// there.
 	confirmTimeout = 5 * time.Second
+	// How long the Envoys of a crashed server may take to reconnect to its successor before the status reports them.
+	reconnectTimeout = 15 * time.Second
+	// How often the connected Envoys are saved if nothing changes, which dates a crash.
+	resaveInterval = time.Minute
 	retention      = status.MissingProblemPeriod + status.MissingNotePeriod
 	maxReturned    = 10 * ledger.MaxVanished // Limits Tracker.returned.
 )
@@ -72,6 +79,11 @@ type Tracker struct {
 	unsaved bool // Whether cutOff has changed since it was last saved.
 	// The records that were dropped from cutOff because their client has returned.
 	returned map[ledger.ClientKey]returnedClient
+
+	// The Envoys that were last saved as connected, and the time and the ledger's revision at which they were listed.
+	connected         map[ledger.ClientKey]ledger.Vanished
+	connectedAt       time.Time
+	connectedRevision uint64
 }
 
 type cutOffClient struct {
@@ -141,6 +153,7 @@ func (t *Tracker) Run(ctx context.Context) {
 			lastExchange, sent = now, census
 			t.exchange(ctx, alive)
 		}
+		t.refreshConnected(now)
 		t.save()
 		if now.Sub(lastPrune) >= time.Minute {
 			lastPrune = now
@@ -148,6 +161,8 @@ func (t *Tracker) Run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
+			t.setConnected(nil) // The Envoys of a server that shuts down cleanly are not missing.
+			t.save()
 			return
 		case <-tick.C:
 		}
@@ -285,6 +300,24 @@ func (t *Tracker) markReturned(v ledger.Vanished) {
 	}
 }
 
+// refreshConnected lists the connected Envoys again if they may have changed, or if their records are getting old.
+func (t *Tracker) refreshConnected(now time.Time) {
+	revision := t.opts.Ledger.Revision()
+	if revision == t.connectedRevision && now.Sub(t.connectedAt) < resaveInterval {
+		return
+	}
+	t.connectedRevision = revision
+	t.connectedAt = now
+	t.setConnected(t.opts.Ledger.VanishedIfCrashed(now))
+}
+
+func (t *Tracker) setConnected(connected map[ledger.ClientKey]ledger.Vanished) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unsaved = t.unsaved || len(t.connected)+len(connected) > 0
+	t.connected = connected
+}
+
 func (t *Tracker) save() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -292,6 +325,9 @@ func (t *Tracker) save() {
 		return
 	}
 	all := make(map[string]*ledger.Vanished, len(t.cutOff))
+	for key, v := range t.connected {
+		all[string(key.Kind)+" "+key.Name()] = &v
+	}
 	for key, c := range t.cutOff {
 		all[string(key.Kind)+" "+key.Name()] = new(c.Vanished)
 	}

@@ -325,6 +325,52 @@ func TestCutOffEnvoyOutlivesTheServerThatNoticedIt(t *testing.T) {
 	})
 }
 
+func TestEnvoysOfACrashedServerAreMissingUntilTheyReconnect(t *testing.T) {
+	for name, c := range map[string]struct {
+		isClean      bool
+		whileDown    func(a *testServer)
+		afterRestart func(successor *testServer)
+		want         string
+	}{
+		"it stays away":               {want: edgeIsCutOff},
+		"it returns to the successor": {afterRestart: func(s *testServer) { s.connect("edge", "10.0.1.1") }},
+		"it has moved":                {whileDown: func(a *testServer) { a.connect("edge", "10.0.1.1") }},
+		"the server shut down":        {isClean: true},
+		"the crash was long ago":      {whileDown: func(*testServer) { time.Sleep(2 * time.Hour) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
+				b.connect("edge", "10.0.1.1")
+				b.connect("app", "10.0.1.2")
+				time.Sleep(2 * status.MissingProblemPeriod)
+				var onDisk map[string]*ledger.Vanished
+				b.change(func() { onDisk = b.saved })
+				b.exit(fleet.Dead)
+				if c.isClean {
+					onDisk = b.saved
+				}
+				if c.whileDown != nil {
+					c.whileDown(a)
+				}
+				successor := f.start(2, onDisk)
+				time.Sleep(settleTime)
+				if list := slices.Concat(a.CutOff(), successor.CutOff()); len(list) > 0 {
+					t.Errorf("the status reports %v, although it has had little time to reconnect", list)
+				}
+				if c.afterRestart != nil {
+					c.afterRestart(successor)
+				}
+				isMissing := c.want != ""
+				expectGaps(t, c.want, isMissing, a, successor)
+				time.Sleep(settleTime)
+				if list := successor.CutOff(); (len(list) == 1) != isMissing {
+					t.Errorf("the status reports %v", list)
+				}
+			})
+		})
+	}
+}
+
 func TestDismissalEndsOneCutOff(t *testing.T) {
 	inFleet(t, func(t *testing.T, f *testFleet, a, b *testServer) {
 		a.timeOut(a.connect("edge", "10.0.1.1"), nil)

@@ -53,6 +53,10 @@ type Vanished struct {
 	Services []string `json:"services,omitempty"` // Its subscriptions, sorted. Empty if All is set.
 	All      bool     `json:"all,omitempty"`      // Whether it may have subscribed to any service.
 	Routes   bool     `json:"routes,omitempty"`   // Whether it subscribed to routes.
+
+	// It did not time out, but was connected to a server that then crashed. Heard is when it had connected, and Since is
+	// when that server last saved the record.
+	AfterCrash bool `json:"after_crash,omitempty"`
 }
 
 // Uses reports whether the client subscribed to a service.
@@ -82,7 +86,9 @@ func (v Vanished) Merge(other Vanished) Vanished {
 		v.Heard = other.Heard
 	}
 	if other.Since.After(v.Since) {
-		v.Since, v.Host = other.Since, other.Host
+		v.Since = other.Since
+		v.Host = other.Host
+		v.AfterCrash = other.AfterCrash
 	}
 	v.Services = slices.Concat(v.Services, other.Services)
 	slices.Sort(v.Services)
@@ -222,6 +228,25 @@ func (l *Ledger) TakeVanished(now time.Time) []Vanished {
 	clear(l.vanished)
 	return list
 }
+
+// VanishedIfCrashed returns the records of the connected Envoys, up to MaxVanished, for the case that this server crashes
+// now. It leaves out their subscriptions, which would be expensive to keep up to date on disk.
+func (l *Ledger) VanishedIfCrashed(now time.Time) map[ClientKey]Vanished {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	records := make(map[ClientKey]Vanished)
+	for c := range l.streams {
+		if key := c.key(); c.identified && key.Kind == KindEnvoy && len(records) < MaxVanished {
+			records[key] = Vanished{
+				ClientKey: key, Host: c.host, Heard: c.connectedAt, Since: now, All: true, Routes: true, AfterCrash: true,
+			}
+		}
+	}
+	return records
+}
+
+// Revision returns a number that changes whenever a client connects or disconnects.
+func (l *Ledger) Revision() uint64 { return l.revisionAfterSweep(time.Now()) }
 
 // Census counts client processes by kind.
 type Census struct {
