@@ -10,9 +10,8 @@ import (
 type write struct {
 	// holders starts with the server that acknowledged the request, because the others get it asynchronously. It is all
 	// servers once the fleet has converged, and is empty if no server is certain to have it.
-	holders     []*server
-	at          time.Time
-	wasDiskFull bool // The server that acknowledged it has had a full disk in this round.
+	holders []*server
+	at      time.Time
 }
 
 // newWrite records a request that was acknowledged just now. by is nil if an agent chose the server. isDoubtful is set
@@ -21,8 +20,7 @@ func (w *world) newWrite(by *server, isDoubtful bool) write {
 	if by == nil || isDoubtful {
 		return write{at: time.Now()}
 	}
-	wasDiskFull := slices.ContainsFunc(w.faultsOf(by.machine), func(f *fault) bool { return f.kind == "full-disk" })
-	return write{holders: []*server{by}, at: time.Now(), wasDiskFull: wasDiskFull}
+	return write{holders: []*server{by}, at: time.Now()}
 }
 
 // forget removes a holder, and reports whether it was the last one.

@@ -61,9 +61,11 @@ type envoyRun struct {
 	load     map[target]*load
 	addedAt  map[target]time.Time
 
+	conns      map[*server]*sharedConn
 	nextServer int // The position of the round robin, which discovery and load reports share.
 	// source is the run of a server that it last received a response from. May be nil.
-	source *process
+	source      *process
+	connectedAt time.Time // When its stream to source got the first response.
 	// disconnectedAt is when its stream to source ended, or zero while that stream is open.
 	disconnectedAt time.Time
 }
@@ -92,6 +94,7 @@ func (w *world) startEnvoy(of *envoy) {
 		versions:   map[string]map[string]string{clusterType: {}, endpointsType: {}, routesType: {}},
 		load:       make(map[target]*load),
 		addedAt:    make(map[target]time.Time),
+		conns:      make(map[*server]*sharedConn),
 		nextServer: of.machine.dice.IntN(len(w.servers)),
 	}
 	e := new(*of) // The goroutines of this run must not see the next one.
@@ -119,24 +122,54 @@ type xdsConn struct {
 	server *process
 }
 
-// withNextServer connects to the next server, and calls use unless that fails.
+// sharedConn is the one connection on which an Envoy has all its streams to a server. The server therefore receives load
+// reports and acknowledgements in the order in which they were sent.
+type sharedConn struct {
+	xdsConn
+	streams int
+	close   func()
+}
+
+// withNextServer calls use with the connection to the next server, unless it cannot connect.
 func (w *world) withNextServer(e *envoy, use func(xdsConn)) {
 	s := w.servers[e.nextServer%len(w.servers)]
 	e.nextServer++
-	ctx, cancel := context.WithCancel(e.process.ctx)
-	defer cancel()
+	if e.conns[s] == nil {
+		w.connect(e, s)
+	}
+	shared := e.conns[s]
+	if shared == nil {
+		return
+	}
+	shared.streams++
+	ctx, cancel := context.WithCancel(shared.ctx)
+	use(xdsConn{shared.ClientConn, ctx, shared.server})
+	cancel()
+	shared.streams--
+	if shared.streams == 0 {
+		delete(e.conns, s)
+		w.blocking(shared.close)
+	}
+}
+
+// connect adds a connection to e.conns, unless it fails or the other stream has been faster.
+func (w *world) connect(e *envoy, s *server) {
 	addr := s.machine.at(xdsPort).String()
 	var conn net.Conn
 	var err error
 	w.blocking(func() {
-		dialCtx, cancel := context.WithTimeout(ctx, xdsConnectTimeout)
+		dialCtx, cancel := context.WithTimeout(e.process.ctx, xdsConnectTimeout)
 		defer cancel()
 		conn, err = e.process.net.Dial(dialCtx, "tcp", addr)
 	})
 	if err != nil {
 		return
 	}
-	defer conn.Close()
+	if e.conns[s] != nil {
+		_ = conn.Close()
+		return
+	}
+	ctx, cancel := context.WithCancel(e.process.ctx)
 	w.goroutines.Go(func() {
 		defer cancel()
 		keepAlive(ctx, conn.(*simnet.Conn))
@@ -148,8 +181,11 @@ func (w *world) withNextServer(e *envoy, use func(xdsConn)) {
 	client, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(security), grpc.WithDisableRetry(),
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return conn, nil }))
 	w.must(err)
-	defer w.blocking(func() { _ = client.Close() })
-	use(xdsConn{client, ctx, s.process})
+	e.conns[s] = &sharedConn{xdsConn: xdsConn{client, ctx, s.process}, close: func() {
+		_ = client.Close()
+		_ = conn.Close()
+		cancel()
+	}}
 }
 
 // keepAlive returns when a ping times out. It pings below gRPC, whose own pings are at least 10 s apart.
@@ -194,6 +230,7 @@ func receive[Response any](w *world, e *envoy, conn xdsConn, recv func() (Respon
 	w.sleep(w.jitter.between(0, maxApplyDelay))
 	if e.source == nil || !e.disconnectedAt.IsZero() {
 		w.tracef("%s follows %s", e, conn.server.name)
+		e.connectedAt = time.Now()
 	}
 	e.source = conn.server
 	e.disconnectedAt = time.Time{}

@@ -23,7 +23,7 @@ var waitsAreTrue = &invariant{"When a wait reports success without a warning, no
 func (w *world) waitWasConfirmed(r *record, value string) {
 	w.count("waits that were confirmed")
 	for _, e := range w.envoys {
-		if e.isRunning() && isAccountedFor(e) && !r.isApplied(e, value) {
+		if e.isRunning() && w.isAccountedFor(e) && !r.isApplied(e, value) {
 			w.report(violation{
 				invariant: waitsAreTrue, envoy: e, record: r,
 				text: fmt.Sprintf("%s does not yet have %s as %s", e, r.name, value),
@@ -43,14 +43,14 @@ func (w *world) drainWasConfirmed(a *app, u use) {
 	if !slices.ContainsFunc(w.servers, w.hasKeptRunning) {
 		return
 	}
-	for _, e := range filter(u.routing, isAccountedFor) {
+	for _, e := range filter(u.routing, w.isAccountedFor) {
 		w.report(violation{invariant: waitsAreTrue, envoy: e, app: a, text: fmt.Sprintf("%s still routes to %s", e, a)})
 	}
 	// An application with the library finishes its own requests after the drain, as Registration.Serve does.
 	if a.kind == withLibrary {
 		return
 	}
-	for _, e := range filter(u.inFlight, isAccountedFor) {
+	for _, e := range filter(u.inFlight, w.isAccountedFor) {
 		w.report(violation{
 			invariant: waitsAreTrue, envoy: e, app: a,
 			text: fmt.Sprintf("%s has a request in flight at %s", e, a),
@@ -63,8 +63,17 @@ const failoverTime = 4 * time.Second
 
 // isAccountedFor reports whether waits cover an Envoy. One that has never had a response has no old state, and "the
 // Envoys of an EDS server that shut down cleanly are not missing" (docs/failure.md).
-func isAccountedFor(e *envoy) bool {
+// Neither are those of a server that has crashed and started again without its record of them.
+func (w *world) isAccountedFor(e *envoy) bool {
 	if e.source == nil {
+		return false
+	}
+	s := e.source.machine.server
+	isDiskFull := func(f *fault) bool { return f.kind == "full-disk" }
+	const saveDelay = 250 * time.Millisecond
+	mayLackRecord := slices.Contains(w.round.lostDisks, s) || slices.ContainsFunc(w.faultsOf(s.machine), isDiskFull) ||
+		e.source.endedAt.Sub(e.connectedAt) < saveDelay
+	if s.process != e.source && mayLackRecord && time.Since(s.startedAt) > failoverTime {
 		return false
 	}
 	// The other servers count from when they learn of the shutdown, which is up to this long before the exit.
@@ -101,7 +110,7 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 		return
 	}
 	// A stopped agent's containers "are deregistered 30 s after you remove the old key" (docs/security.md).
-	isRotatingKey := !w.revokedAt.IsZero() && time.Since(w.revokedAt) < maxRotationTime+agentReconnectLimit
+	isRotatingKey := time.Now().Before(w.lockOutEndsAt)
 	if a.kind == inContainer && !a.machine.agent.isRunning() && isRotatingKey {
 		return
 	}
@@ -125,8 +134,8 @@ func (w *world) looksSilentTo(observer *machine, a *app) bool {
 
 // countOutOfService counts the endpoints that a server may have learned of in this round, but rightly does not serve.
 func (w *world) countOutOfService(services []string) int {
-	// A restored server with the fleet's CA does not count dead endpoints, so it sends no fewer (docs/backup.md).
-	countsDead := !w.hasCA || !w.round.has("restore")
+	// A restored server does not count dead endpoints, so it sends no fewer (docs/backup.md).
+	countsDead := !w.round.has("restore")
 	return len(filter(w.apps, func(a *app) bool {
 		isCounted := a.isRunning() || (countsDead && a.process.endedAt.After(w.round.beganAt))
 		return isCounted && slices.Contains(services, a.service) && (!a.isAvailable() || w.mayBeDrained(a.target()) || w.isHarmed(a.machine))
@@ -292,6 +301,9 @@ func (w *world) outageHasLasted(f *fault) {
 	if len(w.round.lostDisks) == len(w.servers) {
 		return
 	}
+	if e := f.victims[0].envoy; e != nil && !w.mustBeReportedMissing(e) {
+		return
+	}
 	var verdict client.Verdict
 	s, err := w.operate(request{method: http.MethodGet, path: "/verdict", into: &verdict})
 	if err != nil {
@@ -301,6 +313,16 @@ func (w *world) outageHasLasted(f *fault) {
 	if !slices.ContainsFunc(verdict.Problems, w.isAboutAFault) {
 		w.report(violation{invariant: statusIsTrue, fault: f, text: s.machine.name + " says that all is well"})
 	}
+}
+
+// mustBeReportedMissing reports whether the status must know that an Envoy is cut off. A server that has restarted first
+// gives its Envoys time to reconnect (docs/failure.md, "When an Envoy is missing").
+func (w *world) mustBeReportedMissing(e *envoy) bool {
+	if e.source == nil || e.source.hasExitedCleanly {
+		return false
+	}
+	s := e.source.machine.server
+	return s.process == e.source || (w.isAccountedFor(e) && time.Since(s.startedAt) > afterServerStart)
 }
 
 // findFalseAlarm is called when the fleet has converged.

@@ -75,7 +75,7 @@ func (w *world) revoke(m *machine) {
 	m.isRevoked = true
 	for !w.hasStopped {
 		_, err := w.operate(request{method: http.MethodDelete, path: "/machines/" + w.settings(m).Get("name")})
-		w.revokedAt = time.Now()
+		w.lockOutEndsAt = time.Now().Add(maxRotationTime + agentReconnectLimit)
 		w.tracef("the operator revokes %s: %s", m.name, outcome(err))
 		if err == nil {
 			return

@@ -125,6 +125,11 @@ func (w *world) applyFault(f *fault) {
 		f.end()
 	}
 	f.endedAt = time.Now()
+	// A server that was away while the old key was being removed repeats the removal when it returns.
+	affectsServer := slices.ContainsFunc(f.victims, func(m *machine) bool { return m.server != nil })
+	if affectsServer && f.beganAt.Before(w.lockOutEndsAt.Add(agentReconnectLimit)) {
+		w.lockOutEndsAt = latestOf(w.lockOutEndsAt, f.endedAt.Add(afterServerStart+agentReconnectLimit))
+	}
 }
 
 // activities lists what applications and operators do during a round. Each function makes its choices with world.plan,

@@ -43,7 +43,7 @@ type world struct {
 	lastCall       int
 	backup         *backup
 	round          round
-	revokedAt      time.Time // When a machine was last revoked.
+	lockOutEndsAt  time.Time // Until when a revocation may remove the containers of absent agents.
 	hasEverLostAll bool      // All servers have lost their data in one round.
 	hasStopped     bool      // A violation has ended this seed, or it is being shut down.
 }
