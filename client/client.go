@@ -147,16 +147,20 @@ func (o Options) parseServer(s string) (string, error) {
 		rawURL = "http://" + rawURL
 	}
 	u, err := url.Parse(rawURL)
-	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") ||
-		u.RawQuery != "" || u.Fragment != "" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	isBaseURL := isHTTP && u.RawQuery == "" && u.Fragment == ""
+	if !isBaseURL || u.Hostname() == "" {
 		return "", fmt.Errorf("%q is neither the address nor the URL of an EDS server, "+
 			"such as %s or https://10.0.0.5:8080", s, DefaultServer)
 	}
 	if noScheme && u.Port() == "" {
 		u.Host = strings.TrimSuffix(u.Host, ":") + ":" + defaultPort
 	}
-	if noScheme && (o.TLS != nil || o.Token != "" && isRemotePlaintext(u.String())) {
-		u.Scheme = "https"
+	if noScheme {
+		wouldExposeToken := o.Token != "" && isRemotePlaintext(u.String())
+		if o.TLS != nil || wouldExposeToken {
+			u.Scheme = "https"
+		}
 	}
 	return strings.TrimRight(u.String(), "/"), nil
 }

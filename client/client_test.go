@@ -247,7 +247,7 @@ func TestAnAnswerOfSomethingElseIsNoneOfTheAPI(t *testing.T) {
 		} {
 			p, ok := errors.AsType[*Problem](err)
 			if err == nil || !strings.Contains(err.Error(), wrongPortHint) || !strings.Contains(err.Error(), http.StatusText(tt.status)) ||
-				errors.Is(err, ErrNotTheAPI) == tt.passing || ok != tt.passing || ok && p.Status != tt.status || isTemporary(err) != tt.passing {
+				errors.Is(err, ErrNotTheAPI) == tt.passing || ok != tt.passing || (ok && p.Status != tt.status) || isTemporary(err) != tt.passing {
 				t.Errorf("%d %s, %s: %T %v", tt.status, tt.media, what, err, err)
 			}
 		}

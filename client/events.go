@@ -21,9 +21,12 @@ type Event struct {
 const Reset = "reset"
 
 const (
-	// streamIdleTimeout is how long a stream may be idle before it is considered lost. The server sends a keep-alive
-	// comment every 15 seconds.
-	streamIdleTimeout = 45 * time.Second
+	// serverKeepAliveInterval is how often the server sends a comment on an idle stream.
+	serverKeepAliveInterval = 15 * time.Second
+
+	// streamIdleTimeout is how long a stream may be idle before it is considered lost. It spans several keep-alives, so
+	// that a late one does not close the stream.
+	streamIdleTimeout = 3 * serverKeepAliveInterval
 
 	minRetryDelay, maxRetryDelay = 200 * time.Millisecond, 5 * time.Second
 )

@@ -184,8 +184,9 @@ type ListedHost struct {
 type Tags struct {
 	AZ, Region string
 	Canary     bool
-	Weight     uint32            // The tag load_balancing_weight. Zero if not set.
-	Further    map[string]string // All other tags.
+	Weight     uint32 // The tag load_balancing_weight. Zero if not set.
+	// Further has all tags other than those that have their own field above.
+	Further map[string]string
 }
 
 // Member is a process in the gossip pool, or an endpoint that was registered over HTTP.
@@ -345,7 +346,11 @@ func (t Tags) MarshalJSON() ([]byte, error) {
 
 // appendJSONString appends s as a JSON string.
 func appendJSONString(b []byte, s string) []byte {
-	if strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+	needsEscaping := func(r rune) bool {
+		isPrintableASCII := r >= ' ' && r <= '~'
+		return !isPrintableASCII || r == '"' || r == '\\'
+	}
+	if strings.ContainsFunc(s, needsEscaping) {
 		quoted, _ := json.Marshal(s) // Marshalling a string cannot fail.
 		return append(b, quoted...)
 	}

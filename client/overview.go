@@ -22,7 +22,7 @@ type ServiceOverview struct {
 	Out   int            `json:"out,omitzero"` // The number that operators have taken out of service.
 	Zones []ZoneOverview `json:"zones"`
 
-	Each   float64  `json:"per_s"`            // Completed requests per second in the latest data point.
+	Each   float64  `json:"per_s"`            // The request rate: requests completed each second, in the latest data point.
 	Failed *float64 `json:"failed,omitempty"` // The share that failed, from 0 to 1. Nil without requests.
 
 	Done     []uint32 `json:"done,omitempty"`     // Completed requests per data point, oldest first. Nil if none.

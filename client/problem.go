@@ -45,7 +45,8 @@ func mediaType(resp *http.Response) string {
 // response came from the API. If it has no detail, the status describes it.
 func responseError(server string, resp *http.Response, body []byte) error {
 	media := mediaType(resp)
-	if resp.StatusCode/100 == 2 || media != mediaProblem && media != mediaJSON {
+	isJSON := media == mediaProblem || media == mediaJSON
+	if resp.StatusCode/100 == 2 || !isJSON {
 		return nonAPIError(server, resp, body)
 	}
 	p := &Problem{}
@@ -66,7 +67,9 @@ func responseError(server string, resp *http.Response, body []byte) error {
 // the joiners and tag characters that Persian, Hindi and emoji need.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) && r != '\u200c' && r != '\u200d' && (r < 0xe0020 || r > 0xe007f) {
+		isJoiner := r == '\u200c' || r == '\u200d'
+		isTag := r >= 0xe0020 && r <= 0xe007f
+		if !unicode.IsPrint(r) && !isJoiner && !isTag {
 			return '·'
 		}
 		return r

@@ -24,7 +24,10 @@ type Status struct {
 	Clients   Followers `json:"clients"`
 	Refused   int       `json:"refused_members"`
 	Overrides InForce   `json:"overrides"`
-	AskedOnly []string  `json:"asked_only"` // Services that Envoys subscribe to but that never had a member.
+
+	// AskedOnly lists the services that exist only because Envoys ask for them. They have never had a member, which often
+	// means that a name is misspelt.
+	AskedOnly []string `json:"asked_only"`
 }
 
 // You identifies the caller of the API.

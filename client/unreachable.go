@@ -71,7 +71,9 @@ func nonAPIError(server string, resp *http.Response, body []byte) error {
 // withProxyHint adds the proxy that the request went through to err, unless the API itself rejected the request. The
 // proxy may have responded instead of the API, which is common when http_proxy is set for other programs.
 func (c *Client) withProxyHint(req *http.Request, err error) error {
-	if p, ok := errors.AsType[*Problem](err); err == nil || ok && p.Type != "" {
+	p, isProblem := errors.AsType[*Problem](err)
+	rejectedByAPI := isProblem && p.Type != ""
+	if err == nil || rejectedByAPI {
 		return err
 	}
 	proxy, _ := c.proxy(req) // Any error here has already been reported as err.

@@ -12,10 +12,13 @@ type Verdict struct {
 	// Problems and Notes are nil because the fields below replace them.
 	Status
 
-	Problems []Seen   `json:"problems"` // Each root cause, followed by its effects. Empty if all is well.
-	Notes    []Seen   `json:"notes"`    // Findings that need no action.
-	Requests Traffic  `json:"requests"`
-	Unheard  []Server `json:"unheard"` // The EDS servers that did not respond, with their gossip addresses.
+	Problems []Seen  `json:"problems"` // Each root cause, followed by its effects. Empty if all is well.
+	Notes    []Seen  `json:"notes"`    // Findings that need no action.
+	Requests Traffic `json:"requests"`
+
+	// Unheard lists the EDS servers that did not respond, with their gossip addresses. Their findings are missing from the
+	// verdict.
+	Unheard []Server `json:"unheard"`
 }
 
 // Seen is a Finding together with the EDS servers that report it.
@@ -26,7 +29,7 @@ type Seen struct {
 
 // Traffic is the traffic to all services, as reported by xDS clients.
 type Traffic struct {
-	Each   float64  `json:"per_s"`           // Completed requests per second.
+	Each   float64  `json:"per_s"`           // The request rate: requests completed each second.
 	Failed *float64 `json:"failed,omitzero"` // The share that failed. Nil without requests.
 }
 

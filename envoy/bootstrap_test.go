@@ -111,7 +111,7 @@ func TestRESTPollsAtTheRefreshDelay(t *testing.T) {
 func TestRESTPollsServersThatAreReadyWhereThereIsAChoice(t *testing.T) {
 	for servers, checked := range map[string]bool{"10.0.0.1:80": false, "10.0.0.1:80 10.0.0.2:80": true, "eds.internal:80": true} {
 		xds := clusterOf(t, parsedBootstrap(t, Options{API: REST, EDS: strings.Fields(servers)}), "xds_cluster")
-		if checks := xds.GetHealthChecks(); len(checks) > 0 != checked || checked && checks[0].GetHttpHealthCheck().GetPath() != "/readyz" {
+		if checks := xds.GetHealthChecks(); len(checks) > 0 != checked || (checked && checks[0].GetHttpHealthCheck().GetPath() != "/readyz") {
 			t.Errorf("%s: health checks %v", servers, checks)
 		}
 	}

@@ -137,10 +137,12 @@ func (o Options) checkListeners() error {
 	if o.Listener == o.Admin && o.Admin.Port() != 0 {
 		return fmt.Errorf("listener and admin are both %s: want two addresses", o.Admin)
 	}
-	if o.HTTPS != nil && o.HTTPS.Redirect.IsValid() &&
-		(o.HTTPS.Redirect == o.Listener || o.HTTPS.Redirect == o.Admin) && o.HTTPS.Redirect.Port() != 0 {
-		return fmt.Errorf("the redirect to https has the address %s of another listener: want one of its own",
-			o.HTTPS.Redirect)
+	if o.HTTPS != nil && o.HTTPS.Redirect.IsValid() {
+		redirect := o.HTTPS.Redirect
+		isTaken := redirect == o.Listener || redirect == o.Admin
+		if isTaken && redirect.Port() != 0 {
+			return fmt.Errorf("the redirect to https has the address %s of another listener: want one of its own", redirect)
+		}
 	}
 	return nil
 }

@@ -51,7 +51,10 @@ func (o Options) checkTCP() error {
 // overlap reports whether a connection could be meant for both addresses. A listener on [::] also accepts IPv4.
 func overlap(a, b netip.AddrPort) bool {
 	covers := func(ip, other netip.Addr) bool {
-		return ip == other || ip == netip.IPv6Unspecified() || ip == netip.IPv4Unspecified() && other.Is4()
+		if ip == netip.IPv4Unspecified() {
+			return other.Is4()
+		}
+		return ip == other || ip == netip.IPv6Unspecified()
 	}
 	return a.Port() == b.Port() && (covers(a.Addr(), b.Addr()) || covers(b.Addr(), a.Addr()))
 }

@@ -43,7 +43,7 @@ func TestTLSChecksTheServersNameAndShowsTheCertificate(t *testing.T) {
 			if got := common.GetValidationContext().GetTrustedCa().GetFilename(); got != "ca" {
 				t.Errorf("trusts %q", got)
 			}
-			if own := common.GetTlsCertificates(); (len(own) == 1) != tt.ownCert || tt.ownCert && own[0].GetPrivateKey().GetFilename() != "k" {
+			if own := common.GetTlsCertificates(); (len(own) == 1) != tt.ownCert || (tt.ownCert && own[0].GetPrivateKey().GetFilename() != "k") {
 				t.Errorf("shows %v", own)
 			}
 			want := "h2"

@@ -14,10 +14,26 @@ func (e *Endpoint) Equal(o *Endpoint) bool {
 // Equal reports whether all fields of m and o are equal. It is fast, because change detection calls it for every
 // member.
 func (m *Member) Equal(o *Member) bool {
-	return m == o || m.ID == o.ID && m.Revision == o.Revision && m.Since.Equal(o.Since) && m.Started.Equal(o.Started) &&
-		m.Liveness == o.Liveness && m.Role == o.Role && m.Version == o.Version && m.Gossip == o.Gossip &&
-		m.Service == o.Service && m.Signature == o.Signature && m.Unknown == o.Unknown &&
-		m.Quarantine == o.Quarantine && m.Probe == o.Probe && m.Registered == o.Registered &&
-		m.Protocol == o.Protocol && slices.Equal(m.Routes, o.Routes) && m.Endpoint.Equal(&o.Endpoint) &&
-		m.Settings == o.Settings && m.Crashes.Equal(o.Crashes)
+	if m == o {
+		return true
+	}
+	return m.ID == o.ID &&
+		m.Revision == o.Revision &&
+		m.Since.Equal(o.Since) &&
+		m.Started.Equal(o.Started) &&
+		m.Liveness == o.Liveness &&
+		m.Role == o.Role &&
+		m.Version == o.Version &&
+		m.Gossip == o.Gossip &&
+		m.Service == o.Service &&
+		m.Signature == o.Signature &&
+		m.Unknown == o.Unknown &&
+		m.Quarantine == o.Quarantine &&
+		m.Probe == o.Probe &&
+		m.Registered == o.Registered &&
+		m.Protocol == o.Protocol &&
+		slices.Equal(m.Routes, o.Routes) &&
+		m.Endpoint.Equal(&o.Endpoint) &&
+		m.Settings == o.Settings &&
+		m.Crashes.Equal(o.Crashes)
 }

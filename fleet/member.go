@@ -117,14 +117,16 @@ type Member struct {
 
 // Registered describes who registered an endpoint over HTTP, and what has been observed about it since.
 type Registered struct {
-	By    string `json:"By"`    // The name of the caller's token or certificate, or else the caller's IP address.
-	Named bool   `json:"Named"` // The caller is authorised for this service by name, rather than for all services.
+	By string `json:"By"` // The name of the caller's token or certificate, or else the caller's IP address.
+
+	// Named is true if the caller's credential lists this service by name, and false if it is valid for all services.
+	Named bool `json:"Named"`
 
 	// Refused is true if the endpoint's port has refused connections since it was registered. Anything that answers
 	// there now is a different process.
 	Refused bool `json:"Refused"`
 
-	// Watched is true if the machine's agent registered the endpoint and checks its health.
+	// Watched is true if the endpoint was registered by its machine's agent, which then watches it and checks its health.
 	Watched bool `json:"Watched"`
 
 	// Vanished is true if nothing else on the endpoint's machine responded when its agent became unreachable.

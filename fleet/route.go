@@ -35,8 +35,9 @@ func ParseRoute(s string) (Route, error) {
 	}
 	prefix := strings.TrimSuffix(path, "/")
 	for segment := range strings.SplitSeq(prefix, "/") {
-		if path != "" &&
-			(segment == "" || segment == "." || segment == ".." || strings.ContainsFunc(segment, isInvalidPathChar)) {
+		isDots := segment == "." || segment == ".."
+		isInvalid := segment == "" || isDots || strings.ContainsFunc(segment, isInvalidPathChar)
+		if path != "" && isInvalid {
 			return Route{}, fmt.Errorf("route %q: path %q: want segments like /api/v1, without escapes", s, "/"+path)
 		}
 	}
@@ -86,7 +87,10 @@ func isInvalidPathChar(r rune) bool {
 }
 
 func isAlphanumeric(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
+	isLower := r >= 'a' && r <= 'z'
+	isUpper := r >= 'A' && r <= 'Z'
+	isDigit := r >= '0' && r <= '9'
+	return isLower || isUpper || isDigit
 }
 
 // ProtocolH2 is HTTP/2 with prior knowledge, meaning without an upgrade, even on connections without TLS.

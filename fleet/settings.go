@@ -158,7 +158,8 @@ func parseStatuses(text string) (string, error) {
 	var codes []string
 	for item := range strings.SplitSeq(text, ",") {
 		code, err := strconv.Atoi(strings.TrimSpace(item))
-		if err != nil || code < 400 || code > 599 || len(codes) == maxRetryStatuses {
+		isErrorStatus := err == nil && code >= 400 && code <= 599
+		if !isErrorStatus || len(codes) == maxRetryStatuses {
 			return "", fmt.Errorf("want up to %d status codes from 400 to 599, such as 502,503, or off", maxRetryStatuses)
 		}
 		codes = append(codes, strconv.Itoa(code))

@@ -85,10 +85,10 @@ type rejectionCounters struct {
 type Refused struct {
 	Conflicts   uint64 // Claims of an ID that another member already has.
 	Forged      uint64 // Messages and members without a required signature, and replayed messages.
-	Strangers   uint64 // Gossip about members outside Bounds.AllowCIDRs.
-	Crowded     uint64 // Members over Bounds.MaxMembers.
-	CrowdedAddr uint64 // Members over Bounds.MaxMembersPerAddr.
-	Hurried     uint64 // New members over the per-minute rate limit.
+	Strangers   uint64 // Gossip that was ignored because the member's address is outside Bounds.AllowCIDRs.
+	Crowded     uint64 // Members that were rejected because the pool already had Bounds.MaxMembers.
+	CrowdedAddr uint64 // Members that were rejected because their address already had Bounds.MaxMembersPerAddr.
+	Hurried     uint64 // New members that were rejected because too many had joined within a minute.
 	Connections uint64 // Connections over Bounds.MaxConnections or Bounds.MaxBytes.
 }
 

@@ -92,10 +92,12 @@ func (ms *memberTable) setCrashes(id uuid.UUID, c *fleet.Crashes, now time.Time)
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	r := ms.byName[id.String()]
-	if ms.closed || r == nil || r.Role != fleet.RoleUpstream || r.Crashes.IsFinal() {
+	isUpstream := r != nil && r.Role == fleet.RoleUpstream
+	if ms.closed || !isUpstream || r.Crashes.IsFinal() {
 		return
 	}
-	if r.crashesAt = now; !r.Crashes.Equal(c) {
+	r.crashesAt = now
+	if !r.Crashes.Equal(c) {
 		m := *r.Member
 		m.Crashes = c
 		ms.replace(r, m)

@@ -118,8 +118,9 @@ func decodeKeyAnswer(b []byte) (a KeyAnswer, nonce uuid.UUID, err error) {
 	copy(nonce[:], b)
 	a.Saved = Saved(b[16])
 	n, rest := int(b[17]), b[keyAnswerHeaderSize:]
-	if n > maxKeyringSize || len(rest) < n*len(Fingerprint{}) ||
-		len(rest) > n*len(Fingerprint{})+maxProblemLen || a.Saved > NotSaved {
+	problemLen := len(rest) - n*len(Fingerprint{}) // The problem's text follows the fingerprints.
+	hasValidLength := problemLen >= 0 && problemLen <= maxProblemLen
+	if n > maxKeyringSize || !hasValidLength || a.Saved > NotSaved {
 		return a, nonce, errors.New("key answer cannot be read")
 	}
 	for range n {

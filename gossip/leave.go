@@ -116,7 +116,8 @@ func (p *Pool) broadcastDraining(ctx context.Context) {
 		Body:   p.delegate.NodeMeta(0),
 	}
 	for _, m := range p.members.list() {
-		if m.ID != p.id && m.Liveness == fleet.Alive && m.Quarantine == "" && ctx.Err() == nil {
+		isReachablePeer := m.ID != p.id && m.Liveness == fleet.Alive && m.Quarantine == ""
+		if isReachablePeer && ctx.Err() == nil {
 			p.sendPacket(m, update)
 		}
 	}
@@ -199,8 +200,11 @@ func (p *Pool) handoffCandidates() (servers, others []*fleet.Member) {
 		return 0
 	}
 	for _, m := range p.members.list() {
+		isReachablePeer := m.ID != self.ID && m.Liveness == fleet.Alive && m.Quarantine == ""
+		if !isReachablePeer || m.Endpoint.Health == fleet.Draining {
+			continue
+		}
 		switch {
-		case m.ID == self.ID || m.Liveness != fleet.Alive || m.Quarantine != "" || m.Endpoint.Health == fleet.Draining:
 		case m.Role == fleet.RoleEDS:
 			servers = append(servers, m)
 		default:

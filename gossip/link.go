@@ -50,7 +50,10 @@ type Link struct {
 // [Pool.Vouch], and returns [ErrNoLink] if m does not confirm. A dial error is wrapped in the returned error. The
 // caller must close the link.
 func (p *Pool) Link(ctx context.Context, m *fleet.Member) (*Link, error) {
-	if !m.Gossip.IsValid() || !p.links.isCapable(m.ID) && !p.offerLink(ctx, m) {
+	if !m.Gossip.IsValid() {
+		return nil, ErrNoLink
+	}
+	if !p.links.isCapable(m.ID) && !p.offerLink(ctx, m) {
 		return nil, ErrNoLink
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)

@@ -84,7 +84,8 @@ func (l *linkTable) beginHandshake(conn net.Conn) bool {
 	for _, h := range l.handshakes {
 		perParty[h.party]++
 	}
-	if l.open == nil || party.IsValid() && perParty[party] >= maxHandshakesPerAddr {
+	isOverAddrLimit := party.IsValid() && perParty[party] >= maxHandshakesPerAddr
+	if l.open == nil || isOverAddrLimit {
 		return false
 	}
 	if len(l.handshakes) >= maxHandshakes {
@@ -116,7 +117,8 @@ func (l *linkTable) add(c *link.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old := l.open[c.Peer]
-	if l.open == nil || old == nil && len(l.open) >= maxLinks {
+	wouldOverflow := old == nil && len(l.open) >= maxLinks
+	if l.open == nil || wouldOverflow {
 		return false
 	}
 	if old != nil {

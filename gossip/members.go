@@ -172,7 +172,8 @@ func (ms *memberTable) store(name string, m fleet.Member) bool {
 			m.Since = old.Since // The departure was known before gossip reported it.
 		}
 		ms.adjustCounts(old.Member, -1)
-		if old.Liveness == fleet.Alive && m.Liveness != fleet.Alive && old.Role == fleet.RoleEDS && name != ms.selfName {
+		hasDeparted := old.Liveness == fleet.Alive && m.Liveness != fleet.Alive
+		if hasDeparted && old.Role == fleet.RoleEDS && name != ms.selfName {
 			ms.markServerLostLocked(lostServer{id: m.ID, gossip: old.Gossip})
 		}
 		if old.Liveness == fleet.Alive && m.Liveness == fleet.Dead {
@@ -228,8 +229,10 @@ func (ms *memberTable) applyDirectUpdate(update fleet.Member) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	old := ms.byName[update.ID.String()]
-	if ms.closed || old == nil || old.Liveness != fleet.Alive ||
-		update.Revision <= old.Revision || update.Role != old.Role {
+	if ms.closed || old == nil || old.Liveness != fleet.Alive {
+		return
+	}
+	if update.Revision <= old.Revision || update.Role != old.Role {
 		return
 	}
 	update.Gossip, update.Liveness, update.Since, update.Crashes = old.Gossip, fleet.Alive, time.Now(), old.Crashes

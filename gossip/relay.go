@@ -66,8 +66,12 @@ func (p *Pool) onRelayRequest(m message.Message) {
 	asker, known := p.members.find(m.Sender)
 	target, inPool := p.members.find(uuid.UUID(m.Body[nonceSize:]))
 	nonce := [nonceSize]byte(m.Body)
-	if !known || asker.Role != fleet.RoleEDS || asker.Liveness == fleet.Left || !inPool ||
-		target.Liveness == fleet.Left || !p.relays.begin(nonce, asker.Gossip.Addr()) {
+	isFromServer := known && asker.Role == fleet.RoleEDS && asker.Liveness != fleet.Left
+	isAboutMember := inPool && target.Liveness != fleet.Left
+	if !isFromServer || !isAboutMember {
+		return
+	}
+	if !p.relays.begin(nonce, asker.Gossip.Addr()) {
 		return
 	}
 	p.wg.Go(func() {

@@ -65,7 +65,8 @@ type serverClaim struct {
 
 // record remembers n if it claims to be an EDS server. m is the result of decoding n. The caller must hold mu.
 func (c *serverClaims) record(n *memberlist.Node, m fleet.Member) {
-	if m.Liveness != fleet.Alive || m.Role != fleet.RoleEDS && m.Quarantine != errUnsignedServer.Error() {
+	claimsToBeServer := m.Role == fleet.RoleEDS || m.Quarantine == errUnsignedServer.Error()
+	if m.Liveness != fleet.Alive || !claimsToBeServer {
 		delete(c.byName, n.Name)
 		return
 	}

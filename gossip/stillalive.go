@@ -136,7 +136,8 @@ func (ms *memberTable) markServerCrashed(s lostServer) {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
 	r := ms.byName[s.id.String()]
-	if ms.closed || r == nil || r.Liveness != fleet.Alive || r.Gossip != s.gossip || r.Endpoint.Health == fleet.Draining {
+	isListedAlive := r != nil && r.Liveness == fleet.Alive && r.Gossip == s.gossip
+	if ms.closed || !isListedAlive || r.Endpoint.Health == fleet.Draining {
 		return
 	}
 	if r.gossiped == nil {
@@ -150,7 +151,8 @@ func (ms *memberTable) markServerCrashed(s lostServer) {
 // isServerReplaced reports whether a different EDS server is alive at the lost server's address.
 func (ms *memberTable) isServerReplaced(s lostServer) bool {
 	return slices.ContainsFunc(ms.list(), func(m *fleet.Member) bool {
-		return m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Gossip == s.gossip && m.ID != s.id
+		isLiveServer := m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive
+		return isLiveServer && m.Gossip == s.gossip && m.ID != s.id
 	})
 }
 

@@ -140,7 +140,8 @@ func (p *Pool) authenticateAgent(conn net.Conn) (t *link.Tunnel, isProof bool, e
 		return nil, false, err
 	}
 	m, known := p.members.find(id)
-	if !known || m.Role != fleet.RoleAgent || m.Liveness == fleet.Left || p.Self().Role != fleet.RoleEDS {
+	isAgent := known && m.Role == fleet.RoleAgent && m.Liveness != fleet.Left
+	if !isAgent || p.Self().Role != fleet.RoleEDS {
 		return nil, false, errors.New("the peer is not an agent in the pool, or this member is not an EDS server")
 	}
 	t, err = p.links.DialTunnel(conn, id)

@@ -89,7 +89,8 @@ func (w watchdog) hangs(ctx context.Context, done <-chan struct{}, ticks <-chan 
 		if w.isBusy == nil || !w.isBusy() {
 			idle++
 		}
-		if waited >= w.maxTicks && idle >= watchdogIdleTicks || waited >= watchdogMaxBusyTicks {
+		hangsWhileIdle := waited >= w.maxTicks && idle >= watchdogIdleTicks
+		if hangsWhileIdle || waited >= watchdogMaxBusyTicks {
 			select {
 			case <-done: // The check returned while this goroutine was waiting for a CPU.
 				return false

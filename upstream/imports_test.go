@@ -46,7 +46,7 @@ func TestRegisteringPullsInMemberlistAndLittleElse(t *testing.T) {
 			continue // of the standard library
 		}
 		own, isOwn := strings.CutPrefix(pkg, may[0]+"/")
-		if !slices.Contains(may, module) || isOwn && !slices.Contains(mayOwn, own) {
+		if !slices.Contains(may, module) || (isOwn && !slices.Contains(mayOwn, own)) {
 			t.Errorf("upstream depends on %s", pkg)
 		}
 	}

@@ -126,9 +126,13 @@ func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Tim
 	lostSamples, crashedBy := l.samples[lost.id], lost.since
 	for _, id := range s.active {
 		otherSamples := l.samples[id]
-		if len(lostSamples) == 0 || len(otherSamples) == 0 ||
-			otherSamples[0].at.Before(lost.since.Add(-maxDetectionDelay)) ||
-			otherSamples[0].at.Sub(lostSamples[0].at) < time.Second {
+		if len(lostSamples) == 0 || len(otherSamples) == 0 {
+			continue
+		}
+		firstSampleAt := otherSamples[0].at
+		isTooEarly := firstSampleAt.Before(lost.since.Add(-maxDetectionDelay))
+		startedTogether := firstSampleAt.Sub(lostSamples[0].at) < time.Second
+		if isTooEarly || startedTogether {
 			// Servers that already had clients report a new endpoint at about the same time, so this is no sign of a
 			// failover.
 			continue
@@ -140,8 +144,11 @@ func (l *receiptLedger) estimateCrashTime(lost lostServer, s serverSet) time.Tim
 	// A later server at the same address can only have started after the crash.
 	for _, id := range s.byAddress[lost.gossip] {
 		otherSamples := l.samples[id]
-		if id == lost.id || len(otherSamples) == 0 ||
-			len(lostSamples) > 0 && !otherSamples[0].at.After(lostSamples[0].at) {
+		if id == lost.id || len(otherSamples) == 0 {
+			continue
+		}
+		isPredecessor := len(lostSamples) > 0 && !otherSamples[0].at.After(lostSamples[0].at)
+		if isPredecessor {
 			continue
 		}
 		if t := otherSamples[0].at.Add(-1); t.Before(crashedBy) {

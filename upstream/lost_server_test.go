@@ -61,7 +61,7 @@ func TestDrainAccountsForTheEnvoysOfALostServer(t *testing.T) {
 				if took := time.Since(began); took != tt.want {
 					t.Errorf("it took %v, want %v", took, tt.want)
 				}
-				if (st.unaccounted == nil) != tt.known || !tt.known && (!errors.Is(st.unaccounted, ErrNotDrained) || !strings.Contains(st.unaccounted.Error(), "1 of its Envoys")) {
+				if (st.unaccounted == nil) != tt.known || (!tt.known && (!errors.Is(st.unaccounted, ErrNotDrained) || !strings.Contains(st.unaccounted.Error(), "1 of its Envoys"))) {
 					t.Errorf("unknown is %v", st.unaccounted)
 				}
 			})
@@ -133,7 +133,7 @@ func TestDrainDoesNotWaitForGRPCProgramsThatStayWithALostServer(t *testing.T) {
 				if took := time.Since(began); took != fastFailoverTime {
 					t.Errorf("it took %v, want %v", took, fastFailoverTime)
 				}
-				if (st.unaccounted == nil) != (tt.want == "") || st.unaccounted != nil && !strings.Contains(st.unaccounted.Error(), tt.want) {
+				if (st.unaccounted == nil) != (tt.want == "") || (st.unaccounted != nil && !strings.Contains(st.unaccounted.Error(), tt.want)) {
 					t.Errorf("it ends with %v, want %q", st.unaccounted, tt.want)
 				}
 			})

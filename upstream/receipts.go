@@ -69,7 +69,9 @@ func newReceiptLedger() *receiptLedger {
 func (l *receiptLedger) record(r fleet.Receipt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if old := l.receipts[r.Server]; r.Revision < old.Revision || r.Revision == old.Revision && r.State < old.State {
+	old := l.receipts[r.Server]
+	isEarlierState := r.Revision == old.Revision && r.State < old.State
+	if r.Revision < old.Revision || isEarlierState {
 		return
 	}
 	l.receipts[r.Server] = r

@@ -20,7 +20,7 @@ func TestStatusSaysWhatKeepsAnEndpointOutOfService(t *testing.T) {
 	until := func(want string) {
 		t.Helper()
 		// The sleep paces a bounded poll.
-		for end := time.Now().Add(patience); !strings.Contains(reg.Status().Problem(), want) || want == "" && reg.Status().Problem() != ""; time.Sleep(5 * time.Millisecond) {
+		for end := time.Now().Add(patience); !strings.Contains(reg.Status().Problem(), want) || (want == "" && reg.Status().Problem() != ""); time.Sleep(5 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%+v has the problem %q, want %q", reg.Status(), reg.Status().Problem(), want)
 			}

@@ -51,7 +51,14 @@ func ParseRole(s string) (Role, error) {
 // Includes reports whether r has all the permissions of the other role. Operator includes every role, and Machine
 // includes Viewer and Registrar.
 func (r Role) Includes(other Role) bool {
-	return r == Operator || r == other && other != "" || r == Machine && (other == Viewer || other == Registrar)
+	switch r {
+	case Operator:
+		return true
+	case Machine:
+		return other == Machine || other == Viewer || other == Registrar
+	default:
+		return r == other && other != ""
+	}
 }
 
 // Identity is an authenticated client of the API.

@@ -176,7 +176,7 @@ func TestOnlyClientsOfTheCAGetIn(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c, err := connect(server, tt.client)
 			defer c.close()
-			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("error %v, want %q", err, tt.want)
 			}
 		})
@@ -249,7 +249,7 @@ func TestFilesThatCannotBeServedAreNamed(t *testing.T) {
 	for files, want := range map[Files]string{
 		{}: "", {"c", "k", ""}: "", {"c", "k", "a"}: "", {"c", "", ""}: "--xds-key", {"", "k", "a"}: "--xds-cert", {"", "", "a"}: "has no effect without TLS",
 	} {
-		if err := files.Check("xds"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := files.Check("xds"); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%+v: error %v, want %q", files, err, want)
 		}
 	}
@@ -323,7 +323,7 @@ func TestACertificateEndsWithItsChain(t *testing.T) {
 	} {
 		state := &tls.ConnectionState{VerifiedChains: tt.chains}
 		end := ClientExpiry(state)
-		if want := now.Add(tt.want); tt.want == 0 != end.IsZero() || tt.want != 0 && !end.Equal(want) {
+		if want := now.Add(tt.want); tt.want == 0 != end.IsZero() || (tt.want != 0 && !end.Equal(want)) {
 			t.Errorf("%s: it ends at %s", name, end)
 		}
 		if tt.want != 0 && (CheckNotExpired(state, end.Add(-time.Second)) != nil || CheckNotExpired(state, end) == nil) {

@@ -53,7 +53,7 @@ func TestBundlesAreReadAsTheyAreSaved(t *testing.T) {
 			if _, e := Client(Files{PeerCA: p.files.PeerCA}); (e == nil) != (err == nil) || !reload.Usable(e) {
 				t.Errorf("a server says %v, a client %v", err, e)
 			}
-			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+			if (err == nil) != (tt.want == "") || (err != nil && !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("a check says %v, want %q", err, tt.want)
 			}
 			if log := p.log.take(); strings.Contains(log, "level=WARN") != (err != nil) {

@@ -21,7 +21,7 @@ const DefaultConnectTimeout = 1100 * time.Millisecond
 // while the application closes the connection is lost. gunicorn closes such connections after 2 s, and uvicorn and
 // Node.js after 5 s. Envoy 1.36 also applies this timeout while it connects, so it must not be shorter than
 // DefaultConnectTimeout.
-const endpointIdleTimeout = 1250 * time.Millisecond
+const endpointIdleTimeout = DefaultConnectTimeout + 150*time.Millisecond
 
 // TCP keepalive ends a request 25 s after its endpoint's machine has vanished. HTTP/2 pings cannot be used, because
 // gRPC servers disconnect clients that ping often. Nor can TCP_USER_TIMEOUT, which breaks uploads to slow readers.

@@ -110,6 +110,7 @@ func (b *Builder) selectByHeader(m *hcmv3.HttpConnectionManager, sets [][]string
 
 // isInvalidInHeaderName reports whether r is not allowed in a header name (RFC 9110, section 5.6.2).
 func isInvalidInHeaderName(r rune) bool {
-	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' ||
-		r >= '0' && r <= '9' || strings.ContainsRune("!#$%&'*+-.^_`|~", r))
+	isLetter := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z')
+	isDigit := r >= '0' && r <= '9'
+	return !isLetter && !isDigit && !strings.ContainsRune("!#$%&'*+-.^_`|~", r)
 }

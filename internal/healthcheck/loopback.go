@@ -30,5 +30,6 @@ type LoopbackReply struct {
 // IsLoopback reports whether host, a name or an IP address, can only mean the local machine.
 func IsLoopback(host string) bool {
 	addr, err := netip.ParseAddr(host)
-	return err == nil && addr.Unmap().IsLoopback() || strings.EqualFold(host, "localhost")
+	isLoopbackIP := err == nil && addr.Unmap().IsLoopback()
+	return isLoopbackIP || strings.EqualFold(host, "localhost")
 }

@@ -72,7 +72,13 @@ const (
 )
 
 // Connected reports whether the check's port accepted the connection.
-func (o Outcome) Connected() bool { return o == Passed || o == Warned || o == Failed || o == TimedOut }
+func (o Outcome) Connected() bool {
+	switch o {
+	case Passed, Warned, Failed, TimedOut:
+		return true
+	}
+	return false
+}
 
 // Result is the result of running a Spec.
 type Result struct {

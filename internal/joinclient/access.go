@@ -27,7 +27,10 @@ func CheckSystemReadable() error { return Dir(systemDir).CheckReadable() }
 // CheckRenewable returns an error if the machine has joined, but this process cannot save a renewal. The system-wide
 // directory is meant to be read-only for most processes, so that is not an error as long as something else renews it.
 func (d Dir) CheckRenewable() error {
-	if !d.Joined() || d.IsSystem() && !d.IsAbandoned() {
+	if !d.Joined() {
+		return nil
+	}
+	if d.IsSystem() && !d.IsAbandoned() {
 		return nil
 	}
 	return d.checkWritable()

@@ -78,7 +78,9 @@ func reportedAddresses(host hostos.OS, address, publicIP netip.Addr) (texts []st
 		others = slices.Concat(interfaceAddrs()...)
 	}
 	for i, addr := range slices.Concat([]netip.Addr{address, publicIP}, others) {
-		if addr.IsValid() && (i < 2 || addr.Is4() || !address.Is4()) {
+		isArgument := i < 2
+		isUnusedIPv6 := !addr.Is4() && address.Is4()
+		if addr.IsValid() && (isArgument || !isUnusedIPv6) {
 			texts = append(texts, addr.String())
 		}
 	}
@@ -88,8 +90,10 @@ func reportedAddresses(host hostos.OS, address, publicIP netip.Addr) (texts []st
 // isContainerBridge reports whether an interface belongs to Docker or Podman, going by their naming conventions. Its
 // addresses are the same on many machines, and come and go with containers.
 func isContainerBridge(name string) bool {
-	return strings.HasPrefix(name, "docker") || strings.HasPrefix(name, "podman") || strings.HasPrefix(name, "cni-") ||
-		strings.HasPrefix(name, "br-") && len(name) == len("br-0123456789ab")
+	isUserNetwork := strings.HasPrefix(name, "br-") && len(name) == len("br-0123456789ab")
+	isDocker := strings.HasPrefix(name, "docker") || isUserNetwork
+	isPodman := strings.HasPrefix(name, "podman") || strings.HasPrefix(name, "cni-")
+	return isDocker || isPodman
 }
 
 // interfaceAddrs returns the routable addresses of each network interface except container bridges, or nothing if they

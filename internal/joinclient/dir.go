@@ -71,8 +71,11 @@ func Find(flagValue string) Dir {
 		return systemDir
 	}
 	config, err := os.UserConfigDir()
+	if err != nil {
+		return systemDir
+	}
 	userDir := Dir(filepath.Join(config, "rollcall", "machine"))
-	if err != nil || !userDir.Joined() && Dir(systemDir).Joined() {
+	if !userDir.Joined() && Dir(systemDir).Joined() {
 		return systemDir
 	}
 	return userDir

@@ -49,7 +49,8 @@ func (d Dir) renderEnvoyFiles(s Settings) map[string][]byte {
 // files, and ok reports whether they are the CA, certificate and key in such a directory.
 func EnvoyFilePaths(caPEM, certPEM, keyPEM string) (serversXDS, certXDS, caXDS string, ok bool) {
 	dir := Dir(filepath.Dir(caPEM))
-	if caPEM != dir.path(caFile) || certPEM != dir.path(certFile) || keyPEM != dir.path(keyFile) || !dir.Joined() {
+	hasStandardPaths := caPEM == dir.path(caFile) && certPEM == dir.path(certFile) && keyPEM == dir.path(keyFile)
+	if !hasStandardPaths || !dir.Joined() {
 		return "", "", "", false
 	}
 	return dir.path(envoyServersFile), dir.path(envoyCertFile), dir.path(envoyCAFile), true

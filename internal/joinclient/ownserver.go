@@ -15,9 +15,13 @@ import (
 // the saved one. It retries in the background until the server answers. stop ends the attempts and waits for them.
 func (d Dir) SwitchToOwnServer(api netip.AddrPort, logger *slog.Logger) (stop func()) {
 	settings, err := d.Settings()
-	if err != nil || settings.Role() != EDS || api.Port() == 0 || api.Addr().IsUnspecified() ||
-		api.Addr() == settings.Address() && slices.Contains(settings.APIs(), api.String()) ||
-		api.Addr().IsLoopback() && !settings.Address().IsLoopback() { // Other machines could not reach it.
+	if err != nil || settings.Role() != EDS {
+		return func() {}
+	}
+	isIncomplete := api.Port() == 0 || api.Addr().IsUnspecified()
+	isSaved := api.Addr() == settings.Address() && slices.Contains(settings.APIs(), api.String())
+	isHiddenFromOthers := api.Addr().IsLoopback() && !settings.Address().IsLoopback()
+	if isIncomplete || isSaved || isHiddenFromOthers {
 		return func() {}
 	}
 	if !d.IsWritable() {
@@ -56,6 +60,7 @@ func (d Dir) KnownServers(ip netip.Addr) []string {
 	settings, _ := d.Settings()
 	book, _ := d.addressBook()
 	return slices.DeleteFunc(settings.APIs(), func(api string) bool {
-		return api == book.Alias.Server.HTTP || ip != settings.Address() && isAt(api, settings.Address())
+		isFormerAddress := ip != settings.Address() && isAt(api, settings.Address())
+		return api == book.Alias.Server.HTTP || isFormerAddress
 	})
 }

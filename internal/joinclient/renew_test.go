@@ -203,7 +203,7 @@ func TestSettingsThatAreNoneOfAMachineAreRefused(t *testing.T) {
 		if err := errors.Join(f.Make(), f.Write("machine.yaml", []byte(text))); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.Settings(); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if _, err := f.Settings(); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -236,7 +236,7 @@ func TestKeeperSaysOnceThatNothingIsRenewed(t *testing.T) {
 		times, down := 0, errors.New("down")
 		joinclient.KeepOn(ctx, slog.New(slog.NewTextHandler(&said, nil)), func() error {
 			switch times++; {
-			case times <= 2 || times > 3 && times <= 20:
+			case times <= 2 || (times > 3 && times <= 20):
 				return down
 			case times == 30:
 				cancel()

@@ -53,7 +53,8 @@ func (d Dir) save(u update) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !bytes.Equal(current, u.key) || !u.isJoin && !d.Joined() {
+	keyChanged := !bytes.Equal(current, u.key)
+	if keyChanged || (!u.isJoin && !d.Joined()) {
 		return ErrNotJoined // The machine has left since the request, and may have rejoined with a new key.
 	}
 	previous, settingsErr := d.Settings()

@@ -109,7 +109,8 @@ func (d Dir) UpdateAuthority(content []byte) error {
 		return err
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
-	if ok && int(stat.Uid) == d.authorityOwner() && info.Mode().Perm()&0o077 == 0 && bytes.Equal(current, content) {
+	isPrivate := ok && int(stat.Uid) == d.authorityOwner() && info.Mode().Perm()&0o077 == 0
+	if isPrivate && bytes.Equal(current, content) {
 		return nil
 	}
 	// The lock cannot keep Leave out, because the server's user may be unable to open it. Instead, the directory is

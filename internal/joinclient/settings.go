@@ -197,8 +197,9 @@ func (s Server) isValid() bool {
 
 // validate returns an error if the response lacks a field that the machine needs.
 func (resp Response) validate() error {
-	if resp.Name == "" || resp.Fleet == "" || !slices.Contains(Roles, resp.Role) ||
-		len(resp.Servers) == 0 || resp.CA == "" {
+	describesMachine := resp.Name != "" && slices.Contains(Roles, resp.Role)
+	describesFleet := resp.Fleet != "" && len(resp.Servers) > 0 && resp.CA != ""
+	if !describesMachine || !describesFleet {
 		return errors.New("the EDS server's response is incomplete: it may be running a different version")
 	}
 	if resp.Role.HasGossipKeys() && (resp.Keys == nil || len(resp.Keys.Keys) == 0) {

@@ -103,7 +103,7 @@ func TestHandshakeProvesBothEnds(t *testing.T) {
 			s, m, serverErr, memberErr := shake(t, tt.server, tt.member, tt.known)
 			switch {
 			case tt.wantServer != nil || tt.wantMember != nil:
-				if tt.wantServer != nil && !errors.Is(serverErr, tt.wantServer) || tt.wantMember != nil && !errors.Is(memberErr, tt.wantMember) {
+				if (tt.wantServer != nil && !errors.Is(serverErr, tt.wantServer)) || (tt.wantMember != nil && !errors.Is(memberErr, tt.wantMember)) {
 					t.Errorf("the errors are %v and %v", serverErr, memberErr)
 				}
 				if memberErr == nil {

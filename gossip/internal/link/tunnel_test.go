@@ -24,7 +24,7 @@ func TestProofForALinkIsNoneForATunnel(t *testing.T) {
 				_, _ = member.AcceptTunnel(there, everyone)
 			}
 		}()
-		if _, err := server.DialTunnel(here, member.ID); isLink != errors.Is(err, ErrKey) || !isLink && err != nil {
+		if _, err := server.DialTunnel(here, member.ID); isLink != errors.Is(err, ErrKey) || (!isLink && err != nil) {
 			t.Errorf("the member has taken a link: %t, and the server a tunnel: %v", isLink, err)
 		}
 	}

@@ -111,7 +111,8 @@ func (e *Envelopes) Open(b []byte) (Message, error) {
 func (e *Envelopes) markSeen(sender uuid.UUID, seq uint64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.seen == nil || len(e.seen) >= maxReplaySenders && e.seen[sender] == nil {
+	wouldOverflow := len(e.seen) >= maxReplaySenders && e.seen[sender] == nil
+	if e.seen == nil || wouldOverflow {
 		// Resetting is safe, because only a holder of the EDS servers' key can get this far.
 		e.seen = make(map[uuid.UUID]recentSeqs)
 	}

@@ -72,7 +72,9 @@ const (
 
 // Known reports whether this version understands the kind.
 func (k Kind) Known() bool {
-	return k >= Missing && k <= Crashes || k >= Challenge && k <= LeaveAnswer
+	inFirstBlock := k >= Missing && k <= Crashes
+	inSecondBlock := k >= Challenge && k <= LeaveAnswer
+	return inFirstBlock || inSecondBlock
 }
 
 // isBulk reports whether messages of this kind may be as large as MaxShareSize.

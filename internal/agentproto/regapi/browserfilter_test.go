@@ -16,7 +16,7 @@ func FuzzHost(f *testing.F) {
 		}
 		name := normalizeHost(HostOf(host))
 		ip, err := netip.ParseAddr(name)
-		if name != "localhost" && (err != nil || !ip.Unmap().IsLoopback() && ip.Unmap().String() != "10.0.0.1") {
+		if name != "localhost" && (err != nil || (!ip.Unmap().IsLoopback() && ip.Unmap().String() != "10.0.0.1")) {
 			t.Errorf("%q is allowed", host)
 		}
 	})

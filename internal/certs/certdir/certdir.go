@@ -232,8 +232,10 @@ func (e *entry) stat() (stats [2]fs.FileInfo) {
 }
 
 func sameFile(a, b fs.FileInfo) bool {
-	return a == nil && b == nil ||
-		a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+	if a == nil || b == nil {
+		return a == nil && b == nil
+	}
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 // check returns the pair's problem, if it has one.

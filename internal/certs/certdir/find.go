@@ -102,5 +102,6 @@ func isCAFile(name, path string) bool {
 		return true
 	}
 	list, err := certs.Read(path)
-	return len(list) > 0 && list[0].IsCA || errors.Is(err, fs.ErrNotExist)
+	startsWithCA := len(list) > 0 && list[0].IsCA
+	return startsWithCA || errors.Is(err, fs.ErrNotExist)
 }

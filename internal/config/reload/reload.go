@@ -148,24 +148,31 @@ func (v *Value[T]) poll(now time.Time) {
 		}
 		v.lastStats, v.changedAt, v.rejectedAt = stats, now, time.Time{}
 	}
-	// Skip the read if the current value is up to date, or if these same files were rejected recently.
-	if v.problem.Load() == nil && stats.unchangedFrom(v.loadedStats) || now.Sub(v.rejectedAt) < retryInterval {
+	isUpToDate := v.problem.Load() == nil && stats.unchangedFrom(v.loadedStats)
+	wasJustRejected := now.Sub(v.rejectedAt) < retryInterval
+	if isUpToDate || wasJustRejected {
 		return
 	}
 	value, err := v.source.Read()
 	if !statFiles(paths).unchangedFrom(stats) {
 		return // The files changed during the read, so the result may be inconsistent.
 	}
-	usable, settled, unsettledFor := v.canReplace(value,
-		err), now.Sub(v.changedAt) >= settleTime, now.Sub(v.unsettledSince)
+	usable := v.canReplace(value, err)
+	settled := now.Sub(v.changedAt) >= settleTime
+	unsettledFor := now.Sub(v.unsettledSince)
+	waitedForWriter := settled || unsettledFor >= maxUnsettledTime
 	switch {
-	case usable && (settled || !v.dropsEntries(value) || v.trackEntryCount(value, now)):
-		// A value that has lost entries gets here only if the files have settled, or if they keep changing but
-		// their number of entries is stable.
+	case usable:
+		// A value that has lost entries is used only if the files have settled, or if they keep changing but their
+		// number of entries is stable.
+		mayBeHalfWritten := !settled && v.dropsEntries(value)
+		if mayBeHalfWritten && !v.trackEntryCount(value, now) {
+			return
+		}
 		v.incomplete = err != nil
 		v.activate(value, stats)
 		v.announceChange(err)
-	case !usable && (settled || unsettledFor >= maxUnsettledTime) && unsettledFor >= v.source.GracePeriod:
+	case !usable && waitedForWriter && unsettledFor >= v.source.GracePeriod:
 		// The files have been invalid for too long to assume that a write is still in progress.
 		v.rejectedAt = now
 		v.reportProblem(Problem{strings.Join(paths, " "), err.Error()})
@@ -175,7 +182,14 @@ func (v *Value[T]) poll(now time.Time) {
 // canReplace reports whether next may replace the current value. An incomplete value may only replace another
 // incomplete one, and not if it has lost all entries, because the file is then probably half written.
 func (v *Value[T]) canReplace(next T, err error) bool {
-	return err == nil || v.incomplete && Usable(err) && !(v.dropsEntries(next) && len(v.source.Entries(next)) == 0)
+	if err == nil {
+		return true
+	}
+	if !v.incomplete || !Usable(err) {
+		return false
+	}
+	lostAllEntries := v.dropsEntries(next) && len(v.source.Entries(next)) == 0
+	return !lostAllEntries
 }
 
 // trackEntryCount records the number of entries in next, and reports whether the files have had that number for
@@ -251,8 +265,11 @@ func (f fileStats) unchangedFrom(earlier fileStats) bool {
 		if (current == nil) != (previous == nil) {
 			return false
 		}
-		if current != nil && !(os.SameFile(current, previous) &&
-			current.Size() == previous.Size() && current.ModTime().Equal(previous.ModTime())) {
+		if current == nil {
+			continue
+		}
+		if !os.SameFile(current, previous) || current.Size() != previous.Size() ||
+			!current.ModTime().Equal(previous.ModTime()) {
 			return false
 		}
 	}

@@ -48,7 +48,9 @@ func Line(file []byte) (string, error) {
 // trimLine removes surrounding spaces, and the quotes that templates and JSON tools leave around a whole line.
 func trimLine(line string) string {
 	line = strings.TrimSpace(line)
-	if n := len(line); n > 1 && line[0] == line[n-1] && (line[0] == '"' || line[0] == '\'') {
+	n := len(line)
+	endsMatch := n > 1 && line[0] == line[n-1]
+	if endsMatch && (line[0] == '"' || line[0] == '\'') {
 		return strings.TrimSpace(line[1 : n-1])
 	}
 	return line

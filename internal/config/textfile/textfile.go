@@ -89,8 +89,10 @@ func utf16Order(file []byte) (bigEndian, ok bool) {
 		return false, false
 	case string(file[:2]) == bomUTF16BE, file[0] == 0 && file[1] != 0:
 		return true, true
+	case string(file[:2]) == bomUTF16LE, file[0] != 0 && file[1] == 0:
+		return false, true
 	default:
-		return false, string(file[:2]) == bomUTF16LE || file[0] != 0 && file[1] == 0
+		return false, false
 	}
 }
 

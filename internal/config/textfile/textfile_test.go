@@ -81,7 +81,7 @@ func TestLinesOfAFileAreTheSameHoweverItIsSaved(t *testing.T) {
 func TestASecretIsOneLine(t *testing.T) {
 	textfiletest.Check(t, "https://hooks.example.org/#a\n", func(file string) (string, error) { return Line([]byte(file)) })
 	for file, want := range map[string]string{"": "want one line", "a\nb": "want one line", "\"\"": "want one line", "'a b'": "", "a\xfc": "not UTF-8"} {
-		if got, err := Line([]byte(file)); err == nil && want != "" || err != nil && (want == "" || !strings.Contains(err.Error(), want)) {
+		if got, err := Line([]byte(file)); (err == nil && want != "") || (err != nil && (want == "" || !strings.Contains(err.Error(), want))) {
 			t.Errorf("%q: %q, %v, want %q", file, got, err, want)
 		}
 	}

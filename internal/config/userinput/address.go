@@ -27,7 +27,9 @@ func HostPort(text string, defaultPort uint16) (host string, port uint16, err er
 		if inner, ok := strings.CutPrefix(text, "["); ok && strings.HasSuffix(inner, "]") {
 			bare = strings.TrimSuffix(inner, "]")
 		}
-		if _, err := netip.ParseAddr(bare); err == nil || text != "" && !strings.Contains(text, ":") {
+		_, err := netip.ParseAddr(bare)
+		isBareName := text != "" && !strings.Contains(text, ":")
+		if err == nil || isBareName {
 			return bare, defaultPort, nil
 		}
 	}

@@ -10,7 +10,8 @@ import (
 // ExpandHome replaces a leading "~" in path with the current user's home directory, if that is known.
 func ExpandHome(path string) string {
 	rest, ok := strings.CutPrefix(path, "~")
-	if !ok || rest != "" && rest[0] != '/' {
+	hasUserName := rest != "" && rest[0] != '/' // As in ~alice/file.
+	if !ok || hasUserName {
 		return path
 	}
 	home, err := os.UserHomeDir()

@@ -15,7 +15,8 @@ import (
 // Unquote removes a pair of quotes around a whole value. A shell would do that, but docker run --env-file and the args
 // of a Kubernetes container keep them.
 func Unquote(value string) (plain string, quoted bool) {
-	if len(value) < 2 || value[0] != '"' && value[0] != '\'' {
+	startsWithQuote := len(value) >= 2 && (value[0] == '"' || value[0] == '\'')
+	if !startsWithQuote {
 		return value, false
 	}
 	inner, ok := strings.CutSuffix(value[1:], value[:1])
@@ -94,7 +95,9 @@ func Duration(text string) (time.Duration, error) {
 		}
 	}
 	timePart, err := time.ParseDuration(rest)
-	if err != nil || dayPart > 0 && timePart < 0 || timePart > math.MaxInt64-dayPart {
+	hasMixedSigns := dayPart > 0 && timePart < 0
+	overflows := timePart > math.MaxInt64-dayPart
+	if err != nil || hasMixedSigns || overflows {
 		return 0, errForm
 	}
 	return dayPart + timePart, nil

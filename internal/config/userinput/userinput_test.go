@@ -12,7 +12,7 @@ func TestQuotesAroundAWholeValueAreTakenOff(t *testing.T) {
 		`"`: "", `'it"`: "", `"a","b"`: "", `15"`: "", "": "", "shop": "",
 	} {
 		got, quoted := Unquote(text)
-		if !quoted && got != text || quoted && got != want || quoted != (want != "" || text == `""`) {
+		if (!quoted && got != text) || (quoted && got != want) || quoted != (want != "" || text == `""`) {
 			t.Errorf("%s becomes %s, %v", text, got, quoted)
 		}
 	}
@@ -90,7 +90,7 @@ func TestAddressesOfServers(t *testing.T) {
 		{"", 7946, "", 0, "want host or host:port, such as 10.0.0.5 or 10.0.0.5:7946"},
 	} {
 		host, port, err := HostPort(tt.text, tt.usual)
-		if host != tt.host || port != tt.port || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+		if host != tt.host || port != tt.port || (err == nil) != (tt.err == "") || (err != nil && !strings.Contains(err.Error(), tt.err)) {
 			t.Errorf("%q: got %s %d, %v, want %s %d, %s", tt.text, host, port, err, tt.host, tt.port, tt.err)
 		}
 	}

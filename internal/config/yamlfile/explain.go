@@ -73,7 +73,7 @@ func explain(text []byte, err error) *textfile.LineError {
 	switch hintLine, hint := findNonYAMLLine(text, line); {
 	case hint != "":
 		line, message = hintLine, hint
-	case strings.Contains(message, " tab ") || message == badStartMessage && isTabIndented(text, line):
+	case strings.Contains(message, " tab "), message == badStartMessage && isTabIndented(text, line):
 		message = "the line is indented with a tab: YAML requires spaces"
 	case known:
 		if message = explanation.text; explanation.begins && e.ContextMark.Line > 0 {

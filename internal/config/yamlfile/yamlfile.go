@@ -115,7 +115,8 @@ func Resolve(n *yaml.Node) *yaml.Node {
 // IsNull reports whether n is null or an empty document.
 func IsNull(n *yaml.Node) bool {
 	n = Resolve(n)
-	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" || n.Kind == yaml.DocumentNode
+	isNullScalar := n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
+	return isNullScalar || n.Kind == yaml.DocumentNode
 }
 
 // Fields iterates over the keys and values of a mapping, in order.

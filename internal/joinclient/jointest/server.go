@@ -187,8 +187,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.toDrop--
 		panic(http.ErrAbortHandler)
 	}
-	known := r.URL.Path == joinclient.JoinPath && request.Secret != "" ||
-		r.URL.Path == joinclient.RenewPath && len(r.TLS.VerifiedChains) > 0
+	known := (r.URL.Path == joinclient.JoinPath && request.Secret != "") ||
+		(r.URL.Path == joinclient.RenewPath && len(r.TLS.VerifiedChains) > 0)
 	if !known || s.refusal != "" {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(http.StatusForbidden)

@@ -36,7 +36,8 @@ type Debouncer struct {
 // block. It records whether a change had to wait, which lengthens the delay after the next flush.
 func (d *Debouncer) Wait(now time.Time, urgent bool) time.Duration {
 	delay := d.delay
-	if d.flushesSinceIdle < FastChanges || urgent && d.urgentBurst < MaxUrgentBurst {
+	mayGoEarly := urgent && d.urgentBurst < MaxUrgentBurst
+	if d.flushesSinceIdle < FastChanges || mayGoEarly {
 		delay = min(delay, UrgentDelay)
 	}
 	wait := max(d.lastFlush.Add(delay).Sub(now), 0)

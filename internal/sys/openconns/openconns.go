@@ -48,8 +48,9 @@ type Clients struct {
 // EDS server from the local address runs on this machine, and may connect over loopback.
 func (c Clients) mayInclude(remote, local netip.Addr) bool {
 	loopback := netip.IPv6Loopback()
-	return c.Machines.Has(remote) || fleet.Party(remote) == fleet.Party(c.Server) && c.Machines.Has(loopback) ||
-		remote.IsLoopback() && c.Machines.Has(local)
+	isOnServerMachine := fleet.Party(remote) == fleet.Party(c.Server) && c.Machines.Has(loopback)
+	isOnThisMachine := remote.IsLoopback() && c.Machines.Has(local)
+	return c.Machines.Has(remote) || isOnServerMachine || isOnThisMachine
 }
 
 // New returns a tracker for an endpoint on this machine.

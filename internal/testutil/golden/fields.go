@@ -16,7 +16,7 @@ func tagName(field reflect.StructField) string {
 
 // isEncoded reports whether a JSON encoder reads the field. An embedded struct is read even if its type is unexported.
 func isEncoded(field reflect.StructField) bool {
-	return field.Tag.Get("json") != "-" && (field.IsExported() || field.Anonymous && field.Type.Kind() == reflect.Struct)
+	return field.Tag.Get("json") != "-" && (field.IsExported() || (field.Anonymous && field.Type.Kind() == reflect.Struct))
 }
 
 // isInlined reports whether the field's members are written into the enclosing object, so that it needs no name.

@@ -12,8 +12,9 @@ import (
 // IsDisplayable reports whether r is printable or is a joiner, which Persian, Hindi and many emoji need.
 func IsDisplayable(r rune) bool {
 	const zeroWidthNonJoiner, zeroWidthJoiner = '\u200c', '\u200d'
-	// The last range is the tag characters in regional flags.
-	return unicode.IsPrint(r) || r == zeroWidthNonJoiner || r == zeroWidthJoiner || r >= 0xe0020 && r <= 0xe007f
+	isJoiner := r == zeroWidthNonJoiner || r == zeroWidthJoiner
+	isFlagTag := r >= 0xe0020 && r <= 0xe007f // Regional flags are spelled with tag characters.
+	return unicode.IsPrint(r) || isJoiner || isFlagTag
 }
 
 // Line turns free text into a single line. It collapses white space, and removes invisible characters that pasted text

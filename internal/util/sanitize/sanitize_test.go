@@ -28,7 +28,7 @@ func TestWhatPeopleWriteBecomesOneLine(t *testing.T) {
 		}
 	}
 	for _, s := range []string{"\x1b[2J", "a\u202eb", "a\u2066b", "bell\a", "\xff"} {
-		if got := Line(s); got != s || utf8.ValidString(s) && !strings.ContainsFunc(got, func(r rune) bool { return !IsDisplayable(r) }) {
+		if got := Line(s); got != s || (utf8.ValidString(s) && !strings.ContainsFunc(got, func(r rune) bool { return !IsDisplayable(r) })) {
 			t.Errorf("%q becomes %q: what can deceive is not for Line to hide", s, got)
 		}
 	}

@@ -53,8 +53,8 @@ func Check[T any](t *testing.T, clean string, read func(file string) (T, error))
 		return
 	}
 	line := fmt.Sprintf("%d: byte 0xfc is not UTF-8", 1+strings.Count(before, "\n"))
-	if got, err := read(strings.ReplaceAll(clean, umlaut, umlautWindows1252)); err == nil &&
-		!reflect.DeepEqual(got, want) || err != nil && !strings.Contains(err.Error(), line) {
+	if got, err := read(strings.ReplaceAll(clean, umlaut, umlautWindows1252)); (err == nil &&
+		!reflect.DeepEqual(got, want)) || (err != nil && !strings.Contains(err.Error(), line)) {
 		t.Errorf("Windows-1252 is read as %+v, %v, want an error with %q", got, err, line)
 	}
 }
