@@ -87,7 +87,8 @@ func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
 		if _, known := l.conflicts[c]; known {
 			continue
 		}
-		if l.conflicts[c] = now; logged < maxLoggedConflicts {
+		l.conflicts[c] = now
+		if logged < maxLoggedConflicts {
 			l.logger.Warn("route claim rejected", "route", c.Route.String(), "service", c.Service,
 				"reason", c.Reason, "settle", fmt.Sprintf("rollcall route set %s SERVICE", c.Route))
 		}
@@ -102,7 +103,8 @@ func (l *changeLogger) logRouteConflicts(now time.Time, t *route.Table) {
 // at once. For silent endpoints, the start is logged after a probe round (see guardLogDue). The "kept" attribute is the
 // number of silent endpoints: all that are held, minus the contradicted ones.
 func (l *changeLogger) logGuard(now time.Time, prev, next registry.Service) {
-	contradicted, wasContradicted := numContradicted(next.Guard), numContradicted(prev.Guard)
+	contradicted := numContradicted(next.Guard)
+	wasContradicted := numContradicted(prev.Guard)
 	switch {
 	case contradicted > 0 && wasContradicted == 0:
 		l.logger.Error("connections to endpoints fail, but their processes are alive: "+

@@ -26,7 +26,8 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	var lost map[netip.AddrPort][]*probePlan
 	for i := range plans {
 		// A plan says how one member is probed. It is lost if gossip considers the member dead.
-		if plan := &plans[i]; plan.lost && !plan.abandoned && plan.target != nil && plan.member.Probe.OnBehalf {
+		plan := &plans[i]
+		if plan.lost && plan.activeTarget() != nil && plan.member.Probe.OnBehalf {
 			if lost == nil {
 				lost = make(map[netip.AddrPort][]*probePlan)
 			}
@@ -38,8 +39,9 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 	}
 	for i := range plans {
 		m := plans[i].member
-		if m.Role != fleet.RoleUpstream || m.Liveness != fleet.Alive ||
-			m.Quarantine != "" || m.Endpoint.Health != fleet.Healthy {
+		isLiveUpstream := m.Role == fleet.RoleUpstream && m.Liveness == fleet.Alive
+		claimsAddress := isLiveUpstream && m.Quarantine == "" && m.Endpoint.Health == fleet.Healthy
+		if !claimsAddress {
 			continue
 		}
 		for _, plan := range lost[m.Endpoint.Addr] {
@@ -47,7 +49,8 @@ func abandonDisplaced(plans []probePlan) (displaced []*probePlan) {
 			startedLater := m.Started.After(plan.member.Started) &&
 				m.Started.After(plan.member.Since.Add(-maxGossipDetectionTime))
 			isOtherService := m.Service != plan.member.Service
-			if startedLater && !plan.abandoned && isOtherService && !isRestartedRegistrar(m, plan.member, plans) {
+			hasTakenOver := startedLater && isOtherService
+			if hasTakenOver && !plan.abandoned && !isRestartedRegistrar(m, plan.member, plans) {
 				plan.abandoned = true
 				displaced = append(displaced, plan)
 			}

@@ -41,7 +41,8 @@ func writeMetrics(w metric.Writer, snap *registry.Snapshot) {
 	w.Gauge(descSettled, boolToFloat(snap.Knowledge.HasSettled()))
 	w.Gauge(descIsolated, boolToFloat(snap.Knowledge.IsIsolated()))
 	w.Gauge(descConflicts, float64(len(snap.Routes.Conflicts)))
-	members, quarantined := map[[2]string]int{}, 0
+	members := map[[2]string]int{} // Keyed by role and liveness.
+	quarantined := 0
 	for _, m := range snap.Members {
 		members[[2]string{string(m.Role), string(m.Liveness)}]++
 		if m.Quarantine != "" {
@@ -54,7 +55,8 @@ func writeMetrics(w metric.Writer, snap *registry.Snapshot) {
 	w.Gauge(descQuarantined, float64(quarantined))
 	modes := map[string]int{"merge": 0, "pin": 0}
 	for _, s := range snap.Services {
-		served, guard := len(s.Served()), registry.Guard{}
+		served := len(s.Served())
+		var guard registry.Guard
 		if s.Guard != nil {
 			guard = *s.Guard
 		}

@@ -63,7 +63,9 @@ func (l *Loop) Ping(ctx context.Context) error {
 // Like Loop.decide, it decides a second time if members were rejected for their protocol, because the endpoints that
 // kept them out may have just been taken out of service.
 func (f fork) decide(now time.Time, overrides []override.Override) (before, after *registry.Snapshot) {
-	f.input.Now, f.input.Overrides, f.observed.Snapshot = now, overrides, f.before
+	f.input.Now = now
+	f.input.Overrides = overrides
+	f.observed.Snapshot = f.before
 	f.input.Members = admit.ResolveProtocols(f.proposed, overrides, f.observed)
 	after, _ = f.registry.Decide(f.input)
 	if !slices.Equal(f.input.Members, f.proposed) {

@@ -40,7 +40,8 @@ func (l *Loop) poolWithRemembered(now time.Time) []*fleet.Member {
 		back[m.ID] = true
 	}
 	isBack := func(m *fleet.Member) bool { return back[m.ID] }
-	l.remembered, l.departed = slices.DeleteFunc(l.remembered, isBack), slices.DeleteFunc(l.departed, isBack)
+	l.remembered = slices.DeleteFunc(l.remembered, isBack)
+	l.departed = slices.DeleteFunc(l.departed, isBack)
 	return slices.Concat(members, l.remembered, l.departed)
 }
 
@@ -62,7 +63,8 @@ func markDead(members []*fleet.Member, since time.Time) []*fleet.Member {
 	dead := make([]*fleet.Member, len(members))
 	for i, m := range members {
 		m := *m
-		m.Liveness, m.Since = fleet.Dead, since
+		m.Liveness = fleet.Dead
+		m.Since = since
 		if m.Endpoint.Health == fleet.Draining {
 			m.Liveness = fleet.Left
 		}

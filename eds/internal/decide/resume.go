@@ -29,11 +29,14 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 	}
 	switch {
 	case r.noticedAt.IsZero():
-		r.waitingSince, r.restarts = now, 0
+		r.waitingSince = now
+		r.restarts = 0
 	case r.restarts < maxResumeRestarts: // The server could not catch up while it was paused.
-		r.waitingSince, r.restarts = now, r.restarts+1
+		r.waitingSince = now
+		r.restarts++
 	}
-	r.resumedAt, r.noticedAt = resumedAt, now
+	r.resumedAt = resumedAt
+	r.noticedAt = now
 	return true
 }
 
@@ -41,13 +44,16 @@ func (r *resumeTracker) observePause(resumedAt, now time.Time) bool {
 // it forgets the pause. refreshedAt is when the last full exchange with the gossip pool began. hasUnknowns reports
 // whether address challenges, first probes or overrides are still outstanding.
 func (r *resumeTracker) checkCatchUp(now, refreshedAt time.Time, hasUnknowns func() bool) (bool, time.Time) {
-	earliest, latest := r.noticedAt.Add(minResumeWait), r.waitingSince.Add(maxResumeWait)
+	earliest := r.noticedAt.Add(minResumeWait)
+	latest := r.waitingSince.Add(maxResumeWait)
+	mayWait := now.Before(latest)
+	hasRefreshed := !refreshedAt.Before(r.noticedAt)
 	switch {
-	case r.noticedAt.IsZero():
+	case r.noticedAt.IsZero(): // There has been no pause since the server last caught up.
 		return false, time.Time{}
-	case now.Before(earliest) && now.Before(latest):
+	case mayWait && now.Before(earliest):
 		return true, earliest
-	case now.Before(latest) && (refreshedAt.Before(r.noticedAt) || hasUnknowns()):
+	case mayWait && (!hasRefreshed || hasUnknowns()):
 		return true, latest
 	default:
 		r.noticedAt = time.Time{}

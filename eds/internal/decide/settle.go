@@ -55,7 +55,10 @@ func newSettleTracker(now time.Time, hasSeeds, hasRemembered bool) *settleTracke
 }
 
 // markJoined records that a seed or a remembered member was reached.
-func (s *settleTracker) markJoined(now time.Time) { s.joined, s.quietSince = true, now }
+func (s *settleTracker) markJoined(now time.Time) {
+	s.joined = true
+	s.quietSince = now
+}
 
 // observeMembers restarts the quiet period if a member has joined.
 func (s *settleTracker) observeMembers(now time.Time, members []*fleet.Member) {

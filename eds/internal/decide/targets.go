@@ -64,9 +64,12 @@ func (t *targetSet) update(
 	overrides []override.Override,
 	evidence map[probe.Key]probe.Evidence,
 ) bool {
-	plans, changed, old := make([]probePlan, len(members)), false, t.plans
+	plans := make([]probePlan, len(members))
+	old := t.plans // The previous plans that the loop has not reached yet.
+	changed := false
 	t.turn = turnOf(t.self, members)
 	for i, m := range members {
+		// The old plans that sort before m belong to members that are gone.
 		for len(old) > 0 && fleet.CompareIDs(old[0].member, m) < 0 {
 			changed = changed || old[0].activeTarget() != nil
 			old = old[1:]
@@ -76,21 +79,24 @@ func (t *targetSet) update(
 			prev, old = old[0], old[1:]
 		}
 		plans[i] = prev.next(now, m, t.turn, evidence)
-		plans[i].abandoned = plans[i].abandoned || plans[i].target != nil && t.departed[m]
+		if plans[i].target != nil && t.departed[m] {
+			plans[i].abandoned = true
+		}
 		changed = changed || plans[i].activeTarget() != prev.activeTarget()
 	}
 	changed = changed || slices.ContainsFunc(old, func(plan probePlan) bool { return plan.activeTarget() != nil })
 	t.plans = plans
-	if manual := manualTargets(overrides, t.turn); !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool {
-		return *a == *b
-	}) {
-		t.manual, changed = manual, true
+	manual := manualTargets(overrides, t.turn)
+	if !slices.EqualFunc(manual, t.manual, func(a, b *probe.Target) bool { return *a == *b }) {
+		t.manual = manual
+		changed = true
 	}
 	displaced := abandonDisplaced(plans)
 	if !changed && len(displaced) == 0 {
 		return false
 	}
-	list, final := append(make([]*probe.Target, 0, len(t.list)+1), t.manual...), make(map[probe.Key]probe.Evidence)
+	list := append(make([]*probe.Target, 0, len(t.list)+1), t.manual...)
+	final := make(map[probe.Key]probe.Evidence)
 	for _, plan := range plans {
 		if target := plan.activeTarget(); target != nil {
 			list = append(list, target)
@@ -101,7 +107,8 @@ func (t *targetSet) update(
 	for _, plan := range displaced {
 		final[plan.target.Key] = probe.Evidence{Verdict: probe.Replaced, Since: now}
 	}
-	t.list, t.finalEvidence = list, final
+	t.list = list
+	t.finalEvidence = final
 	return true
 }
 
@@ -136,7 +143,8 @@ func (p probePlan) next(
 	turn healthcheck.Turn,
 	evidence map[probe.Key]probe.Evidence,
 ) probePlan {
-	if prev := p; p.member != m || p.turn != turn {
+	prev := p
+	if prev.member != m || prev.turn != turn {
 		p = probePlan{
 			member: m,
 			turn:   turn,
@@ -150,7 +158,8 @@ func (p probePlan) next(
 			}
 		}
 	}
-	p.abandoned = p.lost && p.target != nil && (p.abandoned || shouldAbandon(now, m, evidence[p.target.Key]))
+	mayAbandon := p.lost && p.target != nil
+	p.abandoned = mayAbandon && (p.abandoned || shouldAbandon(now, m, evidence[p.target.Key]))
 	return p
 }
 
@@ -167,7 +176,9 @@ func (p probePlan) activeTarget() *probe.Target {
 // the registrar reports its own results. An application that registered itself over HTTP is only checked by the EDS
 // servers.
 func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
-	if m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Liveness == fleet.Left || m.Registered.Refused {
+	isAdmitted := m.Role == fleet.RoleUpstream && m.Quarantine == ""
+	isGone := m.Liveness == fleet.Left || m.Registered.Refused
+	if !isAdmitted || isGone {
 		return nil
 	}
 	t := &probe.Target{
@@ -184,7 +195,8 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 	case m.Probe.Kind == fleet.ProbeNone && !m.Gossip.IsValid():
 		return nil
 	case m.Probe.Kind != fleet.ProbeNone && m.Probe.OnBehalf:
-		t.ThirdParty, t.Registered = true, m.Registered != (fleet.Registered{})
+		t.ThirdParty = true
+		t.Registered = m.Registered != (fleet.Registered{})
 		// Vanished means that the machine of the endpoint's agent is unreachable. It is not passed on if the agent had
 		// found the endpoint unhealthy, because an open port then proves nothing.
 		if m.Registered.Vanished && m.Endpoint.Health == fleet.Healthy {
@@ -194,7 +206,8 @@ func targetOf(m *fleet.Member, turn healthcheck.Turn) *probe.Target {
 			// A registrar on another host says nothing about the path to the application.
 			t.Gossip = netip.AddrPort{}
 		}
-		if t.Turn = turn; !t.Registered {
+		t.Turn = turn
+		if !t.Registered {
 			t.Turn.Count++ // The registrar takes the last turn.
 		}
 	}

@@ -230,7 +230,8 @@ func (a *auditLog) read(tx *bbolt.Tx) error {
 
 // append writes entries, and prunes old ones if the log exceeds its limits.
 func (a *auditLog) append(tx *bbolt.Tx, entries []AuditEntry, now time.Time) error {
-	b, stamps := tx.Bucket(auditBucket), tx.Bucket(stampsBucket)
+	b := tx.Bucket(auditBucket)
+	stamps := tx.Bucket(stampsBucket)
 	b.FillPercent = 0.9 // Pages can be fuller, because keys are only appended.
 	for _, e := range entries {
 		v, err := json.Marshal(e)
@@ -243,7 +244,8 @@ func (a *auditLog) append(tx *bbolt.Tx, entries []AuditEntry, now time.Time) err
 		if err := stamps.Put([]byte(e.Override.Stamp.String()), nil); err != nil {
 			return err
 		}
-		a.next, a.bytes = a.next+1, a.bytes+int64(len(v))
+		a.next++
+		a.bytes += int64(len(v))
 	}
 	if err := a.prune(b, stamps, now, len(entries)+maxPrunedPerWrite); err != nil {
 		return err
@@ -260,8 +262,9 @@ func (a *auditLog) prune(b, stamps *bbolt.Bucket, now time.Time, limit int) erro
 			return nil
 		}
 		e, err := readEntry(k, v)
-		if err == nil && a.next-a.first <= maxAuditEntries &&
-			a.bytes <= maxAuditBytes && now.Sub(e.At) <= auditRetention {
+		isWithinLimits := a.next-a.first <= maxAuditEntries && a.bytes <= maxAuditBytes
+		isWorthKeeping := err == nil && now.Sub(e.At) <= auditRetention
+		if isWithinLimits && isWorthKeeping {
 			return nil
 		}
 		size := int64(len(v))
@@ -271,7 +274,8 @@ func (a *auditLog) prune(b, stamps *bbolt.Bucket, now time.Time, limit int) erro
 		if err := stamps.Delete([]byte(e.Override.Stamp.String())); err != nil {
 			return err
 		}
-		a.first, a.bytes = a.first+1, a.bytes-size
+		a.first++
+		a.bytes -= size
 	}
 	return nil
 }

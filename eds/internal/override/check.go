@@ -35,9 +35,10 @@ func (o Override) checkControl() error {
 	if o.Control == nil {
 		return nil
 	}
-	kind, course := o.Kind(), o.Control.Course
-	if !o.Revoked || kind != KindCourse && kind != KindRollback ||
-		course.Step < 0 || course.Step >= split.MaxSteps || course.At < 0 {
+	course := o.Control.Course
+	hasControlKey := o.Kind() == KindCourse || o.Kind() == KindRollback
+	hasValidCourse := course.Step >= 0 && course.Step < split.MaxSteps && course.At >= 0
+	if !o.Revoked || !hasControlKey || !hasValidCourse {
 		return errors.New("the ramp's control record is invalid")
 	}
 	return nil
@@ -51,10 +52,11 @@ func (o Override) checkControl() error {
 func (k Key) check() error {
 	if k.Route != "" {
 		r, err := fleet.ParseRoute(k.Route)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case r.String() != k.Route || k.Service != "" || k.Endpoint != "" && k.Endpoint != ClaimKey:
+		}
+		isAlone := k.Service == "" && (k.Endpoint == "" || k.Endpoint == ClaimKey)
+		if r.String() != k.Route || !isAlone {
 			return fmt.Errorf("route %.100q is not in its canonical form, or not alone in its key", k.Route)
 		}
 		return nil
@@ -82,8 +84,9 @@ func (o Override) checkCommonFields() error {
 		fleet.CheckText("owner", o.Owner), checkReason(o.Reason)); err != nil {
 		return err
 	}
+	lacksEnd := o.For > 0 && o.Until.IsZero()
 	switch {
-	case o.For < 0 || o.For > MaxDuration || o.For > 0 && o.Until.IsZero():
+	case o.For < 0 || o.For > MaxDuration || lacksEnd:
 		return fmt.Errorf("duration %s is invalid: want an end within %d days", o.For, MaxDuration/(24*time.Hour))
 	case o.Until.IsZero():
 		return nil

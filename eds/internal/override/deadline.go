@@ -22,10 +22,12 @@ func (o Override) startClocks(now time.Time) Override {
 		if age <= 0 {
 			age = max(now.Sub(o.Since), 0)
 		}
-		o.Age, o.rampStart = 0, now.Add(-age)
+		o.Age = 0
+		o.rampStart = now.Add(-age)
 	}
 	left := o.Remaining
-	o.Remaining, o.deadline = 0, time.Time{}
+	o.Remaining = 0
+	o.deadline = time.Time{}
 	if o.For <= 0 || o.Until.IsZero() || o.Revoked {
 		o.For = 0
 		return o
@@ -40,7 +42,8 @@ func (o Override) startClocks(now time.Time) Override {
 // withRemaining returns o with Remaining and Age filled in, for sending to another server.
 func (o Override) withRemaining(now time.Time) Override {
 	if !o.deadline.IsZero() {
-		if o.Remaining = o.deadline.Sub(now); o.Remaining <= 0 {
+		o.Remaining = o.deadline.Sub(now)
+		if o.Remaining <= 0 {
 			o.Remaining = -1 // Zero would mean unknown.
 		}
 	}
@@ -91,7 +94,8 @@ func (e *expirySchedule) add(o Override) bool {
 	if !o.deadline.IsZero() {
 		at, next = o.deadline, &e.monotonic
 	}
-	if at.IsZero() || !next.IsZero() && !at.Before(*next) {
+	isEarliest := next.IsZero() || at.Before(*next)
+	if at.IsZero() || !isEarliest {
 		return false
 	}
 	*next = at
@@ -109,13 +113,17 @@ func (e *expirySchedule) addExpired(r record) {
 // clock jumps ahead, often for only seconds, and other servers then still have r active. An override that is about to
 // expire anyway does not count.
 func (r record) expiredEarly(now time.Time) bool {
-	return r.Ended && r.For == 0 && !now.Before(r.Since) && now.Add(wallClockPollInterval).Before(r.Until)
+	expiredByWallClock := r.Ended && r.For == 0
+	hasTimeLeft := !now.Before(r.Since) && now.Add(wallClockPollInterval).Before(r.Until)
+	return expiredByWallClock && hasTimeLeft
 }
 
 // isDue reports whether some override may need to be expired, or restored because it expired early.
 func (e expirySchedule) isDue(now time.Time) bool {
-	return now.Add(wallClockPollInterval).Before(e.lastWallExpiry) ||
-		!e.wall.IsZero() && !now.Before(e.wall) || !e.monotonic.IsZero() && !now.Before(e.monotonic)
+	mayHaveExpiredEarly := now.Add(wallClockPollInterval).Before(e.lastWallExpiry)
+	isWallDue := !e.wall.IsZero() && !now.Before(e.wall)
+	isMonotonicDue := !e.monotonic.IsZero() && !now.Before(e.monotonic)
+	return mayHaveExpiredEarly || isWallDue || isMonotonicDue
 }
 
 // wait returns the time until the next check.

@@ -45,7 +45,8 @@ func (s *Store) Edit(e Edit) (Override, uint64, error) {
 // by Active. An error from check aborts the edits and is returned unwrapped. check may be called from another
 // goroutine, and blocks other writers.
 func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Override, uint64, error) {
-	edited, changed := make([]Override, len(edits)), false
+	edited := make([]Override, len(edits))
+	changed := false
 	revision, err := s.write(func(b *batch) error {
 		return b.atomically(func() error {
 			for i, e := range edits {
@@ -53,7 +54,8 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 				if err != nil && !errors.Is(err, ErrUnchanged) && !errors.Is(err, errSkipped) {
 					return err
 				}
-				edited[i], changed = o, changed || err == nil
+				edited[i] = o
+				changed = changed || err == nil
 			}
 			if check == nil {
 				return nil
@@ -68,6 +70,13 @@ func (s *Store) EditAll(edits []Edit, check func(active []Override) error) ([]Ov
 }
 
 // edit applies one Edit. It returns ErrUnchanged if users see no change.
+//
+//	Change returns   Active override   What is stored
+//	ErrUnchanged     yes               A repetition (see repeat.go)
+//	any error        either            Nothing
+//	a revocation     no                A tombstone, in case another server has the override
+//	a revocation     yes               A tombstone
+//	an override      either            That override
 func (b *batch) edit(e Edit) (Override, error) {
 	prev := b.get(e.Key)
 	if err := e.checkPrecondition(b, prev); err != nil {
@@ -93,7 +102,10 @@ func (b *batch) edit(e Edit) (Override, error) {
 			return Override{}, err
 		}
 	}
-	o.Key, o.Owner, o.Actor, o.Reason = e.Key, current.Owner, e.Actor, cmp.Or(e.Reason, o.Reason)
+	o.Key = e.Key
+	o.Owner = current.Owner
+	o.Actor = e.Actor
+	o.Reason = cmp.Or(e.Reason, o.Reason)
 	if e.SetOwner {
 		o.Owner = e.Actor
 	}
@@ -112,7 +124,9 @@ func (s *Store) checkNames(k Key, to []Target) error {
 // atomically calls apply, and rolls back its changes to the batch if it fails.
 func (b *batch) atomically(apply func() error) error {
 	prev := *b
-	prev.changeIndex, prev.etags, prev.evictable = maps.Clone(b.changeIndex), maps.Clone(b.etags), nil
+	prev.changeIndex = maps.Clone(b.changeIndex)
+	prev.etags = maps.Clone(b.etags)
+	prev.evictable = nil // The heap is rebuilt when it is next needed.
 	err := apply()
 	if err != nil {
 		*b = prev

@@ -35,7 +35,9 @@ const evictedReason = "it is older than overrides that ended and are not remembe
 // and there is no space for another record, it evicts one.
 func (b *batch) makeRoom(o Override, activeLimit int) error {
 	prev := b.get(o.Key)
-	if active := b.store.activeCount + b.activeDelta; !prev.active && o.IsActive(b.now) && active >= activeLimit {
+	active := b.store.activeCount + b.activeDelta
+	becomesActive := !prev.active && o.IsActive(b.now)
+	if becomesActive && active >= activeLimit {
 		return fmt.Errorf("%s: %w: %d are in force", o.Key.Name(), ErrFull, active)
 	}
 	if prev.Stamp.IsZero() && b.isAtRecordLimit() {

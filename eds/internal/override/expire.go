@@ -61,7 +61,8 @@ func (b *batch) purge() {
 	for r := range b.store.records.Values() {
 		// The comparison of stamps skips a record that this batch has already replaced.
 		if !r.active && r.isPastRetention(b.now) && b.get(r.Key).Stamp == r.Stamp {
-			if b.stage(recordChange{record: r, remove: true}); len(b.changes) >= maxPurgedPerWrite {
+			b.stage(recordChange{record: r, remove: true})
+			if len(b.changes) >= maxPurgedPerWrite {
 				return
 			}
 		}
@@ -115,7 +116,8 @@ func (o Override) isPastRetention(now time.Time) bool {
 	if o.IsActive(now) {
 		return false
 	}
-	end, keep := o.Until, tombstoneRetention
+	end := o.Until
+	keep := tombstoneRetention
 	if o.Revoked {
 		end = time.UnixMilli(o.Stamp.Wall)
 	}

@@ -75,20 +75,27 @@ func (o Override) usedFields() fieldGroups {
 // check validates the fields that kind k uses, and that all other fields are empty.
 func (k Kind) check(o Override) error {
 	// The first switch clears the group that belongs to k, so any group that remains set is not allowed.
-	has, err := o.usedFields(), error(nil)
+	has := o.usedFields()
+	var err error
 	switch k {
 	case KindEndpoint:
-		has.endpoint, err = false, o.checkEndpoint()
+		has.endpoint = false
+		err = o.checkEndpoint()
 	case KindSelection:
-		has.endpoint, err = false, o.checkSelection()
+		has.endpoint = false
+		err = o.checkSelection()
 	case KindList:
-		has.list, err = false, o.checkList()
+		has.list = false
+		err = o.checkList()
 	case KindSettings:
-		has.settings, err = false, o.ServiceSettings.check()
+		has.settings = false
+		err = o.ServiceSettings.check()
 	case KindSplit:
-		has.split, err = false, o.checkSplit()
+		has.split = false
+		err = o.checkSplit()
 	case KindRoute:
-		has.services, err = false, o.checkRoute()
+		has.services = false
+		err = o.checkRoute()
 	default:
 		return errors.New("only a tombstone can have this key")
 	}

@@ -36,8 +36,21 @@ func (s *Store) Merge(others []Override) ([]Override, error) {
 	return accepted, errors.Join(err, joinLimited(rejected))
 }
 
-// merge stores o if its stamp is higher than that of the current override for its key. An old override whose key is
-// unknown here may have been evicted, and is dropped or revoked instead (see evict.go).
+// merge decides between o, which comes from another server, and this server's record for the same key. The first row
+// that matches applies:
+//
+//	The incoming override                                       Result
+//	is invalid, or stamped too far ahead                        error
+//	has the same stamp as the record                            ignored
+//	ended long ago, and has no active override to end here      ignored
+//	is older than the record                                    audited as overtaken
+//	is older than a repetition of the record                    the repetition wins (see repeat.go)
+//	has an unknown key, has ended, and is the next to evict     dropped (see evict.go)
+//	has an unknown key, is active, and may have been evicted    revoked (see evict.go)
+//	would exceed the limit on active overrides                  error
+//	otherwise                                                   stored
+//
+// The stamp of a key's record therefore never decreases here, which makes the order of messages irrelevant.
 func (b *batch) merge(o Override) (won bool, err error) {
 	if err := errors.Join(o.Stamp.Check(), o.Check()); err != nil {
 		return false, err
@@ -47,21 +60,24 @@ func (b *batch) merge(o Override) (won bool, err error) {
 	}
 	o = o.startClocks(b.now)
 	prev := b.get(o.Key)
-	switch c := o.Stamp.Compare(prev.Stamp); {
-	// Ignore a duplicate, and an override that ended long ago unless it still has to end an active one here.
-	case c == 0, o.isPastRetention(b.now) && (c < 0 || !prev.active):
+	order := o.Stamp.Compare(prev.Stamp)
+	replacesActive := order > 0 && prev.active
+	isUnknownKey := prev.Stamp.IsZero()
+	isActive := o.IsActive(b.now)
+	switch {
+	case order == 0:
 		return false, nil
-	case c < 0:
+	case o.isPastRetention(b.now) && !replacesActive:
+		return false, nil
+	case order < 0:
 		b.auditOvertaken(o, prev)
 		return false, nil
 	case b.wasRepeatedAfter(prev, o):
 		b.promoteRepetition(prev, o)
 		return false, nil
-	}
-	switch unknown, active := prev.Stamp.IsZero(), o.IsActive(b.now); {
-	case unknown && !active && b.dropIfOldest(o):
+	case isUnknownKey && !isActive && b.dropIfOldest(o):
 		return false, nil
-	case unknown && active && b.mayHaveBeenEvicted(o):
+	case isUnknownKey && isActive && b.mayHaveBeenEvicted(o):
 		err := b.revokeStale(o)
 		return err == nil, err
 	}
@@ -77,7 +93,8 @@ func (b *batch) merge(o Override) (won bool, err error) {
 // does nothing if o is already in the audit log. A tombstone that loses to another tombstone is skipped too, because
 // several servers revoke the overrides of a member that leaves.
 func (b *batch) auditOvertaken(o Override, winner record) {
-	if o.Revoked && winner.Revoked || b.store.isAudited(o.Stamp) {
+	bothRevoked := o.Revoked && winner.Revoked
+	if bothRevoked || b.store.isAudited(o.Stamp) {
 		return
 	}
 	for _, e := range b.audit {
@@ -123,7 +140,8 @@ func Decode(b []byte) ([]Override, error) {
 	if err := json.Unmarshal(b, &sent); err != nil {
 		return nil, fmt.Errorf("overrides of another server: %w", err)
 	}
-	list, rejected := make([]Override, 0, len(sent)), []error(nil)
+	list := make([]Override, 0, len(sent))
+	var rejected []error
 	for i, b := range sent {
 		o, err := decode(b)
 		if err != nil {

@@ -68,7 +68,8 @@ func (s *Store) Ramps() []Ramp {
 func (s *Store) buildRamp(r record, get func(Key) record, now time.Time) Ramp {
 	ramp := Ramp{Override: r.Override, Position: r.Position, Elapsed: now.Sub(r.rampStart)}
 	if c := get(Key{Service: r.Service, Endpoint: CourseKey}); c.Control != nil && c.Control.SplitStamp == r.Stamp {
-		ramp.CourseChange, ramp.Course = &c.Override, c.Control.Course
+		ramp.CourseChange = &c.Override
+		ramp.Course = c.Control.Course
 	}
 	if c := get(Key{Service: r.Service, Endpoint: RollbackKey}); c.Control != nil && c.Control.SplitStamp == r.Stamp {
 		ramp.Rollback = &c.Override
@@ -81,8 +82,9 @@ func (s *Store) buildRamp(r record, get func(Key) record, now time.Time) Ramp {
 // version.
 func (s *Store) SavePosition(ramp Ramp, p split.Position) error {
 	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
-		if current, ok := b.rampOf(ramp.Stamp, ramp.Service); ok && current.Course == p.Course &&
-			(current.Rollback == nil || p.Step == split.RolledBack) {
+		current, ok := b.rampOf(ramp.Stamp, ramp.Service)
+		undoesRollback := current.Rollback != nil && p.Step != split.RolledBack
+		if ok && current.Course == p.Course && !undoesRollback {
 			b.setPosition(current, p)
 		}
 		return nil
@@ -95,7 +97,8 @@ func (s *Store) SavePosition(ramp Ramp, p split.Position) error {
 func (s *Store) ControlRamp(ramp Ramp, rollBack bool, c split.Course, actor, reason string) error {
 	k := Key{Service: ramp.Service, Endpoint: CourseKey}
 	if rollBack {
-		k.Endpoint, c = RollbackKey, split.Course{}
+		k.Endpoint = RollbackKey
+		c = split.Course{}
 	}
 	_, err := s.enqueue(&pendingWrite{bestEffort: true, err: errAbandoned, apply: func(b *batch) error {
 		switch current, ok := b.rampOf(ramp.Stamp, ramp.Service); {
@@ -140,7 +143,8 @@ func (b *batch) setPosition(ramp Ramp, to split.Position) {
 	if r.Position.Step == to.Step && r.Position.Course == to.Course {
 		return
 	}
-	r.Position, r.Step = to, to.Step
+	r.Position = to
+	r.Step = to.Step
 	b.stage(recordChange{record: r})
 }
 
@@ -179,14 +183,18 @@ func (o Override) controlAction() Action {
 // NeedsRefresh reports whether r's control records should be written again before they are purged. Without them, a
 // server that joined later would follow the original schedule.
 func (r Ramp) NeedsRefresh(now time.Time) bool {
-	return r.Rollback != nil && r.Rollback.NeedsRefresh(now) || r.CourseChange != nil && r.CourseChange.NeedsRefresh(now)
+	isRollbackOld := r.Rollback != nil && r.Rollback.NeedsRefresh(now)
+	isCourseOld := r.CourseChange != nil && r.CourseChange.NeedsRefresh(now)
+	return isRollbackOld || isCourseOld
 }
 
 // RefreshRamp writes r's course record again. A ramp that will take no more steps on its own is instead replaced by a
 // plain split with its current shares.
 func (s *Store) RefreshRamp(r Ramp) error {
-	if last := len(r.Split.Ramp.Steps) - 1; r.Rollback == nil && !r.Course.Paused && r.Position.Step < last {
-		// The ramp is still running. Repeat its course, without rolling it back.
+	hasStepsLeft := r.Position.Step < len(r.Split.Ramp.Steps)-1
+	isRunning := r.Rollback == nil && !r.Course.Paused && hasStepsLeft
+	if isRunning {
+		// Repeat the course, without rolling the ramp back.
 		return s.ControlRamp(r, false, r.Course, r.CourseChange.Actor, r.CourseChange.Reason)
 	}
 	control := r.CourseChange
@@ -203,7 +211,8 @@ func (s *Store) RefreshRamp(r Ramp) error {
 			}
 			o := prev.WithExpiryOf(prev, s.now())
 			o.Split = prev.Split.AtStep(r.Position.Step)
-			o.Split.Ramp, o.Since = nil, time.Time{}
+			o.Split.Ramp = nil
+			o.Since = time.Time{}
 			return o, nil
 		},
 	})

@@ -35,7 +35,9 @@ func (b *batch) recordRepetition(prev record, actor string) {
 func (b *batch) revokeAbsent(prev record, e Edit, reason string) error {
 	tombstone := Override{Key: e.Key, Revoked: true, Actor: e.Actor, Reason: reason}
 	if prev.Revoked && prev.Owner != "" { // The next declared plan has to know who first revoked the owner's override.
-		tombstone.Owner, tombstone.Actor, tombstone.Reason = prev.Owner, prev.Actor, prev.Reason
+		tombstone.Owner = prev.Owner
+		tombstone.Actor = prev.Actor
+		tombstone.Reason = prev.Reason
 	}
 	_, err := b.create(tombstone)
 	return err
@@ -50,7 +52,8 @@ func (b *batch) wasRepeatedAfter(r record, o Override) bool {
 // promoteRepetition stores the repetition of prev as a write of its own, which overtakes missed.
 func (b *batch) promoteRepetition(prev record, missed Override) {
 	o := prev.Override
-	o.Stamp, o.Actor = prev.Repeated.Stamp, prev.Repeated.Actor
+	o.Stamp = prev.Repeated.Stamp
+	o.Actor = prev.Repeated.Actor
 	b.clock.Observe(o.Stamp)
 	b.auditOvertaken(missed, record{Override: o})
 	b.apply(o, true)

@@ -59,9 +59,10 @@ func (s Selection) Check() error {
 	}
 	for _, name := range s.names() {
 		value := s[name]
+		isBuiltIn := name == InRegion || name == InZone || name == AtAddress
+		isTag := strings.HasPrefix(name, WithTag) && name != WithTag
 		switch {
-		case name != InRegion && name != InZone && name != AtAddress &&
-			(!strings.HasPrefix(name, WithTag) || name == WithTag):
+		case !isBuiltIn && !isTag:
 			return fmt.Errorf("condition %.100q is unknown: want a zone, region, ip or tag", name)
 		case value == "":
 			return fmt.Errorf("%s is empty", name)

@@ -161,8 +161,11 @@ func (j SettingsJSON) Settings() (ServiceSettings, error) {
 // CopyTo copies the settings into an API response.
 func (s ServiceSettings) CopyTo(out *client.Override) {
 	j := s.JSON()
-	out.Protocol, out.Policy, out.Near, out.Warmup, out.Aperture = j.Protocol,
-		j.Policy, j.Near, j.Warmup, string(j.Aperture)
+	out.Protocol = j.Protocol
+	out.Policy = j.Policy
+	out.Near = j.Near
+	out.Warmup = j.Warmup
+	out.Aperture = string(j.Aperture)
 	out.HTTPSettings = s.HTTPSettings
 }
 
@@ -236,16 +239,19 @@ func optionalAttr[T comparable](name string, value T) slog.Attr {
 }
 
 func (s ServiceSettings) check() error {
+	isKnownProtocol := s.Protocol == HTTP1 || s.Protocol == HTTP2 || s.Protocol == HTTPS
+	isWarmupInRange := s.Warmup >= time.Second && s.Warmup <= MaxWarmup
+	isApertureInRange := s.Aperture >= MinAperture && s.Aperture <= MaxAperture
 	switch {
 	case s == ServiceSettings{}:
 		return fmt.Errorf("nothing is set: want %s", joinSettingNames("or"))
-	case s.Protocol != "" && s.Protocol != HTTP1 && s.Protocol != HTTP2 && s.Protocol != HTTPS:
+	case s.Protocol != "" && !isKnownProtocol:
 		return fmt.Errorf("protocol is %.100q: want %s, %s or %s", s.Protocol, HTTP1, HTTP2, HTTPS)
 	case s.Policy != "" && !slices.Contains(policies, s.Policy):
 		return fmt.Errorf("lb_policy is %.100q: want one of %s", s.Policy, strings.Join(policies, ", "))
-	case s.Warmup < 0 || s.Warmup > 0 && s.Warmup < time.Second || s.Warmup > MaxWarmup:
+	case s.Warmup != 0 && !isWarmupInRange:
 		return fmt.Errorf("warmup is %s: want 1s to %s", s.Warmup, MaxWarmup)
-	case s.Aperture != 0 && s.Aperture != ApertureOff && (s.Aperture < MinAperture || s.Aperture > MaxAperture):
+	case s.Aperture != 0 && s.Aperture != ApertureOff && !isApertureInRange:
 		return fmt.Errorf("aperture is %d: want %d to %d, or off", s.Aperture, MinAperture, MaxAperture)
 	case s.Near != "" && !slices.Contains(zoneaware.Scopes(), string(s.Near)):
 		return fmt.Errorf("near is %.100q: want one of %s", s.Near, strings.Join(zoneaware.Scopes(), ", "))

@@ -150,13 +150,16 @@ func NewStore(db database.Transactor, opts Options) (*Store, error) {
 	if s.logger == nil {
 		s.logger = slog.New(slog.DiscardHandler)
 	}
-	if s.clocksAgree = opts.ClocksAgree; s.clocksAgree == nil {
+	s.clocksAgree = opts.ClocksAgree
+	if s.clocksAgree == nil {
 		s.clocksAgree = func(time.Duration) bool { return true }
 	}
-	if s.clockLead = opts.ClockLead; s.clockLead == nil {
+	s.clockLead = opts.ClockLead
+	if s.clockLead == nil {
 		s.clockLead = func() (time.Duration, bool) { return 0, false }
 	}
-	if s.unreadable = opts.Unreadable; s.unreadable == nil {
+	s.unreadable = opts.Unreadable
+	if s.unreadable == nil {
 		s.unreadable = func(string) {}
 	}
 	if err := db.Update(s.read); err != nil {
@@ -232,7 +235,9 @@ func (s *Store) readServer(meta *bbolt.Bucket) error {
 
 // withDerivedFields returns r with its ID, step, hash and active flag filled in.
 func (r record) withDerivedFields(active bool) record {
-	r.ID, r.active, r.Step = r.Key.ID(), active, r.Position.Step
+	r.ID = r.Key.ID()
+	r.active = active
+	r.Step = r.Position.Step
 	r.sum = replica.HashVersion(r.encode(), r.Stamp)
 	return r
 }
@@ -283,7 +288,9 @@ func (s *Store) MaxActive() int { return s.maxActive }
 // Active returns the active overrides, sorted by key, and the store's revision. Callers must not modify the result.
 func (s *Store) Active() ([]Override, uint64) {
 	s.mu.RLock()
-	sorted, revision, upToDate := s.sorted, s.revision, len(s.stale) == 0
+	sorted := s.sorted
+	revision := s.revision
+	upToDate := len(s.stale) == 0
 	s.mu.RUnlock()
 	if upToDate {
 		return sorted, revision
@@ -310,7 +317,8 @@ func applyChanges(sorted []Override, changed iter.Seq[Key], lookup func(Key) rec
 	for _, k := range keys {
 		i, found := slices.BinarySearchFunc(sorted, k, func(o Override, k Key) int { return o.Compare(k) })
 		list = append(list, sorted[:i]...)
-		if sorted = sorted[i:]; found {
+		sorted = sorted[i:]
+		if found {
 			sorted = sorted[1:]
 		}
 		if r := lookup(k); r.active {
@@ -358,7 +366,8 @@ const maxOutbox = 4096
 func (s *Store) DrainOutbox() []Override {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fresh, now := s.outbox.Drain(), s.now()
+	fresh := s.outbox.Drain()
+	now := s.now()
 	for i := range fresh {
 		fresh[i] = fresh[i].withRemaining(now)
 	}

@@ -123,7 +123,8 @@ func (s *Store) publish(b *batch) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	baseRevision := s.revision
-	s.clock.Last, s.highestEvicted = b.clock.Last, b.highestEvicted
+	s.clock.Last = b.clock.Last
+	s.highestEvicted = b.highestEvicted
 	s.overtaken += b.countOvertaken()
 	for _, change := range b.changes {
 		if change.remove {

@@ -132,25 +132,36 @@ type Result struct {
 // Admit replaces each member that may not have an endpoint with a copy whose Quarantine field gives the reason. It
 // retains members, so the caller must not modify them afterwards.
 func (g *gate) Admit(members []*fleet.Member) Result {
-	owners, proofs := g.opts.Owners(), g.opts.Proofs.Revision()
-	recheckAll := g.result.Refused == nil || owners != g.owners || proofs != g.proofRevision
+	owners := g.opts.Owners()
+	proofs := g.opts.Proofs.Revision()
+	isFirstCall := g.result.Refused == nil
+	recheckAll := isFirstCall || owners != g.owners || proofs != g.proofRevision
 	if !recheckAll && slicediff.Same(g.members, members) {
-		g.result.NewRefusals, g.result.ToProveChanged, g.result.NewlyAdmitted = nil, false, false
+		// The verdicts are the same, and nothing about them is new any more.
+		g.result.NewRefusals = nil
+		g.result.ToProveChanged = false
+		g.result.NewlyAdmitted = false
 		return g.result
 	}
-	g.owners, g.proofRevision = owners, proofs
-	entries, proveChanged := make([]*entry, len(members)), false
+	g.owners = owners
+	g.proofRevision = proofs
+	entries := make([]*entry, len(members))
+	proveChanged := false
 	next := 0 // The position in the previous list at which the next member is expected.
 	for i, m := range members {
 		e := g.findEntry(next, m)
 		if e.member != nil {
 			next = int(e.index) + 1
 		}
-		entries[i], e.index = e, int32(i)
+		entries[i] = e
+		e.index = int32(i)
 		if recheckAll || e.member == nil || !m.Equal(e.member) {
-			proveChanged = g.evaluate(e, m) || proveChanged
+			if g.evaluate(e, m) {
+				proveChanged = true
+			}
 		}
-		e.member, e.seen = m, true
+		e.member = m
+		e.seen = true
 	}
 	for _, e := range g.entries {
 		if !e.seen {
@@ -160,7 +171,8 @@ func (g *gate) Admit(members []*fleet.Member) Result {
 			proveChanged = proveChanged || e.needsProof
 		}
 	}
-	g.members, g.entries = members, entries
+	g.members = members
+	g.entries = entries
 	g.assignSlots()
 	g.buildResult(proveChanged)
 	return g.result
@@ -200,10 +212,13 @@ func (g *gate) buildResult(proveChanged bool) {
 		if e.cause == Unproven && e.member.Liveness == fleet.Alive {
 			r.Pending++
 		}
-		r.NewlyAdmitted = r.NewlyAdmitted || e.slotService != "" && !e.hadSlot
-		e.hadSlot = e.slotService != ""
+		hasSlot := e.slotService != ""
+		if hasSlot && !e.hadSlot {
+			r.NewlyAdmitted = true
+		}
+		e.hadSlot = hasSlot
 		if e.cause != "" {
-			if len(r.Refused) == 0 {
+			if len(r.Refused) == 0 { // This is the first rejection, so r.Members is still the caller's slice.
 				r.Members = slices.Clone(g.members)
 			}
 			r.Refused[e.cause]++
@@ -214,6 +229,7 @@ func (g *gate) buildResult(proveChanged bool) {
 				r.NewRefusals = append(r.NewRefusals, Refusal{&refused, e.cause})
 			}
 		}
+		// A member is not reported as rejected while its first challenge is still running.
 		if !e.unchallenged {
 			e.reportedCause = e.cause
 		}

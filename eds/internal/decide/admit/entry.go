@@ -45,8 +45,9 @@ type verdict struct {
 func (g *gate) evaluate(e *entry, m *fleet.Member) bool {
 	g.setNotHTTP1(e, m.Protocol != "")
 	neededProof := e.needsProof
-	proveChanged := e.member == nil || e.member.Gossip != m.Gossip
-	e.needsProof, e.unchallenged = false, false
+	hasNewAddress := e.member == nil || e.member.Gossip != m.Gossip
+	e.needsProof = false
+	e.unchallenged = false
 	if e.member != nil && !sameMetadata(e.member, m) {
 		e.keys = nil
 	}
@@ -54,26 +55,37 @@ func (g *gate) evaluate(e *entry, m *fleet.Member) bool {
 	if m.Role == fleet.RoleUpstream && m.Quarantine == "" {
 		e.ownVerdict = g.checkMember(e, m)
 	}
-	if e.ownVerdict.cause != "" || e.slotService != m.Service || m.Liveness != fleet.Alive || m.Quarantine != "" {
+	isEligible := e.ownVerdict.cause == "" && m.Liveness == fleet.Alive && m.Quarantine == ""
+	if !isEligible || e.slotService != m.Service {
 		g.releaseSlot(e)
 	}
-	return neededProof != e.needsProof || e.needsProof && proveChanged
+	needsNewProof := e.needsProof && hasNewAddress
+	return neededProof != e.needsProof || needsNewProof
 }
 
-// checkMember applies the checks that do not depend on other members: reserved names, the signature, the address and
-// its proof.
+// checkMember applies the checks that do not depend on other members. The first row that matches applies:
+//
+//	Member                                                        Verdict
+//	Its service's name is reserved                                Reserved
+//	Its service has a key, it is not signed with that key,
+//	  and no EDS server vouches for its registration              Signature
+//	It was registered over HTTP or by an agent                    admitted
+//	It gossips on loopback, unlike its endpoint and this server   Address
+//	Its endpoint is on another host, outside Options.Allow        Address
+//	Otherwise                                                     see checkProof
 func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 	if err := g.opts.Reserved.Check(m.Service); err != nil {
 		return verdict{Reserved, err.Error()}
 	}
 	keys, requiresKey := g.owners.KeysFor(m.Service)
-	// The endpoint was registered over HTTP or by an agent, and its address was checked then.
-	if m.Registered != (fleet.Registered{}) {
-		if requiresKey && !(m.Registered.Named && g.opts.ServersSign) && !g.checkSignature(e, m, keys) {
-			// There is no signature, and no EDS server vouches that the registrar's token lists this service.
+	isRegistered := m.Registered != (fleet.Registered{})
+	if isRegistered {
+		// An EDS server can vouch that the registrar's token lists this service, provided that its messages are signed.
+		serverVouches := m.Registered.Named && g.opts.ServersSign
+		if requiresKey && !serverVouches && !g.checkSignature(e, m, keys) {
 			return verdict{Signature, registeredReason(m, g.opts.ServersSign)}
 		}
-		return verdict{}
+		return verdict{} // The address was checked when the endpoint was registered.
 	}
 	if requiresKey && !g.checkSignature(e, m, keys) {
 		return verdict{Signature, signatureReason(m, keys)}
@@ -90,24 +102,39 @@ func (g *gate) checkMember(e *entry, m *fleet.Member) verdict {
 				"if this is intended, pass --allow-address %s to the EDS servers",
 				endpoint, m.Gossip.Addr(), netip.PrefixFrom(endpoint, endpoint.BitLen()))}
 	}
+	return g.checkProof(e, m, inAllowedNetwork)
+}
+
+// checkProof decides on a member that has passed all other checks on itself, and marks it as one to challenge. The first
+// row that matches applies:
+//
+//	Proof                      Member                  Verdict
+//	Lapsed                     gossip has lost it      Unproven
+//	any                        in an allowed network   admitted, because the operator trusts that network
+//	Proven, Stale or Lapsed    any                     admitted, because it has answered at some time
+//	Unchallenged, Unanswered   any                     Unproven
+func (g *gate) checkProof(e *entry, m *fleet.Member, inAllowedNetwork bool) verdict {
 	e.needsProof = true
-	switch state := g.opts.Proofs.State(m); {
+	state := g.opts.Proofs.State(m)
+	hasAnswered := state != challenger.Unchallenged && state != challenger.Unanswered
+	switch {
 	case state == challenger.Lapsed && m.Liveness != fleet.Alive:
-		// The member has not renewed its proof since a gossip key was removed.
 		return verdict{
 			Unproven, "gossip has lost it, and it has not proven that it has a valid gossip key since a key was removed",
 		}
-	case inAllowedNetwork, state != challenger.Unchallenged && state != challenger.Unanswered:
-		// The operator trusts the endpoint's network, or the member has answered a challenge at some time.
+	case inAllowedNetwork, hasAnswered:
 		return verdict{}
 	default:
 		e.unchallenged = state == challenger.Unchallenged
+		return verdict{Unproven, fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)}
 	}
-	return verdict{Unproven, fmt.Sprintf("it has not answered this server at its gossip address %s yet", m.Gossip)}
 }
 
 // sameHost reports whether two addresses belong to one machine. All loopback addresses do.
-func sameHost(a, b netip.Addr) bool { return a == b || a.IsLoopback() && b.IsLoopback() }
+func sameHost(a, b netip.Addr) bool {
+	bothLoopback := a.IsLoopback() && b.IsLoopback()
+	return a == b || bothLoopback
+}
 
 func signatureReason(m *fleet.Member, keys []ed25519.PublicKey) string {
 	switch {
@@ -141,7 +168,8 @@ func registeredReason(m *fleet.Member, serversSign bool) string {
 // checkSignature reports whether m is signed by one of keys. It caches the result in e.
 func (g *gate) checkSignature(e *entry, m *fleet.Member, keys []ed25519.PublicKey) bool {
 	if e.keys == nil || !slices.EqualFunc(e.keys, keys, func(a, b ed25519.PublicKey) bool { return a.Equal(b) }) {
-		e.keys, e.signed = keys, false
+		e.keys = keys
+		e.signed = false
 		if m.Registered == (fleet.Registered{}) {
 			e.signed = fleet.Verify(g.opts.Fleet, *m, keys)
 		} else if m.Registered.Watched {
@@ -165,11 +193,13 @@ func (g *gate) setNotHTTP1(e *entry, notHTTP1 bool) {
 // sameMetadata reports whether two versions of a member announce the same metadata.
 func sameMetadata(a, b *fleet.Member) bool {
 	x, y := &a.Endpoint, &b.Endpoint
-	return a.Signature == b.Signature && a.Revision == b.Revision && a.Started.Equal(b.Started) && a.Role == b.Role &&
-		a.Service == b.Service && a.Probe == b.Probe && x.Addr == y.Addr &&
-		x.Weight == y.Weight && x.Locality == y.Locality &&
-		x.Canary == y.Canary && x.Health == y.Health && maps.Equal(x.Tags, y.Tags) &&
-		a.Protocol == b.Protocol && a.Settings == b.Settings && slices.Equal(a.Routes, b.Routes)
+	sameProcess := a.Started.Equal(b.Started) && a.Role == b.Role
+	sameVersion := a.Signature == b.Signature && a.Revision == b.Revision
+	sameService := a.Service == b.Service && a.Settings == b.Settings && slices.Equal(a.Routes, b.Routes)
+	sameAccess := x.Addr == y.Addr && a.Protocol == b.Protocol && a.Probe == b.Probe
+	sameLabels := x.Locality == y.Locality && x.Canary == y.Canary && maps.Equal(x.Tags, y.Tags)
+	sameState := x.Weight == y.Weight && x.Health == y.Health
+	return sameProcess && sameVersion && sameService && sameAccess && sameLabels && sameState
 }
 
 // assignSlots applies the limits on services and endpoints to the members that passed all other checks. A member keeps
@@ -178,16 +208,16 @@ func sameMetadata(a, b *fleet.Member) bool {
 func (g *gate) assignSlots() {
 	for _, e := range g.entries {
 		m := e.member
-		if e.ownVerdict.cause != "" || e.slotService != "" ||
-			m.Role != fleet.RoleUpstream || m.Quarantine != "" || m.Service == "" {
+		offersEndpoint := m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Service != ""
+		needsSlot := offersEndpoint && e.ownVerdict.cause == "" && e.slotService == ""
+		switch {
+		case !needsSlot:
 			e.cause, e.reason = e.ownVerdict.cause, e.ownVerdict.reason
-			continue
-		}
-		if m.Liveness == fleet.Alive {
+		case m.Liveness == fleet.Alive:
 			e.cause, e.reason = g.takeSlot(e)
-		} else if e.cause == Services || e.cause == Endpoints {
+		case e.cause == Services || e.cause == Endpoints:
 			e.reason = "a limit on services or endpoints was reached while it was alive"
-		} else {
+		default:
 			e.cause, e.reason = "", ""
 		}
 	}
@@ -212,7 +242,8 @@ func (g *gate) releaseSlot(e *entry) {
 	if e.slotService == "" {
 		return
 	}
-	if g.slotsUsed[e.slotService]--; g.slotsUsed[e.slotService] == 0 {
+	g.slotsUsed[e.slotService]--
+	if g.slotsUsed[e.slotService] == 0 {
 		delete(g.slotsUsed, e.slotService)
 	}
 	e.slotService = ""

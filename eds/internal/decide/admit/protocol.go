@@ -44,24 +44,31 @@ type protocolResolver struct {
 // apply resolves the protocol conflicts in r, and adds the rejections to r. It keeps the members from before that step
 // in r.Proposed.
 func (p *protocolResolver) apply(r *Result, overrides []override.Override, observed Observations) {
-	switch r.Proposed = r.Members; {
+	r.Proposed = r.Members
+	switch {
 	case r.numNotHTTP1 == 0: // If all members use HTTP/1.1, there is no conflict, so skip the scan.
-		p.members, p.mixed = nil, nil
+		p.members = nil
+		p.mixed = nil
 	case !slicediff.Same(r.Proposed, p.members):
-		p.members, p.mixed = r.Proposed, mixedServices(r.Proposed)
+		p.members = r.Proposed
+		p.mixed = mixedServices(r.Proposed)
 	}
 	r.Members = resolveProtocols(r.Proposed, p.mixed, overrides, observed)
-	reported := p.reported
-	if p.reported = nil; slicediff.Same(r.Members, r.Proposed) {
+	reportedBefore := p.reported
+	p.reported = nil
+	if slicediff.Same(r.Members, r.Proposed) {
 		return
 	}
 	p.reported = make(map[uuid.UUID]bool)
-	r.NewRefusals, r.Refused = slices.Clone(r.NewRefusals), maps.Clone(r.Refused) // The gate still owns the originals.
+	// The gate still owns the originals.
+	r.NewRefusals = slices.Clone(r.NewRefusals)
+	r.Refused = maps.Clone(r.Refused)
 	for i, m := range r.Members {
 		if m == r.Proposed[i] || m.Liveness != fleet.Alive {
 			continue
 		}
-		if p.reported[m.ID] = true; !reported[m.ID] {
+		p.reported[m.ID] = true
+		if !reportedBefore[m.ID] {
 			r.NewRefusals = append(r.NewRefusals, Refusal{m, Protocol})
 		}
 		r.Refused[Protocol]++
@@ -107,12 +114,14 @@ type protocolGroup struct {
 
 func (g *protocolGroup) add(m *fleet.Member, rank healthRank) {
 	if rank > g.bestRank {
-		g.bestRank, g.numBest = rank, 0
+		g.bestRank = rank
+		g.numBest = 0
 	}
 	if rank == rankUnusable || rank < g.bestRank {
 		return
 	}
-	if g.numBest++; g.numBest == 1 || startedBefore(m, g.first) {
+	g.numBest++
+	if g.numBest == 1 || startedBefore(m, g.first) {
 		g.first = m
 	}
 }
@@ -143,8 +152,9 @@ func protocolIndex(protocol string) int { return max(slices.Index(protocols[:], 
 
 // mayServe reports whether the endpoint of m may be served, now or later.
 func mayServe(m *fleet.Member) bool {
-	return m.Role == fleet.RoleUpstream && m.Quarantine == "" &&
-		m.Liveness != fleet.Left && m.Endpoint.Health != fleet.Draining
+	isAdmitted := m.Role == fleet.RoleUpstream && m.Quarantine == ""
+	isLeaving := m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining
+	return isAdmitted && !isLeaving
 }
 
 // mixedServices returns the services whose members do not all use the same protocol.
@@ -195,7 +205,9 @@ func resolveProtocols(
 	for _, m := range members {
 		if byProtocol := groups[m.Service]; byProtocol != nil && m.Role == fleet.RoleUpstream && m.Quarantine == "" {
 			own := &byProtocol[protocolIndex(m.Protocol)]
-			own.incumbent = own.incumbent || !observed.Snapshot.Knowledge.HasSettled() && observed.PriorStates[m.ID].Served
+			// Until this server has settled, the protocol in use is known only from the states before its restart.
+			wasServedBeforeRestart := !observed.Snapshot.Knowledge.HasSettled() && observed.PriorStates[m.ID].Served
+			own.incumbent = own.incumbent || wasServedBeforeRestart
 			own.add(m, observed.rank(m, endpoints[m.ID]))
 		}
 	}

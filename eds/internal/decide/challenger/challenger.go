@@ -38,7 +38,13 @@ func TimeToProve(n int) time.Duration {
 	return min(maxTimeToProve, time.Duration(maxFastAttempts+n/maxConcurrent)*time.Second)
 }
 
-// State says whether a member has proven its address.
+// State says whether a member has proven its address. It changes as follows:
+//
+//	From           Event                               To
+//	any            The member answers                  Proven
+//	Unchallenged   It misses a challenge               Unanswered
+//	Proven         Renew is called                     Stale
+//	Stale          It misses maxFastAttempts of them   Lapsed
 type State int
 
 // The states of a proof.

@@ -66,13 +66,15 @@ func (d *Detector) updatePenalties(now time.Time) {
 		return
 	}
 	traffic := d.Penalty.Counts.Traffic(now)
-	states, penalized := make(map[string]map[probe.Key]penalty), make(map[string][]probe.Key)
+	states := make(map[string]map[probe.Key]penalty)
+	penalized := make(map[string][]probe.Key)
 	for _, s := range d.Snapshot().Services {
-		if traffic[s.Name].Requests.Failed < minRequests && len(d.penalties[s.Name]) == 0 ||
-			!s.MayPenalize(d.Penalty.DefaultPolicy) {
+		mayHavePenalties := traffic[s.Name].Requests.Failed >= minRequests || len(d.penalties[s.Name]) > 0
+		if !mayHavePenalties || !s.MayPenalize(d.Penalty.DefaultPolicy) {
 			continue
 		}
-		if states[s.Name] = d.nextPenalties(s, now); len(states[s.Name]) == 0 {
+		states[s.Name] = d.nextPenalties(s, now)
+		if len(states[s.Name]) == 0 {
 			continue
 		}
 		if keys := activePenalties(s, states[s.Name]); len(keys) > 0 {
@@ -90,6 +92,19 @@ func (d *Detector) updatePenalties(now time.Time) {
 }
 
 // nextPenalties returns the new state of the endpoints of s that are suspected or penalized.
+//
+// An endpoint is clear (it has no entry), suspected (its penalty has not begun) or penalized. It is worse if it fails
+// far more requests than the others, and proven if that cannot be chance. The first row that matches applies:
+//
+//	State       Evidence                                        Next state
+//	any         held by the guard, or enough requests all pass  clear
+//	not clear   proven, with new failures                       penalized for penaltyTime from now
+//	penalized   worse, with new failures, and no ejection       penalized for penaltyTime from now
+//	penalized   its time has not run out                        penalized as before
+//	any         proven                                          suspected
+//	any         anything else                                   clear
+//
+// A penalty therefore never begins on the first evidence: it takes failures in two updates.
 func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Key]penalty {
 	completed := d.Penalty.Counts.Completed(s.Name, now)
 	recentOf := func(ep *registry.Endpoint) loadstats.Requests {
@@ -104,7 +119,8 @@ func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Ke
 		key, recent := ep.Key(), recentOf(ep)
 		// An endpoint that the guard keeps in service already fails its health check, so its failed requests are no new
 		// evidence.
-		if ep.Held || recent.Done >= minRequests && recent.Failed == 0 {
+		hasRecovered := recent.Done >= minRequests && recent.Failed == 0
+		if ep.Held || hasRecovered {
 			continue
 		}
 		others := all.Minus(recent)
@@ -114,7 +130,8 @@ func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Ke
 		// Reports are by address, so the failures may be those of an earlier process. They count against this process
 		// only if more of them have been reported since the last update.
 		stillFails := known && completed[ep.Addr].AllFailed > p.failed
-		if stillFails && (isProven || isWorse && now.Before(p.until) && !d.Penalty.EjectOutliers) {
+		extendsPenalty := isWorse && now.Before(p.until) && !d.Penalty.EjectOutliers
+		if stillFails && (isProven || extendsPenalty) {
 			p.until = now.Add(penaltyTime)
 		}
 		switch {
@@ -131,8 +148,11 @@ func (d *Detector) nextPenalties(s registry.Service, now time.Time) map[probe.Ke
 // the other endpoints.
 func failsFarMore(endpoint, others loadstats.Requests) bool {
 	successRatio := func(r loadstats.Requests) float64 { return 1 - float64(r.Failed)/float64(r.Done) }
-	return endpoint.Done > 0 && others.Done > 0 && 2*endpoint.Failed >= endpoint.Done &&
-		2*successRatio(endpoint) < successRatio(others)
+	if endpoint.Done == 0 || others.Done == 0 {
+		return false
+	}
+	halfFail := 2*endpoint.Failed >= endpoint.Done
+	return halfFail && 2*successRatio(endpoint) < successRatio(others)
 }
 
 // activePenalties returns the endpoints of s whose penalty has begun, but at most half of those in service, so that

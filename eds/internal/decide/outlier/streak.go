@@ -65,7 +65,8 @@ func (d *Detector) updateStreaks(now time.Time) {
 	for _, s := range d.Snapshot().Services {
 		failsHere := traffic[s.Name].Requests.Failed > 0 || len(d.streaks[s.Name]) > 0
 		failsElsewhere := len(d.peerStreaks[s.Name]) > 0
-		if (!failsHere && !failsElsewhere) || !s.MayPenalize(d.Penalty.DefaultPolicy) {
+		failsAnywhere := failsHere || failsElsewhere
+		if !failsAnywhere || !s.MayPenalize(d.Penalty.DefaultPolicy) {
 			continue
 		}
 		states[s.Name] = d.nextStreaks(s, now)

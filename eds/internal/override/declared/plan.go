@@ -116,10 +116,13 @@ func (p *Plan) create(in Input, wanted override.Override) {
 // reconcile plans an override that is both in the file and active.
 func (p *Plan) reconcile(in Input, current, wanted override.Override) {
 	lastChangedByOwner := current.Actor == in.Owner
+	staysWithOtherActor := !lastChangedByOwner && in.Mode == Apply
 	switch {
 	case !isEquivalent(current, wanted, lastChangedByOwner):
 		p.add(in, Step{Action: Change, Before: current, After: wanted}, !lastChangedByOwner)
-	case IsOwnedBy(in.Owner, current) || !lastChangedByOwner && in.Mode == Apply || hasRamp(current): // Rewriting a ramp would restart it.
+	case IsOwnedBy(in.Owner, current), staysWithOtherActor:
+		p.Unchanged++
+	case hasRamp(current): // Rewriting a ramp would restart it.
 		p.Unchanged++
 	default:
 		// The effect is already as declared, so only the ownership changes.
@@ -144,7 +147,8 @@ func hasRamp(o override.Override) bool { return o.Split != nil && o.Split.Ramp !
 
 // isEquivalent reports whether a and b have the same effect and expiry and, if compareReason is set, the same reason.
 func isEquivalent(a, b override.Override, compareReason bool) bool {
-	if compareReason && !hasRamp(a) && sanitize.Line(a.Reason) != sanitize.Line(b.Reason) || !a.Until.Equal(b.Until) {
+	reasonDiffers := compareReason && !hasRamp(a) && sanitize.Line(a.Reason) != sanitize.Line(b.Reason)
+	if reasonDiffers || !a.Until.Equal(b.Until) {
 		return false
 	}
 	return bytes.Equal(encodeEffect(a), encodeEffect(b))
@@ -152,8 +156,10 @@ func isEquivalent(a, b override.Override, compareReason bool) bool {
 
 // encodeEffect encodes o without its metadata and times, for comparison.
 func encodeEffect(o override.Override) []byte {
-	o.Stamp, o.Owner, o.Actor, o.Reason = replica.Stamp{}, "", "", ""
-	o.Since, o.Until, o.For, o.Remaining, o.Age = time.Time{}, time.Time{}, 0, 0, 0
+	o.Stamp = replica.Stamp{}
+	o.Owner, o.Actor, o.Reason = "", "", ""
+	o.Since, o.Until = time.Time{}, time.Time{}
+	o.For, o.Remaining, o.Age = 0, 0, 0
 	o.Endpoints = slices.SortedFunc(slices.Values(o.Endpoints), func(a, b override.Endpoint) int {
 		return a.Addr.Compare(b.Addr)
 	})

@@ -62,7 +62,11 @@ func (c *claim) blocker(accepted map[fleet.Route]*claim) *claim {
 	// The claim is for a path below the holder's route. Any route above it can forbid that, not only the closest.
 	for r := c.Route; r.Prefix != "/"; {
 		r = parent(r)
-		if above := accepted[r]; above != nil && above.Name != c.Name && (above.signed || above.source == ServiceName) {
+		above := accepted[r]
+		if above == nil || above.Name == c.Name {
+			continue
+		}
+		if above.signed || above.source == ServiceName {
 			return above
 		}
 	}
@@ -77,7 +81,8 @@ func (in *Input) claims() []*claim {
 	}
 	all := make([]*claim, 0, len(in.Services))
 	add := func(c claim) {
-		c.signed, c.recordedHolder = in.Permissions.isSigned(c.Name), held[Holder{c.Route, c.Name}]
+		c.signed = in.Permissions.isSigned(c.Name)
+		c.recordedHolder = held[Holder{c.Route, c.Name}]
 		c.previousHolder = in.Previous != nil && in.Previous.holderByRoute[c.Route] == c.Name
 		c.granted = in.Permissions.grants(c.Name, c.Host)
 		if c.source == ServiceName {

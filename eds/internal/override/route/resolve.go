@@ -116,8 +116,9 @@ func (in *Input) resolve(claims []*claim) *Table {
 // every route in t.holderByRoute. The holders of routes that are or were contested also go into t.Holders, because only
 // those need to be replicated.
 func (t *Table) accept(claims []*claim, replicated []Holder) {
-	// extraRoutes counts the accepted routes other than the services' own names, which MaxRoutes does not limit.
-	accepted, contested, extraRoutes := make(map[fleet.Route]*claim, len(claims)), make(map[fleet.Route]bool), 0
+	accepted := make(map[fleet.Route]*claim, len(claims))
+	contested := make(map[fleet.Route]bool)
+	extraRoutes := 0 // The accepted routes other than the services' own names, which MaxRoutes does not limit.
 	for _, h := range replicated {
 		contested[h.Route] = true
 	}
@@ -127,7 +128,8 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 			// The claim is not allowed, or its service has too many routes.
 		case holder != nil:
 			contested[holder.Route] = true
-			c.heldBy, c.rejection = holder.Name, fmt.Sprintf("%s has %s already", holder.Name, holder.Route)
+			c.heldBy = holder.Name
+			c.rejection = fmt.Sprintf("%s has %s already", holder.Name, holder.Route)
 			if holder.signed && !c.signed {
 				c.rejection = fmt.Sprintf("%s has %s, and a key in --service-keys", holder.Name, holder.Route)
 			}
@@ -137,7 +139,8 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 			if c.source != ServiceName {
 				extraRoutes++
 			}
-			accepted[c.Route], t.holderByRoute[c.Route] = c, c.Name
+			accepted[c.Route] = c
+			t.holderByRoute[c.Route] = c.Name
 		}
 	}
 	for r, c := range accepted {
@@ -145,7 +148,9 @@ func (t *Table) accept(claims []*claim, replicated []Holder) {
 		// first. The path therefore counts as contested, so that all servers keep it, whatever their version and policy.
 		if r.Prefix != "/" {
 			parentHolder, taken := longestPrefixMatch(accepted, parent(r))
-			contested[r] = contested[r] || taken && parentHolder.Name != c.Name
+			if taken && parentHolder.Name != c.Name {
+				contested[r] = true
+			}
 		}
 		if contested[r] {
 			t.Holders = append(t.Holders, Holder{r, c.Name})

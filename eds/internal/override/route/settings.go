@@ -14,10 +14,12 @@ type settingsByService map[string]fleet.HTTPSettings
 // applySettings gives the rules of t the HTTP settings of their services, and keeps internal services out of the table
 // for outside callers.
 func (t *Table) applySettings(services []Service) {
-	settings, anyInternal := make(settingsByService), false
+	settings := make(settingsByService)
+	anyInternal := false
 	for _, s := range services {
 		if s.Settings != (fleet.HTTPSettings{}) {
-			settings[s.Name], anyInternal = s.Settings, anyInternal || s.Settings.IsInternal()
+			settings[s.Name] = s.Settings
+			anyInternal = anyInternal || s.Settings.IsInternal()
 		}
 	}
 	if len(settings) == 0 {
@@ -32,8 +34,10 @@ func (t *Table) applySettings(services []Service) {
 	for i := range t.Rules {
 		r := &t.Rules[i]
 		settings.applyTo(r)
-		if !slices.ContainsFunc(r.To, func(to Target) bool { return !settings.isInternal(to) }) {
-			r.Settings.Internal, r.PublicRejection = settings[r.To[0].Service].Internal, ""
+		hasPublicService := slices.ContainsFunc(r.To, func(to Target) bool { return !settings.isInternal(to) })
+		if !hasPublicService {
+			r.Settings.Internal = settings[r.To[0].Service].Internal
+			r.PublicRejection = ""
 		}
 	}
 }
@@ -44,9 +48,8 @@ func (t *Table) HasTimeout(service string) bool {
 	if t == nil {
 		return false
 	}
-	return slices.ContainsFunc(t.Rules, func(r Rule) bool {
-		return r.Settings.RequestTimeout != "" && slices.ContainsFunc(r.To, func(to Target) bool { return to.Service == service })
-	}) || t.Public.HasTimeout(service)
+	hasTimeout := func(r Rule) bool { return r.Settings.RequestTimeout != "" && r.leadsTo(service) }
+	return slices.ContainsFunc(t.Rules, hasTimeout) || t.Public.HasTimeout(service)
 }
 
 func (settings settingsByService) isInternal(to Target) bool {
@@ -57,7 +60,8 @@ func (settings settingsByService) isInternal(to Target) bool {
 // requests.
 func (settings settingsByService) publicRules(rules []Rule) (public []Rule) {
 	for _, r := range rules {
-		if r.To = slices.DeleteFunc(slices.Clone(r.To), settings.isInternal); len(r.To) > 0 {
+		r.To = slices.DeleteFunc(slices.Clone(r.To), settings.isInternal)
+		if len(r.To) > 0 {
 			r = Rule{Route: r.Route, To: r.To, Source: r.Source, Override: r.Override}
 			settings.applyTo(&r)
 			public = append(public, r)

@@ -33,13 +33,17 @@ func FromJSON(j client.Split) (*Split, error) {
 		s.Groups = append(s.Groups, Group{Rest: true})
 	}
 	for i, g := range s.Groups {
-		percent, field, ok := j.Shares[g.Value], "shares."+g.Value, false
+		percent := j.Shares[g.Value]
+		field := "shares." + g.Value
 		if g.Rest {
-			percent, field = *j.Rest, "rest"
+			percent = *j.Rest
+			field = "rest"
 		}
-		if s.Groups[i].Share, ok = FromPercent(percent); !ok {
+		share, ok := FromPercent(percent)
+		if !ok {
 			return nil, fmt.Errorf("%.100s is %v: want 0 to 100, in percent with at most 3 decimals", field, percent)
 		}
+		s.Groups[i].Share = share
 	}
 	if len(j.Ramp)+len(j.AbortOn) == 0 && j.MaxErrors == nil {
 		return s, nil

@@ -42,7 +42,17 @@ const (
 
 // Next is the ramp's state machine. It returns the server's new position, and a command for all servers with its
 // reason. Steps are taken one at a time and never early. An operator's change of course takes precedence over the
-// schedule.
+// schedule. The first row that matches applies:
+//
+//	Situation                                  Position                Command
+//	This server has rolled back                stays                   None
+//	Somebody else has rolled back              RolledBack              None
+//	There is a reason to abort                 RolledBack              RollBack
+//	The ramp was paused or continued           the course's step       None
+//	No further step is due                     stays                   None
+//	Clients have not acknowledged the step     stays                   Pause after ClientAckTimeout
+//	Another EDS server does not respond        stays                   Pause after PeerTimeout
+//	Otherwise                                  the next step           None
 func (p Position) Next(r *Ramp, obs Observation) (Position, Command, string) {
 	due, _ := r.Due(obs.Course, obs.Elapsed)
 	switch {

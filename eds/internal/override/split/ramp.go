@@ -56,9 +56,10 @@ const (
 // the fewer requests are needed.
 func (r *Ramp) IsFailing(group, others Requests) bool {
 	allowed := float64(group.Done) * float64(r.MaxErrors) / float64(Whole)
-	return group.Failed >= minFailures && float64(group.Failed) > allowed+deviations*math.Sqrt(allowed) &&
-		// Floating point, because counts over months could overflow.
-		float64(group.Failed)*float64(others.Done) >= 2*float64(others.Failed)*float64(group.Done)
+	isSignificant := group.Failed >= minFailures && float64(group.Failed) > allowed+deviations*math.Sqrt(allowed)
+	// This uses floating point, because counts over months could overflow.
+	failsTwiceAsOften := float64(group.Failed)*float64(others.Done) >= 2*float64(others.Failed)*float64(group.Done)
+	return isSignificant && failsTwiceAsOften
 }
 
 // Step is the share that the ramped group gets, and for how long. The last step is permanent.
@@ -81,7 +82,8 @@ func (s *Split) checkRamp() error {
 	if len(r.Steps) < 2 || len(r.Steps) > MaxSteps {
 		return fmt.Errorf("the ramp has %d steps: want 2 to %d", len(r.Steps), MaxSteps)
 	}
-	total, last := time.Duration(0), len(r.Steps)-1
+	var total time.Duration
+	last := len(r.Steps) - 1
 	for i, step := range r.Steps {
 		switch {
 		case step.Share > Whole:

@@ -54,10 +54,11 @@ func (s *Split) Check() error {
 		if err := fleet.CheckText("value of "+s.Tag, g.Value); err != nil {
 			return err
 		}
+		isBoolean := g.Value == "true" || g.Value == "false"
 		switch {
 		case g.Rest && (g.Value != "" || i < len(s.Groups)-1):
 			return errors.New("the rest has a value, or is not last")
-		case s.Tag == "canary" && !g.Rest && g.Value != "true" && g.Value != "false":
+		case s.Tag == "canary" && !g.Rest && !isBoolean:
 			return fmt.Errorf("the value of canary is %.100q: want true or false", g.Value)
 		case !g.Rest && i > 0 && s.Groups[i-1].Value >= g.Value:
 			return fmt.Errorf("groups are not sorted, or %q is given twice", g.Value)
@@ -84,8 +85,14 @@ func (s *Split) GroupOf(value string) int {
 
 // SameGroups reports whether s and o group endpoints in the same way, ignoring the shares. Either may be nil.
 func (s *Split) SameGroups(o *Split) bool {
+	if s == o {
+		return true
+	}
+	if s == nil || o == nil {
+		return false
+	}
 	same := func(a, b Group) bool { return a.Value == b.Value && a.Rest == b.Rest }
-	return s == o || s != nil && o != nil && s.Tag == o.Tag && slices.EqualFunc(s.Groups, o.Groups, same)
+	return s.Tag == o.Tag && slices.EqualFunc(s.Groups, o.Groups, same)
 }
 
 // TagValue returns e's value for the tag that s groups by.

@@ -44,7 +44,8 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	for _, e := range endpoints {
 		groupWeights[e.Group] += uint64(e.Weight)
 	}
-	largest, presentShare := 0, Share(0)
+	var presentShare Share // The total share of the groups that have endpoints.
+	largest := 0           // The index of the group among them that has the largest share.
 	for g, group := range s.Groups {
 		if groupWeights[g] == 0 {
 			continue
@@ -54,16 +55,16 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 			largest = g
 		}
 	}
-	best, leastError := Result{Shares: make([]Share, len(s.Groups))}, uint64(math.MaxUint64)
+	best := Result{Shares: make([]Share, len(s.Groups))}
+	leastError := uint64(math.MaxUint64)
 	if presentShare == 0 {
 		return best
 	}
-	// presentShare is the total share of the groups that have endpoints, and largest is the index of the one among them
-	// with the largest share.
 	for _, scale := range scales {
 		weights, sums := s.weights(endpoints, groupWeights, largest, scale)
 		if deviation := s.maxError(sums, presentShare); deviation < leastError {
-			best.Weights, leastError = weights, deviation
+			best.Weights = weights
+			leastError = deviation
 			s.fillShares(&best, sums, presentShare)
 		}
 		if leastError <= relativeTolerance {
@@ -73,8 +74,10 @@ func (s *Split) Weigh(endpoints []Endpoint) Result {
 	servedShare := Whole - best.Dropped
 	for g, group := range s.Groups {
 		want := Share(uint64(group.Share) * uint64(servedShare) / uint64(presentShare))
-		best.Imprecise = best.Imprecise ||
-			groupWeights[g] > 0 && max(best.Shares[g], want)-min(best.Shares[g], want) > absoluteTolerance
+		miss := max(best.Shares[g], want) - min(best.Shares[g], want)
+		if groupWeights[g] > 0 && miss > absoluteTolerance {
+			best.Imprecise = true
+		}
 	}
 	return best
 }
@@ -94,10 +97,12 @@ func (s *Split) weights(
 				uint64(s.Groups[largest].Share)*groupWeights[g]).shift(scale)
 		}
 	}
-	weights, sums = make([]uint32, len(endpoints)), make([]uint64, len(s.Groups))
+	weights = make([]uint32, len(endpoints))
+	sums = make([]uint64, len(s.Groups))
 	runningSums := make([]uint64, len(s.Groups)) // Running sum of each group's unscaled weights.
 	for i, e := range endpoints {
-		f, previousSum := factors[e.Group], runningSums[e.Group]
+		f := factors[e.Group]
+		previousSum := runningSums[e.Group]
 		runningSums[e.Group] += uint64(e.Weight)
 		w := min(max(f.times(runningSums[e.Group])-f.times(previousSum), 1), fleet.MaxWeight)
 		weights[i] = uint32(w)
@@ -134,8 +139,10 @@ func (s *Split) maxError(sums []uint64, present Share) (worst uint64) {
 // goes back to the other endpoints, which had it before the ramp.
 func (s *Split) fillShares(r *Result, sums []uint64, presentShare Share) {
 	servedShare := Whole
-	if !s.Overflow && (s.Ramp == nil || sums[0] > 0) {
-		servedShare, r.Dropped = presentShare, Whole-presentShare
+	isRampedGroupEmpty := s.Ramp != nil && sums[0] == 0
+	if !s.Overflow && !isRampedGroupEmpty {
+		servedShare = presentShare
+		r.Dropped = Whole - presentShare
 	}
 	total := sum(sums)
 	for g := range sums {

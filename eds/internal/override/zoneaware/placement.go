@@ -22,7 +22,8 @@ const totalWeight = 1_000_000
 // Every priority up to the highest has endpoints, because gRPC clients reject gaps. A group whose endpoints are all
 // draining gets no priority of its own, so that nothing moves when they are gone.
 func (c Client) Placements(groups []Group) []Placement {
-	if c = c.Normalize(groups); !c.HasPreference() {
+	c = c.Normalize(groups)
+	if !c.HasPreference() {
 		return nil
 	}
 	var weights [numDistances]uint64
@@ -34,9 +35,11 @@ func (c Client) Placements(groups []Group) []Placement {
 	// A distance starts a new priority if it has endpoints and so does a closer one. The exception is nearby during a
 	// spill, which stays at priority 0.
 	var priorities [numDistances]uint32
-	for d, closerWeight := nearby, weights[local]; d < numDistances; d++ {
+	closerWeight := weights[local]
+	for d := nearby; d < numDistances; d++ {
 		priorities[d] = priorities[d-1]
-		if closerWeight > 0 && weights[d] > 0 && !(d == nearby && spills) {
+		takesSpill := d == nearby && spills
+		if closerWeight > 0 && weights[d] > 0 && !takesSpill {
 			priorities[d]++
 		}
 		closerWeight += weights[d]
@@ -73,7 +76,8 @@ func (c Client) localShare(groups []Group) uint64 {
 			continue
 		}
 		if d == local {
-			localWeight, localEndpoints = localWeight+g.Weight, localEndpoints+uint64(g.Endpoints)
+			localWeight += g.Weight
+			localEndpoints += uint64(g.Endpoints)
 		}
 		part := g.Locality
 		if c.Scope == Region {
@@ -85,6 +89,9 @@ func (c Client) localShare(groups []Group) uint64 {
 	if total == 0 {
 		return 0
 	}
-	evenShare := (totalWeight*localWeight + total - 1) / total // Rounded up, so that exactly half the average capacity is enough.
-	return max(evenShare, min(totalWeight, 2*uint64(len(parts))*evenShare, localEndpoints*totalWeight/2))
+	// The share without zone awareness is rounded up, so that exactly half the average capacity is enough.
+	evenShare := (totalWeight*localWeight + total - 1) / total
+	doubleLoadShare := 2 * uint64(len(parts)) * evenShare
+	halfPerEndpoint := localEndpoints * totalWeight / 2
+	return max(evenShare, min(totalWeight, doubleLoadShare, halfPerEndpoint))
 }

@@ -30,9 +30,11 @@ func (c Client) DescribeSpread(groups []Group) string {
 		case p.Priority > 0 || g.Endpoints == 0:
 			// The group is only a fallback, or all of its endpoints are draining.
 		case c.distance(g) == local:
-			localWeight, totalUsed = localWeight+uint64(p.Weight), totalUsed+uint64(p.Weight)
+			localWeight += uint64(p.Weight)
+			totalUsed += uint64(p.Weight)
 		default:
-			destinations, totalUsed = append(destinations, c.relativeName(g.Locality)), totalUsed+uint64(p.Weight)
+			destinations = append(destinations, c.relativeName(g.Locality))
+			totalUsed += uint64(p.Weight)
 		}
 	}
 	if len(destinations) == 0 {
