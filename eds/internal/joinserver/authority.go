@@ -298,7 +298,8 @@ func (a *Authority) limitToSigner(now time.Time, ttl time.Duration) time.Duratio
 func (a *Authority) Succession(now time.Time) (signerExpiry, takeover time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	signer, last := a.signer(now).Certificate(), a.cas[len(a.cas)-1].Certificate()
+	signer := a.signer(now).Certificate()
+	last := a.cas[len(a.cas)-1].Certificate()
 	// Two servers may each have created a successor, so a newer CA alone does not mean a replacement.
 	if signer == last || now.Add(caRenewBefore).Before(signer.NotAfter) {
 		return signerExpiry, takeover
@@ -311,7 +312,8 @@ func (a *Authority) Sign(l certs.Leaf, public *ecdsa.PublicKey) (chain []byte, u
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
-	l.Validity, l.Backdate = leafLifetime, backdate
+	l.Validity = leafLifetime
+	l.Backdate = backdate
 	chain, err = a.signer(now).Sign(l, public)
 	return chain, now.Add(leafLifetime), err
 }
@@ -329,9 +331,12 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	// The certificate is replaced as soon as another CA signs, because new invitations pin that CA. The times are
 	// compared by the wall clock, as clients do.
 	signer := a.signer(now)
-	if a.serverCA == signer && now.After(a.serverCert.Leaf.NotBefore) &&
-		now.Before(a.serverCert.Leaf.NotAfter.Add(-leafLifetime*2/3)) {
-		return a.serverCert, peers, nil
+	if a.serverCA == signer {
+		leaf := a.serverCert.Leaf
+		renewAt := leaf.NotAfter.Add(-leafLifetime * 2 / 3)
+		if now.After(leaf.NotBefore) && now.Before(renewAt) {
+			return a.serverCert, peers, nil
+		}
 	}
 	cert, key, err := signer.Issue(a.serverLeaf)
 	if err != nil {
@@ -341,6 +346,7 @@ func (a *Authority) certificate() (*tls.Certificate, *x509.CertPool, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	a.serverCert, a.serverCA = &pair, signer
+	a.serverCert = &pair
+	a.serverCA = signer
 	return a.serverCert, peers, nil
 }

@@ -34,7 +34,14 @@ func grantAtJoin(role joinclient.Role, request joinclient.Request) authorityGran
 }
 
 // grantAtRenewal sets req.grant for a renewal. If the machine's certificate still needs the mark, it also sets
-// req.public, so that a new certificate is issued.
+// req.public, so that a new certificate is issued. Only the role eds is concerned:
+//
+//	Requester          Certificate   Result
+//	an EDS server      its own       gets the CA's key
+//	an earlier release unmarked      gets the CA's key
+//	an earlier release marked        is rejected
+//	a newer release    marked        keeps the mark
+//	a newer release    unmarked      gets a marked certificate
 func grantAtRenewal(w http.ResponseWriter, r *http.Request, request joinclient.Request, req *requester) error {
 	cert := r.TLS.PeerCertificates[0]
 	isMarked := slices.Contains(cert.Subject.OrganizationalUnit, keepsAuthorityUnit)

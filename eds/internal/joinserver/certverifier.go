@@ -79,7 +79,8 @@ func (c *trackedConn) register(key string, certified Machine) {
 	if c.registry.byKey[key] == nil {
 		c.registry.byKey[key] = make(map[*trackedConn]bool)
 	}
-	c.key, c.certified = key, certified
+	c.key = key
+	c.certified = certified
 	c.registry.byKey[key][c] = true
 }
 
@@ -87,7 +88,8 @@ func (c *trackedConn) register(key string, certified Machine) {
 func (c *trackedConn) Close() error {
 	c.registry.mu.Lock()
 	c.closed = true
-	if delete(c.registry.byKey[c.key], c); len(c.registry.byKey[c.key]) == 0 {
+	delete(c.registry.byKey[c.key], c)
+	if len(c.registry.byKey[c.key]) == 0 {
 		delete(c.registry.byKey, c.key)
 	}
 	c.registry.mu.Unlock()
@@ -111,10 +113,12 @@ const (
 // Run closes the connections of machines as they are revoked, and records which certificates are in use, until ctx is
 // done.
 func (v *CertVerifier) Run(ctx context.Context) {
-	sweep, hourly := time.NewTicker(connSweepInterval), time.NewTicker(time.Hour)
+	sweep := time.NewTicker(connSweepInterval)
 	defer sweep.Stop()
+	hourly := time.NewTicker(time.Hour)
 	defer hourly.Stop()
-	for spared := false; ; {
+	spared := false // A connection that must be closed was left open for now.
+	for {
 		select {
 		case <-ctx.Done():
 			return

@@ -38,7 +38,8 @@ type sighting struct {
 // isSameSender reports whether two renewals can have come from one machine. Behind a NAT gateway with a pool of
 // addresses, the source address changes while the reported addresses do not.
 func (s sighting) isSameSender(other sighting) bool {
-	return s.from == other.from || s.reported != "" && s.reported == other.reported
+	reportsSameAddresses := s.reported != "" && s.reported == other.reported
+	return s.from == other.from || reportsSameAddresses
 }
 
 // keyUsage is the recent history of one machine key.
@@ -70,12 +71,16 @@ func (d *cloneDetector) observe(m Machine, from netip.Addr, reported []string, n
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.byKey == nil {
-		d.byKey, d.shared = make(map[string]*keyUsage), make(map[string]*keyUsage)
+		d.byKey = make(map[string]*keyUsage)
+		d.shared = make(map[string]*keyUsage)
 	}
 	u := d.byKey[m.Key]
 	if u == nil {
 		if len(d.byKey) >= maxMachines {
-			maps.DeleteFunc(d.byKey, func(_ string, u *keyUsage) bool { u.expire(now); return len(u.sightings) == 0 })
+			maps.DeleteFunc(d.byKey, func(_ string, u *keyUsage) bool {
+				u.expire(now)
+				return len(u.sightings) == 0
+			})
 		}
 		if len(d.byKey) >= maxMachines {
 			return
@@ -85,10 +90,13 @@ func (d *cloneDetector) observe(m Machine, from netip.Addr, reported []string, n
 	}
 	u.expire(now)
 	s := sighting{from: from, reported: joinAddresses(parseAddresses(reported)), at: now}
-	if i := slices.IndexFunc(u.sightings, s.isSameSender); i >= 0 {
-		if !s.isSameSender(u.sightings[len(u.sightings)-1]) {
-			if u.returns++; u.returns == minReturns {
-				u.since, d.shared[m.Key] = now, u
+	if slices.ContainsFunc(u.sightings, s.isSameSender) {
+		hasSwitchedBack := !s.isSameSender(u.sightings[len(u.sightings)-1])
+		if hasSwitchedBack {
+			u.returns++
+			if u.returns == minReturns {
+				u.since = now
+				d.shared[m.Key] = u
 			}
 		}
 		u.sightings = slices.DeleteFunc(u.sightings, s.isSameSender)
@@ -111,7 +119,8 @@ func (d *cloneDetector) clones(now time.Time) (list []Clone) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for key, u := range d.shared {
-		if u.expire(now); u.returns < minReturns {
+		u.expire(now)
+		if u.returns < minReturns {
 			delete(d.shared, key)
 			continue
 		}

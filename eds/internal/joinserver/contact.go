@@ -38,7 +38,8 @@ func parseAddresses(texts []string) (addresses []netip.Addr) {
 func (h *Handler) recordRenewal(certified Machine, request joinclient.Request) (Machine, error) {
 	now := time.Now().UTC()
 	m, err := h.Store.recordContact(now, certified, func(m *Machine) {
-		m.Role, m.Address = certified.Role, certified.Address // The role in the signed certificate is authoritative.
+		m.Role = certified.Role // The role in the signed certificate is authoritative.
+		m.Address = certified.Address
 		if addresses := parseAddresses(request.Addresses); addresses != nil {
 			m.Addresses = addresses
 		}
@@ -107,7 +108,9 @@ func (s *Store) withContact(now time.Time, certified Machine, edit func(*Machine
 	edit(&m)
 	// The first contact after another machine has joined from the same address is always recorded, because it shows that
 	// the two machines share the address and that the newer one has not replaced this one.
-	if now.Sub(m.SeenAt) > seenResolution || s.lastJoinAt[m.Address].After(m.SeenAt) && now.Sub(m.SeenAt) > time.Second {
+	unseenFor := now.Sub(m.SeenAt)
+	hasNewNeighbour := s.lastJoinAt[m.Address].After(m.SeenAt) && unseenFor > time.Second
+	if unseenFor > seenResolution || hasNewNeighbour {
 		m.SeenAt = now
 	}
 	return m, !known || !m.hasSameContact(prev), nil
@@ -115,9 +118,10 @@ func (s *Store) withContact(now time.Time, certified Machine, edit func(*Machine
 
 // hasSameContact reports whether m and o agree in every field that recordContact and recordRenewal may change.
 func (m Machine) hasSameContact(o Machine) bool {
-	return m.Role == o.Role && m.Address == o.Address && slices.Equal(m.Addresses, o.Addresses) &&
-		m.CertExpiry.Equal(o.CertExpiry) && m.PresentedExpiry.Equal(o.PresentedExpiry) &&
-		m.SeenAt.Equal(o.SeenAt) && m.LeftAt.Equal(o.LeftAt)
+	sameAddresses := m.Address == o.Address && slices.Equal(m.Addresses, o.Addresses)
+	sameCertificate := m.Role == o.Role && m.CertExpiry.Equal(o.CertExpiry) && m.PresentedExpiry.Equal(o.PresentedExpiry)
+	samePresence := m.SeenAt.Equal(o.SeenAt) && m.LeftAt.Equal(o.LeftAt)
+	return sameAddresses && sameCertificate && samePresence
 }
 
 // commitObservation is like commitLocal, but the change takes effect and is replicated even if it cannot be written.

@@ -147,8 +147,11 @@ func (h *Handler) Join(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return withStatusIfFull(err)
 	}
-	m.Name, m.Role, m.Invitation = name, invitation.Role, invitation.ID+" of "+invitation.CreatedBy
-	m.InviterKey, m.SeenAt = invitation.CreatorKey, m.JoinedAt
+	m.Name = name
+	m.Role = invitation.Role
+	m.Invitation = invitation.ID + " of " + invitation.CreatedBy
+	m.InviterKey = invitation.CreatorKey
+	m.SeenAt = m.JoinedAt
 	m.HTTPS = invitation.HTTPS
 	h.Logger.Info("join request accepted", "name", m.Name, "address", from, "role", m.Role, "invitation", m.Invitation)
 	return h.respond(w, r, requester{
@@ -187,7 +190,8 @@ func (h *Handler) Renew(w http.ResponseWriter, r *http.Request) error {
 	if !isServer {
 		h.clones.observe(m, from, request.Addresses, time.Now())
 	}
-	if public != nil || cert.NotAfter.Add(time.Minute).Before(m.CertExpiry) {
+	presentsOldCert := cert.NotAfter.Add(time.Minute).Before(m.CertExpiry)
+	if public != nil || presentsOldCert {
 		// A connection keeps the certificate that it was opened with, so the machine must reconnect to present its new
 		// certificate.
 		w.Header().Set("Connection", "close")
@@ -254,13 +258,15 @@ func publicKeyFromCSR(csr string) (*ecdsa.PublicKey, error) {
 // nothing usable remains, it returns the address.
 func sanitizeName(wanted string, from netip.Addr) string {
 	name := strings.Map(func(r rune) rune {
-		if r < unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '.' || r == '_') {
+		isAlphanumeric := r < unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r))
+		if isAlphanumeric || strings.ContainsRune("-._", r) {
 			return r
 		}
 		return -1
 	}, wanted)
 	name = strings.TrimLeft(name, "-") // A leading dash would look like a flag.
-	if name = name[:min(len(name), maxNameLen)]; strings.Trim(name, ".-_") == "" {
+	name = name[:min(len(name), maxNameLen)]
+	if strings.Trim(name, ".-_") == "" {
 		return from.String()
 	}
 	return name
@@ -320,12 +326,14 @@ func (h *Handler) respond(w http.ResponseWriter, r *http.Request, req requester)
 		if err != nil {
 			return err
 		}
-		m.CertExpiry, response.Certificate = until.UTC(), string(chain)
+		m.CertExpiry = until.UTC()
+		response.Certificate = string(chain)
 		if m, err = h.Store.Upsert(m); err != nil {
 			return withStatusIfFull(err)
 		}
 	}
-	response.CA, response.RevokedServers = string(h.Authority.PEM()), h.Store.revokedServers()
+	response.CA = string(h.Authority.PEM())
+	response.RevokedServers = h.Store.revokedServers()
 	if m.Role.HasGossipKeys() {
 		if response.Keys, err = h.keysFor(req); err != nil {
 			return err

@@ -79,7 +79,8 @@ func (s *Store) Invite(i Invitation, ttl time.Duration) (secret [16]byte, create
 	_, _ = rand.Read(secret[:]) // crypto/rand.Read never fails.
 	now := time.Now()
 	secretHash := hashSecret(secret[:])
-	i.ID, i.ExpiresAt = secretHash[:6], now.Add(ttl).UTC()
+	i.ID = secretHash[:6]
+	i.ExpiresAt = now.Add(ttl).UTC()
 	s.lockForChange()
 	defer s.unlockAfterChange()
 	retention := day // Expired invitations are kept this long, so that a late caller gets a helpful error.
@@ -123,8 +124,11 @@ func (s *Store) saveInvitation(secretHash string, i Invitation, expired ...strin
 
 // isOpen reports whether a new machine could join with i. It mirrors the checks in Redeem.
 func (s *Store) isOpen(i Invitation, now time.Time) bool {
-	return i.CancelledBy == "" && !now.After(i.ExpiresAt) && len(i.Uses) < i.MaxUses && !s.IsRevoked(i.CreatorKey) &&
-		!slices.ContainsFunc(i.Uses, func(u Use) bool { return s.IsRevoked(u.Key) })
+	if i.CancelledBy != "" || now.After(i.ExpiresAt) || len(i.Uses) >= i.MaxUses {
+		return false
+	}
+	isByRevoked := func(u Use) bool { return s.IsRevoked(u.Key) }
+	return !s.IsRevoked(i.CreatorKey) && !slices.ContainsFunc(i.Uses, isByRevoked)
 }
 
 // OpenInvitations returns this server's invitations with which a machine can still join, in no particular order.
@@ -148,7 +152,8 @@ func (s *Store) CancelInvitation(id, by string, now time.Time) (cancelled Invita
 		if i.ID != id || !s.isOpen(i, now) {
 			continue
 		}
-		i.CancelledBy, i.ExpiresAt = by, now.UTC()
+		i.CancelledBy = by
+		i.ExpiresAt = now.UTC()
 		if err := s.saveInvitation(secretHash, i); err != nil {
 			return i, true, err
 		}

@@ -84,8 +84,11 @@ func (h *Handler) adoptKeys(texts []string, version int64) error {
 	if len(keys) < len(theirs) {
 		// The other server added a key without knowing of a removal. Raising the version makes it adopt the result.
 		version++
+		// The first key is the primary one. If theirs was removed here, this server keeps its own primary key.
 		if len(own) > 0 && h.Store.WasKeyRemoved(theirs[0].Fingerprint) {
-			keys = slices.Insert(slices.DeleteFunc(keys, func(k Key) bool { return k == own[0] }), 0, own[0])
+			primary := own[0]
+			keys = slices.DeleteFunc(keys, func(k Key) bool { return k == primary })
+			keys = slices.Insert(keys, 0, primary)
 		}
 	}
 	if err := h.replaceKeys(keyTexts(keys), version); err != nil {
@@ -107,7 +110,8 @@ func (s *Store) recordKeys(current []string, version int64) error {
 	gone := slices.DeleteFunc(slices.Clone(s.sync.Keys), isCurrent)
 	// A key that is back in this server's own file was put there by an operator.
 	removed := append(slices.DeleteFunc(s.sync.Removed, isCurrent), gone...)
-	s.sync.Keys, s.sync.Removed = current, removed[max(0, len(removed)-maxRemovedKeys):]
+	s.sync.Keys = current
+	s.sync.Removed = removed[max(0, len(removed)-maxRemovedKeys):]
 	if version == 0 {
 		version = s.keysVersion + int64(len(gone))
 	}
@@ -168,7 +172,8 @@ func (s *Store) recordKeysSent(key string, version int64) {
 		return
 	}
 	now := time.Now().UTC()
-	m.KeysVersion, m.KeysFetchedAt = version, now
+	m.KeysVersion = version
+	m.KeysFetchedAt = now
 	s.commitObservation(now, m)
 }
 

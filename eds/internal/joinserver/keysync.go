@@ -37,8 +37,9 @@ const (
 // Run syncs this server's gossip keys, CAs and revocations with the other servers, and performs hourly maintenance,
 // until ctx is done.
 func (h *Handler) Run(ctx context.Context) {
-	maintenanceTicker, syncTicker := time.NewTicker(time.Hour), time.NewTicker(keySyncInterval)
+	maintenanceTicker := time.NewTicker(time.Hour)
 	defer maintenanceTicker.Stop()
+	syncTicker := time.NewTicker(keySyncInterval)
 	defer syncTicker.Stop()
 	syncer := keySyncer{Handler: h, knownAPIs: slices.Clone(h.RememberedServers)}
 	if !h.hasTriedSync() {
@@ -99,7 +100,8 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 		k.backoff = 0
 	}
 	if now.Sub(k.syncedAt) >= interval {
-		k.syncedAt, k.backoff = now, backoff.Next(k.backoff, keySyncInterval, peerSyncInterval)
+		k.syncedAt = now
+		k.backoff = backoff.Next(k.backoff, keySyncInterval, peerSyncInterval)
 		k.syncFromAll(ctx)
 	}
 }
@@ -108,7 +110,8 @@ func (k *keySyncer) sync(ctx context.Context, now time.Time) {
 // for the usual interval.
 func (k *keySyncer) remember(api string) {
 	if api != "" && !slices.Contains(k.knownAPIs, api) {
-		k.knownAPIs = append(k.knownAPIs, api)[max(0, len(k.knownAPIs)+1-maxKnownPeers):]
+		k.knownAPIs = append(k.knownAPIs, api)
+		k.knownAPIs = k.knownAPIs[max(0, len(k.knownAPIs)-maxKnownPeers):]
 		k.syncedAt = time.Time{}
 	}
 }

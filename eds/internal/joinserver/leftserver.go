@@ -9,7 +9,8 @@ import (
 // HasServerLeft reports whether an EDS server at addr ran on a machine that has since left the fleet, and no other
 // machine can run one there.
 func (s *Store) HasServerLeft(addr netip.Addr) bool {
-	now, machines := time.Now(), s.Roster()
+	now := time.Now()
+	machines := s.Roster()
 	_, remaining := machines.owners(now, addr, now, isServerMachine)
 	return len(remaining) == 0 && slices.ContainsFunc(machines.byAddress[addr.Unmap()], func(m *Machine) bool {
 		return isServerMachine(m) && !m.LeftAt.IsZero()

@@ -18,7 +18,8 @@ type nameIndex struct {
 func (x *nameIndex) replace(prev, next Machine) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if delete(x.byAddr[prev.Address], prev.Key); len(x.byAddr[prev.Address]) == 0 {
+	delete(x.byAddr[prev.Address], prev.Key)
+	if len(x.byAddr[prev.Address]) == 0 {
 		delete(x.byAddr, prev.Address)
 	}
 	if next.Key == "" || next.IsRevoked() {

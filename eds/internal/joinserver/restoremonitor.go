@@ -18,7 +18,7 @@ const (
 	// aheadGracePeriod is how long a machine may have newer gossip keys than this server before a restore is assumed.
 	// It applies only if there are other servers. The machine may have received the keys from one of them, and this
 	// server syncs with them well within that time.
-	aheadGracePeriod = 45 * time.Second
+	aheadGracePeriod = 3 * peerSyncInterval
 	// RejoinPeriod is how long members may be unable to reach a restored server, because their machine has not fetched
 	// the server's new gossip key yet. That takes the packaged timer up to 90 seconds.
 	RejoinPeriod = 2 * time.Minute
@@ -55,7 +55,8 @@ func OpenRestoreMonitor(store *Store, logger *slog.Logger) (*RestoreMonitor, err
 	if err != nil {
 		return nil, fmt.Errorf("read the record of a restore: %w", err)
 	}
-	if m.saved = m.current; m.current != nil {
+	m.saved = m.current
+	if m.current != nil {
 		m.rejoinUntil = time.Now().Add(RejoinPeriod)
 	}
 	return m, nil
@@ -118,9 +119,10 @@ func (m *RestoreMonitor) Unconfirmed() *Restore {
 func (m *RestoreMonitor) AdmittedNames(r *Restore, memberAddrs map[netip.Addr]bool) (names []string) {
 	for _, machine := range m.store.Machines() {
 		_, hasConnected := slices.BinarySearch(r.Admitted, machine.Key)
-		isMember := machine.Role.HasGossipKeys() && machine.LeftAt.IsZero() && (memberAddrs[machine.Address] ||
-			slices.ContainsFunc(machine.Addresses, func(a netip.Addr) bool { return memberAddrs[a] }))
-		if machine.RevokedAt.IsZero() && (hasConnected || isMember) {
+		isMemberAddr := func(a netip.Addr) bool { return memberAddrs[a] }
+		mayGossip := machine.Role.HasGossipKeys() && machine.LeftAt.IsZero()
+		isMember := mayGossip && (isMemberAddr(machine.Address) || slices.ContainsFunc(machine.Addresses, isMemberAddr))
+		if !machine.IsRevoked() && (hasConnected || isMember) {
 			names = append(names, machine.Name)
 		}
 	}
@@ -132,7 +134,8 @@ func (m *RestoreMonitor) AdmittedNames(r *Restore, memberAddrs map[netip.Addr]bo
 func (m *RestoreMonitor) Run(ctx context.Context, isConfirmed func(since time.Time) bool) {
 	ticker := time.NewTicker(restoreCheckInterval)
 	defer ticker.Stop()
-	for hasWarned := false; ctx.Err() == nil; {
+	hasWarned := false
+	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done(): // The machines that connected last must be saved too.
 		case <-ticker.C:
@@ -145,8 +148,10 @@ func (m *RestoreMonitor) Run(ctx context.Context, isConfirmed func(since time.Ti
 	}
 }
 
+// update opens the record of a restore when a machine reveals one, closes it when an operator confirms it, and saves it.
 func (m *RestoreMonitor) update(now time.Time, isConfirmed func(since time.Time) bool) error {
-	current, revealed := m.Unconfirmed(), m.findLastingClaim(now)
+	current := m.Unconfirmed()
+	revealed := m.findLastingClaim(now)
 	switch {
 	case current == nil && revealed != nil:
 		current = revealed

@@ -18,6 +18,20 @@ import (
 // them, and leave them out of the list that machines get. The revoked server itself retires: it closes its connections
 // and accepts no new ones, so that Envoys, agents and renewals move to the other servers. None of this stops somebody
 // who has stolen the server, because it has the CA's key.
+//
+// A server's certificate does not say which machine it runs on, so a server counts as revoked if a revoked machine with
+// the role eds has its address and no valid one does (see Roster.IsRevokedServer). Each server is in one of three states:
+//
+//	State                        When                                             Connections
+//	valid                        Its machine is not revoked                       accepted
+//	revoked, but the last one    It is revoked and reaches no valid server        accepted, so the fleet can be managed
+//	retired                      It is revoked and reaches a valid server, or     closed and rejected
+//	                             another server rejects it as revoked
+//
+// For example, an operator revokes the machine of server B at server A. If gossip brings B the revocation, B sees that A
+// can take over (isSupplanted) and retires. If it does not, A rejects B's next request for the keys (machinesOfServer),
+// and B retires on that answer (saysServerIsRevoked). B leaves retirement only when another server accepts it and none
+// rejects it, which happens after its machine has joined again (see keySyncer.syncFromAll).
 
 // revokedServerType is the type of the problem document with which a server rejects a revoked one.
 const revokedServerType = "urn:rollcall:revoked-server"
@@ -52,7 +66,8 @@ func (s *Store) revokedServers() (addresses []netip.Addr) {
 	if !s.hasRevokedServers.Load() {
 		return nil
 	}
-	now, roster := time.Now(), s.Roster()
+	now := time.Now()
+	roster := s.Roster()
 	for _, m := range roster.revoked {
 		if m.Role != EDS {
 			continue
@@ -69,7 +84,9 @@ func (s *Store) revokedServers() (addresses []netip.Addr) {
 // activeServers returns this server, followed by the other reachable servers that are not revoked.
 func (h *Handler) activeServers() []joinclient.Server {
 	servers := h.Servers()
-	others := slices.DeleteFunc(slices.Clone(servers[1:]), func(s joinclient.Server) bool { return h.isRevokedServer(s.HTTP) })
+	others := slices.DeleteFunc(slices.Clone(servers[1:]), func(s joinclient.Server) bool {
+		return h.isRevokedServer(s.HTTP)
+	})
 	return append(servers[:1:1], others...)
 }
 
@@ -82,19 +99,21 @@ func (h *Handler) isSupplanted() bool {
 // machinesOfServer returns the machines that the EDS server which sent a request may be running on, or an error if it
 // runs on a revoked one.
 func (h *Handler) machinesOfServer(server Machine) (machines []*Machine, err error) {
-	now, roster := time.Now(), h.Store.Roster()
+	now := time.Now()
+	roster := h.Store.Roster()
 	for _, addr := range append([]netip.Addr{server.Address}, server.Addresses...) {
-		revoked, others := roster.owners(now, addr, now, isServerMachine)
-		if len(revoked) > 0 && len(others) == 0 {
+		revoked, valid := roster.owners(now, addr, now, isServerMachine)
+		if len(revoked) > 0 && len(valid) == 0 {
 			rejection := problem.Errorf(http.StatusForbidden, "%v", errRevokedServer)
 			rejection.Type = revokedServerType
 			return nil, rejection
 		}
-		machines = append(machines, others...)
+		machines = append(machines, valid...)
 	}
 	return machines, nil
 }
 
+// retire makes this server close its connections and reject new ones. CertVerifier does both.
 func (h *Handler) retire() {
 	if !h.retired.Swap(true) {
 		h.Logger.Error("this EDS server no longer accepts connections, because its machine was revoked: " +

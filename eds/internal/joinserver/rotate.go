@@ -65,7 +65,8 @@ func (h *Handler) rotate(r *Rotation) (*Rotation, error) {
 	if err != nil {
 		return nil, err
 	}
-	if list = append(list, key); len(list) > maxKeys {
+	list = append(list, key)
+	if len(list) > maxKeys {
 		// The first keys may be in use, and another server may be about to switch to one of the last. Those in between
 		// were superseded before anybody used them.
 		list = slices.Delete(list, maxKeys/2, len(list)-maxKeys/2)
@@ -166,7 +167,8 @@ func (h *Handler) currentRotation() (target *Rotation, machines []*Machine, oldK
 	defer h.keysMu.Unlock()
 	roster := h.Store.Roster()
 	_, target = h.Store.KeysVersion()
-	if machines = roster.awaitingRotation(); len(machines) == 0 || roster.isKeyExposed(target) {
+	machines = roster.awaitingRotation()
+	if len(machines) == 0 || roster.isKeyExposed(target) {
 		return nil, nil, nil
 	}
 	list, err := h.observeKeys()
@@ -177,7 +179,8 @@ func (h *Handler) currentRotation() (target *Rotation, machines []*Machine, oldK
 	machines = slices.DeleteFunc(slices.Clone(roster.revoked), func(m *Machine) bool {
 		return !m.Role.HasGossipKeys() || m.isLockedOut()
 	})
-	return target, machines, slices.DeleteFunc(fingerprints(list), func(f string) bool { return f == target.Fingerprint })
+	oldKeys = slices.DeleteFunc(fingerprints(list), func(f string) bool { return f == target.Fingerprint })
+	return target, machines, oldKeys
 }
 
 // isCurrent reports whether target is still the newest rotation, and no revoked machine is known to have its key.

@@ -41,7 +41,17 @@ func (r *Roster) revokedMembers(now time.Time, members []*fleet.Member, self uui
 
 // planSwitch decides whether the pool can switch to the key of target. holdups lists the members that the switch would
 // lock out although they may belong to a valid machine. leftBehind holds the members of revoked machines, which the
-// rotation is meant to lock out.
+// rotation is meant to lock out. For each member that has not left, the first row that matches applies:
+//
+//	Member                                                                     Result
+//	It can only belong to a revoked machine                                    left behind
+//	It has the new key                                                         ready
+//	It lacks a key that the valid machines at its shared address have loaded   left behind, unless an EDS server
+//	It is alive                                                                holdup
+//	It is dead, and its machine has the key                                    ready
+//	It is dead, and an earlier rotation has locked it out                      ignored
+//	It died less than recentlyDead ago                                         holdup
+//	It died earlier                                                            holdup only if most machines look dead
 func (r *Roster) planSwitch(
 	now time.Time,
 	target *Rotation,
@@ -51,7 +61,8 @@ func (r *Roster) planSwitch(
 ) (holdups []Holdup, leftBehind map[uuid.UUID]bool) {
 	leftBehind = r.revokedMembers(now, members, self)
 	var longDead []Holdup
-	aliveAt, deadAt := make(map[netip.Addr]bool), make(map[netip.Addr]bool)
+	aliveAt := make(map[netip.Addr]bool)
+	deadAt := make(map[netip.Addr]bool)
 	for _, m := range members {
 		if leftBehind[m.ID] || m.Liveness == fleet.Left {
 			continue
@@ -64,11 +75,11 @@ func (r *Roster) planSwitch(
 		if m.Liveness == fleet.Alive {
 			aliveAt[holdup.Address] = true
 		}
+		// A member that shares its address with a revoked machine would have the key by now if it belonged to a valid one.
+		mustBeRevoked := len(revoked) > 0 && othersHaveKey && m.Role != fleet.RoleEDS
 		switch {
-		case slices.Contains(reported, target.Fingerprint):
-		case answered && len(revoked) > 0 && othersHaveKey && m.Role != fleet.RoleEDS:
-			// The member shares its address with a revoked machine, and would have the key by now if it belonged to a
-			// valid machine.
+		case slices.Contains(reported, target.Fingerprint): // It is ready.
+		case answered && mustBeRevoked:
 			leftBehind[m.ID] = true
 		case m.Liveness == fleet.Alive:
 			holdups = append(holdups, holdup)
@@ -77,7 +88,8 @@ func (r *Roster) planSwitch(
 		case now.Sub(m.Since) < recentlyDead:
 			holdups = append(holdups, holdup)
 		default:
-			longDead, deadAt[holdup.Address] = append(longDead, holdup), true
+			longDead = append(longDead, holdup)
+			deadAt[holdup.Address] = true
 		}
 	}
 	for addr := range aliveAt {
@@ -95,8 +107,8 @@ func (r *Roster) planSwitch(
 func (r *Roster) machinesWithoutKey(now time.Time, target *Rotation) (holdups []Holdup) {
 	for _, name := range slices.Sorted(maps.Keys(r.byName)) {
 		for _, m := range r.byName[name] {
-			if m.Role == joinclient.Upstream && !m.IsRevoked() && m.LeftAt.IsZero() && now.Before(m.CertExpiry) &&
-				!m.hasLoaded(now, target) {
+			isInFleet := !m.IsRevoked() && m.LeftAt.IsZero() && now.Before(m.CertExpiry)
+			if m.Role == joinclient.Upstream && isInFleet && !m.hasLoaded(now, target) {
 				holdups = append(holdups, Holdup{Address: m.Address, Machines: []string{name}})
 			}
 		}
@@ -118,8 +130,11 @@ func liveMembersWhere(
 	isPending func(fingerprints []string) bool,
 ) (holdups []Holdup) {
 	for _, m := range members {
+		if m.Liveness != fleet.Alive || skip[m.ID] {
+			continue
+		}
 		reported, answered := keys[m.ID]
-		if m.Liveness == fleet.Alive && !skip[m.ID] && (len(reported) == 0 || isPending(reported)) {
+		if len(reported) == 0 || isPending(reported) {
 			holdups = append(holdups, Holdup{Member: m.ID, Address: m.Gossip.Addr(), Answered: answered})
 		}
 	}

@@ -88,8 +88,11 @@ func (r *Rotator) LeftBehind() map[uuid.UUID]bool {
 func (r *Rotator) HasJustRemoved(fingerprint string) bool {
 	r.Handler.noticeKeyChanges()
 	_, target := r.Handler.Store.KeysVersion()
-	return target != nil && target.Automatic && r.Handler.Store.WasKeyRemoved(fingerprint) &&
-		(target.FinishedAt.IsZero() || time.Since(target.FinishedAt) < manualRotationTime)
+	if target == nil || !target.Automatic {
+		return false
+	}
+	isRecent := target.FinishedAt.IsZero() || time.Since(target.FinishedAt) < manualRotationTime
+	return isRecent && r.Handler.Store.WasKeyRemoved(fingerprint)
 }
 
 // Run completes rotations until ctx is done.
@@ -126,7 +129,8 @@ func (r *Rotator) advance(ctx context.Context) {
 		return
 	}
 	finished := *target
-	finished.Automatic, finished.FinishedAt = true, time.Now().UTC()
+	finished.Automatic = true
+	finished.FinishedAt = time.Now().UTC()
 	h.Store.setRotation(machines, &finished)
 	h.Logger.Info("gossip key rotation finished", "key", target.Fingerprint, "locked_out", machineNames(machines))
 }
@@ -145,10 +149,15 @@ func (r *Rotator) createKeyIfOverdue() {
 }
 
 // switchKeys makes the key of target the pool's only key, unless it has to wait for some members. oldKeys are this
-// server's other keys.
+// server's other keys. It takes three steps, and stops at the first one that some member holds up:
+//  1. Check that every member that is to stay has the new key.
+//  2. Make them all encrypt with it.
+//  3. Remove the old keys, one at a time.
 func (r *Rotator) switchKeys(ctx context.Context, target *Rotation, oldKeys []string) attempt {
-	h, self := r.Handler, r.Handler.Store.Server()
-	roster, members := h.Store.Roster(), r.Pool.Members()
+	h := r.Handler
+	self := h.Store.Server()
+	roster := h.Store.Roster()
+	members := r.Pool.Members()
 	result := attempt{fingerprint: target.Fingerprint}
 	keys := poolKeys(r.Pool.ListKeys(ctx, roster.revokedMembers(time.Now(), members, self)))
 	members = r.Pool.Members()

@@ -267,7 +267,8 @@ func (s *Store) Upsert(m Machine) (Machine, error) {
 	case prev.IsRevoked():
 		return prev, nil
 	case prev.KeysVersion > m.KeysVersion:
-		m.KeysVersion, m.KeysFetchedAt = prev.KeysVersion, prev.KeysFetchedAt
+		m.KeysVersion = prev.KeysVersion
+		m.KeysFetchedAt = prev.KeysFetchedAt
 	case !known && s.machines.Len() >= maxMachines:
 		return m, fmt.Errorf("%w: %d machines", ErrFull, maxMachines)
 	}
@@ -280,11 +281,13 @@ func (s *Store) Upsert(m Machine) (Machine, error) {
 func (s *Store) Find(name string) (found []Machine) {
 	var revoked []Machine
 	for _, m := range s.Machines() {
+		matchesKey := len(name) >= 6 && strings.HasPrefix(m.Key, name)
 		switch {
 		case m.Key == name:
 			// A full key ID always wins, so a machine cannot shadow another by using its key ID as a name.
 			return []Machine{m}
-		case m.Name != name && (len(name) < 6 || !strings.HasPrefix(m.Key, name)):
+		case m.Name != name && !matchesKey:
+			continue
 		case m.RevokedAt.IsZero():
 			found = append(found, m)
 		default:
@@ -301,9 +304,11 @@ func (s *Store) Find(name string) (found []Machine) {
 func (s *Store) Revoke(key, by string, r *Rotation) (Machine, error) {
 	s.lockForChange()
 	defer s.unlockAfterChange()
-	now, m := time.Now(), s.machines.Get(key)
+	now := time.Now()
+	m := s.machines.Get(key)
 	if m.RevokedAt.IsZero() {
-		m.RevokedAt, m.RevokedBy = now.UTC(), by
+		m.RevokedAt = now.UTC()
+		m.RevokedBy = by
 	}
 	m.Rotation = cmp.Or(r, m.Rotation)
 	err := s.commitLocal(now, m)
@@ -370,11 +375,18 @@ func (s *Store) Restamp() {}
 
 // Merge applies machines from other servers, using last-writer-wins for each key. The exceptions are listed in
 // Machine.inherit. Above all, a revoked machine stays revoked, regardless of concurrent changes at other servers.
+//
+//	Incoming record                                       Result
+//	Unknown here                                          stored, unless it is obsolete or there is no room
+//	The newer version lacks a lasting fact of the older   combined under a new stamp, and replicated
+//	Newer                                                 stored
+//	Older or the same                                     ignored
 func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 	now := time.Now()
 	s.lockForChange()
 	defer s.unlockAfterChange()
-	winners, resolved := make(map[string]Machine), []Machine(nil)
+	winners := make(map[string]Machine)
+	var resolved []Machine // The combined records, which no other server has yet.
 	for _, m := range others {
 		prev, known := winners[m.Key]
 		if !known {
@@ -382,18 +394,21 @@ func (s *Store) Merge(others []Machine) (changed []Machine, err error) {
 		}
 		s.clock.Observe(m.Stamp)
 		if !known {
-			if count := s.machines.Len() + len(winners); count < maxMachines && !m.isObsolete(now, count > ignoreAbove) {
+			count := s.machines.Len() + len(winners)
+			if count < maxMachines && !m.isObsolete(now, count > ignoreAbove) {
 				winners[m.Key] = m
 			}
 			continue
 		}
-		newer, older, isTheirs := prev, m, m.Stamp.Compare(prev.Stamp) > 0
+		isTheirs := m.Stamp.Compare(prev.Stamp) > 0
+		newer, older := prev, m
 		if isTheirs {
 			newer, older = m, prev
 		}
 		if newer.inherit(older) {
 			newer.Stamp = s.clock.Next(now)
-			winners[m.Key], resolved = newer, append(resolved, newer)
+			winners[m.Key] = newer
+			resolved = append(resolved, newer)
 		} else if isTheirs {
 			winners[m.Key] = m
 		}
