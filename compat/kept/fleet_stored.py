@@ -52,6 +52,9 @@ class ReopenedFleet:
         started = fleet.start_server()
         if not self.holds(started, f"the EDS server does not start: {last(self.run.log(fleet.log_name))}"):
             return
+        self.check_stored_container()
+        # The container is on the server's own machine, so it stays in service only if its agent confirms it.
+        fleet.start_agent(self.manifest["started"])
         self.check_records()
         first_metrics = fleet.ask("eds-1", "GET", "/metrics")[2]
         self.check_readable(first_metrics)
@@ -65,6 +68,17 @@ class ReopenedFleet:
         second = self.check_second_server()
         fleet_api.check(fleet, self.release, second, first_metrics)
         fleet.server.terminate()
+
+    def check_stored_container(self) -> None:
+        """Runs before the agent starts, so that the registration can only have come from the database."""
+        stored = {key: e for key, e in self.manifest["records"]["registrations"].items() if key.startswith("billing ")}
+
+        def listed() -> bool:
+            hosts = self.fleet.get("/edsservice/billing")["hosts"]
+            now = {f"billing {host['id']}": fleet_records.registration(host) for host in hosts}
+            return not any(list(within(fleet_records.without(e, "served"), now[key])) for key, e in stored.items())
+
+        self.holds(stored and until(listed), "the stored registration of a container is gone or has changed")
 
     def check_records(self) -> None:
         fleet = self.fleet
@@ -137,7 +151,6 @@ class ReopenedFleet:
         status = fleet.ask("web-1", "PUT", f"/register/retired/{fleet.address('retired')}", {"instance": "last"})[0]
         self.holds(status == 409, f"renewing a deregistered instance gets status {status}, not 409")
 
-        fleet.start_agent(self.manifest["started"])
         connected = until(lambda: "\nrollcall_agents 1\n" in fleet.ask("eds-1", "GET", "/metrics")[2])
         self.holds(connected, f"the agent of a joined machine does not connect: {last(self.run.log('agent.log'))}")
         renewed = until(lambda: not fleet.get("/edsservice/billing")["hosts"][0]["registered"].get("late"))
