@@ -123,6 +123,7 @@ func (w *world) agents(s *node, n int) (all []*watchedMachine) {
 		MachineReachable: func(ctx context.Context, _ uuid.UUID, ports []netip.AddrPort) bool {
 			return reaches(ctx, ports[0]) == nil
 		},
+		CheckOwnNetwork: func(context.Context, netip.Addr) agentserver.NetworkState { return agentserver.NetworkWorks },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
