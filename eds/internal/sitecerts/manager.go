@@ -36,6 +36,10 @@ const (
 	quickCheckInterval = time.Second
 	checkInterval      = 8 * time.Second
 
+	// directoryMemory is how long another server's CA counts as in use after its last response. It covers a restart of
+	// that server, during which this one would otherwise replace all of its certificates.
+	directoryMemory = 5 * time.Minute
+
 	maxConcurrentChecks  = 64
 	maxConcurrentOrders  = 10
 	maxConcurrentWindows = 4
@@ -76,6 +80,8 @@ type Manager struct {
 	envoys    map[envoyID]envoyState
 	peers     map[string]peerState
 	hasPulled bool // Whether every peer has been asked since this server settled.
+	// When another server last said that it uses a CA, by the URL of that CA.
+	directorySeenAt map[string]time.Time
 }
 
 // hostState is what only this server knows about a host.
@@ -106,6 +112,8 @@ func Open(opts Options) (*Manager, error) {
 		wanted: make(map[string]*hostState),
 		envoys: make(map[envoyID]envoyState),
 		peers:  make(map[string]peerState),
+
+		directorySeenAt: make(map[string]time.Time),
 	}
 	m.checks.SetLimit(maxConcurrentChecks)
 	m.orders.SetLimit(maxConcurrentOrders)
@@ -181,6 +189,7 @@ func (m *Manager) updateHosts(now time.Time) {
 		m.routed = certifiableHosts(table, m.opts.Directory)
 	}
 	maps.DeleteFunc(m.envoys, func(_ envoyID, e envoyState) bool { return now.Sub(e.seenAt) > envoyTTL })
+	maps.DeleteFunc(m.directorySeenAt, func(_ string, at time.Time) bool { return now.Sub(at) > directoryMemory })
 	wanted := make(map[string]*hostState, len(m.wanted))
 	for _, host := range m.routed {
 		if m.countEnvoys(m.store.get(host)).Of == 0 {
@@ -202,13 +211,12 @@ func (m *Manager) updateHosts(now time.Time) {
 
 // fleetInput returns the part of a hostInput that is the same for all hosts. The caller must hold mu.
 func (m *Manager) fleetInput(now time.Time) hostInput {
-	in := hostInput{now: now, directory: m.opts.Directory, lastRevocation: m.opts.LastRevocation()}
-	for _, p := range m.peers {
-		if p.responds {
-			in.peerDirectories = append(in.peerDirectories, p.directory)
-		}
+	return hostInput{
+		now:             now,
+		directory:       m.opts.Directory,
+		peerDirectories: slices.Collect(maps.Keys(m.directorySeenAt)),
+		lastRevocation:  m.opts.LastRevocation(),
 	}
-	return in
 }
 
 // hostInput completes the result of fleetInput for one host. The caller must hold mu.

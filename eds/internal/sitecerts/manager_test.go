@@ -463,3 +463,20 @@ func TestCertificateOfAnotherCAIsReplacedOnceAllServersHaveSwitched(t *testing.T
 		}
 	})
 }
+
+func TestRestartOfAServerWithAnotherCAReplacesNothing(t *testing.T) {
+	simulate(t, func(_ *testing.T, f *testFleet) {
+		f.setRoutes(shop)
+		f.expectNewCertificate(shop, 15*time.Second)
+		switched, other := f.servers[0], f.servers[1]
+		switched.stop()
+		switched.directory = "https://other-ca.test/dir"
+		switched.start()
+		time.Sleep(time.Minute)
+		other.stop()
+		time.Sleep(2 * time.Minute)
+		other.start()
+		time.Sleep(10 * time.Minute)
+		f.expectIssued(shop, 1)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
 )
@@ -26,10 +27,10 @@ type PeerResponse struct {
 
 // peerState is the result of the last pull from another server.
 type peerState struct {
-	cursor          sitekeys.Cursor
-	responds        bool
-	takesTurns      bool
-	name, directory string
+	cursor     sitekeys.Cursor
+	responds   bool
+	takesTurns bool
+	name       string
 }
 
 // AnswerPeer returns the records that have changed. The caller must have checked that the request is from an EDS server.
@@ -88,12 +89,14 @@ func (m *Manager) pullPage(ctx context.Context, peer string) (hasMore bool) {
 			responds:   true,
 			takesTurns: response.TakesTurns,
 			name:       response.Server,
-			directory:  response.Directory,
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.peers[peer] = state
+	if state.responds {
+		m.directorySeenAt[response.Directory] = time.Now()
+	}
 	return err == nil && response.HasMore
 }
 

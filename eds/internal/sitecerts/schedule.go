@@ -55,7 +55,7 @@ type hostInput struct {
 	Record
 	now       time.Time
 	directory string // This server's CA.
-	// The CAs of the other servers that respond. While the servers disagree, they leave each other's certificates alone.
+	// The CAs that other servers have used lately. While the servers disagree, they leave each other's certificates alone.
 	peerDirectories []string
 	lastRevocation  time.Time
 	window          Window
