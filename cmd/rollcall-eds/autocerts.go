@@ -11,18 +11,21 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"github.com/rollcall-fleet/rollcall/client"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/autohttps"
 	"github.com/rollcall-fleet/rollcall/cmd/internal/sds"
 	"github.com/rollcall-fleet/rollcall/cmd/rollcall/cli"
 	"github.com/rollcall-fleet/rollcall/envoy"
 	"github.com/rollcall-fleet/rollcall/internal/certs/certdir"
 	"github.com/rollcall-fleet/rollcall/internal/certs/sitekeys"
+	"github.com/rollcall-fleet/rollcall/internal/config/userinput"
 	"github.com/rollcall-fleet/rollcall/internal/joinclient"
 )
 
@@ -70,6 +73,20 @@ func siteKeysDir() string {
 	return filepath.Join(state, "https")
 }
 
+// httpsAddress returns the host and port of an EDS server's API. The default ports are those of every other --server.
+func httpsAddress(server string) (string, error) {
+	defaultPort := netip.MustParseAddrPort(client.DefaultServer).Port()
+	address, isURL := strings.CutPrefix(server, "https://")
+	if isURL {
+		defaultPort = 443
+	}
+	host, port, err := userinput.HostPort(strings.TrimRight(address, "/"), defaultPort)
+	if err != nil {
+		return "", err
+	}
+	return net.JoinHostPort(host, strconv.Itoa(int(port))), nil
+}
+
 // autoCerts fetches the automatic certificates for a certWatcher, and answers the challenges that Envoy forwards.
 type autoCerts struct {
 	*autohttps.Keeper
@@ -83,7 +100,11 @@ func openAutoCerts(o envoy.Options, apis func() []string, dir *privateDir, logge
 		Listener: o.Listener.String(),
 		Servers:  apis,
 		Fetch: func(ctx context.Context, server string, request sitekeys.Request) (sitekeys.Response, error) {
-			return sitekeys.Exchange[sitekeys.Response](ctx, machine.Dial, server, request)
+			address, err := httpsAddress(server)
+			if err != nil {
+				return sitekeys.Response{}, fmt.Errorf("--server is %q: %w", server, err)
+			}
+			return sitekeys.Exchange[sitekeys.Response](ctx, machine.Dial, address, request)
 		},
 		Logger: logger,
 	})

@@ -31,6 +31,21 @@ func TestMistakesWithAutomaticHTTPSAreRefused(t *testing.T) {
 	}
 }
 
+func TestServerForCertificatesMayBeAHostOrAURL(t *testing.T) {
+	for server, want := range map[string]string{
+		"10.0.0.5":                "10.0.0.5:8080",
+		"eds.example.org:9000":    "eds.example.org:9000",
+		"fd00::5":                 "[fd00::5]:8080",
+		"https://10.0.0.5:8080/":  "10.0.0.5:8080",
+		"https://eds.example.org": "eds.example.org:443",
+		"http://10.0.0.5:8080":    "",
+	} {
+		if got, err := httpsAddress(server); got != want || (err != nil) != (want == "") {
+			t.Errorf("%s gives %q, %v, want %q", server, got, err, want)
+		}
+	}
+}
+
 func TestOwnCertificatesTakePrecedenceWhileTheyAreValid(t *testing.T) {
 	now := time.Now()
 	var own []certdir.Certificate
