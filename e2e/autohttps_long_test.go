@@ -67,7 +67,10 @@ func TestLongAutomaticHTTPSWorksWithTwoEnvoys(t *testing.T) {
 	f.expectIssued(20)
 	f.script(acmeFirst, "rollcall route set wrong.example.org shop")
 	for i := range 10 {
-		f.script([]string{acmeFirst, acmeOther}[i%2], f.manual("rollcall certs renew"))
+		server := []string{acmeFirst, acmeOther}[i%2]
+		// A server that has not yet copied the last certificate would take that one for the result of the command.
+		f.awaitOutput(server, "rollcall routes -o json", current.SerialNumber.Text(16))
+		f.script(server, f.manual("rollcall certs renew"))
 		current = f.awaitCertificate(shopHost, current, edges...)
 	}
 	f.expectIssued(30)
