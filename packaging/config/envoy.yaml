@@ -2,9 +2,6 @@
 #   rollcall envoy run --config /etc/rollcall/envoy.yaml --check
 # Without listen, Envoy takes requests from this machine alone, at port 10000.
 dynamic: true
-# Serve HTTPS with the certificates of EDS servers that run with auto-https.
-#https: true
-# Or serve HTTPS with your own certificates.
 #listen: ":443"
 #redirect: ":80"
 #tls-dir: /etc/letsencrypt/live
