@@ -38,3 +38,9 @@ These still run the old version:
 $old
 To restart them one after the other: rollcall rolling-restart rollcall-eds rollcall-agent 'rollcall@*'
 END
+if systemctl is-active --quiet rollcall-envoy.service; then
+	cat <<END
+rollcall-envoy.service still runs the old version. Envoy refuses connections while it restarts, so send this machine's
+traffic elsewhere or choose a quiet moment, and then run: systemctl restart rollcall-envoy
+END
+fi
