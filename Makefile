@@ -53,7 +53,8 @@ BIN = bin
 build:
 	GOGC=400 GOMEMLIMIT=1GiB CGO_ENABLED=0 go build -trimpath -tags grpcnotrace -ldflags "$(LDFLAGS)" -o $(BIN)/ ./cmd/rollcall ./cmd/rollcall-eds
 
-# Archives, packages, images, an SBOM and checksums, in dist/.
+# Archives, packages, images, an SBOM and checksums, in dist/. To package another Envoy than the one that make envoy
+# downloads, pass its path as ENVOY_AMD64 or ENVOY_ARM64, and the URL that it came from as ENVOY_ORIGIN.
 release:
 	scripts/release.sh
 

@@ -11,10 +11,17 @@ import (
 // Version is the Envoy version that make envoy downloads to the cache, and that the tests use.
 const Version = "1.40.0"
 
-// Find returns the Envoy binary to run. It tries the explicit argument, $ENVOY, "envoy" on the PATH, and the cache that
-// `make envoy` fills, in that order. If the argument or $ENVOY is set but is not an executable, Find returns an error
-// instead of moving on.
+// packagedPath is where the package rollcall-envoy installs its binary. It must match packaging/envoy/nfpm.yaml.
+const packagedPath = "/usr/libexec/rollcall/envoy"
+
+// Find returns the Envoy binary to run. It tries the explicit argument, $ENVOY, "envoy" on the PATH, the cache that
+// `make envoy` fills, and the package rollcall-envoy, in that order. If the argument or $ENVOY is set but is not an
+// executable, Find returns an error instead of moving on.
 func Find(explicit string) (string, error) {
+	return findBinary(explicit, packagedPath)
+}
+
+func findBinary(explicit, packaged string) (string, error) {
 	if explicit != "" {
 		return lookUpBinary(opterr.Name("Path"), explicit)
 	}
@@ -28,11 +35,14 @@ func Find(explicit string) (string, error) {
 	if err == nil {
 		_, err = exec.LookPath(cached)
 	}
-	if err != nil {
-		return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one "+
-			"(%w): install Envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
+	if err == nil {
+		return cached, nil
 	}
-	return cached, nil
+	if _, err := exec.LookPath(packaged); err == nil {
+		return packaged, nil
+	}
+	return "", opterr.Errorf("no Envoy found: %s and $ENVOY are not set, and neither PATH nor the cache has one (%w): "+
+		"install the package rollcall-envoy, or run make envoy in a clone of rollcall", opterr.Name("Path"), err)
 }
 
 // lookUpBinary returns the executable at path. origin is the option or variable that gave the path, for the error

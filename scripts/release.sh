@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
 # Builds the archives, packages, images, SBOM and checksums of a release into the given directory. The build is
 # reproducible, because all timestamps are taken from the commit.
+#
+# scripts/package-envoy.py explains how to choose the binary of the package rollcall-envoy. ENVOY_FORMATS lists that
+# package's formats. Set it to an empty string to skip the package, which is slow to compress.
 set -euo pipefail
 out=$(realpath -m "${1:-dist}")
 cd "$(dirname "$0")/.."
@@ -47,6 +50,8 @@ packages arm64 & # xz uses only one CPU, so both architectures are packaged at o
 arm64=$!
 packages amd64
 wait $arm64
+python3 scripts/package-envoy.py --nfpm "$build/nfpm" --out "$out" --version "$number" \
+	--sbom "$out/rollcall_$number.sbom.json" --formats ${ENVOY_FORMATS-deb rpm}
 "$build/image" -build "$build" -out "$out" -version "$number"
 
 cd "$out"
