@@ -21,9 +21,9 @@ func TestOverviewBeginsWithTheCausesOfProblems(t *testing.T) {
 	t.Parallel()
 	c := newCanned(t, read(t, "incident.json"))
 	c.open("")
-	c.shows("✕ 3 problems 95 requests/s, 9.8% failing · 2 Envoys, 2 EDS servers · 1 override zone eu-1c: none of its 21 endpoints is up")
+	c.shows("✕ 3 problems 95 requests/s, 9.8% failed attempts · 2 Envoys, 2 EDS servers · 1 override zone eu-1c: none of its 21 endpoints is up")
 	c.shows("13 related findings billing: 44 % of the requests fail")
-	c.until("document.title === '✕ 3 problems · 95/s, 9.8% failing · rollcall'")
+	c.until("document.title === '✕ 3 problems · 95/s, 9.8% failed attempts · rollcall'")
 	c.until("says(document.querySelector('tbody tr')).startsWith('orders 0 of 6 0/2')")
 
 	for _, width := range []int64{390, 1440} {

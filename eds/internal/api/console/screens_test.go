@@ -79,7 +79,7 @@ func TestChartsHaveAxesAndShowTheValueUnderThePointer(t *testing.T) {
 	}
 	for _, screen := range []string{"#/services/shop", "#/"} {
 		c.open(screen)
-		pointAtRightEdge("svg.area", "37 requests/s, 2 failed/s")
+		pointAtRightEdge("svg.area", "37 requests/s, 2 failed attempts/s")
 		pointAtRightEdge("svg.past", "some endpoints down")
 	}
 }
@@ -162,4 +162,50 @@ func TestFindingIsDismissedWithAReason(t *testing.T) {
 	c.until("click('', 'Dismiss')")
 	c.wrote(`POST /dismissals {"kind":"cut_off","name":"edge-2","reason":"retired"}`)
 	c.until("!document.querySelector('dialog')")
+}
+
+func TestEnvoysScreenShowsTheWholeFleetAndItsCallers(t *testing.T) {
+	t.Parallel()
+	elsewhere := object{"node": "edge-1", "transport": "ads", "peer": "10.0.0.2:4000", "server": "10.0.0.6:7946", "connected": ago(time.Hour)}
+	report := object{
+		"node": "edge-2", "address": "10.0.0.3", "exits": 4, "problem": "keeps exiting",
+		"usage": object{"last_minute": object{"requests": 4510, "server_errors": 3, "no_route": 40}, "open_files": 61, "file_limit": 1024},
+	}
+	c := openShop(t, "#/envoys", object{
+		"clients":          object{"clients": []object{}, "elsewhere": 1},
+		"clients?all=true": object{"clients": []object{elsewhere}, "envoys": []object{report}, "unreachable": []string{"10.0.0.9:7946"}},
+	})
+	c.shows("edge-1 ✓ all 0 ads 10.0.0.2:4000 10.0.0.6:7946")
+	c.shows("edge-2 on 10.0.0.3 ✕ keeps exiting 4,510 3 40 0 61 of 1,024 4")
+	c.shows("did not answer: 10.0.0.9:7946")
+}
+
+func TestMachinesScreenListsAMachineWithoutEndpoints(t *testing.T) {
+	t.Parallel()
+	edge := object{"name": "edge", "ip_address": "10.0.0.2", "role": "envoy", "until": ago(-73 * time.Hour)}
+	c := openShop(t, "#/places", object{"machines": object{"machines": []object{edge}}}, shopHost("10.0.0.7", "1"))
+	c.shows("machine edge 10.0.0.2 no endpoints envoy expires in 3d")
+}
+
+func TestZoneColumnsAreLeftOutIfNothingHasAZone(t *testing.T) {
+	t.Parallel()
+	overview := object{"at": ago(0), "every_s": 10, "services": []object{
+		{"name": "shop", "served": 1, "of": 1, "zones": []object{{"zone": "", "served": 1, "of": 1}}, "bar": "uuuu"},
+	}}
+	c := openShop(t, "", object{"overview": overview}, withField(shopHost("10.0.0.7", "1"), "tags", object{}))
+	for screen, header := range map[string]string{"#/": "In service Availability", "#/services": "Problem Tags", "#/services/shop": "Weight Acknowledged"} {
+		c.open(screen)
+		c.shows(header)
+	}
+}
+
+func TestTimelineDoesNotCallFailedAttemptsAnOutage(t *testing.T) {
+	t.Parallel()
+	begin := time.Now().Add(-time.Hour)
+	period := object{"service": "shop", "begin": begin, "end": begin.Add(2 * time.Minute), "cause": "a cause", "failed": 377}
+	outages := []object{withField(period, "partial", true), withField(withField(period, "service", "cart"), "estimated", 300)}
+	c := openShop(t, "#/timeline", object{"timeline": object{"outages": outages}})
+	c.shows("1 outage, 1 period with failed attempts")
+	c.shows("shop ◐ some attempts failed for 2m, 377 failed attempts: a cause")
+	c.shows("cart ✕ outage for 2m, 77 failed attempts, about 300 requests found no endpoint: a cause")
 }

@@ -19,7 +19,12 @@ const tests = {
   },
   'a reused address belongs to the latest machine that is not revoked': (is) => {
     const machines = [machine('new', '10.0.0.7', 2), machine('old', '10.0.0.7'), machine('revoked', '10.0.0.7', 3, { revoked: '2026-01-01' })]
-    is(keys(group([host('10.0.0.7')], machines)), 'machine new')
+    is(keys(group([host('10.0.0.7')], machines).filter((p) => p.hosts.size > 0)), 'machine new')
+    is(keys(group([], machines)), 'machine new,machine old')
+  },
+  'a joined machine without endpoints is listed until it leaves': (is) => {
+    const places = group([], [machine('edge', '10.0.0.2', 1, { role: 'envoy' }), machine('gone', '10.0.0.3', 1, { left: '2026-01-01' })])
+    is(places.map((p) => `${p.key} ${p.joined.role}`).join(), 'machine edge envoy')
   },
   'machines that share a name are listed by address': (is) => {
     is(keys(group([host('10.0.0.7'), host('10.0.0.8')], [...web1, machine('web-1', '10.0.0.8')])), 'address 10.0.0.7,address 10.0.0.8')

@@ -20,7 +20,7 @@ const tests = {
     is(causesOf([{ ...zone, because: 'part web' }, web]).reduce((n, c) => n + 1 + c.follows.length, 0), 2)
   },
   'the title has the verdict, and how many requests fail': (is) => {
-    is(titleOf(live(load(empty, 'status', verdict([zone, web], { requests: { per_s: 95.1, failed: 0.098 } })))), '✕ 1 problem · 95/s, 9.8% failing · rollcall')
+    is(titleOf(live(load(empty, 'status', verdict([zone, web], { requests: { per_s: 95.1, failed: 0.098 } })))), '✕ 1 problem · 95/s, 9.8% failed attempts · rollcall')
     is(titleOf(live(load(empty, 'status', verdict([], { requests: { per_s: 2.31 } })))), '✓ All is well · 2.3/s · rollcall')
     is(titleOf(empty), 'rollcall')
   },

@@ -3,7 +3,7 @@
 
 import { addressOf, byName, conditionOf } from './words.js'
 
-/** @typedef {{ name: string, ip_address: string, until: string, revoked?: string }} Machine */
+/** @typedef {{ name: string, ip_address: string, role: string, until: string, revoked?: string, left?: string }} Machine */
 /** @typedef {{ ip_address: string, port: number, served: boolean, tags: Record<string, string> }} Host */
 /** @typedef {{ id: string, selector?: Record<string, string> }} Override */
 /**
@@ -13,6 +13,7 @@ import { addressOf, byName, conditionOf } from './words.js'
  * @property {string} kind - one of kinds
  * @property {string} name
  * @property {string} [address] - the address of a joined machine
+ * @property {Machine} [joined] - the record of a joined machine
  * @property {Map<string, Host>} hosts - by service and address
  * @property {Set<string>} services
  * @property {Override[]} overrides - the active drains
@@ -21,27 +22,19 @@ import { addressOf, byName, conditionOf } from './words.js'
 const kinds = ['zone', 'machine', 'address']
 
 /**
- * namesByAddress maps each address to a machine's name, ignoring revoked machines. Addresses are reused, so an address
- * belongs to the machine whose certificate was issued last.
- * @param {Machine[]} machines
- */
-function namesByAddress(machines) {
-  const oldestFirst = machines.filter((m) => !m.revoked).sort((a, b) => Date.parse(a.until) - Date.parse(b.until))
-  return new Map(oldestFirst.map((m) => [m.ip_address, m.name]))
-}
-
-/**
- * placesOf lists every place that has an endpoint or is drained.
+ * placesOf lists every machine that has joined, and every other place that has an endpoint or is drained.
  * @param {Iterable<{ name: string, hosts: Host[] }>} services
  * @param {Iterable<Override>} overrides
  * @param {Machine[]} machines
  * @returns {Place[]}
  */
 export function placesOf(services, overrides, machines) {
-  const names = namesByAddress(machines)
+  // Addresses are reused, so an address belongs to the machine whose certificate was issued last.
+  const oldestFirst = machines.filter((m) => !m.revoked).sort((a, b) => Date.parse(a.until) - Date.parse(b.until))
+  const owners = new Map(oldestFirst.map((m) => [m.ip_address, m]))
   /** @type {Map<string, number>} */
   const uses = new Map()
-  for (const name of names.values()) uses.set(name, (uses.get(name) ?? 0) + 1)
+  for (const { name } of owners.values()) uses.set(name, (uses.get(name) ?? 0) + 1)
   /** @type {Map<string, Place>} */
   const places = new Map()
   /** @type {(kind: string, name: string) => Place} */
@@ -54,8 +47,12 @@ export function placesOf(services, overrides, machines) {
   // A name that several machines share cannot tell them apart, so those are listed by address.
   /** @param {string} ip */
   const joinedMachine = (ip) => {
-    const name = names.get(ip)
+    const name = owners.get(ip)?.name
     return name && uses.get(name) === 1 ? Object.assign(place('machine', name), { address: ip }) : undefined
+  }
+  for (const m of oldestFirst.filter((m) => !m.left)) {
+    if (owners.get(m.ip_address) === m) (joinedMachine(m.ip_address) ?? place('address', m.ip_address)).joined = m
+    else if (!uses.has(m.name)) place('machine', m.name).joined = m // Its address now belongs to another machine.
   }
   for (const o of overrides) {
     const { zone, ip, 'tag.machine': machine } = o.selector ?? {}

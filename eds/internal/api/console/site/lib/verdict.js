@@ -49,7 +49,7 @@ export function verdictOf({ status, link, unread }) {
 export function requestsOf(status) {
   const { per_s: perSecond, failed } = status?.requests ?? {}
   if (!perSecond) return []
-  return [`${figure(perSecond)} requests/s`, failed > 0 && `${percent(failed)} failing`].filter(Boolean)
+  return [`${figure(perSecond)} requests/s`, failed > 0 && `${percent(failed)} failed attempts`].filter(Boolean)
 }
 
 // titleOf is the title of the tab: its beginning is all that many tabs have room for.

@@ -34,7 +34,7 @@ export const figure = (n) => (n >= 10 ? Math.round(n).toLocaleString('en') : Str
 
 // loadOf says how many requests there are, and how many of them fail.
 export const loadOf = (load) => `${figure(load.requests_per_second)} requests/s` +
-  (load.failed_per_second > 0 ? `, ${percent(load.failed_per_second / load.requests_per_second)} failing` : '') + `, ${load.in_flight} in flight`
+  (load.failed_per_second > 0 ? `, ${percent(load.failed_per_second / load.requests_per_second)} failed attempts` : '') + `, ${load.in_flight} in flight`
 
 export const percent = (share) => (share >= 0.0995 || share === 0 ? Math.round(share * 100) : (share * 100).toFixed(1)) + '%'
 
@@ -89,7 +89,7 @@ export function conditionOf(host) {
   const said = (word, reason = causeOf(host)) => ({ word, mark: marks[word], reason })
   if (served && !answering.includes(state)) return said('failing')
   if (served && load?.requests_per_second >= failingFrom.rate && load.failed_per_second >= failingFrom.share * load.requests_per_second) {
-    return said('failing', `${causeOf(host)}, but ${percent(load.failed_per_second / load.requests_per_second)} of its requests fail`)
+    return said('failing', `${causeOf(host)}, but ${percent(load.failed_per_second / load.requests_per_second)} of attempts fail`)
   }
   if (served) return said('up')
   if (answering.includes(state)) return said('out', host.cause ?? '') // what it answers is not the reason

@@ -107,9 +107,9 @@ export function requestChart(app, id, { from, to, points }, { compact = false } 
     const at = from + fraction * (to - from)
     if (at < points[0].at - (to - from) / 60) return `${clock(at)} · no data`
     const nearest = points.reduce((a, b) => (Math.abs(b.at - at) < Math.abs(a.at - at) ? b : a))
-    return `${clock(nearest.at)} · ${figure(nearest.total)} requests/s, ${figure(nearest.failed)} failed/s`
+    return `${clock(nearest.at)} · ${figure(nearest.total)} requests/s, ${figure(nearest.failed)} failed attempts/s`
   }
-  const label = `Up to ${figure(peak)} requests and ${figure(peakFailed)} failures per second`
+  const label = `Up to ${figure(peak)} requests and ${figure(peakFailed)} failed attempts per second`
   return h('div', { class: compact ? 'chart compact' : 'chart' },
     h('div', { class: 'y-axis' }, (compact ? [limit] : [limit, limit / 2, 0]).map((rate) => h('span', {}, `${figure(rate)}/s`))),
     withValues(app, id, describe, h('svg', { class: 'area', viewBox: '0 0 1000 100', preserveAspectRatio: 'none', role: 'img', 'aria-label': label },

@@ -123,11 +123,11 @@ function rows(app, fleet, status) {
   return table([
     ['Service', (s) => h('a', { href: link(['services', s.name]), 'data-row': true }, s.name)],
     ['In service', (s) => h('span', { class: 'count ' + kindOf(s, trouble) }, `${s.served} of ${s.of}`, s.out > 0 && h('small', {}, ` ⊘ ${s.out} out`))],
-    ...zones,
+    ...(sorted.zones.some((place) => place !== placeOf({})) ? zones : []),
     ...(sorted.list.some((s) => s.done) ? [
       ['Requests (last 10 min)', (s) => requestChart(app, 'requests ' + s.name, seriesOf(fleet, s, 10), { compact: true }), 'wide'],
       ['Requests/s', (s) => (s.per_s ? figure(s.per_s) : ''), 'number'],
-      ['Failed', (s) => (s.failed > 0 ? h('b', { class: s.failed >= 0.1 && trouble ? 'bad' : '' }, percent(s.failed)) : s.per_s ? '0%' : ''), 'number'],
+      ['Failed attempts', (s) => (s.failed > 0 ? h('b', { class: s.failed >= 0.1 && trouble ? 'bad' : '' }, percent(s.failed)) : s.per_s ? '0%' : ''), 'number'],
     ] : []),
     ['Availability (last 30 min)', (s) => availabilityChart(app, 'availability ' + s.name, fleet, s.bar, { compact: true }), 'wide'],
     ['Overrides', (s) => s.set?.join(', '), 'wide text'],

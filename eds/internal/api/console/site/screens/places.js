@@ -34,14 +34,18 @@ export function places(app) {
     table([
       ['Name', (p) => [h('span', { class: 'quiet' }, p.kind, ' '), h('b', {}, p.name)]],
       ...(grouped.list.some((p) => p.address) ? [['Address', (p) => p.address, 'wide']] : []),
-      ['In service', ({ health }) => h('span', { class: 'count ' + health.kind }, `${marks[health.kind]} ${health.served} of ${health.of}`)],
-      ['', (p) => may(app) && (p.overrides.length > 0 ? h('button', { onclick: () => undrain(app, p) }, 'Undrain') : h('button', { onclick: () => drain(app, p) }, 'Drain'))],
+      ['In service', ({ health }) => health.of === 0 ? h('span', { class: 'quiet' }, 'no endpoints') : h('span', { class: 'count ' + health.kind }, `${marks[health.kind]} ${health.served} of ${health.of}`)],
+      ...(grouped.list.some((p) => p.joined) ? [['Role', (p) => p.joined?.role, 'wide'], ['Certificate', (p) => p.joined?.until && expiry(app.now, p.joined.until), 'wide']] : []),
+      ['', (p) => may(app) && (p.overrides.length > 0 ? h('button', { onclick: () => undrain(app, p) }, 'Undrain') : p.hosts.size > 0 && h('button', { onclick: () => drain(app, p) }, 'Drain'))],
       ['Drained', ({ overrides: [o] }) => o && `by ${o.actor || 'an operator'}${o.reason ? ` (${o.reason})` : ''}${o.until ? `, expires in ${age(app.now, o.until)}` : ''}`, 'wide text'],
       ['Services', (p) => [[...p.services].slice(0, 8).map((name, i) => [i > 0 && ', ', h('a', { href: link(['services', name]) }, name)]), p.services.size > 8 && ` and ${p.services.size - 8} more`], 'wide text'],
-    ], list, { key: (p) => p.key, label: 'Zones and machines', rowClass: (p) => p.health.kind }),
+    ], list, { key: (p) => p.key, label: 'Zones and machines', rowClass: (p) => (p.hosts.size + p.overrides.length > 0 ? p.health.kind : '') }),
     containers.length > 0 && [h('h2', {}, 'Containers that are not served'), containers],
   ]
 }
+
+/** @type {(now: number, until: string) => string} */
+const expiry = (now, until) => (Date.parse(until) > now ? `expires in ${age(now, until)}` : `✕ expired ${age(now, until)} ago`)
 
 const titleOf = (p) => `${p.kind} ${p.name} (${count(p.hosts.size, 'endpoint')})`
 

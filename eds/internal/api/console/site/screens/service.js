@@ -108,7 +108,7 @@ function columns(app, s, chosen, toggle) {
     ['Share', (host) => (host.served ? percent((host.tags.load_balancing_weight ?? 1) / total) : '–'), 'wide number'],
     ...requestColumns(s),
     ['Weight', (host) => host.tags.load_balancing_weight ?? 1, 'wide number'],
-    ['Zone', (host) => host.tags.az ?? '', 'wide'],
+    ...(s.hosts.some((host) => host.tags.az) ? [['Zone', (host) => host.tags.az ?? '', 'wide']] : []),
     ['Acknowledged', (host) => acked(host), 'wide'],
   ]
   if (!may(app)) return all
@@ -128,7 +128,7 @@ const versionTags = ({ hosts, split }) => [...new Set(['version', 'canary', spli
 
 // requestColumns are those of the requests, if any are reported.
 function requestColumns(s) {
-  return s.load ? [['Requests/s', ({ load }) => load && [figure(load.requests_per_second), load.failed_per_second > 0 && h('b', {}, ` ✕ ${percent(load.failed_per_second / load.requests_per_second)}`)], 'wide number'],
+  return s.load ? [['Requests/s', ({ load }) => load && [figure(load.requests_per_second), load.failed_per_second > 0 && h('b', {}, ` ✕ ${percent(load.failed_per_second / load.requests_per_second)} failed attempts`)], 'wide number'],
     ['In flight', ({ load }) => load?.in_flight ?? '', 'wide number']] : []
 }
 

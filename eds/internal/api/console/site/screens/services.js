@@ -29,11 +29,12 @@ export function found(app, all, hint, textOf) {
 }
 
 function columns(app) {
+  const hasZones = [...app.state.services.values()].some((s) => s.hosts.some((host) => host.tags.az))
   return [
     ['Service', (s) => h('a', { href: link(['services', s.name]), 'data-row': true }, s.name)],
     ['In service', (s) => [bar(s), ` ${tally(s).served} of ${tally(s).of}`]],
     ['Problem', (s) => troubleOf(app, s), 'text'],
-    ['Endpoints per zone', (s) => phrases([...tally(s).zones].sort(([a], [b]) => byName(a, b)).map(([zone, n]) => `${zone || 'no zone'} (${n})`)), 'wide text'],
+    ...(hasZones ? [['Endpoints per zone', (s) => phrases([...tally(s).zones].sort(([a], [b]) => byName(a, b)).map(([zone, n]) => `${zone || 'no zone'} (${n})`)), 'wide text']] : []),
     ['Tags', (s) => versions(s), 'wide text'],
     ['Acknowledged', (s) => acknowledged(app, s), 'wide'],
     ...([...app.state.services.values()].some((s) => s.mode !== 'auto') ? [['Manual list', (s) => ({ pin: 'pinned', merge: 'merged' })[s.mode], 'wide']] : []),

@@ -9,7 +9,7 @@ import { since } from './history.js'
 
 const spans = [['1h', 1], ['8h', 8], ['24h', 24]]
 
-/** @typedef {{ service: string, begin: string, end?: string, cause: string, failed: number, estimated?: number }} Outage */
+/** @typedef {{ service: string, begin: string, end?: string, cause: string, failed: number, estimated?: number, partial?: boolean }} Outage */
 /** @typedef {{ at: string, service?: string, text: string, actor?: string, reason?: string }} Mark */
 
 export function timeline(app) {
@@ -24,14 +24,14 @@ export function timeline(app) {
   return [
     h('h1', {}, 'Timeline'), line,
     h('div', { class: 'tools' }, since(app, spans.map(([id]) => id), span),
-      value && h('span', { class: 'quiet' }, `${count(outages.length, 'outage')}, ${count(marks.length, 'change')} by operators`)),
+      value && h('span', { class: 'quiet' }, `${summarize(outages)}, ${count(marks.length, 'change')} by operators`)),
     problem && h('p', { class: 'banner bad' }, problem),
     value && all.length === 0 && h('p', { class: 'empty' }, `There were no outages or operator changes in the last ${span}.`),
     all.length > 0 && h('div', { class: 'lanes' },
       lane('', '', timeAxis(app.now - hours * 3_600_000, app.now)),
       lane('', 'Operator changes', strip(`${count(marks.length, 'change')} by operators`, marks.map((m, i) => h('rect', { key: m.at + i, class: 'out', x: x(m.at), y: 2, width: 3, height: 16 }, h('title', {}, `${moment(m.at)}: ${m.text}`))))),
-      lanes.map(([name, own]) => lane(link(['services', name], { tab: 'history' }), name, strip(`${name}: ${count(own.length, 'outage')}`, own.map((o) =>
-        h('rect', { key: o.begin, class: 'bad', x: x(o.begin), y: 4, height: 12, width: Math.max((o.end ? x(o.end) : 1000) - x(o.begin), 3) }, h('title', {}, `${moment(o.begin)}: ${o.cause}`))))))),
+      lanes.map(([name, own]) => lane(link(['services', name], { tab: 'history' }), name, strip(`${name}: ${summarize(own)}`, own.map((o) =>
+        h('rect', { key: o.begin, class: o.partial ? 'held' : 'bad', x: x(o.begin), y: 4, height: 12, width: Math.max((o.end ? x(o.end) : 1000) - x(o.begin), 3) }, h('title', {}, `${moment(o.begin)}: ${o.cause}`))))))),
     h('ul', { class: 'plain entries' }, all.map(([at, service, text], i) => h('li', { key: at + i }, h('time', { datetime: at, title: moment(at) }, moment(at).slice(5, 19)), ' ',
       service && h('a', { href: link(['services', service]) }, service), ' ', text))),
   ]
@@ -43,8 +43,21 @@ const strip = (label, content) => h('svg', { viewBox: '0 0 1000 20', preserveAsp
 /** @param {Outage} o */
 function outage(app, o) {
   const lasted = o.end ? age(Date.parse(o.end), o.begin) : `${age(app.now, o.begin)} so far`
-  const failed = o.failed > 0 && `, ${o.estimated === o.failed ? 'about ' : ''}${count(o.failed, 'request')} failed${o.estimated && o.estimated < o.failed ? `, ${o.estimated.toLocaleString('en')} of them estimated` : ''}`
-  return [h('b', { class: 'bad' }, '✕ outage for ', lasted), failed, `: ${o.cause}`]
+  const estimated = o.estimated ?? 0
+  const attempts = o.failed > estimated && `, ${count(o.failed - estimated, 'failed attempt')}`
+  const unserved = estimated > 0 && `, about ${count(estimated, 'request')} found no endpoint`
+  const heading = o.partial ? h('b', { class: 'held' }, '◐ some attempts failed for ', lasted) : h('b', { class: 'bad' }, '✕ outage for ', lasted)
+  return [heading, attempts, unserved, `: ${o.cause}`]
+}
+
+/**
+ * summarize counts the outages apart from the periods in which only some attempts failed.
+ * @param {Outage[]} list
+ */
+function summarize(list) {
+  const partial = list.filter((o) => o.partial).length
+  const outages = count(list.length - partial, 'outage')
+  return partial > 0 ? `${outages}, ${count(partial, 'period')} with failed attempts` : outages
 }
 
 /** @param {Mark} m */
