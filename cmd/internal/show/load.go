@@ -17,7 +17,8 @@ func loadCells(l *client.Load) []string {
 	return []string{formatNumber(l.Requests), errorRate(*l), strconv.FormatUint(l.InFlight, 10)}
 }
 
-// errorRate formats the percentage of requests that fail, or returns "" if there are no requests.
+// errorRate formats the percentage of attempts that fail, or returns "" if there are none. Clients report attempts,
+// so it includes those that a retry has saved.
 func errorRate(l client.Load) string {
 	if l.Requests == 0 {
 		return ""
@@ -37,7 +38,7 @@ func formatNumber(n float64) string {
 func describeLoad(l client.Load) string {
 	text := formatNumber(l.Requests) + " a second"
 	if l.Failed > 0 {
-		text += ", " + errorRate(l) + " fail"
+		text += ", " + errorRate(l) + " failed attempts"
 	}
 	return text + fmt.Sprintf(", %d in flight", l.InFlight)
 }

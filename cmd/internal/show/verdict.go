@@ -62,7 +62,7 @@ func Verdict(w io.Writer, v client.Verdict) error {
 	printLine("endpoints  %d of %d in service, %d lost within an hour",
 		v.Endpoints.Served, v.Endpoints.Known, v.Endpoints.Lost)
 	if share := v.Requests.Failed; share != nil {
-		printLine("requests   %s a second, %s %% fail", formatNumber(v.Requests.Each), formatNumber(100**share))
+		printLine("requests   %s a second, %s%% failed attempts", formatNumber(v.Requests.Each), formatNumber(100**share))
 	}
 	printLine("Envoys     %d, %d behind, %d refusing", v.Clients.Connected, v.Clients.Behind, v.Clients.Refusing)
 	printLine("overrides  %d, %d expiring within an hour, %d without expiry",

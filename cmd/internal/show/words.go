@@ -57,7 +57,7 @@ func DisplayStatus(h client.Host) (status, reason string) {
 	case h.Served && !healthy:
 		return statusFailing, reason
 	case h.Served && l != nil && l.Requests >= minFailingRequestRate && l.Failed >= minFailingShare*l.Requests:
-		return statusFailing, reason + ", but " + errorRate(*l) + " of its requests fail"
+		return statusFailing, reason + ", but " + errorRate(*l) + " of attempts fail"
 	case h.Served:
 		return statusUp, reason
 	case healthy:

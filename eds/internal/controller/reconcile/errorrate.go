@@ -44,7 +44,7 @@ func (r *Ramps) checkErrorRate(s registry.Service, ramp override.Ramp) string {
 	}
 	for _, group := range [][2]split.Requests{recent, wholeStep} {
 		if ramp.Split.Ramp.IsFailing(group[0], group[1]) {
-			return fmt.Sprintf("%d of its last %d requests failed", group[0].Failed, group[0].Done)
+			return fmt.Sprintf("%d of its last %d attempts failed", group[0].Failed, group[0].Done)
 		}
 	}
 	return ""

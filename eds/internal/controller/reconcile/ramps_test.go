@@ -187,7 +187,7 @@ func TestRampIsTakenBackForWhatItNames(t *testing.T) {
 			web.Guard = &registry.Guard{Held: 1}
 			r.snap = registrytest.Settled(web)
 		},
-		"20 of its last 100 requests failed": func(r *rampFixture) { r.failed = 20 },
+		"20 of its last 100 attempts failed": func(r *rampFixture) { r.failed = 20 },
 		`client "edge-1" rejected an update`: func(r *rampFixture) { r.nack = &ledger.NACK{At: time.Now()} },
 	} {
 		t.Run(name, func(t *testing.T) {

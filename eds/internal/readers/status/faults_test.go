@@ -258,7 +258,7 @@ func partsOfAFleet() []part {
 			"problem partition: from zone b"}},
 		hangs: []fault{{"requests time out", inputIs(func(in *Input) {
 			in.Traffic = map[string]loadstats.Traffic{"web": {Requests: loadstats.Requests{Done: 300, Failed: 100}}}
-		}), "problem failing: 33% of requests"}},
+		}), "problem failing: 33% of attempts"}},
 		misconfigured: []fault{
 			{"a firewall blocks the port", requestsFail(loadstats.Verdict{}), "problem lying: its health check passes"},
 			{"it does, and the Envoy sends no load reports", nothingArrives, "unseen: only the Envoy knows"},

@@ -113,7 +113,7 @@ func TestFailuresOfAllClientsCountTogether(t *testing.T) {
 	a.Traffic = map[string]loadstats.Requests{"web": {Done: 60, Failed: 30}, "cart": {Done: 30, Failed: 5}}
 	b.Traffic = map[string]loadstats.Requests{"web": {Done: 940}, "cart": {Done: 30, Failed: 5}}
 	v := MergeReports([]Report{a, b}, nil)
-	if len(v.Problems) != 1 || v.Problems[0].Text != "cart: 17% of requests are failing" || len(v.Problems[0].SeenBy) != 2 || *v.Requests.Failed != 40./1060 {
+	if len(v.Problems) != 1 || v.Problems[0].Text != "cart: 17% of attempts are failing" || len(v.Problems[0].SeenBy) != 2 || *v.Requests.Failed != 40./1060 {
 		t.Errorf("%+v, %v fail", v.Problems, *v.Requests.Failed)
 	}
 }

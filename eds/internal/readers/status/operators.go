@@ -225,7 +225,7 @@ func findFailingServices(
 			Service: name,
 			Command: "rollcall hosts " + shellQuote(name),
 			Because: causes.keyForService(name),
-			Text:    fmt.Sprintf("%s: %.0f%% of requests are failing", name, 100*float64(n.Failed)/float64(n.Done)),
+			Text:    fmt.Sprintf("%s: %.0f%% of attempts are failing", name, 100*float64(n.Failed)/float64(n.Done)),
 		})
 	}
 	return found
