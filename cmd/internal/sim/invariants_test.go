@@ -121,14 +121,19 @@ func (w *world) endpointWasRemoved(e *envoy, t target, shortfall int) {
 }
 
 // looksSilentTo reports whether a server must take an application for dead (docs/failure.md, "When an endpoint does not
-// answer"): it reaches neither the application nor any other server, but at least half of the service.
+// answer"): it reaches neither the application nor any other server, but is not isolated, and its health checks fail for
+// at most half of the service. It does not check endpoints with a TTL, and may leave containers to their agents.
 func (w *world) looksSilentTo(observer *machine, a *app) bool {
 	return slices.ContainsFunc(w.faultsOf(observer), func(f *fault) bool {
 		isCut := func(m *machine) bool { return slices.Contains(f.cutFrom, m) }
 		hasWitness := slices.ContainsFunc(w.servers, func(s *server) bool { return s.machine != observer && !isCut(s.machine) })
 		all := filter(w.slots, func(s *slot) bool { return s.service == a.service })
-		unreachable := filter(all, func(s *slot) bool { return isCut(s.machine) })
-		return isCut(a.machine) && !hasWitness && 2*len(unreachable) <= len(all)
+		failing := filter(all, func(s *slot) bool {
+			isChecked := s.kind != throughConsul && s.kind != inContainer
+			return isChecked && isCut(s.machine) && s.app.isAvailable() && !w.mayBeDrained(s.app.target())
+		})
+		isIsolated := !slices.ContainsFunc(w.slots, func(s *slot) bool { return !isCut(s.machine) })
+		return isCut(a.machine) && !hasWitness && !isIsolated && 2*len(failing) <= len(all)
 	})
 }
 
