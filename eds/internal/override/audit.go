@@ -1,9 +1,11 @@
 package override
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,6 +58,9 @@ const (
 	// maxAuditSkew is how far the clock may have been set back between two entries. Entries are stored in the order in
 	// which they were written, so their times are not necessarily sorted.
 	maxAuditSkew = 24 * time.Hour
+
+	// lateSyncDelay is how old a change must be when it arrives to be listed at its own time instead of its arrival.
+	lateSyncDelay = time.Second
 )
 
 var (
@@ -72,7 +77,12 @@ type AuditEntry struct {
 	Override Override  `json:"Override"`         // The new override.
 	Before   *Override `json:"Before,omitempty"` // The override that was replaced. For Overtaken, the one that won.
 	Key      string    `json:"Key,omitempty"`    // See AuditEvent.Key.
+	// When this server learned of a change that another server made earlier, at At. Otherwise zero.
+	SyncedAt time.Time `json:"SyncedAt,omitzero"`
 }
+
+// writtenAt returns when the entry was added to this server's log, which is the order of the entries.
+func (e AuditEntry) writtenAt() time.Time { return cmp.Or(e.SyncedAt, e.At) }
 
 // Audit returns up to limit entries, newest first, leaving out those made earlier than notBefore. If cursor is the ID
 // of an entry, only older entries are returned. Unreadable entries are skipped and reported.
@@ -90,7 +100,7 @@ func (s *Store) Audit(notBefore time.Time, limit int, cursor string) ([]AuditEnt
 				s.reportUnreadableEntry(k, err)
 				continue
 			}
-			if e.At.Before(notBefore.Add(-maxAuditSkew)) {
+			if e.writtenAt().Before(notBefore.Add(-maxAuditSkew)) {
 				break
 			}
 			if e.At.Before(notBefore) {
@@ -190,6 +200,11 @@ func (s *Store) RecordEvent(event AuditEvent) error {
 // addAudit adds an audit entry for a change that replaced prev with r.
 func (b *batch) addAudit(action Action, r, prev record) {
 	e := AuditEntry{At: WallTime(b.now), Action: action, Override: r.Override}
+	// An override's stamp is the time of its change, except that it says nothing about the expiry.
+	changedAt := time.UnixMilli(r.Stamp.Wall)
+	if action != Expired && b.now.Sub(changedAt) > lateSyncDelay {
+		e.At, e.SyncedAt = WallTime(changedAt), e.At
+	}
 	if prev.active || action == Overtaken {
 		e.Before = &prev.Override
 	}
@@ -233,7 +248,9 @@ func (a *auditLog) append(tx *bbolt.Tx, entries []AuditEntry, now time.Time) err
 	b := tx.Bucket(auditBucket)
 	stamps := tx.Bucket(stampsBucket)
 	b.FillPercent = 0.9 // Pages can be fuller, because keys are only appended.
-	for _, e := range entries {
+	// A sync delivers its changes in no particular order.
+	byTime := func(x, y AuditEntry) int { return x.At.Compare(y.At) }
+	for _, e := range slices.SortedStableFunc(slices.Values(entries), byTime) {
 		v, err := json.Marshal(e)
 		if err != nil {
 			return err
@@ -263,7 +280,7 @@ func (a *auditLog) prune(b, stamps *bbolt.Bucket, now time.Time, limit int) erro
 		}
 		e, err := readEntry(k, v)
 		isWithinLimits := a.next-a.first <= maxAuditEntries && a.bytes <= maxAuditBytes
-		isWorthKeeping := err == nil && now.Sub(e.At) <= auditRetention
+		isWorthKeeping := err == nil && now.Sub(e.writtenAt()) <= auditRetention
 		if isWithinLimits && isWorthKeeping {
 			return nil
 		}

@@ -185,3 +185,26 @@ func TestAuditContinuesFromAnyPosition(t *testing.T) {
 		}
 	}
 }
+
+func TestSyncedChangesKeepTheirTimeAndHideNoLaterEntry(t *testing.T) {
+	j := newJournal(t)
+	if err := j.store.RecordEvent(AuditEvent{Action: KeyAdded, Actor: "here"}); err != nil {
+		t.Fatal(err)
+	}
+	changedAt := WallTime(time.Now().Add(-72 * time.Hour))
+	synced := Override{
+		Key: Key{Service: "shop", Endpoint: "10.0.0.7:9000"}, Weight: 5, Actor: "elsewhere", Since: changedAt,
+		Stamp: replica.Stamp{Wall: changedAt.UnixMilli(), Server: uuid.Max},
+	}
+	if _, err := j.store.Merge([]Override{synced}); err != nil {
+		t.Fatal(err)
+	}
+	all, err := j.store.Audit(time.Time{}, 10, "")
+	if err != nil || len(all) != 2 || all[0].At.Sub(changedAt).Abs() > time.Second {
+		t.Errorf("the log has %+v (%v), want a change at %s", all, err, changedAt)
+	}
+	recent, err := j.store.Audit(time.Now().Add(-time.Hour), 10, "")
+	if err != nil || len(recent) != 1 || recent[0].Action != KeyAdded {
+		t.Errorf("the last hour has %+v (%v), want only the local event", recent, err)
+	}
+}
