@@ -62,7 +62,8 @@ func checkBackupTarget(path string) error {
 		return errors.New("a backup cannot be written to standard output: specify a file")
 	}
 	info, err := os.Lstat(path)
-	if err != nil || info.Mode().IsRegular() && info.Size() == 0 {
+	isEmptyFile := err == nil && info.Mode().IsRegular() && info.Size() == 0
+	if err != nil || isEmptyFile {
 		return nil // If the path is inaccessible, writing the file reports that.
 	}
 	if info.Mode().IsRegular() {

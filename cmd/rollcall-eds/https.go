@@ -55,7 +55,8 @@ func (h *httpsFlags) requireTLSDir(fs *pflag.FlagSet) error {
 	new(httpsFlags).add(httpsSet)
 	var ignored []string
 	httpsSet.VisitAll(func(f *pflag.Flag) {
-		if !h.isEnabled() && f.Name != "tls-dir" && f.Name != "https" && fs.Changed(f.Name) {
+		enablesHTTPS := f.Name == "tls-dir" || f.Name == "https"
+		if !h.isEnabled() && !enablesHTTPS && fs.Changed(f.Name) {
 			ignored = append(ignored, "--"+f.Name)
 		}
 	})

@@ -193,7 +193,8 @@ func (s *securityScan) checkAddresses() (reachable bool) {
 	}
 	// An upstream without --gossip gossips at its --address.
 	ip, err := netip.ParseAddr(s.flagValue("address"))
-	return reachable || err == nil && !ip.IsLoopback()
+	hasExternalAddress := err == nil && !ip.IsLoopback()
+	return reachable || hasExternalAddress
 }
 
 // checkOptionalProtections adds a finding for each additional protection that the command does not use.

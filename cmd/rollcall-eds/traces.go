@@ -50,8 +50,8 @@ func (o otelEnv) apply(opts *eds.Options) {
 // variable for traces, in which case it is used as is, without appending a path.
 func (o otelEnv) endpoint() (tracesOnly bool, endpointURL string, err error) {
 	exporters := strings.FieldsFunc(o.getenv("OTEL_TRACES_EXPORTER"), func(r rune) bool { return r == ',' || r == ' ' })
-	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") ||
-		len(exporters) > 0 && !slices.Contains(exporters, "otlp") {
+	usesOtherExporter := len(exporters) > 0 && !slices.Contains(exporters, "otlp")
+	if strings.EqualFold(o.getenv("OTEL_SDK_DISABLED"), "true") || usesOtherExporter {
 		return false, "", nil
 	}
 	name, endpointURL := o.lookup("ENDPOINT")

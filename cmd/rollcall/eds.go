@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -18,8 +19,8 @@ const edsBinary = "rollcall-eds"
 // edsCommandName returns the name of the rollcall-eds command that args run, complete or request help for. It returns
 // "" if this binary implements the command itself.
 func edsCommandName(root *cobra.Command, args []string) string {
-	if len(args) > 0 &&
-		(args[0] == "help" || args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd) {
+	helpAndCompletion := []string{"help", cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
+	if len(args) > 0 && slices.Contains(helpAndCompletion, args[0]) {
 		args = args[1:]
 	}
 	c, _, err := root.Find(args)

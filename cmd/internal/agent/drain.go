@@ -90,7 +90,9 @@ func (t *endpointTable) applyDrains() (restored bool) {
 	for _, ep := range t.endpoints {
 		old := ep.draining
 		ep.setDraining(t.shouldDrain(ep.Endpoint))
-		restored = restored || old && !ep.draining
+		if old && !ep.draining {
+			restored = true
+		}
 	}
 	t.changed.Set()
 	return restored

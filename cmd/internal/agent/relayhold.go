@@ -33,8 +33,8 @@ const (
 func shouldHold(req *http.Request) bool {
 	path := req.URL.Path
 	isRegistration := path == registerServicePath || path == registerCheckPath
-	return req.Method == http.MethodPut &&
-		(isRegistration || isDeregistration(path) || strings.HasPrefix(path, maintenancePath))
+	isChange := isRegistration || isDeregistration(path) || strings.HasPrefix(path, maintenancePath)
+	return req.Method == http.MethodPut && isChange
 }
 
 func isDeregistration(path string) bool {

@@ -108,8 +108,8 @@ func (r *reporter) chooseServer(members []*fleet.Member) *fleet.Member {
 
 func liveServers(members []*fleet.Member) (servers []*fleet.Member) {
 	for _, m := range members {
-		if m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive &&
-			m.Quarantine == "" && m.Endpoint.Health != fleet.Draining {
+		isLiveServer := m.Role == fleet.RoleEDS && m.Liveness == fleet.Alive && m.Quarantine == ""
+		if isLiveServer && m.Endpoint.Health != fleet.Draining {
 			servers = append(servers, m)
 		}
 	}

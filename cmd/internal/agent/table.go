@@ -133,8 +133,8 @@ func (t *endpointTable) setContainers(current []containers.Endpoint, refused []c
 		t.addMachineMetadata(&e)
 		old := t.endpoints[addr]
 		// Keep the running health check unless the instance, its service or the way it is checked has changed.
-		if old != nil && old.Instance == e.Instance && old.Health == e.Health &&
-			old.DirectAddr == e.DirectAddr && old.Member.Service == e.Member.Service {
+		isSameInstance := old != nil && old.Instance == e.Instance && old.Member.Service == e.Member.Service
+		if isSameInstance && old.Health == e.Health && old.DirectAddr == e.DirectAddr {
 			old.Endpoint = e
 			old.setDraining(t.shouldDrain(e))
 			continue
@@ -357,8 +357,9 @@ func (t *endpointTable) buildEntry(ep *localEndpoint) (agentproto.Entry, error) 
 	if err != nil { // The labels may have left no room for the agent's own tags, so retry without them.
 		m.Endpoint.Tags = maps.Clone(m.Endpoint.Tags)
 		maps.DeleteFunc(m.Endpoint.Tags, func(tag, value string) bool {
-			return tag == agentproto.TagMachine && value == t.opts.Name ||
-				tag == agentproto.TagContainer && value == ep.Container
+			isOwnMachineTag := tag == agentproto.TagMachine && value == t.opts.Name
+			isOwnContainerTag := tag == agentproto.TagContainer && value == ep.Container
+			return isOwnMachineTag || isOwnContainerTag
 		})
 		if meta, err = fleet.Encode(m); err != nil {
 			return agentproto.Entry{}, err

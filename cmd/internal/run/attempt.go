@@ -188,8 +188,11 @@ const daemonizeWindow = time.Second
 // accepts connections.
 func (a *attempt) hasDaemonized(ctx context.Context, status exitStatus) bool {
 	exitedEarly := a.healthyFor() < daemonizeWindow
-	return a.phase == phaseServing && status.code == 0 &&
-		a.survivingOrphanPID() != 0 && (exitedEarly || a.checkAddressFree(ctx) != nil)
+	hasSucceeded := a.phase == phaseServing && status.code == 0
+	if !hasSucceeded || a.survivingOrphanPID() == 0 {
+		return false
+	}
+	return exitedEarly || a.checkAddressFree(ctx) != nil
 }
 
 // daemonizedError tells the user to run the program in the foreground. It mentions any leftover process, because that
@@ -206,7 +209,9 @@ func (a *attempt) daemonizedError() error {
 // shouldRestart reports whether to start the program again.
 func (a *attempt) shouldRestart(ctx context.Context, status exitStatus) bool {
 	crashed := a.phase == phaseServing && status.code != 0
-	return a.opts.RestartOnFailure && (crashed || a.startHung) && a.fatalErr == nil && !a.isStopping(ctx)
+	mayRestart := a.opts.RestartOnFailure && a.fatalErr == nil
+	hasFailed := crashed || a.startHung
+	return mayRestart && hasFailed && !a.isStopping(ctx)
 }
 
 func (a *attempt) healthyFor() time.Duration {

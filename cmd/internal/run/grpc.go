@@ -81,7 +81,8 @@ func parseServingStatus(body []byte) (string, error) {
 	if len(body) == 5 { // proto3 omits zero values.
 		return servingStatusNames[0], nil
 	}
-	if len(body) != 7 || body[0] != 0 || body[5] != 1<<3 || int(body[6]) >= len(servingStatusNames) {
+	hasOnlyStatus := len(body) == 7 && body[0] == 0 && body[5] == 1<<3
+	if !hasOnlyStatus || int(body[6]) >= len(servingStatusNames) {
 		return "", errors.New("the response is not a grpc.health.v1 HealthCheckResponse")
 	}
 	return servingStatusNames[body[6]], nil

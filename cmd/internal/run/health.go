@@ -73,7 +73,9 @@ func ParseHealthOver(protocol, s string, addr netip.AddrPort) (Health, error) {
 			Probe: fleet.Probe{Kind: fleet.ProbeHTTP, Path: s},
 		}, nil
 	}
-	if u, err := url.Parse(s); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	parsed, parseErr := url.Parse(s)
+	isHTTP := parseErr == nil && (parsed.Scheme == "http" || parsed.Scheme == "https")
+	if !isHTTP || parsed.Host == "" {
 		return Health{}, fmt.Errorf("health check %q: want /path, a URL, tcp, grpc or exec:COMMAND", s)
 	}
 	return Health{Check: checkHTTP(s, config), Probe: noProbe}, nil

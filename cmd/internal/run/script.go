@@ -44,8 +44,9 @@ func checkScript(path string) error {
 	words := strings.Fields(line)
 	// The CR is only fatal if it ends the interpreter's name, as in "#!/bin/sh" and "#!/usr/bin/env python3".
 	// If it ends up in an argument, as in "#!/usr/bin/perl -w" or after "env -S", the interpreter may accept it.
-	if !hasShebang || !endsInCR || len(words) == 0 ||
-		len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-') {
+	isInArgument := len(words) > 1 && (filepath.Base(words[0]) != "env" || words[1][0] == '-')
+	hasInterpreter := hasShebang && len(words) > 0
+	if !hasInterpreter || !endsInCR || isInArgument {
 		// The script may work.
 		return nil
 	}

@@ -161,8 +161,9 @@ func hostsTable(now time.Time, services map[string]client.Service, withService b
 		s := services[name]
 		for i, h := range s.Hosts {
 			// The hosts are sorted by address, so only the neighbours can have the same one.
-			sharesAddr := i > 0 && s.Hosts[i-1].Addr() == h.Addr() ||
-				i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
+			sharesWithPrevious := i > 0 && s.Hosts[i-1].Addr() == h.Addr()
+			sharesWithNext := i+1 < len(s.Hosts) && s.Hosts[i+1].Addr() == h.Addr()
+			sharesAddr := sharesWithPrevious || sharesWithNext
 			status, _ := DisplayStatus(h)
 			all = append(all, hostRow{name, h, status, statusSince(s, h, status), urgencyRank(status, sharesAddr)})
 		}

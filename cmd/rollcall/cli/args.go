@@ -32,8 +32,10 @@ func UnknownSubcommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	// Arguments that start with __ are cobra's hidden commands for shell completion.
 	c, rest, err := root.Find(args)
-	if err != nil || !c.HasSubCommands() || len(rest) == 0 ||
-		strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], "__") {
+	if err != nil || !c.HasSubCommands() || len(rest) == 0 {
+		return nil
+	}
+	if strings.HasPrefix(rest[0], "-") || strings.HasPrefix(rest[0], "__") {
 		return nil
 	}
 	if slices.Contains(rest, "--help") || slices.Contains(rest, "-h") {

@@ -97,11 +97,12 @@ func setFlagFromConfig(c *cobra.Command, name string, values []string) error {
 		return err
 	}
 	list, isList := f.Value.(pflag.SliceValue)
+	// Network and tag flags are not pflag lists, but can be repeated.
+	isRepeatable := isList || f.Value.Type() == "cidr" || f.Value.Type() == "stringToString"
 	switch {
 	case values == nil:
 		return fmt.Errorf("%s has no value", name)
-	// Network and tag flags are not pflag lists, but can be repeated.
-	case len(values) != 1 && !isList && f.Value.Type() != "cidr" && f.Value.Type() != "stringToString":
+	case len(values) != 1 && !isRepeatable:
 		return fmt.Errorf("%s takes one value, not %d", name, len(values))
 	case f.Changed: // The command line and the environment take precedence.
 		return nil

@@ -22,8 +22,9 @@ func fromEnvironment(c *cobra.Command, getenv func(string) string) error {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		name := EnvName(f.Name)
 		value := getenv(name)
-		if f.Changed || value == "" || value == valueFromRun(getenv, f.Name) ||
-			f.Name == "help" || f.Name == "version" || err != nil {
+		isSetByUser := value != "" && value != valueFromRun(getenv, f.Name)
+		takesVariable := !f.Changed && f.Name != "help" && f.Name != "version"
+		if !isSetByUser || !takesVariable || err != nil {
 			return
 		}
 		if isKubernetesServiceLink(name, value) {

@@ -153,9 +153,10 @@ type Access struct{ Write, Read bool }
 // file, or reading a secret. Write access to a directory with the sticky bit is safe, because users can then change
 // only their own files.
 func (f File) UnsafeAccess(mode fs.FileMode) (group, everyone Access) {
+	isModifiable := mode&fs.ModeSticky == 0 && (mode.IsRegular() || mode.IsDir())
 	access := func(bits fs.FileMode) Access {
 		return Access{
-			Write: bits&0o2 != 0 && mode&fs.ModeSticky == 0 && (mode.IsRegular() || mode.IsDir()),
+			Write: bits&0o2 != 0 && isModifiable,
 			Read:  bits&0o4 != 0 && mode.IsRegular() && f.Kind == Secret,
 		}
 	}

@@ -24,7 +24,10 @@ func joinFromEnvironment(c *cobra.Command) error {
 	text, _ := userinput.Unquote(strings.TrimSpace(os.Getenv(invitationEnv)))
 	_ = os.Unsetenv(invitationEnv) // The token is a secret that child processes must not inherit.
 	dir := MachineDir(c)
-	if text == "" || !isLongRunning(c) || dir == "" || !dir.CanJoin() {
+	if text == "" || !isLongRunning(c) {
+		return nil
+	}
+	if dir == "" || !dir.CanJoin() {
 		return nil
 	}
 	isExpired := dir.Joined() // A machine that has joined can join again only if its certificate has expired.

@@ -98,7 +98,10 @@ func adoptNewIP(c *cobra.Command, saved joinclient.Settings) {
 
 // differsFromSaved reports whether a flag was given a value that is not among the saved ones.
 func differsFromSaved(f *pflag.Flag, saved []string) bool {
-	if f == nil || !f.Changed || f.Name == "address" || f.Name == PublicIPFlag { // A machine may have several addresses.
+	if f == nil || !f.Changed {
+		return false
+	}
+	if f.Name == "address" || f.Name == PublicIPFlag { // A machine may have several addresses.
 		return false
 	}
 	list, ok := f.Value.(pflag.SliceValue)

@@ -96,8 +96,9 @@ const (
 // unquoteArguments removes surrounding quotes from the string flags given on the command line.
 func unquoteArguments(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if _, quoted := userinput.Unquote(f.Value.String()); quoted &&
-			f.Value.Type() == "string" && !isPathFlag(f) && err == nil {
+		_, quoted := userinput.Unquote(f.Value.String())
+		isText := f.Value.Type() == "string" && !isPathFlag(f)
+		if quoted && isText && err == nil {
 			err = setFromUserInput(c, f, "--"+f.Name, f.Value.String())
 		}
 	})

@@ -64,8 +64,10 @@ func warnAboutMachineDir(c *cobra.Command) {
 func WarnIfSystemDirIsUnreadable(c *cobra.Command) {
 	dir := MachineDir(c)
 	isGiven := func(group []string) bool { return c.Flags().Changed(group[0]) }
-	if flagValue(c, joinedFlag) != "" || dir.Joined() || dir.IsSystem() || c.Name() == "eds" ||
-		slices.ContainsFunc(machineFlagGroups, isGiven) {
+	if flagValue(c, joinedFlag) != "" || dir.Joined() || dir.IsSystem() {
+		return
+	}
+	if c.Name() == "eds" || slices.ContainsFunc(machineFlagGroups, isGiven) {
 		return
 	}
 	if err := joinclient.CheckSystemReadable(); err != nil {

@@ -231,7 +231,8 @@ func awaitAdmission(ctx context.Context, status func() upstream.Status) upstream
 			last = s
 		}
 		waited := time.Since(began)
-		if last.Refused != "" || waited >= linkTimeout || waited >= admissionTimeout && len(last.Unlinked) == 0 {
+		isAdmitted := waited >= admissionTimeout && len(last.Unlinked) == 0
+		if last.Refused != "" || waited >= linkTimeout || isAdmitted {
 			return last
 		}
 	}

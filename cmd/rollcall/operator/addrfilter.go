@@ -160,9 +160,10 @@ func overridesAt(
 	for name, s := range services.Value {
 		for _, h := range s.Hosts {
 			addrs[h.ID] = h.Addr()
-			if o := h.Override; o != nil && len(o.Selector) > 0 &&
-				filter.matches(h.Addr()) && (service == "" || service == name) {
-				bySelector = o
+			hasSelector := h.Override != nil && len(h.Override.Selector) > 0
+			isInService := service == "" || service == name
+			if hasSelector && filter.matches(h.Addr()) && isInService {
+				bySelector = h.Override
 			}
 		}
 	}
@@ -172,7 +173,8 @@ func overridesAt(
 		if err != nil {
 			addr = addrs[o.Host]
 		}
-		if filter.matches(addr) || filter.port == 0 && maps.Equal(o.Selector, filter.selector()) {
+		selectsSameIP := filter.port == 0 && maps.Equal(o.Selector, filter.selector())
+		if filter.matches(addr) || selectsSameIP {
 			matched = append(matched, o)
 		}
 	}

@@ -111,8 +111,12 @@ func newConsoleProxy(addr net.Addr, next http.Handler) *consoleProxy {
 
 // ServeHTTP implements http.Handler.
 func (p *consoleProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if presented := r.URL.Query().Get(loginParameter); matchesSecret(presented, p.secret) ||
-		matchesSecret(presented, p.ticket) && !p.ticketUsed.Swap(true) {
+	presented := r.URL.Query().Get(loginParameter)
+	isLogin := matchesSecret(presented, p.secret)
+	if !isLogin && matchesSecret(presented, p.ticket) {
+		isLogin = !p.ticketUsed.Swap(true) // The ticket works only once.
+	}
+	if isLogin {
 		// #nosec G124 -- The cookie is not Secure because the port serves plain HTTP on loopback.
 		http.SetCookie(w, &http.Cookie{
 			Name:     p.cookieName,

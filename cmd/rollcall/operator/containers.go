@@ -27,7 +27,8 @@ func unservedContainers(ctx context.Context, c *client.Client, service string) (
 	verdict, _ := c.Verdict(ctx)
 	for _, note := range verdict.Value.Notes {
 		// A container whose labels specify no service may be meant for this service.
-		if note.Kind == containerNoteKind && (service == "" || note.Service == service || note.Service == "") {
+		mayConcernService := service == "" || note.Service == service || note.Service == ""
+		if note.Kind == containerNoteKind && mayConcernService {
 			lines = append(lines, client.Printable(note.Text))
 		}
 	}

@@ -187,7 +187,8 @@ func (f *overrideFlags) drainSelected(ctx context.Context, c *client.Client, out
 	resp, applied, err := previewAndWrite(ctx, f, out, f.requestTerms(),
 		func(t client.Terms) (client.Answer[client.Selected], error) {
 			resp, err := c.PatchSelected(ctx, s, client.Change{"state": client.Drain}, t)
-			if err == nil && t.DryRun && resp.Preview.Of == 0 && !f.allowUnregistered {
+			matchesNothing := err == nil && t.DryRun && resp.Preview.Of == 0
+			if matchesNothing && !f.allowUnregistered {
 				return resp, cli.NotFound(fmt.Errorf("no endpoint has %s; use --ahead to set the override in advance", s))
 			}
 			return resp, err

@@ -56,8 +56,9 @@ func hintFor(err error, sentCert bool) string {
 	}
 	// A server that rejects a client certificate closes the connection, and the client may notice that before it reads
 	// the TLS alert.
-	if op, ok := errors.AsType[*net.OpError](err); sentCert &&
-		!(ok && op.Op == "dial") && !errors.Is(err, context.DeadlineExceeded) {
+	op, ok := errors.AsType[*net.OpError](err)
+	failedToConnect := ok && op.Op == "dial"
+	if sentCert && !failedToConnect && !errors.Is(err, context.DeadlineExceeded) {
 		return "the server may not trust the CA of --cert, or this machine is revoked"
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {

@@ -59,7 +59,8 @@ machine with the role eds or with --https.`,
 				invite.Authority = string(authority)
 			}
 			// Without --from or the CA's key there is nothing to confirm, because the server rejects the request.
-			if isForServer && invite.Authority != "" && invite.From != "" && !yes {
+			isComplete := invite.Authority != "" && invite.From != ""
+			if isForServer && isComplete && !yes {
 				if err := flags.confirm(ctx, "The machine at "+invite.From+" gets the key of the fleet's CA and will be "+
 					"able to admit other machines", true /* requireYes */); err != nil {
 					return err

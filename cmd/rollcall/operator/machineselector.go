@@ -110,8 +110,12 @@ func coverMachine(s client.Selector, ips []string, hosts []client.Host) ([]clien
 		tagged := h.Tags.Further[agentproto.TagMachine] == s[machineCondition]
 		atMachine := slices.Contains(ips, h.IPAddress.String())
 		anyTagged = anyTagged || tagged
-		needsTag = needsTag || tagged && !atMachine
-		needsAddress = needsAddress || atMachine && !tagged
+		if tagged && !atMachine {
+			needsTag = true
+		}
+		if atMachine && !tagged {
+			needsAddress = true
+		}
 	}
 	switch {
 	case !needsAddress && (anyTagged || len(ips) > 1):

@@ -81,8 +81,9 @@ func (f *overrideFlags) addAheadFlag(c *cobra.Command) {
 // requestTerms returns the terms of the write, with --if-match quoted as the If-Match header requires.
 func (f *overrideFlags) requestTerms() client.Terms {
 	t := f.terms
-	if m := t.IfMatch; m != "" && m != "*" && !strings.HasPrefix(m, `"`) && !strings.HasPrefix(m, "W/") {
-		t.IfMatch = `"` + m + `"`
+	isQuoted := strings.HasPrefix(t.IfMatch, `"`) || strings.HasPrefix(t.IfMatch, "W/")
+	if t.IfMatch != "" && t.IfMatch != "*" && !isQuoted {
+		t.IfMatch = `"` + t.IfMatch + `"`
 	}
 	return t
 }

@@ -79,7 +79,8 @@ func (r *revokeCommand) confirmIfSelf(ctx context.Context, c *client.Client, nam
 		return err
 	}
 	if !slices.ContainsFunc(machines.Value, func(m client.Machine) bool {
-		return m.You && (m.Name == name || len(name) >= 6 && strings.HasPrefix(m.Key, name))
+		matchesKey := len(name) >= 6 && strings.HasPrefix(m.Key, name)
+		return m.You && (m.Name == name || matchesKey)
 	}) {
 		return nil
 	}

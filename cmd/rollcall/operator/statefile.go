@@ -60,7 +60,8 @@ func isStringField(parent, name string) bool {
 		return false
 	}
 	isStringTag := parent == "tags" && name != "canary" && name != "load_balancing_weight"
-	return isStringTag || parent == "selector" || parent == "routes" || slices.Contains(stringFields, name)
+	hasStringParent := parent == "selector" || parent == "routes"
+	return isStringTag || hasStringParent || slices.Contains(stringFields, name)
 }
 
 // encodeJSON writes the YAML value n as JSON. name is its key, and parent is the key of the enclosing field. Keys and
@@ -102,10 +103,12 @@ func encodeJSON(b *bytes.Buffer, n *yaml.Node, parent, name string, depth int) e
 }
 
 func scalarJSON(n *yaml.Node, isString bool) []byte {
-	switch tag := n.ShortTag(); {
+	tag := n.ShortTag()
+	isBoolOrNumber := tag == "!!bool" || tag == "!!int" || tag == "!!float"
+	switch {
 	case tag == "!!null":
 		return []byte("null")
-	case !isString && (tag == "!!bool" || tag == "!!int" || tag == "!!float") && json.Valid([]byte(n.Value)):
+	case !isString && isBoolOrNumber && json.Valid([]byte(n.Value)):
 		return []byte(n.Value)
 	}
 	return stringJSON(n.Value)

@@ -71,7 +71,9 @@ func (f *overrideFlags) undrain(ctx context.Context, c *client.Client, out io.Wr
 	if err != nil || !applied {
 		return err
 	}
-	if e := resp.Value.Endpoint; e != nil && e.Override != nil && e.Override.State != "" && e.Override.Host != name {
+	e := resp.Value.Endpoint
+	stillHasState := e != nil && e.Override != nil && e.Override.State != ""
+	if stillHasState && e.Override.Host != name {
 		other, err := c.PatchHost(ctx, service, e.Override.Host, clearState,
 			client.Terms{Reason: f.terms.Reason, Wait: f.effectiveWait()})
 		if err != nil {

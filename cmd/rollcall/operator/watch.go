@@ -159,7 +159,8 @@ func (w *watcher) filterRouteEvent(c client.Changed) bool {
 	wasToService, known := w.routes[c.Route]
 	_, isToService := c.Services[w.service]
 	w.routes[c.Route] = isToService
-	return isToService || wasToService || !known && c.Change == "changed"
+	mayHaveBeenToService := !known && c.Change == "changed"
+	return isToService || wasToService || mayHaveBeenToService
 }
 
 // loadSubscribers asks the server which clients subscribe to the watched service. A client that has disconnected stays

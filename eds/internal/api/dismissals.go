@@ -31,7 +31,8 @@ func (a *apiHandler) dismiss(w http.ResponseWriter, r *http.Request) error {
 	in := a.StatusInput(time.Now())
 	in.ListAll, d.Through = true, in.Now
 	d, found := status.Dismiss(append([]status.Report{status.ReportOf(in)}, others...), d)
-	if len(found) == 0 && d.Kind == string(status.KindEmpty) && d.Service != "" && d.Name == "" {
+	retiresService := d.Kind == string(status.KindEmpty) && d.Service != "" && d.Name == ""
+	if len(found) == 0 && retiresService {
 		return problemf(http.StatusNotFound, "there is nothing to retire: `rollcall status` reports no service %.200q "+
 			"without endpoints; check the name with `rollcall services`", d.Service)
 	}

@@ -71,8 +71,9 @@ func (p mergePatch) apply(prev override.Override, actor string, now time.Time) (
 	if err := p.checkInternalExpiry(o); err != nil {
 		return prev, err
 	}
-	if !prev.Stamp.IsZero() && hasSameEffect(o, prev) && o.Reason == prev.Reason &&
-		(!p.hasExpiry() || o.Until.Equal(prev.Until)) {
+	repeatsPrev := !prev.Stamp.IsZero() && hasSameEffect(o, prev) && o.Reason == prev.Reason
+	keepsExpiry := !p.hasExpiry() || o.Until.Equal(prev.Until)
+	if repeatsPrev && keepsExpiry {
 		return prev, override.ErrUnchanged
 	}
 	if actor != prev.Actor && p["reason"] == nil && !hasSameEffect(o, prev) {
@@ -110,8 +111,9 @@ func (p mergePatch) tombstone(o override.Override) (override.Override, error) {
 
 // changesServing reports whether p sets or removes a field that affects traffic.
 func (p mergePatch) changesServing() bool {
-	return p["state"] != nil || p["load_balancing_weight"] != nil || p["tags"] != nil ||
-		slices.ContainsFunc(override.SettingNames, func(name string) bool { return p[name] != nil })
+	isSet := func(name string) bool { return p[name] != nil }
+	changesEndpoint := isSet("state") || isSet("load_balancing_weight") || isSet("tags")
+	return changesEndpoint || slices.ContainsFunc(override.SettingNames, isSet)
 }
 
 // hasExpiry reports whether p sets or removes the override's expiry.

@@ -71,11 +71,14 @@ func readETags(r *http.Request, header string) (*etagList, error) {
 
 // matches reports whether the list contains the current ETag. "*" matches only if the resource exists.
 func (t *etagList) matches(tag string, exists bool) bool {
-	return t.any && exists || slices.Contains(t.list, tag)
+	matchesWildcard := t.any && exists
+	return matchesWildcard || slices.Contains(t.list, tag)
 }
 
 func (c precondition) allows(tag string, exists bool) bool {
-	return (c.match == nil || c.match.matches(tag, exists)) && (c.noneMatch == nil || !c.noneMatch.matches(tag, exists))
+	passesIfMatch := c.match == nil || c.match.matches(tag, exists)
+	passesIfNoneMatch := c.noneMatch == nil || !c.noneMatch.matches(tag, exists)
+	return passesIfMatch && passesIfNoneMatch
 }
 
 // forService returns a check against the ETag that covers all of a service's overrides. serviceExists is needed for the

@@ -124,7 +124,8 @@ type overrideState struct {
 func findReplacedOverride(actor string, edits []override.Edit, before, after overrideState) *client.Override {
 	for _, e := range edits {
 		was, next := before.effectiveOverride(e.Key), after.effectiveOverride(e.Key)
-		if was != nil && was.Actor != actor && (next == nil || next.Stamp != was.Stamp) {
+		isByOther := was != nil && was.Actor != actor
+		if isByOther && (next == nil || next.Stamp != was.Stamp) {
 			return new(viewOverride(*was))
 		}
 	}
@@ -169,7 +170,8 @@ func (a *apiHandler) previewChanges(opts writeOptions, before, after *registry.S
 		if left, _ := next.Count(); left < min(opts.minServed, served) && firstErr == nil {
 			firstErr = tooFewEndpointsError(left, next.Name, opts.minServed)
 		}
-		if splitStamp(was) != splitStamp(next) && next.Split != nil && next.Split.Imprecise && firstErr == nil {
+		hasNewSplit := splitStamp(was) != splitStamp(next) && next.Split != nil
+		if hasNewSplit && next.Split.Imprecise && firstErr == nil {
 			firstErr = unachievableSplitError(next.Split)
 		}
 		if opts.dryRun {
@@ -205,11 +207,12 @@ func (a *apiHandler) previewService(was, next registry.Service) *servicePreview 
 	p.Version, p.Clients = a.PreviewAssignment(next)
 	p.SettingsChange = settingsOf(&was).Diff(settingsOf(&next))
 	// These settings are part of the service's cluster or routes, which change even if its endpoints do not.
-	if a.ClusterAcks != nil && (p.Protocol != nil || p.Policy != nil || p.Near != nil || len(p.HTTPSettings) > 0) {
+	changesCluster := p.Protocol != nil || p.Policy != nil || p.Near != nil
+	if a.ClusterAcks != nil && (changesCluster || len(p.HTTPSettings) > 0) {
 		p.Clients = max(p.Clients, a.ClusterAcks(next.Name).Total)
 	}
-	if was.Split == nil || next.Split == nil ||
-		was.Split.Override.Stamp != next.Split.Override.Stamp || next.Dropped() > was.Dropped() {
+	keepsSplit := was.Split != nil && next.Split != nil && was.Split.Override.Stamp == next.Split.Override.Stamp
+	if !keepsSplit || next.Dropped() > was.Dropped() {
 		p.Split = viewSplit(next.Split)
 	}
 	return p

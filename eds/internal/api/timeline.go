@@ -53,9 +53,11 @@ func (a *apiHandler) timelineMarks(service string, since time.Time) ([]client.Ma
 			return nil, err
 		}
 		for _, e := range entries {
-			cursor, endpointsRead = e.ID, endpointsRead+len(e.Override.Endpoints)
-			if entryService := e.Override.Service; e.Action != override.Deregistered &&
-				(service == "" || entryService == "" || entryService == service) {
+			cursor = e.ID
+			endpointsRead += len(e.Override.Endpoints)
+			entryService := e.Override.Service
+			concernsService := service == "" || entryService == "" || entryService == service
+			if e.Action != override.Deregistered && concernsService {
 				marks = append(marks, client.Mark{
 					At:      e.At,
 					Service: entryService,

@@ -250,7 +250,8 @@ func affectedAddresses(before, after registry.Service) (addrs []netip.AddrPort) 
 // process does not count.
 func isServed(s registry.Service, addr netip.AddrPort, process uuid.UUID) bool {
 	return slices.ContainsFunc(s.EndpointsAt(addr), func(h *registry.Endpoint) bool {
-		return h.Served && (process == uuid.Nil || h.ID == uuid.Nil || h.ID == process)
+		isSameProcess := process == uuid.Nil || h.ID == uuid.Nil || h.ID == process
+		return h.Served && isSameProcess
 	})
 }
 

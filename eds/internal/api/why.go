@@ -83,11 +83,13 @@ func (a *apiHandler) getWhy(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	v.Probe = a.probeResult(r.Context(), probe.Key{ID: id, Addr: v.Host})
-	if v.Probe != nil && v.Probe.Verdict == string(probe.Good) && m != nil && m.Probe.Kind == fleet.ProbeNone {
-		v.Probe.Detail = "its process responds and reports its own health"
-	}
-	if v.Probe != nil && v.Probe.Verdict == string(probe.Failing) && m != nil && m.Crashes != nil {
-		v.Probe.Detail = "rollcall run responds, and reports that the application is down"
+	if v.Probe != nil && m != nil {
+		switch {
+		case v.Probe.Verdict == string(probe.Good) && m.Probe.Kind == fleet.ProbeNone:
+			v.Probe.Detail = "its process responds and reports its own health"
+		case v.Probe.Verdict == string(probe.Failing) && m.Crashes != nil:
+			v.Probe.Detail = "rollcall run responds, and reports that the application is down"
+		}
 	}
 	acks := a.collectAcks(r.Context(), v.Service)[v.Service]
 	ackStatus := acks.statusAt(s, v.Host)
@@ -126,8 +128,12 @@ func memberOf(snap *registry.Snapshot, ref hostRef) (last *fleet.Member) {
 	addr, _ := netip.ParseAddrPort(ref.key.Endpoint)
 	id, _ := uuid.Parse(ref.key.Endpoint)
 	for _, m := range snap.Members {
-		matches := m.Service == ref.key.Service &&
-			(addr.IsValid() && m.Endpoint.Addr == addr && !trial.Is(m) || id != uuid.Nil && m.ID == id)
+		if m.Service != ref.key.Service {
+			continue
+		}
+		hasAddr := addr.IsValid() && m.Endpoint.Addr == addr && !trial.Is(m)
+		hasID := id != uuid.Nil && m.ID == id
+		matches := hasAddr || hasID
 		if matches && (last == nil || m.Since.After(last.Since)) {
 			last = m
 		}

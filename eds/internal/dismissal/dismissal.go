@@ -46,7 +46,9 @@ func (d Dismissal) Check() error {
 
 // Matches reports whether d is about a finding, regardless of when that finding began.
 func (d Dismissal) Matches(kind, service, name string) bool {
-	return d.Kind == kind && (d.Service == "" || d.Service == service) && (d.Name == "" || d.Name == name)
+	coversService := d.Service == "" || d.Service == service
+	coversName := d.Name == "" || d.Name == name
+	return d.Kind == kind && coversService && coversName
 }
 
 func (d Dismissal) keyHash() [sha256.Size]byte {

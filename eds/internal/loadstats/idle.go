@@ -53,8 +53,10 @@ func (t *Table) Idle(e DrainingEndpoint, now time.Time) bool {
 		}
 		// Skip a client whose recent report shows no request in flight, and one whose report is overdue.
 		reported := c.currentAt.After(e.QuietSince)
-		if reported && (stats == nil || stats.byClient[c] == nil || stats.byClient[c].active == 0) ||
-			!reported && now.Sub(waitStart) > reportTimeout {
+		hasActive := stats != nil && stats.byClient[c] != nil && stats.byClient[c].active != 0
+		isIdle := reported && !hasActive
+		isOverdue := !reported && now.Sub(waitStart) > reportTimeout
+		if isIdle || isOverdue {
 			continue
 		}
 		idle = false

@@ -108,8 +108,8 @@ func (s *serviceStats) stalledEndpoints(now time.Time) (list []StalledEndpoint) 
 		issued := max(s.flow.issued-st.serviceFlow.issued, finished+issuedToSuspects) - issuedToSuspects
 		// For the comparison, a request counts as failed if it has not finished.
 		own, others := Requests{st.issued, st.issued}, Requests{issued, issued - finished}
-		if now.Sub(st.since) >= minStallTime && finished >= minTurnover*workingActive &&
-			own.Failed*working > others.Failed && own.FailsSignificantlyMore(others) {
+		hasLasted := now.Sub(st.since) >= minStallTime && finished >= minTurnover*workingActive
+		if hasLasted && own.Failed*working > others.Failed && own.FailsSignificantlyMore(others) {
 			list = append(list, StalledEndpoint{stats.target.Addr, st.since, st.issued})
 		}
 	}

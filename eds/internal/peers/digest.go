@@ -46,7 +46,8 @@ func digestOf(snap *registry.Snapshot) string {
 			}
 			b, _ = e.Addr.AppendBinary(b[:0]) // This cannot fail.
 			b = binary.BigEndian.AppendUint32(b, e.Weight)
-			if e.Canary || e.Locality.Region != "" || e.Locality.Zone != "" || len(e.Tags) > 0 {
+			hasLocality := e.Locality.Region != "" || e.Locality.Zone != ""
+			if e.Canary || hasLocality || len(e.Tags) > 0 {
 				b = appendAttributes(b, e)
 			}
 			sum.Write(b)
@@ -77,7 +78,8 @@ func appendAttributes(b []byte, e *registry.Endpoint) []byte {
 // appendQuoted is strconv.AppendQuote with a fast path for plain ASCII.
 func appendQuoted(b []byte, text string) []byte {
 	for _, c := range []byte(text) {
-		if c < ' ' || c > '~' || c == '"' || c == '\\' {
+		isPrintableASCII := c >= ' ' && c <= '~'
+		if !isPrintableASCII || c == '"' || c == '\\' {
 			return strconv.AppendQuote(b, text)
 		}
 	}

@@ -74,7 +74,8 @@ func (p *Peers) AnyReachedThroughout(
 		}
 		// Release e473a016 treats an unknown query as a query about acknowledgements, and replies with an object.
 		_, isOtherReply := errors.AsType[*json.UnmarshalTypeError](r.Err)
-		complete = complete && (r.Err == nil || r.Empty || isOtherReply)
+		hasReplied := r.Err == nil || r.Empty || isOtherReply
+		complete = complete && hasReplied
 	}
 	return false, complete
 }

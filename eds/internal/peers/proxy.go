@@ -126,7 +126,9 @@ func (p *Peers) Proxy(ctx context.Context, server uuid.UUID, method, path string
 func (p *Peers) sendProxied(ctx context.Context, m *fleet.Member, q request) (Response, error) {
 	r := peerquery.One[Response](ctx, p.Ask, m, requestTimeout, q)
 	v, err := r.Value, r.Err
-	if err == nil && (v.Status < 200 || v.Status > 599 || v.Type != "" && !slices.Contains(proxiedTypes, v.Type)) {
+	hasValidStatus := v.Status >= 200 && v.Status <= 599
+	hasValidType := v.Type == "" || slices.Contains(proxiedTypes, v.Type)
+	if err == nil && (!hasValidStatus || !hasValidType) {
 		err = fmt.Errorf("unexpected response with status %d and type %.60q", v.Status, v.Type)
 	}
 	if err != nil {

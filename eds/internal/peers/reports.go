@@ -65,7 +65,8 @@ func (p *Peers) isUnreachable(m *fleet.Member) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	other := p.known[m.ID]
-	return m.Liveness == fleet.Dead || other != nil && other.polled && !other.Reached
+	hasMissedPoll := other != nil && other.polled && !other.Reached
+	return m.Liveness == fleet.Dead || hasMissedPoll
 }
 
 // isLegacy reports whether m runs a release that predates HTTP registration.

@@ -83,18 +83,24 @@ type detector struct {
 // calling the handler.
 func (d *detector) onResponse(good bool, id uuid.UUID) {
 	d.markReachable()
-	d.sendsID = d.sendsID || d.expectedID != uuid.Nil && id == d.expectedID
-	// Another process has responded if the ID is wrong, or if a good response lacks the ID that this one always sends.
-	if otherProcess := id != uuid.Nil && id != d.expectedID ||
-		id == uuid.Nil && good && d.sendsID; otherProcess && d.expectedID != uuid.Nil {
-		d.failures, d.verdict = 0, Replaced
+	expectsID := d.expectedID != uuid.Nil
+	if expectsID && id == d.expectedID {
+		d.sendsID = true
+	}
+	hasWrongID := id != uuid.Nil && id != d.expectedID
+	lacksUsualID := id == uuid.Nil && good && d.sendsID
+	if expectsID && (hasWrongID || lacksUsualID) { // Another process has responded.
+		d.failures = 0
+		d.verdict = Replaced
 		return
 	}
 	if good {
-		d.failures, d.verdict = 0, Good
+		d.failures = 0
+		d.verdict = Good
 		return
 	}
-	if d.failures++; d.failures >= failureThreshold {
+	d.failures++
+	if d.failures >= failureThreshold {
 		d.verdict = Failing
 	}
 }
@@ -155,8 +161,9 @@ func (e refusalEvidence) verdict(cautious bool) Verdict {
 // evidence. After Dead, it may be called again with more evidence, because a late answer still counts.
 func (d *detector) onRefused(evidence refusalEvidence) Verdict {
 	v := evidence.verdict(d.needsCaution())
+	isOverdue := v == Unknown && evidence.overdue
 	switch {
-	case d.closedCleanly && (v == Contradicted || v == Unknown && evidence.overdue):
+	case d.closedCleanly && (v == Contradicted || isOverdue):
 		v = Refused // The clean close already shows that the port was closed.
 	case v == Refused && evidence.tcp == resultNoAnswer && d.verdict == Contradicted:
 		v = Dead // The process answered challenges until now, and has stopped.
@@ -165,7 +172,8 @@ func (d *detector) onRefused(evidence refusalEvidence) Verdict {
 		return v
 	}
 	d.markReachable()
-	d.failures, d.down = 0, true
+	d.failures = 0
+	d.down = true
 	switch {
 	case v == Dead:
 		d.verdict = Dead
@@ -189,13 +197,17 @@ func (d *detector) onPeerClosed(requestPending bool) {
 
 // onAccepted records that the endpoint's port has accepted a new connection.
 func (d *detector) onAccepted() {
-	d.closesIdleConns, d.closedCleanly = d.closesIdleConns || d.closedCleanly && !d.down, false
+	if d.closedCleanly && !d.down { // The port stayed open, so that close was routine.
+		d.closesIdleConns = true
+	}
+	d.closedCleanly = false
 }
 
 // needsCaution reports whether a refusal may come from a firewall. That is likely if an earlier failure was
 // contradicted, or if the endpoint first timed out without any connection breaking.
 func (d *detector) needsCaution() bool {
-	return d.verdict == Contradicted || d.timedOut && !d.connBroken
+	timedOutFirst := d.timedOut && !d.connBroken
+	return d.verdict == Contradicted || timedOutFirst
 }
 
 // markReachable resets the state that tracks timeouts and broken connections.

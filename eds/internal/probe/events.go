@@ -233,8 +233,9 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 		w.wrapperGone = false // Any process that accepts connections from now on is a different one.
 	}
 	cannotDial := e.witness == witnessTCP && e.result == resultUnknown
-	if cannotDial || v == Refused || v == Contradicted ||
-		v == Dead && (q.results.challenge != resultUnknown || q.results.tcp == resultNoWitness) {
+	mayStillAnswer := q.results.challenge == resultUnknown && q.results.tcp != resultNoWitness
+	isFinal := v == Refused || v == Contradicted || (v == Dead && !mayStillAnswer)
+	if cannotDial || isFinal {
 		w.cancelInquiry()
 	}
 }

@@ -33,7 +33,7 @@ func (w *watcher) tickInterval() time.Duration {
 		return min(max(minOrphanInterval, time.Since(w.orphanedAt)), interval)
 	case w.wrapperGone && !w.detector.down:
 		return min(max(minOrphanInterval, time.Since(w.wrapperGoneAt)/orphanIntervalDivisor), interval)
-	case !w.mode().isPersistent() || w.detector.down && !w.isSilentPersistent():
+	case !w.mode().isPersistent(), w.detector.down && !w.isSilentPersistent():
 		return interval
 	case w.isSilentPersistent():
 		floor = minRedialInterval

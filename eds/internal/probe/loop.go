@@ -155,8 +155,8 @@ func (l *loop) dispatch(e event) {
 		}
 		w.handle(e)
 		l.reschedule(w)
-		if (e.kind == eventBroken || e.kind == eventClosed) &&
-			e.source.mode.isPersistent() && len(l.byAddr[w.target.Addr]) > 1 {
+		hasEnded := e.kind == eventBroken || e.kind == eventClosed
+		if hasEnded && e.source.mode.isPersistent() && len(l.byAddr[w.target.Addr]) > 1 {
 			l.checkNow(w.target.Addr)
 		}
 	} else if e.conn != nil {

@@ -91,9 +91,11 @@ func (p *pauseDetector) pausedSince(t time.Time) bool {
 
 // starvedSince reports whether the process was short of CPU time at any time since t.
 func (p *pauseDetector) starvedSince(t time.Time) bool {
-	now, lateTickAt := time.Since(p.start), p.lastLateTick.Load()
-	return p.sinceLastTick(now) >= pauseTickInterval+starvationThreshold ||
-		lateTickAt > 0 && time.Duration(lateTickAt) >= t.Sub(p.start)
+	now := time.Since(p.start)
+	lateTickAt := p.lastLateTick.Load()
+	isTickOverdue := p.sinceLastTick(now) >= pauseTickInterval+starvationThreshold
+	wasTickLate := lateTickAt > 0 && time.Duration(lateTickAt) >= t.Sub(p.start)
+	return isTickOverdue || wasTickLate
 }
 
 // resumedAt returns when the last pause ended, or zero if there was none.

@@ -131,12 +131,15 @@ func (w *watcher) kernelResponds(ctx context.Context, t Target) bool {
 
 // onHostResult acts on the result of searchHost.
 func (w *watcher) onHostResult(result witnessResult) {
-	now, since, others := time.Now(), w.inquiry.since, w.otherMachines()
+	now := time.Now()
+	since := w.inquiry.since
+	others := w.otherMachines()
 	w.cancelInquiry()
+	othersAreSilent := others.quiet > 0 || others.overdue >= maxOverdue
 	switch {
 	case result == resultAnswered:
 		w.loop.markAlive(w.machine, now)
-	case w.detector.down || w.silence.since.Before(w.loop.outageAt) || others.quiet > 0 || others.overdue >= maxOverdue:
+	case w.detector.down || w.silence.since.Before(w.loop.outageAt) || othersAreSilent:
 		// Machines that are silent at the same time may have a common cause, so timeouts decide.
 	case !w.silence.searchedTwice && (w.silence.followsLosses || w.loop.timeouts.slow > w.machine.timeouts.slow):
 		w.silence.searchedTwice = true

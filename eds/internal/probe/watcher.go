@@ -144,9 +144,10 @@ func (w *watcher) onTick(due, now time.Time) {
 		w.redial(now)
 	case w.waiting:
 		// The previous probe is still in flight.
-	case checkDue || w.mode() != modeHTTPKeepAlive && !w.detector.down:
+	case checkDue, w.mode() != modeHTTPKeepAlive && !w.detector.down:
 		// Subtracting half a tick makes sure that the tick one interval from now counts as due for a check.
-		w.nextCheck, w.reconnects = due.Add(w.interval()-w.tickInterval()/2), 0
+		w.nextCheck = due.Add(w.interval() - w.tickInterval()/2)
+		w.reconnects = 0
 		w.probe(now)
 	case !w.detector.down:
 		w.sendHeartbeat(now)
@@ -282,6 +283,8 @@ func (w *watcher) publish(now time.Time) {
 		counted: !w.detector.down, timedOut: !w.lastTimeoutAt.IsZero() && now.Sub(w.lastTimeoutAt) <= timeoutMemory,
 		overdue: w.silence.overdue && !w.detector.down,
 	})
+	hasTimedOut := w.detector.timedOut && w.detector.verdict != Hanging
+	willTimeOut := w.machine.vanished && w.waiting
 	e := Evidence{
 		Verdict:     w.detector.verdict,
 		Probed:      w.probed,
@@ -289,7 +292,7 @@ func (w *watcher) publish(now time.Time) {
 		SendsID:     w.detector.sendsID,
 		NoStream:    w.streamBackoff > 0,
 		WrapperGone: w.wrapperGone && w.detector.verdict == Good,
-		TimedOut:    w.detector.timedOut && w.detector.verdict != Hanging || w.machine.vanished && w.waiting,
+		TimedOut:    hasTimedOut || willTimeOut,
 		Early:       w.detector.early,
 		Since:       w.reported.Since,
 	}

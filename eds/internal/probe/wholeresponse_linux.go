@@ -18,7 +18,12 @@ func parseWholeResponse(b []byte) (good bool, id uuid.UUID, ok bool) {
 	data := bytes.NewReader(b)
 	r := bufio.NewReaderSize(data, bufferSize)
 	resp, err := http.ReadResponse(r, nil)
-	if err != nil || !healthcheck.DrainBody(resp) || resp.StatusCode < 200 || resp.Close || r.Buffered()+data.Len() > 0 {
+	if err != nil || !healthcheck.DrainBody(resp) {
+		return false, uuid.Nil, false
+	}
+	isInterim := resp.StatusCode < 200
+	hasExtraData := r.Buffered()+data.Len() > 0
+	if isInterim || resp.Close || hasExtraData {
 		return false, uuid.Nil, false
 	}
 	return healthcheck.Healthy(resp), parseResponderID([]byte(resp.Header.Get(fleet.IDHeader))), true

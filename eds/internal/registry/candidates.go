@@ -289,8 +289,9 @@ func (svc *serviceCandidates) rank(start, end int) {
 		}
 		cand.group = svc.groupOf(cand)
 		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
-		cand.excluded = isDuplicate || applied.takesOut() || cand.group == noGroup ||
-			(svc.mode == override.Pin && cand.base.Source == Gossip && !cand.forced)
+		isOutsidePin := svc.mode == override.Pin && cand.base.Source == Gossip && !cand.forced
+		isOutByOverride := applied.takesOut() || cand.group == noGroup || isOutsidePin
+		cand.excluded = isDuplicate || isOutByOverride
 		cand.evaluated = false
 	}
 }
@@ -309,19 +310,28 @@ type outcome struct {
 // matches reports whether the Snapshot entry ep already reflects the outcome.
 func (o outcome) matches(ep *Endpoint) bool {
 	lying := ep.State == StateLying
-	return ep.Served == o.served && ep.Held == o.held && lying == o.lying && (!lying || ep.basis == o.basis) &&
-		ep.Until.Equal(o.until) && (!lying && o.until.IsZero() || ep.Since.Equal(o.since))
+	if ep.Served != o.served || ep.Held != o.held || lying != o.lying {
+		return false
+	}
+	if lying && ep.basis != o.basis {
+		return false
+	}
+	setsSince := lying || !o.until.IsZero()
+	return ep.Until.Equal(o.until) && (!setsSince || ep.Since.Equal(o.since))
 }
 
 // applyOutcome updates c.endpoint to reflect the outcome. It keeps the existing pointer if nothing changed, because
 // readers compare Snapshots by pointer.
 func (c *rankedCandidate) applyOutcome(o outcome) {
-	c.served, c.hidden, c.onTrial = o.served, c.proposal.hidden, o.onTrial
+	c.served = o.served
+	c.hidden = c.proposal.hidden
+	c.onTrial = o.onTrial
 	if c.endpoint != nil && o.matches(c.endpoint) {
 		return
 	}
 	// In the common case nothing modifies the base endpoint, so no copy is needed.
-	if c.appliedOverride == nil && c.memberAtAddr == nil && o.matches(c.base) && !c.recoveredAt.After(c.base.Since) {
+	isUnmodified := c.appliedOverride == nil && c.memberAtAddr == nil
+	if isUnmodified && o.matches(c.base) && !c.recoveredAt.After(c.base.Since) {
 		c.endpoint = c.base
 		return
 	}
@@ -384,7 +394,8 @@ func compareCandidates(a, b *candidate) int {
 // isFinished reports whether c's process will send no more updates. Either it has exited, or it is a registrar that
 // neither gossip nor a health stream reaches.
 func (c *candidate) isFinished() bool {
-	return c.isGone() || c.onBehalf && !c.alive && !c.evidence.Verified
+	isLostRegistrar := c.onBehalf && !c.alive && !c.evidence.Verified
+	return c.isGone() || isLostRegistrar
 }
 
 // isHiddenButMayReturn reports whether c is left out of the Snapshot although its process may come back.

@@ -89,7 +89,10 @@ func (snap *Snapshot) CurrentState(service string, prev *Endpoint) (state, cause
 // first in Service.Endpoints can be served. It also returns true if the service has no endpoint at that address.
 func (s Service) ownsAddress(ep *Endpoint) bool {
 	sameAddr := s.EndpointsAt(ep.Addr)
-	return len(sameAddr) == 0 || sameAddr[0].ID == ep.ID && sameAddr[0].Source == ep.Source
+	if len(sameAddr) == 0 {
+		return true
+	}
+	return sameAddr[0].ID == ep.ID && sameAddr[0].Source == ep.Source
 }
 
 const registerAgainHint = "its registration has expired: the application must register again"
@@ -191,7 +194,8 @@ func (s Service) IsOutOnPurpose(ep *Endpoint) bool {
 	case o != nil && (o.State == override.Drain || o.State == override.Exclude), ep.IsInMaintenance():
 		return true
 	default:
-		return s.isExcludedBySplit(ep) || s.Mode == override.Pin && ep.Source == Gossip
+		isOutsidePin := s.Mode == override.Pin && ep.Source == Gossip
+		return s.isExcludedBySplit(ep) || isOutsidePin
 	}
 }
 

@@ -77,7 +77,9 @@ func (ds dampingTable) waiveExcess(now time.Time, svc *serviceCandidates, share 
 			usable++
 		case cand.proposal.reason == reasonNone:
 			usable++
-			if d := ds[cand.key.Addr]; d != nil && !cand.forced && !cand.isUnprobedManual() && d.advanceDelay(now) {
+			d := ds[cand.key.Addr]
+			mayBeDamped := d != nil && !cand.forced && !cand.isUnprobedManual()
+			if mayBeDamped && d.advanceDelay(now) {
 				waiting = append(waiting, d)
 			}
 		}

@@ -132,7 +132,15 @@ type guardTally struct {
 
 // update turns the guard on or off, and holds or releases the silent endpoints accordingly. Endpoints whose last probe
 // timed out count as silent, so that failures that begin together are judged together. Otherwise half of them would be
-// removed before they formed a majority.
+// removed before they formed a majority. The first row that matches applies:
+//
+//	Guard   Situation                                                      Result
+//	off     Most endpoints are missing, and some can be held               on, for at most GuardHold
+//	off     Anything else                                                  stays off
+//	on      No endpoint is held any more                                   off
+//	on      GuardHold has passed                                           off, and the endpoints are given up
+//	on      Most endpoints are still missing                               stays on
+//	on      Fewer are missing                                              off after guardCooldown
 func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
 	missing, held, holdable := tally.count(now)
 	total := tally.serving + missing
@@ -141,8 +149,9 @@ func (g *guardState) update(now time.Time, opts Options, tally guardTally) {
 	if g.active && g.isSuspended() {
 		g.until = now.Add(opts.GuardHold)
 	}
+	canProtect := holdable > 0 && total >= minGuardEndpoints
 	switch {
-	case !g.active && majority && holdable > 0 && total >= minGuardEndpoints:
+	case !g.active && majority && canProtect:
 		*g = guardState{active: true, since: now, until: now.Add(opts.GuardHold)}
 	case !g.active:
 		// The guard stays off. In all the cases below, it is on.

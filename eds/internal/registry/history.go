@@ -51,10 +51,9 @@ func (r *Registry) AdoptPriorStates(states PriorStates) {
 // it had settled, and the endpoint was in the same state before the restart, the earlier time applies.
 func (hist history) stateSince(id uuid.UUID, state string, firstSeenAt time.Time) time.Time {
 	prior, known := hist.prior[id]
-	// The prior time does not apply if it is missing, is for another state or is not earlier, or if the state was first
-	// seen after this server had settled.
-	if !known || prior.State != state || !prior.Since.Before(firstSeenAt) ||
-		!hist.settledAt.IsZero() && firstSeenAt.After(hist.settledAt) {
+	continuesPrior := known && prior.State == state && prior.Since.Before(firstSeenAt)
+	isSeenAfterSettling := !hist.settledAt.IsZero() && firstSeenAt.After(hist.settledAt)
+	if !continuesPrior || isSeenAfterSettling {
 		return firstSeenAt
 	}
 	return prior.Since

@@ -71,10 +71,12 @@ func (x *index) update(in *Input, members []*fleet.Member, hist history) {
 	for _, gone := range x.memberCandidates[next:] {
 		x.drop(gone)
 	}
-	x.members, x.memberCandidates, x.evidenceRevision = members, candidates, in.EvidenceRevision
+	x.members = members
+	x.memberCandidates = candidates
+	x.evidenceRevision = in.EvidenceRevision
 	// The override store returns the same slice for as long as nothing has changed.
 	overridesChanged := len(in.Overrides) != len(x.overrides) ||
-		len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0]
+		(len(in.Overrides) > 0 && &in.Overrides[0] != &x.overrides[0])
 	if overridesChanged {
 		x.updateManualLists(in, hist)
 		x.updateOverrides(in.Overrides)
@@ -148,8 +150,14 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 // has stopped, its last results are in in.FinalEvidence instead. A candidate that was built from those needs the second
 // comparison, because evidenceOrFinal looks in both maps.
 func (c *candidate) isCurrent(m, prev *fleet.Member, in *Input, evidenceChanged bool) bool {
-	return m.Equal(prev) && (c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence ||
-		c.usesFinalEvidence && in.evidenceOrFinal(m, c.key) == c.evidence)
+	switch {
+	case !m.Equal(prev):
+		return false
+	case c == nil || !evidenceChanged || in.Evidence[c.key] == c.evidence:
+		return true
+	default:
+		return c.usesFinalEvidence && in.evidenceOrFinal(m, c.key) == c.evidence
+	}
 }
 
 // add creates a candidate for a member. It returns nil if the member is not an upstream, is quarantined because its

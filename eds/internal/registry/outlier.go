@@ -172,7 +172,8 @@ func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earlie
 	tooMany := unavailable > min(int(r.maxExcludedShare()*float64(usable)), usable-1)
 	state.outliers = nil
 	for _, suspected := range suspects {
-		mayEject := r.opts.EjectOutliers && !tooMany && !suspected.forced && !suspected.isUnprobedManual()
+		isKeptByOperator := suspected.forced || suspected.isUnprobedManual()
+		mayEject := r.opts.EjectOutliers && !tooMany && !isKeptByOperator
 		// An ejection for one zone only lowers the endpoint's priority there, so the limits above do not apply. It
 		// needs zone-aware routing, which provides the priorities.
 		if suspected.zone != (fleet.Locality{}) {
@@ -207,8 +208,9 @@ func (state *serviceState) findSuspects(
 			continue
 		}
 		usable++
-		if d := state.damping[cand.key.Addr]; d != nil && !cand.forced &&
-			!cand.isUnprobedManual() && d.advanceDelay(now) {
+		d := state.damping[cand.key.Addr]
+		mayBeDamped := d != nil && !cand.forced && !cand.isUnprobedManual()
+		if mayBeDamped && d.advanceDelay(now) {
 			damped++
 			continue
 		}

@@ -77,11 +77,14 @@ func proposalFromProbes(e probe.Evidence) proposal {
 		probed:   e.Probed,
 		timedOut: e.TimedOut,
 	}
-	p.answered = e.Probed && !e.TimedOut && e.Verdict != probe.Silent && e.Verdict != probe.Hanging ||
-		e.Verdict == probe.Contradicted
+	isUnresponsive := e.TimedOut || e.Verdict == probe.Silent || e.Verdict == probe.Hanging
+	gotResponse := e.Probed && !isUnresponsive
+	p.answered = gotResponse || e.Verdict == probe.Contradicted
 	switch e.Verdict {
 	case probe.Replaced:
-		p.state, p.reason, p.hidden, p.basis = StateDead, reasonProven, true, basisReplaced
+		p.state, p.reason = StateDead, reasonProven
+		p.hidden = true
+		p.basis = basisReplaced
 	case probe.Dead:
 		p.state, p.reason = StateDead, reasonProven
 	case probe.Failing:
@@ -114,27 +117,46 @@ func basisOfReport(m *fleet.Member) stateBasis {
 // A crash or a request to leave takes precedence over the rest. A probe response that carries the member's UUID takes
 // precedence over gossip, because a member that gossip cannot reach may still be serving. The same goes for an
 // application that outlives the member that registered it, such as "rollcall run" or an agent.
+//
+// The first row that matches applies:
+//
+//	Evidence                                                     State
+//	Its application has crashed for good                         dead
+//	It has left, or is draining                                  left or draining
+//	Its registration has ended                                   dead
+//	The probes found it dead or replaced                         dead
+//	It reports that it is unhealthy or hanging                   as reported
+//	The probes found another fault                               as probed
+//	No agent has confirmed its container                         silent
+//	Its agent is lost, and the first probe is outstanding        healthy
+//	It is lost, and no probe shows that it still serves          silent
+//	Otherwise                                                    healthy
 func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	p := proposalFromProbes(e)
 	lost := m.Liveness == fleet.Dead
 	reported := m.Endpoint.Health
-	if lost && m.Registered.Watched && e.Verdict == probe.Good && e.Since.After(m.Since) {
+	passesSinceLoss := e.Verdict == probe.Good && e.Since.After(m.Since)
+	if lost && m.Registered.Watched && passesSinceLoss {
 		reported = fleet.Healthy // The agent is gone, or it would have reported the recovery by now.
 	}
-	// The first matching case decides. m.Registered describes an endpoint that was registered over HTTP or by an agent:
-	// Watched means that an agent watches it, Refused that it is known to be gone, and Vanished that the agent's machine
-	// is unreachable.
+	// m.Registered describes an endpoint that was registered over HTTP or by an agent: Watched means that an agent watches
+	// it, Refused that it is known to be gone, and Vanished that the agent's machine is unreachable.
+	awaitsFirstProbe := m.Registered.Watched && !m.Registered.Vanished && !e.Probed
+	probesPredateVanishing := m.Registered.Vanished && !e.Since.After(m.Since)
 	switch {
 	case m.Crashes.IsFinal(): // The member leaves normally, but only because its application has crashed.
-		p.state, p.reason, p.since, p.hidden = StateDead, reasonProven, m.Since, m.Liveness != fleet.Alive
+		p.setState(StateDead, reasonProven, m.Since)
+		p.hidden = m.Liveness != fleet.Alive
 	case m.Liveness == fleet.Left || m.Endpoint.Health == fleet.Draining:
-		p.state, p.reason, p.since, p.hidden = StateDraining, reasonGraceful, m.Since, m.Liveness != fleet.Alive
+		p.setState(StateDraining, reasonGraceful, m.Since)
+		p.hidden = m.Liveness != fleet.Alive
 		if m.Liveness == fleet.Left {
 			p.state = StateLeft
 		}
 	case m.Registered.Refused:
-		p.state, p.reason, p.since, p.hidden, p.basis = StateDead,
-			reasonProven, m.Since, e.Verdict != probe.Good, basisRegistrationEnded
+		p.setState(StateDead, reasonProven, m.Since)
+		p.hidden = e.Verdict != probe.Good
+		p.basis = basisRegistrationEnded
 		if m.Registered.Watched {
 			p.basis = basisAgentReported
 		}
@@ -144,24 +166,30 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	case p.state == StateDead:
 		p.hidden = p.hidden || lost
 	case reported == fleet.Unhealthy:
-		p.state, p.reason, p.since, p.hidden, p.basis = StateUnhealthy, reasonProven, m.Since, lost, basisOfReport(m)
+		p.setState(StateUnhealthy, reasonProven, m.Since)
+		p.hidden = lost
+		p.basis = basisOfReport(m)
 	case reported == fleet.Hanging:
-		p.state, p.reason, p.since, p.hidden, p.basis, p.answered = StateHanging,
-			reasonHanging, m.Since, lost, basisOfReport(m), false
+		p.setState(StateHanging, reasonHanging, m.Since)
+		p.hidden = lost
+		p.basis = basisOfReport(m)
+		p.answered = false
 		if e.Verdict == probe.Silent && !e.Since.IsZero() && e.Since.Before(m.Since) {
 			p.since = e.Since // This server noticed the same fault before the member did.
 		}
 	case p.reason != reasonNone:
 		// The probes have found a fault, so their proposal is kept.
 	case m.Registered.Unconfirmed: // Whatever answers may be another container, so the endpoint remains silent.
-		p.state, p.reason, p.since, p.basis, p.answered = StateSilent, reasonSilent, m.Since, basisUnconfirmed, false
-	case lost && m.Registered.Watched && !m.Registered.Vanished && !e.Probed:
-		// The endpoint has not been probed yet.
-	case lost && (m.Registered.Vanished && !e.Since.After(m.Since) || !outlivesMember(m, e)):
-		// Gossip has lost the member, and no probe shows that the endpoint still serves. If the machine has vanished, a
-		// good result from before that time does not count.
-		p.state, p.reason, p.since, p.gossipOnly, p.hidden, p.basis = StateSilent,
-			reasonSilent, m.Since, !m.Registered.Vanished, !e.Probed, basisLostByGossip
+		p.setState(StateSilent, reasonSilent, m.Since)
+		p.basis = basisUnconfirmed
+		p.answered = false
+	case lost && awaitsFirstProbe:
+	// Nothing speaks against the endpoint yet.
+	case lost && (probesPredateVanishing || !outlivesMember(m, e)):
+		p.setState(StateSilent, reasonSilent, m.Since)
+		p.gossipOnly = !m.Registered.Vanished
+		p.hidden = !e.Probed
+		p.basis = basisLostByGossip
 		switch {
 		case m.Registered.Vanished:
 			p.basis = basisObserved
@@ -174,6 +202,13 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 	return p
 }
 
+// setState replaces the proposed state, the reason for it and the time at which it began.
+func (p *proposal) setState(state string, why removalReason, since time.Time) {
+	p.state = state
+	p.reason = why
+	p.since = since
+}
+
 // outlivesMember reports whether probes show that an endpoint still serves although gossip has lost its member. An
 // application that the member registered or wrapped has no UUID of its own. It is only trusted if its probes have
 // succeeded without interruption since before the member was lost, because after a failure another process may have
@@ -181,7 +216,8 @@ func proposalForMember(m *fleet.Member, e probe.Evidence) proposal {
 // refused a connection.
 func outlivesMember(m *fleet.Member, e probe.Evidence) bool {
 	probesApplication := m.Probe.OnBehalf && m.Probe.Kind != fleet.ProbeNone
-	trustedWithoutID := (e.WrapperGone || probesApplication) && !e.Since.After(m.Since) ||
-		probesApplication && m.Registered != (fleet.Registered{})
+	passesWithoutBreak := (e.WrapperGone || probesApplication) && !e.Since.After(m.Since)
+	isRegistered := probesApplication && m.Registered != (fleet.Registered{})
+	trustedWithoutID := passesWithoutBreak || isRegistered
 	return e.Verdict == probe.Good && (e.Verified || trustedWithoutID)
 }

@@ -73,7 +73,10 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 	if len(cand.routes) > 0 && counts.claims == nil {
 		counts.claims = make(map[fleet.Route]claimants)
 	}
-	counts.changed = counts.changed || len(counts.claims) > 0 && (before == 0) != (counts.numAlive == 0)
+	livenessChanged := (before == 0) != (counts.numAlive == 0)
+	if len(counts.claims) > 0 && livenessChanged {
+		counts.changed = true
+	}
 	for _, route := range cand.routes {
 		before := counts.claims[route]
 		after := claimants{before.alive + aliveDelta, before.all + delta}
@@ -118,14 +121,16 @@ func (svc *serviceCandidates) protocol() string {
 // resolveRoutes returns the table that maps hosts and paths to services. It returns the previous table if none of its
 // inputs has changed.
 func (r *Registry) resolveRoutes(in *Input) *route.Table {
-	stale := r.updateHolders(in.HolderRecords) || r.last.Routes == nil ||
-		r.index.routesStale || in.RoutePermissions != r.routePermissions
+	holdersChanged := r.updateHolders(in.HolderRecords)
+	inputsChanged := holdersChanged || r.index.routesStale || in.RoutePermissions != r.routePermissions
+	stale := r.last.Routes == nil || inputsChanged
 	for _, svc := range r.index.sorted {
 		available := svc.routeCounts.numAlive > 0 || svc.serving
-		stale = stale || svc.routeCounts.changed || available != svc.routeCounts.wasAvailable ||
-			svc.result.HTTPSettings != svc.routeCounts.lastSettings
+		claimsChanged := svc.routeCounts.changed || available != svc.routeCounts.wasAvailable
+		stale = stale || claimsChanged || svc.result.HTTPSettings != svc.routeCounts.lastSettings
 		svc.routeCounts.lastSettings = svc.result.HTTPSettings
-		svc.routeCounts.changed, svc.routeCounts.wasAvailable = false, available
+		svc.routeCounts.changed = false
+		svc.routeCounts.wasAvailable = available
 	}
 	if !stale {
 		return r.last.Routes

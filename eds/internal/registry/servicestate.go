@@ -129,9 +129,9 @@ func (r *Registry) applyGuard(now time.Time, svc *serviceCandidates, due *earlie
 		distrustGossip := cand.proposal.gossipOnly && now.Before(r.distrustGossipUntil)
 		// The endpoint has been silent for less than a second, and no other endpoint can take over.
 		tooEarly := cand.evidence.Early && others != someAnswering
+		isDecidedIndividually := cand.silence != nil && (cand.silence.contradicted || cand.proposal.reason == reasonHanging)
 		switch {
-		case cand.silence != nil &&
-			(cand.silence.contradicted || cand.proposal.reason == reasonHanging) && !cand.excluded:
+		case isDecidedIndividually && !cand.excluded:
 			if cand.silence.held {
 				tally.serving++
 			}

@@ -92,8 +92,8 @@ func (svc *serviceCandidates) groupOf(cand *rankedCandidate) int {
 // weights once none applies. It returns nil if there is no split.
 func (svc *serviceCandidates) assignWeights(now time.Time, scope zoneaware.Scope) *Split {
 	splitOverride := svc.overrides.split
-	reweight := splitOverride != nil || svc.anyOnTrial ||
-		svc.overrides.settings != nil && svc.overrides.settings.Warmup > 0
+	hasWarmup := svc.overrides.settings != nil && svc.overrides.settings.Warmup > 0
+	reweight := splitOverride != nil || svc.anyOnTrial || hasWarmup
 	if !reweight && !svc.reweighted {
 		return nil
 	}

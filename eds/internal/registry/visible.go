@@ -54,7 +54,8 @@ func (svc *serviceCandidates) lastToLeave() (last *rankedCandidate, since time.T
 		if overridesMatter { // Overrides only matter if an endpoint would be served without them.
 			leftAt = svc.outSince(cand)
 		}
-		if last == nil || leftAt.After(since) || leftAt.Equal(since) && cand.isOutOnlyByOverride() {
+		winsTie := leftAt.Equal(since) && cand.isOutOnlyByOverride()
+		if last == nil || leftAt.After(since) || winsTie {
 			last, since = cand, leftAt
 		}
 	}

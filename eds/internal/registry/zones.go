@@ -66,7 +66,9 @@ func (s *Split) adjustForZones(scope zoneaware.Scope, serving []*rankedCandidate
 		s.Shares[g] = split.Share(share*float64(split.Whole-s.Dropped) + 0.5)
 		want := s.Override.Split.Groups[g].Share
 		deviation := max(s.Shares[g], want) - min(s.Shares[g], want)
-		s.Uneven = s.Uneven || allGroupsServed && !s.Imprecise && deviation > want/10
+		if allGroupsServed && !s.Imprecise && deviation > want/10 {
+			s.Uneven = true
+		}
 	}
 }
 

@@ -47,7 +47,8 @@ type Server struct {
 
 // IsExpected reports whether gossip lists the server, and nothing says that it is gone for good.
 func (s Server) IsExpected() bool {
-	return !s.Absent && s.State != Left && s.State != Replaced && s.State != Revoked
+	isGone := s.State == Left || s.State == Replaced || s.State == Revoked
+	return !s.Absent && !isGone
 }
 
 // IsRunning reports whether the server is expected and gossip considers it alive.

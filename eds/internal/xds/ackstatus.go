@@ -91,10 +91,12 @@ func (s *Server) configAckStatus(
 	for _, group := range s.feed.clientGroups() {
 		state := stateOf(group)
 		want, has := state.want.Find(resourceName), state.has.Find(resourceName)
+		isAbsent := want == nil && has == nil
+		hasWanted := want != nil && has != nil && has.Version == want.Version
 		switch {
-		case !state.subscribed || tableIsCurrent && want == nil && has == nil:
+		case !state.subscribed, tableIsCurrent && isAbsent:
 			continue
-		case tableIsCurrent && want != nil && has != nil && has.Version == want.Version:
+		case tableIsCurrent && hasWanted:
 			status.NumAcked += len(group.clients)
 		default: // The client is behind, or is about to be sent a newer version.
 			behind = append(behind, group.clients...)

@@ -172,7 +172,8 @@ func (s *configSubscriber) desiredResources(table *routing.Table, sub *configSub
 func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscription) {
 	now := time.Now()
 	send := sub.sender(now)
-	if send == nil || !sub.all && len(sub.names) == 0 {
+	wantsNothing := !sub.all && len(sub.names) == 0
+	if send == nil || wantsNothing {
 		return
 	}
 	delayed, rejectedCount := false, len(sub.rejected)

@@ -207,7 +207,10 @@ func (f *configFeed) offerIfOverdue(s *configSubscriber) {
 // The caller must hold the subscriber's mutex.
 func (f *configFeed) offer(s *configSubscriber) {
 	table := f.table.Load()
-	if table == nil || f.suspended.Load() || f.wasPaused != nil && f.wasPaused() {
+	if table == nil || f.suspended.Load() {
+		return
+	}
+	if f.wasPaused != nil && f.wasPaused() {
 		return
 	}
 	for i := range s.subscriptions {

@@ -46,8 +46,10 @@ func (s *Server) UnconfirmedMachines(e loadstats.DrainingEndpoint) []netip.Addr 
 	for _, sub := range s.ledger.ListSubscribers(e.Service) {
 		// Trust a client that reports no requests only if it still has the endpoint, receives the whole service, and
 		// has not had its cluster replaced since the endpoint went into service.
-		if confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}] && lingersByNoPanic[sub.NoPanic] &&
-			!sub.HasPart() && e.ServedSince.After(sub.Since.Add(clusterWarmupTime)) {
+		isIdle := confirmedIdle[loadstats.Reporter{Node: sub.Node, From: sub.Machine}]
+		hasEndpoint := lingersByNoPanic[sub.NoPanic] && !sub.HasPart()
+		hasSameCluster := e.ServedSince.After(sub.Since.Add(clusterWarmupTime))
+		if isIdle && hasEndpoint && hasSameCluster {
 			continue
 		}
 		if !slices.Contains(machines, sub.Machine) {

@@ -64,7 +64,10 @@ func (c *livenessConn) recordError(err error) {
 // from.
 func (c *livenessConn) timedOut(now time.Time) (heard time.Time, ok bool) {
 	heard = time.Unix(0, c.heard.Load())
-	return heard, c.unreachable.Load() || !c.closedByPeer.Load() && now.Sub(heard) > maxHealthySilence
+	if c.unreachable.Load() {
+		return heard, true
+	}
+	return heard, !c.closedByPeer.Load() && now.Sub(heard) > maxHealthySilence
 }
 
 // LocalAddr implements net.Conn. The address carries the connection, because gRPC gives a stream's handler access to

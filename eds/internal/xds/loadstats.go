@@ -211,7 +211,10 @@ func (s *Server) filterReport(id string, report []loadstats.ServiceReport) []loa
 	known, localities := report[:0], make(map[string]map[fleet.Locality]bool)
 	for _, r := range report {
 		service, found := snap.Find(r.Name)
-		if !found || policy != nil && !policy.Allows(id, r.Name) {
+		if !found {
+			continue
+		}
+		if policy != nil && !policy.Allows(id, r.Name) {
 			continue
 		}
 		r.Targets = slices.DeleteFunc(r.Targets, func(c loadstats.TargetCount) bool {

@@ -28,8 +28,8 @@ func readMetadata(b []byte, mergeInto *structpb.Struct) (*structpb.Struct, error
 		if err != nil {
 			return nil, err
 		}
-		if entry.num == fieldStructEntries && entry.typ == protowire.BytesType &&
-			entry.size <= maxMetadataBytes && mapEntryKey(entry.bytes()) == metadataKey {
+		isMapEntry := entry.num == fieldStructEntries && entry.typ == protowire.BytesType
+		if isMapEntry && entry.size <= maxMetadataBytes && mapEntryKey(entry.bytes()) == metadataKey {
 			if ours == nil {
 				ours = new(structpb.Struct)
 			}

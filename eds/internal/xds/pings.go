@@ -88,7 +88,8 @@ func (p *pingingConn) pingIfNeeded() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	unanswered := p.unanswered.Load()
-	if p.closed.Load() || unanswered >= maxUnansweredPings || unanswered == 0 && !p.pingDue {
+	isIdle := unanswered == 0 && !p.pingDue
+	if p.closed.Load() || unanswered >= maxUnansweredPings || isIdle {
 		p.scheduled = false
 		return
 	}

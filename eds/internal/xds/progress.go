@@ -60,7 +60,8 @@ func (p *progress) planNext(want routing.Set, mustWait func(*routing.Resource) b
 	})
 	// A partial first response would remove resources that the client got from another server.
 	isFirstResponse := p.accepted.Version == ""
-	if isFirstResponse && (waiting || want.Version == p.rejectedResponse && !p.mustRespond) {
+	repeatsRejected := want.Version == p.rejectedResponse && !p.mustRespond
+	if isFirstResponse && (waiting || repeatsRejected) {
 		return next, false
 	}
 	return next, p.mustRespond || next.Version != p.sent.Version

@@ -31,7 +31,14 @@ const (
 // With state of the world, it ignores a response that lacks the requested resource. With delta, it starts without a
 // secret that is reported as removed, but waits forever for a filter's configuration (1.40.0).
 func acceptsEmptyReply(typeURL string, delta bool) bool {
-	return typeURL == runtimeURL || typeURL == scopesURL || typeURL == sdsURL && delta
+	switch typeURL {
+	case runtimeURL, scopesURL:
+		return true
+	case sdsURL:
+		return delta
+	default:
+		return false
+	}
 }
 
 // settingByType maps each unserved type to the Envoy setting that causes requests for it.

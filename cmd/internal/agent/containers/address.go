@@ -194,8 +194,10 @@ func (m machineNetwork) publishedAddr(port uint16, bindings []portBinding) (neti
 	for _, b := range bindings {
 		hostIP, err := netip.ParseAddr(b.HostIP) // Podman leaves HostIP empty for "all addresses".
 		number, portErr := strconv.ParseUint(b.HostPort, 10, 16)
-		// The binding must be for all addresses, for this machine's address, or for all addresses of its family.
-		if portErr == nil && (err != nil || hostIP == m.addr || hostIP.IsUnspecified() && hostIP.Is4() == m.addr.Is4()) {
+		isForAll := err != nil
+		isForFamily := hostIP.IsUnspecified() && hostIP.Is4() == m.addr.Is4()
+		isReachable := isForAll || isForFamily || hostIP == m.addr
+		if portErr == nil && isReachable {
 			return netip.AddrPortFrom(m.addr, uint16(number)), nil
 		}
 		elsewhere = append(elsewhere, net.JoinHostPort(b.HostIP, b.HostPort))

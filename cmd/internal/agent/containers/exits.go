@@ -65,8 +65,12 @@ func (l *exitLog) add(e Exit) {
 		l.revision++
 		return
 	}
-	if known := &l.list[i]; e.Stopped && !known.Stopped || e.Code != 0 && e.Code != known.Code {
-		known.Stopped, known.Code = known.Stopped || e.Stopped, max(known.Code, e.Code)
+	known := &l.list[i]
+	addsStop := e.Stopped && !known.Stopped
+	addsCode := e.Code != 0 && e.Code != known.Code
+	if addsStop || addsCode {
+		known.Stopped = known.Stopped || e.Stopped
+		known.Code = max(known.Code, e.Code)
 		l.revision++
 	}
 }

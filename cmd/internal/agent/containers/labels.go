@@ -41,7 +41,8 @@ func groupLabels(labels map[string]string) map[string]map[string]string {
 	services := make(map[string]map[string]string)
 	for label, value := range labels {
 		field, ok := strings.CutPrefix(label, labelPrefix)
-		if !ok || label == enableLabel && isBoolean(value) {
+		isSwitch := label == enableLabel && isBoolean(value)
+		if !ok || isSwitch {
 			continue
 		}
 		section, rest, _ := strings.Cut(field, ".")
@@ -235,8 +236,9 @@ func (spec *serviceSpec) set(field, value string) (err error) {
 		spec.Endpoint.Tags[name] = value
 		return nil
 	}
-	if field == "canary" || field == "health" && !strings.HasPrefix(value, "/") {
-		value = strings.ToLower(value) // These values are keywords.
+	isKeyword := field == "canary" || (field == "health" && !strings.HasPrefix(value, "/"))
+	if isKeyword {
+		value = strings.ToLower(value)
 	}
 	switch field {
 	case "service":

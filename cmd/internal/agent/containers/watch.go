@@ -221,11 +221,13 @@ func (w *watcher) listRunning(ctx context.Context) (map[string]*container, error
 	clear(w.uninspected)
 	for _, l := range list {
 		hasExited := l.State == "exited"
-		if !wantsRegistration(l.Labels) || l.State == "created" ||
-			hasExited && time.Since(time.Unix(l.Created, 0)) > RecentStart {
+		isLongGone := hasExited && time.Since(time.Unix(l.Created, 0)) > RecentStart
+		if !wantsRegistration(l.Labels) || l.State == "created" || isLongGone {
 			continue
 		}
-		if c, err := w.inspect(ctx, l.ID); err == nil || !isNotFound(err) && !hasExited {
+		c, err := w.inspect(ctx, l.ID)
+		mayBeRunning := !isNotFound(err) && !hasExited
+		if err == nil || mayBeRunning {
 			running[l.ID] = c
 		}
 	}

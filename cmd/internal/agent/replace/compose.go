@@ -193,7 +193,8 @@ func (s *composeStarter) start(ctx context.Context, old containers.Info) (ids []
 		return nil, err
 	}
 	ids, err = s.runAndFindCreated(ctx, args, s.isReplica(name))
-	if startsWithCompose || err != nil || len(ids) != 1 || ctx.Err() != nil {
+	hasCreatedOne := err == nil && len(ids) == 1
+	if startsWithCompose || !hasCreatedOne || ctx.Err() != nil {
 		return ids, err
 	}
 	return ids, stop.Start(context.WithoutCancel(ctx), s.Stop.Engine, ids[0])

@@ -100,7 +100,9 @@ func (p composeProject) needsStartStep(name string) bool {
 	s := p.Services[name]
 	copiesSecret := slices.ContainsFunc(s.Secrets, func(m composeMount) bool { return p.Secrets[m.Source].File == "" })
 	copiesConfig := slices.ContainsFunc(s.Configs, func(m composeMount) bool { return p.Configs[m.Source].File == "" })
-	return copiesSecret || copiesConfig || s.UseAPISocket || len(s.PreStart) > 0 || len(s.PostStart) > 0
+	copiesFiles := copiesSecret || copiesConfig || s.UseAPISocket
+	hasHooks := len(s.PreStart) > 0 || len(s.PostStart) > 0
+	return copiesFiles || hasHooks
 }
 
 // replicas returns the number of containers that the file asks for, if it gives one.

@@ -125,7 +125,8 @@ func (s composeSelection) checkOrigin(project string, old []containers.Info, rer
 	for _, c := range old {
 		other := c.Labels[containers.ComposeProjectLabel]
 		// If each release has a new directory, a forgotten -p starts a project that is named after that directory.
-		hasLostName := !hasOwn && isNamedAfter(project, s.dir) && other != "" && !isNamedAfter(other, c.Labels[dirLabel])
+		hasExplicitName := other != "" && !isNamedAfter(other, c.Labels[dirLabel])
+		hasLostName := !hasOwn && isNamedAfter(project, s.dir) && hasExplicitName
 		isMeant := s.isProjectDir(c.Labels[dirLabel]) || hasLostName
 		isNeighbor := !isOwn(c) && !hasChosenProject && isMeant
 		if !isOwn(c) && !isNeighbor {

@@ -118,5 +118,7 @@ func (f runFlags) checkOverlap() error {
 // isFixedPort reports whether publishing a container's port on hostPort leaves the engine no choice. It has a choice
 // if a single port is published on a range.
 func isFixedPort(hostPort, containerPort string) bool {
-	return hostPort != "" && hostPort != "0" && (!strings.Contains(hostPort, "-") || strings.Contains(containerPort, "-"))
+	isRandom := hostPort == "" || hostPort == "0"
+	isChosenFromRange := strings.Contains(hostPort, "-") && !strings.Contains(containerPort, "-")
+	return !isRandom && !isChosenFromRange
 }

@@ -42,7 +42,9 @@ func (r *replacer) undo(ctx context.Context, old containers.Info, ids []string, 
 // been stopped, so the new one is kept if it is still running or its restart policy brings it back.
 func (r *replacer) undoEarlier(ctx context.Context, failed containers.Info, stepPrefix string) error {
 	c, known, err := r.find(ctx, failed.ID)
-	if err != nil || known && (c.Running || c.RestartPolicy != "" && c.RestartPolicy != "no") {
+	restarts := c.RestartPolicy != "" && c.RestartPolicy != "no"
+	mayServeAgain := known && (c.Running || restarts)
+	if err != nil || mayServeAgain {
 		r.printLog(ctx, failed)
 		r.printf("%s keeping %s, because it may serve again and has no old container to fall back on",
 			stepPrefix, failed.Name)

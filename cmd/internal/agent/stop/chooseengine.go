@@ -27,7 +27,7 @@ func ChooseEngine(ctx context.Context, agents []string, getenv func(string) stri
 	hasOwnAgent := selected.Socket != "" && slices.Contains(agents, agent.ControlSocket(selected.Socket))
 	// If the machine has no agent at all, a local engine is accepted. The command then reports the missing agent, which
 	// is the more useful message.
-	if hasOwnAgent || isLocal && len(agents) == 0 {
+	if hasOwnAgent || (isLocal && len(agents) == 0) {
 		return selected.Socket, nil
 	}
 	var watched []string

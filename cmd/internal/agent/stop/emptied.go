@@ -27,7 +27,8 @@ func EmptiedServices(ctx context.Context, o Options, stopped []Result) ([]string
 	for _, c := range all {
 		own := containers.ServicesOf(c.Labels)
 		isOwn := func(service string) bool { return slices.Contains(own, service) }
-		if c.Active && !isStopped[c.ID] && slices.ContainsFunc(emptied, isOwn) && o.mayBeInService(ctx, c.ID) {
+		keepsRunning := c.Active && !isStopped[c.ID]
+		if keepsRunning && slices.ContainsFunc(emptied, isOwn) && o.mayBeInService(ctx, c.ID) {
 			emptied = slices.DeleteFunc(emptied, isOwn)
 		}
 	}

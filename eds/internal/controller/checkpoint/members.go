@@ -326,7 +326,7 @@ func (m *Members) deleteLegacyKey(tx *bbolt.Tx) error {
 func (m *Members) membersToSave(snap *registry.Snapshot) []*fleet.Member {
 	var all []*fleet.Member
 	for _, member := range snap.Members {
-		if m.isLivePeer(member) || m.isPeer(member) && snap.Serves(member) {
+		if m.isLivePeer(member) || (m.isPeer(member) && snap.Serves(member)) {
 			all = append(all, member)
 		}
 	}

@@ -40,8 +40,13 @@ type storedState struct {
 }
 
 func (s storedState) equal(o storedState) bool {
-	return s.State == o.State && s.Served == o.Served && s.Since.Equal(o.Since) &&
-		(s.Member == nil) == (o.Member == nil) && (s.Member == nil || s.Member.Equal(o.Member))
+	if s.State != o.State || s.Served != o.Served || !s.Since.Equal(o.Since) {
+		return false
+	}
+	if s.Member == nil || o.Member == nil {
+		return s.Member == o.Member
+	}
+	return s.Member.Equal(o.Member)
 }
 
 // NewStates returns an empty States. Call Load before Run.

@@ -123,8 +123,8 @@ func (l *Links) reconcile(ctx context.Context, links map[string]activeLink, memb
 // needsLink reports whether Links should keep a stream open to m. Quarantined members, which this server has rejected,
 // get none.
 func needsLink(m *fleet.Member) bool {
-	return m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive &&
-		m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
+	isLiveUpstream := m.Role == fleet.RoleUpstream && m.Quarantine == "" && m.Liveness == fleet.Alive
+	return isLiveUpstream && m.Probe.Kind != fleet.ProbeNone && m.Gossip.IsValid()
 }
 
 // dial opens a link after the given delay, retrying with exponential backoff. It reads the link in a new goroutine, so

@@ -222,7 +222,11 @@ func (r *Receipts) process(ctx context.Context, snap *registry.Snapshot, members
 			continue
 		}
 		state := r.stateFor(snap, m, now)
-		if state == nil || state.done && !state.isRemoval() {
+		if state == nil {
+			continue
+		}
+		isConfirmedServing := state.done && !state.isRemoval()
+		if isConfirmedServing {
 			continue
 		}
 		if !state.isRemoval() && acksOf(m.Service).Clients() == 0 {
@@ -242,10 +246,7 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 		return r.stateForLost(m, now)
 	}
 	state := r.states[m.ID]
-	// Start afresh if the endpoint has changed between serving and draining, if the member is no longer rejected, or if
-	// it was lost and is alive again.
-	if state == nil || state.isRemoval() != draining || state.denialReason != "" ||
-		state.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive {
+	if state == nil || state.isOutdatedFor(m) {
 		prev := state
 		state = &receiptState{
 			revision:       m.Revision,
@@ -267,15 +268,28 @@ func (r *Receipts) stateFor(snap *registry.Snapshot, m *fleet.Member, now time.T
 	}
 	if !draining && state.endpoint != &m.Endpoint {
 		same := state.endpoint.Equal(&m.Endpoint)
-		// Otherwise the change is measured together with the one in progress.
-		if state.endpoint = &m.Endpoint; !same && state.latencyRecorded {
-			state.isUpdate, state.latencyRecorded, state.since = true, false, now
+		state.endpoint = &m.Endpoint
+		// If the latency of the last change is still being measured, this change is measured together with it.
+		if !same && state.latencyRecorded {
+			state.isUpdate = true
+			state.latencyRecorded = false
+			state.since = now
 		}
 	}
 	if state.revision != m.Revision {
-		state.revision, state.revisionSeenAt, state.done = m.Revision, now, false
+		state.revision = m.Revision
+		state.revisionSeenAt = now
+		state.done = false
 	}
 	return state
+}
+
+// isOutdatedFor reports whether the receipts for m, which is served or draining, have to start afresh.
+func (s *receiptState) isOutdatedFor(m *fleet.Member) bool {
+	hasChangedDirection := s.isRemoval() != (m.Endpoint.Health == fleet.Draining)
+	wasRejected := s.denialReason != ""
+	isBackFromLoss := s.revisionSeenAt.IsZero() && m.Liveness == fleet.Alive
+	return hasChangedDirection || wasRejected || isBackFromLoss
 }
 
 // stateForLost returns the state of a member that was removed without draining. Such a member expects no receipt, but
@@ -295,6 +309,11 @@ func (r *Receipts) stateForLost(m *fleet.Member, now time.Time) *receiptState {
 
 // sendIfDue sends m a receipt if one is due. It sends another when more clients have connected since the last one,
 // because a draining member may be waiting for the clients of a lost EDS server.
+//
+//	The member is   Its clients                                           Receipt
+//	draining        have all acknowledged that it is removed              ReceiptGone
+//	serving         have all acknowledged it, and there is at least one   ReceiptServing
+//	draining        are not done yet                                      ReceiptPending, once per pendingInterval
 func (r *Receipts) sendIfDue(
 	ctx context.Context,
 	m *fleet.Member,
@@ -303,26 +322,41 @@ func (r *Receipts) sendIfDue(
 	now time.Time,
 ) {
 	receipt := fleet.Receipt{Revision: state.revision, Clients: acks.Total}
-	// After the final receipt, send another only if there are more clients or fewer unconfirmed machines.
-	if now.Before(state.retryAt) || state.done && acks.Total <= state.clients && !r.recheckUnconfirmed(m, state, now) {
+	if now.Before(state.retryAt) {
 		return
 	}
-	removed, hasRequests := acks.Removed || acks.ID != m.ID && acks.InService, false
+	// After the final receipt, send another only if there are more clients or fewer unconfirmed machines.
+	if state.done && acks.Total <= state.clients && !r.recheckUnconfirmed(m, state, now) {
+		return
+	}
 	// An endpoint counts as removed if clients no longer have it, or if another process now serves its address. An
 	// endpoint that is announced on an application's behalf must also wait for its requests to finish.
-	if state.isRemoval() && !acks.InService && m.Probe.OnBehalf && m.Liveness == fleet.Alive {
+	isInService := acks.InService && acks.ID == m.ID
+	isTakenOver := acks.InService && acks.ID != m.ID
+	removed := acks.Removed || isTakenOver
+	hasRequests := false
+	isLiveRegistrar := m.Probe.OnBehalf && m.Liveness == fleet.Alive
+	if state.isRemoval() && !acks.InService && isLiveRegistrar {
 		removed, hasRequests = r.advanceDrain(m, state, acks, now)
 	}
+	isAckedBySome := acks.Acked() && acks.Total > 0
+	isProgressDue := state.isRemoval() && now.Sub(state.since) >= pendingInterval &&
+		now.Sub(state.lastProgressAt) >= pendingInterval
 	switch {
 	case state.isRemoval() && removed && acks.Acked():
-		receipt.State, state.done = fleet.ReceiptGone, true
-		receipt.Programs, receipt.Behind = acks.Proxyless.Count, string(fleet.MachinesOf(state.unconfirmed))
-	case !state.isRemoval() && acks.InService && acks.ID == m.ID && acks.Acked() && acks.Total > 0:
-		receipt.State, state.done = fleet.ReceiptServing, true
-		receipt.Programs, receipt.Behind = acks.Proxyless.Count, strings.Join(acks.Proxyless.Names, ", ")
-	case state.isRemoval() && !state.done && now.Sub(state.since) >= pendingInterval &&
-		now.Sub(state.lastProgressAt) >= pendingInterval:
-		receipt.State, receipt.Behind, state.lastProgressAt = fleet.ReceiptPending, strings.Join(acks.Behind, ", "), now
+		state.done = true
+		receipt.State = fleet.ReceiptGone
+		receipt.Programs = acks.Proxyless.Count
+		receipt.Behind = string(fleet.MachinesOf(state.unconfirmed))
+	case !state.isRemoval() && isInService && isAckedBySome:
+		state.done = true
+		receipt.State = fleet.ReceiptServing
+		receipt.Programs = acks.Proxyless.Count
+		receipt.Behind = strings.Join(acks.Proxyless.Names, ", ")
+	case !state.done && isProgressDue:
+		state.lastProgressAt = now
+		receipt.State = fleet.ReceiptPending
+		receipt.Behind = strings.Join(acks.Behind, ", ")
 		if hasRequests {
 			receipt.Behind = "requests in flight"
 		}
@@ -359,7 +393,8 @@ func (r *Receipts) advanceDrain(
 	switch {
 	case !state.releasedAt.IsZero():
 		// The clients of a lost EDS server may have connected since.
-		if state.revisionSeenAt.After(state.releasedAt) || state.clients > 0 && acks.Total > state.clients {
+		hasMoreClients := state.clients > 0 && acks.Total > state.clients
+		if state.revisionSeenAt.After(state.releasedAt) || hasMoreClients {
 			state.unconfirmed = r.requests.UnconfirmedMachines(e)
 		}
 		return acks.Removed, false
@@ -386,8 +421,8 @@ func (r *Receipts) advanceDrain(
 // recheckUnconfirmed reports whether load reports have confirmed some of the machines that the last receipt listed as
 // unconfirmed. This matters because some gRPC clients keep a connection open long after their last call.
 func (r *Receipts) recheckUnconfirmed(m *fleet.Member, state *receiptState, now time.Time) bool {
-	if !state.isRemoval() || len(state.unconfirmed) == 0 || m.Liveness != fleet.Alive ||
-		now.Sub(state.lastProgressAt) < pendingInterval {
+	isWaiting := state.isRemoval() && len(state.unconfirmed) > 0 && m.Liveness == fleet.Alive
+	if !isWaiting || now.Sub(state.lastProgressAt) < pendingInterval {
 		return false
 	}
 	state.lastProgressAt = now
@@ -422,7 +457,8 @@ func (r *Receipts) sendDenial(ctx context.Context, m *fleet.Member, now time.Tim
 		state = &receiptState{revision: m.Revision, denialReason: m.Quarantine, since: now}
 		r.states[m.ID] = state
 	}
-	if !state.done && m.Liveness == fleet.Alive && now.Sub(state.since) >= denialDelay && !now.Before(state.retryAt) {
+	isDue := now.Sub(state.since) >= denialDelay && !now.Before(state.retryAt)
+	if !state.done && m.Liveness == fleet.Alive && isDue {
 		state.done = true
 		r.deliver(ctx, m, state,
 			fleet.Receipt{Revision: m.Revision, State: fleet.ReceiptDenied, Behind: state.denialReason})

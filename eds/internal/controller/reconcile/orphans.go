@@ -92,11 +92,11 @@ func (r *Orphans) findOrphans(snap *registry.Snapshot, now time.Time) []orphan {
 			continue
 		}
 		m, known := snap.Member(id)
+		isLongDead := known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout
 		switch since, wasGone := r.goneSince[id]; {
 		case known && m.Liveness == fleet.Left:
 			orphans = append(orphans, orphan{o.Key, "the process has left"})
-		case known && m.Liveness == fleet.Dead && now.Sub(m.Since) > orphanTimeout &&
-			(!snap.Serves(m) || o.State == override.Force):
+		case isLongDead && (!snap.Serves(m) || o.State == override.Force):
 			// A member that is still served passes its health checks and keeps its overrides, unless an override is
 			// what forces it into service.
 			orphans = append(orphans, orphan{o.Key, "the process has been dead for an hour"})

@@ -208,9 +208,9 @@ func (r *Ramps) abortReason(snap *registry.Snapshot, ramp override.Ramp) string 
 // "".
 func checkEndpoints(s registry.Service, groups *split.Split, createdAt time.Time) string {
 	for ep := range s.Each() {
+		hasGoneDown := ep.IsDown() && ep.State != registry.StateDamped && ep.Since.After(createdAt)
 		// Group 0 is the ramped group.
-		if ep.IsDown() && ep.State != registry.StateDamped &&
-			ep.Since.After(createdAt) && groups.GroupOf(groups.TagValue(&ep.Endpoint)) == 0 {
+		if hasGoneDown && groups.GroupOf(groups.TagValue(&ep.Endpoint)) == 0 {
 			return fmt.Sprintf("endpoint %s is %s", ep.Addr, ep.State)
 		}
 	}

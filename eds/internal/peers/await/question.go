@@ -94,10 +94,11 @@ func (q Question) evaluate(acks ServiceAcks) Answer {
 		st := acks.StatusAt(addr)
 		a.AckedClients = min(a.AckedClients, st.NumAcked)
 		// A manually listed address matches any process.
-		served := st.InService && (q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID)
+		isSameProcess := q.Process == uuid.Nil || st.ID == uuid.Nil || q.Process == st.ID
+		served := st.InService && isSameProcess
+		isAboutToBeRemoved := !st.InService && !st.Removed
 		switch {
-		case served != wantServed || !st.InService && !st.Removed:
-			// If st says neither that the endpoint is in service nor that it is out, it is about to be removed.
+		case served != wantServed || isAboutToBeRemoved:
 			a.Acked, a.AckedClients, a.Reason = false, 0, addr.String()+" "+mismatchReason
 		case !st.Acked():
 			a.Acked = false

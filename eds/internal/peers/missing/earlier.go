@@ -51,7 +51,8 @@ type clientList struct {
 }
 
 func arrivedAfter(c client.Follower, t time.Time) bool {
-	return c.Connected.After(t) || ledger.IsREST(c.Transport) && c.Seen.After(t)
+	hasPolledSince := ledger.IsREST(c.Transport) && c.Seen.After(t)
+	return c.Connected.After(t) || hasPolledSince
 }
 
 func (l clientList) CensusSince(since time.Time) ledger.Census {
@@ -71,7 +72,7 @@ func (l clientList) CensusSince(since time.Time) ledger.Census {
 func (l clientList) HasReturned(v ledger.Vanished) bool {
 	node := sanitize.Name(v.Node)
 	return slices.ContainsFunc(l.clients, func(c client.Follower) bool {
-		return c.Node == node && ledger.IsREST(c.Transport) == (v.Kind == ledger.KindPoller) &&
-			ledger.AddrOf(c.Peer, l.server) == v.Addr && arrivedAfter(c, v.Heard)
+		hasSameName := c.Node == node && ledger.IsREST(c.Transport) == (v.Kind == ledger.KindPoller)
+		return hasSameName && ledger.AddrOf(c.Peer, l.server) == v.Addr && arrivedAfter(c, v.Heard)
 	})
 }

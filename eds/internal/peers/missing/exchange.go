@@ -100,8 +100,12 @@ func (t *Tracker) learn(from uuid.UUID, m message, now time.Time) {
 		t.adopt(v, now)
 	}
 	s := t.servers[from]
+	if s == nil {
+		return
+	}
 	// Requests and responses can overtake each other.
-	if s == nil || m.Now.Before(s.takenAt) && s.takenAt.Sub(m.Now) < idleInterval {
+	wasOvertaken := m.Now.Before(s.takenAt) && s.takenAt.Sub(m.Now) < idleInterval
+	if wasOvertaken {
 		return
 	}
 	// The message may have been delayed. Using the earlier time includes the clients that moved in the meantime.
@@ -179,7 +183,11 @@ func (response *message) returnedOf(request message) (returned []ledger.Vanished
 func (t *Tracker) confirm(ctx context.Context, asked []ledger.Vanished, allAnswered bool, now time.Time) {
 	for _, v := range asked {
 		c := t.cutOff[v.ClientKey]
-		if c == nil || c.confirmed || !allAnswered && now.Sub(c.learned) < confirmTimeout {
+		if c == nil || c.confirmed {
+			continue
+		}
+		awaitsAnswers := !allAnswered && now.Sub(c.learned) < confirmTimeout
+		if awaitsAnswers {
 			continue
 		}
 		if c.AfterCrash && now.Sub(c.learned) < reconnectTimeout {

@@ -26,7 +26,11 @@ func (t *Tracker) Gaps(service string) (gaps barrier.Gaps) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, c := range t.cutOff {
-		if (service == "" && c.Routes) || (service != "" && c.Uses(service)) {
+		isAffected := c.Routes
+		if service != "" {
+			isAffected = c.Uses(service)
+		}
+		if isAffected {
 			isDismissed := dismissed.Covers(string(status.KindClientCutOff), "", c.Name(), c.Since)
 			add(barrier.Gap{
 				Text:    c.Describe() + " is cut off",

@@ -118,8 +118,11 @@ func (d *Definition) applyOverrides(announced, effective fleet.Endpoint) {
 
 // sameForReaders reports whether both instances look the same in responses.
 func sameForReaders(a, b instance) bool {
-	return a == b || a.SameForClients(b.Endpoint) && a.Served == b.Served && a.State == b.State &&
-		reflect.DeepEqual(a.definition, b.definition)
+	if a == b {
+		return true
+	}
+	sameEndpoint := a.SameForClients(b.Endpoint) && a.Served == b.Served && a.State == b.State
+	return sameEndpoint && reflect.DeepEqual(a.definition, b.definition)
 }
 
 // serviceID returns the instance's ID, which Consul requires to be unique within a node.

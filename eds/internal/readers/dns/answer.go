@@ -151,7 +151,8 @@ func (z *zone) find(labels []string) (found recordSet, exists bool) {
 // isParentName reports whether labels stand for the domain itself or for _tcp.DOMAIN. Both always exist, and neither has
 // address records.
 func isParentName(labels []string) bool {
-	return len(labels) == 0 || len(labels) == 1 && labels[0] == "_tcp"
+	isTCP := len(labels) == 1 && labels[0] == "_tcp"
+	return len(labels) == 0 || isTCP
 }
 
 func (set *recordSet) isEmpty() bool { return len(set.a)+len(set.aaaa)+len(set.srv) == 0 }

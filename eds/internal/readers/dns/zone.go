@@ -84,11 +84,18 @@ const maxDomainLen = 80
 // isLabel reports whether s can be a label of a host name. RFC 952 forbids underscores, but resolvers accept them
 // except at the start.
 func isLabel(s string) bool {
-	if s == "" || len(s) > maxLabelLen || s[0] == '-' || s[0] == '_' || s[len(s)-1] == '-' {
+	if s == "" || len(s) > maxLabelLen {
+		return false
+	}
+	if s[0] == '-' || s[0] == '_' || s[len(s)-1] == '-' {
 		return false
 	}
 	for i := range len(s) {
-		if c := s[i]; !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '-' || c == '_') {
+		c := s[i]
+		isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+		isDigit := '0' <= c && c <= '9'
+		isSeparator := c == '-' || c == '_'
+		if !isLetter && !isDigit && !isSeparator {
 			return false
 		}
 	}

@@ -10,7 +10,10 @@ import (
 
 // sameMember compares two members, ignoring when and how their state was learned.
 func sameMember(a, b *fleet.Member) bool {
-	return a.Equal(b) || memberEvent("", a) == memberEvent("", b) && a.Endpoint.Equal(&b.Endpoint)
+	if a.Equal(b) {
+		return true
+	}
+	return memberEvent("", a) == memberEvent("", b) && a.Endpoint.Equal(&b.Endpoint)
 }
 
 func memberEvent(change Change, m *fleet.Member) Member {

@@ -112,7 +112,12 @@ func diffClients(was, current []ledger.Client) []pendingEvent {
 	var pending []pendingEvent
 	slicediff.Sorted(was, current, compareClients, func(a, b *ledger.Client) {
 		// A connected client only counts as changed if it has sent a new rejection (NACK).
-		change := changeOf(a, b, func() bool { return b.NACK == nil || a.NACK != nil && *a.NACK == *b.NACK })
+		change := changeOf(a, b, func() bool {
+			if b.NACK == nil {
+				return true
+			}
+			return a.NACK != nil && *a.NACK == *b.NACK
+		})
 		if change == "" {
 			return
 		}

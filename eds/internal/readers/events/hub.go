@@ -186,7 +186,8 @@ func (h *Hub) id(n uint64) string { return fmt.Sprintf("%s-%d", h.epoch, n) }
 func (h *Hub) parseID(id string) (uint64, bool) {
 	epoch, number, _ := strings.Cut(id, "-")
 	n, err := strconv.ParseUint(number, 10, 64)
-	if err != nil || epoch != h.epoch || n > h.lastEventNumber || n+uint64(len(h.ring)) < h.lastEventNumber {
+	isInRing := n <= h.lastEventNumber && n+uint64(len(h.ring)) >= h.lastEventNumber
+	if err != nil || epoch != h.epoch || !isInRing {
 		return 0, false
 	}
 	return n, true

@@ -64,10 +64,12 @@ func (h *Hub) postProgress(found []ledger.Rollout, baseline uint64) {
 // put replaces a service's entry and gives it a new sequence number, unless there is nothing new to report.
 func (b *progressBoard) put(r ledger.Rollout, baseline uint64, now time.Time) {
 	i := slices.IndexFunc(b.entries, func(p progressEntry) bool { return p.Service == r.Service })
+	isComplete := r.NumAcked == r.Total
+	isOldOrUnused := r.Push <= baseline || r.Total == 0
 	switch {
-	// There is nothing to report if a rollout without an entry is complete and either old or without clients, or if the
-	// entry is unchanged.
-	case i < 0 && r.NumAcked == r.Total && (r.Push <= baseline || r.Total == 0), i >= 0 && b.entries[i].same(r):
+	case i < 0 && isComplete && isOldOrUnused:
+		return
+	case i >= 0 && b.entries[i].same(r):
 		return
 	case i >= 0:
 		b.entries = slices.Delete(b.entries, i, i+1)

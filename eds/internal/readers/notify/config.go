@@ -275,7 +275,9 @@ const wantURL = "want an https URL, such as https://hooks.example.org/rollcall, 
 // checkURL requires HTTPS, except for loopback addresses.
 func checkURL(s string) error {
 	u, err := url.Parse(s)
-	if err != nil || u.Host == "" || u.Scheme != "https" && !(u.Scheme == "http" && isLoopback(u.Hostname())) {
+	hasHost := err == nil && u.Host != ""
+	isLocalHTTP := hasHost && u.Scheme == "http" && isLoopback(u.Hostname())
+	if !hasHost || (u.Scheme != "https" && !isLocalHTTP) {
 		return fmt.Errorf("%q: %s", s, wantURL)
 	}
 	return nil
@@ -283,7 +285,8 @@ func checkURL(s string) error {
 
 func isLoopback(host string) bool {
 	addr, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && addr.Unmap().IsLoopback()
+	isLoopbackIP := err == nil && addr.Unmap().IsLoopback()
+	return host == "localhost" || isLoopbackIP
 }
 
 // hostOf returns the host of a URL, which is the only part that is safe to show.

@@ -210,9 +210,14 @@ func (t *tracker) mergePeer(now time.Time, from uuid.UUID, observed []string, no
 		known, ok := t.notifications[id]
 		expired := !n.Ended.IsZero() && now.Sub(n.Ended) > resolvedRetention
 		// The later notification wins, unless its time is implausible, it has expired, or it exceeds a size limit.
-		if n.SentAt > known.SentAt && n.SentAt < now.Add(maxClockSkew).UnixMilli() && !expired &&
-			n.size() <= maxNotificationSize && (ok || len(t.notifications) < 2*maxConditions) {
-			t.notifications[id], t.dirty = n, true
+		isLater := n.SentAt > known.SentAt && n.SentAt < now.Add(maxClockSkew).UnixMilli()
+		if !isLater || expired {
+			continue
+		}
+		hasRoom := ok || len(t.notifications) < 2*maxConditions
+		if n.size() <= maxNotificationSize && hasRoom {
+			t.notifications[id] = n
+			t.dirty = true
 		}
 	}
 }

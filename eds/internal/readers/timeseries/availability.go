@@ -60,7 +60,9 @@ func AvailabilityOf(s registry.Service, now time.Time) Availability {
 		// Held means that the guard keeps the endpoint in service although it does not respond. StateLying means that
 		// it passes its health check but fails requests.
 		serves := e.Served && (e.Held || !e.IsDown())
-		hasDoubtful = hasDoubtful || serves && (e.Held || e.State == registry.StateLying)
+		if serves && (e.Held || e.State == registry.StateLying) {
+			hasDoubtful = true
+		}
 		one := Counts{Total: 1}
 		switch {
 		case serves && e.State == registry.StateUnprobed:

@@ -40,7 +40,8 @@ type Collector struct {
 // Check returns an error, which starts with the URL, if the URL is invalid.
 func (c Collector) Check() error {
 	u, err := url.Parse(c.URL)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
 		return fmt.Errorf("%q: want a URL such as http://127.0.0.1:4318", c.URL)
 	}
 	return nil

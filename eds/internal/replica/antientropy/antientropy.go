@@ -225,7 +225,8 @@ func (s *Replicator[R]) processInbox(now time.Time) {
 			s.warn(now, msg.from, s.handleSyncMessage(now, msg))
 			continue
 		}
-		if len(msg.data) == 0 || kind(msg.data[0]) != kindRecords && kind(msg.data[0]) != kindExtendedRecords {
+		hasRecords := len(msg.data) > 0 && (kind(msg.data[0]) == kindRecords || kind(msg.data[0]) == kindExtendedRecords)
+		if !hasRecords {
 			others = append(others, msg)
 			continue
 		}
@@ -316,13 +317,16 @@ func diffStamps[R Record](records []R, theirs map[string]replica.Stamp, self uui
 	for _, o := range records {
 		id, ours := o.Version()
 		stamp, ok := theirs[id]
-		// c is positive if our version is newer, and negative if theirs is.
-		c := ours.Compare(stamp)
+		order := ours.Compare(stamp)
+		oursIsNewer := order > 0
+		theirsIsNewer := order < 0
 		if ok {
 			commonIDs++
-			needTheirs = needTheirs || c < 0 || c > 0 && stamp.Server != self
+			needsForAudit := oursIsNewer && stamp.Server != self
+			needTheirs = needTheirs || theirsIsNewer || needsForAudit
 		}
-		if !ok || c > 0 || c < 0 && ours.Server == self {
+		sendsForAudit := theirsIsNewer && ours.Server == self
+		if !ok || oursIsNewer || sendsForAudit {
 			toSend = append(toSend, o)
 		}
 	}

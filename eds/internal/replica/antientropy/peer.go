@@ -57,7 +57,8 @@ func (p *peer[R]) shouldExchange(now time.Time, digests [2]replica.Digest) bool 
 	if changed {
 		p.backoff = 0
 	}
-	if digests[0] == digests[1] || !changed && now.Before(p.nextExchange) {
+	isBackingOff := !changed && now.Before(p.nextExchange)
+	if digests[0] == digests[1] || isBackingOff {
 		return false
 	}
 	p.backoff = backoff.Next(p.backoff, compareInterval/2, maxBackoff)

@@ -198,7 +198,8 @@ func setSecurityHeaders(h http.Header) {
 // caller claims.
 func (m *handler) check(r *http.Request, kind requestKind) (auth.Identity, *rejection) {
 	limit := m.apiRate
-	if kind == kindDiscovery || kind == kindConsulRead || kind == kindRegister || kind == kindConsulAgent {
+	switch kind {
+	case kindDiscovery, kindConsulRead, kindRegister, kindConsulAgent:
 		limit = m.discoveryRate
 	}
 	if ok, _ := limit.Allow(fleet.PartyOf(r.RemoteAddr), time.Now()); !ok {
@@ -384,8 +385,11 @@ const (
 // it polls or checks health, and applications register under whatever name they know. The health paths reveal nothing
 // of use to a malicious page. A request with an Origin header, which browsers add to every POST, is never exempt.
 func allowsAnyHost(r *http.Request, kind requestKind) bool {
-	return r.Header.Get("Origin") == "" &&
-		(kind == kindDiscovery || kind == kindRegister || kind == kindJoin || isHealth(r.URL.EscapedPath()))
+	if r.Header.Get("Origin") != "" {
+		return false
+	}
+	isFromProgram := kind == kindDiscovery || kind == kindRegister || kind == kindJoin
+	return isFromProgram || isHealth(r.URL.EscapedPath())
 }
 
 func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }

@@ -111,7 +111,8 @@ func (w *responseWriter) Write(b []byte) (int, error) {
 	if w.overBudget {
 		return 0, errResponseBudget
 	}
-	if !w.headerSent && w.gz == nil && w.acceptsGzip && len(b) >= minCompressSize && isJSON(w.Header()) {
+	mayStartGzip := !w.headerSent && w.gz == nil && w.acceptsGzip
+	if mayStartGzip && len(b) >= minCompressSize && isJSON(w.Header()) {
 		w.gz = gzipWriters.Get().(*gzip.Writer)
 		w.gz.Reset(&w.compressed)
 	}

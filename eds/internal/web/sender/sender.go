@@ -48,8 +48,14 @@ func CheckAddress(senderIP netip.Addr, addr netip.AddrPort, allowed []netip.Pref
 	if err := fleet.CheckAddr(addr); err != nil {
 		return problem.Errorf(http.StatusBadRequest, "address: %v", err)
 	}
-	isOwn := addr.Addr() == senderIP || senderIP.IsLoopback() && localaddr.Has(addr.Addr()) ||
-		localaddr.IsAssigned(senderIP) && localaddr.IsAssigned(addr.Addr())
+	// isOnThisMachine is a function because it may have to list the network interfaces.
+	isOnThisMachine := func() bool {
+		if senderIP.IsLoopback() && localaddr.Has(addr.Addr()) {
+			return true
+		}
+		return localaddr.IsAssigned(senderIP) && localaddr.IsAssigned(addr.Addr())
+	}
+	isOwn := addr.Addr() == senderIP || isOnThisMachine()
 	if !isOwn && !slices.ContainsFunc(allowed, func(p netip.Prefix) bool { return p.Contains(addr.Addr()) }) {
 		return problem.Errorf(http.StatusForbidden,
 			"the request comes from %s, and an application may register its own address only: "+

@@ -156,7 +156,10 @@ func (a *Assignment) JSON() ([]byte, error) { return a.json() }
 
 // Equal reports whether two assignments have the same content.
 func (a *Assignment) Equal(b *Assignment) bool {
-	return a == b || a.Settings.Equal(b.Settings) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameEndpoint)
+	if a == b {
+		return true
+	}
+	return a.Settings.Equal(b.Settings) && slices.EqualFunc(a.Endpoints, b.Endpoints, sameEndpoint)
 }
 
 // Check returns an error that lists the invalid endpoints, or nil if there are none.

@@ -116,8 +116,10 @@ func (c *chunk) pieceFor(key localityKey) *piece {
 // it were built from the leading endpoints of current.
 func (c *chunk) isReusable(old, current []Endpoint) bool {
 	n := c.size
-	return len(current) >= n && slices.EqualFunc(old[:n], current[:n], sameEndpoint) &&
-		(len(current) == n || isChunkStart(current[n].Addr))
+	if len(current) < n || !slices.EqualFunc(old[:n], current[:n], sameEndpoint) {
+		return false
+	}
+	return len(current) == n || isChunkStart(current[n].Addr) // The chunk must also end in the same place.
 }
 
 // encodeChunks splits endpoints into encoded chunks, reusing the unchanged chunks of previous, which may be nil.

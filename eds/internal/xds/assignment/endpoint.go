@@ -44,10 +44,13 @@ func ValidEndpoints(s registry.Service, previous []*registry.Endpoint) ([]*regis
 	for _, ep := range s.Endpoints {
 		// Both lists are sorted by address and are walked together. The same pointer means an unchanged endpoint.
 		if len(previous) > 0 && previous[0] == ep {
-			valid, previous, last = append(valid, ep), previous[1:], ep
+			valid = append(valid, ep)
+			previous = previous[1:]
+			last = ep
 			continue
 		}
-		if !ep.Served || last != nil && last.Addr == ep.Addr {
+		isDuplicate := last != nil && last.Addr == ep.Addr
+		if !ep.Served || isDuplicate {
 			continue
 		}
 		last = ep

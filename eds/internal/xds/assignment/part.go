@@ -27,8 +27,13 @@ type Aperture struct {
 
 // Equal reports whether two apertures produce the same parts. Either may be nil.
 func (a *Aperture) Equal(b *Aperture) bool {
-	return a == b || a != nil && b != nil && a.Size == b.Size &&
-		slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
+	if a == b {
+		return true
+	}
+	if a == nil || b == nil {
+		return false
+	}
+	return a.Size == b.Size && slices.Equal(a.Tags, b.Tags) && a.Split.SameGroups(b.Split)
 }
 
 // HasParts reports whether the assignment has an aperture, and more endpoints than the minimum size of a part.

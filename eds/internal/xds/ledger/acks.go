@@ -275,8 +275,10 @@ func (a *Acks) lastNACK() *NACK {
 func (a *Acks) isRejecting() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.rejecting && len(a.unacked) > 0 ||
-		slices.ContainsFunc(a.types, func(t TypeProgress) bool { return len(t.Refused) > 0 })
+	if a.rejecting && len(a.unacked) > 0 {
+		return true
+	}
+	return slices.ContainsFunc(a.types, func(t TypeProgress) bool { return len(t.Refused) > 0 })
 }
 
 // snapshot returns the client's progress with each service (sorted by name), its progress with the other resource

@@ -53,8 +53,11 @@ func compareProgress(a, b Progress) int {
 func (e *Envoy) merge(c Client) {
 	refusing := c.isRejecting()
 	// Prefer the NACK of a stream that is still rejecting. Among streams that are alike in this, prefer the latest.
-	if c.NACK != nil &&
-		(e.NACK == nil || refusing && !e.Refusing || refusing == e.Refusing && c.NACK.At.After(e.NACK.At)) {
+	switch {
+	case c.NACK == nil:
+	case e.NACK == nil, refusing && !e.Refusing:
+		e.NACK = c.NACK
+	case refusing == e.Refusing && c.NACK.At.After(e.NACK.At):
 		e.NACK = c.NACK
 	}
 	e.All = e.All && c.All

@@ -160,11 +160,12 @@ func (l *Ledger) RecordRequest(c *Account, node string, isNACK bool, now time.Ti
 	if isNACK && (c.poll == nil || l.pollersByID[c.poll.id] == c) { // A REST client may have just expired.
 		l.nacked[c] = struct{}{}
 	}
-	if isNACK || node != "" && c.node == "" {
+	revealsNode := c.node == "" && node != ""
+	if isNACK || revealsNode {
 		l.revision++
 	}
 	c.lastSeen = now
-	if !c.identified || c.node == "" && node != "" {
+	if !c.identified || revealsNode {
 		l.leaveProcess(c) // Until now, c may have been counted under an empty node ID.
 		c.identified, c.node = true, sanitize.Shorten(node, MaxNode)
 		l.processes[c.process()]++

@@ -207,7 +207,8 @@ func (l *Ledger) RecordTimeout(c *Account, heard, now time.Time) {
 func (l *Ledger) recordVanished(c *Account, heard, now time.Time) {
 	key := c.key()
 	earlier, known := l.vanished[key]
-	if !c.identified || !known && len(l.vanished) >= MaxVanished {
+	wouldOverflow := !known && len(l.vanished) >= MaxVanished
+	if !c.identified || wouldOverflow {
 		return
 	}
 	services, types, _ := c.Acks.snapshot()

@@ -96,7 +96,11 @@ func (r *latencyTracker) begin(service string, seq uint64, endpoints []Removed) 
 // client that had acknowledged nothing before never had the removed endpoints, but it may have been waiting for the
 // added ones.
 func (r *latencyTracker) recordAck(c *Account, service string, prevSeq, newSeq uint64) {
-	if r == nil || prevSeq == 0 && !r.includeAdded || !r.anyOpen.Load() {
+	if r == nil {
+		return
+	}
+	isRelevant := prevSeq > 0 || r.includeAdded
+	if !isRelevant || !r.anyOpen.Load() {
 		return
 	}
 	now := time.Now()
@@ -112,7 +116,8 @@ func (r *latencyTracker) recordAck(c *Account, service string, prevSeq, newSeq u
 // isWaitingFor reports whether a measurement still needs an ACK from a client that has acknowledged the service up to
 // push seq.
 func (r *latencyTracker) isWaitingFor(m *measurement, c *Account, seq uint64) bool {
-	return seq < m.seq && (seq > 0 || r.includeAdded && c.connectedAt.Before(m.At))
+	awaitsAdditions := r.includeAdded && c.connectedAt.Before(m.At)
+	return seq < m.seq && (seq > 0 || awaitsAdditions)
 }
 
 func (m *measurement) addSample(c *Account, took time.Duration) {
@@ -138,7 +143,8 @@ func (r *latencyTracker) takeFinished(now time.Time, acked map[string]uint64) (f
 	for service, open := range r.open {
 		open = slices.DeleteFunc(open, func(m *measurement) bool {
 			age := now.Sub(m.At)
-			over := age >= measurementTimeout || age >= minReportDelay && acked[service] >= m.seq
+			isComplete := age >= minReportDelay && acked[service] >= m.seq
+			over := age >= measurementTimeout || isComplete
 			if over {
 				finished = append(finished, m)
 			}

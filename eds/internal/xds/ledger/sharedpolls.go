@@ -43,7 +43,8 @@ func (l *Ledger) LaggingPollers(limit int) (ids []string) {
 		if len(ids) == limit {
 			break
 		}
-		if c.longPolls == 0 && c.poll.acknowledge != nil && !c.Barred.Load() && c.Acks.isLagging(l.services) {
+		isBetweenPolls := c.longPolls == 0 && c.poll.acknowledge != nil
+		if isBetweenPolls && !c.Barred.Load() && c.Acks.isLagging(l.services) {
 			ids = append(ids, id)
 		}
 	}

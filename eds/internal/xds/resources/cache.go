@@ -219,7 +219,8 @@ func (c *Cache) notifyIfDue(w *Watcher) {
 	c.compareInitial(w, now)
 	// Withheld names stay stale, so equal lengths mean that there is nothing to send. If a response is already queued,
 	// it answers this watch, which is then closed without another notification.
-	if !w.queued && (!w.mustRespond && len(w.stale) == len(w.withheld) || c.deferForCooldown(w, now)) {
+	hasNothingToSend := !w.mustRespond && len(w.stale) == len(w.withheld)
+	if !w.queued && (hasNothingToSend || c.deferForCooldown(w, now)) {
 		return
 	}
 	notify := w.notify
@@ -314,7 +315,9 @@ func (c *Cache) takeStale(w *Watcher, full bool) Push {
 		}
 		if w.all {
 			for name, e := range c.entries {
-				if _, stale := w.stale[name]; e.known && !stale && !w.Names.Has(name) && w.isVisibleToWildcard(name) {
+				_, stale := w.stale[name]
+				isListed := stale || w.Names.Has(name)
+				if e.known && !isListed && w.isVisibleToWildcard(name) {
 					names = append(names, name)
 				}
 			}

@@ -101,8 +101,10 @@ func (e *entry) findPartSubscription(w *Watcher) *partSubscription {
 //
 // The caller must hold Cache.mu and call resizeParts afterwards.
 func (e *entry) addPartSubscription(w *Watcher) {
-	if w.ApertureID == 0 || !e.current.HasParts() || w.client.Denied(e.current.Name) != "" ||
-		!w.Filter.SelectsOnly(e.current.Aperture.Tags) {
+	if w.ApertureID == 0 || !e.current.HasParts() {
+		return
+	}
+	if w.client.Denied(e.current.Name) != "" || !w.Filter.SelectsOnly(e.current.Aperture.Tags) {
 		return
 	}
 	key := populationKey(w, e.current.Assignment)
@@ -142,8 +144,8 @@ func (c *Cache) leavePopulation(e *entry, w *Watcher) {
 // updatePopulations adjusts the populations of a service after its current assignment has replaced oldAssignment. The
 // caller must hold mu.
 func (c *Cache) updatePopulations(e *entry, oldAssignment *assignment.Assignment) {
-	if hasParts := e.current.HasParts(); hasParts != oldAssignment.HasParts() ||
-		hasParts && oldAssignment.Near != e.current.Near {
+	hasParts := e.current.HasParts()
+	if hasParts != oldAssignment.HasParts() || (hasParts && oldAssignment.Near != e.current.Near) {
 		e.populations = nil
 		for _, w := range e.watchers {
 			w.partSubscriptions.Delete(oldAssignment.Name)

@@ -112,7 +112,8 @@ func (p *Publisher) applySnapshot(snap *registry.Snapshot, now time.Time) (touch
 // endpoints that it has.
 func isDrainingApplication(snap *registry.Snapshot, id uuid.UUID) bool {
 	m, known := snap.Member(id)
-	return known && m.Probe.OnBehalf && m.Liveness == fleet.Alive && m.Endpoint.Health == fleet.Draining
+	isLiveRegistrar := known && m.Probe.OnBehalf && m.Liveness == fleet.Alive
+	return isLiveRegistrar && m.Endpoint.Health == fleet.Draining
 }
 
 // applyService updates the state of one service, and returns nil if nothing changed. It validates the service again
@@ -134,7 +135,10 @@ func (p *Publisher) applyService(service registry.Service, now time.Time, depart
 	if !same {
 		svc.settings = settings
 	}
-	if same && (service.Same(svc.source) || svc.invalidReason == "" && assignment.ServesSame(service, svc.endpoints)) {
+	if same && service.Same(svc.source) {
+		return nil
+	}
+	if same && svc.invalidReason == "" && assignment.ServesSame(service, svc.endpoints) {
 		return nil
 	}
 	svc.source = service

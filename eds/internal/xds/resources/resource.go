@@ -133,8 +133,9 @@ func (r *resource) forPoller(seq uint64, now time.Time) *assignment.Assignment {
 // disabled.
 func (r *resource) withUnhealthy(leaving []departure, noPanic bool) *assignment.Assignment {
 	if healthy := len(r.Endpoints); healthy <= len(leaving) {
+		wouldPanic := healthy < len(leaving) && !noPanic
 		leaving = slices.DeleteFunc(slices.Clone(leaving), func(d departure) bool {
-			return d.dead || d.lingers && healthy < len(leaving) && !noPanic
+			return d.dead || (d.lingers && wouldPanic)
 		})
 	}
 	if len(leaving) == 0 {

@@ -136,7 +136,8 @@ func (s *serviceState) stampDepartures(seq uint64) {
 func (s *serviceState) finishDepartures(now time.Time, isAcked func(addr netip.AddrPort, seq uint64) bool) bool {
 	before := len(s.leaving)
 	s.leaving = slices.DeleteFunc(s.leaving, func(d departure) bool {
-		finished := !d.lingers && isAcked(d.Addr, d.seq) || !now.Before(d.deadline)
+		isComplete := !d.lingers && isAcked(d.Addr, d.seq)
+		finished := isComplete || !now.Before(d.deadline)
 		if finished {
 			s.gone = append(s.gone, d)
 			s.changedAddrs, s.urgent = append(s.changedAddrs, d.Addr), true

@@ -200,7 +200,8 @@ func (c *Cache) subscribe(w *Watcher, change WatchRequest) {
 	}
 	w.mustRespond = w.mustRespond || change.MustRespond
 	w.queued = w.queued && !change.DiscardsQueued
-	w.urgent = w.urgent || len(change.Add)+len(change.Resend) > 0 || change.All && !w.all
+	becomesWildcard := change.All && !w.all
+	w.urgent = w.urgent || len(change.Add)+len(change.Resend) > 0 || becomesWildcard
 	w.startCooldown(change.Cooldown)
 	if change.Initial != nil {
 		w.initial, w.initialIsPrior = maps.Clone(change.Initial), change.InitialIsPrior
@@ -256,7 +257,8 @@ func (c *Cache) markAllStale(w *Watcher) {
 // that is at least as urgent and not withheld was already stale, because w is then about to be notified or has no open
 // watch.
 func (w *Watcher) markStale(name string, canWait bool, toNotify []*Watcher) []*Watcher {
-	if len(w.stale) == len(w.withheld) || !canWait && !w.urgent {
+	becomesUrgent := !canWait && !w.urgent
+	if len(w.stale) == len(w.withheld) || becomesUrgent {
 		toNotify = append(toNotify, w)
 	}
 	w.stale[name] = struct{}{}
