@@ -48,7 +48,7 @@ func (m Mistake) Unwrap() error { return m.error }
 func (a Access) load(files *reload.Watcher, verifier *joinserver.CertVerifier) (ac accessControl, err error) {
 	ac.files, ac.verifier, ac.edgeCerts = a, verifier, new(certreports.Table)
 	ac.refused = metric.NewCounts("rollcall_refused_total",
-		"Requests, streams and subscriptions that were refused, by reason.", "reason",
+		"Rejected requests, streams and subscriptions, by reason.", "reason",
 		slices.Concat(api.LimitReasons, xds.Refusals, dns.Refusals,
 			middleware.Refusals, []string{refusedTLS, consul.RefusedBlocking})...)
 	var httpErr, xdsErr, policyErr, authErr error

@@ -100,7 +100,7 @@ func verdict(base, current quartiles) string {
 	case current.low > base.high:
 		return fmt.Sprintf("%.1f × MORE", ratio(current, base))
 	default:
-		return "no difference beyond the spread"
+		return "no significant difference"
 	}
 }
 

@@ -22,23 +22,23 @@ const manyQueries = 1000
 func consulRows() []row {
 	return []row{
 		{
-			name:      "kill -9 → waiting query of Consul's API answered",
+			name:      "kill -9 → Consul blocking query answered",
 			want:      wantMax(250 * time.Millisecond),
 			maxTrials: 30,
 			setup:     queryAfterKill,
 		},
 		{
-			name:  "override answered → waiting query of Consul's API answered",
+			name:  "override answered → Consul blocking query answered",
 			want:  wantP99(5 * time.Millisecond),
 			setup: queryAfterOverride(0),
 		},
 		{
-			name:  "the same in a service of 1,000 endpoints: waiting query of Consul's API answered",
+			name:  "the same in a service of 1,000 endpoints: Consul blocking query answered",
 			want:  wantP99(5 * time.Millisecond),
 			setup: queryAfterOverride(999),
 		},
 		{
-			name:      fmt.Sprintf("%d waiting queries of Consul's API → RSS of the EDS server", manyQueries),
+			name:      fmt.Sprintf("%d Consul blocking queries → RSS of the EDS server", manyQueries),
 			want:      wantMax(encodeCount(40_000)),
 			unit:      kilobytes,
 			maxTrials: 3,
@@ -81,7 +81,7 @@ func startBlockingQueries(ctx context.Context, f *localfleet.Fleet, count int) (
 	return queries, localfleet.Eventually(ctx, func(ctx context.Context) error {
 		metrics, err := f.API.Expect(ctx, http.StatusOK, http.MethodGet, "/metrics", "")
 		if err == nil && !strings.Contains(metrics, fmt.Sprintf("\nrollcall_blocking_queries %d\n", count)) {
-			err = fmt.Errorf("%d queries do not wait yet", count)
+			err = fmt.Errorf("%d queries are not waiting yet", count)
 		}
 		return err
 	})

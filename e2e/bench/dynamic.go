@@ -20,7 +20,7 @@ var dynamicRow = row{
 
 // routeRow measures the time from setting a route through the API until Envoy uses it for all requests.
 var routeRow = row{
-	name: "PUT of a route → Envoy follows", want: wantP99(15 * time.Millisecond), setup: rerouteSetup,
+	name: "PUT of a route → Envoy uses it", want: wantP99(15 * time.Millisecond), setup: rerouteSetup,
 }
 
 // startDynamic starts an EDS server and an Envoy that gets its whole configuration from that server.

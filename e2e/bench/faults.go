@@ -37,7 +37,7 @@ func faultRows() []row {
 			setup:     killSetup("rest", 1),
 		},
 		{
-			name:      "kill -9 of 8 of 10 → last request to them, guard quiet",
+			name:      "kill -9 of 8 of 10 → last request to them, guard inactive",
 			want:      wantMax(50 * time.Millisecond),
 			maxTrials: 10,
 			setup:     killSetup("grpc", 8),
@@ -69,13 +69,13 @@ func faultRows() []row {
 			setup:     pauseUpstreamSetup(time.Second),
 		},
 		{
-			name:      "hangs while its gossip talks → out",
+			name:      "application hangs but still gossips → removed",
 			want:      wantRemoval,
 			maxTrials: 30,
 			setup:     breakAndHealSetup(syscall.SIGUSR1, syscall.SIGHUP, false),
 		},
 		{
-			name:      "hangs no more → back",
+			name:      "application recovers from a hang → restored",
 			want:      wantMax(1500 * time.Millisecond),
 			maxTrials: 10,
 			setup:     breakAndHealSetup(syscall.SIGUSR1, syscall.SIGHUP, true),
@@ -87,7 +87,7 @@ func faultRows() []row {
 			setup:     breakAndHealSetup(syscall.SIGUSR2, syscall.SIGHUP, false),
 		},
 		{
-			name:              "a host's link goes down, 10 hosts → out",
+			name:              "a host's link goes down, 10 hosts → removed",
 			want:              target{median: 900 * time.Millisecond, max: 1200 * time.Millisecond},
 			maxTrials:         30,
 			comparedByDefault: true,
@@ -95,7 +95,7 @@ func faultRows() []row {
 			hostsTrial:        disconnectHost(false),
 		},
 		{
-			name:              "it is reachable again → back",
+			name:              "the host is reachable again → restored",
 			want:              wantMax(300 * time.Millisecond),
 			maxTrials:         10,
 			comparedByDefault: true,
@@ -126,14 +126,14 @@ func faultRows() []row {
 			hostsTrial: isolateServer(time.Minute),
 		},
 		{
-			name:       "EDS server cut off for 2 s → gossip sees all again",
+			name:       "EDS server cut off for 2 s → all members are alive again",
 			want:       wantMax(15 * time.Second),
 			maxTrials:  5,
 			machines:   10,
 			hostsTrial: reconnectServer(2 * time.Second),
 		},
 		{
-			name:       "EDS server cut off for 60 s → gossip sees all again",
+			name:       "EDS server cut off for 60 s → all members are alive again",
 			want:       wantMax(15 * time.Second),
 			maxTrials:  2,
 			machines:   10,
@@ -163,7 +163,7 @@ func faultRows() []row {
 			hostsTrial: packetLoss(30),
 		},
 		{
-			name:      "flapping each second for 60 s → changes of its place",
+			name:      "flapping each second for 60 s → times added or removed",
 			want:      wantCount(12),
 			unit:      count,
 			maxTrials: 1,

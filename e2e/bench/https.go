@@ -21,7 +21,7 @@ import (
 // handshakeRow compares Envoy's CPU time for a TLS handshake in two configurations: the listener that rollcall
 // generates for --tls-dir, and a minimal hand-written one. The result is the first as a percentage of the second.
 var handshakeRow = row{
-	name:      "Envoy's processor time for a TLS handshake with --tls-dir, of that with a listener written by hand",
+	name:      "Envoy's CPU time per TLS handshake with --tls-dir, relative to a hand-written listener",
 	want:      target{median: encodeCount(105)},
 	unit:      percent,
 	maxTrials: 20,

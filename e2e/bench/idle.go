@@ -35,7 +35,7 @@ func idleRows() []row {
 			setup:             idleSetup(memoryOf("Private_Clean", "Private_Dirty")),
 		},
 		{
-			name:              "idle upstream, one of ten → processor time a second",
+			name:              "idle upstream, one of ten → CPU time per second",
 			want:              wantMax(700 * time.Microsecond),
 			maxTrials:         5,
 			comparedByDefault: true,

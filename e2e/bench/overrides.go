@@ -18,7 +18,7 @@ func overrideRows() []row {
 	return []row{
 		{name: "PATCH → Envoy follows, over grpc", want: wantP99(20 * time.Millisecond), setup: patchToEnvoy},
 		{
-			name:  "override at one EDS server → in force at the other",
+			name:  "override at one EDS server → active at the other",
 			want:  wantMax(500 * time.Millisecond),
 			setup: patchReplicates,
 		},
@@ -189,7 +189,7 @@ func startWhileOverridden(ctx context.Context, f *localfleet.Fleet) (trial, erro
 		return nil, err
 	}
 	if n := len(active.Overrides); n != manyOverrides {
-		return nil, fmt.Errorf("%d overrides are in force, want %d", n, manyOverrides)
+		return nil, fmt.Errorf("%d overrides are active, want %d", n, manyOverrides)
 	}
 	return startUntilServed(f), nil
 }
@@ -205,7 +205,7 @@ func manyWrites(ctx context.Context, f *localfleet.Fleet) (trial, error) {
 	err := localfleet.Eventually(ctx, func(ctx context.Context) error {
 		s, err := f.API.Service(ctx, f.Service)
 		if err == nil && len(s.Hosts) == 0 {
-			err = fmt.Errorf("service %s is not there", f.Service)
+			err = fmt.Errorf("service %s does not exist", f.Service)
 		}
 		return err
 	})

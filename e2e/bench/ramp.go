@@ -25,7 +25,7 @@ func rampRows() []row {
 			}),
 		},
 		{
-			name:      "the same → requests of 30 s that fail, of 1,000",
+			name:      "the same → failed requests per 1,000, over 30 s",
 			want:      wantCount(9),
 			unit:      count,
 			maxTrials: 3,

@@ -22,19 +22,19 @@ func registeredRows() []row {
 			setup:     registerSetup,
 		},
 		{
-			name:      "kill -9 of a program that holds its registration → last failed request",
+			name:      "kill -9 of an application that holds its registration → last failed request",
 			want:      wantMax(50 * time.Millisecond),
 			maxTrials: 30,
 			setup:     killRegistered(faults.Held),
 		},
 		{
-			name:      "kill -9 of a program that renews its registration → last failed request",
+			name:      "kill -9 of an application that renews its registration → last failed request",
 			want:      wantMax(1050 * time.Millisecond),
 			maxTrials: 30,
 			setup:     killRegistered(faults.Renewed),
 		},
 		{
-			name:      "rolling restart of 10 registered programs, 500 requests/s, no retries → failed",
+			name:      "rolling restart of 10 registered applications, 500 requests/s, no retries → failed",
 			want:      wantZero,
 			unit:      count,
 			maxTrials: 1,
@@ -48,28 +48,28 @@ func registeredRows() []row {
 			setup:     recoverySetup(faults.RegistrationRecovery{}),
 		},
 		{
-			name:      "the same beside another server: data lost → changes in Envoy",
+			name:      "the same with a second server, data lost → changes in Envoy",
 			want:      wantZero,
 			unit:      count,
 			maxTrials: 1,
 			setup:     recoverySetup(faults.RegistrationRecovery{LoseData: true, Pair: true}),
 		},
 		{
-			name:      fmt.Sprintf("%d registrations, each renewed once a minute → processor time", many),
+			name:      fmt.Sprintf("%d registrations, each renewed once a minute → CPU time", many),
 			want:      wantMax(encodeCount(5)),
 			unit:      percent,
 			maxTrials: 1,
 			setup:     renewals(many),
 		},
 		{
-			name:      "the requests of these registrations to a server that only answers → processor time",
+			name:      "the same requests to a server that does no work → CPU time",
 			want:      wantMax(encodeCount(5)),
 			unit:      percent,
 			maxTrials: 1,
 			setup:     baselineRenewals(many),
 		},
 		{
-			name:      "100,000 requests to register of 200 strangers → heap of the EDS server",
+			name:      "100,000 registration requests from 200 unauthenticated clients → heap of the EDS server",
 			want:      wantMax(encodeCount(2048)),
 			unit:      kilobytes,
 			maxTrials: 1,
@@ -136,7 +136,7 @@ func recoverySetup(r faults.RegistrationRecovery) setup {
 			r.Programs = 1000
 			changes, remaining, err := r.Run(ctx, f)
 			if err == nil && remaining != r.Programs {
-				err = fmt.Errorf("%d of %d programs are left", remaining, r.Programs)
+				err = fmt.Errorf("%d of %d applications are left", remaining, r.Programs)
 			}
 			return encodeCount(changes), err
 		}, nil

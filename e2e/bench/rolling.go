@@ -50,7 +50,7 @@ func rollingRows() []row {
 			setup:             timeRollingRestart(false),
 		},
 		{
-			name:              "the same with programs under run → all restarted",
+			name:              "the same with applications under rollcall run → all restarted",
 			want:              wantMax(4 * time.Second),
 			maxTrials:         3,
 			comparedByDefault: true,
@@ -70,7 +70,7 @@ func rollingRows() []row {
 			setup:             burstSetup(false),
 		},
 		{
-			name:      "100 upstreams started together → updates of Envoy",
+			name:      "100 upstreams started together → updates sent to Envoy",
 			want:      wantCount(100),
 			unit:      count,
 			maxTrials: 3,

@@ -27,11 +27,11 @@ func serialAppRows() []row {
 	}
 	slices.SortFunc(rows, func(a, b row) int { return len(a.name) - len(b.name) })
 	return append(rows,
-		serialAppDeathRow("kill -9 of a program under run → last request to it",
+		serialAppDeathRow("kill -9 of an application under rollcall run → last request to it",
 			func(_ *localfleet.Process, appPID int) error {
 				return syscall.Kill(appPID, syscall.SIGKILL)
 			}),
-		serialAppDeathRow("kill -9 of wrapper and program together → last request to it",
+		serialAppDeathRow("kill -9 of wrapper and application together → last request to it",
 			func(wrapper *localfleet.Process, appPID int) error {
 				if err := wrapper.Signal(syscall.SIGKILL); err != nil {
 					return err
@@ -45,7 +45,7 @@ func serialAppRows() []row {
 // latencyRow compares the application's latency with and without `rollcall run`, at percentile p. It alternates between
 // the two, with a new connection for each request.
 func latencyRow(servers, p, maxPercent int) row {
-	name := fmt.Sprintf("one connection at a time, %s: latency at %d %% of that of the program alone",
+	name := fmt.Sprintf("one connection at a time, %s: latency at %d%% of the latency without rollcall",
 		map[int]string{1: "one EDS server", 3: "three EDS servers"}[servers], p)
 	return row{
 		name:      name,

@@ -59,9 +59,9 @@ func TestBuildsDifferOnlyBeyondTheirSpread(t *testing.T) {
 	}
 	base := figures(90, 95, 100, 100, 100, 105, 110, 400)
 	for want, now := range map[string][]time.Duration{
-		"4.0 × less":                      figures(20, 25, 25, 25, 25, 25, 30, 300),
-		"2.0 × MORE":                      figures(10, 190, 200, 200, 200, 200, 210, 220),
-		"no difference beyond the spread": figures(50, 60, 70, 80, 90, 100, 110, 120),
+		"4.0 × less":                figures(20, 25, 25, 25, 25, 25, 30, 300),
+		"2.0 × MORE":                figures(10, 190, 200, 200, 200, 200, 210, 220),
+		"no significant difference": figures(50, 60, 70, 80, 90, 100, 110, 120),
 	} {
 		if got := verdict(quartilesOf(base), quartilesOf(now)); got != want {
 			t.Errorf("verdict on %v is %q, want %q", now, got, want)

@@ -14,13 +14,13 @@ import (
 func zoneRows() []row {
 	return []row{
 		{
-			name:      "kill -9 of the last endpoint of a zone, near ones first → last failed request",
+			name:      "kill -9 of the last endpoint of a zone, zone-aware routing → last failed request",
 			want:      wantMax(25 * time.Millisecond),
 			maxTrials: 30,
 			setup:     killLastOfZone,
 		},
 		{
-			name:      "kill -9 of 9 of 10 endpoints of a zone → load of its last one, of what all would have alike",
+			name:      "kill -9 of 9 of 10 endpoints of a zone → load of the remaining one, relative to an even share",
 			want:      target{max: encodeCount(200)},
 			unit:      percent,
 			maxTrials: 3,

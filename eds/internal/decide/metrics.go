@@ -10,20 +10,20 @@ import (
 var (
 	descSettled = prometheus.NewDesc("rollcall_settled",
 		"1 once gossip has settled and endpoints are served.", nil, nil)
-	descMembers     = prometheus.NewDesc("rollcall_members", "Members of the pool.", []string{"role", "liveness"}, nil)
-	descQuarantined = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was refused.", nil, nil)
+	descMembers     = prometheus.NewDesc("rollcall_members", "Members of the gossip pool.", []string{"role", "liveness"}, nil)
+	descQuarantined = prometheus.NewDesc("rollcall_members_quarantined", "Members whose metadata was rejected.", nil, nil)
 	descEndpoints   = prometheus.NewDesc("rollcall_endpoints",
-		"Endpoints known of a service.", []string{"service", "served"}, nil)
+		"Known endpoints of a service, by whether they are served.", []string{"service", "served"}, nil)
 	descHeld = prometheus.NewDesc("rollcall_guard_held",
-		"Endpoints of a service that are held although they are silent or contradicted.", []string{"service"}, nil)
+		"Endpoints of a service that the guard keeps in service although they are unreachable.", []string{"service"}, nil)
 	descContradicted = prometheus.NewDesc("rollcall_guard_contradicted",
-		"Endpoints of a service that are held since their processes answer although connections to them fail.",
+		"Endpoints of a service that are kept in service because their process is alive, although connections fail.",
 		[]string{"service"}, nil)
 	descIsolated = prometheus.NewDesc("rollcall_isolated",
 		"1 while this server reaches no endpoint at all.", nil, nil)
-	descOverrides = prometheus.NewDesc("rollcall_overrides", "Services with a manual list.", []string{"mode"}, nil)
+	descOverrides = prometheus.NewDesc("rollcall_overrides", "Services with a manual list of endpoints.", []string{"mode"}, nil)
 	descConflicts = prometheus.NewDesc("rollcall_route_conflicts",
-		"Route claims of services that were rejected.", nil, nil)
+		"Rejected route claims.", nil, nil)
 )
 
 // Metrics returns a collector that reads the latest Snapshot on each scrape, so that the metrics match what is served.

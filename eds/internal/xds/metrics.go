@@ -12,7 +12,7 @@ var (
 	descExpired = prometheus.NewDesc("rollcall_xds_clients_certificate_expired",
 		"xDS clients whose certificate has expired since they connected.", nil, nil)
 	descNACKs = prometheus.NewDesc("rollcall_xds_clients_nacking",
-		"xDS clients whose last answer was a NACK.", nil, nil)
+		"xDS clients that rejected (NACKed) their last update.", nil, nil)
 	descPushes = prometheus.NewDesc("rollcall_xds_pushes_total",
 		"Responses with assignments that were sent to xDS clients.", nil, nil)
 	descPushBytes = prometheus.NewDesc("rollcall_xds_push_bytes_total",

@@ -87,7 +87,7 @@ func (b bench) print(profile gossip.Profile) {
 	}
 	fmt.Fprintf(b.out, "\nProfile `%s`, what one member sends, with %d bytes of metadata:\n\n", profile, b.meta)
 	fmt.Fprintf(b.out, "| members | probes: packets/s | bytes/s | push/pull: each | bytes/s | state, "+
-		"KB | each word is sent | words/s with room | members/s replaced |\n|%s\n", strings.Repeat("---|", 9))
+		"KB | sends per message | message capacity/s | members/s replaced |\n|%s\n", strings.Repeat("---|", 9))
 	for _, n := range b.sizes {
 		o := b.options(profile, n)
 		c := model.CostOf(o, b.meta)

@@ -122,7 +122,7 @@ func (m *machine) joinPool() error {
 			return err
 		}
 	}
-	return errors.New("the seed is no member")
+	return errors.New("the seed is not a member")
 }
 
 // serversOnly makes a member ignore all members except itself and the EDS servers, whose addresses are 127.0.0.x.

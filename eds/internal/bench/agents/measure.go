@@ -61,13 +61,13 @@ func (o options) measureChanges(ctx context.Context, machines []*machine) error 
 		trials int
 		do     func(m *machine) error
 	}{
-		{"a program ends, and no EDS server serves it", 10, func(m *machine) error {
+		{"an application exits → no EDS server serves it", 10, func(m *machine) error {
 			return o.changeState(ctx, m, agentproto.Exited, false)
 		}},
-		{"a program runs, and all EDS servers serve it", 10, func(m *machine) error {
+		{"an application starts → all EDS servers serve it", 10, func(m *machine) error {
 			return o.changeState(ctx, m, agentproto.Running, true)
 		}},
-		{"a machine crashes, and no EDS server serves any of its programs", 3, func(m *machine) error {
+		{"a machine crashes → no EDS server serves its applications", 3, func(m *machine) error {
 			if err := m.crash(ctx); err != nil {
 				return err
 			}

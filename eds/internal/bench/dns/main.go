@@ -84,7 +84,7 @@ func compare(ctx context.Context) error {
 
 func printResults(servers []*server) error {
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintf(w, "answers/s\tprocessor for each\t99 %% at %d/s\t  medians of %d rounds, %d records\n",
+	fmt.Fprintf(w, "answers/s\tCPU per answer\tp99 at %d/s\t  medians of %d rounds, %d records\n",
 		latencyQueryRate, rounds, serviceCount*endpointsPerService)
 	for _, s := range servers {
 		fmt.Fprintf(w, "%.0f\t%v\t%v\t  %s\n", median(s.answersPerSecond),

@@ -66,21 +66,21 @@ func printAddResults(w io.Writer, measured map[string]*addResult, rawWrites []ti
 		fmt.Fprintf(w, "  %-43s %s, server CPU %s, caller blocked %s, peak %d MB\n", what,
 			formatPercentiles(r.latencies), formatPercentiles(r.cpu), formatPercentiles(r.blocked), r.peak>>20)
 	}
-	report("one endpoint changed, endpoints alone", &endpointsOnly.changed)
+	report("one endpoint changed, EDS only", &endpointsOnly.changed)
 	report("one endpoint changed", &ours.changed)
 	report("cluster and endpoints of a new service", &ours.added)
 	report("the same, LinearCache and MuxCache", &mux.added)
 	report("cluster, endpoints and route", &routes.added)
 	fmt.Fprintf(w, "  %-43s %s\n",
-		fmt.Sprintf("only to write those %d KB to each", routes.added.size>>10), formatPercentiles(rawWrites))
-	printVerdict(w, "times a changed endpoint at most", maxAddTimeRatio,
+		fmt.Sprintf("just writing those %d KB to each stream", routes.added.size>>10), formatPercentiles(rawWrites))
+	printVerdict(w, "times the time of an endpoint change, at most", maxAddTimeRatio,
 		medianRatio(ours.added.latencies, ours.changed.latencies) <= maxAddTimeRatio)
 	printVerdict(w, "caller blocked at most", maxAddBlocked, percentile(ours.added.blocked, 99) <= maxAddBlocked)
 	printVerdict(w, "times less CPU than LinearCache and MuxCache", minAddCPUAdvantage,
 		medianRatio(mux.added.cpu, ours.added.cpu) >= minAddCPUAdvantage)
-	printVerdict(w, "with its route, times only writing the same at most",
+	printVerdict(w, "times the time of just writing, with the route, at most",
 		maxAddTimeRatio, medianRatio(routes.added.latencies, rawWrites) <= maxAddTimeRatio)
-	printVerdict(w, "times the memory with endpoints alone at most", maxAddMemoryRatio,
+	printVerdict(w, "times the memory of EDS only, at most", maxAddMemoryRatio,
 		float64(routes.added.peak)/float64(endpointsOnly.changed.peak) <= maxAddMemoryRatio)
 }
 

@@ -43,9 +43,9 @@ func measureBurst(ctx context.Context, b *bench, w io.Writer) error {
 			time.Sleep(settleDelay)
 		}
 		fmt.Fprintf(w, "\nburst of 200 changes in 20 ms, %d streams\n  last change to last stream %s, "+
-			"at most %d messages a stream\n", f.clients, formatPercentiles(latencies), maxMessages)
+			"at most %d messages per stream\n", f.clients, formatPercentiles(latencies), maxMessages)
 		printVerdict(w, "99th percentile at most", maxBurstLatency, percentile(latencies, 99) <= maxBurstLatency)
-		printVerdict(w, "messages a stream at most", maxBurstMessages, maxMessages <= maxBurstMessages)
+		printVerdict(w, "messages per stream at most", maxBurstMessages, maxMessages <= maxBurstMessages)
 		return nil
 	})
 }
@@ -85,7 +85,7 @@ func measureStalledClient(ctx context.Context, b *bench, w io.Writer) error {
 		fmt.Fprintf(w, "\n1 of %d clients stops reading, 1 service of 1,000 endpoints\n  the others before: "+
 			"%s\n  the others after:  %s\n  live heap %+.2f MB\n",
 			f.clients, formatPercentiles(before), formatPercentiles(after), grown)
-		printVerdict(w, "times the median before at most",
+		printVerdict(w, "times the earlier median, at most",
 			maxStalledSlowdown, medianRatio(after, before) <= maxStalledSlowdown)
 		printVerdict(w, "MB more at most", maxStalledHeapGrowth, grown <= maxStalledHeapGrowth)
 		return nil

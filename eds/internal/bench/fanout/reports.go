@@ -77,7 +77,7 @@ func measureLoadReports(ctx context.Context, b *bench, w io.Writer) error {
 	}
 	select {
 	case err := <-failed:
-		return fmt.Errorf("a client that reports: %w", err)
+		return fmt.Errorf("load-reporting client: %w", err)
 	default:
 	}
 	share := float64(after.CPUBefore-before.CPU) / float64(duration)

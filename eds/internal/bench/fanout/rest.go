@@ -40,7 +40,7 @@ func measurePollers(ctx context.Context, b *bench, w io.Writer) error {
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(w, "  %-7s %4.0f polls a second not modified, %d in full, %d failed; %.1f %% of a core\n",
+		fmt.Fprintf(w, "  %-7s %4.0f polls per second not modified, %d in full, %d failed; %.1f %% of a core\n",
 			variant, polls, p.full.Load(), p.failed.Load(), 100*share)
 		longPollShare = share // Only the last variant, long polling, has a target.
 	}

@@ -155,7 +155,7 @@ func (f fanOut) run(ctx context.Context, b *bench, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "  only to write those %d KB to each: %s\n",
+	fmt.Fprintf(w, "  just writing those %d KB to each stream: %s\n",
 		results["rollcall"].size>>10, formatPercentiles(rawWrites))
 	return nil
 }

@@ -70,15 +70,15 @@ func measureOneEnvoy(ctx context.Context, b *bench, w io.Writer) error {
 			fmt.Fprintf(w, "  %6d endpoints, %-14s  %5d KB, acknowledged after %.1f ms, Envoy's CPU %.1f ms\n",
 				endpoints, setup.name, r.bytes>>10, millis(r.ackLatency), millis(r.cpu))
 			if setup.extraClients > 0 {
-				fmt.Fprintf(w, "    beside %d further clients, and until these have it, too; "+
+				fmt.Fprintf(w, "    with %d other clients, until they have it too; "+
 					"the server's CPU %.1f ms, its memory %d MB\n", setup.extraClients, millis(r.serverCPU), r.peak>>20)
 			}
 		}
 		// The targets compare the last two setups with plain rollcall, which is costs[1].
 		if endpoints == 10_000 {
-			printVerdict(w, "times Envoy's CPU with all metadata at most",
+			printVerdict(w, "times Envoy's CPU time with all metadata, at most",
 				maxLeanCPURatio, float64(costs[2].cpu) <= maxLeanCPURatio*float64(costs[1].cpu))
-			printVerdict(w, "times that with a tenth at most", maxApertureCPURatio,
+			printVerdict(w, "times the figure for 10%, at most", maxApertureCPURatio,
 				float64(costs[3].cpu) <= maxApertureCPURatio*float64(costs[1].cpu))
 		}
 	}
@@ -159,7 +159,7 @@ func (b *bench) measureRapidJoins(ctx context.Context, w io.Writer) error {
 				return err
 			}
 			after, err := e.stat("cluster.service_backend.update_success")
-			fmt.Fprintf(w, "  %d join 2,000 endpoints, one each %s: Envoy receives %d messages, its CPU %.0f ms\n",
+			fmt.Fprintf(w, "  %d endpoints join 2,000, one every %s: Envoy receives %d messages, its CPU %.0f ms\n",
 				joinCount, joinInterval, after-before, millis(cpu))
 			return err
 		})

@@ -7,12 +7,10 @@ import (
 	"time"
 )
 
-const header = "Times are the median / the 99th percentile / the longest. Memory is the most that the " +
-	"server's process had\n" +
-	"(VmHWM), with the first synchronisation of all clients, and after it the Go heap after a collection. " +
-	"The servers, of\n" +
-	"whatever cache, collect garbage as rollcall eds does; the clients open the windows that an Envoy opens,\n" +
-	"and read as much at a time, where they are not narrow: as gRPC's own clients begin with."
+const header = `Times are the median / the 99th percentile / the maximum. Peak memory is the server's VmHWM, including the
+initial sync of all clients. Live memory is the Go heap after a garbage collection. All servers use the garbage
+collector settings of rollcall eds. Clients use Envoy's flow control windows and read size, except in the rows with
+narrow windows, which use the defaults of gRPC's own clients.`
 
 // libraryNames holds the display names of the go-control-plane caches that rollcall is compared with.
 var libraryNames = map[string]string{"snapshot": "SnapshotCache", "linear": "LinearCache"}
@@ -70,7 +68,7 @@ func (l targets) printVerdicts(w io.Writer, ours, linear *result) {
 			l.maxTimeRatio, medianRatio(ours.latencies, linear.latencies) <= l.maxTimeRatio)
 	}
 	if l.minMemoryAdvantage > 0 {
-		report("times leaner than LinearCache",
+		report("times less memory than LinearCache",
 			l.minMemoryAdvantage, float64(linear.peak)/float64(ours.peak) >= l.minMemoryAdvantage)
 	}
 }

@@ -26,8 +26,8 @@ func measureZones(ctx context.Context, b *bench, w io.Writer) error {
 		fmt.Fprintf(w, "  %-15s change to last stream %s, server CPU %s, peak %d MB, live %d MB\n",
 			what, formatPercentiles(r.latencies), formatPercentiles(r.cpu), r.peak>>20, r.live>>20)
 	}
-	report("zones are alike", zoneUnaware)
-	report("near ones first", zoneAware)
+	report("zones ignored", zoneUnaware)
+	report("zone-aware", zoneAware)
 	printVerdict(w, "times the time at most", maxZoneCostRatio,
 		medianRatio(zoneAware.latencies, zoneUnaware.latencies) <= maxZoneCostRatio)
 	printVerdict(w, "times the CPU at most", maxZoneCostRatio,

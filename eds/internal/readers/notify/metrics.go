@@ -5,7 +5,7 @@ import "github.com/rollcall-fleet/rollcall/internal/util/metric"
 // Messages returns the notification counter, and the function to use as Options.Sent to update it.
 func Messages() (messages metric.Counts, sent func(err error)) {
 	messages = metric.NewCounts("rollcall_notifications_total",
-		"Messages of --notify, by outcome: sent, failed. A failed one is sent again.", "outcome", "sent", "failed")
+		"Notifications, by outcome: sent, failed. Failed notifications are retried.", "outcome", "sent", "failed")
 	return messages, func(err error) {
 		if err != nil {
 			messages.Add("failed")
