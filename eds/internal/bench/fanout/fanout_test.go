@@ -31,7 +31,7 @@ func TestEveryRowIsMeasuredInShort(t *testing.T) {
 	if err := run(ctx, &out, bench{short: true}, ""); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	for _, want := range []string{"linear", "snapshot", "rollcall", "LinearCache / rollcall", "SnapshotCache / rollcall", "messages per stream at most", "MB more at most", "% of a core at most", "LinearCache and MuxCache", "only to write", "3 zones", "burst", "stops reading", "pollers", "Envoys", "lean"} {
+	for _, want := range []string{"linear", "snapshot", "rollcall", "LinearCache / rollcall", "SnapshotCache / rollcall", "messages per stream at most", "MB more at most", "% of a core at most", "LinearCache and MuxCache", "just writing", "3 zones", "burst", "stops reading", "pollers", "Envoys", "lean"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("nothing of %q in\n%s", want, out.String())
 		}
