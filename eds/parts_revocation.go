@@ -106,8 +106,11 @@ func (r *revocationParts) endRegistrations(now time.Time, roster *joinserver.Ros
 // isCutOff reports whether a revocation explains why the endpoint of m has gone out of service. A revoked machine's
 // registrations need no explanation, because they end as if the application had shut down.
 func (r *revocationParts) isCutOff(m *fleet.Member) bool {
-	return r.rotator != nil && m.Registered.By == "" && r.base.verifier.Store.HasRevocations() &&
-		r.base.verifier.Store.Roster().IsCutOff(time.Now(), m)
+	if r.rotator == nil || m.Registered.By != "" {
+		return false
+	}
+	store := r.base.verifier.Store
+	return store.HasRevocations() && store.Roster().IsCutOff(time.Now(), m)
 }
 
 // trackTunnel is the ConnState hook of the server for agents' tunnels. A tunnel is authenticated by the gossip key,

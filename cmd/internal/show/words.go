@@ -53,10 +53,12 @@ const (
 func DisplayStatus(h client.Host) (status, reason string) {
 	reason = cmp.Or(h.Cause, stateDescriptions[h.State], h.State)
 	healthy := h.State == "healthy" || h.State == "unprobed"
-	switch l := h.Load; {
+	l := h.Load
+	failsRequests := l != nil && l.Requests >= minFailingRequestRate && l.Failed >= minFailingShare*l.Requests
+	switch {
 	case h.Served && !healthy:
 		return statusFailing, reason
-	case h.Served && l != nil && l.Requests >= minFailingRequestRate && l.Failed >= minFailingShare*l.Requests:
+	case h.Served && failsRequests:
 		return statusFailing, reason + ", but " + errorRate(*l) + " of attempts fail"
 	case h.Served:
 		return statusUp, reason

@@ -86,7 +86,9 @@ func (r *Rotation) supersedes(o *Rotation) bool {
 	case r.Fingerprint != o.Fingerprint: // Two servers created a key in the same millisecond.
 		return r.Fingerprint > o.Fingerprint
 	default:
-		return r.Automatic && !o.Automatic || !r.FinishedAt.IsZero() && o.FinishedAt.IsZero()
+		wasTakenOver := r.Automatic && !o.Automatic
+		hasFinishedSince := !r.FinishedAt.IsZero() && o.FinishedAt.IsZero()
+		return wasTakenOver || hasFinishedSince
 	}
 }
 
@@ -95,26 +97,36 @@ func (r *Rotation) supersedes(o *Rotation) bool {
 // version.
 func (m *Machine) inherit(older Machine) (changed bool) {
 	if older.IsRevoked() && !m.IsRevoked() {
-		m.RevokedAt, m.RevokedBy, changed = older.RevokedAt, older.RevokedBy, true
+		m.RevokedAt = older.RevokedAt
+		m.RevokedBy = older.RevokedBy
+		changed = true
 	}
 	if older.Rotation.supersedes(m.Rotation) {
-		m.Rotation, changed = older.Rotation, true
+		m.Rotation = older.Rotation
+		changed = true
 	}
 	if older.KeysVersion > m.KeysVersion {
-		m.KeysVersion, m.KeysFetchedAt, changed = older.KeysVersion, older.KeysFetchedAt, true
+		m.KeysVersion = older.KeysVersion
+		m.KeysFetchedAt = older.KeysFetchedAt
+		changed = true
 	}
 	if older.Invitation != "" && m.Invitation == "" { // m was made from the machine's certificate.
-		m.Invitation, m.JoinedAt, m.AdoptedAt, changed = older.Invitation, older.JoinedAt, older.AdoptedAt, true
+		m.Invitation = older.Invitation
+		m.JoinedAt = older.JoinedAt
+		m.AdoptedAt = older.AdoptedAt
+		changed = true
 	}
 	if older.HTTPS && !m.HTTPS {
 		m.HTTPS = true
 		changed = true
 	}
 	if older.InviterKey != "" && m.InviterKey == "" {
-		m.InviterKey, changed = older.InviterKey, true
+		m.InviterKey = older.InviterKey
+		changed = true
 	}
 	if older.Addresses != nil && m.Addresses == nil {
-		m.Addresses, changed = older.Addresses, true
+		m.Addresses = older.Addresses
+		changed = true
 	}
 	return changed
 }
@@ -202,7 +214,8 @@ func Decode(b []byte) ([]Machine, error) {
 	if err := json.Unmarshal(b, &sent); err != nil {
 		return nil, fmt.Errorf("machines of another server: %w", err)
 	}
-	list, invalid := make([]Machine, 0, len(sent)), []error(nil)
+	list := make([]Machine, 0, len(sent))
+	var invalid []error
 	for i, b := range sent {
 		var m Machine
 		err := json.Unmarshal(b, &m)

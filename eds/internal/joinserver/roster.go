@@ -57,9 +57,11 @@ func (r *Roster) IsRotating() bool { return slices.ContainsFunc(r.revoked, (*Mac
 // A server that knew only the revoked machines would attribute their neighbours' servers, members and registrations to
 // them.
 func (r *Roster) revokedWithNeighbours() []Machine {
-	names, addresses := make(map[string]bool), make(map[netip.Addr]bool)
+	names := make(map[string]bool)
+	addresses := make(map[netip.Addr]bool)
 	for _, m := range r.revoked {
-		names[m.Name], addresses[m.Address] = true, true
+		names[m.Name] = true
+		addresses[m.Address] = true
 		for _, addr := range m.Addresses {
 			addresses[addr] = true
 		}
@@ -91,11 +93,13 @@ func (r *Roster) owners(
 ) (revoked, others []*Machine) {
 	all := r.byAddress[addr.Unmap()]
 	for _, m := range all {
-		switch {
-		case !include(m):
-		case slices.ContainsFunc(all, func(next *Machine) bool {
+		tookOver := func(next *Machine) bool {
 			return include(next) && started.After(next.JoinedAt) && m.isReplacedBy(now, next)
-		}):
+		}
+		if !include(m) || slices.ContainsFunc(all, tookOver) {
+			continue
+		}
+		switch {
 		case m.IsRevoked():
 			revoked = append(revoked, m)
 		case m.LeftAt.IsZero():
@@ -132,7 +136,15 @@ func (m Machine) isLockedOut() bool {
 	return m.Rotation != nil && !m.Rotation.FinishedAt.IsZero() && m.KeysVersion < m.Rotation.Version
 }
 
-// AwaitsRotation reports whether m is revoked but may still know a gossip key that the pool accepts.
+// AwaitsRotation reports whether m is revoked but may still know a gossip key that the pool accepts. For a revoked
+// machine whose role has the gossip keys:
+//
+//	Its rotation                                      Result
+//	None yet                                          true
+//	Its new key was sent to the machine               true, because another rotation is needed
+//	Finished                                          false (see isLockedOut)
+//	Being completed by the servers                    true
+//	Left to the command of an earlier release         false
 func (m Machine) AwaitsRotation() bool {
 	if !m.IsRevoked() || !m.Role.HasGossipKeys() || m.isLockedOut() {
 		return false
@@ -172,8 +184,10 @@ func (r *Roster) memberOwners(now time.Time, member *fleet.Member) (revoked, oth
 // the member is no longer admitted.
 func (r *Roster) IsCutOff(now time.Time, member *fleet.Member) bool {
 	revoked, others := r.owners(now, member.Gossip.Addr(), member.Started, isGossipMachine)
-	return (len(others) == 0 || member.Liveness == fleet.Dead && member.Quarantine != "") &&
-		slices.ContainsFunc(revoked, func(m *Machine) bool { return m.couldGossipAt(now.Add(-manualRotationTime)) })
+	isOnlyOwner := len(others) == 0
+	isExpelled := member.Liveness == fleet.Dead && member.Quarantine != ""
+	gossipedRecently := func(m *Machine) bool { return m.couldGossipAt(now.Add(-manualRotationTime)) }
+	return (isOnlyOwner || isExpelled) && slices.ContainsFunc(revoked, gossipedRecently)
 }
 
 // IsRevokedServer reports whether an EDS server at addr runs on a revoked machine. A server's own certificate does not
@@ -200,24 +214,26 @@ type Registration struct {
 	Abandoned bool
 }
 
-// IsFromRevoked reports whether a revoked machine made a registration.
+// IsFromRevoked reports whether a revoked machine made a registration. What identifies the machine depends on reg.By:
+//
+//	reg.By                           The machine is identified by
+//	an agent's address               that address
+//	the name of a machine            that name
+//	a token's name, or anything else the endpoint's address
 func (r *Roster) IsFromRevoked(now time.Time, reg Registration) bool {
 	namesakes := r.byName[reg.By]
 	if addr, err := netip.ParseAddr(reg.By); err == nil {
 		// A machine whose host name is unusable is named after its address, so the name may be a certificate's too.
-		if fromAgent := r.cameThroughRevokedAgent(now, addr, reg); fromAgent || len(namesakes) == 0 {
+		fromAgent := r.cameThroughRevokedAgent(now, addr, reg)
+		if fromAgent || len(namesakes) == 0 {
 			return fromAgent
 		}
 	}
-	if !reg.ByToken && slices.ContainsFunc(namesakes, func(m *Machine) bool {
-		return m.IsRevoked() && !slices.ContainsFunc(namesakes, func(other *Machine) bool {
-			return !other.IsRevoked() && other.couldHaveMade(reg, m)
-		})
-	}) {
-		return true
-	}
 	if !reg.ByToken && len(namesakes) > 0 {
-		return false
+		return slices.ContainsFunc(namesakes, func(m *Machine) bool {
+			isValidAlternative := func(other *Machine) bool { return !other.IsRevoked() && other.couldHaveMade(reg, m) }
+			return m.IsRevoked() && !slices.ContainsFunc(namesakes, isValidAlternative)
+		})
 	}
 	// The registration was made with a token, which may have been removed since. A token does not identify a machine,
 	// so the endpoint's address is used instead. A registration from after the revocation belongs to whoever uses that
@@ -234,7 +250,8 @@ func (r *Roster) cameThroughRevokedAgent(now time.Time, addr netip.Addr, reg Reg
 	return slices.ContainsFunc(revoked, func(m *Machine) bool {
 		// At a shared address, the revoked machine's registrations are recognized by their renewals, which stop when
 		// the old key is removed.
-		return m.couldGossipAt(reg.Started) && (len(others) == 0 || m.isLockedOut() && reg.Abandoned)
+		stoppedWithOldKey := m.isLockedOut() && reg.Abandoned
+		return m.couldGossipAt(reg.Started) && (len(others) == 0 || stoppedWithOldKey)
 	})
 }
 

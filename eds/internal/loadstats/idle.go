@@ -11,7 +11,10 @@ const (
 	FastInterval = 200 * time.Millisecond
 
 	fastReportingPeriod = 2 * time.Second // How long FastInterval applies after the last call of Idle.
-	reportTimeout       = 3 * time.Second // How long Idle waits for a client that sends no report.
+
+	// reportTimeout is how long Idle waits for a client that sends no report. It spans several intervals, so that a
+	// late report is not mistaken for a missing one.
+	reportTimeout = 3 * Interval
 )
 
 // DrainingEndpoint is an endpoint that will be removed once its requests in flight have finished.

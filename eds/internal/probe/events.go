@@ -57,7 +57,8 @@ func (w *watcher) handle(e event) {
 }
 
 func (w *watcher) onConnected(pc *probeConn, conn net.Conn) {
-	pc.conn, pc.cancelDial = deadlineConn{conn}, nil
+	pc.conn = deadlineConn{conn}
+	pc.cancelDial = nil
 	w.roundTrip = time.Since(pc.opened)
 	if pc.mode == modeTCPConnect {
 		w.dropTCPChecks()
@@ -81,7 +82,9 @@ func (w *watcher) onResponse(e event) {
 		w.dropConn(e.source) // The response is unsolicited.
 		return
 	}
-	e.source.pending, e.source.partial, e.source.wasIdle = false, nil, true
+	e.source.pending = false
+	e.source.partial = nil
+	e.source.wasIdle = true
 	for _, pc := range slices.Clone(w.conns) {
 		if pc != e.source || !pc.mode.isPersistent() {
 			w.dropConn(pc)
@@ -111,7 +114,9 @@ func (w *watcher) recordLatency(now time.Time) {
 func (w *watcher) noteResponse(now time.Time, outcome string) (waited bool) {
 	w.cancelInquiry()
 	waited = w.waiting
-	w.probed, w.lastAnswer.At, w.loop.lastResponseAt = true, now, now
+	w.probed = true
+	w.lastAnswer.At = now
+	w.loop.lastResponseAt = now
 	w.endWait()
 	if waited {
 		w.lastAnswer.Took = now.Sub(w.sentAt)
@@ -125,7 +130,8 @@ func (w *watcher) noteResponse(now time.Time, outcome string) (waited bool) {
 
 // recordResult passes the result of a health check to the detector, and schedules the next check.
 func (w *watcher) recordResult(good bool, id uuid.UUID) {
-	now, outcome := time.Now(), outcomeGood
+	now := time.Now()
+	outcome := outcomeGood
 	if !good {
 		outcome = outcomeBad
 	}
@@ -203,7 +209,8 @@ func (w *watcher) onWitnessResult(e event) {
 // answer) may still be answered late.
 func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	if e.witness == witnessChallenge && e.result == resultAnswered {
-		w.roundTrip, w.orphanedAt = time.Since(q.since), time.Time{}
+		w.roundTrip = time.Since(q.since)
+		w.orphanedAt = time.Time{}
 	}
 	if e.result == resultJustClosed {
 		if q.results.challenge == resultAnswered && !q.isRetry { // The process may have exited since it answered.
@@ -227,7 +234,8 @@ func (w *watcher) onRefusalWitness(q *inquiry, e event) {
 	}
 	v := w.detector.onRefused(q.results)
 	if v != Unknown {
-		w.probed, w.verified = true, false
+		w.probed = true
+		w.verified = false
 	}
 	if v == Dead {
 		w.wrapperGone = false // Any process that accepts connections from now on is a different one.

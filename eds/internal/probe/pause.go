@@ -10,7 +10,8 @@ const (
 	pauseTickInterval = 100 * time.Millisecond
 	// A gap of pauseThreshold between two ticks means that this process was paused, either because it was stopped or
 	// because it got no CPU time.
-	pauseThreshold = time.Second
+	// It is many ticks long, so that ordinary scheduling delays do not count.
+	pauseThreshold = 10 * pauseTickInterval
 	// A tick that is late by starvationThreshold means that this process is short of CPU time.
 	starvationThreshold = 100 * time.Millisecond
 )

@@ -132,7 +132,8 @@ const maxIncrementalChanges = 16
 func (svc *serviceCandidates) refresh(overrides []override.Override, selected []selection) {
 	overridesChanged := svc.overrides.update(overrides)
 	if !slices.EqualFunc(svc.overrides.selections, selected, selection.same) {
-		svc.overrides.selections, overridesChanged = selected, true
+		svc.overrides.selections = selected
+		overridesChanged = true
 	}
 	for _, cand := range svc.pending {
 		cand.ownOverride = svc.overrides.mergedFor(cand)
@@ -156,7 +157,9 @@ func (svc *serviceCandidates) refresh(overrides []override.Override, selected []
 	if rankAll {
 		svc.rank(0, len(svc.ranked))
 	}
-	svc.pending, svc.toRemove, svc.rankedMode = nil, nil, svc.mode
+	svc.pending = nil
+	svc.toRemove = nil
+	svc.rankedMode = svc.mode
 }
 
 // updateCounts adds cand to the service's counters if n is 1, and removes it if n is -1.
@@ -285,7 +288,9 @@ func (svc *serviceCandidates) rank(start, end int) {
 			}
 		}
 		if cand.appliedOverride != applied || cand.memberAtAddr != member {
-			cand.appliedOverride, cand.memberAtAddr, cand.endpoint = applied, member, nil
+			cand.appliedOverride = applied
+			cand.memberAtAddr = member
+			cand.endpoint = nil
 		}
 		cand.group = svc.groupOf(cand)
 		cand.forced = !isDuplicate && applied.forces() && cand.group != noGroup
@@ -337,18 +342,26 @@ func (c *rankedCandidate) applyOutcome(o outcome) {
 	}
 	ep := c.appliedOverride.apply(*c.base)
 	if member := c.memberAtAddr; member != nil {
-		ep.State, ep.Since, ep.Started, ep.basis = member.base.State,
-			member.base.Since, member.base.Started, member.base.basis
+		ep.State = member.base.State
+		ep.Since = member.base.Since
+		ep.Started = member.base.Started
+		ep.basis = member.base.basis
 	}
-	ep.Served, ep.Held = o.served, o.held
+	ep.Served = o.served
+	ep.Held = o.held
 	if ep.Held && c.proposal.reason == reasonHanging {
 		ep.State = StateContradicted
 	}
 	switch {
 	case o.lying:
-		ep.State, ep.Since, ep.Until, ep.basis = StateLying, o.since, o.until, o.basis
+		ep.State = StateLying
+		ep.Since = o.since
+		ep.Until = o.until
+		ep.basis = o.basis
 	case !o.until.IsZero():
-		ep.State, ep.Since, ep.Until = StateDamped, o.since, o.until
+		ep.State = StateDamped
+		ep.Since = o.since
+		ep.Until = o.until
 	case ep.State == StateHealthy && c.recoveredAt.After(ep.Since):
 		ep.Since = c.recoveredAt
 	}

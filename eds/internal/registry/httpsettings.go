@@ -67,7 +67,8 @@ func (svc *serviceCandidates) declarations() (list []Declaration) {
 		func(c *rankedCandidate) bool { return c.alive && !c.superseded && !c.reportsUnhealthy },
 		func(c *rankedCandidate) bool { return c.alive && !c.superseded })
 	for _, setting := range fleet.AllHTTPSettings() {
-		groups, anyWins := voters, setting.Name == "internal"
+		groups := voters
+		anyWins := setting.Name == "internal"
 		if anyWins {
 			groups = svc.tally(func(c *rankedCandidate) bool { return c.alive || c.served })
 		}
@@ -81,13 +82,15 @@ func (svc *serviceCandidates) declarations() (list []Declaration) {
 // elect returns the value that most endpoints declare. In a tie, the endpoint that started last decides. If anyWins is
 // set, a single endpoint that declares the setting is enough.
 func elect(setting fleet.HTTPSetting, groups map[fleet.HTTPSettings]support, anyWins bool) Declaration {
-	d, byValue := Declaration{Setting: setting.Name}, make(map[string]support)
+	d := Declaration{Setting: setting.Name}
+	byValue := make(map[string]support)
 	for settings, group := range groups {
 		value := setting.Get(settings)
 		if value == setting.Default() {
 			value = ""
 		}
-		byValue[value], d.Of = byValue[value].plus(group), d.Of+group.count
+		byValue[value] = byValue[value].plus(group)
+		d.Of += group.count
 	}
 	if anyWins && len(byValue) > 1 {
 		delete(byValue, "")
@@ -95,7 +98,9 @@ func elect(setting fleet.HTTPSetting, groups map[fleet.HTTPSettings]support, any
 	var best support
 	for value, s := range byValue {
 		if cmp.Or(s.count-best.count, s.latestStart.Compare(best.latestStart), cmp.Compare(value, d.Value)) > 0 {
-			best, d.Value, d.Agree = s, value, s.count
+			best = s
+			d.Value = value
+			d.Agree = s.count
 		}
 	}
 	return d
@@ -128,7 +133,8 @@ func (s *Service) Declaration(setting fleet.HTTPSetting) Declaration {
 // the settings of the endpoint in question.
 func (s *Service) SettingRules(own fleet.HTTPSettings) (rules []client.Rule) {
 	for _, setting := range fleet.AllHTTPSettings() {
-		d, effective := s.Declaration(setting), setting.Effective(s.HTTPSettings)
+		d := s.Declaration(setting)
+		effective := setting.Effective(s.HTTPSettings)
 		if d.Agree == d.Of && setting.Effective(own) == effective {
 			continue
 		}

@@ -136,7 +136,8 @@ func (x *index) updateOperatorRoutes(overrides []override.Override) {
 	}) {
 		return
 	}
-	x.operatorRoutes, x.routesStale = make([]route.Rule, len(overrides)), true
+	x.operatorRoutes = make([]route.Rule, len(overrides))
+	x.routesStale = true
 	for i := range overrides {
 		// Copy the override, because a pointer into the slice would keep the whole slice alive.
 		x.operatorRoutes[i] = route.OperatorRule(new(overrides[i]))
@@ -171,7 +172,8 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 	_, probed := in.Evidence[key]
 	cand.usesFinalEvidence = !probed && cand.evidence != (probe.Evidence{})
 	// Take both times from the history, which outlives candidates. base is the endpoint before overrides are applied.
-	cand.base.Since, cand.recoveredAt = hist.stateSince(m.ID, cand.base.State, cand.base.Since), hist.recoveries[key].at
+	cand.base.Since = hist.stateSince(m.ID, cand.base.State, cand.base.Since)
+	cand.recoveredAt = hist.recoveries[key].at
 	cand.service = x.getOrCreate(m.Service)
 	cand.service.pending = append(cand.service.pending, cand)
 	cand.service.changed = true
@@ -181,7 +183,8 @@ func (x *index) add(m *fleet.Member, in *Input, hist history) *candidate {
 // drop marks a candidate for removal by the next call to refreshChanged. It ignores nil.
 func (x *index) drop(cand *candidate) {
 	if cand != nil {
-		cand.dropped, cand.service.changed = true, true
+		cand.dropped = true
+		cand.service.changed = true
 		cand.service.toRemove = append(cand.service.toRemove, cand)
 	}
 }
@@ -209,7 +212,9 @@ func (x *index) updateManualLists(in *Input, hist history) {
 		}
 		svc := x.getOrCreate(o.Service)
 		same := svc.list != nil && svc.list.Since.Equal(o.Since) && slicediff.Same(prev[svc], o.Endpoints)
-		svc.mode, svc.list, svc.changed = o.Mode, new(*o), true
+		svc.mode = o.Mode
+		svc.list = new(*o)
+		svc.changed = true
 		// svc.list keeps only the list's metadata. The endpoints stay in manualLists for comparison with the next Input.
 		svc.list.Endpoints, x.manualLists[svc] = nil, o.Endpoints
 		if same {
@@ -223,7 +228,9 @@ func (x *index) updateManualLists(in *Input, hist history) {
 	for svc := range prev {
 		if _, still := x.manualLists[svc]; !still {
 			x.dropManual(svc)
-			svc.mode, svc.list, svc.changed = override.Auto, nil, true
+			svc.mode = override.Auto
+			svc.list = nil
+			svc.changed = true
 		}
 	}
 }
@@ -250,7 +257,8 @@ func (x *index) updateManualEvidence(in *Input, hist history) {
 // addManual creates a candidate for an endpoint on the manual list.
 func (svc *serviceCandidates) addManual(ep *override.Endpoint, in *Input, hist history) *candidate {
 	cand := manualCandidate(svc.list.Since, ep, in.Evidence)
-	cand.service, cand.recoveredAt = svc, hist.recoveries[cand.key].at
+	cand.service = svc
+	cand.recoveredAt = hist.recoveries[cand.key].at
 	svc.pending = append(svc.pending, cand)
 	return cand
 }
@@ -272,7 +280,9 @@ func (x *index) refreshChanged() {
 	if !x.needsSort {
 		return
 	}
-	x.needsSort, x.sorted, x.routesStale = false, x.sorted[:0], true
+	x.needsSort = false
+	x.sorted = x.sorted[:0]
+	x.routesStale = true
 	for _, svc := range x.services {
 		x.sorted = append(x.sorted, svc)
 	}

@@ -88,25 +88,40 @@ func (s outlierState) countsAsFailing(now time.Time, report clientReport) bool {
 
 // next returns the state that follows, given the current report. It is idempotent: a second call with the same
 // arguments changes nothing.
+//
+//	From                   Event                                        To
+//	cleared                Clients report failures                      suspected
+//	suspected, trial       The failures are confirmed, and mayEject     ejected, for twice as long as last time
+//	suspected, trial       No failure for suspicionTimeout              cleared
+//	ejected                Its time is over, or mayEject is false       trial
+//	any                    Clients report success                       cleared
+//
+// One call can take two steps, for example from cleared through suspected to ejected.
 func (s outlierState) next(now time.Time, report clientReport, mayEject bool) outlierState {
 	// First, begin a suspicion, clear the endpoint, or end its ejection.
+	failuresHaveCeased := s.phase != phaseEjected && !report.fails && s.isPhaseOver(now)
 	switch {
 	case s.phase == phaseCleared && report.fails:
-		s.phase, s.since, s.until = phaseSuspected, now, time.Time{}
+		s.phase = phaseSuspected
+		s.since = now
+		s.until = time.Time{}
 	case s.phase == phaseCleared:
 		return s
-	case report.works, s.phase != phaseEjected && !report.fails && s.isPhaseOver(now):
-		s.phase, s.until = phaseCleared, now.Add(s.ejectionTime())
+	case report.works, failuresHaveCeased:
+		s.phase = phaseCleared
+		s.until = now.Add(s.ejectionTime())
 		return s
 	case s.phase == phaseEjected && (s.isPhaseOver(now) || !mayEject):
-		s.phase, s.until = phaseTrial, time.Time{}
+		s.phase = phaseTrial
+		s.until = time.Time{}
 	}
 	// Then, eject an endpoint that is suspected or on trial if its failures are confirmed. Otherwise its phase lasts
 	// for as long as failures are reported, and for suspicionTimeout after that.
 	switch {
-	case s.phase == phaseEjected:
+	case s.phase == phaseEjected: // The ejection continues.
 	case report.fails && report.confirmed && mayEject:
-		s.phase, s.ejections = phaseEjected, s.ejections+1
+		s.phase = phaseEjected
+		s.ejections++
 		s.until = now.Add(s.ejectionTime())
 	case report.fails:
 		s.until = time.Time{}
@@ -126,7 +141,8 @@ func (s outlierState) outcome() outcome {
 	}
 	switch {
 	case s.phase == phaseEjected:
-		o.until, o.basis = s.until, basisEjected
+		o.until = s.until
+		o.basis = basisEjected
 	case s.keptByLimit:
 		o.basis = basisTooManyOutliers
 	case s.phase == phaseTrial:
@@ -155,9 +171,11 @@ type suspect struct {
 // maxExcludedShare of the service out of service, or all of it, because a shared dependency is then the more likely
 // cause.
 func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earliestDeadline) {
-	reports, state := in.Reports[svc.name], r.states[svc.name]
+	reports := in.Reports[svc.name]
+	state := r.states[svc.name]
 	isFailure := func(v loadstats.Verdict) bool { return v.Fails && !v.Few }
-	if (state == nil || len(state.outliers) == 0) && !slices.ContainsFunc(reports, isFailure) {
+	hasOutliers := state != nil && len(state.outliers) > 0
+	if !hasOutliers && !slices.ContainsFunc(reports, isFailure) {
 		return
 	}
 	state = r.ensureState(svc.name)
@@ -169,25 +187,29 @@ func (r *Registry) detectOutliers(in *Input, svc *serviceCandidates, due *earlie
 			unavailable++
 		}
 	}
-	tooMany := unavailable > min(int(r.maxExcludedShare()*float64(usable)), usable-1)
+	ejectionLimit := min(int(r.maxExcludedShare()*float64(usable)), usable-1)
+	tooMany := unavailable > ejectionLimit
 	state.outliers = nil
 	for _, suspected := range suspects {
 		isKeptByOperator := suspected.forced || suspected.isUnprobedManual()
 		mayEject := r.opts.EjectOutliers && !tooMany && !isKeptByOperator
 		// An ejection for one zone only lowers the endpoint's priority there, so the limits above do not apply. It
 		// needs zone-aware routing, which provides the priorities.
-		if suspected.zone != (fleet.Locality{}) {
+		isForOneZone := suspected.zone != (fleet.Locality{})
+		if isForOneZone {
 			mayEject = svc.zoneScope(r.opts.Near).IsEnabled()
 		}
 		next := suspected.next(in.Now, suspected.report, mayEject)
-		if suspected.zone == (fleet.Locality{}) && suspected.phase != phaseCleared && next.phase == phaseCleared {
+		hasRecovered := suspected.phase != phaseCleared && next.phase == phaseCleared
+		if hasRecovered && !isForOneZone {
 			r.recordRecovery(svc.name, suspected.candidate, in.Now)
 		}
 		if next.phase == phaseCleared && next.isPhaseOver(in.Now) {
 			continue
 		}
 		due.add(next.until)
-		next.onTrial, next.keptByLimit = next.phase == phaseTrial && mayEject, r.opts.EjectOutliers && tooMany
+		next.onTrial = next.phase == phaseTrial && mayEject
+		next.keptByLimit = r.opts.EjectOutliers && tooMany
 		if state.outliers == nil {
 			state.outliers = make(map[probe.Key][]outlierState)
 		}
@@ -231,7 +253,8 @@ func (r *Registry) trustedReports(
 	reports []loadstats.Verdict,
 	due *earliestDeadline,
 ) []loadstats.Verdict {
-	matching, trustFrom := reportsFor(reports, cand.key.Addr), cand.base.Since.Add(r.opts.ReportWindow)
+	matching := reportsFor(reports, cand.key.Addr)
+	trustFrom := cand.base.Since.Add(r.opts.ReportWindow)
 	if len(matching) == 0 || len(state.outliers[cand.key]) > 0 || !now.Before(trustFrom) {
 		return matching
 	}

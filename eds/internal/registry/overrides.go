@@ -42,7 +42,8 @@ func (src overrideSources) merge() *mergedOverride {
 		if merged == nil {
 			merged = &mergedOverride{}
 		}
-		merged.state, merged.decidedBy = src.selected.State, src.selected
+		merged.state = src.selected.State
+		merged.decidedBy = src.selected
 	}
 	if merged != nil {
 		merged.sources = src
@@ -52,12 +53,14 @@ func (src overrideSources) merge() *mergedOverride {
 
 // mergeDirect combines the overrides that target only this endpoint. They take precedence over a selection.
 func (src overrideSources) mergeDirect() *mergedOverride {
-	newer, older := src.addr, src.id
+	newer := src.addr
+	older := src.id
 	switch {
 	case newer == nil && older == nil:
 		return nil
 	case newer == nil:
-		newer, older = older, &override.Override{}
+		newer = older
+		older = &override.Override{}
 	case older == nil:
 		older = &override.Override{}
 	case newer.Stamp.Compare(older.Stamp) < 0:
@@ -70,7 +73,8 @@ func (src overrideSources) mergeDirect() *mergedOverride {
 		decidedBy: newer,
 	}
 	if merged.state == "" && older.State != "" {
-		merged.state, merged.decidedBy = older.State, older
+		merged.state = older.State
+		merged.decidedBy = older
 	}
 	if len(older.Tags) > 0 {
 		merged.tags = maps.Clone(older.Tags)
@@ -165,7 +169,8 @@ func (so *serviceOverrides) update(overrides []override.Override) bool {
 		}
 		if len(old) > 0 && old[0].Endpoint == o.Endpoint {
 			kept := old[0].Stamp == o.Stamp && old[0].Step == o.Step
-			if old = old[1:]; kept {
+			old = old[1:]
+			if kept {
 				continue
 			}
 		}
@@ -185,7 +190,8 @@ func (so *serviceOverrides) set(endpoint string, o *override.Override) {
 	if endpoint == override.SettingsKey {
 		so.settings = o
 	} else if endpoint == override.SplitKey {
-		if so.split = o; o != nil {
+		so.split = o
+		if o != nil {
 			o.Split = o.CurrentSplit()
 		}
 	} else if addr, err := netip.ParseAddrPort(endpoint); err == nil {

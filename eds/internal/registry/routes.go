@@ -51,7 +51,8 @@ func (counts *routeCounts) adjust(cand *candidate, delta int) {
 	if cand.base.Source != Gossip {
 		return
 	}
-	aliveDelta, before := 0, counts.numAlive
+	aliveDelta := 0
+	before := counts.numAlive
 	if cand.alive {
 		aliveDelta = delta
 	}
@@ -109,10 +110,12 @@ func (svc *serviceCandidates) protocol() string {
 	case svc.routeCounts.numHealthy > 0:
 		return ""
 	}
-	protocol, latestStart := "", time.Time{}
+	protocol := ""
+	latestStart := time.Time{}
 	for _, cand := range svc.ranked {
 		if cand.base.Source == Gossip && cand.base.Started.After(latestStart) {
-			protocol, latestStart = cand.protocol, cand.base.Started
+			protocol = cand.protocol
+			latestStart = cand.base.Started
 		}
 	}
 	return protocol
@@ -135,7 +138,8 @@ func (r *Registry) resolveRoutes(in *Input) *route.Table {
 	if !stale {
 		return r.last.Routes
 	}
-	r.index.routesStale, r.routePermissions = false, in.RoutePermissions
+	r.index.routesStale = false
+	r.routePermissions = in.RoutePermissions
 	services := make([]route.Service, len(r.index.sorted))
 	for i, svc := range r.index.sorted {
 		services[i] = route.Service{

@@ -36,10 +36,12 @@ func (c *candidate) warmupStart() time.Time {
 // requests and is being tested again. If most endpoints are new, none is slowed down, because no other endpoint could
 // take their requests.
 func (svc *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCandidate) (weights, tenths []uint32) {
-	weights, tenths = make([]uint32, len(serving)), make([]uint32, len(serving))
+	weights = make([]uint32, len(serving))
+	tenths = make([]uint32, len(serving))
 	maxWeight := uint32(0)
 	for i, cand := range serving {
-		weights[i], tenths[i] = cand.baseWeight(), fullWarmth
+		weights[i] = cand.baseWeight()
+		tenths[i] = fullWarmth
 		maxWeight = max(maxWeight, weights[i])
 	}
 	svc.nextWarmupStep = time.Time{}
@@ -66,7 +68,8 @@ func (svc *serviceCandidates) warmupWeights(now time.Time, serving []*rankedCand
 
 // applyWarmup sets each endpoint's entry in tenths according to its age, and returns when the next step is due.
 func applyWarmup(now time.Time, warmup time.Duration, serving []*rankedCandidate, tenths []uint32) time.Time {
-	due, numWarming := earliestDeadline{now: now}, 0
+	due := earliestDeadline{now: now}
+	numWarming := 0
 	for i, cand := range serving {
 		if cand.base.Source != Gossip {
 			continue

@@ -87,7 +87,8 @@ func (s *configSubscriber) setPublic() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.isPublic {
-		s.isPublic, s.fullTable = true, nil
+		s.isPublic = true
+		s.fullTable = nil
 		s.subscriptionFor(routing.RoutesURL).wantSource = nil
 	}
 }
@@ -97,8 +98,11 @@ func (s *configSubscriber) setPublic() {
 func (s *configSubscriber) prepare(sel selection, table *routing.Table) func(*configSubscription) {
 	s.mu.Lock()
 	sub := s.subscriptionFor(sel.typeURL)
-	before, unchanged, policy, mayRead := sub.want, sub.wantSource == table &&
-		sub.selection.equal(sel), s.policy, s.accessCheck()
+	before := sub.want
+	unchanged := sub.wantSource == table &&
+		sub.selection.equal(sel)
+	policy := s.policy
+	mayRead := s.accessCheck()
 	s.mu.Unlock()
 	if unchanged || sel.all || sel.typeURL == routing.RoutesURL {
 		return func(sub *configSubscription) { sub.setSelection(sel) }
@@ -107,7 +111,8 @@ func (s *configSubscriber) prepare(sel selection, table *routing.Table) func(*co
 	return func(sub *configSubscription) {
 		sub.setSelection(sel)
 		if s.policy == policy {
-			sub.want, sub.wantSource = want, table
+			sub.want = want
+			sub.wantSource = table
 		}
 	}
 }
@@ -129,7 +134,8 @@ func (s *configSubscriber) setPolicy(policy Policy) {
 	if s.policy == policy {
 		return
 	}
-	s.policy, s.fullTable = policy, nil
+	s.policy = policy
+	s.fullTable = nil
 	for i := range s.subscriptions {
 		s.subscriptions[i].wantSource = nil
 	}
@@ -176,7 +182,8 @@ func (s *configSubscriber) sendIfChanged(table *routing.Table, sub *configSubscr
 	if send == nil || wantsNothing {
 		return
 	}
-	delayed, rejectedCount := false, len(sub.rejected)
+	delayed := false
+	rejectedCount := len(sub.rejected)
 	want, mustWait := s.desiredResources(table, sub), func(*routing.Resource) bool { return false }
 	if clusters := s.subscriptionFor(routing.ClusterURL); sub.typeURL == routing.RoutesURL && clusters.all {
 		delayOver := !s.routeDelayStart.IsZero() && now.Sub(s.routeDelayStart) >= maxRouteDelay
@@ -265,7 +272,8 @@ func (s *configSubscriber) buildResponse(typeURL string, next routing.Set) confi
 		r.all, r.changed, r.removed = slices.Concat(routes, emptyRouteConfigs(sub.names)),
 			slices.Concat(routes, emptyRouteConfigs(sub.missingRoutes)), nil
 	}
-	sub.missingRoutes, sub.priorServices = nil, 0
+	sub.missingRoutes = nil
+	sub.priorServices = 0
 	s.updateLedger(sub)
 	return r
 }
@@ -283,9 +291,11 @@ func (s *configSubscriber) recordVerdict(typeURL string, rejected bool, reason s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sub := s.subscriptionFor(typeURL)
-	version, sub.sentAt = sub.sent.Version, time.Time{}
+	version = sub.sent.Version
+	sub.sentAt = time.Time{}
 	if rejected {
-		names, sub.nackReason = sub.nack(s.isGRPC), reason
+		names = sub.nack(s.isGRPC)
+		sub.nackReason = reason
 	} else {
 		sub.ack()
 	}

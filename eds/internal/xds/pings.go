@@ -53,7 +53,8 @@ func (p *pingingConn) Write(b []byte) (int, error) {
 	n, err := p.Conn.Write(b)
 	p.trackFrames(b[:n])
 	if now := time.Now(); now.Sub(p.windowStart) > time.Second {
-		p.windowStart, p.written = now, 0
+		p.windowStart = now
+		p.written = 0
 	}
 	if p.written += n; p.written < pingThreshold {
 		return n, err
@@ -70,11 +71,13 @@ func (p *pingingConn) trackFrames(b []byte) {
 	for len(b) > 0 {
 		if p.remaining > 0 {
 			n := min(p.remaining, len(b))
-			p.remaining, b = p.remaining-n, b[n:]
+			p.remaining = p.remaining - n
+			b = b[n:]
 			continue
 		}
 		n := min(frameHeaderSize-len(p.header), len(b))
-		p.header, b = append(p.header, b[:n]...), b[n:]
+		p.header = append(p.header, b[:n]...)
+		b = b[n:]
 		if h := p.header; len(h) == frameHeaderSize {
 			p.header, p.remaining = h[:0], frameLength(h)
 			p.inHeaderBlock = (h[3] == frameHeaders || h[3] == frameContinuation) && h[4]&flagEndHeaders == 0

@@ -41,10 +41,13 @@ type progress struct {
 // apply, and marks want as accepted if the client connected with that version.
 func (p *progress) planNext(want routing.Set, mustWait func(*routing.Resource) bool) (next routing.Set, ok bool) {
 	if p.initialVersion != "" && p.initialVersion == want.Version {
-		p.accepted, p.sent, p.initialVersion = want, want, ""
+		p.accepted = want
+		p.sent = want
+		p.initialVersion = ""
 	}
 	p.pruneRejected(want)
-	waiting, changes := false, 0
+	waiting := false
+	changes := 0
 	// The callback sees each new or changed resource, and returns true to keep it out of the next response.
 	next = want.HoldBack(p.accepted, func(r *routing.Resource) bool {
 		switch {
@@ -84,13 +87,16 @@ func (p *progress) recordSent(next routing.Set) (changed []*routing.Resource, re
 	changed, removed = next.Diff(p.accepted)
 	for _, tried := range p.unaccepted {
 		other, gone := next.Diff(tried)
-		changed, removed = append(changed, other...), append(removed, gone...)
+		changed = append(changed, other...)
+		removed = append(removed, gone...)
 	}
 	if len(p.unaccepted) > 0 {
 		slices.SortFunc(changed, func(a, b *routing.Resource) int { return strings.Compare(a.Name, b.Name) })
-		changed, removed = slices.Compact(changed), slices.Compact(slices.Sorted(slices.Values(removed)))
+		changed = slices.Compact(changed)
+		removed = slices.Compact(slices.Sorted(slices.Values(removed)))
 	}
-	p.sent, p.mustRespond = next, false
+	p.sent = next
+	p.mustRespond = false
 	return changed, removed
 }
 
@@ -110,7 +116,10 @@ func (p *progress) ack() {
 		}
 		p.maxChanges *= 2
 	}
-	p.accepted, p.initialVersion, p.rejectedResponse, p.unaccepted = p.sent, "", "", nil
+	p.accepted = p.sent
+	p.initialVersion = ""
+	p.rejectedResponse = ""
+	p.unaccepted = nil
 }
 
 // nack records a NACK of the latest response, and returns the names of the resources that may have caused it.
@@ -122,7 +131,8 @@ func (p *progress) nack(appliesPartially bool) (names []string) {
 	}
 	switch {
 	case appliesPartially:
-		p.rejectedResponse, p.accepted = p.sent.Version, p.sent
+		p.rejectedResponse = p.sent.Version
+		p.accepted = p.sent
 		return names
 	case p.initialVersion != "":
 		// This server does not know what the client has, so it cannot bisect the difference.

@@ -42,8 +42,8 @@ const (
 	idleInterval = 5 * time.Second // Time between exchanges while nothing changes and nothing is missing.
 	busyInterval = time.Second     // Time between exchanges while a missing client blocks waits.
 	// How long to wait before reporting a cut-off client if some server has not said whether the client has moved
-	// there.
-	confirmTimeout = 5 * time.Second
+	// there. It spans several exchanges, so that one that times out is not enough.
+	confirmTimeout = 5 * exchangeTimeout
 	// How long the Envoys of a crashed server may take to reconnect to its successor before the status reports them.
 	reconnectTimeout = 15 * time.Second
 	// How often the connected Envoys are saved if nothing changes, which dates a crash.

@@ -70,7 +70,8 @@ func (p varints) decode() (list []uint32) {
 		if size <= 0 {
 			break
 		}
-		list, p = append(list, uint32(min(n, math.MaxUint32))), p[size:]
+		list = append(list, uint32(min(n, math.MaxUint32)))
+		p = p[size:]
 	}
 	return list
 }
@@ -112,9 +113,11 @@ func (store *Store) respond(q peerRequest) peerResponse {
 // localCounts returns the cumulative requests that this server's clients have reported. The caller must hold mu.
 func (store *Store) localCounts() map[string]loadstats.Requests {
 	store.takeLocalRequests()
-	counts, room := make(map[string]loadstats.Requests, len(store.series)), maxNameBytes
+	counts := make(map[string]loadstats.Requests, len(store.series))
+	room := maxNameBytes
 	for name, series := range store.series {
-		if room -= len(name); series.localTotal != (loadstats.Requests{}) && room >= 0 {
+		room -= len(name)
+		if series.localTotal != (loadstats.Requests{}) && room >= 0 {
 			counts[name] = series.localTotal
 		}
 	}
@@ -131,7 +134,8 @@ func (store *Store) seriesPage(after string) (list []encodedSeries, more bool) {
 	}
 	names = names[i:]
 	for _, name := range names[:min(len(names), servicesPerPage)] {
-		series, states := store.series[name], make([]byte, Points)
+		series := store.series[name]
+		states := make([]byte, Points)
 		for i := range states {
 			states[i] = stateLetters[series.states[(store.lastIndex+1+i)%Points]]
 		}
@@ -184,7 +188,8 @@ func (store *Store) addPeerCounts(replies []peerReply) {
 				series.addLate(n.Minus(last), store.lastIndex, peer.missed)
 			}
 		}
-		peer.counts, peer.missed = reply.Counts, 0
+		peer.counts = reply.Counts
+		peer.missed = 0
 	}
 	maps.DeleteFunc(store.peers, func(_ uuid.UUID, peer *peerState) bool { return peer.missed > maxMissed })
 }
@@ -195,7 +200,8 @@ func (store *Store) backfillSource(replies []peerReply) (source *fleet.Member) {
 	points := 0
 	for _, reply := range replies {
 		if peer := store.peers[reply.from.ID]; peer != nil && !peer.backfilled && reply.Points > points {
-			source, points = reply.from, reply.Points
+			source = reply.from
+			points = reply.Points
 		}
 	}
 	return source
@@ -203,13 +209,15 @@ func (store *Store) backfillSource(replies []peerReply) (source *fleet.Member) {
 
 // backfill copies the history of another server. One server is enough, because each has the totals of all.
 func (store *Store) backfill(ctx context.Context, m *fleet.Member) {
-	for after, more := "", true; more; {
+	after := ""
+	for more := true; more; {
 		page := store.queryPeer(ctx, m, peerRequest{WantHistory: true, After: after})
 		if len(page.History) == 0 { // The peer did not respond. It is queried again after the next point.
 			return
 		}
 		last := page.History[len(page.History)-1].Name
-		more, after = page.More && last > after, last
+		more = page.More && last > after // A page that makes no progress ends the loop.
+		after = last
 		store.mergePage(page, !more)
 	}
 }
@@ -236,7 +244,8 @@ func (store *Store) mergePage(page peerResponse, isFinal bool) {
 func (series *serviceSeries) merge(remote encodedSeries, lastIndex, localPoints int) {
 	done, failed := remote.Done.decode(), remote.Failed.decode()
 	for i := range max(0, len(done)-localPoints+1) {
-		n, index := uint64(done[i]), (lastIndex+1+i-len(done)+Points)%Points
+		n := uint64(done[i])
+		index := (lastIndex + 1 + i - len(done) + Points) % Points // The newest point is at lastIndex.
 		if n > getPoint(series.done, index) {
 			setPoint(&series.done, index, n)
 			if len(failed) == len(done) {

@@ -34,7 +34,9 @@ type serviceSeries struct {
 
 // setState records the service's current state.
 func (series *serviceSeries) setState(s State) {
-	series.state, series.worst, series.everServed = s, max(series.worst, s), series.everServed || s == Up || s == Degraded
+	series.state = s
+	series.worst = max(series.worst, s)
+	series.everServed = series.everServed || s == Up || s == Degraded
 }
 
 // closePoints completes the current point. If this process was paused, it spreads the requests over several points.
@@ -63,7 +65,8 @@ func (series *serviceSeries) addLate(n loadstats.Requests, lastIndex, points int
 // takeShare subtracts and returns one point's share of requests that span several points.
 func takeShare(requests *loadstats.Requests, points int) loadstats.Requests {
 	part := loadstats.Requests{Done: requests.Done / uint64(points), Failed: requests.Failed / uint64(points)}
-	requests.Done, requests.Failed = requests.Done-part.Done, requests.Failed-part.Failed
+	requests.Done = requests.Done - part.Done
+	requests.Failed = requests.Failed - part.Failed
 	return part
 }
 
@@ -100,14 +103,17 @@ func latestPoints(ring []uint32, lastIndex, points int) []uint32 {
 // statusBar returns the last half hour as a string with the worst state of every three points. The last letter includes
 // the current, incomplete point.
 func (series *serviceSeries) statusBar(lastIndex int) string {
-	bar, currentIndex := make([]byte, barLength), (lastIndex+1)%Points
+	bar := make([]byte, barLength)
+	currentIndex := (lastIndex + 1) % Points
 	for i := range bar {
 		// Count back from the letter that contains the current point, wrapping around the ring, to the first point of
 		// letter i.
 		first := (currentIndex/pointsPerLetter - (barLength - 1 - i) + lettersPerHour) % lettersPerHour * pointsPerLetter
-		states, worst := series.states[first:first+pointsPerLetter], Unknown
+		states := series.states[first : first+pointsPerLetter]
+		worst := Unknown
 		if i == barLength-1 {
-			states, worst = series.states[first:currentIndex], series.worst
+			states = series.states[first:currentIndex]
+			worst = series.worst
 		}
 		for _, s := range states {
 			worst = max(worst, s)

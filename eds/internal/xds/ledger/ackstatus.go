@@ -54,7 +54,8 @@ func newPushHistory() *pushHistory {
 // apply records the changes of a push, and returns the endpoints that it took out of service.
 func (h *pushHistory) apply(seq uint64, changes []Change) (removed []Removed) {
 	if len(changes) > 0 && h.shared {
-		h.byAddr, h.shared = maps.Clone(h.byAddr), false
+		h.byAddr = maps.Clone(h.byAddr)
+		h.shared = false
 	}
 	for _, c := range changes {
 		if was := h.byAddr[c.Addr]; was.InService && !c.InService {
@@ -66,7 +67,8 @@ func (h *pushHistory) apply(seq uint64, changes []Change) (removed []Removed) {
 		if c.Removed {
 			h.removedCount++
 		}
-		h.byAddr[c.Addr], h.lastPush = pushedChange{c, seq}, seq
+		h.byAddr[c.Addr] = pushedChange{c, seq}
+		h.lastPush = seq
 	}
 	if h.removedCount > maxRemovedAddresses { // Forget the removed addresses. The oldest were acknowledged long ago.
 		maps.DeleteFunc(h.byAddr, func(_ netip.AddrPort, p pushedChange) bool { return p.Removed })
@@ -217,7 +219,8 @@ func (l *Ledger) ServiceAcksWithUnrouted(service string, unrouted []*Account) Se
 	l.pushMu.Lock()
 	var byAddr map[netip.AddrPort]pushedChange
 	if history := l.services[service]; history != nil {
-		byAddr, history.shared = history.byAddr, true
+		byAddr = history.byAddr
+		history.shared = true
 	}
 	l.pushMu.Unlock()
 	acked := l.subscriberProgress(service)

@@ -78,7 +78,8 @@ func (l *Ledger) Poll(key Poller, peer string, now time.Time) (*Account, bool) {
 	}
 	c = l.newAccount(key.transport, key.machine(), peer, now)
 	c.poll = &pollState{id: key.id()}
-	l.pollers[key], l.pollersByID[c.poll.id] = c, c
+	l.pollers[key] = c
+	l.pollersByID[c.poll.id] = c
 	l.adjustPollUsage(key, 1)
 	l.adjustCount(c, 1)
 	return c, true
@@ -103,7 +104,8 @@ func (l *Ledger) removePoller(key Poller, c *Account, now time.Time) {
 func (l *Ledger) adjustPollUsage(key Poller, n int) {
 	machine := key.machine()
 	usage := l.pollUsage[machine]
-	usage.pollers, usage.bytes = usage.pollers+n, usage.bytes+n*key.size
+	usage.pollers += n
+	usage.bytes += n * key.size
 	if l.pollUsage[machine] = usage; usage.pollers == 0 {
 		delete(l.pollUsage, machine)
 	}
@@ -111,8 +113,10 @@ func (l *Ledger) adjustPollUsage(key Poller, n int) {
 
 // hasRoomForPoller reports whether another REST client fits within the overall and per-address limits.
 func (l *Ledger) hasRoomForPoller(key Poller, now time.Time) bool {
-	maxTotal, maxPerAddress, machine := max(1,
-		l.maxClients/pollerShareDivisor), max(minPollersPerAddress, l.maxClients/addressShareDivisor), key.machine()
+	maxTotal := max(1,
+		l.maxClients/pollerShareDivisor)
+	maxPerAddress := max(minPollersPerAddress, l.maxClients/addressShareDivisor)
+	machine := key.machine()
 	fits := func() bool {
 		usage := l.pollUsage[machine]
 		return len(l.pollers) < maxTotal && usage.pollers < maxPerAddress && usage.bytes+key.size <= maxPollNameBytes

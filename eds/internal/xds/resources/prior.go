@@ -152,7 +152,8 @@ func (c *Cache) withholdStream(w *Watcher, now time.Time) bool {
 		c.addWaiting(w)
 		return true
 	}
-	w.prior, w.priorNames = "", nil
+	w.prior = ""
+	w.priorNames = nil
 	return false
 }
 
@@ -250,7 +251,9 @@ func (c *Cache) reviewWatcher(w *Watcher, shortfalls map[prior]shortfall) {
 	if _, ok := c.priors.waiting[w]; !ok {
 		return
 	}
-	priorVersion, names, withheld := w.prior, w.priorNames.Strings(), maps.Clone(w.withheld)
+	priorVersion := w.prior
+	names := w.priorNames.Strings()
+	withheld := maps.Clone(w.withheld)
 	known := c.priors.known.sumFor(w)
 	// notifyIfDue clears the priors that are met or have expired. If any remains, it adds w to the waiting list again.
 	delete(c.priors.waiting, w)
@@ -286,11 +289,11 @@ func recordShortfall(shortfalls map[prior]shortfall, p prior, known int) {
 
 // logShortfalls logs the priors that keep clients waiting or, once priors have expired, those that were never met.
 func (t *priorTracker) logShortfalls(shortfalls map[prior]shortfall, active bool, until time.Time) {
-	level, message := slog.LevelWarn,
-		"clients had more endpoints than this server has found since it started; sending the known endpoints"
+	level := slog.LevelWarn
+	message := "clients had more endpoints than this server has found since it started; sending the known endpoints"
 	if active {
-		level, message = slog.LevelInfo,
-			"clients have more endpoints than this server knows yet; withholding updates until it catches up"
+		level = slog.LevelInfo
+		message = "clients have more endpoints than this server knows yet; withholding updates until it catches up"
 	}
 	lines := 0
 	for p, s := range shortfalls {
