@@ -243,18 +243,28 @@ func (p *Peers) poll(ctx context.Context, m *fleet.Member, other *peer) {
 	defer p.mu.Unlock()
 	switch {
 	case err == nil:
-		other.polled, other.Reached, other.Agrees, other.settled = true, true, other.mismatches < maxMismatches, s.Settled
-		other.API, other.xds, other.IsLegacy = s.API, s.XDS, !s.SupportsRegistration
+		other.polled = true
+		other.Reached = true
+		other.Agrees = other.mismatches < maxMismatches
+		other.settled = s.Settled
+		other.API = s.API
+		other.xds = s.XDS
+		other.IsLegacy = !s.SupportsRegistration
 		other.IgnoresInternal = !s.SupportsInternal
 		// Assume that the other server read its clock halfway through the round trip.
-		other.theirClock, other.sampledAt = time.UnixMilli(s.Now), sent.Add(received.Sub(sent)/2)
-		other.Offset = minClockOffset(other.offset(other.sampledAt), received.Sub(sent)/2)
+		halfRoundTrip := received.Sub(sent) / 2
+		other.theirClock = time.UnixMilli(s.Now)
+		other.sampledAt = sent.Add(halfRoundTrip)
+		other.Offset = minClockOffset(other.offset(other.sampledAt), halfRoundTrip)
 	case other.failedPolls >= maxFailedPolls:
 		other.polled, other.Reached = true, false
 	}
-	if other.nextPoll = received.Add(pollInterval); other.failedPolls > 0 ||
-		other.theirDigest != other.ourDigest || other.Offset.Abs() > grossClockOffset {
+	digestsDiffer := other.theirDigest != other.ourDigest
+	hasWrongClock := other.Offset.Abs() > grossClockOffset
+	if other.failedPolls > 0 || digestsDiffer || hasWrongClock {
 		other.nextPoll = received.Add(retryInterval)
+	} else {
+		other.nextPoll = received.Add(pollInterval)
 	}
 }
 
@@ -314,7 +324,8 @@ func (p *Peers) ClocksAgree(within time.Duration) bool {
 		if !other.Reached {
 			continue
 		}
-		if anyReachable = true; other.offset(now).Abs() > within {
+		anyReachable = true
+		if other.offset(now).Abs() > within {
 			return false
 		}
 	}
